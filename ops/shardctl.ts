@@ -9,10 +9,10 @@ import { brokenArgument } from './arguments.ts'
 import { escaped } from './log.ts'
 import { isCode } from './secrets.ts'
 import { shardsIn } from './shard-list.ts'
-import * as configs from './shardctl-config.ts'
-import { addKeyCommands } from './shardctl-key-commands.ts'
-import * as memberships from './shardctl-members.ts'
-import { type RecoverFlags, recover } from './shardctl-recover.ts'
+import * as configs from './shardctl/config.ts'
+import { addKeyCommands } from './shardctl/key-commands.ts'
+import * as memberships from './shardctl/members.ts'
+import { type RecoverFlags, recover } from './shardctl/recover.ts'
 import {
   CODE,
   type GlobalOptions,
@@ -22,9 +22,9 @@ import {
   sayFailure,
   UsageError,
   wholeNumber,
-} from './shardctl-session.ts'
-import { addTraceCommands } from './shardctl-trace-commands.ts'
-import * as upgrades from './shardctl-upgrade.ts'
+} from './shardctl/session.ts'
+import { addTraceCommands } from './shardctl/trace-commands.ts'
+import * as upgrades from './shardctl/upgrade.ts'
 import { version } from './version.ts'
 
 const HELP = `

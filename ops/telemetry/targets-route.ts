@@ -4,7 +4,7 @@
 
 import { jsonAnswer, type Route } from '../../server/http/route.ts'
 import { type Config, placesOf } from '../../server/shardmaster/config.ts'
-import { idsIn } from '../addresses.ts'
+import { idsIn } from '../members/addresses.ts'
 
 export type TargetGroup = {
   readonly targets: readonly string[]

@@ -38,7 +38,7 @@ export class Feeds {
   }
 
   /** Something was applied, or time has passed, or the leadership. */
-  on(context: Context): void {
+  tick(context: Context): void {
     const { fresh } = this.recent
     const { micros } = context.now
     if (this.waiting.length > 0 && (fresh.size > 0 || micros >= this.wakeAt || !context.isLeader)) {

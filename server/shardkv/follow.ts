@@ -22,7 +22,7 @@ const MS = 1000
 const QUIET_POLLS = 8
 
 /** What the shardmasters are told beside the sizes of shards. */
-type Told = { readonly loads: Loads; readonly handoff: { readonly pace: Pace | null } }
+type Told = { readonly loads: Loads; readonly giver: { readonly pace: Pace | null } }
 
 export class Follow {
   private readonly state: GroupState
@@ -74,7 +74,7 @@ export class Follow {
   }
 
   /** Only on a leader. */
-  on(context: MachineContext<ShardkvReply>): void {
+  tick(context: MachineContext<ShardkvReply>): void {
     this.wake = Number.POSITIVE_INFINITY
     this.proposeNext(context)
     this.poll(context)
@@ -125,7 +125,7 @@ export class Follow {
   }
 
   private more(after: number, { life }: MachineContext<ShardkvReply>): object {
-    const { pace } = this.told.handoff
+    const { pace } = this.told.giver
     return {
       ...(pace === null ? {} : { pace }),
       ...(life === null ? {} : { life }),
@@ -187,7 +187,7 @@ export class Follow {
       this.rules.askSoon()
       context.event({ type: 'configHeard', config: config.num })
     }
-    this.on(context)
+    this.tick(context)
   }
 }
 

@@ -9,27 +9,27 @@ import type { Applied, Machine, MachineContext } from '../base/machine.ts'
 import type { Part, PartAsked } from '../base/part.ts'
 import type { StoreReader, StoreTransaction } from '../base/store.ts'
 import { type Config, idsOf } from '../shardmaster/config.ts'
-import { Arrivals } from './arrivals.ts'
 import { HeldKeys } from './atomic/held-keys.ts'
 import { Holds } from './atomic/holds.ts'
 import { Tasks } from './atomic/tasks.ts'
 import { Transactions } from './atomic/transactions.ts'
-import { Changes } from './changes.ts'
 import { type LoggedCommand, readCommand } from './command.ts'
 import { DueKeys } from './due-keys.ts'
-import { Expiry } from './expiry.ts'
 import { Feeds } from './feeds.ts'
 import { Follow } from './follow.ts'
-import { Handoff } from './handoff.ts'
+import { Arrivals } from './handoff/arrivals.ts'
+import { Changes } from './handoff/changes.ts'
+import { Giver } from './handoff/give.ts'
+import { Moves } from './handoff/moves.ts'
+import { Taker } from './handoff/take.ts'
 import { Loads } from './loads.ts'
-import { Moves } from './moves.ts'
 import { OpenSessions } from './open-sessions.ts'
 import type { ShardkvRequest } from './operation.ts'
 import { partOfGroup } from './part.ts'
-import { Receiver } from './receive.ts'
 import { RecentChanges } from './recent.ts'
 import type { ShardkvReply } from './reply.ts'
 import { Requests } from './requests.ts'
+import { SessionExpiry } from './session-expiry.ts'
 import type { ShardkvSettings } from './settings.ts'
 import { isStranded } from './shard.ts'
 import { GroupState } from './state.ts'
@@ -65,8 +65,8 @@ export function createShardkvMachine(options: ShardkvMachineOptions): ShardkvMac
 export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
   private readonly state: GroupState
   private readonly follow: Follow
-  readonly handoff: Handoff
-  private readonly receiver: Receiver
+  readonly giver: Giver
+  private readonly taker: Taker
   private readonly arrivals = new Arrivals()
   readonly loads = new Loads()
   private readonly changes = new Changes()
@@ -75,7 +75,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
   private readonly recent = new RecentChanges()
   private readonly feeds: Feeds
   private readonly writes: Writes
-  private readonly expiry: Expiry
+  private readonly expiry: SessionExpiry
   private readonly dueKeys: DueKeys
   private readonly held: HeldKeys
   private readonly holds: Holds
@@ -86,13 +86,13 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
 
   constructor({ gid, shardmasters, settings, mayBeginEmpty }: ShardkvMachineOptions) {
     this.state = new GroupState(gid, settings)
-    this.handoff = new Handoff(this.state, this.changes)
+    this.giver = new Giver(this.state, this.changes)
     this.follow = new Follow(this.state, shardmasters, this, mayBeginEmpty)
     this.moves = new Moves(this.state, this.changes)
-    this.receiver = new Receiver(this.state, this.arrivals)
-    this.expiry = new Expiry(this.state)
+    this.taker = new Taker(this.state, this.arrivals)
+    this.expiry = new SessionExpiry(this.state)
     this.feeds = new Feeds(this.state, this.recent)
-    const { state, sessions, changes, loads, recent, feeds, follow, handoff } = this
+    const { state, sessions, changes, loads, recent, feeds, follow, giver } = this
     this.held = new HeldKeys(state)
     const { held } = this
     this.dueKeys = new DueKeys(state, { recent, changes, held })
@@ -103,7 +103,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
     const transactions = new Transactions({ state, held, tasks: this.tasks })
     this.transactions = transactions
     this.requests = new Requests({
-      ...{ state, sessions, loads, feeds, follow, handoff, held, transactions },
+      ...{ state, sessions, loads, feeds, follow, giver, held, transactions },
     })
   }
 
@@ -150,13 +150,13 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
         this.moves.adopt(command.config, applied, transaction, context)
         return null
       case 'receive':
-        this.receiver.apply(command, applied, transaction, context)
+        this.taker.apply(command, applied, transaction, context)
         return null
       case 'take':
-        this.receiver.take(command, applied, transaction, context)
+        this.taker.take(command, applied, transaction, context)
         return null
       case 'clear':
-        this.receiver.clearCopy(command)
+        this.taker.clearCopy(command)
         return null
       case 'copy':
         this.moves.copy(command, applied)
@@ -171,7 +171,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
         this.moves.release(command, applied, context)
         return null
       case 'sweep':
-        this.handoff.onSwept(command.shard, context)
+        this.giver.onSwept(command.shard, context)
         this.moves.sweep(command.shard, applied, transaction, context)
         return null
       case 'expire':
@@ -209,11 +209,11 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
   onApplied(context: Context): void {
     this.noteSettled(context)
     this.requests.answerHeld(context)
-    this.feeds.on(context)
+    this.feeds.tick(context)
     if (!context.isLeader) return
-    this.receiver.onApplied(context)
-    this.handoff.on(context)
-    this.follow.on(context)
+    this.taker.onApplied(context)
+    this.giver.tick(context)
+    this.follow.tick(context)
     this.dueKeys.tick(context)
     this.tasks.onApplied(context)
     this.transactions.tick(context)
@@ -229,12 +229,12 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
   }
 
   onMessage(from: Sender, message: Message, context: Context): void {
-    if (message.type === 'receiveShard') return this.receiver.onPart(from, message, context)
-    if (message.type === 'copyPart') return this.receiver.onCopyPart(from, message, context)
+    if (message.type === 'receiveShard') return this.taker.onPart(from, message, context)
+    if (message.type === 'copyPart') return this.taker.onCopyPart(from, message, context)
     if (message.type === 'task') return this.tasks.onTask(from, message.task, context)
     if (!context.isLeader) return
     if (message.type === 'receiveShardReply') {
-      this.handoff.onReply(from, message, context)
+      this.giver.onReply(from, message, context)
       this.requests.answerHeld(context)
     }
     if (message.type === 'taskDone') this.tasks.onDone(from, message, context)
@@ -245,33 +245,33 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
 
   onLeadership(context: Context): void {
     this.follow.clear()
-    this.handoff.clear()
-    this.receiver.clear()
+    this.giver.clear()
+    this.taker.clear()
     this.arrivals.clear()
     this.expiry.clear()
     this.dueKeys.clear()
     this.transactions.clear(context)
     this.requests.answerHeld(context)
-    this.feeds.on(context)
+    this.feeds.tick(context)
     if (context.isLeader) this.onTick(context)
   }
 
   onTick(context: Context): void {
     this.requests.answerHeld(context)
-    this.feeds.on(context)
+    this.feeds.tick(context)
     if (!context.isLeader) return
-    this.follow.on(context)
-    this.handoff.on(context)
-    this.expiry.on(context)
+    this.follow.tick(context)
+    this.giver.tick(context)
+    this.expiry.tick(context)
     this.dueKeys.tick(context)
     this.transactions.tick(context)
   }
 
   wakeAt(): number {
-    const { follow, handoff, expiry, requests, feeds, dueKeys, transactions } = this
+    const { follow, giver, expiry, requests, feeds, dueKeys, transactions } = this
     const keys = Math.min(dueKeys.wakeAt(), transactions.wakeAt())
     const waits = Math.min(requests.wakeAt(), feeds.wakeAt, keys)
-    return Math.min(follow.wakeAt(), handoff.wakeAt(), expiry.wakeAt(), waits)
+    return Math.min(follow.wakeAt(), giver.wakeAt(), expiry.wakeAt(), waits)
   }
 
   replicas(): readonly number[] | null {
@@ -285,7 +285,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
 
   status(): ShardkvStatus {
     return statusOf(this.state, {
-      handoffs: this.handoff.progress(),
+      handoffs: this.giver.progress(),
       shardmasterSilentMicros: this.follow.silentMicros,
       isDataMissing: this.follow.isDataMissing,
     })

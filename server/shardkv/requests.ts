@@ -10,8 +10,8 @@ import type { Transactions } from './atomic/transactions.ts'
 import { encodeCommand } from './command.ts'
 import type { Feeds } from './feeds.ts'
 import type { Follow } from './follow.ts'
-import type { Handoff } from './handoff.ts'
-import { HeldRequests } from './held-requests.ts'
+import type { Giver } from './handoff/give.ts'
+import { HeldRequests } from './handoff/held-requests.ts'
 import { dataKey, decodeVersioned } from './keyspace.ts'
 import { listIn, onList } from './list.ts'
 import type { Loads } from './loads.ts'
@@ -39,7 +39,7 @@ type Parts = {
   readonly loads: Loads
   readonly feeds: Feeds
   readonly follow: Follow
-  readonly handoff: Handoff
+  readonly giver: Giver
   readonly held: HeldKeys
   readonly transactions: Transactions
 }
@@ -140,11 +140,11 @@ export class Requests {
   }
 
   private refusalIn(shard: number | null, { rules }: Context): RefusedReply | null {
-    const { state, follow, handoff } = this.parts
+    const { state, follow, giver } = this.parts
     // The shardmasters know the group by other data: this replica's may be what was given up.
     const isGivenUp = follow.isDataMissing && state.config !== null
     if (isGivenUp) return { type: 'notLeader', leader: null }
-    return state.refusal(shard, rules.current, shard !== null && handoff.hasArrived(shard))
+    return state.refusal(shard, rules.current, shard !== null && giver.hasArrived(shard))
   }
 
   /** Its shard was given away, and is there in a moment: the request goes on then. */
@@ -156,8 +156,8 @@ export class Requests {
 
   /** It is served here no more, and where it goes not yet, as far as is known. */
   private isBetween(shard: number): boolean {
-    const { state, handoff } = this.parts
-    return isGiven(state.shard(shard)) && !handoff.hasArrived(shard)
+    const { state, giver } = this.parts
+    return isGiven(state.shard(shard)) && !giver.hasArrived(shard)
   }
 
   answerHeld(context: Context): void {

@@ -1,6 +1,6 @@
 // How a group's state machine stands, for `/v1/status` and for metrics.
 
-import type { Handoff } from './handoff.ts'
+import type { Giver } from './handoff/give.ts'
 import type { Phase } from './shard.ts'
 import type { GroupState } from './state.ts'
 
@@ -32,7 +32,7 @@ export type ShardkvStatus = {
     readonly keys: number
     readonly bytes: number
   }[]
-  readonly handoffs: ReturnType<Handoff['progress']>
+  readonly handoffs: ReturnType<Giver['progress']>
   /** Clients' sessions in all of them. */
   readonly sessions: number
   /** On the leader: µs without an answer of a shardmaster, as of its last question; else 0. */

@@ -45,7 +45,7 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
   {
     name: 'address-waits-for-its-group',
     row: 'C4',
-    file: 'ops/addresses.ts',
+    file: 'ops/members/addresses.ts',
     find: 'heard !== null && heard.config > this.config',
     replace: 'heard !== null && this.config < 0',
     by: known('what others know is right while this group has not adopted it'),
@@ -53,7 +53,7 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
   {
     name: 'address-of-another-cluster',
     row: 'C4',
-    file: 'ops/ask-members.ts',
+    file: 'ops/members/ask-members.ts',
     find: 'if (other !== cluster)',
     replace: 'if (other === undefined)',
     by: known('the newest counts, and another cluster does not'),

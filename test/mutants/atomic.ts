@@ -99,7 +99,7 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
   {
     name: 'atomic-holds-not-counted-where-they-arrive',
     row: 'H1',
-    file: 'server/shardkv/receive.ts',
+    file: 'server/shardkv/handoff/take.ts',
     find: 'counts.underWay += (value === null ? 0 : 1) - (before === undefined ? 0 : 1)',
     replace: '',
     by: by('a key that is held while its shard is copied'),

@@ -2,13 +2,13 @@
 
 import type { Mutant } from './mutant.ts'
 
-const COPY = 'server/shardkv/copy.ts'
-const CHANGES = 'server/shardkv/changes.ts'
-const HANDOFF = 'server/shardkv/handoff.ts'
-const MOVES = 'server/shardkv/moves.ts'
-const RECEIVE = 'server/shardkv/receive.ts'
+const COPY = 'server/shardkv/handoff/copy.ts'
+const CHANGES = 'server/shardkv/handoff/changes.ts'
+const HANDOFF = 'server/shardkv/handoff/give.ts'
+const MOVES = 'server/shardkv/handoff/moves.ts'
+const RECEIVE = 'server/shardkv/handoff/take.ts'
 
-const directly = (test: string) => ({ file: 'test/shardkv/copying.test.ts', test })
+const directly = (test: string) => ({ file: 'test/shardkv/handoff/copying.test.ts', test })
 const byChance = {
   file: 'test/pitfalls/handoff-chance.test.ts',
   test: 'whatever happens to moves, each write',
@@ -131,7 +131,7 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
   {
     name: 'copy-request-held-for-ever',
     row: 'H14',
-    file: 'server/shardkv/held-requests.ts',
+    file: 'server/shardkv/handoff/held-requests.ts',
     find: 'until <= micros || isGone(shard)',
     replace: 'isGone(shard)',
     by: directly('a request does not wait for ever'),
@@ -179,7 +179,7 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
   {
     name: 'copy-rests-while-frozen',
     row: 'H6',
-    file: 'server/shardkv/transfer.ts',
+    file: 'server/shardkv/handoff/transfer.ts',
     find: 'this.givenAt = micros\n    this.nextAt = micros\n',
     replace: 'this.givenAt = micros\n',
     by: directly('after a slow part a copy rests'),

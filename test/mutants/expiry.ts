@@ -17,7 +17,7 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
   {
     name: 'expiry-time-stays-when-a-shard-moves',
     row: 'T3',
-    file: 'server/shardkv/receive.ts',
+    file: 'server/shardkv/handoff/take.ts',
     find: 'time === undefined ? 0 : time - this.state.time.latest',
     replace: '0',
     by: due('a shard takes the time'),
@@ -25,7 +25,7 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
   {
     name: 'expiry-beside-an-old-time-after-a-move',
     row: 'T3',
-    file: 'server/shardkv/receive.ts',
+    file: 'server/shardkv/handoff/take.ts',
     find: 'this.state.time.pass(now, context)',
     replace: '',
     by: due('a shard takes the time'),

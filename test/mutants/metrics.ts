@@ -67,7 +67,7 @@ export const METRIC_MUTANTS: readonly Mutant[] = [
   {
     name: 'swept-sessions-counted',
     row: 'metrics',
-    file: 'server/shardkv/moves.ts',
+    file: 'server/shardkv/handoff/moves.ts',
     find: 'this.state.sessions.add(shard, -sessions)',
     replace: '',
     by: { file: SESSIONS, test: 'gone when it is swept' },

@@ -4,10 +4,10 @@ import type { Mutant } from './mutant.ts'
 
 const CHANGE = 'server/shardmaster/change.ts'
 const REBALANCE = 'server/shardmaster/rebalance.ts'
-const DEPARTURES = 'server/shardkv/departures.ts'
-const HANDOFF = 'server/shardkv/handoff.ts'
+const DEPARTURES = 'server/shardkv/handoff/departures.ts'
+const HANDOFF = 'server/shardkv/handoff/give.ts'
 
-const compared = (test: string) => ({ file: 'test/shardkv/compared-shards.test.ts', test })
+const compared = (test: string) => ({ file: 'test/shardkv/handoff/compared-shards.test.ts', test })
 const moves = (test: string) => ({ file: 'test/shardmaster/moves.test.ts', test })
 const again = (test: string) => ({ file: 'test/shardkv/again.test.ts', test })
 
@@ -23,7 +23,7 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
   {
     name: 'moved-shard-deleted-although-it-differs',
     row: 'H6',
-    file: 'server/shardkv/moves.ts',
+    file: 'server/shardkv/handoff/moves.ts',
     find: "this.state.setShard(shard, { ...state, phase: 'kept' })",
     replace: "this.state.setShard(shard, { ...state, phase: 'absent' })",
     by: compared('a shard that differs stays'),
@@ -31,7 +31,7 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
   {
     name: 'moved-shard-summed-with-what-was-replaced',
     row: 'H6',
-    file: 'server/shardkv/receive.ts',
+    file: 'server/shardkv/handoff/take.ts',
     find: 'if (before !== undefined) sum?.remove(key, asBytes(before))',
     replace: '',
     by: compared('a key that came twice'),
@@ -58,7 +58,7 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
     file: HANDOFF,
     find: 'begun.get(way) ?? 0',
     replace: 'this.transfers.size',
-    by: { file: 'test/shardkv/copying.test.ts', test: 'a large shard is not held up' },
+    by: { file: 'test/shardkv/handoff/copying.test.ts', test: 'a large shard is not held up' },
   },
   {
     name: 'moves-made-in-part',

@@ -101,7 +101,7 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'idle-sessions-kept-for-ever',
     row: 'R3',
-    file: 'server/shardkv/expiry.ts',
+    file: 'server/shardkv/session-expiry.ts',
     find: 'if (wallMs >= forgottenAt) {',
     replace: 'if (wallMs < 0) {',
     by: { file: 'test/pitfalls/clients.test.ts', test: 'R3' },
@@ -109,7 +109,7 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'frozen-sessions-expire',
     row: 'R3',
-    file: 'server/shardkv/expiry.ts',
+    file: 'server/shardkv/session-expiry.ts',
     find: "if (phase !== 'serving') return",
     replace: '',
     by: { file: 'test/pitfalls/clients.test.ts', test: 'R3' },
@@ -117,7 +117,7 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'expiry-piles-up',
     row: 'R3',
-    file: 'server/shardkv/expiry.ts',
+    file: 'server/shardkv/session-expiry.ts',
     find: 'if (this.open === 0 && this.left.length === 0) this.beginRound',
     replace: 'if (this.left.length === 0) this.beginRound',
     by: { file: 'test/shardkv/found.test.ts', test: 'pile up' },
@@ -125,15 +125,15 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'repeated-part-logged-again',
     row: 'H6',
-    file: 'server/shardkv/receive.ts',
+    file: 'server/shardkv/handoff/take.ts',
     find: 'if (isQueued) return',
     replace: '',
-    by: { file: 'test/shardkv/receive.test.ts', test: 'in the log once' },
+    by: { file: 'test/shardkv/handoff/take.test.ts', test: 'in the log once' },
   },
   {
     name: 'slow-receiver-not-believed',
     row: 'H7',
-    file: 'server/shardkv/transfer.ts',
+    file: 'server/shardkv/handoff/transfer.ts',
     find: "return result.type === 'progress' && result.cursor > this.place.cursor",
     replace: 'return false',
     by: { file: 'test/shardkv/found.test.ts', test: 'slow receiver' },
@@ -141,7 +141,7 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'sessions-stay-behind',
     row: 'H1',
-    file: 'server/shardkv/handoff.ts',
+    file: 'server/shardkv/handoff/give.ts',
     find: 'entries.push([relativeKey(key), value])',
     replace: 'if (isData(relativeKey(key))) entries.push([relativeKey(key), value])',
     by: { file: HANDOFF, test: 'H1' },
@@ -149,7 +149,7 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'versions-begin-again',
     row: 'H1',
-    file: 'server/shardkv/receive.ts',
+    file: 'server/shardkv/handoff/take.ts',
     find: 'installed: config, version, ahead }',
     replace: 'installed: config, version: 0 * version, ahead }',
     by: { file: HANDOFF, test: 'H1' },
@@ -189,7 +189,7 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'installed-before-logged',
     row: 'H4',
-    file: 'server/shardkv/receive.ts',
+    file: 'server/shardkv/handoff/take.ts',
     find: "if (context.propose(encodeCommand(command), null) !== 'taken') this.asking.delete(shard)",
     replace:
       "if (context.propose(encodeCommand(command), null) === 'taken') answer(from, { config, shard }, { type: 'installed' }, context)",
@@ -198,7 +198,7 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'deleted-while-leaving',
     row: 'H4',
-    file: 'server/shardkv/moves.ts',
+    file: 'server/shardkv/handoff/moves.ts',
     find: 'this.changeHands(shard, kind, { before, next, applied }, context)',
     replace:
       "this.changeHands(shard, kind, { before, next, applied }, context)\n      if (kind === 'leave') for (const [key] of [...transaction.range(shardRangeAfter(shard, ''))]) transaction.delete(key)",
@@ -207,7 +207,7 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'late-release-of-another-config',
     row: 'H6',
-    file: 'server/shardkv/moves.ts',
+    file: 'server/shardkv/handoff/moves.ts',
     find: "state.phase !== 'leaving' || state.config !== config",
     replace: "state.phase !== 'leaving'",
     by: { file: HANDOFF, test: 'H6' },
@@ -215,7 +215,7 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'part-taken-twice',
     row: 'H6',
-    file: 'server/shardkv/receive.ts',
+    file: 'server/shardkv/handoff/take.ts',
     find: 'state.config !== config || state.cursor !== after) return',
     replace: 'state.config !== config) return',
     by: { file: HANDOFF, test: 'H6' },
@@ -223,7 +223,7 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'late-part-of-another-config',
     row: 'H6',
-    file: 'server/shardkv/receive.ts',
+    file: 'server/shardkv/handoff/take.ts',
     find: "state.phase !== 'awaited' || state.config !== config || state.cursor !== after",
     replace: "state.phase !== 'awaited' || state.cursor !== after",
     by: { file: HANDOFF, test: 'H6' },
@@ -231,7 +231,7 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'second-install-not-acknowledged',
     row: 'H6',
-    file: 'server/shardkv/receive.ts',
+    file: 'server/shardkv/handoff/take.ts',
     find: 'if (state.installed >= config) return',
     replace: 'if (state.installed > config) return',
     by: { file: HANDOFF, test: 'H6' },
@@ -320,7 +320,7 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'late-answer-of-another-config',
     row: 'H6',
-    file: 'server/shardkv/handoff.ts',
+    file: 'server/shardkv/handoff/give.ts',
     find: 'transfer === undefined || transfer.config !== config ||',
     replace: 'transfer === undefined ||',
     by: { file: HANDOFF, test: 'H6: the late answer' },
@@ -328,7 +328,7 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'expiries-of-others-counted',
     row: 'R3',
-    file: 'server/shardkv/expiry.ts',
+    file: 'server/shardkv/session-expiry.ts',
     find: 'this.open = Math.max(0, this.open - 1)',
     replace: 'this.open -= 1',
     by: { file: 'test/shardkv/found.test.ts', test: "another leader's commands of expiry" },
@@ -371,12 +371,12 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/command.ts',
     find: 'kind === 2 ? SAMPLE_BEFORE : 1',
     replace: '1',
-    by: { file: 'test/shardkv/receive.test.ts', test: 'older logs say only' },
+    by: { file: 'test/shardkv/handoff/take.test.ts', test: 'older logs say only' },
   },
   {
     name: 'estimate-handed-over-as-exact',
     row: 'shards',
-    file: 'server/shardkv/handoff.ts',
+    file: 'server/shardkv/handoff/give.ts',
     find: "sample: counting === 'sample' ? sample : 1",
     replace: 'sample: 1',
     by: { simulation: '--seeds 10' },

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { followHosts } from '../../ops/join-hosts.ts'
+import { followHosts } from '../../ops/members/join-hosts.ts'
 import { isAllowedHost } from '../../server/http/routes/shardmaster-routes.ts'
 import { initialConfig } from '../../server/shardmaster/config.ts'
 

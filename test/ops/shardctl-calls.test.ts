@@ -11,7 +11,7 @@ import { fileURLToPath } from 'node:url'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { brokenArgument } from '../../ops/arguments.ts'
-import { microsOf } from '../../ops/shardctl-session.ts'
+import { microsOf } from '../../ops/shardctl/session.ts'
 import { prepare } from '../support/prepare.ts'
 
 const test = suite('calls of shardctl')

@@ -2,8 +2,8 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { add } from '../../ops/shardctl-members.ts'
-import type { Session } from '../../ops/shardctl-session.ts'
+import { add } from '../../ops/shardctl/members.ts'
+import type { Session } from '../../ops/shardctl/session.ts'
 import { ShardglassError } from '../../server/client/clerk.ts'
 
 const test = suite('shardctl members')

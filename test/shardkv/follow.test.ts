@@ -33,7 +33,7 @@ class Leader {
     const state = new GroupState(1)
     const store = new TinyStore()
     store.transact(transaction => state.setConfig(config, transaction))
-    this.follow = new Follow(state, 3, { loads: new Loads(), handoff: { pace: null } })
+    this.follow = new Follow(state, 3, { loads: new Loads(), giver: { pace: null } })
     const leader = this
     this.context = {
       get now() {
@@ -55,7 +55,7 @@ class Leader {
       send: (to, message) => leader.note(to[0]?.replica ?? -1, message),
       event: () => {},
     }
-    this.follow.on(this.context)
+    this.follow.tick(this.context)
   }
 
   private note(replica: number, message: Message): void {
@@ -67,7 +67,7 @@ class Leader {
     const until = this.micros + ms * 1000
     while (this.follow.wakeAt() <= until) {
       this.micros = this.follow.wakeAt()
-      this.follow.on(this.context)
+      this.follow.tick(this.context)
     }
     this.micros = until
   }

@@ -153,4 +153,8 @@ test('the runner collects what was skipped, with the reason', () => {
   })
 })
 
+test('folders within the core are as pure as it is', () => {
+  assert.match(found('server/shardkv/atomic/b.ts', 'const now = Date.now()').join(), 'wall clock')
+})
+
 test.run()

@@ -14,7 +14,7 @@ const FILE_LINES_MAX = 400
 const FUNCTION_LINES_MAX = 50
 const ROOTS = ['server', 'ops', 'dashboard', 'test']
 
-const CORE = /^server\/(?:paxos|replica|shardmaster|shardkv|base)\/(?!backend)[^/]+\.ts$/
+const CORE = /^server\/(?:paxos|replica|shardmaster|shardkv|base)\/(?!backend).+\.ts$/
 
 /** What a pure core has no use for. Types of other modules are erased and harm nothing. */
 const IMPURE: readonly (readonly [RegExp, string])[] = [

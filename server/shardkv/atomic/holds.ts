@@ -5,9 +5,9 @@ import { unreachable } from '../../base/assert.ts'
 import type { ByteString } from '../../base/bytes.ts'
 import type { Applied, MachineContext } from '../../base/machine.ts'
 import type { StoreReader, StoreTransaction } from '../../base/store.ts'
-import type { Changes } from '../changes.ts'
 import type { DueKeys } from '../due-keys.ts'
 import type { ShardkvEvent } from '../event.ts'
+import type { Changes } from '../handoff/changes.ts'
 import {
   dataKey,
   decodeVersioned,

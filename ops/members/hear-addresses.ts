@@ -1,0 +1,45 @@
+// Every node asks others where all replicas are, now and then, and often while its group does not lead it: it may
+// look for the others where they are no more, and they for it.
+
+import type { ReplicaStatus } from '../../server/base/contract.ts'
+import type { Duty } from '../life.ts'
+import type { Addresses } from './addresses.ts'
+import { type Asker, askMembers } from './ask-members.ts'
+
+export type HearingOptions = {
+  readonly asker: Asker
+  readonly addresses: Addresses
+  readonly status: () => Pick<ReplicaStatus, 'isReady'>
+}
+
+const LOOK_MS = 2_000
+const ASK_MS = 30_000
+
+export function startHearingAddresses({ asker, addresses, status }: HearingOptions): Duty {
+  let timer: NodeJS.Timeout | null = null
+  let isStopped = false
+  let askedAt = performance.now()
+  const look = async (): Promise<void> => {
+    if (!status().isReady || performance.now() - askedAt >= ASK_MS) {
+      askedAt = performance.now()
+      const places = await askMembers(whoMayKnow(addresses), asker).catch(() => null)
+      if (places !== null) addresses.hear(places)
+    }
+    if (!isStopped) timer = setTimeout(() => void look(), LOOK_MS)
+  }
+  timer = setTimeout(() => void look(), LOOK_MS)
+  return {
+    stop: () => {
+      isStopped = true
+      if (timer !== null) clearTimeout(timer)
+    },
+  }
+}
+
+/** The shardmasters, and then all others, each time from another one on. */
+function whoMayKnow(addresses: Addresses): readonly string[] {
+  const others = Object.values(addresses.all().groups).flat()
+  const start = Math.floor(Math.random() * others.length)
+  const inTurn = [...others.slice(start), ...others.slice(0, start)]
+  return [...(addresses.of(0) ?? []), ...inTurn].filter(url => url !== '')
+}

@@ -1,0 +1,65 @@
+// Many changes of keys, some batches of them under way at a time. What a file sets last holds: a key that is under way is
+// waited for before it is changed again.
+
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Operation } from '../../server/client/clerk.ts'
+
+const BATCH = 500
+/** Others wait behind each of them. */
+const GENTLE_BATCH = 100
+/** Keys that wait longer cost the collection of garbage more than they bring. */
+const UNDER_WAY = 3
+
+export class Batches {
+  /** Operations that are done. */
+  done = 0
+  private readonly run: (operations: readonly Operation[]) => Promise<void>
+  private readonly isGentle: boolean
+  private waiting = new Map<string, Operation>()
+  private readonly underWay = new Map<Promise<void>, ReadonlyMap<string, Operation>>()
+
+  /** `run` rejects where one of them failed. `isGentle`: half of the time is left to others. */
+  constructor(
+    run: (operations: readonly Operation[]) => Promise<void>,
+    { isGentle = false }: { readonly isGentle?: boolean } = {},
+  ) {
+    this.run = run
+    this.isGentle = isGentle
+  }
+
+  /** Rejects where an earlier one failed: no more are begun then. */
+  async add(operation: Operation): Promise<void> {
+    if (this.waiting.has(operation.key)) this.send()
+    for (const [promise, keys] of this.underWay) if (keys.has(operation.key)) await promise
+    this.waiting.set(operation.key, operation)
+    if (this.waiting.size < (this.isGentle ? GENTLE_BATCH : BATCH)) return
+    this.send()
+    if (this.isGentle) await this.rest()
+    else if (this.underWay.size >= UNDER_WAY) await Promise.race(this.underWay.keys())
+  }
+
+  /** As long as it took. */
+  private async rest(): Promise<void> {
+    const begunAt = performance.now()
+    await Promise.all(this.underWay.keys())
+    await sleep(performance.now() - begunAt)
+  }
+
+  /** Until all are done. Rejects where one failed, once the others have ended. */
+  async end(): Promise<void> {
+    if (this.waiting.size > 0) this.send()
+    const results = await Promise.allSettled(this.underWay.keys())
+    for (const result of results) if (result.status === 'rejected') throw result.reason
+  }
+
+  private send(): void {
+    const batch = this.waiting
+    this.waiting = new Map()
+    const promise = this.run([...batch.values()]).then(() => {
+      this.done += batch.size
+      this.underWay.delete(promise)
+    })
+    promise.catch(() => undefined) // whoever waits next is told
+    this.underWay.set(promise, batch)
+  }
+}

@@ -1,0 +1,208 @@
+// shardctl's commands on configurations: changes and their plans, and waiting until the shards have
+// arrived where a configuration puts them.
+
+import { setTimeout as sleep } from 'node:timers/promises'
+import { isRecord } from '../../server/base/json.ts'
+import type { ConfigView, PlanView } from '../../server/client/clerk.ts'
+import { nodesOf, type ShardMove } from '../../server/shardmaster/config.ts'
+import type { Change } from '../../server/shardmaster/operation.ts'
+import { columns, type NodeView, nodeViews, progressOf, statusTable } from '../cluster-view.ts'
+import { ranges } from '../lines/move-lines.ts'
+import { escaped } from '../log.ts'
+import { upgradeLine } from '../upgrade-text.ts'
+import { CODE, microsOf, type Session, say, show, UsageError, wholeNumber } from './session.ts'
+
+export type ChangeFlags = {
+  readonly reason?: string
+  readonly ifConfig?: string
+  readonly wait?: boolean
+  readonly waitSeconds?: string
+}
+
+const WAIT_POLL_MS = 250
+
+export async function change(
+  session: Session,
+  wanted: Change,
+  flags: ChangeFlags,
+): Promise<number> {
+  const { reason, ifConfig } = flags
+  const waitMs = microsOf(flags.waitSeconds ?? '300', 1e6, '--wait-seconds is to be seconds') / 1e3
+  const before = await session.shardmasters.query()
+  const config = await session.shardmasters.change(wanted, {
+    ...(reason === undefined ? {} : { reason }),
+    ...(ifConfig === undefined ? {} : { ifConfig: wholeNumber(ifConfig, '--if-config') }),
+  })
+  const isSettled = flags.wait !== true || (await settled(session, { before, config, waitMs }))
+  const isNew = config.num > before.num
+  show(session, config, `${isNew ? '' : `${nothingNew(wanted)}\n`}${configText(config)}`)
+  return isSettled ? CODE.ok : CODE.unavailable
+}
+
+function nothingNew(wanted: Change): string {
+  if (wanted.op === 'address') return `group ${wanted.gid} is there already: nothing changes`
+  if (wanted.op === 'moves') return 'these shards are there already: nothing changes'
+  const { op, gid } = wanted
+  if (op === 'move') return `group ${gid} has shard ${wanted.shard} already: nothing changes`
+  return `group ${gid} has ${op === 'join' ? 'joined' : 'left'} already: nothing changes`
+}
+
+export async function plan(session: Session, wanted: Change): Promise<number> {
+  const found = await session.shardmasters.plan(wanted)
+  show(session, found, planText(found))
+  return CODE.ok
+}
+
+export type BalanceFlags = ChangeFlags & { readonly by?: string; readonly pin?: boolean }
+
+export async function planBalance(session: Session, flags: BalanceFlags): Promise<number> {
+  const found = await session.shardmasters.planBalance(weightOf(flags))
+  show(session, found, planText(found))
+  return CODE.ok
+}
+
+/** Makes the plan, and nothing if the configuration has changed since. */
+export async function balance(session: Session, flags: BalanceFlags): Promise<number> {
+  const found = await session.shardmasters.planBalance(weightOf(flags))
+  const moves = movesOf(found)
+  if (!session.isJson || moves.length === 0) show(session, found, planText(found))
+  if (moves.length === 0) return CODE.ok
+  const wanted = { op: 'moves', moves, pin: flags.pin === true ? true : null } as const
+  return change(session, wanted, { ...flags, ifConfig: flags.ifConfig ?? String(found.base) })
+}
+
+function weightOf({ by = 'load' }: BalanceFlags): 'load' | 'bytes' {
+  if (by === 'load' || by === 'bytes') return by
+  throw new UsageError('--by is load or bytes')
+}
+
+function movesOf(found: PlanView): readonly ShardMove[] {
+  const moves = Array.isArray(found.moves) ? found.moves.filter(isRecord) : []
+  return moves.map(({ shard, to }) => ({ shard: Number(shard), gid: Number(to) }))
+}
+
+export async function config(session: Session, num: string | undefined): Promise<number> {
+  const number = num === undefined ? -1 : wholeNumber(num, 'NUM', -1)
+  const found = await session.shardmasters.query(number)
+  show(session, found, configText(found))
+  return CODE.ok
+}
+
+export async function history(session: Session, flags: { limit: string }): Promise<number> {
+  const found = await session.shardmasters.history(wholeNumber(flags.limit, '--limit', 1))
+  const rows = found.map(item => [String(item.num), timeOf(item), causeText(item)])
+  show(session, found, columns([['CONFIG', 'DECIDED', 'CAUSE'], ...rows]))
+  return CODE.ok
+}
+
+export async function status(session: Session): Promise<number> {
+  const { latest, views } = await allNodes(session)
+  const head = latest === null ? 'no shardmaster answers\n' : `${configText(latest)}\n\n`
+  const upgrade = upgradeLine(views)
+  const last = upgrade === null ? '' : `\n\n${upgrade}`
+  show(session, { config: latest, nodes: views }, head + statusTable(views) + last)
+  return latest === null ? CODE.unavailable : CODE.ok
+}
+
+/** All that are known: given ones, the local cluster's, and those of the configuration. */
+export async function allNodes(
+  session: Session,
+): Promise<{ readonly latest: ConfigView | null; readonly views: readonly NodeView[] }> {
+  const latest = await session.shardmasters.query().catch(() => null)
+  const members = latest === null ? [] : nodesOf(latest)
+  const masters = latest?.addresses?.['0']?.filter(Boolean) ?? session.givenMasters
+  const urls = [...new Set([...masters, ...session.knownNodes, ...members])]
+  return { latest, views: await nodeViews(urls, session.token) }
+}
+
+/** True when all groups have adopted the configuration and no shard is on its way. */
+async function settled(
+  session: Session,
+  wait: { before: ConfigView; config: ConfigView; waitMs: number },
+): Promise<boolean> {
+  const { before, config: target } = wait
+  const groups = { ...before.groups, ...target.groups } // one that left still gives shards away
+  const gids = Object.keys(groups).map(Number)
+  const urls = Object.values(groups).flat()
+  const deadline = performance.now() + wait.waitMs
+  let said = ''
+  while (performance.now() < deadline) {
+    const progress = progressOf(await nodeViews(urls, session.token), gids)
+    if (progress !== null && progress.config >= target.num && progress.moving === 0) return true
+    const text = progress === null ? 'waiting for the leaders' : progressText(progress, target)
+    if (text !== said && !session.isJson) say(text)
+    said = text
+    await sleep(WAIT_POLL_MS)
+  }
+  const detail = 'the change is made, but its shards have not all arrived in time'
+  if (session.isJson) say(JSON.stringify({ code: 'not-arrived', detail }))
+  else say(`shardctl: ${detail}`)
+  return false
+}
+
+function progressText(progress: { config: number; moving: number }, target: ConfigView): string {
+  const { config: adopted, moving } = progress
+  if (adopted < target.num) return `groups are at configuration ${adopted} of ${target.num}`
+  return `${moving} shard${moving === 1 ? ' is' : 's are'} still moving`
+}
+
+/** Number, cause, and per group how many shards it has and where it lives. */
+export function configText(found: ConfigView): string {
+  const rows = Object.entries(found.groups).map(([gid, servers]) => {
+    const count = found.shards.filter(owner => owner === Number(gid)).length
+    return [gid, String(count), servers.join(' ')]
+  })
+  const unowned = found.shards.filter(owner => owner === 0).length
+  const lost = unowned === 0 ? '' : `\n${unowned} shards have no group`
+  const head = `configuration ${found.num}: ${causeText(found)}`
+  const { pinned = [] } = found
+  const stays = pinned.length === 0 ? '' : `\npinned: ${ranges(pinned)}`
+  return `${head}\n${columns([['GROUP', 'SHARDS', 'SERVERS'], ...rows])}${lost}${stays}`
+}
+
+function causeText({ cause }: ConfigView): string {
+  const { op, actor, reason } = cause
+  const who = typeof actor === 'string' && actor !== '' ? ` by ${actor}` : ''
+  const why = typeof reason === 'string' && reason !== '' ? ` (${reason})` : ''
+  return escaped(`${String(op)}${subjectOf(cause)}${who}${why}`)
+}
+
+function subjectOf({ op, gid, shard, moves }: ConfigView['cause']): string {
+  if (op === 'move') return ` of shard ${shard} to group ${gid}`
+  if (!Array.isArray(moves)) return gid === undefined ? '' : ` of group ${gid}`
+  const gids = new Set(moves.map(one => Number(one?.gid)))
+  const where = gids.size === 1 ? `group ${[...gids][0]}` : `${gids.size} groups`
+  return ` of shards ${ranges(moves.map(one => Number(one?.shard)))} to ${where}`
+}
+
+function timeOf(found: ConfigView): string {
+  return found.at === 0 ? '-' : new Date(found.at).toISOString()
+}
+
+function planText(found: PlanView): string {
+  const moves = Array.isArray(found.moves) ? found.moves.filter(isRecord) : []
+  const groups = Array.isArray(found.groups) ? found.groups.filter(isRecord) : []
+  const rows = groups.map(({ gid, before, after }) => [gid, before, after].map(String))
+  const table = columns([['GROUP', 'BEFORE', 'AFTER'], ...rows])
+  const lines = moves.map(({ shard, from, to, keys, bytes }) => {
+    const size = keys === null || keys === undefined ? '' : `, ${keys} keys, ${bytes} bytes`
+    return `shard ${shard}: ${from} → ${to}${size}`
+  })
+  const warnings = found.warnings.map(warning => `warning: ${warning}`)
+  const head = `plan on configuration ${found.base}: ${moves.length} shards move`
+  return [head, table, ...weightLines(found), ...lines, ...forecastLines(found), ...warnings].join(
+    '\n',
+  )
+}
+
+function weightLines({ weights }: PlanView): readonly string[] {
+  if (!Array.isArray(weights)) return []
+  const rows = weights.filter(isRecord).map(({ gid, before, after }) => [gid, before, after])
+  return ['', columns([['GROUP', 'BEARS', 'WILL BEAR'], ...rows.map(row => row.map(String))]), '']
+}
+
+function forecastLines({ forecast }: PlanView): readonly string[] {
+  if (!isRecord(forecast)) return []
+  const { seconds, pauseMs } = forecast
+  return [`takes about ${seconds} s; requests for one shard wait for up to ${pauseMs} ms`]
+}

@@ -1,0 +1,273 @@
+// Files of keys and values as people have them: what `shardctl export` wrote, tables, dumps of etcd and Consul; in the
+// encodings and with the separators of those who saved them. What is ambiguous is refused with its place.
+
+import { Readable } from 'node:stream'
+import { TextDecoder } from 'node:util'
+import { parse } from 'csv-parse'
+import { parse as parseNow } from 'csv-parse/sync'
+import { isRecord } from '../../server/base/json.ts'
+import { UsageError } from './session.ts'
+
+export type Pair = {
+  readonly key: string
+  readonly value: string | Uint8Array
+  /** `line 7`, or `entry 7` of a dump. */
+  readonly where: string
+  /** How long it had left when it was written down. */
+  readonly ttlMs?: number | undefined
+}
+
+export type FileOptions = {
+  /** As TextDecoder names it; default: what the file says, or else UTF-8. */
+  readonly encoding?: string
+}
+
+const LINE_END = /\r\n|\n|\r/
+
+/** Of a dump, which is one JSON text: larger ones have to be divided. */
+const DUMP_CHARS_MAX = 256 * 1024 * 1024
+/** A title, a date or an empty row may stand above the names of a table's columns. */
+const ROWS_ABOVE = 10
+/** A row with the longest key and value in base64 has fewer. */
+const PEEK_CHARS = 2 * 1024 * 1024
+const SEPARATORS = [',', ';', '\t', '|']
+
+export async function* pairsIn(input: Readable, options: FileOptions): AsyncGenerator<Pair> {
+  const text = textOf(input, options)
+  let head = ''
+  let isOver = false
+  while (head.length < PEEK_CHARS && !isOver) {
+    const { done, value } = await text.next()
+    isOver = done === true
+    head += value ?? ''
+  }
+  const all = (async function* () {
+    yield head
+    if (!isOver) yield* text
+  })()
+  const start = head.trimStart()
+  if (start === '') return
+  if (start.startsWith('[') || DUMP.test(start)) {
+    yield* dumped(await wholeOf(all))
+  } else if (start.startsWith('{')) yield* ofLines(all)
+  else yield* ofTable(columnsIn(head, isOver), all)
+}
+
+/** Throws a UsageError where the bytes are none of that encoding. */
+async function* textOf(input: Readable, { encoding }: FileOptions): AsyncGenerator<string> {
+  let decoder: TextDecoder | null = null
+  let begun = Buffer.alloc(0)
+  const decode = (bytes?: Uint8Array): string => {
+    try {
+      return decoder?.decode(bytes, { stream: bytes !== undefined }) ?? ''
+    } catch {
+      const name = decoder?.encoding
+      throw new UsageError(
+        `the file is not in ${name}: name its encoding, such as --encoding windows-1252`,
+      )
+    }
+  }
+  for await (const chunk of input) {
+    const bytes = Buffer.from(chunk)
+    if (decoder !== null) {
+      yield decode(bytes)
+      continue
+    }
+    begun = Buffer.concat([begun, bytes])
+    if (begun.length < 4) continue
+    decoder = decoderFor(encoding ?? encodingIn(begun))
+    yield decode(begun)
+  }
+  if (decoder === null) {
+    decoder = decoderFor(encoding ?? encodingIn(begun))
+    yield decode(begun)
+  }
+  yield decode()
+}
+
+function decoderFor(encoding: string): TextDecoder {
+  try {
+    return new TextDecoder(encoding, { fatal: true })
+  } catch {
+    throw new UsageError(`--encoding: nobody knows "${encoding}"`)
+  }
+}
+
+/** By its mark; without one, ASCII in UTF-16 has every other byte 0. */
+function encodingIn([first, second]: Buffer): string {
+  if (first === 0xff && second === 0xfe) return 'utf-16le'
+  if (first === 0xfe && second === 0xff) return 'utf-16be'
+  if (second === 0) return 'utf-16le'
+  return first === 0 ? 'utf-16be' : 'utf-8'
+}
+
+/** How what `etcdctl get -w json` prints begins, or any JSON that is laid out. */
+const DUMP = /^\{\s*(\r|\n|"(header|kvs|more|count)")/
+
+function parsed(text: string): unknown {
+  try {
+    return JSON.parse(text)
+  } catch {
+    return undefined
+  }
+}
+
+async function wholeOf(text: AsyncIterable<string>): Promise<string> {
+  const parts: string[] = []
+  let length = 0
+  for await (const part of text) {
+    parts.push(part)
+    length += part.length
+    if (length > DUMP_CHARS_MAX) {
+      throw new UsageError(`a dump has at most ${DUMP_CHARS_MAX} characters: export it in parts`)
+    }
+  }
+  return parts.join('')
+}
+
+/** `etcdctl get -w json`, `consul kv export`, or what `export` writes as one list. */
+function* dumped(text: string): Generator<Pair> {
+  const found = parsed(text)
+  if (found === undefined) throw new UsageError('the file begins as JSON, and is none')
+  const isOfEtcd = isRecord(found) && (Array.isArray(found.kvs) || found.header !== undefined)
+  const entries = isOfEtcd ? (found.kvs ?? []) : found
+  if (!Array.isArray(entries)) {
+    throw new UsageError('the file is no dump of etcd or Consul, and no lines of {"key", "value"}')
+  }
+  for (const [index, entry] of entries.entries()) {
+    const where = `entry ${index + 1}`
+    if (!isRecord(entry) || typeof entry.key !== 'string')
+      throw new UsageError(`${where} has no "key"`)
+    if (!isOfEtcd && !('flags' in entry)) {
+      yield { key: entry.key, value: shownValue(entry, where), where }
+      continue
+    }
+    const value = Buffer.from(typeof entry.value === 'string' ? entry.value : '', 'base64')
+    const key = isOfEtcd ? utf8(Buffer.from(entry.key, 'base64'), where) : entry.key
+    yield { key, value, where }
+  }
+}
+
+function utf8(bytes: Buffer, where: string): string {
+  try {
+    return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes)
+  } catch {
+    throw new UsageError(`${where}: its key is not UTF-8, as keys are to be`)
+  }
+}
+
+async function* ofLines(text: AsyncIterable<string>): AsyncGenerator<Pair> {
+  let number = 0
+  let rest = ''
+  for await (const part of text) {
+    const text = rest + part
+    // The second half of an end may come with the next part.
+    const whole = text.endsWith('\r') ? text.slice(0, -1) : text
+    const lines = whole.split(LINE_END)
+    rest = (lines.pop() ?? '') + text.slice(whole.length)
+    for (const line of lines) {
+      number += 1
+      if (line.trim() !== '') yield ofLine(line, `line ${number}`)
+    }
+  }
+  if (rest.trim() !== '') yield ofLine(rest, `line ${number + 1}`)
+}
+
+function ofLine(line: string, where: string): Pair {
+  const found = parsed(line)
+  if (found === undefined) {
+    throw new UsageError(`${where} is no JSON: each is to be {"key": "…", "value": "…"}`)
+  }
+  if (!isRecord(found) || typeof found.key !== 'string') {
+    throw new UsageError(`${where} has no "key"`)
+  }
+  const { key, ttl } = found
+  if (ttl === undefined) return { key, value: shownValue(found, where), where }
+  if (typeof ttl !== 'number' || ttl <= 0) throw new UsageError(`${where}: "ttl" is to be seconds`)
+  return { key, value: shownValue(found, where), where, ttlMs: ttl * 1000 }
+}
+
+function shownValue({ value, base64 }: Readonly<Record<string, unknown>>, where: string) {
+  if (typeof value === 'string') return value
+  if (typeof base64 === 'string') return Buffer.from(base64, 'base64')
+  throw new UsageError(`${where} has neither a "value", a text, nor "base64"`)
+}
+
+const LOOSE = {
+  relax_column_count: true,
+  skip_empty_lines: true,
+  record_delimiter: ['\r\n', '\n', '\r'],
+}
+
+type Columns = {
+  readonly separator: string
+  readonly key: number
+  readonly value: number
+  readonly isBase64: boolean
+  /** Rows that are no data. */
+  readonly above: number
+}
+
+async function* ofTable(columns: Columns, text: AsyncIterable<string>): AsyncGenerator<Pair> {
+  const { separator: delimiter, key, value, isBase64, above } = columns
+  const rows = Readable.from(text).pipe(parse({ ...LOOSE, delimiter, info: true }))
+  let number = 0
+  try {
+    for await (const { record, info } of rows) {
+      number += 1
+      if (number <= above || record.every((field: string) => field.trim() === '')) continue
+      const where = `line ${info.lines}`
+      const found = { key: record[key], value: record[value] }
+      if (found.key === undefined || found.value === undefined) {
+        throw new UsageError(`${where} has ${record.length} columns, and no key with a value`)
+      }
+      const own = isBase64 ? Buffer.from(found.value, 'base64') : found.value
+      yield { key: found.key, value: own, where }
+    }
+  } catch (error) {
+    if (error instanceof UsageError || !(error instanceof Error)) throw error
+    throw new UsageError(`the table cannot be read: ${error.message}`)
+  }
+}
+
+/** By the names of its columns, in whatever order; without names there are to be two of them. */
+function columnsIn(head: string, isWhole: boolean): Columns {
+  for (const separator of SEPARATORS) {
+    const rows = rowsAbove(head, isWhole, separator)
+    for (const [above, row] of rows.entries()) {
+      const names = row.map(name => name.trim().toLowerCase())
+      const value = names.findIndex(name => name === 'value' || name === 'base64')
+      const key = names.indexOf('key')
+      if (key >= 0 && value >= 0) {
+        return { separator, key, value, isBase64: names[value] === 'base64', above: above + 1 }
+      }
+    }
+  }
+  const plain = SEPARATORS.filter(separator => {
+    const rows = rowsAbove(head, isWhole, separator)
+    return rows.length > 0 && rows.every(({ length }) => length === 2)
+  })
+  const [separator] = plain
+  if (separator !== undefined && plain.length === 1) {
+    return { separator, key: 0, value: 1, isBase64: false, above: 0 }
+  }
+  throw new UsageError(
+    'the file is no table with columns "key" and "value": name them in its first row',
+  )
+}
+
+/** The first ones. A head that is not the whole file may end within a row, which is left out. */
+function rowsAbove(head: string, isWhole: boolean, delimiter: string): readonly string[][] {
+  const rows: string[][] = []
+  const take = (row: string[]) => {
+    rows.push(row)
+    return null
+  }
+  try {
+    parseNow(head, { ...LOOSE, delimiter, to: ROWS_ABOVE, on_record: take })
+  } catch {
+    // The rest is cut off within quotes; or there is a quote where this separator has none.
+    return isWhole ? [] : rows
+  }
+  return isWhole || rows.length === ROWS_ABOVE ? rows : rows.slice(0, -1)
+}

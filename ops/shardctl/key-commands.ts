@@ -1,0 +1,128 @@
+// Declares shardctl's commands on keys.
+
+import type { Command } from 'commander'
+import * as keys from './keys.ts'
+import * as lists from './lists.ts'
+import { lock } from './lock.ts'
+import { type Run, type Session, UsageError } from './session.ts'
+import { watch } from './watch.ts'
+
+export function addKeyCommands(program: Command, run: Run): void {
+  addSingle(program, run)
+  addCommon(program, run)
+  addLists(program, run)
+}
+
+/** On one key. */
+function addSingle(program: Command, run: Run): void {
+  program
+    .command('get <key>')
+    .description('the value of a key, as raw bytes')
+    .option('--stale', 'from any replica, without asking a quorum')
+    .action(
+      run((session, key: string, flags: { stale?: boolean }) => keys.get(session, key, flags)),
+    )
+
+  withConditions(program.command('put <key> <value>').description('set a key'))
+    .option('--ttl <time>', 'delete it after so long: seconds, or 30min')
+    .action(
+      run((session, key: string, value: string, flags: keys.ConditionFlags & { ttl?: string }) =>
+        keys.put(session, key, value, flags),
+      ),
+    )
+
+  program
+    .command('touch <key> <ttl>')
+    .description('let a key live for so long from now')
+    .action(run((session, key: string, ttl: string) => keys.touch(session, key, ttl)))
+
+  program
+    .command('add <key> [amount]')
+    .description('add to a whole number, 1 unless said otherwise; prints the new one')
+    .action(
+      run((session, key: string, amount: string | undefined) => keys.add(session, key, amount)),
+    )
+
+  withConditions(
+    program.command('del [key]').description('delete a key, or all that begin with --prefix'),
+  )
+    .option('--prefix <text>', 'all keys that begin so')
+    .option('--yes', 'with --prefix: do not ask')
+    .action(run((session, key: string | undefined, flags: DeleteFlags) => del(session, key, flags)))
+
+  program
+    .command('puthash <key> <value>')
+    .description('set a key to the hash of its value and this one; prints the previous value')
+    .action(run((session, key: string, value: string) => keys.putHash(session, key, value)))
+}
+
+/** On what several programs share. */
+function addCommon(program: Command, run: Run): void {
+  program
+    .command('atomic <change>')
+    .description(
+      'several keys at once, or none: { "checks": [{ key, version }], "ops": [{ op, key, … }] }',
+    )
+    .action(run((session, change: string) => keys.atomic(session, change)))
+
+  program
+    .command('lock <name> <command...>')
+    .description('run a command while nobody else holds this lock, a key')
+    .option('--ttl <time>', 'it is free again so long after its holder was heard last', '10')
+    .option('--wait <time>', 'give up after so long; default: never')
+    .action(
+      run((session, name: string, command: string[], flags: { ttl: string; wait?: string }) =>
+        lock(session, name, command, flags),
+      ),
+    )
+}
+
+function addLists(program: Command, run: Run): void {
+  program
+    .command('list [prefix]')
+    .description('keys in the order of their bytes, all or those that begin so')
+    .option('--count', 'only how many there are')
+    .action(
+      run((session, prefix: string | undefined, flags: { count?: boolean }) =>
+        lists.list(session, prefix, flags),
+      ),
+    )
+
+  program
+    .command('watch [prefix]')
+    .description('keys that begin so, and then each of their changes, until it is ended')
+    .option('--after <cursor>', 'where an earlier one ended; --json prints it')
+    .action(run((session, prefix: string | undefined, flags) => watch(session, prefix, flags)))
+
+  program
+    .command('export [prefix]')
+    .description('keys with their values, as lines of JSON')
+    .action(run((session, prefix: string | undefined) => lists.exportKeys(session, prefix)))
+
+  program
+    .command('import <file>')
+    .description(
+      'sets the keys of such lines, of a table with the columns key and value, or of a dump of etcd or Consul; - for standard input',
+    )
+    .option('--encoding <name>', 'of a file that does not say it, such as windows-1252')
+    .option('--prefix <text>', 'put before each key')
+    .action(run((session, file: string, flags) => lists.importKeys(session, file, flags)))
+}
+
+function withConditions(command: Command): Command {
+  return command
+    .option('--if-version <n>', 'only over this version')
+    .option('--if-absent', 'only if there is no such key')
+    .option('--if-present', 'only if there is one')
+}
+
+type DeleteFlags = keys.ConditionFlags & { readonly prefix?: string; readonly yes?: boolean }
+
+function del(session: Session, key: string | undefined, flags: DeleteFlags): Promise<number> {
+  const { prefix, yes = false, ...conditions } = flags
+  if (key !== undefined && prefix === undefined) return keys.del(session, key, conditions)
+  if (key !== undefined || prefix === undefined || Object.keys(conditions).length > 0) {
+    throw new UsageError('del takes a key, or --prefix alone')
+  }
+  return lists.deleteKeys(session, prefix, { yes })
+}

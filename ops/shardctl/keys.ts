@@ -1,0 +1,173 @@
+// shardctl's commands on keys.
+
+import { isUtf8 } from 'node:buffer'
+import { fstatSync } from 'node:fs'
+import { SECOND } from '../../server/base/duration.ts'
+import { isRecord } from '../../server/base/json.ts'
+import { VALUE_BYTES_MAX } from '../../server/base/limits.ts'
+import {
+  type AtomicOperation,
+  type Check,
+  ShardglassError,
+  type WriteCondition,
+} from '../../server/client/clerk.ts'
+import { escaped } from '../log.ts'
+import { CODE, microsOf, type Session, say, show, UsageError, wholeNumber } from './session.ts'
+
+export type ConditionFlags = {
+  readonly ifVersion?: string
+  readonly ifAbsent?: boolean
+  readonly ifPresent?: boolean
+}
+
+/** Raw bytes to standard output; a terminal gets a newline after them. */
+export async function get(
+  session: Session,
+  key: string,
+  flags: { stale?: boolean },
+): Promise<number> {
+  const consistency = flags.stale === true ? 'stale' : 'linearizable'
+  const entry = await session.clerk.get(key, { consistency })
+  if (entry === null) return absent(session, key)
+  if (session.isJson) show(session, { key, version: entry.version, ...jsonValue(entry.value) }, '')
+  else process.stdout.write(entry.value)
+  if (!session.isJson && process.stdout.isTTY) process.stdout.write('\n')
+  return CODE.ok
+}
+
+export async function put(
+  session: Session,
+  key: string,
+  value: string,
+  { ttl, ...flags }: ConditionFlags & { readonly ttl?: string },
+): Promise<number> {
+  const life = ttl === undefined ? {} : { ttlMs: ttlMsOf(ttl, '--ttl') }
+  const options = { ...conditionOf(flags), ...life }
+  const { version } = await session.clerk.put(key, await readValue(value), options)
+  show(session, { key, version }, `version ${version}`)
+  return CODE.ok
+}
+
+export async function touch(session: Session, key: string, ttl: string): Promise<number> {
+  const wasThere = await session.clerk.touch(key, ttlMsOf(ttl, 'TTL'))
+  if (!wasThere) return absent(session, key)
+  show(session, { key, touched: true }, 'done')
+  return CODE.ok
+}
+
+export async function add(
+  session: Session,
+  key: string,
+  amount: string | undefined,
+): Promise<number> {
+  const by = amount === undefined ? 1 : wholeNumber(amount, 'AMOUNT', Number.MIN_SAFE_INTEGER)
+  const { value, version } = await session.clerk.add(key, by)
+  show(session, { key, version, value }, String(value))
+  return CODE.ok
+}
+
+/** `{ checks, ops }` as `POST /v1/atomic` takes them: from an argument, or from standard input. */
+export async function atomic(session: Session, text: string): Promise<number> {
+  const body = (await readValue(text)).toString()
+  const { checks = [], ops = [], ...others } = changeOf(body)
+  const [other] = Object.keys(others)
+  if (other !== undefined) throw new UsageError(`there is no "${other}", only "checks" and "ops"`)
+  const result = await session.clerk.atomic(checks, ops.map(operationOf))
+  if (result.isDone) {
+    show(session, result, 'done')
+    return CODE.ok
+  }
+  const { key, version } = result
+  const is = version === 0 ? 'is absent' : `has version ${version}`
+  show(session, result, `nothing was changed: ${escaped(key)} ${is}`)
+  return CODE.notMet
+}
+
+type Asked = {
+  readonly checks?: readonly Check[]
+  readonly ops?: readonly (AtomicOperation & { readonly ttl?: number })[]
+}
+
+function changeOf(text: string): Asked {
+  try {
+    const found: unknown = JSON.parse(text)
+    if (isRecord(found)) return found
+  } catch {
+    // Said below.
+  }
+  throw new UsageError(
+    'the change is to be JSON: { "checks": [{ key, version }], "ops": [{ op, key, … }] }',
+  )
+}
+
+/** A life is told in seconds there, and in ms to the library. */
+function operationOf({ ttl, ...operation }: AtomicOperation & { readonly ttl?: number }) {
+  return ttl === undefined ? operation : { ...operation, ttlMs: ttl * 1000 }
+}
+
+/** Seconds, or a duration. */
+export function ttlMsOf(text: string, what: string): number {
+  return Math.ceil(microsOf(text, SECOND, `${what} is to be seconds`) / 1000)
+}
+
+export async function putHash(session: Session, key: string, value: string): Promise<number> {
+  const { previous, version } = await session.clerk.putHash(key, await readValue(value))
+  if (session.isJson) show(session, { key, version, previous: jsonValue(previous) }, '')
+  else process.stdout.write(previous)
+  if (!session.isJson && process.stdout.isTTY) process.stdout.write('\n')
+  return CODE.ok
+}
+
+export async function del(session: Session, key: string, flags: ConditionFlags): Promise<number> {
+  const wasThere = await session.clerk.delete(key, conditionOf(flags))
+  if (!wasThere) return absent(session, key)
+  show(session, { key, deleted: true }, 'deleted')
+  return CODE.ok
+}
+
+function absent(session: Session, key: string): number {
+  if (session.isJson) show(session, { key, value: null }, '')
+  else say('shardctl: no such key')
+  return CODE.notMet
+}
+
+async function readValue(argument: string): Promise<Buffer> {
+  const value = argument === '-' ? await readInput() : Buffer.from(argument, 'utf8')
+  if (value.length <= VALUE_BYTES_MAX) return value
+  // As the cluster would say it after the whole of it had been sent.
+  const detail = `a value has at most ${VALUE_BYTES_MAX} bytes, and this one has more`
+  throw new ShardglassError({ code: 'too-large', detail, outcome: 'not_applied', status: 413 })
+}
+
+/** Standard input, as far as a value may go and one byte more. */
+async function readInput(): Promise<Buffer> {
+  // Node reads a folder as nothing at all.
+  if (fstatSync(0).isDirectory()) throw new UsageError('standard input is a folder, not a file')
+  const chunks: Buffer[] = []
+  let length = 0
+  try {
+    for await (const chunk of process.stdin) {
+      chunks.push(Buffer.from(chunk))
+      length += chunk.length
+      if (length > VALUE_BYTES_MAX) break
+    }
+  } catch (error) {
+    const reason = error instanceof Error ? error.message : String(error)
+    throw new UsageError(`standard input cannot be read: ${reason}`)
+  }
+  return Buffer.concat(chunks)
+}
+
+export function jsonValue(value: Buffer): { value: string } | { base64: string } {
+  return isUtf8(value) ? { value: value.toString('utf8') } : { base64: value.toString('base64') }
+}
+
+function conditionOf(flags: ConditionFlags): { condition?: WriteCondition } {
+  const { ifVersion, ifAbsent, ifPresent } = flags
+  const given = [ifVersion !== undefined, ifAbsent === true, ifPresent === true].filter(Boolean)
+  if (given.length > 1) throw new UsageError('only one of the conditions can be given')
+  if (ifAbsent === true) return { condition: { ifAbsent } }
+  if (ifPresent === true) return { condition: { ifPresent } }
+  if (ifVersion === undefined) return {}
+  return { condition: { ifVersion: wholeNumber(ifVersion, '--if-version') } }
+}

@@ -1,0 +1,119 @@
+// `shardctl recover`: the majority of a group's disks is lost for good. Says what there is left, and what may be missing;
+// with --yes one replica goes on with it.
+
+import { setTimeout as sleep } from 'node:timers/promises'
+import { isRecord } from '../../server/base/json.ts'
+import { Connections } from '../../server/client/connections.ts'
+import { readProblem } from '../../server/client/problem.ts'
+import { columns, type NodeView, nodeViews } from '../cluster-view.ts'
+import { CODE, type Session, say, show, UsageError } from './session.ts'
+
+export type RecoverFlags = { readonly from?: string; readonly yes?: boolean }
+
+type Survivor = {
+  readonly url: string
+  readonly replica: number
+  readonly decided: number
+  readonly accepted: number
+  readonly formation: string
+  readonly voters: number
+}
+
+const ATTEMPT_MS = 2_000
+const POLL_MS = 100
+const PATIENCE_MS = 30_000
+
+export async function recover(session: Session, gid: string, flags: RecoverFlags): Promise<number> {
+  const places = (await session.shardmasters.members())[gid]
+  if (places === undefined) throw new UsageError(`there is no group ${gid}`)
+  const views = await nodeViews(places.filter(Boolean), session.token)
+  const left = survivorsIn(views)
+  const chosen = choose(left, flags.from)
+  const missing = chosen.voters - left.length
+  if (left.length * 2 > chosen.voters) {
+    throw new UsageError(
+      `${left.length} of ${chosen.voters} replicas answer: nothing is lost, they elect a leader`,
+    )
+  }
+  show(session, { chosen, left }, textOf(gid, { chosen, left, missing }))
+  if (flags.yes !== true) return CODE.usage
+  await begin(session, chosen)
+  const isBack = await serves(session, chosen.url)
+  if (!isBack) {
+    if (!session.isJson) say(`shardctl: ${chosen.url} does not lead yet: is it started again?`)
+    return CODE.unavailable
+  }
+  // From here on the group knows whom it is to have: new disks get their votes.
+  const reason = `recovered from ${gid}/${chosen.replica}: ${missing} of ${chosen.voters} were lost`
+  await session.shardmasters.address(Number(gid), places, { reason })
+  if (!session.isJson) say(`group ${gid} serves again: start its other replicas with empty folders`)
+  return CODE.ok
+}
+
+function survivorsIn(views: readonly NodeView[]): readonly Survivor[] {
+  return views.flatMap(({ url, status }) => {
+    const { slots, log, members } = status ?? {}
+    const isVoter =
+      Array.isArray(members) && !['stranger', 'forming'].includes(String(status?.role))
+    if (!isVoter || !isRecord(slots) || !isRecord(log)) return []
+    const decided = Number(slots.decided)
+    const accepted = Math.max(decided, Number(slots.first) + Number(log.entries) - 1)
+    const replica = Number(status?.replica)
+    const formation = String(status?.formation)
+    return [{ url, replica, decided, accepted, formation, voters: members.length }]
+  })
+}
+
+/** The one that has most, unless another is named. */
+function choose(left: readonly Survivor[], from: string | undefined): Survivor {
+  const [most] = [...left].sort((one, other) => other.accepted - one.accepted)
+  const chosen = from === undefined ? most : left.find(({ replica }) => String(replica) === from)
+  if (chosen !== undefined) return chosen
+  throw new UsageError(
+    from === undefined ? 'none of its replicas answers' : `replica ${from} does not answer`,
+  )
+}
+
+function textOf(
+  gid: string,
+  {
+    chosen,
+    left,
+    missing,
+  }: { chosen: Survivor; left: readonly Survivor[]; readonly missing: number },
+): string {
+  const rows = left.map(({ replica, url, decided, accepted }) => {
+    return [`${gid}/${replica}`, url, String(decided), String(accepted)]
+  })
+  return [
+    columns([['REPLICA', 'ADDRESS', 'DECIDED', 'ACCEPTED'], ...rows]),
+    `${missing} of ${chosen.voters} replicas of group ${gid} do not answer. If their disks exist, start them instead: nothing is lost then.`,
+    `Otherwise ${gid}/${chosen.replica} can go on alone, with all that it accepted, up to slot ${chosen.accepted}. What was acknowledged behind that is lost, and what others kept of it is set aside when they come back.`,
+    'To do so: the same command with --yes',
+  ].join('\n')
+}
+
+async function begin({ token }: Session, { url, formation }: Survivor): Promise<void> {
+  const connections = new Connections({ perNode: 1 })
+  const path = `/v1/recover?formation=${encodeURIComponent(formation)}`
+  const headers = { authorization: `Bearer ${token}` }
+  const answer = await connections.exchange(
+    url,
+    { method: 'POST', path, headers },
+    { timeoutMs: ATTEMPT_MS },
+  )
+  await connections.close()
+  if (answer.type === 'failed') throw new UsageError(`${url} does not answer`)
+  if (answer.status !== 200) throw new UsageError(readProblem(answer.status, answer.body).detail)
+}
+
+async function serves({ token }: Session, url: string): Promise<boolean> {
+  const deadline = performance.now() + PATIENCE_MS
+  while (performance.now() < deadline) {
+    await sleep(POLL_MS)
+    const [view] = await nodeViews([url], token)
+    const isAlone = Array.isArray(view?.status?.members) && view.status.members.length === 1
+    if (view?.status?.role === 'leader' && isAlone) return true
+  }
+  return false
+}

@@ -1,0 +1,196 @@
+// What every shardctl command needs: where the cluster is, the token, how to print, and which exit
+// code an outcome has.
+
+import { microsIn, SECOND } from '../../server/base/duration.ts'
+import { Clerk, ShardglassError, ShardmasterClient } from '../../server/client/clerk.ts'
+import { type LocalCluster, localCluster } from '../local.ts'
+import { escaped } from '../log.ts'
+import { isCode, readSecret } from '../secrets.ts'
+
+/** Exit codes, as `--help` tells them. */
+export const CODE = {
+  ok: 0,
+  /** The key is absent, or a condition does not hold. */
+  notMet: 1,
+  usage: 2,
+  /** No answer, or one that leaves open whether the change happens. */
+  unavailable: 3,
+  /** The cluster understood and refused: token, conflict, unknown group. */
+  refused: 4,
+  /** All was done, but its result could not be written: a full disk. */
+  unwritten: 5,
+} as const
+
+export type GlobalOptions = {
+  readonly shardmasters?: string
+  readonly endpoints?: string
+  readonly archive?: string
+  readonly token?: string
+  readonly tokenFile?: string
+  readonly traceparent?: string
+  readonly timeout: string
+  readonly json?: boolean
+}
+
+/** A mistake in how the command was called. */
+export class UsageError extends Error {
+  override readonly name = 'UsageError'
+}
+
+export type Session = {
+  readonly clerk: Clerk
+  readonly shardmasters: ShardmasterClient
+  readonly token: string
+  readonly timeoutMs: number
+  readonly isJson: boolean
+  /** Base URL of the trace archive; nobody has asked there yet. */
+  readonly archiveUrl: string
+  readonly givenMasters: readonly string[]
+  /** Other nodes that are known without asking anybody. */
+  readonly knownNodes: readonly string[]
+  close(): Promise<void>
+}
+
+/** Makes an action for commander of a command's work. */
+export type Run = <Parts extends readonly unknown[]>(
+  work: (session: Session, ...parts: Parts) => Promise<number>,
+) => (...parts: Parts) => Promise<void>
+
+/** Opens nothing yet: connections are made when a command needs them. */
+export function openSession(options: GlobalOptions): Session {
+  const local = localCluster()
+  const endpoints = listOf(options.endpoints, '--endpoints')
+  const given = listOf(options.shardmasters, '--shardmasters')
+  const shardmasters = given ?? local.shardmasters
+  const token = tokenOf(options, local)
+  const timeoutMs = timeoutOf(options.timeout)
+  const trace = traceOf(options.traceparent)
+  const usesEndpoints = endpoints !== null && given === null
+  const clerk = new Clerk({
+    ...trace,
+    token,
+    timeoutMs,
+    ...(usesEndpoints ? { endpoints } : { shardmasters }),
+  })
+  const masters = new ShardmasterClient({ ...trace, shardmasters, token, timeoutMs })
+  const isLocal = given === null && endpoints === null
+  const localNodes = isLocal ? local.nodes.map(({ url }) => url) : []
+  const others = [...(endpoints ?? []), ...localNodes].filter(url => !shardmasters.includes(url))
+  return {
+    clerk,
+    shardmasters: masters,
+    token,
+    timeoutMs,
+    isJson: options.json === true,
+    archiveUrl: listOf(options.archive, '--archive')?.[0] ?? local.archive.url,
+    givenMasters: shardmasters,
+    knownNodes: others,
+    close: async () => {
+      await Promise.all([clerk.close(), masters.close()])
+    },
+  }
+}
+
+/** One line of text, or the value as JSON under `--json`. */
+export function show(session: Session, value: unknown, text: string): void {
+  process.stdout.write(`${session.isJson ? JSON.stringify(value) : text}\n`)
+}
+
+/** For people who watch: never on standard output, which belongs to the result. */
+export function say(text: string): void {
+  process.stderr.write(`${text}\n`)
+}
+
+/** Prints what went wrong and gives the exit code for it. */
+export function reportFailure(error: unknown, isJson: boolean): number {
+  if (!(error instanceof ShardglassError)) {
+    // RangeError, TypeError: the library's own words for what it cannot take.
+    const isUsage = [UsageError, RangeError, TypeError].some(kind => error instanceof kind)
+    const detail = error instanceof Error ? error.message : String(error)
+    sayFailure({ code: isUsage ? 'usage' : 'failed', detail }, isJson)
+    return isUsage ? CODE.usage : CODE.unavailable
+  }
+  const { code, outcome, detail, status } = error
+  if (isJson) say(JSON.stringify({ code, outcome, status, detail }))
+  else say(`shardctl: ${code}: ${escaped(detail)}${outcome === 'unknown' ? UNKNOWN : ''}`)
+  if (outcome === 'unknown') return CODE.unavailable
+  if (code === 'condition-failed' || code === 'no-such-key') return CODE.notMet
+  if (status !== null && status >= 400 && status < 500 && status !== 429) {
+    return status === 421 ? CODE.unavailable : CODE.refused
+  }
+  return status === null && code === 'bad-request' ? CODE.usage : CODE.unavailable
+}
+
+/** Of what never reached a node. */
+export function sayFailure(
+  { code, detail }: { readonly code: string; readonly detail: string },
+  isJson: boolean,
+): void {
+  if (!isJson) return say(`shardctl: ${escaped(detail)}`)
+  say(JSON.stringify({ code, outcome: 'not_applied', status: null, detail }))
+}
+
+const UNKNOWN = ' (it may take effect yet: look before you repeat it)'
+
+export function wholeNumber(text: string, what: string, least = 0): number {
+  const number = Number(text)
+  if (/^-?\d{1,16}$/.test(text) && Number.isSafeInteger(number) && number >= least) return number
+  throw new UsageError(`${what} is to be a whole number from ${least} on, not "${text}"`)
+}
+
+/** A number in `unit`s of µs, or a duration as people write it, such as `1.5 s`. */
+export function microsOf(text: string, unit: number, what: string): number {
+  const found = microsIn(text, unit)
+  if (found !== null) return found
+  throw new UsageError(`${what}, or a duration such as 1.5s or 2min, not "${text}"`)
+}
+
+const TIMEOUT_SECONDS_MAX = 3_600
+
+function timeoutOf(text: string): number {
+  const wanted = `--timeout is to be seconds from 0 to ${TIMEOUT_SECONDS_MAX}`
+  const micros = microsOf(text, SECOND, wanted)
+  if (micros > 0 && micros <= TIMEOUT_SECONDS_MAX * SECOND) return micros / 1e3
+  throw new UsageError(`${wanted}, not "${text}"`)
+}
+
+function listOf(text: string | undefined, flag: string): readonly string[] | null {
+  if (text === undefined || text.trim() === '') return null
+  const urls = text.split(',').map(url => url.trim().replace(/\/+$/, ''))
+  const bad = urls.find(url => !/^https?:$/.test(URL.canParse(url) ? new URL(url).protocol : ''))
+  if (bad === undefined) return urls
+  throw new UsageError(`${flag} is to be http(s) addresses with commas between, not "${bad}"`)
+}
+
+function tokenOf(options: GlobalOptions, local: LocalCluster): string {
+  if (options.token !== undefined) return sendable(options.token, '--token (or SHARDGLASS_TOKEN)')
+  const path = options.tokenFile ?? local.files.adminToken
+  try {
+    return sendable(readSecret(path), path)
+  } catch (error) {
+    if (error instanceof UsageError) throw error
+    if (!isCode(error, 'ENOENT')) throw new UsageError(error instanceof Error ? error.message : '')
+    const hint = 'give --token or --token-file, or run it in the folder of a local cluster'
+    throw new UsageError(`no token: ${path} does not exist; ${hint}`)
+  }
+}
+
+/**
+ * A token without what editors and shells put around it: line ends, a byte-order mark. What no header
+ * can carry would look like a cluster that does not answer. (trim knows the mark as a space.)
+ */
+function sendable(text: string, source: string): string {
+  const token = text.trim()
+  if (token === '') throw new UsageError(`${source} is empty: it is to be a bearer token`)
+  if (/^[\x20-\x7e]+$/.test(token)) return token
+  const hint = 'one line of letters, digits and -._~+/= in UTF-8'
+  throw new UsageError(`${source} has characters that no token has: it is to be ${hint}`)
+}
+
+const TRACE_PARENT = /^[\da-f]{2}-[\da-f]{32}-[\da-f]{16}-[\da-f]{2}(?:-.*)?$/
+
+/** As W3C wants it: what is none is ignored, since it may come from anywhere in the environment. */
+function traceOf(text: string | undefined): { readonly traceParent?: string } {
+  const traceParent = text?.trim() ?? ''
+  return TRACE_PARENT.test(traceParent) ? { traceParent } : {}
+}

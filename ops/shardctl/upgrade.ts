@@ -1,0 +1,89 @@
+// shardctl's commands on upgrades: how far one is, and the word that ends it.
+
+import { setTimeout as sleep } from 'node:timers/promises'
+import { ShardglassError } from '../../server/client/clerk.ts'
+import { isFinished, type UpgradeState } from '../../server/client/upgrade-state.ts'
+import type { NodeView } from '../cluster-view.ts'
+import {
+  NO_WAY_BACK,
+  nextLines,
+  oldLeader,
+  progressText,
+  upgradeText,
+  waitingLines,
+} from '../upgrade-text.ts'
+import { allNodes } from './config.ts'
+import { CODE, microsOf, type Session, say, sayFailure, show, UsageError } from './session.ts'
+
+export type FinishFlags = { readonly without?: readonly string[]; readonly waitSeconds: string }
+
+const POLL_MS = 500
+
+export async function upgrade(session: Session): Promise<number> {
+  const { state, views } = await look(session)
+  show(session, state, upgradeText(state, views))
+  return CODE.ok
+}
+
+export async function finish(session: Session, flags: FinishFlags): Promise<number> {
+  const waitMs = microsOf(flags.waitSeconds, 1e6, '--wait-seconds is to be seconds') / 1e3
+  const without = (flags.without ?? []).flatMap(names => names.split(',')).map(replicaName)
+  const { state, views } = await look(session)
+  if (isFinished(state)) {
+    show(session, state, `the cluster goes by rules ${state.rules} already: nothing is to be done`)
+    return CODE.ok
+  }
+  const missing = state.waitsFor.filter(name => !without.includes(name))
+  if (missing.length > 0 && state.rules < state.newest) {
+    const detail = waitingLines(missing, state.newest, views).join('; ')
+    sayFailure({ code: 'conflict', detail }, session.isJson)
+    return CODE.refused
+  }
+  const isBegun = state.rules === state.newest && without.length === 0
+  if (isBegun) return untilFinished(session, state, waitMs)
+  if (!session.isJson) say(`rules ${state.newest} begin: ${NO_WAY_BACK}`)
+  return untilFinished(session, await session.shardmasters.finishUpgrade(without), waitMs)
+}
+
+async function untilFinished(
+  session: Session,
+  begun: UpgradeState,
+  waitMs: number,
+): Promise<number> {
+  const deadline = performance.now() + waitMs
+  let state = begun
+  let said = ''
+  while (!isFinished(state) && performance.now() < deadline) {
+    const text = progressText(state)
+    if (text !== said && !session.isJson) say(text)
+    said = text
+    await sleep(POLL_MS)
+    state = await session.shardmasters.upgrade()
+  }
+  if (isFinished(state)) {
+    show(session, state, `all groups go by rules ${state.newest}: the upgrade is finished`)
+    return CODE.ok
+  }
+  const { views } = await look(session)
+  const next = nextLines(state, views).join('; ')
+  const detail = `the upgrade has begun and goes on, but is not finished in time: ${next}`
+  sayFailure({ code: 'not-finished', detail }, session.isJson)
+  return CODE.unavailable
+}
+
+async function look(
+  session: Session,
+): Promise<{ readonly state: UpgradeState; readonly views: readonly NodeView[] }> {
+  const { views } = await allNodes(session)
+  const old = oldLeader(views)
+  if (old !== null) {
+    const detail = `${old} leads the shardmasters and runs the first release, which knows nothing of upgrades: start this release there`
+    throw new ShardglassError({ code: 'conflict', detail, outcome: 'not_applied', status: 409 })
+  }
+  return { state: await session.shardmasters.upgrade(), views }
+}
+
+function replicaName(text: string): string {
+  if (/^\d{1,10}\/\d$/.test(text)) return text
+  throw new UsageError(`--without is to be GROUP/REPLICA, such as 2/1, not "${text}"`)
+}

@@ -1,0 +1,334 @@
+// The giving side of handoffs, on the group's leader: sends each shard part by part to the group that owns
+// it next, has it frozen when next to nothing is missing there, and released in its own log, then deleted in
+// steps, when the other one's log holds it all. (By the rules of the first release it is frozen before.)
+// What is here is forgotten with the leadership: the next leader asks the receiver how far it is. Every
+// step may be repeated.
+
+import type { Address, Sender } from '../../base/contract.ts'
+import { GIVE_CHANGES_MAX, GIVE_PARTS_MAX } from '../../base/limits.ts'
+import type { MachineContext } from '../../base/machine.ts'
+import type { StoreEntry } from '../../base/store.ts'
+import { type Command, encodeCommand } from '../command.ts'
+import { isData, relativeKey, shardRangeAfter } from '../keyspace.ts'
+import {
+  COPY_END,
+  type CopyPlace,
+  type Pace,
+  type ReceiveResult,
+  type ShardkvMessage,
+  type ShardTotal,
+} from '../message.ts'
+import type { ShardkvReply } from '../reply.ts'
+import { isGiving, type ShardState } from '../shard.ts'
+import type { GroupState } from '../state.ts'
+import type { Changes } from './changes.ts'
+import { readCopyPart } from './copy.ts'
+import { Departures, QUESTION } from './departures.ts'
+import { Sweeps } from './sweeps.ts'
+import { START, Transfer } from './transfer.ts'
+
+type Context = MachineContext<ShardkvReply>
+
+export class Giver {
+  private readonly state: GroupState
+  private readonly changes: Changes
+  private readonly transfers = new Map<number, Transfer>()
+  private readonly departures = new Departures()
+  private readonly sweeps = new Sweeps()
+  /** gid → the replica that took a part last: it leads there, and is asked first. */
+  private readonly takers = new Map<number, number>()
+  private wake = Number.POSITIVE_INFINITY
+  /** How the last shards went over, as a mean; null: none did since this replica leads. */
+  pace: Pace | null = null
+
+  constructor(state: GroupState, changes: Changes) {
+    this.state = state
+    this.changes = changes
+  }
+
+  /** Nothing of it is known to another leader. */
+  clear(): void {
+    this.transfers.clear()
+    this.departures.clear()
+    this.sweeps.clear()
+    this.takers.clear()
+    this.wake = Number.POSITIVE_INFINITY
+  }
+
+  wakeAt(): number {
+    return this.wake
+  }
+
+  progress(): readonly Record<string, number>[] {
+    return [...this.transfers].map(([shard, { config, to, sentKeys, sentBytes }]) => {
+      const { keys, bytes } = this.state.shard(shard)
+      return { shard, config, to, keys, bytes, sentKeys, sentBytes }
+    })
+  }
+
+  /** Its next owner has said that it serves the shard, whatever this group's log knows. */
+  hasArrived(shard: number): boolean {
+    return this.transfers.get(shard)?.hasArrived ?? false
+  }
+
+  /** Starts, repeats and finishes whatever is due. Only on a leader. */
+  tick(context: Context): void {
+    this.wake = Number.POSITIVE_INFINITY
+    this.dropFinished(context)
+    const begun = new Map<string, number>()
+    for (const shard of this.state.moving) {
+      const state = this.state.shard(shard)
+      if (state.phase === 'releasing' || state.phase === 'clearing') this.sweep(shard, context)
+      if (!isGiving(state)) continue
+      const transfer = this.transferOf(shard, begun, context)
+      if (transfer === null || this.isAwaitingLog(shard, transfer, context)) continue
+      this.sendPart(shard, transfer, context)
+    }
+  }
+
+  private dropFinished(context: Context): void {
+    for (const [shard, { config, to: gid, replica }] of this.transfers) {
+      const state = this.state.shard(shard)
+      if (isGiving(state) && state.config === config) continue
+      this.transfers.delete(shard)
+      const isCompared = state.phase === 'releasing' && context.rules.current.servesWhileCopied
+      if (isCompared) this.departures.begin(shard, config, { gid, replica }, context)
+    }
+  }
+
+  /**
+   * Null: others go to the same taker first. They come in the order of their configurations, and no newer one
+   * takes the place of an older: the taker may need that to follow the newer one. `begun`: how many, so far.
+   */
+  private transferOf(shard: number, begun: Map<string, number>, context: Context): Transfer | null {
+    const state = this.state.shard(shard)
+    const { config, gid, phase, copy } = state
+    const { copiesParallel, handoffsParallel } = this.state.settings
+    const isQuick = this.isSentWhole(state) || (phase === 'leaving' && copy === 0)
+    const way = `${gid} ${isQuick}`
+    const count = begun.get(way) ?? 0
+    const known = this.transfers.get(shard)
+    const isFrozen = known !== undefined && phase === 'leaving'
+    if (count >= (isQuick ? handoffsParallel : copiesParallel) && !isFrozen) {
+      this.transfers.delete(shard)
+      return null
+    }
+    begun.set(way, count + 1)
+    if (known !== undefined) return known
+    const of = { config, to: gid, replica: this.takers.get(gid) ?? 0 }
+    const transfer = new Transfer(of, context.now.micros)
+    this.transfers.set(shard, transfer)
+    return transfer
+  }
+
+  /** A step that goes through the log is proposed once, and nothing is sent until it was applied. */
+  private isAwaitingLog(shard: number, transfer: Transfer, context: Context): boolean {
+    const state = this.state.shard(shard)
+    const { phase, config, copy } = state
+    if (transfer.proposed === 'release') return true
+    if (copy !== transfer.copy) transfer.beginAnew(copy)
+    if (phase === 'leaving' && copy === 0) return false // it was frozen first
+    if (this.isSentWhole(state)) {
+      if (!transfer.isAwaited) return false
+      return this.propose(transfer, 'give', { type: 'give', config, shard, copy: 0 }, context)
+    }
+    const count = this.changes.countOf(shard, copy)
+    if (phase === 'serving' || count === null) {
+      return this.propose(transfer, 'copy', { type: 'copy', config, shard }, context)
+    }
+    if (phase === 'leaving') return false
+    const isNearlyWhole = count - transfer.place.upTo <= GIVE_CHANGES_MAX
+    const isAtEnd = transfer.place.cursor === COPY_END && transfer.sentAt === null
+    if (!isAtEnd || !(isNearlyWhole || transfer.partsAtEnd >= GIVE_PARTS_MAX)) return false
+    return this.propose(transfer, 'give', { type: 'give', config, shard, copy }, context)
+  }
+
+  private isSentWhole({ phase, bytes }: ShardState): boolean {
+    return phase === 'serving' && bytes < this.state.settings.wholeShardBytes
+  }
+
+  private propose(
+    transfer: Transfer,
+    step: Exclude<Transfer['proposed'], null>,
+    command: Command,
+    context: Context,
+  ): true {
+    if (transfer.proposed === step) return true
+    if (context.propose(encodeCommand(command), null) === 'taken') transfer.proposed = step
+    if (step === 'give') transfer.onGive(context.now.micros)
+    return true
+  }
+
+  private sendPart(shard: number, transfer: Transfer, context: Context): void {
+    const { micros } = context.now
+    const { repeatAt, nextAt } = transfer
+    if (repeatAt !== null) {
+      if (micros < repeatAt) return this.wakeBy(repeatAt)
+      transfer.onSilence(this.replicasOf(transfer.to))
+    }
+    if (micros < nextAt) return this.wakeBy(nextAt)
+    const message = this.nextMessage(shard, transfer, context)
+    const to: Address = { gid: transfer.to, replica: transfer.replica }
+    context.send([to], message)
+    transfer.sentAt = micros
+    this.wakeBy(transfer.repeatAt ?? micros)
+  }
+
+  private nextMessage(shard: number, transfer: Transfer, context: Context): ShardkvMessage {
+    const { phase, copy } = this.state.shard(shard)
+    if (phase === 'serving')
+      return { type: 'receiveShard', shard, ...QUESTION, config: transfer.config }
+    if (copy > 0) return this.readCopyPart(shard, transfer, context)
+    return this.readPart(shard, transfer, context)
+  }
+
+  private readPart(
+    shard: number,
+    transfer: Transfer,
+    context: Context,
+  ): Extract<ShardkvMessage, { type: 'receiveShard' }> {
+    const { config } = transfer
+    const { cursor } = transfer.place
+    const entries: StoreEntry[] = []
+    let size = 0
+    let isLast = true
+    for (const [key, value] of context.store.range(shardRangeAfter(shard, cursor))) {
+      if (size >= this.state.settings.handoffChunkBytes) {
+        isLast = false
+        break
+      }
+      entries.push([relativeKey(key), value])
+      size += key.length + value.length
+    }
+    const keys = entries.filter(([key]) => isData(key)).length
+    this.tellSent(shard, transfer, { keys, bytes: size }, context)
+    const total = isLast ? this.totalOf(shard, context) : null
+    return { type: 'receiveShard', config, shard, after: cursor, entries, total }
+  }
+
+  private readCopyPart(
+    shard: number,
+    transfer: Transfer,
+    context: Context,
+  ): Extract<ShardkvMessage, { type: 'copyPart' }> {
+    const { config, place: at } = transfer
+    const { copy, phase } = this.state.shard(shard)
+    const from = { store: context.store, changes: this.changes }
+    const size = Math.min(transfer.partBytes, this.state.settings.handoffChunkBytes)
+    const part = readCopyPart({ shard, copy, at }, from, size)
+    const { next, entries, deleted, bytes } = part
+    if (at.cursor === COPY_END) transfer.partsAtEnd += 1
+    this.tellSent(shard, transfer, { keys: entries.length + deleted.length, bytes }, context)
+    const isWhole = next.cursor === COPY_END && next.upTo === this.changes.countOf(shard, copy)
+    const total = phase === 'leaving' && isWhole ? this.totalOf(shard, context) : null
+    return { type: 'copyPart', config, shard, copy, at, next, entries, deleted, total }
+  }
+
+  private totalOf(shard: number, { rules, now }: Context): ShardTotal {
+    const { keys, bytes, version, counting, sample } = this.state.shard(shard)
+    const total = { keys, bytes, version, sample: counting === 'sample' ? sample : 1 }
+    if (!rules.current.keysExpire) return total
+    return { ...total, time: this.state.timeAt(shard, now.micros) }
+  }
+
+  private tellSent(
+    shard: number,
+    transfer: Transfer,
+    size: { readonly keys: number; readonly bytes: number },
+    { event, isLeader }: Context,
+  ): void {
+    const { config, to: peer } = transfer
+    transfer.sentKeys += size.keys
+    transfer.sentBytes += size.bytes
+    event({ type: 'handoffChunk', config, shard, direction: 'out', peer, ...size, isLeader })
+  }
+
+  /** The receiver's answer: how far its log is, or why not. */
+  onReply(
+    from: Sender,
+    message: Extract<ShardkvMessage, { type: 'receiveShardReply' }>,
+    context: Context,
+  ): void {
+    const { shard, config, result } = message
+    const transfer = this.transfers.get(shard)
+    if (transfer === undefined) this.departures.onReply(from, message, context)
+    if (transfer === undefined || transfer.config !== config || transfer.to !== from.gid) return
+    if (result.type !== 'notLeader') this.takers.set(from.gid, from.replica)
+    // Only the answer to what is under way may send more: else each doubled one would send again.
+    const isAwaited = transfer.sentAt !== null && transfer.replica === from.replica
+    if (isAwaited || transfer.isNews(result)) this.take(transfer, shard, result, context)
+    this.tick(context)
+  }
+
+  private take(transfer: Transfer, shard: number, result: ReceiveResult, context: Context): void {
+    const { config } = transfer
+    const { micros } = context.now
+    switch (result.type) {
+      case 'installed':
+        if (transfer.proposed === 'release') return
+        transfer.hasArrived = true
+        this.pace = mixed(this.pace, transfer.paceAt(micros))
+        this.propose(transfer, 'release', { type: 'release', config, shard }, context)
+        context.event({ type: 'handoffAcknowledged', config, shard })
+        return
+      case 'progress': {
+        const { cursor } = transfer.place
+        // A doubled answer to an earlier part says nothing new.
+        if (result.cursor <= cursor && cursor !== '') return
+        return this.goOnAt(transfer, { cursor: result.cursor, upTo: 0 }, micros)
+      }
+      case 'copied': {
+        const isSameCopy = result.copy === this.state.shard(shard).copy
+        const place = isSameCopy ? result.place : START
+        // Doubled, or the answer to a part that was doubled.
+        if (isSameCopy && transfer.isAt(place)) return
+        this.changes.forget(shard, place.upTo)
+        const tookMicros = transfer.sentAt === null ? 0 : micros - transfer.sentAt
+        this.goOnAt(transfer, place, micros)
+        if (this.state.shard(shard).phase === 'copying') transfer.rest(tookMicros)
+        return
+      }
+      case 'freezeFirst':
+        if (this.state.shard(shard).phase !== 'copying') return
+        this.propose(transfer, 'give', { type: 'give', config, shard, copy: 0 }, context)
+        return
+      case 'notReady':
+        return transfer.onNotReady(micros)
+      case 'notLeader':
+        return transfer.redirect(result.leader, this.replicasOf(transfer.to), micros)
+    }
+  }
+
+  private goOnAt(transfer: Transfer, place: CopyPlace, micros: number): void {
+    transfer.goOnAt(place, micros)
+    transfer.replica = this.takers.get(transfer.to) ?? transfer.replica
+  }
+
+  private replicasOf(gid: number): number {
+    return this.state.servers.get(gid)?.length ?? 1
+  }
+
+  /** One step at a time: the next is proposed when this one was applied. */
+  private sweep(shard: number, context: Context): void {
+    const awaitsUntil = this.departures.tick(shard, context) ?? this.sweeps.tick(shard, context)
+    if (awaitsUntil !== null) this.wakeBy(awaitsUntil)
+  }
+
+  onSwept(shard: number, context: Context): void {
+    this.sweeps.onApplied(shard, context)
+  }
+
+  private wakeBy(at: number): void {
+    this.wake = Math.min(this.wake, at)
+  }
+}
+
+/** The newer one counts for a third. */
+function mixed(before: Pace | null, now: Pace | null): Pace | null {
+  if (before === null || now === null) return now ?? before
+  const mean = (one: number, other: number) => Math.round((2 * one + other) / 3)
+  return {
+    bytesPerSecond: mean(before.bytesPerSecond, now.bytesPerSecond),
+    pauseMicros: mean(before.pauseMicros, now.pauseMicros),
+  }
+}

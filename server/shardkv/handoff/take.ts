@@ -1,0 +1,289 @@
+// The taking side of handoffs: parts of a shard come in, and each goes through this group's log
+// before it is acknowledged. A late or doubled part changes nothing: it names its move, and the place from
+// which it goes on. Parts of a shard that its giver has frozen: `receiveShard`; of one that it still serves,
+// `copyPart`, which may change what came before.
+
+import { assert } from '../../base/assert.ts'
+import type { ByteString } from '../../base/bytes.ts'
+import type { Address, Sender } from '../../base/contract.ts'
+import type { Applied, MachineContext } from '../../base/machine.ts'
+import { asBytes, type StoreTransaction, type StoreValue } from '../../base/store.ts'
+import { type Command, encodeCommand, type LoggedTotal, type TakeCommand } from '../command.ts'
+import { decodeVersioned, isData, isSession, isUnderWay, shardPrefix } from '../keyspace.ts'
+import type { CopyPlace, ReceiveResult, ShardkvMessage, ShardTotal } from '../message.ts'
+import type { ShardkvReply } from '../reply.ts'
+import type { ShardState } from '../shard.ts'
+import { countChange, isAsMuch } from '../shard-counts.ts'
+import type { GroupState } from '../state.ts'
+import type { Arrivals } from './arrivals.ts'
+import type { ShardSum } from './shard-sum.ts'
+
+type Context = MachineContext<ShardkvReply>
+type Part = Extract<ShardkvMessage, { type: 'receiveShard' }>
+type CopyPart = Extract<ShardkvMessage, { type: 'copyPart' }>
+type ReceiveCommand = Extract<Command, { type: 'receive' }>
+
+/** A part on its way into the store, with what is counted of it. */
+type Taking = {
+  readonly shard: number
+  readonly counts: ShardState
+  readonly sum: ShardSum | null
+  readonly transaction: StoreTransaction
+}
+
+type Asking = { readonly from: Address; readonly config: number; readonly isCopy: boolean }
+
+export class Taker {
+  private readonly state: GroupState
+  private readonly arrivals: Arrivals
+  /** Who waits for the part of this shard that is in the log's queue. */
+  private readonly asking = new Map<number, Asking>()
+  private readonly applied = new Set<number>()
+
+  constructor(state: GroupState, arrivals: Arrivals) {
+    this.state = state
+    this.arrivals = arrivals
+  }
+
+  clear(): void {
+    this.asking.clear()
+    this.applied.clear()
+  }
+
+  onPart(from: Sender, part: Part, context: Context): void {
+    const refusal = this.refusalOf(from, part, context)
+    if (refusal !== null) return answer(from, part, refusal, context)
+    const state = this.state.shard(part.shard)
+    const { cursor, copy } = state
+    const { config, shard, after, entries } = part
+    // What was copied while the shard was served lacks what has changed since, and no part will bring it.
+    if (isCopied(state)) {
+      return this.log(from, part, { type: 'clear', config, shard, copy: copy + 1 }, context)
+    }
+    if (after !== cursor) return answer(from, part, { type: 'progress', cursor }, context)
+    const total = this.timed(part.total, context)
+    const command = { type: 'receive', config, shard, after, entries, total } as const
+    this.log(from, part, command, context)
+  }
+
+  onCopyPart(from: Sender, part: CopyPart, context: Context): void {
+    const refusal = this.refusalOf(from, part, context)
+    if (refusal !== null) return answer(from, part, refusal, context)
+    const { config, shard, copy } = part
+    const state = this.state.shard(shard)
+    if (!context.rules.current.servesWhileCopied) {
+      return answer(from, part, { type: 'freezeFirst' }, context)
+    }
+    if (copy < state.copy) return answer(from, part, { type: 'notReady', config }, context)
+    // The giver has begun anew: keys that it has deleted since would stay here.
+    if (copy > state.copy && state.cursor !== '') {
+      return this.log(from, part, { type: 'clear', config, shard, copy }, context)
+    }
+    if (!isAt(state, part.at)) return answer(from, part, resultOf(state), context)
+    const total = this.timed(part.total, context)
+    this.log(from, part, { ...part, type: 'take', total }, context)
+  }
+
+  /** The shard's time goes on from now. */
+  private timed(total: ShardTotal | null, { now }: Context): LoggedTotal | null {
+    if (total?.time === undefined) return total
+    return { ...total, now: this.state.time.at(now.micros) }
+  }
+
+  /** Null: the shard is awaited from there. */
+  private refusalOf(
+    from: Sender,
+    { shard, config }: Pick<Part, 'shard' | 'config'>,
+    { isLeader, leader }: Context,
+  ): ReceiveResult | null {
+    if (!isLeader) return { type: 'notLeader', leader }
+    const state = this.state.shard(shard)
+    if (state.installed >= config) return this.arrivals.resultOf(shard, config)
+    const isAwaited = state.phase === 'awaited' && state.gid === from.gid
+    if (isAwaited && state.config === config) return null
+    return { type: 'notReady', config: this.state.config?.num ?? 0 }
+  }
+
+  /** Whoever asks is answered once the command was applied. One at a time: what it changes is not known yet. */
+  private log(
+    from: Sender,
+    { shard, config }: Pick<Part, 'shard' | 'config'>,
+    command: Command,
+    context: Context,
+  ): void {
+    const isQueued = this.asking.has(shard)
+    this.asking.set(shard, { from, config, isCopy: command.type !== 'receive' })
+    if (isQueued) return
+    if (context.propose(encodeCommand(command), null) !== 'taken') this.asking.delete(shard)
+  }
+
+  /** What was copied before is deleted first, in steps: a key may be gone where it came from. */
+  clearCopy({ config, shard, copy }: Extract<Command, { type: 'clear' }>): void {
+    this.applied.add(shard)
+    const state = this.state.shard(shard)
+    if (state.phase !== 'awaited' || state.config !== config || copy <= state.copy) return
+    this.state.setShard(shard, { ...state, phase: 'clearing', copy, cursor: '', upTo: 0 })
+  }
+
+  take(
+    command: TakeCommand,
+    place: Applied,
+    transaction: StoreTransaction,
+    context: Context,
+  ): void {
+    const { config, shard, copy, next, entries, deleted, total } = command
+    this.applied.add(shard)
+    const state = this.state.shard(shard)
+    const isWanted = state.phase === 'awaited' && state.config === config && isAt(state, command.at)
+    const isSameCopy = copy === state.copy || (copy > state.copy && state.cursor === '')
+    if (!isWanted || !isSameCopy) return
+    const taken = { ...state, copy, ...next }
+    const sum = this.sumFor(shard, state, context)
+    const part = { shard, counts: taken, sum, transaction }
+    for (const [key, value] of entries) this.put(part, key, value)
+    for (const key of deleted) this.put(part, key, null)
+    const bytes = entries.reduce((sum, [key, value]) => sum + key.length + value.length, 0)
+    this.tellPart(shard, state, { keys: entries.length + deleted.length, bytes }, context)
+    if (total === null) return this.state.setShard(shard, taken)
+    if (isAsMuch(taken, total)) return this.install(shard, taken, total, place, context)
+    // Something is missing, or too much: it stays with its giver, and is copied once more.
+    this.state.setShard(shard, { ...taken, phase: 'clearing', cursor: '', upTo: 0 })
+    context.event({
+      type: 'copyDiffers',
+      config,
+      shard,
+      from: state.gid,
+      isLeader: context.isLeader,
+    })
+  }
+
+  /** Only a leader is asked for it. */
+  private sumFor(
+    shard: number,
+    { config, cursor }: ShardState,
+    { isLeader }: Context,
+  ): ShardSum | null {
+    return isLeader ? this.arrivals.sumFor(shard, config, cursor === '') : null
+  }
+
+  private put(
+    { shard, counts, sum, transaction }: Taking,
+    key: ByteString,
+    value: Uint8Array | null,
+  ): void {
+    const at = shardPrefix(shard) + key
+    const before = transaction.find(at)
+    if (before !== undefined) sum?.remove(key, asBytes(before))
+    if (value !== null) sum?.add(key, value)
+    if (value === null) transaction.delete(at)
+    else transaction.put(at, value)
+    if (isData(key)) {
+      const size = (stored: StoreValue) => decodeVersioned(stored).size
+      const sizeBefore = before === undefined ? null : size(before)
+      countChange(counts, key.slice(1), sizeBefore, value === null ? null : size(value))
+    } else if (isUnderWay(key)) {
+      counts.underWay += (value === null ? 0 : 1) - (before === undefined ? 0 : 1)
+    } else if (isSession(key)) {
+      const had = before === undefined ? 0 : 1
+      this.state.sessions.add(shard, (value === null ? 0 : 1) - had)
+    }
+  }
+
+  apply(
+    command: ReceiveCommand,
+    place: Applied,
+    transaction: StoreTransaction,
+    context: Context,
+  ): void {
+    const { config, shard, after, entries, total } = command
+    this.applied.add(shard)
+    const state = this.state.shard(shard)
+    if (state.phase !== 'awaited' || state.config !== config || state.cursor !== after) return
+    if (isCopied(state)) return
+    const prefix = shardPrefix(shard)
+    const next = { ...state, copy: 0, upTo: 0 }
+    const sum = this.sumFor(shard, state, context)
+    for (const [key, value] of entries) {
+      transaction.put(prefix + key, value)
+      sum?.add(key, value)
+      if (isData(key)) countChange(next, key.slice(1), null, decodeVersioned(value).size)
+      else if (isUnderWay(key)) next.underWay += 1
+    }
+    this.state.sessions.add(shard, entries.filter(([key]) => isSession(key)).length)
+    const cursor = entries.at(-1)?.[0] ?? state.cursor
+    const bytes = entries.reduce((sum, [key, value]) => sum + key.length + value.length, 0)
+    this.tellPart(shard, state, { keys: entries.length, bytes }, context)
+    if (total === null) return this.state.setShard(shard, { ...next, cursor })
+    assert(isAsMuch(next, total), 'a shard comes in whole', shard)
+    this.install(shard, next, total, place, context)
+  }
+
+  private tellPart(
+    shard: number,
+    { config, gid: peer }: ShardState,
+    size: { readonly keys: number; readonly bytes: number },
+    { event, isLeader }: Context,
+  ): void {
+    event({ type: 'handoffChunk', config, shard, direction: 'in', peer, ...size, isLeader })
+  }
+
+  /** All of it is here: from this slot on it is served here. */
+  private install(
+    shard: number,
+    whole: ShardState,
+    { version, time, now = 0 }: LoggedTotal,
+    { slot, wallMs: loggedMs }: Applied,
+    context: Context,
+  ): void {
+    const { event, isLeader } = context
+    const { config, gid: from, keys, bytes } = whole
+    const served = { phase: 'serving', gid: 0, cursor: '', copy: 0, upTo: 0 } as const
+    this.state.time.pass(now, context)
+    const ahead = time === undefined ? 0 : time - this.state.time.latest
+    this.state.setShard(shard, { ...whole, ...served, installed: config, version, ahead })
+    const held = { from, keys, bytes, slot, loggedMs, isFirst: false }
+    event({ type: 'handoffInstalled', config, shard, ...held, isLeader })
+  }
+
+  /** Tells the givers how far the log is now. */
+  onApplied(context: Context): void {
+    for (const shard of this.applied) {
+      const asking = this.asking.get(shard)
+      if (asking === undefined) continue
+      this.asking.delete(shard)
+      const state = this.state.shard(shard)
+      const { from, config, isCopy } = asking
+      const progress = isCopy
+        ? resultOf(state)
+        : ({ type: 'progress', cursor: state.cursor } as const)
+      const result = state.installed >= config ? this.arrivals.resultOf(shard, config) : progress
+      answer(from, { config, shard }, result, context)
+    }
+    this.applied.clear()
+  }
+}
+
+/** It holds a part of the shard as it was served. */
+function isCopied({ copy, cursor }: ShardState): boolean {
+  return copy > 0 && cursor !== ''
+}
+
+function isAt({ cursor, upTo }: CopyPlace, at: CopyPlace): boolean {
+  return cursor === at.cursor && upTo === at.upTo
+}
+
+function resultOf({ copy, cursor, upTo, phase, config }: ShardState): ReceiveResult {
+  if (phase === 'clearing') return { type: 'notReady', config }
+  return { type: 'copied', copy, place: { cursor, upTo } }
+}
+
+function answer(
+  to: Address,
+  part: { config: number; shard: number },
+  result: ReceiveResult,
+  context: Context,
+): void {
+  const { config, shard } = part
+  const address = { gid: to.gid, replica: to.replica }
+  context.send([address], { type: 'receiveShardReply', config, shard, result })
+}
