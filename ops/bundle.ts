@@ -6,6 +6,7 @@
 import { readFile } from 'node:fs/promises'
 import { relative, resolve } from 'node:path'
 import { type BuildOptions, build, type Plugin } from 'esbuild'
+import { withStableShapes } from './stable-shapes.ts'
 
 /** Programs and threads. Their names stay. */
 const PROGRAMS = [
@@ -42,15 +43,15 @@ const packages: Plugin = {
   },
 }
 
-/** A module that looks for files from its own place finds them from the folder of the bundles, too. */
-function places(dist: string): Plugin {
+/** Our own. One that looks for files from its own place finds them from the folder of the bundles, too. */
+function modules(dist: string): Plugin {
   return {
-    name: 'places',
+    name: 'modules',
     setup: ({ onLoad }) => {
       onLoad({ filter: /\.js$/ }, async ({ path }) => {
         const place = relative(dist, path)
         if (place.startsWith('..')) return null
-        const text = await readFile(path, 'utf8')
+        const text = withStableShapes(await readFile(path, 'utf8'))
         const itself = `new URL(${JSON.stringify(`../${place}`)}, import.meta.url).href`
         return { contents: text.replaceAll('import.meta.url', itself) }
       })
@@ -69,7 +70,7 @@ const common = {
   target: 'node20',
   sourcemap: true,
   logLevel: 'warning',
-  plugins: [packages, places(dist)],
+  plugins: [packages, modules(dist)],
 } satisfies BuildOptions
 
 await build({

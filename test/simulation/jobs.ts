@@ -2,12 +2,24 @@
 
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { buildSync } from 'esbuild'
+import { withStableShapes } from '../../ops/stable-shapes.ts'
 import { drawOptions, type RunShape } from './options.ts'
 import { type RunResult, runSeed } from './run-seed.ts'
 import type { Job } from './worker.ts'
 
 export type Seeds = { readonly first: number; readonly count: number }
+
+/** Nearly all that a seed makes is garbage when it ends, and each core has a job. */
+const WORKER_FLAGS = [
+  '--max-semi-space-size=64',
+  '--single-threaded-gc',
+  '--heap-growing-percent=300',
+]
 
 /** Results come in any order. `jobs` 1: in this process. */
 export async function runSeeds(
@@ -28,12 +40,26 @@ export async function runSeeds(
   await Promise.all(works.map(work => runElsewhere(work, onResult)))
 }
 
+/** Built as the programs are, which is quicker than the sources; `--twice` shows that both do the same. */
+function builtWorker(): string {
+  const { outputFiles } = buildSync({
+    entryPoints: [fileURLToPath(new URL('./worker.ts', import.meta.url))],
+    bundle: true,
+    format: 'esm',
+    platform: 'node',
+    write: false,
+  })
+  return withStableShapes(outputFiles.map(({ text }) => text).join(''))
+}
+
 /** In a process of its own. */
 export async function runElsewhere(job: Job, onResult: (result: RunResult) => void): Promise<void> {
-  const file = fileURLToPath(new URL('./worker.ts', import.meta.url))
-  const worker = fork(file, { serialization: 'advanced', execArgv: ['--import', 'tsx'] })
+  const folder = mkdtempSync(join(tmpdir(), 'shardglass-simulation-'))
+  const file = join(folder, 'worker.mjs')
+  writeFileSync(file, builtWorker())
+  const worker = fork(file, { serialization: 'advanced', execArgv: WORKER_FLAGS })
   worker.on('message', (result: RunResult) => onResult(result))
   worker.send(job)
-  const [code] = await once(worker, 'exit')
+  const [code] = await once(worker, 'exit').finally(() => rmSync(folder, { recursive: true }))
   if (code !== 0) throw new Error('a job ended before its seeds did')
 }
