@@ -165,6 +165,9 @@ export const LEADER_UNCALLED_MS = 2_000
 /** Decided slots kept for lagging peers; further behind, a snapshot is cheaper. */
 export const LOG_RETAINED_SLOTS = 10_000
 export const LOG_RETAINED_BYTES = 16 * 1024 * 1024
+/** … and behind a snapshot that somebody fetches, which is of no use without all that was decided meanwhile. */
+export const SNAPSHOT_LOG_SLOTS = 1_000_000
+export const SNAPSHOT_LOG_BYTES = 512 * 1024 * 1024
 /** Read and sent at one go, between requests. Four times as much doubles the time that clients wait meanwhile. */
 export const SNAPSHOT_CHUNK_BYTES = 64 * 1024
 /** Replicas compare 128 KB of what they hold this often: a GB in 80 minutes, for less than 1 % of a core. */
@@ -205,6 +208,8 @@ export const COPY_PART_MICROS = 10_000
 export const REST_SHARE = 3
 /** … but not long after one that took long because its group had no leader. */
 export const REST_MS_MAX = 500
+/** … and not at all in a group that no client has asked for so long. */
+export const IDLE_MS = 1_000
 /** Parts under way from one group to another: bounds memory on both sides. */
 export const HANDOFFS_PARALLEL = 8
 /** A smaller shard is frozen and sent as a whole: nobody waits longer for it than for the rest of a copy. */

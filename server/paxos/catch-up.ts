@@ -5,13 +5,15 @@
 import type { Sender } from '../base/contract.ts'
 import { learnValue } from './learner.ts'
 import type { PaxosMessage, Slot } from './message.ts'
-import { requestSnapshot, type SnapshotTarget } from './snapshot.ts'
+import { beginSnapshot, onLogFetched, requestSnapshot, type SnapshotTarget } from './snapshot.ts'
 import { noteDecided, otherThan, type PeerState } from './state.ts'
 
 export type CatchUp = {
   /** The highest slot that anyone said to be decided, and who said it. */
   known: Slot
   source: number
+  /** Who gave the last snapshot, as long as it helps: others may have forgotten the log behind that. */
+  keeper: number | null
   /** Since when there is a gap, µs; null when there is none. */
   behindSince: number | null
   /** The request under way: for slots from here on. */
@@ -24,7 +26,7 @@ export type CatchUp = {
 }
 
 export function noCatchUp(): CatchUp {
-  const nothing = { behindSince: null, fetch: null, snapshot: null }
+  const nothing = { keeper: null, behindSince: null, fetch: null, snapshot: null }
   return { known: 0, source: 0, patience: 0, ...nothing, wonderedAt: Number.NEGATIVE_INFINITY }
 }
 
@@ -34,11 +36,13 @@ export function tickCatchUp(state: PeerState): void {
   if (state.log.decided >= catchUp.known) {
     catchUp.behindSince = null
     catchUp.fetch = null
+    catchUp.keeper = null
     return wonder(state)
   }
   if (catchUp.snapshot !== null) return requestSnapshot(state, catchUp.snapshot)
   if (catchUp.fetch !== null) {
     if (state.now - catchUp.fetch.at < catchUp.patience) return
+    if (catchUp.patience >= settings.fetchTimeout) catchUp.keeper = null
     // A lost message is likelier than a slow one, at first.
     catchUp.patience = Math.min(2 * catchUp.patience, settings.fetchTimeout)
     catchUp.source = otherThan(state, catchUp.fetch.source)
@@ -77,6 +81,7 @@ export function catchUpWakeAt(state: PeerState): number {
 function sendFetch(state: PeerState): void {
   const { catchUp } = state
   if (catchUp.source === state.self.replica) catchUp.source = otherThan(state, catchUp.source)
+  catchUp.source = catchUp.keeper ?? catchUp.source
   const from = state.log.decided + 1
   if (catchUp.fetch === null) catchUp.patience = state.settings.fetchTimeoutMin
   catchUp.fetch = { from, at: state.now, source: catchUp.source }
@@ -89,11 +94,14 @@ export function onFetch(
   message: Extract<PaxosMessage, { type: 'fetch' }>,
 ): void {
   const { log, settings } = state
-  const isHeld = message.from >= log.first
+  const entries =
+    message.from >= log.first ? log.decidedFrom(message.from, settings.fetchBytes) : []
+  if (entries.length > 0 && message.from + entries.length <= log.decided)
+    onLogFetched(state, from.replica)
   state.effects.send(from.replica, {
     type: 'entries',
     from: message.from,
-    entries: isHeld ? log.decidedFrom(message.from, settings.fetchBytes) : [],
+    entries,
     first: log.first,
     decided: log.decided,
   })
@@ -130,22 +138,11 @@ export function onEntries(
   if (catchUp.fetch?.source !== from.replica || catchUp.fetch.from !== message.from) return
   catchUp.fetch = null
   if (log.decided >= catchUp.known) return
-  if (message.first > log.decided + 1) {
-    catchUp.snapshot = {
-      source: from.replica,
-      slot: 0,
-      cursor: '',
-      replacement: null,
-      askedAt: Number.NEGATIVE_INFINITY,
-      tries: 0,
-      startedAt: state.now,
-      received: { chunks: 0, keys: 0, bytes: 0 },
-    }
-    return requestSnapshot(state, catchUp.snapshot)
-  }
+  if (message.first > log.decided + 1) return beginSnapshot(state, from.replica)
   // The next part at once. A peer that is no further than this one has forgotten, in a restart, what
   // it once said: another is asked, after a while, or the two would go round as fast as they can.
   if (log.decided > before) return sendFetch(state)
+  catchUp.keeper = null
   catchUp.source = otherThan(state, from.replica)
   catchUp.behindSince = state.now
 }

@@ -69,20 +69,16 @@ export class Log {
   }
 
   /**
-   * Forgets the oldest of the applied slots when there are more than these, or more bytes: at once a
+   * Forgets the oldest slots, none behind `upTo`, when there are more than these, or more bytes: at once a
    * sixteenth of what may stay, since each time is told to the shell and to whoever watches.
    */
-  keepWithin(most: {
-    readonly slots: number
-    readonly bytes: number
-    readonly applied: Slot
-  }): void {
+  keepWithin(most: { readonly slots: number; readonly bytes: number; readonly upTo: Slot }): void {
     if (this.decided - this.first < most.slots && this.bytes <= most.bytes) return
     const slots = most.slots - Math.floor(most.slots / 16)
     const bytesLeft = most.bytes - Math.floor(most.bytes / 16)
     let below = this.first
     let { bytes } = this
-    while (below <= most.applied && (this.decided - below >= slots || bytes > bytesLeft)) {
+    while (below <= most.upTo && (this.decided - below >= slots || bytes > bytesLeft)) {
       bytes -= (this.entries.get(below)?.value.length ?? 0) + ENTRY_OVERHEAD_BYTES
       below += 1
     }

@@ -33,7 +33,7 @@ import type { LogRecord } from './record.ts'
 import { recover } from './recovery.ts'
 import type { Settings } from './settings.ts'
 import { SlotMap } from './slot-map.ts'
-import { closeIdleSnapshot, onSnapshotChunk, onSnapshotFetch } from './snapshot.ts'
+import { closeIdleSnapshot, neededAfter, onSnapshotChunk, onSnapshotFetch } from './snapshot.ts'
 import {
   type ClaimBuild,
   delayElection,
@@ -354,7 +354,15 @@ export function durableState({ promised, formed, mark }: PeerState): readonly Lo
 /** Forgets what every live use is done with; a dead replica is given a snapshot instead. */
 export function trimLog(state: PeerState): void {
   const { log, settings, applied, flushed, trimmedBelow, effects } = state
-  log.keepWithin({ slots: settings.retainedSlots, bytes: settings.retainedBytes, applied })
+  const upTo = neededAfter(state) ?? applied
+  log.keepWithin({ slots: settings.retainedSlots, bytes: settings.retainedBytes, upTo })
+  if (upTo < applied) {
+    log.keepWithin({
+      slots: settings.snapshotLogSlots,
+      bytes: settings.snapshotLogBytes,
+      upTo: applied,
+    })
+  }
   const below = Math.min(log.first, flushed + 1)
   if (below <= trimmedBelow) return
   state.trimmedBelow = below

@@ -61,6 +61,9 @@ export type Settings = {
   readonly reads: number
   readonly retainedSlots: number
   readonly retainedBytes: number
+  /** The same behind a snapshot that is being fetched. */
+  readonly snapshotLogSlots: number
+  readonly snapshotLogBytes: number
   readonly snapshotChunkBytes: number
   readonly snapshotIdle: number
   /**
@@ -125,6 +128,8 @@ export const DEFAULT_SETTINGS: Settings = {
   reads: limits.READS_MAX,
   retainedSlots: limits.LOG_RETAINED_SLOTS,
   retainedBytes: limits.LOG_RETAINED_BYTES,
+  snapshotLogSlots: limits.SNAPSHOT_LOG_SLOTS,
+  snapshotLogBytes: limits.SNAPSHOT_LOG_BYTES,
   snapshotChunkBytes: limits.SNAPSHOT_CHUNK_BYTES,
   snapshotIdle: limits.SNAPSHOT_IDLE_MS * MS,
   compare: limits.COMPARE_MS * MS,

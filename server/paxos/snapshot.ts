@@ -1,7 +1,8 @@
 // A snapshot: the whole store of another replica as of one applied slot, in chunks, while that one
 // goes on. The receiver fills a replacement of its own store, puts it in place in one step, and
 // continues with the log behind it. A transfer resumes after its cursor as long as the source still
-// holds the view; otherwise it begins anew with a newer one.
+// holds the view; otherwise it begins anew with a newer one. The source keeps its log from the view's slot on
+// until the receiver has that too: else a large store under steady writes would be sent again and again.
 
 import { type ByteString, fnv1a, fnv1aBytes } from '../base/bytes.ts'
 import type { Sender } from '../base/contract.ts'
@@ -101,10 +102,21 @@ function count(progress: Progress, entries: readonly StoreEntry[]): void {
   for (const [key, value] of entries) progress.bytes += key.length + value.length
 }
 
+/** The slot of the view that is held, as long as all of the log behind it is; else null. */
+export function neededAfter({ snapshotSource: held, log }: PeerState): Slot | null {
+  return held !== null && held.slot + 1 >= log.first ? held.slot : null
+}
+
+/** The replica fetches the log, and will ask for more of it: if it had the view, that is still in use. */
+export function onLogFetched(state: PeerState, replica: number): void {
+  const held = state.snapshotSource
+  if (held?.sent.has(replica) === true && neededAfter(state) !== null) held.usedAt = state.now
+}
+
 /** The view asked for; a new one when that is gone, or when its slot's log is gone already. */
 function viewFor(state: PeerState, slot: Slot): SnapshotSource | null {
   const held = state.snapshotSource
-  const isUseful = held !== null && held.slot + 1 >= state.log.first
+  const isUseful = neededAfter(state) !== null
   if (held !== null && (held.slot === slot || (slot === 0 && isUseful))) return held
   if (state.applied === 0) return null
   held?.view.close()
@@ -139,6 +151,20 @@ export function closeIdleSnapshot(state: PeerState): void {
   state.snapshotSource = null
 }
 
+export function beginSnapshot(state: PeerState, source: number): void {
+  state.catchUp.snapshot = {
+    source,
+    slot: 0,
+    cursor: '',
+    replacement: null,
+    askedAt: Number.NEGATIVE_INFINITY,
+    tries: 0,
+    startedAt: state.now,
+    received: { chunks: 0, keys: 0, bytes: 0 },
+  }
+  requestSnapshot(state, state.catchUp.snapshot)
+}
+
 /** Asks for the next chunk, again after a time without answer, in the end from another replica. */
 export function requestSnapshot(state: PeerState, target: SnapshotTarget): void {
   if (state.now - target.askedAt < state.settings.fetchTimeout) return
@@ -159,6 +185,7 @@ function ask(state: PeerState, target: SnapshotTarget): void {
 
 function abandon(state: PeerState, target: SnapshotTarget): void {
   target.replacement?.abort()
+  state.catchUp.keeper = null
   state.catchUp.snapshot = null
   state.catchUp.fetch = null
 }
@@ -198,6 +225,7 @@ function install(state: PeerState, target: SnapshotTarget): boolean {
   target.replacement?.commit()
   state.catchUp.snapshot = null
   state.catchUp.fetch = null
+  state.catchUp.keeper = target.source
   state.log.resetTo(target.slot)
   state.effects.record({ type: 'installed', slot: target.slot })
   state.applied = target.slot

@@ -17,6 +17,7 @@ export function drawSettings(seed: number): Settings {
   const draw = drawFrom(seed)
   const times = DEFAULT_SETTINGS
   const scale = draw('times', [1, 1, 1, 0.5, 0.2])
+  const retainedSlots = draw('retainedSlots', [2, 10, 100, times.retainedSlots])
   const scaled = (value: number) => Math.floor(value * scale)
   return {
     ...times,
@@ -47,7 +48,8 @@ export function drawSettings(seed: number): Settings {
     pipelineSlots: draw('pipelineSlots', [1, 3, times.pipelineSlots]),
     queueOps: draw('queueOps', [3, times.queueOps, times.queueOps]),
     reads: draw('reads', [2, times.reads, times.reads]),
-    retainedSlots: draw('retainedSlots', [2, 10, 100, times.retainedSlots]),
+    retainedSlots,
+    snapshotLogSlots: retainedSlots * draw('snapshotLog', [1, 3, 20]),
     candidateLag: draw('candidateLag', [8, times.candidateLag]),
     snapshotChunkBytes: draw('snapshotChunk', [100, 2_000, times.snapshotChunkBytes]),
     snapshotIdle: draw('snapshotIdle', [300_000, times.snapshotIdle]),

@@ -18,6 +18,7 @@ import { StoreOwner } from '../../server/storage/owner.ts'
 const ALL = { from: '', to: '\xff' }
 
 export class ObservedStore implements Store {
+  hasGivenSnapshot = false
   private inner = new MemoryStore()
   /** While a round is being written: what a crash may still leave in its place. */
   private beforeRound: MemoryStore | null = null
@@ -121,6 +122,7 @@ export class ObservedStore implements Store {
 
   snapshot(): StoreSnapshot {
     this.complete()
+    this.hasGivenSnapshot = true
     return this.inner.snapshot()
   }
 

@@ -127,7 +127,8 @@ export class Oracle implements Watcher {
     const decided = slots.decided - slots.first + 1
     const open = Math.max(log.entries - decided, log.inFlight)
     const openMax = bound + this.group(node.address.gid).takenOver
-    this.check(node, decided <= bound, `I11: the log has ${decided} decided entries`)
+    const kept = node.store.hasGivenSnapshot ? settings.snapshotLogSlots : 0
+    this.check(node, decided <= bound + kept, `I11: the log has ${decided} decided entries`)
     this.check(node, open <= openMax, `I11: ${open} slots are open`)
   }
 

@@ -10,7 +10,7 @@ import {
   dueRange,
   relativeKey,
   SHARD_RECORDS,
-  shardOfRecordKey,
+  shardOfStoreKey,
   shardRangeAfter,
   shardRecordKey,
 } from '../../server/shardkv/keyspace.ts'
@@ -190,7 +190,7 @@ export class ShardOracle {
   private compareOwners(gid: number, store: StoreReader): void {
     const now = new Set<number>()
     for (const [key, value] of store.range(SHARD_RECORDS)) {
-      if (isServed(decodeShard(value))) now.add(shardOfRecordKey(key))
+      if (isServed(decodeShard(value))) now.add(shardOfStoreKey(key))
     }
     for (const [shard, owner] of this.serving) {
       if (owner === gid && !now.has(shard)) this.serving.delete(shard)

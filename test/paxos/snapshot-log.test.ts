@@ -1,0 +1,93 @@
+// A snapshot is of use only with the log behind it, however much is decided while it is on its way.
+
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import type { Settings } from '../../server/paxos/settings.ts'
+import { DirectedGroup, elect, type OnWire, ofType } from '../support/directed-group.ts'
+
+const test = suite('the log behind a snapshot')
+const RETAINED = 10
+
+function write(group: DirectedGroup, count: number): void {
+  for (let done = 0; done < count; done++) {
+    group.request(0, 'x')
+    group.settle([0, 1])
+  }
+}
+
+/** Replica 2 is far behind. The snapshot that it has asked the leader for is on its way, while 50 slots are decided. */
+function overtaken(settings: Partial<Settings> = {}): { group: DirectedGroup; chunk: OnWire } {
+  const group = new DirectedGroup(3, { retainedSlots: RETAINED, ...settings })
+  group.campaign(0)
+  group.settle()
+  write(group, 50)
+  for (let turn = 0; turn < 100; turn++) {
+    hop(group)
+    const [chunk] = group.drop(ofType('snapshotChunk'))
+    if (chunk === undefined) continue
+    write(group, 50)
+    return { group, chunk }
+  }
+  throw new Error('no snapshot is sent')
+}
+
+/** 20 ms pass, and what is on the wire arrives. */
+function hop(group: DirectedGroup): void {
+  for (const [replica, life] of group.lives.entries()) {
+    life.micros += 20_000
+    group.sync(replica)
+  }
+  group.deliver(() => true)
+}
+
+function assertLevelAfter(group: DirectedGroup, snapshots: number): void {
+  const events = group.told.flatMap(({ events }) => events)
+  assert.is(events.filter(({ type }) => type === 'snapshotInstalled').length, snapshots)
+  assert.is(group.life(2).machine.log, 'x'.repeat(100))
+}
+
+test('one snapshot is enough, though more is decided meanwhile than a log usually keeps', () => {
+  const { group, chunk } = overtaken()
+  group.inject(chunk)
+  group.pass(1_000)
+  assertLevelAfter(group, 1)
+  group.pass(11_000)
+  assert.ok(group.status(0).log.entries <= RETAINED, 'and then the log is short again')
+})
+
+test('the log is kept for as long as it is being fetched', () => {
+  const { group, chunk } = overtaken({ fetchBytes: 1, snapshotIdle: 600_000 })
+  group.inject(chunk)
+  for (let turn = 0; turn < 200; turn++) hop(group)
+  assertLevelAfter(group, 1)
+})
+
+test('the log is fetched from who gave the snapshot, though another one leads by then', () => {
+  const { group, chunk } = overtaken()
+  group.step(0, { type: 'handOver' })
+  group.pass(100, [0, 1])
+  assert.is(group.status(1).role, 'leader')
+  group.request(1, '')
+  group.deliver(ofType('accept'))
+  group.inject(chunk)
+  group.pass(1_000)
+  assertLevelAfter(group, 1)
+})
+
+test('who gave the snapshot and is gone is not waited for', () => {
+  const { group, chunk } = overtaken()
+  group.inject(chunk)
+  elect(group, 1, [2])
+  group.pass(3_000, [1, 2])
+  assertLevelAfter(group, 2)
+})
+
+test('the log that is kept for a snapshot has a bound, past which a newer one is sent', () => {
+  const { group, chunk } = overtaken({ snapshotLogSlots: 30 })
+  assert.ok(group.status(0).log.entries <= RETAINED)
+  group.inject(chunk)
+  group.pass(1_000)
+  assertLevelAfter(group, 2)
+})
+
+test.run()
