@@ -314,8 +314,12 @@ export class Clerk {
   private async attempt(call: Call): Promise<Attempt<Result>> {
     const target = this.router.target(call.key)
     if (target === null) return this.afterRefresh(call, null, null)
-    const answer = (await this.queueOf(target.base).ask(call)) ?? call.unanswered()
-    if (isResult(answer)) return { type: 'done', value: answer }
+    const queue = this.queueOf(target.base)
+    const answer = (await queue.ask(call)) ?? call.unanswered()
+    if (isResult(answer)) {
+      this.router.onServed(target, queue.servedAt)
+      return { type: 'done', value: answer }
+    }
     const isWrite = !call.isRead
     if (answer.type === 'notUnderstood') {
       return { type: 'failed', error: notUnderstood(target.base, null, isWrite) }

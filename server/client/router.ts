@@ -5,15 +5,16 @@
 import { clearInterval, setInterval } from 'node:timers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ByteString } from '../base/bytes.ts'
-import { nodesOf, placesOf, shardOf } from '../shardmaster/config.ts'
+import { nodesOf, shardOf } from '../shardmaster/config.ts'
 import type { ConfigView } from './config-decode.ts'
 import { TIMER_MS_MAX } from './deadline-list.ts'
+import { FormerOwners, type Owner, ownerIn } from './former-owners.ts'
 import { type Problem, ShardglassError } from './problem.ts'
 import type { CallOptions } from './retry.ts'
 import type { ShardmasterClient } from './shardmaster-client.ts'
 
 /** Group 0 stands for any node at all. */
-export type Target = { readonly gid: number; readonly base: string }
+export type Target = Owner & { readonly shard: number; readonly base: string }
 
 /** What a refusal teaches about the next attempt. */
 export type Lesson =
@@ -54,6 +55,7 @@ export class Router {
    * cut off from the rest one may name the other for ever.
    */
   private readonly turns = new Map<number, number>()
+  private readonly formerOwners = new FormerOwners()
   private refreshing: Promise<ShardglassError | null> | null = null
   private refreshedAt = Number.NEGATIVE_INFINITY
 
@@ -86,10 +88,20 @@ export class Router {
   target(key: ByteString): Target | null {
     const { config } = this
     if (config === null) return null
-    const gid = config.shards[shardOf(key, config.partitioner, config.shards.length)] ?? 0
-    const { servers, position } = this.turnOf(gid)
-    const base = servers[position]
-    return base === undefined ? null : { gid, base }
+    const shard = shardOf(key, config.partitioner, config.shards.length)
+    const owner = this.ownerOf(config, shard)
+    const { gid, servers } = owner
+    const base = servers[this.turnOf(owner)]
+    return base === undefined ? null : { gid, servers, shard, base }
+  }
+
+  private ownerOf(config: ConfigView, shard: number): Owner {
+    return this.formerOwners.of(shard) ?? ownerIn(config, shard)
+  }
+
+  /** `atMs`: of `performance.now()`. */
+  onServed({ gid }: Target, atMs: number): void {
+    this.formerOwners.onServed(gid, atMs)
   }
 
   /** Who serves the lowest of these keys' shards: an atomic change is decided there. */
@@ -101,12 +113,11 @@ export class Router {
     return first === undefined ? null : this.target(first)
   }
 
-  /** Base URLs of a group by replica id, and whom to ask: nobody that was removed. */
-  private turnOf(gid: number): { readonly servers: readonly string[]; readonly position: number } {
-    const servers = (this.config === null ? null : placesOf(this.config, gid)) ?? []
+  /** Position of the replica to ask: nobody that was removed. */
+  private turnOf({ gid, servers }: Owner): number {
     let position = (this.leaders.get(gid) ?? 0) % Math.max(1, servers.length)
     while (servers[position] === '') position = (position + 1) % servers.length
-    return { servers, position }
+    return position
   }
 
   /** Asks the shardmasters, unless they are being asked. Gives what went wrong; it never rejects. */
@@ -119,7 +130,9 @@ export class Router {
 
   /** This replica did not serve: the next one is asked next, unless somebody moved on already. */
   suspect(target: Target): void {
-    const { servers, position } = this.turnOf(target.gid)
+    this.formerOwners.onFailed(target.gid)
+    const { servers } = target
+    const position = this.turnOf(target)
     if (servers[position] !== target.base) return
     const turn = (this.turns.get(target.gid) ?? position) + 1
     this.turns.set(target.gid, turn)
@@ -133,6 +146,7 @@ export class Router {
     }
     const known = this.config?.num ?? -1
     const isOtherGroup = problem.gid !== null && problem.gid !== target.gid
+    if (isOtherGroup && this.goesOnTo(target) === problem.gid) return 'elsewhere'
     if (isOtherGroup || (problem.config ?? -1) > known) {
       return (problem.config ?? known) >= known ? 'config' : 'wait'
     }
@@ -142,6 +156,12 @@ export class Router {
     }
     this.leaders.set(target.gid, problem.leader)
     return 'elsewhere'
+  }
+
+  /** The group has given the shard away: which one is asked from now on. */
+  private goesOnTo({ gid, shard }: Target): number | null {
+    this.formerOwners.onRefused(gid, shard)
+    return this.config === null ? null : this.ownerOf(this.config, shard).gid
   }
 
   /**
@@ -185,6 +205,8 @@ export class Router {
   }
 
   private note(config: ConfigView): void {
-    if (this.config === null || config.num > this.config.num) this.config = config
+    if (this.config !== null && config.num <= this.config.num) return
+    if (this.config !== null) this.formerOwners.onConfig(this.config, config)
+    this.config = config
   }
 }

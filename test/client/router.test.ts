@@ -32,4 +32,39 @@ test('two replicas that are cut off, of which one names the other, are not asked
   assert.is(asked.size, servers.length)
 })
 
+const GIVEN_AWAY = problemOf(421, { type: 'urn:shardglass:wrong-group', config: 2, gid: 2 })
+
+/** Group 1 had both shards and has left. It served so long ago, and has refused the shard of key `a` since. */
+async function afterLeave(servedMsAgo: number): Promise<Router> {
+  let config = configOf(1, [1, 1], { 1: ['http://a:1'] })
+  const master = await scriptedNode(() => config)
+  const shardmasters = new ShardmasterClient({ shardmasters: [master.url], token: 't' })
+  const router = new Router(shardmasters)
+  await router.refresh()
+  const target = router.target('a')!
+  router.onServed(target, performance.now() - servedMsAgo)
+  router.learn(target, GIVEN_AWAY)
+  config = configOf(2, [2, 2], { 2: ['http://b:1'] })
+  await router.refresh()
+  await shardmasters.close()
+  await master.close()
+  return router
+}
+
+test('a group that gives shards away is asked for each until it refuses that one', async () => {
+  const router = await afterLeave(0)
+  assert.is(router.target('a')?.base, 'http://b:1')
+  const target = router.target('b')!
+  assert.is(target.base, 'http://a:1')
+  assert.is(router.learn(target, GIVEN_AWAY), 'elsewhere', 'no shardmaster is needed for that')
+  assert.is(router.target('b')?.base, 'http://b:1')
+})
+
+test('a former owner that is silent, or has not served for long, is not asked', async () => {
+  assert.is((await afterLeave(60_000)).target('b')?.gid, 2)
+  const router = await afterLeave(0)
+  router.suspect(router.target('b')!)
+  assert.is(router.target('b')?.gid, 2)
+})
+
 test.run()

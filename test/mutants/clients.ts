@@ -260,4 +260,20 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     replace: '',
     by: { file: 'test/client/lock.test.ts', test: 'whoever has just released a lock' },
   },
+  {
+    name: 'former-owner-left-early',
+    row: 'H6',
+    file: 'server/client/router.ts',
+    find: 'this.formerOwners.of(shard) ?? ',
+    replace: '',
+    by: { file: 'test/client/router.test.ts', test: 'until it refuses' },
+  },
+  {
+    name: 'former-owner-asked-though-silent',
+    row: 'H6',
+    file: 'server/client/router.ts',
+    find: 'this.formerOwners.onFailed(target.gid)',
+    replace: '',
+    by: { file: 'test/client/router.test.ts', test: 'a former owner that is silent' },
+  },
 ]

@@ -1,0 +1,59 @@
+// Groups that still serve shards which the newest configuration gives to others: a shard is served where it was until
+// it is copied, which may take minutes. Its next owner would pass each request on, for a second round of a log. So a
+// busy client stays with a group until that refuses. A wrong guess costs one attempt, and nothing else.
+
+import { placesOf } from '../shardmaster/config.ts'
+import type { ConfigView } from './config-decode.ts'
+
+/** A group that has served nothing for so long may have given all away, and be gone. */
+const FRESH_MS = 2_000
+
+/** `servers`: base URLs by replica id. */
+export type Owner = { readonly gid: number; readonly servers: readonly string[] }
+
+export function ownerIn(config: ConfigView, shard: number): Owner {
+  const gid = config.shards[shard] ?? 0
+  return { gid, servers: placesOf(config, gid) ?? [] }
+}
+
+export class FormerOwners {
+  private readonly byShard = new Map<number, Owner>()
+  /** Shard → the group that has refused it since the last configuration. */
+  private readonly refusals = new Map<number, number>()
+  /** gid → when it served a request last, ms. */
+  private readonly servedAt = new Map<number, number>()
+
+  onConfig(before: ConfigView, next: ConfigView): void {
+    for (const [shard, gid] of next.shards.entries()) {
+      const former = this.byShard.get(shard) ?? ownerIn(before, shard)
+      const hasLeft = former.gid === 0 || this.refusals.get(shard) === former.gid
+      if (former.gid === gid || hasLeft) this.byShard.delete(shard)
+      else this.byShard.set(shard, former)
+    }
+    this.refusals.clear()
+  }
+
+  onServed(gid: number, atMs: number): void {
+    this.servedAt.set(gid, atMs)
+  }
+
+  /** One of its replicas has failed: the next owners know best where the others are. */
+  onFailed(gid: number): void {
+    this.servedAt.delete(gid)
+  }
+
+  onRefused(gid: number, shard: number): void {
+    this.refusals.set(shard, gid)
+    if (this.byShard.get(shard)?.gid === gid) this.byShard.delete(shard)
+  }
+
+  /** Null: the configuration's owner is to be asked. */
+  of(shard: number): Owner | null {
+    const former = this.byShard.get(shard)
+    if (former === undefined) return null
+    const servedAt = this.servedAt.get(former.gid) ?? Number.NEGATIVE_INFINITY
+    if (performance.now() - servedAt < FRESH_MS) return former
+    this.byShard.delete(shard)
+    return null
+  }
+}
