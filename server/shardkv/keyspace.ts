@@ -48,7 +48,8 @@ export function shardRecordKey(shard: number): ByteString {
   return `h${number4(shard)}`
 }
 
-export function shardOfRecordKey(key: ByteString): number {
+/** Of a shard's record, or of anything that it holds. */
+export function shardOfStoreKey(key: ByteString): number {
   return Buffer.from(key.slice(1), 'latin1').readUInt32BE(0)
 }
 

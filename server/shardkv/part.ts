@@ -4,8 +4,8 @@
 import type { ByteString } from '../base/bytes.ts'
 import { fnv1a, fnv1aBytes } from '../base/bytes.ts'
 import { type Part, type PartAsked, partOf } from '../base/part.ts'
-import { prefixRange, type StoreEntry, type StoreReader } from '../base/store.ts'
-import { isSession, relativeKey, SHARDS, shardPrefix } from './keyspace.ts'
+import { prefixRange, type StoreEntry, type StoreRange, type StoreReader } from '../base/store.ts'
+import { isSession, relativeKey, SHARDS, shardOfStoreKey, shardPrefix } from './keyspace.ts'
 import { encodeShard } from './shard.ts'
 import type { GroupState } from './state.ts'
 
@@ -15,7 +15,7 @@ const RECORDS = 512
 export function partOfGroup(state: GroupState, store: StoreReader, asked: PartAsked): Part {
   const turns = Math.max(1, Math.ceil(state.shards.size / RECORDS))
   const seed = sumOfRecords(state, asked.turn % turns, turns)
-  return { ...partOf(dataAfter(store, asked.after), seed), turns }
+  return { ...partOf(dataAfter(state, store, asked.after), seed), turns }
 }
 
 /** The same in whatever order they are. */
@@ -28,14 +28,37 @@ function sumOfRecords({ config, shards, outcomes }: GroupState, turn: number, of
   return sum
 }
 
-function* dataAfter(store: StoreReader, after: ByteString): Generator<StoreEntry, undefined> {
-  let from: ByteString | null = after === '' ? SHARDS.from : `${after}\0`
-  while (from !== null) from = yield* dataFrom(store, from)
+function* dataAfter(
+  state: GroupState,
+  store: StoreReader,
+  after: ByteString,
+): Generator<StoreEntry> {
+  for (const range of rangesAfter(state, after)) {
+    let from: ByteString | null = range.from
+    while (from !== null && from < range.to) from = yield* dataIn(store, { from, to: range.to })
+  }
+}
+
+/**
+ * Shard by shard, and empty ones together: a store sorts its newest changes of all the range that it is asked for. Those
+ * that were given away are left out, or it would pass each of their deleted keys in this one step.
+ */
+function* rangesAfter({ config, shards }: GroupState, after: ByteString): Generator<StoreRange> {
+  let from = after === '' ? SHARDS.from : `${after}\0`
+  const first = after.length < shardPrefix(0).length ? 0 : shardOfStoreKey(after)
+  for (let shard = first; shard < (config?.shards.length ?? 0); shard++) {
+    const record = shards.get(shard)
+    const isGone = record?.phase === 'absent'
+    if (!isGone && (record?.keys ?? 0) === 0) continue
+    yield { from, to: shardPrefix(isGone ? shard : shard + 1) }
+    from = shardPrefix(shard + 1)
+  }
+  yield { from, to: SHARDS.to }
 }
 
 /** Up to the next shard's sessions; returns what follows them. */
-function* dataFrom(store: StoreReader, from: ByteString): Generator<StoreEntry, ByteString | null> {
-  for (const entry of store.range({ from, to: SHARDS.to })) {
+function* dataIn(store: StoreReader, range: StoreRange): Generator<StoreEntry, ByteString | null> {
+  for (const entry of store.range(range)) {
     const [key] = entry
     if (isSession(relativeKey(key))) return prefixRange(key.slice(0, shardPrefix(0).length)).to
     yield entry

@@ -57,9 +57,10 @@ export class Requests {
   }
 
   take(id: number, request: ShardkvRequest, context: Context): void {
-    const { state, feeds } = this.parts
-    if (request.type === 'list') return onList(id, request, state, context)
+    const { state, feeds, giver } = this.parts
     if (request.type === 'changes') return feeds.onRequest(id, request, context)
+    giver.rest.onRequest(context.now.micros)
+    if (request.type === 'list') return onList(id, request, state, context)
     if (request.type === 'gets' || request.type === 'writes') {
       return this.onMany(id, request, context)
     }
@@ -108,7 +109,12 @@ export class Requests {
     const taken = this.isForHere(many, context) ? this.takeMany(id, many, context) : 'refused'
     if (taken === 'taken') return
     if (taken === 'overloaded') return context.reply(id, { type: taken })
-    const replies = singly(many).map(request => {
+    const requests = singly(many)
+    const [shard = null, other] = new Set(
+      requests.map(({ key }) => this.parts.state.shardOfKey(key)),
+    )
+    if (other === undefined && this.holds(id, shard, context)) return
+    const replies = requests.map(request => {
       const refusal = this.refusalOf(request, context)
       if (refusal !== null) return this.refuse(refusal, request, context)
       return this.replyOfRun(request, context) ?? notLeader(context)

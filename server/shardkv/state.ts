@@ -12,7 +12,7 @@ import {
   CONFIG_KEY,
   GROUPS_KEY,
   SHARD_RECORDS,
-  shardOfRecordKey,
+  shardOfStoreKey,
   shardRecordKey,
 } from './keyspace.ts'
 import { Outcomes } from './outcomes.ts'
@@ -71,7 +71,7 @@ export class GroupState {
     this.config = config === undefined ? null : decodeConfig(config)
     const records: [number, ShardState][] = []
     for (const [key, value] of store.range(SHARD_RECORDS)) {
-      records.push([shardOfRecordKey(key), decodeShard(value)])
+      records.push([shardOfStoreKey(key), decodeShard(value)])
     }
     records.sort(([, a], [, b]) => a.config - b.config)
     for (const [shard, state] of records) this.keep(shard, state)

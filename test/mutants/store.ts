@@ -170,4 +170,12 @@ export const STORE_MUTANTS: readonly Mutant[] = [
     replace: '',
     by: { file: RUNS, test: 'what lands while runs are merged stays' },
   },
+  {
+    name: 'gaps-never-merged',
+    row: 'S10',
+    file: 'server/storage/lmdb/merge.ts',
+    find: 'this.keysInGaps += keysInGapsOf(changes)',
+    replace: '',
+    by: { file: 'test/storage/lmdb/runs.test.ts', test: 'delete many keys in a row' },
+  },
 ]

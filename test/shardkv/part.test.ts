@@ -3,7 +3,11 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Part } from '../../server/base/part.ts'
+import { RULES } from '../../server/base/rules.ts'
+import type { StoreRange } from '../../server/base/store.ts'
+import { shardPrefix } from '../../server/shardkv/keyspace.ts'
 import type { Condition, Write } from '../../server/shardkv/operation.ts'
+import { DirectedShards, KEYS } from '../support/directed-shards.ts'
 import { config, LoneLeader } from '../support/lone-leader.ts'
 
 const test = suite('parts that are compared')
@@ -77,6 +81,29 @@ test('sessions are not in it: replicas hold some of them open', () => {
   one.write('a', 'key')
   other.write('b', 'key')
   assert.equal(partOf(one), partOf(other))
+})
+
+test('the store is asked for all shards that are here, and for none that was given away', () => {
+  const world = new DirectedShards(2, {}, () => RULES.length - 1)
+  world.configure(1, 1, 1, 1)
+  world.settle()
+  for (const key of KEYS.slice(1)) world.put(1, key, 'value')
+  world.configure(1, 2, 1, 2)
+  world.pass(2_000)
+  const { store, machine } = world.life(1)
+  const asked: StoreRange[] = []
+  store.transact(transaction => {
+    const range = (one: StoreRange) => {
+      asked.push(one)
+      return transaction.range(one)
+    }
+    machine.partOf({ ...transaction, range }, { after: '', turn: 1 })
+  })
+  const isAsked = (key: string) => asked.some(({ from, to }) => from <= key && key < to)
+  assert.equal(
+    [0, 1, 2, 3].map(shard => isAsked(`${shardPrefix(shard)}d`)),
+    [true, false, true, false],
+  )
 })
 
 test.run()

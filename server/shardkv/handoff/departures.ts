@@ -8,6 +8,7 @@ import type { MachineContext } from '../../base/machine.ts'
 import { encodeCommand } from '../command.ts'
 import { COPY_END, type ReceiveResult } from '../message.ts'
 import type { ShardkvReply } from '../reply.ts'
+import type { Rest } from './rest.ts'
 import { ShardSum } from './shard-sum.ts'
 
 type Context = MachineContext<ShardkvReply>
@@ -26,6 +27,7 @@ type Departure = {
 
 /** Between two steps of the own sum, so that clients get their turn. */
 const SUM_PAUSE_MICROS = 20_000
+const IDLE_PAUSE_MICROS = 2_000
 const ASK_MICROS = 200_000
 /** A taker that is silent for so long is not waited for. */
 const SILENCE_MICROS = 10_000_000
@@ -35,6 +37,11 @@ export const QUESTION = { after: COPY_END, entries: [], total: null } as const
 
 export class Departures {
   private readonly departures = new Map<number, Departure>()
+  private readonly rest: Rest
+
+  constructor(rest: Rest) {
+    this.rest = rest
+  }
 
   clear(): void {
     this.departures.clear()
@@ -55,7 +62,7 @@ export class Departures {
     if (departure.isKept) this.keep(shard, departure, context)
     else if (departure.after !== null) {
       departure.after = departure.sum.addFrom(context.store, shard, departure.after)
-      departure.nextAt = micros + SUM_PAUSE_MICROS
+      departure.nextAt = micros + (this.rest.isIdle(micros) ? IDLE_PAUSE_MICROS : SUM_PAUSE_MICROS)
     } else {
       departure.askedAt ??= micros
       if (micros >= departure.askedAt + SILENCE_MICROS) {

@@ -24,6 +24,7 @@ import type { GroupState } from '../state.ts'
 import type { Changes } from './changes.ts'
 import { readCopyPart } from './copy.ts'
 import { Departures, QUESTION } from './departures.ts'
+import { Rest } from './rest.ts'
 import { Sweeps } from './sweeps.ts'
 import { START, Transfer } from './transfer.ts'
 
@@ -33,8 +34,9 @@ export class Giver {
   private readonly state: GroupState
   private readonly changes: Changes
   private readonly transfers = new Map<number, Transfer>()
-  private readonly departures = new Departures()
-  private readonly sweeps = new Sweeps()
+  readonly rest = new Rest()
+  private readonly departures = new Departures(this.rest)
+  private readonly sweeps = new Sweeps(this.rest)
   /** gid → the replica that took a part last: it leads there, and is asked first. */
   private readonly takers = new Map<number, number>()
   private wake = Number.POSITIVE_INFINITY
@@ -285,7 +287,9 @@ export class Giver {
         this.changes.forget(shard, place.upTo)
         const tookMicros = transfer.sentAt === null ? 0 : micros - transfer.sentAt
         this.goOnAt(transfer, place, micros)
-        if (this.state.shard(shard).phase === 'copying') transfer.rest(tookMicros)
+        if (this.state.shard(shard).phase !== 'copying') return
+        transfer.nextAt = this.rest.endsAt(micros, tookMicros)
+        transfer.resize(tookMicros)
         return
       }
       case 'freezeFirst':

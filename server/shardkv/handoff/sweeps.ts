@@ -4,7 +4,7 @@
 import type { MachineContext } from '../../base/machine.ts'
 import { encodeCommand } from '../command.ts'
 import type { ShardkvReply } from '../reply.ts'
-import { restMicros } from './rest.ts'
+import type { Rest } from './rest.ts'
 
 type Context = MachineContext<ShardkvReply>
 
@@ -12,6 +12,11 @@ export class Sweeps {
   /** The shard whose step is in the log's queue, and since when, µs. */
   private proposed: { readonly shard: number; readonly at: number } | null = null
   private nextAt = 0
+  private readonly rest: Rest
+
+  constructor(rest: Rest) {
+    this.rest = rest
+  }
 
   clear(): void {
     this.proposed = null
@@ -29,7 +34,7 @@ export class Sweeps {
 
   onApplied(shard: number, { now: { micros } }: Context): void {
     if (this.proposed?.shard !== shard) return
-    this.nextAt = micros + restMicros(micros - this.proposed.at)
+    this.nextAt = this.rest.endsAt(micros, micros - this.proposed.at)
     this.proposed = null
   }
 }

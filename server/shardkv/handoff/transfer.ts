@@ -10,7 +10,6 @@ import {
   HANDOFF_TIMEOUT_MS,
 } from '../../base/limits.ts'
 import type { CopyPlace, Pace, ReceiveResult } from '../message.ts'
-import { restMicros } from './rest.ts'
 
 const MS = 1000
 /** An answer is late after so many times the time of the one before. */
@@ -100,12 +99,8 @@ export class Transfer {
     this.nextAt = micros
   }
 
-  /**
-   * The last part of a copy took so long. Clients are served meanwhile: they get most of the time, and parts are
-   * small where many share the processors.
-   */
-  rest(tookMicros: number): void {
-    this.nextAt += restMicros(tookMicros)
+  /** The last part of a copy took so long. The taker's clients wait behind each: they are small where it is busy. */
+  resize(tookMicros: number): void {
     const wanted = tookMicros < COPY_PART_MICROS ? this.partBytes * 2 : this.partBytes / 2
     this.partBytes = Math.min(Math.max(wanted, COPY_PART_BYTES), HANDOFF_CHUNK_BYTES)
   }

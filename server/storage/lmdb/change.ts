@@ -36,10 +36,14 @@ export function keyAt(bytes: Buffer, at: number): ByteString {
   return bytes.toString('latin1', keyStart(at), keyEnd(bytes, at))
 }
 
+export function isDeletedAt(bytes: Buffer, at: number): boolean {
+  return bytes.readUInt32LE(at + 2) === DELETED
+}
+
 /** A view on the value. */
 export function valueAt(bytes: Buffer, at: number): Buffer | null {
   const start = keyEnd(bytes, at)
-  return bytes.readUInt32LE(at + 2) === DELETED ? null : bytes.subarray(start, endOf(bytes, at))
+  return isDeletedAt(bytes, at) ? null : bytes.subarray(start, endOf(bytes, at))
 }
 
 /** Its key's own bytes are those from here … */

@@ -4,7 +4,7 @@
 
 import type { ByteString } from '../../base/bytes.ts'
 import { packBlocks } from './block.ts'
-import { type Change, keyAt } from './change.ts'
+import { type Change, isDeletedAt, keyAt } from './change.ts'
 import {
   blockKey,
   foundBlock,
@@ -33,6 +33,10 @@ const CHANGES_PER_PAGE = 4
 const STEP_CHANGES = 16_384
 /** Values may be 1 MiB each. */
 const STEP_BYTES = 32 * 1024 * 1024
+/** So many deletions in a row are a gap: whoever reads across it passes each of them, until they are merged. … */
+const GAP_KEYS = 64
+/** … That is done when so many are in gaps: a tenth of a second to pass, where a million would cost an election. */
+const GAPS_KEYS_MAX = 65_536
 /** Greater than every key. */
 const END = '\xff'.repeat(2_000)
 
@@ -50,6 +54,8 @@ export class Merger {
   private merging: Merging | null = null
   /** The main thread still looks into runs that are merged: they count before the tree. */
   private isLookedInto = false
+  /** In runs that this process has written, and that no merge has begun with. */
+  private keysInGaps = 0
 
   constructor(parts: {
     readonly file: LmdbFile
@@ -71,6 +77,7 @@ export class Merger {
     if (isCleared ? !this.options.isAlways : this.isForTree(changes, runs)) {
       return [{ tree: file.states[state], changes: unpacked(changes) }]
     }
+    this.keysInGaps += keysInGapsOf(changes)
     const blocks = Array.from(
       packBlocks(changes),
       (block, index): Change => [blockKey(next + index), block],
@@ -152,7 +159,10 @@ export class Merger {
     const { isAlways, most } = this.options
     const { leafPages } = statsOf(this.file.states[this.state])
     const isWorth = !isAlways && changes >= CHANGES_PER_PAGE * leafPages
-    return runs.length >= most || (runs.length > 0 && isWorth) ? { runs, from: '\0' } : null
+    const isDue = runs.length >= most || isWorth || this.keysInGaps >= GAPS_KEYS_MAX
+    if (!isDue || runs.length === 0) return null
+    this.keysInGaps = 0
+    return { runs, from: '\0' }
   }
 
   /** Whether the changes share the tree's pages well enough to go there at once. */
@@ -174,4 +184,14 @@ export class Merger {
     }
     return 2 * near >= SAMPLES
   }
+}
+
+function keysInGapsOf({ bytes, places }: PackedChanges): number {
+  let keys = 0
+  let inRow = 0
+  for (const at of places) {
+    inRow = isDeletedAt(bytes, at) ? inRow + 1 : 0
+    if (inRow >= GAP_KEYS) keys += inRow === GAP_KEYS ? inRow : 1
+  }
+  return keys
 }

@@ -215,7 +215,7 @@ test('a shard arrives though some of its keys change faster than they are sent',
 test('parts grow while they are taken at once, and shrink where they wait', () => {
   const transfer = new Transfer({ config: 1, to: 2, replica: 0 }, 0)
   const sizeAfter = (ms: number): number => {
-    transfer.rest(ms * 1_000)
+    transfer.resize(ms * 1_000)
     return transfer.partBytes / 1024
   }
   assert.equal([1, 1, 1].map(sizeAfter), [128, 256, 256])
@@ -287,6 +287,32 @@ test('a group that goes by older rules gets the shard frozen', () => {
   world.pass(3_000)
   assertArrived(world)
   assert.is(world.read(2, 'd'), 'ok(d old)')
+})
+
+test('a batch for a shard whose rest goes over waits for it, as a single request does', () => {
+  const world = settled()
+  copied(world)
+  world.deliver(ofKind('receiveShardReply'))
+  for (let turn = 0; turn < 2; turn++) world.sync(1)
+  const reads = world.request(1, { type: 'gets', keys: ['d', 'd2'] })
+  const mixed = world.request(1, { type: 'gets', keys: ['d', KEYS[2]] })
+  assert.equal([world.said(reads), world.said(mixed)], ['nothing', 'each'])
+  world.settle()
+  assert.is(world.said(reads), 'wrongGroup')
+})
+
+test('a copy rests only in a group that has clients', () => {
+  const partsAtOnce = (hasClients: boolean): number => {
+    const world = settled()
+    for (let key = 0; key < 4; key++) world.put(1, `d${key}`, 'v'.repeat(100_000))
+    world.pass(2_000)
+    copied(world)
+    world.skip(50)
+    if (hasClients) world.get(1, 'd')
+    world.deliver(ofKind('receiveShardReply'))
+    return world.drop(ofKind('copyPart')).length
+  }
+  assert.equal([partsAtOnce(true), partsAtOnce(false)], [0, 1])
 })
 
 test.run()

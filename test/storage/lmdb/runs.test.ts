@@ -248,4 +248,21 @@ on('a snapshot sees the same while its runs are merged', { isAlways: true, most:
   assert.equal(list(store), numbered(2_000, 'round 8'))
 })
 
+on(
+  'runs are merged once they delete many keys in a row',
+  { isAlways: true },
+  async ({ store, runs }) => {
+    const entries = numbered(70_000, 'value')
+    put(store, entries)
+    await store.flush()
+    assert.is(runs(), 1)
+    store.transact(each => {
+      for (const [key] of entries.slice(1)) each.delete(key)
+    })
+    await store.flush()
+    await until(() => runs() === 0, 20_000)
+    assert.equal(list(store), entries.slice(0, 1))
+  },
+)
+
 test.run()
