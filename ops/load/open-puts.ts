@@ -28,6 +28,8 @@ export const putsHead = ['', 's', 'puts', 'failed', 'p50 ms', 'p99 ms', 'max ms'
 export class OpenPuts {
   private latencies = newHistogram()
   private failed = 0
+  /** The next key to put. */
+  draw = (): string => `key ${Math.floor(Math.random() * this.options.keys)}`
   /** Why puts have failed, and how many of them. */
   readonly reasons = new Map<string, number>()
   private readonly clerk: Clerk
@@ -56,14 +58,14 @@ export class OpenPuts {
 
   /** Latencies count from when a put was due. */
   private tick(): void {
-    const { keys, rate } = this.options
+    const { rate } = this.options
+    if (rate === 0) return
     for (const now = performance.now(); this.dueAt <= now; this.dueAt += 1_000 / rate) {
-      const { latencies, dueAt } = this
-      const key = `key ${Math.floor(Math.random() * keys)}`
+      const { dueAt } = this
       const onGood = (): void => {
-        latencies.recordValue(Math.max(1, Math.round((performance.now() - dueAt) * 1_000)))
+        this.latencies.recordValue(Math.max(1, Math.round((performance.now() - dueAt) * 1_000)))
       }
-      this.clerk.put(key, VALUE).then(onGood, error => {
+      this.clerk.put(this.draw(), VALUE).then(onGood, error => {
         this.failed += 1
         const reason = String(error)
         this.reasons.set(reason, (this.reasons.get(reason) ?? 0) + 1)

@@ -1,56 +1,99 @@
 // npm run handoff -- [--megabytes 200] [--rate 1000]: what clients feel while half of the shards move. A
-// group holds all data, another one joins, and leaves again; puts of random keys go on all the time.
+// group holds all data, another one joins, and leaves again; puts of random keys go on all the time. In between
+// all puts go to one shard, which moves there and back.
 
 import type { ShardmasterClient } from '../../server/client/clerk.ts'
+import type { ShardkvStatus } from '../../server/shardkv/status.ts'
+import { shardOf } from '../../server/shardmaster/config.ts'
+import type { Change, Plan } from '../../server/shardmaster/operation.ts'
 import type { ChaosCluster } from '../chaos/cluster.ts'
-import { eventually, pause } from '../chaos/command.ts'
+import { eventually } from '../chaos/command.ts'
 import { columns } from '../cluster-view.ts'
+import { memoryOf } from './memory.ts'
 import { GIVE_UP_MS, onCluster } from './on-cluster.ts'
 import { OpenPuts, putsHead, putsOptions } from './open-puts.ts'
 
 const QUIET_MS = 10_000
-const SETTLE_MS = 1_800_000
-const LOOK_MS = 200
+const SETTLE_MS = 3_600_000
+/** Each look costs all nodes a connection and their status. */
+const LOOK_MS = 1_000
+const HOT_SHARD = 0
+const HOT_KEYS = 100
+const HEAD = [...putsHead, 'MB/s', 'forecast s', 'pause ms', 'a node grows, MB']
 
 const options = putsOptions()
 
-/** Waits until every shard is served by its owner, and nothing is on its way. */
-async function settled(cluster: ChaosCluster, masters: ShardmasterClient): Promise<void> {
-  const isSettled = await eventually(async () => {
-    await pause(LOOK_MS)
-    const { num } = await masters.query()
-    const views = await cluster.views(cluster.members.filter(({ gid }) => gid > 0))
-    return views.every(({ status }) => isDone(status?.machine, num))
-  }, SETTLE_MS)
-  if (!isSettled) throw new Error('the shards do not arrive')
+type Row = readonly string[]
+type Bench = {
+  readonly cluster: ChaosCluster
+  readonly masters: ShardmasterClient
+  readonly load: OpenPuts
 }
 
-function isDone(machine: unknown, config: number): boolean {
-  const seen = machine as {
-    readonly config: number
-    readonly shards: readonly { readonly phase: string; readonly peer: number }[]
+/** Every shard is served by its owner, and nothing is on its way or left behind. */
+async function isSettled(cluster: ChaosCluster, config: number): Promise<boolean> {
+  const views = await cluster.views(cluster.members.filter(({ gid }) => gid > 0))
+  return views.every(({ status }) => {
+    const seen = status?.machine as ShardkvStatus | undefined
+    return (
+      seen?.config === config &&
+      seen.shards.every(({ phase, peer }) => phase === 'serving' && peer === 0)
+    )
+  })
+}
+
+async function rowOf(
+  { cluster, masters, load }: Bench,
+  name: string,
+  change: Change,
+): Promise<Row> {
+  const { moves = [], forecast }: Partial<Plan> = await masters.plan(change)
+  const before = cluster.members.map(({ pid }) => ({ pid, megabytes: memoryOf(pid) }))
+  let grown = 0
+  const startedAt = performance.now()
+  const { num } = await masters.change(change)
+  const look = (): Promise<boolean> => {
+    grown = Math.max(grown, ...before.map(({ pid, megabytes }) => memoryOf(pid) - megabytes))
+    return isSettled(cluster, num)
   }
-  const isQuiet = seen?.shards.every(({ phase, peer }) => phase === 'serving' && peer === 0)
-  return seen?.config === config && isQuiet
+  if (!(await eventually(look, SETTLE_MS, LOOK_MS))) throw new Error('the shards do not arrive')
+  const bytes = moves.reduce((sum, move) => sum + (move.bytes ?? 0), 0)
+  const pace = bytes / 1_000 / (performance.now() - startedAt)
+  const told = [forecast?.seconds, forecast?.pauseMs].map(figure => String(figure ?? ''))
+  return [...load.row(name), pace.toFixed(1), ...told, grown.toFixed(0)]
 }
 
-async function measure(cluster: ChaosCluster): Promise<readonly (readonly string[])[]> {
-  const clerk = cluster.clerk(GIVE_UP_MS)
-  const masters = cluster.shardmasters(GIVE_UP_MS)
-  const load = await OpenPuts.begin(clerk, options)
-  await load.during(QUIET_MS, 'warm up')
-  const rows = [await load.during(QUIET_MS, 'no move')]
-  await masters.join(2, cluster.urls(2))
-  await settled(cluster, masters)
-  rows.push(load.row('group 2 joins'), await load.during(QUIET_MS, 'no move'))
-  await masters.leave(2)
-  await settled(cluster, masters)
-  rows.push(load.row('group 2 leaves'))
-  load.stop()
+/** The longest wait of these puts is the pause of their shard. */
+async function hotRows(bench: Bench): Promise<readonly Row[]> {
+  const { masters, load } = bench
+  const { shards, partitioner } = await masters.query()
+  const keys = Array.from(
+    { length: HOT_KEYS * shards.length },
+    (_, index) => `key ${index}`,
+  ).filter(key => shardOf(key, partitioner, shards.length) === HOT_SHARD)
+  const { draw } = load
+  load.draw = () => keys[Math.floor(Math.random() * keys.length)] ?? ''
+  const rows = [await load.during(QUIET_MS / 2, 'all puts on one shard')]
+  for (const gid of shards[HOT_SHARD] === 1 ? [2, 1] : [1, 2]) {
+    rows.push(await rowOf(bench, `it moves to group ${gid}`, { op: 'move', shard: HOT_SHARD, gid }))
+  }
+  load.draw = draw
   return rows
 }
 
 await onCluster(async cluster => {
   console.log(`${options.keys / 1_000} MB, ${options.rate} puts a second`)
-  console.log(columns([putsHead, ...(await measure(cluster))]))
+  const load = await OpenPuts.begin(cluster.clerk(GIVE_UP_MS), options)
+  const bench = { cluster, masters: cluster.shardmasters(GIVE_UP_MS), load }
+  await load.during(QUIET_MS, 'warm up')
+  const rows = [
+    await load.during(QUIET_MS, 'one group'),
+    await rowOf(bench, 'group 2 joins', { op: 'join', gid: 2, servers: cluster.urls(2) }),
+    ...(await hotRows(bench)),
+    await load.during(QUIET_MS, 'two groups'),
+    await rowOf(bench, 'group 2 leaves', { op: 'leave', gid: 2 }),
+  ]
+  load.stop()
+  console.log(columns([HEAD, ...rows]))
+  for (const [reason, count] of load.reasons) console.log(`${count} failed: ${reason}`)
 })

@@ -2,7 +2,7 @@
 // keys by shardctl: time, the most memory that it and any node took, and what other clients feel meanwhile.
 
 import { spawn } from 'node:child_process'
-import { createWriteStream, readFileSync } from 'node:fs'
+import { createWriteStream } from 'node:fs'
 import { join } from 'node:path'
 import { Readable, Writable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
@@ -10,6 +10,7 @@ import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import type { ChaosCluster } from '../chaos/cluster.ts'
 import { columns } from '../cluster-view.ts'
+import { memoryOf } from './memory.ts'
 import { GIVE_UP_MS, onCluster } from './on-cluster.ts'
 import { OpenPuts, putsHead } from './open-puts.ts'
 
@@ -34,16 +35,6 @@ function* lines(): Generator<string> {
       return `{"key":"${PREFIX}${from + index}","value":"value ${from + index}"}\n`
     })
     yield part.join('')
-  }
-}
-
-/** MB that a process has in memory; 0 when it is gone. */
-function memoryOf(pid: number | undefined): number {
-  try {
-    const status = readFileSync(`/proc/${pid}/status`, 'utf8')
-    return Number(/^RssAnon:\s+(\d+)/m.exec(status)?.[1] ?? 0) / 1_000
-  } catch {
-    return 0
   }
 }
 
