@@ -13,7 +13,7 @@ import { OpenPuts, putsHead, putsOptions } from './open-puts.ts'
 
 const QUIET_MS = 20_000
 const CHANGE_MS = 1_800_000
-const LOOK_MS = 200
+const LOOK_MS = 500
 const MOVE_EVERY_MS = 2_000
 const GROUPS = 2
 
@@ -82,6 +82,10 @@ async function measure(cluster: ChaosCluster, folder: string): Promise<void> {
   load.row('a copy is made')
   const voted = await replace(cluster, first)
   rows.push(load.row('one replica replaced'))
+  console.log(columns([putsHead, ...rows.splice(0)]))
+  console.log(
+    `the replica voted after ${voted.toFixed(1)} s; cp of its data: ${copied.toFixed(1)} s`,
+  )
   await masters.join(GROUPS, cluster.urls(GROUPS))
   const endMoves = keepMoving(masters)
   await load.during(QUIET_MS, 'group 2 joins')
@@ -94,9 +98,6 @@ async function measure(cluster: ChaosCluster, folder: string): Promise<void> {
   load.stop()
   console.log(columns([putsHead, ...rows]))
   for (const [reason, count] of load.reasons) console.log(`${count} failed: ${reason}`)
-  console.log(
-    `the replica voted after ${voted.toFixed(1)} s; cp of its data: ${copied.toFixed(1)} s`,
-  )
 }
 
 console.log(`${options.keys / 1_000} MB, ${options.rate} puts a second`)

@@ -29,10 +29,10 @@ const RUN_CHANGES_MIN = 1_024
 const SAMPLES = 64
 /** With so many changes for each page of it, the tree is the place for them. */
 const CHANGES_PER_PAGE = 4
-/** Of one step: LMDB holds the pages that change in memory until they are written. */
-const STEP_CHANGES = 16_384
+/** Of one step: LMDB holds the pages that change in memory, and the log's syncs wait while they are written. */
+const STEP_CHANGES = 4_096
 /** Values may be 1 MiB each. */
-const STEP_BYTES = 32 * 1024 * 1024
+const STEP_BYTES = 1024 * 1024
 /** So many deletions in a row are a gap: whoever reads across it passes each of them, until they are merged. … */
 const GAP_KEYS = 64
 /** … That is done when so many are in gaps: a tenth of a second to pass, where a million would cost an election. */

@@ -2,6 +2,7 @@
 // them in one synced transaction, for which there is room (room.ts). Meanwhile, in small
 // steps, it clears what is not in use and merges runs into their tree (merge.ts).
 
+import { constants, getPriority, setPriority } from 'node:os'
 import { join } from 'node:path'
 import { parentPort, workerData } from 'node:worker_threads'
 import type { ByteString } from '../../base/bytes.ts'
@@ -41,6 +42,8 @@ const MAP_FULL = -30792
 const REST = 3
 /** … and so long when the disk is full. */
 const FULL_REST_MS = 1_000
+/** A third of another thread's share where cores are short: with less, rounds would pile up. */
+const NICER = 5
 
 class Writer {
   private readonly file: LmdbFile
@@ -258,5 +261,16 @@ function report(message: WriterReport, moved: readonly ArrayBuffer[] = []): void
   parentPort?.postMessage(message, moved)
 }
 
+/** Nobody waits for a round, and all replicas of a group write theirs at once. Only Linux has it for one thread. */
+function yieldToRequests(): void {
+  if (process.platform !== 'linux') return
+  try {
+    setPriority(Math.min(getPriority() + NICER, constants.priority.PRIORITY_LOW))
+  } catch {
+    // a sandbox may forbid it, and nothing depends on it
+  }
+}
+
 const writer = new Writer(workerData)
+yieldToRequests()
 parentPort?.on('message', (message: WriterMessage) => writer.onMessage(message))
