@@ -183,6 +183,15 @@ withChange(
 )
 withChange(
   members
+    .command('replace <replica> <url>')
+    .description('a new replica, to be started there with --join, in place of GROUP/REPLICA'),
+).action(
+  run((session, replica: string, url: string, flags: configs.ChangeFlags) =>
+    memberships.replace(session, replica, url, flags),
+  ),
+)
+withChange(
+  members
     .command('address <replica> <url>')
     .description('a replica (GROUP/REPLICA) is at another address'),
 ).action(

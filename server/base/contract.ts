@@ -118,6 +118,8 @@ export type ReplicaStatus = {
   /** It was led, and had all that is decided, within the last election's time. */
   readonly isReady: boolean
   readonly log: { readonly entries: number; readonly bytes: number; readonly inFlight: number }
+  /** While it fetches the whole state of another replica: what has come of that. */
+  readonly snapshot?: { readonly from: number; readonly bytes: number }
   /** What waits on the leader: commands for a slot, reads for a confirmation. */
   readonly waiting: { readonly commands: number; readonly reads: number }
   /** The state machine's part. */

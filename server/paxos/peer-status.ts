@@ -10,6 +10,7 @@ export function peerStatus(
   now: Now,
 ): Omit<ReplicaStatus, 'machine' | 'rules' | 'waiting'> {
   const { log, leadership, self, role, formation } = peer
+  const { snapshot } = peer.catchUp
   return {
     gid: peer.gid,
     replica: self.replica,
@@ -33,6 +34,9 @@ export function peerStatus(
     }),
     isReady: peer.now - peer.readyAt <= peer.settings.electionMax,
     log: { entries: log.size, bytes: log.bytes, inFlight: leadership?.inFlight.size ?? 0 },
+    ...(snapshot !== null && {
+      snapshot: { from: snapshot.source, bytes: snapshot.received.bytes },
+    }),
   }
 }
 

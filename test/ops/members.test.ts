@@ -67,4 +67,23 @@ test('the last replica, and one that is not there, are not removed', async () =>
   assert.match(await refused('7/0'), 'there is no group 7')
 })
 
+test('one command replaces the leader by a new replica, and says how far that is', async () => {
+  const leader = await cluster.leader(1)
+  const place = `1/${cluster.group(1).findIndex(({ url }) => url === leader.url)}`
+  const same = await runShardctl(['members', 'replace', place, leader.url], cluster.shardctlEnv)
+  assert.match(same.err, 'start it there with an empty directory')
+  const writers = new Writers(cluster.clerk(GENEROUS_MS), 2)
+  try {
+    const { url } = await cluster.grow(1, leader.url)
+    const said = await shardctl('members', 'replace', place, url, '--wait')
+    assert.match(said, `${url} learns, without a vote`)
+    assert.match(said, `${place} may be switched off`)
+    await cluster.kill(leader.name)
+  } finally {
+    await writers.stop()
+  }
+  assert.equal([writers.unknown, writers.refused], [0, 0])
+  assert.equal(await writers.check(cluster.clerk()), [])
+})
+
 test.run()

@@ -90,4 +90,13 @@ test('the log that is kept for a snapshot has a bound, past which a newer one is
   assertLevelAfter(group, 2)
 })
 
+test('a replica says how much of a snapshot it has, until it has all', () => {
+  const { group, chunk } = overtaken({ snapshotChunkBytes: 1 })
+  assert.equal(group.status(2).snapshot, { from: 0, bytes: 0 })
+  group.inject(chunk)
+  assert.ok(group.status(2).snapshot?.bytes)
+  group.pass(1_000)
+  assert.is(group.status(2).snapshot, undefined)
+})
+
 test.run()

@@ -117,10 +117,14 @@ const STATUS_MEMBERS = {
   },
   isReady: { type: 'boolean' },
   log: object({ entries: whole, bytes: whole, inFlight: whole }),
+  snapshot: {
+    ...object({ from: whole, bytes: whole }),
+    description: 'while it fetches the whole state of another replica: what has come',
+  },
   waiting: object({ commands: whole, reads: whole }),
   machine: { type: 'object', additionalProperties: true, description: 'of this kind of node' },
 }
-const STATUS = object(STATUS_MEMBERS, ['peers'])
+const STATUS = object(STATUS_MEMBERS, ['peers', 'snapshot'])
 
 /** Every process has it. */
 export const HEALTH_SCHEMA = object({ status: { type: 'string', enum: ['ok', 'ready'] } })

@@ -1,0 +1,78 @@
+// How each replica stands and what its group survives, in words.
+
+import { isRecord } from '../../server/base/json.ts'
+import type { ConfigView } from '../../server/client/clerk.ts'
+import { columns, leaderOf, type NodeView, votersOf } from '../cluster-view.ts'
+
+export function memberTable(groups: ConfigView['groups'], views: readonly NodeView[]): string {
+  const head = ['GROUP', 'REPLICA', 'ADDRESS', 'STATE']
+  const rows = Object.entries(groups).flatMap(([gid, servers]) => rowsOf(gid, servers, views))
+  const lines = Object.keys(groups).map(gid => survivalOf(gid, views))
+  return [columns([head, ...rows]), ...lines].join('\n')
+}
+
+/** How far those are that have no vote yet, a line each. */
+export function learnerLines(views: readonly NodeView[]): readonly string[] {
+  return views
+    .filter(({ status }) => status?.role === 'stranger')
+    .map(view => `${view.url} ${stateOf(view, leaderOf(String(view.status?.gid), views))}`)
+}
+
+function rowsOf(gid: string, servers: readonly string[], views: readonly NodeView[]): string[][] {
+  const leader = leaderOf(gid, views)
+  const rows = [...servers.entries()].flatMap(([id, url]) => {
+    const view = views.find(one => one.url === url)
+    return url === '' ? [] : [[nameOf(gid), String(id), url, stateOf(view, leader)]]
+  })
+  const leaving = (votersOf(gid, views) ?? []).filter(id => !servers[id])
+  return [...rows, ...leaving.map(id => [nameOf(gid), String(id), '-', 'is to go, and votes yet'])]
+}
+
+const VOTING = ['leader', 'follower', 'candidate']
+const STATES: Readonly<Record<string, string>> = {
+  leader: 'leads',
+  follower: 'votes',
+  candidate: 'votes',
+  forming: 'waits for its group',
+}
+
+function stateOf(view: NodeView | undefined, leader: NodeView | undefined): string {
+  const role = String(view?.status?.role)
+  if (role !== 'stranger') return STATES[role] ?? `silent (${view?.error ?? 'unknown'})`
+  const snapshot = view?.status?.snapshot
+  if (isRecord(snapshot)) return `learns, without a vote: ${copied(Number(snapshot.bytes), leader)}`
+  const behind = decidedBy(leader) - decidedBy(view)
+  return `learns, without a vote${behind > 0 ? `: ${behind} slots to go` : ''}`
+}
+
+/** A group counts keys and values, and a snapshot holds a little more. */
+function copied(bytes: number, leader: NodeView | undefined): string {
+  const machine = leader?.status?.machine
+  const shards = isRecord(machine) && Array.isArray(machine.shards) ? machine.shards : []
+  const all = shards.filter(isRecord).reduce((sum, shard) => sum + Number(shard.bytes), 0)
+  const of = all > bytes ? ` of about ${Math.ceil(all / 1e6)}` : ''
+  return `${Math.floor(bytes / 1e6)}${of} MB copied`
+}
+
+function decidedBy(view: NodeView | undefined): number {
+  const slots = view?.status?.slots
+  return isRecord(slots) ? Number(slots.decided) : 0
+}
+
+function survivalOf(gid: string, views: readonly NodeView[]): string {
+  const name = gid === '0' ? 'the shardmasters' : `group ${gid}`
+  const voters = votersOf(gid, views)
+  if (voters === null) return `${name}: no leader, it serves nothing`
+  const well = views.filter(({ status }) => {
+    const isOne = String(status?.gid) === gid && voters.includes(Number(status?.replica))
+    return isOne && VOTING.includes(String(status?.role))
+  })
+  const spare = well.length - (Math.floor(voters.length / 2) + 1)
+  const head = `${name}: ${well.length} of ${voters.length} vote`
+  if (spare < 0) return `${head}: no majority, it serves nothing`
+  return `${head}: ${spare === 0 ? 'the next failure stops it' : `${spare} more may fail`}`
+}
+
+function nameOf(gid: string): string {
+  return gid === '0' ? 'masters' : gid
+}

@@ -1,0 +1,26 @@
+// What shardctl says of a replica that has no vote yet.
+
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { learnerLines } from '../../ops/shardctl/member-table.ts'
+
+const test = suite('the table of members')
+
+function saidOf(learner: object): string {
+  const machine = { shards: [{ bytes: 600e6 }, { bytes: 400e6 }] }
+  return learnerLines([
+    { url: 'a', error: null, status: { gid: 1, role: 'leader', slots: { decided: 90 }, machine } },
+    { url: 'b', error: null, status: { gid: 1, role: 'stranger', ...learner } },
+  ]).join()
+}
+
+test('a learner is said to be so far in its snapshot, and then in the log', () => {
+  assert.is(
+    saidOf({ snapshot: { bytes: 250e6 } }),
+    'b learns, without a vote: 250 of about 1000 MB copied',
+  )
+  assert.is(saidOf({ snapshot: { bytes: 1010e6 } }), 'b learns, without a vote: 1010 MB copied')
+  assert.is(saidOf({ slots: { decided: 50 } }), 'b learns, without a vote: 40 slots to go')
+})
+
+test.run()
