@@ -30,9 +30,9 @@ const SAMPLES = 64
 /** With so many changes for each page of it, the tree is the place for them. */
 const CHANGES_PER_PAGE = 4
 /** Of one step: LMDB holds the pages that change in memory, and the log's syncs wait while they are written. */
-const STEP_CHANGES = 4_096
-/** Values may be 1 MiB each. */
-const STEP_BYTES = 1024 * 1024
+const STEP = { changes: 4_096, bytes: 1024 * 1024 }
+/** Where merging is behind, a round may come between any two steps: each must take away what that brings. */
+const LARGE_STEP = { changes: 16_384, bytes: 32 * 1024 * 1024 }
 /** So many deletions in a row are a gap: whoever reads across it passes each of them, until they are merged. … */
 const GAP_KEYS = 64
 /** … That is done when so many are in gaps: a tenth of a second to pass, where a million would cost an election. */
@@ -108,12 +108,13 @@ export class Merger {
     const blocks = file.runs[state]
     const read = (number: number): Buffer => foundBlock(blocks.getBinary(blockKey(number)))
     const changes: Change[] = []
+    const most = this.isBehind ? LARGE_STEP : STEP
     let bytes = 0
     for (const change of changesOfRuns(merging.runs, { read }, { from: merging.from, to: END })) {
       const [key, value] = change
       changes.push(change)
       bytes += value?.length ?? 0
-      if (changes.length < STEP_CHANGES && bytes < STEP_BYTES) continue
+      if (changes.length < most.changes && bytes < most.bytes) continue
       return {
         parts: [{ tree: file.states[state], changes }],
         onWritten: () => {

@@ -178,13 +178,16 @@ test('what lands while runs are merged stays, and merged blocks do until nobody 
     write(merger.placed(packed(numbered(40_000, value).map(([key]) => [key, bytes(value)])), false))
   round('first')
   const base = new LmdbBase(file, 0)
+  const sizes: number[] = []
   for (let steps = 0; !isMerged; steps++) {
     if (steps === 1) round('second')
     const step = merger.step()
     assert.ok(step !== null && steps < 9)
+    sizes.push(step.parts[0]?.changes.length ?? 0)
     write(step.parts)
     step.onWritten()
   }
+  assert.equal(sizes.slice(0, 2), [4_096, 16_384], 'steps grow once it is behind')
   assert.is(text(base.get('key 00000000')), 'first', 'it was not told of the second round')
   assert.equal(merger.leftovers(9), [])
   assert.is(merger.step(), null, 'one at a time')
