@@ -216,4 +216,12 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
     replace: 'false',
     by: { file: 'test/shardkv/part.test.ts', test: 'none that was given away' },
   },
+  {
+    name: 'late-question-clears-copy',
+    row: 'H5',
+    file: 'server/shardkv/handoff/take.ts',
+    find: 'if (after === COPY_END && part.total === null) return',
+    replace: '',
+    by: { file: 'test/shardkv/handoff/copying.test.ts', test: 'which comes late' },
+  },
 ]

@@ -10,7 +10,13 @@ import type { Applied, MachineContext } from '../../base/machine.ts'
 import { asBytes, type StoreTransaction, type StoreValue } from '../../base/store.ts'
 import { type Command, encodeCommand, type LoggedTotal, type TakeCommand } from '../command.ts'
 import { decodeVersioned, isData, isSession, isUnderWay, shardPrefix } from '../keyspace.ts'
-import type { CopyPlace, ReceiveResult, ShardkvMessage, ShardTotal } from '../message.ts'
+import {
+  COPY_END,
+  type CopyPlace,
+  type ReceiveResult,
+  type ShardkvMessage,
+  type ShardTotal,
+} from '../message.ts'
 import type { ShardkvReply } from '../reply.ts'
 import type { ShardState } from '../shard.ts'
 import { countChange, isAsMuch } from '../shard-counts.ts'
@@ -58,6 +64,8 @@ export class Taker {
     const { config, shard, after, entries } = part
     // What was copied while the shard was served lacks what has changed since, and no part will bring it.
     if (isCopied(state)) {
+      // A late question from before the copy began: to clear for it would turn that copy away for ever.
+      if (after === COPY_END && part.total === null) return
       return this.log(from, part, { type: 'clear', config, shard, copy: copy + 1 }, context)
     }
     if (after !== cursor) return answer(from, part, { type: 'progress', cursor }, context)

@@ -3,6 +3,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { RULES } from '../../../server/base/rules.ts'
+import { QUESTION } from '../../../server/shardkv/handoff/departures.ts'
 import { Transfer } from '../../../server/shardkv/handoff/transfer.ts'
 import { DirectedShards, KEYS, ofKind, type Passing } from '../../support/directed-shards.ts'
 
@@ -313,6 +314,17 @@ test('a copy rests only in a group that has clients', () => {
     return world.drop(ofKind('copyPart')).length
   }
   assert.equal([partsAtOnce(true), partsAtOnce(false)], [0, 1])
+})
+
+test('a question from when the shard was small, which comes late, does not end its copy', () => {
+  const world = settled()
+  copied(world)
+  const from = { gid: 1, replica: 0, incarnation: 'giver' }
+  const message = { type: 'receiveShard', config: 2, shard: 0, ...QUESTION } as const
+  world.inject({ from, to: { gid: 2, replica: 0 }, message })
+  world.pass(2_000)
+  assertArrived(world)
+  assert.is(world.read(2, 'd'), 'ok(d old)')
 })
 
 test.run()
