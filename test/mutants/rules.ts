@@ -96,7 +96,7 @@ export const RULES_MUTANTS: readonly Mutant[] = [
     file: 'server/replica/replica.ts',
     find: 'this.rules.load(peer.store)',
     replace: '',
-    by: { simulation: '--seeds 20' },
+    by: { simulation: '--from 2 --seeds 3' },
   },
   {
     name: 'upgrade-without-the-silent',

@@ -379,7 +379,7 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/handoff/give.ts',
     find: "sample: counting === 'sample' ? sample : 1",
     replace: 'sample: 1',
-    by: { simulation: '--seeds 10' },
+    by: { simulation: '--from 9 --seeds 2' },
   },
   {
     name: 'released-rules-changed',

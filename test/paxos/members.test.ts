@@ -44,7 +44,7 @@ test('a change holds some slots later, and another one before that has no effect
 })
 
 test('a replica that lost its disk gets its vote back, and then another one may lose its', () => {
-  const group = led({ retainedBytes: 600 })
+  const group = led({ retainedBytes: 600, snapshotLogBytes: 600 })
   for (let turn = 0; turn < 6; turn++) {
     const lost = (leaderOf(group) + 1) % 3
     for (const letter of 'abcdefgh') group.request(leaderOf(group), letter)

@@ -3,7 +3,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Settings } from '../../server/paxos/settings.ts'
-import { DirectedGroup, elect, type OnWire, ofType } from '../support/directed-group.ts'
+import { DirectedGroup, type OnWire, ofType } from '../support/directed-group.ts'
 
 const test = suite('the log behind a snapshot')
 const RETAINED = 10
@@ -40,6 +40,15 @@ function hop(group: DirectedGroup): void {
   group.deliver(() => true)
 }
 
+/** Replica 1 leads, and has told replica 2 how far behind that is. */
+function handOver(group: DirectedGroup): void {
+  group.step(0, { type: 'handOver' })
+  group.pass(100, [0, 1])
+  assert.is(group.status(1).role, 'leader')
+  group.request(1, '')
+  group.deliver(ofType('accept'))
+}
+
 function assertLevelAfter(group: DirectedGroup, snapshots: number): void {
   const events = group.told.flatMap(({ events }) => events)
   assert.is(events.filter(({ type }) => type === 'snapshotInstalled').length, snapshots)
@@ -64,11 +73,7 @@ test('the log is kept for as long as it is being fetched', () => {
 
 test('the log is fetched from who gave the snapshot, though another one leads by then', () => {
   const { group, chunk } = overtaken()
-  group.step(0, { type: 'handOver' })
-  group.pass(100, [0, 1])
-  assert.is(group.status(1).role, 'leader')
-  group.request(1, '')
-  group.deliver(ofType('accept'))
+  handOver(group)
   group.inject(chunk)
   group.pass(1_000)
   assertLevelAfter(group, 1)
@@ -76,8 +81,8 @@ test('the log is fetched from who gave the snapshot, though another one leads by
 
 test('who gave the snapshot and is gone is not waited for', () => {
   const { group, chunk } = overtaken()
+  handOver(group)
   group.inject(chunk)
-  elect(group, 1, [2])
   group.pass(3_000, [1, 2])
   assertLevelAfter(group, 2)
 })

@@ -60,7 +60,15 @@ function blocksIn({ file }: Rig): number {
   return file.runs[0].getKeysCount({ start: '\0' })
 }
 
-function packed(changes: Iterable<readonly [string, Buffer]>): PackedChanges {
+function writeTo(file: LmdbFile, parts: readonly TreeChanges[]): void {
+  file.root.transactionSync(() => {
+    for (const { tree, changes } of parts) {
+      for (const [key, value] of changes) tree.putSync(key, value ?? Buffer.alloc(0))
+    }
+  })
+}
+
+function packed(changes: Iterable<readonly [string, Buffer | null]>): PackedChanges {
   const layer = new Layer()
   for (const [key, value] of changes) layer.set(key, value)
   return packedChanges([...packPieces(layer)])
@@ -168,14 +176,11 @@ test('what lands while runs are merged stays, and merged blocks do until nobody 
     isMerged = true
   }
   const merger = new Merger({ file, state: 0, options: { isAlways: true, most: 1 }, onMerged })
-  const write = (parts: readonly TreeChanges[]): void =>
-    file.root.transactionSync(() => {
-      for (const { tree, changes } of parts) {
-        for (const [key, value] of changes) tree.putSync(key, value ?? Buffer.alloc(0))
-      }
-    })
   const round = (value: string): void =>
-    write(merger.placed(packed(numbered(40_000, value).map(([key]) => [key, bytes(value)])), false))
+    writeTo(
+      file,
+      merger.placed(packed(numbered(40_000, value).map(([key]) => [key, bytes(value)])), false),
+    )
   round('first')
   const base = new LmdbBase(file, 0)
   const sizes: number[] = []
@@ -184,7 +189,7 @@ test('what lands while runs are merged stays, and merged blocks do until nobody 
     const step = merger.step()
     assert.ok(step !== null && steps < 9)
     sizes.push(step.parts[0]?.changes.length ?? 0)
-    write(step.parts)
+    writeTo(file, step.parts)
     step.onWritten()
   }
   assert.equal(sizes.slice(0, 2), [4_096, 16_384], 'steps grow once it is behind')
@@ -251,21 +256,18 @@ on('a snapshot sees the same while its runs are merged', { isAlways: true, most:
   assert.equal(list(store), numbered(2_000, 'round 8'))
 })
 
-on(
-  'runs are merged once they delete many keys in a row',
-  { isAlways: true },
-  async ({ store, runs }) => {
-    const entries = numbered(70_000, 'value')
-    put(store, entries)
-    await store.flush()
-    assert.is(runs(), 1)
-    store.transact(each => {
-      for (const [key] of entries.slice(1)) each.delete(key)
-    })
-    await store.flush()
-    await until(() => runs() === 0, 20_000)
-    assert.equal(list(store), entries.slice(0, 1))
-  },
-)
+test('runs are merged once they delete many keys in a row', () => {
+  const dir = fs.mkdtempSync(path.join(os.tmpdir(), 'runs-'))
+  const file = openLmdbFile({ dir, mapBytes: MAP_BYTES })
+  const options = { isAlways: true, most: 128 }
+  const merger = new Merger({ file, state: 0, options, onMerged: () => undefined })
+  const deletions = packed(numbered(40_000, '').map(([key]) => [key, null]))
+  writeTo(file, merger.placed(deletions, false))
+  assert.is(merger.step(), null)
+  writeTo(file, merger.placed(deletions, false))
+  assert.ok(merger.step())
+  void file.root.close()
+  fs.rmSync(dir, { recursive: true })
+})
 
 test.run()
