@@ -154,11 +154,7 @@ export class Clerk {
     )
     if (reply !== null && isEnded(reply)) return this.finish(operation, reply)
     if (reply?.type === 'unknown') operation.isIndefinite = true
-    if (reply?.type === 'olderRules') {
-      // This network doubles requests: the other one may come when newer rules have begun.
-      operation.isIndefinite = true
-      return this.finish(operation, null)
-    }
+    if (reply?.type === 'olderRules') return this.finish(operation, null)
     if (reply?.type === 'sessionExpired' || reply?.type === 'requestMismatch') {
       world.count(`clerk: ${reply.type}`)
       operation.isIndefinite = true
