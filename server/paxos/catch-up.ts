@@ -45,7 +45,8 @@ export function tickCatchUp(state: PeerState): void {
     if (catchUp.patience >= settings.fetchTimeout) catchUp.keeper = null
     // A lost message is likelier than a slow one, at first.
     catchUp.patience = Math.min(2 * catchUp.patience, settings.fetchTimeout)
-    catchUp.source = otherThan(state, catchUp.fetch.source)
+    // Who has told of decisions meanwhile is there, and has them: a better guess than chance.
+    if (catchUp.source === catchUp.fetch.source) catchUp.source = otherThan(state, catchUp.source)
   }
   catchUp.behindSince ??= state.now
   if (state.now - catchUp.behindSince < settings.fetchDelay) return

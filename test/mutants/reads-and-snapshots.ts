@@ -329,4 +329,12 @@ export const READ_MUTANTS: readonly Mutant[] = [
     replace: '',
     by: { file: 'test/paxos/snapshot-log.test.ts', test: 'is not waited for' },
   },
+  {
+    name: 'catch-up-by-chance-alone',
+    row: 'P9',
+    file: 'server/paxos/catch-up.ts',
+    find: 'if (catchUp.source === catchUp.fetch.source) catchUp.source = otherThan(state, catchUp.source)',
+    replace: 'catchUp.source = otherThan(state, catchUp.fetch.source)',
+    by: { file: 'test/paxos/catch-up.test.ts', test: 'the one that told of decisions' },
+  },
 ]
