@@ -1,6 +1,7 @@
 // Where the replicas of the cluster are, as one node knows it: as the configuration says of those that have
 // moved, and otherwise as the node was told when it was started.
 
+import type { Address } from '../../server/base/contract.ts'
 import { jsonAnswer, type Route } from '../../server/http/route.ts'
 import { type Config, placesOf } from '../../server/shardmaster/config.ts'
 
@@ -41,6 +42,12 @@ export class Addresses {
     const { heard } = this
     const isNewer = heard !== null && heard.config > this.config
     return (isNewer ? heard.moved[gid] : undefined) ?? this.known(gid)
+  }
+
+  /** Where a shardmaster was that is to go: it goes on voting until its successors do, which may be never. */
+  formerly({ gid, replica }: Address): string | null {
+    const isOtherGroup = gid === 0 && this.sources.gid !== 0
+    return (isOtherGroup && this.sources.shardmasters[replica]) || null
   }
 
   /**

@@ -11,7 +11,7 @@ import type { Config } from '../shardmaster/config.ts'
 import { ClusterRules } from './cluster-rules.ts'
 import { encodeCommand } from './command.ts'
 import type { Loads } from './loads.ts'
-import { Masters } from './masters.ts'
+import { anyoneOf, Masters } from './masters.ts'
 import type { Pace, ShardkvMessage, ShardSize } from './message.ts'
 import type { ShardkvReply } from './reply.ts'
 import { changeOf, isReadyFor, isServed } from './shard.ts'
@@ -20,6 +20,8 @@ import type { GroupState } from './state.ts'
 const MS = 1000
 /** So many polls without news, and the next ones wait twice as long. */
 const QUIET_POLLS = 8
+/** Where no shardmaster has answered for so long, all that there may be are asked. */
+const LOST_MICROS = 2 * CONFIG_POLL_TIMEOUT_MS * MS
 
 /** What the shardmasters are told beside the sizes of shards. */
 type Told = { readonly loads: Loads; readonly giver: { readonly pace: Pace | null } }
@@ -121,7 +123,8 @@ export class Follow {
     const isNew = context.rules.current.movesMany
     const sizes = this.sizes(isNew ? this.told.loads.at(micros) : null)
     const more = isNew ? this.more(after, context) : {}
-    context.send([this.masters.present], { type: 'configPoll', after, sizes, ...more })
+    const asked = this.silentMicros < LOST_MICROS ? [this.masters.present] : anyoneOf(0)
+    context.send(asked, { type: 'configPoll', after, sizes, ...more })
   }
 
   private more(after: number, { life }: MachineContext<ShardkvReply>): object {

@@ -171,4 +171,20 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     replace: 'if (length >= 0) return null',
     by: { file: 'test/shardmaster/addresses.test.ts', test: 'nobody removes a replica' },
   },
+  {
+    name: 'only-known-shardmasters-asked',
+    row: 'C4',
+    file: 'server/shardkv/follow.ts',
+    find: 'this.silentMicros < LOST_MICROS',
+    replace: 'true',
+    by: { file: 'test/shardkv/follow.test.ts', test: 'those that were' },
+  },
+  {
+    name: 'only-known-takers-asked',
+    row: 'C4',
+    file: 'server/shardkv/handoff/give.ts',
+    find: '[to, ...unknown]',
+    replace: '[to]',
+    by: { file: 'test/shardkv/handoff/finding-takers.test.ts', test: 'are gone' },
+  },
 ]

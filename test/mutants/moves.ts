@@ -124,4 +124,12 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
     replace: 'if (this.servers.has(Number(gid))) continue',
     by: again('others find it'),
   },
+  {
+    name: 'compared-with-another-replica',
+    row: 'H4',
+    file: 'server/shardkv/handoff/give.ts',
+    find: 'const replica = this.takers.get(gid) ?? 0',
+    replace: 'const replica = 1',
+    by: { file: 'test/shardkv/handoff/finding-takers.test.ts', test: 'compared with who took it' },
+  },
 ]

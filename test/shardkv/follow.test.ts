@@ -52,7 +52,9 @@ class Leader {
       },
       read: () => 'notLeader',
       reply: () => {},
-      send: (to, message) => leader.note(to[0]?.replica ?? -1, message),
+      send: (to, message) => {
+        for (const { replica } of to) leader.note(replica, message)
+      },
       event: () => {},
     }
     this.follow.tick(this.context)
@@ -116,6 +118,17 @@ test('of thousands of groups each asks only as often as it is answered', () => {
   assert.is(leader.polls.length, 1)
   leader.pass(CONFIG_POLL_TIMEOUT_MS)
   assert.is(leader.polls.length, 2)
+})
+
+test('where the shardmasters that it knows are silent, it asks those that were, and may have come', () => {
+  const leader = new Leader({ ...EMPTY, addresses: { 0: ['', 'http://b:1'] } })
+  const wasAsked = (id: number) => leader.polls.some(({ replica }) => replica === id)
+  leader.pass(CONFIG_POLL_TIMEOUT_MS)
+  assert.equal([1, 2, 8].map(wasAsked), [true, false, false])
+  leader.pass(2 * CONFIG_POLL_TIMEOUT_MS)
+  assert.equal([2, 8].map(wasAsked), [true, true])
+  leader.answer(8, 0, [{ ...EMPTY, num: 1 }])
+  assert.is(leader.proposals, 1)
 })
 
 test.run()

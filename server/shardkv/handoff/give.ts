@@ -10,6 +10,7 @@ import type { MachineContext } from '../../base/machine.ts'
 import type { StoreEntry } from '../../base/store.ts'
 import { type Command, encodeCommand } from '../command.ts'
 import { isData, relativeKey, shardRangeAfter } from '../keyspace.ts'
+import { anyoneOf } from '../masters.ts'
 import {
   COPY_END,
   type CopyPlace,
@@ -89,11 +90,12 @@ export class Giver {
   }
 
   private dropFinished(context: Context): void {
-    for (const [shard, { config, to: gid, replica }] of this.transfers) {
+    for (const [shard, { config, to: gid }] of this.transfers) {
       const state = this.state.shard(shard)
       if (isGiving(state) && state.config === config) continue
       this.transfers.delete(shard)
       const isCompared = state.phase === 'releasing' && context.rules.current.servesWhileCopied
+      const replica = this.takers.get(gid) ?? 0
       if (isCompared) this.departures.begin(shard, config, { gid, replica }, context)
     }
   }
@@ -171,7 +173,8 @@ export class Giver {
     if (micros < nextAt) return this.wakeBy(nextAt)
     const message = this.nextMessage(shard, transfer, context)
     const to: Address = { gid: transfer.to, replica: transfer.replica }
-    context.send([to], message)
+    const unknown = transfer.isLost ? anyoneOf(to.gid).slice(this.replicasOf(to.gid)) : []
+    context.send([to, ...unknown], message)
     transfer.sentAt = micros
     this.wakeBy(transfer.repeatAt ?? micros)
   }
@@ -256,6 +259,8 @@ export class Giver {
     if (transfer === undefined) this.departures.onReply(from, message, context)
     if (transfer === undefined || transfer.config !== config || transfer.to !== from.gid) return
     if (result.type !== 'notLeader') this.takers.set(from.gid, from.replica)
+    const isFound = result.type !== 'notLeader' && from.replica >= this.replicasOf(from.gid)
+    if (isFound) transfer.replica = from.replica
     // Only the answer to what is under way may send more: else each doubled one would send again.
     const isAwaited = transfer.sentAt !== null && transfer.replica === from.replica
     if (isAwaited || transfer.isNews(result)) this.take(transfer, shard, result, context)

@@ -82,6 +82,11 @@ export class Transfer {
     return this.sentAt === null ? null : this.sentAt + this.patienceMs * MS
   }
 
+  /** Several were asked in vain: the taker may have other replicas by now than the giver's configuration says. */
+  get isLost(): boolean {
+    return this.patienceMs >= HANDOFF_TIMEOUT_MS
+  }
+
   /** There was no answer in time: another of `replicas` is asked, with more patience. */
   onSilence(replicas: number): void {
     this.patienceMs = Math.min(2 * this.patienceMs, HANDOFF_TIMEOUT_MS)
