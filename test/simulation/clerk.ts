@@ -14,13 +14,13 @@ import { shardOf } from '../../server/shardmaster/config.ts'
 import type { Random } from '../support/random.ts'
 import type { World } from './world.ts'
 
-/** How clerks reach replicas. `done(null)`: refused, certainly without effect. */
+/** How clerks reach replicas. `done(null)`: refused, certainly without effect. Returns whether it arrives twice. */
 export type CallGroup = (
   from: number,
   target: { readonly gid: number; readonly replica: number },
   request: KeyRequest | AtomicRequest,
   done: (reply: ShardkvReply | null) => void,
-) => void
+) => boolean
 
 export type ClerkOptions = {
   readonly world: World
@@ -73,7 +73,7 @@ export class Clerk {
   longest = 0
   private readonly options: ClerkOptions
   private readonly leaders = new Map<number, number>()
-  private readonly owners = new Map<number, { readonly gid: number; readonly config: number }>()
+  private readonly owners = new Map<number, number>()
   private number = 0
   private turn = 0
   private current: Attempted | null = null
@@ -136,10 +136,12 @@ export class Clerk {
       this.owners.delete(this.shardOf(operation.key))
       this.attempt(operation)
     })
-    this.options.call(this.place, target, operation.request, reply => {
+    const isDoubled = this.options.call(this.place, target, operation.request, reply => {
       if (operation.isOver) return
       this.onReply(operation, attempt, target, reply)
     })
+    // A refusal of the one says nothing of the other.
+    if (isDoubled && isWrite) operation.isIndefinite = true
   }
 
   private onReply(
@@ -164,7 +166,7 @@ export class Clerk {
     const isNamed = reply?.type === 'notLeader' && reply.leader !== null
     if (isNamed) this.leaders.set(target.gid, reply.leader)
     else if (!IN_A_MOMENT.has(reply?.type)) this.askNext(target)
-    if (reply?.type === 'wrongGroup') this.learnOwner(operation.key, reply)
+    if (reply?.type === 'wrongGroup') this.owners.set(this.shardOf(operation.key), reply.gid)
     const longest = isNamed ? 5_000 : 20_000 + Math.min(100_000, attempt * 4_000)
     world.after(random.between(1_000, longest), () => {
       if (operation.attempts === attempt) this.attempt(operation)
@@ -178,12 +180,6 @@ export class Clerk {
   private askNext({ gid }: { readonly gid: number }): void {
     this.turn += 1
     this.leaders.set(gid, this.turn % this.options.replicas)
-  }
-
-  private learnOwner(key: string, hint: { readonly config: number; readonly gid: number }): void {
-    const shard = this.shardOf(key)
-    if ((this.owners.get(shard)?.config ?? -1) > hint.config) return
-    this.owners.set(shard, { gid: hint.gid, config: hint.config })
   }
 
   private finish(operation: Attempted, ended: Ended | null): void {
@@ -210,7 +206,7 @@ export class Clerk {
 
   private target(operation: Attempted): { gid: number; replica: number } {
     const { random, gids, replicas } = this.options
-    const gid = this.owners.get(this.shardOf(operation.key))?.gid ?? random.pick(gids)
+    const gid = this.owners.get(this.shardOf(operation.key)) ?? random.pick(gids)
     const any = random.between(0, replicas - 1)
     // Now and then not the leader: perhaps one that was deposed and does not know it.
     const isStray = random.chance(this.options.stray)

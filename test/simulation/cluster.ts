@@ -185,14 +185,14 @@ export class Cluster {
     target: { readonly gid: number; readonly replica: number },
     request: KeyRequest | AtomicRequest,
     done: (reply: ShardkvReply | null) => void,
-  ): void {
+  ): boolean {
     // Repeats come in both forms: they must not tell them apart.
     const isInBatch = this.options.kind !== 'register' && this.world.now % 2 === 0
     const sent = isInBatch && request.type !== 'atomic' ? inBatch(request) : request
     const alone = (reply: ShardkvReply) => {
       return reply.type === 'each' ? (reply.replies[0] ?? reply) : reply
     }
-    this.call(
+    return this.call(
       from,
       this.kv.get(nameOf(target)),
       sent,
@@ -217,12 +217,12 @@ export class Cluster {
     request: Request,
     done: (reply: Reply | null) => void,
     onReply: (reply: Reply) => void = () => {},
-  ): void {
+  ): boolean {
     if (node === undefined) {
       this.world.after(1000, () => done(null))
-      return
+      return false
     }
-    this.network.send(from, node.place, () => {
+    return this.network.send(from, node.place, () => {
       const answer = (reply: Reply | null) => {
         if (reply !== null) onReply(reply)
         this.network.send(node.place, from, () => done(reply))

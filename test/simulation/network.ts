@@ -85,27 +85,29 @@ export class Network {
   /**
    * Calls `arrive` when, and as often as, the message gets there. Draws the same from its link's
    * stream whatever the weather: without one kind of fault all others stay as they were.
+   * Returns whether it is doubled.
    */
-  send(from: number, to: number, arrive: () => void): void {
+  send(from: number, to: number, arrive: () => void): boolean {
     const { world, weather } = this
     const link = this.link(from, to)
     const fate = link.random.word()
     const drawn = link.random.next()
     if (link.cuts > 0) {
       world.count('network: cut')
-      return
+      return false
     }
     if ((fate & FATES) < weather.loss * FATES) {
       world.count('network: lost')
-      return
+      return false
     }
     const isLate = ((fate >>> 20) & FATES) < weather.late * FATES
     const lateness = isLate ? ((Math.imul(fate, 0x9e3779b1) >>> 0) / 2 ** 32) * weather.lateMax : 0
     if (isLate) world.count('network: late')
     world.after(this.delay(link, drawn) + lateness, arrive)
-    if (((fate >>> 10) & FATES) >= weather.duplication * FATES) return
+    if (((fate >>> 10) & FATES) >= weather.duplication * FATES) return false
     world.count('network: doubled')
     world.after(this.delay(link, 1 - drawn), arrive)
+    return true
   }
 
   /** Mostly near the least, with a tail; held back while the link is clogged. */
