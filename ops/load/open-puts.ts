@@ -12,15 +12,16 @@ const TICK_MS = 5
 /** So many values of 1 kB are there, and so many puts a second come. */
 export type PutsOptions = { readonly keys: number; readonly rate: number }
 
-/** `--megabytes` and `--rate` of a command line. */
-export function putsOptions(): PutsOptions {
+/** `--megabytes` and `--rate` of a command line; `--one`: the first change alone is measured. */
+export function putsOptions(): PutsOptions & { readonly isOne: boolean } {
   const { values } = parseArgs({
     options: {
       megabytes: { type: 'string', default: '200' },
       rate: { type: 'string', default: '1000' },
+      one: { type: 'boolean', default: false },
     },
   })
-  return { keys: Number(values.megabytes) * 1_000, rate: Number(values.rate) }
+  return { keys: Number(values.megabytes) * 1_000, rate: Number(values.rate), isOne: values.one }
 }
 
 export const putsHead = ['', 's', 'puts', 'failed', 'p50 ms', 'p99 ms', 'max ms']

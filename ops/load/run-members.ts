@@ -1,4 +1,4 @@
-// npm run members -- [--megabytes 200] [--rate 1000]: what clients feel while machines are replaced. First one
+// npm run members -- [--megabytes 200] [--rate 1000] [--one]: what clients feel while machines are replaced. First one
 // replica of a group that holds all data, then every machine of the cluster, one after the other, while shards
 // move; puts of random keys go on all the time.
 
@@ -78,14 +78,15 @@ async function measure(cluster: ChaosCluster, folder: string): Promise<void> {
   const rows = [await load.during(QUIET_MS, 'one group')]
   const [first] = cluster.group(1)
   if (first === undefined) throw new Error('no replica')
-  const copied = await copyingSeconds(first, folder)
-  load.row('a copy is made')
   const voted = await replace(cluster, first)
   rows.push(load.row('one replica replaced'))
+  // Afterwards: it keeps the disk from all others for longer than it lasts.
+  const copied = await copyingSeconds(first, folder)
   console.log(columns([putsHead, ...rows.splice(0)]))
   console.log(
     `the replica voted after ${voted.toFixed(1)} s; cp of its data: ${copied.toFixed(1)} s`,
   )
+  if (options.isOne) return load.stop()
   await masters.join(GROUPS, cluster.urls(GROUPS))
   const endMoves = keepMoving(masters)
   await load.during(QUIET_MS, 'group 2 joins')

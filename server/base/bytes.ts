@@ -290,7 +290,7 @@ export function fnv1aBytes(
   start = 0,
   end = bytes.length,
 ): number {
-  let hash = seed
+  let hash = seed | 0
   for (let index = start; index < end; index++) {
     hash = Math.imul(hash ^ (bytes[index] ?? 0), 0x01000193)
   }

@@ -40,6 +40,8 @@ type Waiter = { readonly resolve: () => void; readonly reject: (error: Error) =>
 const MAP_BYTES = 2 ** 40
 /** Values in the log's bytes count with all that these hold, replaced ones too. */
 const ROUND_BYTES = 8 * 1024 * 1024
+/** A replacement is filled in the order of its keys: large rounds save nothing, and syncs of logs wait behind them. */
+const FILLING_BYTES = 1024 * 1024
 /** LMDB holds the pages that change in memory until they are written: 4 KiB for each key at worst. */
 const ROUND_KEYS = 16_384
 const LAYER_BYTES_MAX = 32 * 1024 * 1024
@@ -240,8 +242,10 @@ export class LmdbStore extends DurableStore<Layers> {
     while (state.active.bytes >= bytesMax && writer.wait(WAIT_MS));
   }
 
-  private isRound({ active }: Layers): boolean {
-    const { roundBytes = ROUND_BYTES, roundKeys = ROUND_KEYS } = this.parts.options
+  private isRound(state: Layers): boolean {
+    const { active } = state
+    const usual = state === this.replacement ? FILLING_BYTES : ROUND_BYTES
+    const { roundBytes = usual, roundKeys = ROUND_KEYS } = this.parts.options
     return active.bytes >= roundBytes || active.size >= roundKeys
   }
 
