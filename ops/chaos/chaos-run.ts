@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Random } from '../history/random.ts'
 import { findAnomaly } from '../history/transactions.ts'
+import { audit, keepAccounts } from './accounts.ts'
 import { Arena } from './arena.ts'
 import { keepBallast } from './ballast.ts'
 import { ChaosCluster } from './cluster.ts'
@@ -30,6 +31,8 @@ const CLIENTS = 8
 const KEYS = 6
 const REST_MS = 60
 const REPLICAS = 3
+/** Short: nothing is mended before the last transfer has ended. */
+const ACCOUNTS_MS = 2_000
 const SERVICE_MS_MAX = 30_000
 
 /** Does not reject: what went wrong is in the result. */
@@ -64,7 +67,8 @@ async function runOn(cluster: ChaosCluster, options: RunOptions): Promise<RunRes
   const moving = moveShards({ cluster, random, seconds, areGroupsKept, isOver })
   const ballast = fault.hasBallast === true ? keepBallast(cluster, isOver) : Promise.resolve()
   workload.watchGaps()
-  await Promise.all([
+  const [audits] = await Promise.all([
+    keepAccounts(cluster.clerk(ACCOUNTS_MS), new Random(seed, 'accounts'), isOver).catch(fail),
     breakThings(arena, fault, isOver).catch(fail),
     moving.catch(fail),
     ballast.catch(fail),
@@ -75,9 +79,10 @@ async function runOn(cluster: ChaosCluster, options: RunOptions): Promise<RunRes
   })
   for (const clients of [workload, editors]) await clients.stop().catch(fail)
   const transactions = editors.history.filter(({ outcome }) => outcome === 'done').length
-  const counts = { ...arena.tally, ...countsOf(workload), transactions }
+  const counts = { ...arena.tally, ...countsOf(workload), transactions, audits: audits ?? 0 }
   const base = { ...emptyResult(options), ...counts, ...result }
   if (failure === null && cluster.endings.length > 0) failure = unexpected(cluster)
+  if (fault.isUnfelt === true && workload.failed > 0) fail(`${workload.failed} requests failed`)
   if (failure !== null) return { ...base, verdict: 'broken', detail: String(failure) }
   const anomaly = findAnomaly(editors.history)
   if (anomaly !== null) return { ...base, verdict: 'illegal', detail: `transactions: ${anomaly}` }
@@ -112,14 +117,15 @@ async function lookAt(
   const settledMs = Math.round(performance.now() - mendedAt)
   const keys = workload.usedKeys
   await readBack(cluster, keys, workload.history)
+  await audit(cluster.clerk(SERVICE_MS_MAX))
   await compareReplicas(cluster, keys)
   return { fullServiceMs, settledMs, ...(await countMoves(cluster)) }
 }
 
 function countsOf(workload: Workload): Partial<RunResult> {
-  const { history, longestGapMs } = workload
+  const { history, longestGapMs, failed } = workload
   const open = history.filter(({ outcome }) => outcome === null).length
-  return { operations: history.length, open, longestGapMs: Math.round(longestGapMs) }
+  return { operations: history.length, open, failed, longestGapMs: Math.round(longestGapMs) }
 }
 
 function unexpected(cluster: ChaosCluster): Error {

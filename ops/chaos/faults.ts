@@ -7,6 +7,7 @@ import { fakeClockLibrary, type Layout } from './cluster.ts'
 import { hasProgram } from './command.ts'
 import { DISK_FAULTS } from './faults-disk.ts'
 import { MEMBER_FAULTS } from './faults-members.ts'
+import { MOVE_FAULTS } from './faults-moves.ts'
 import { NETWORK_FAULTS } from './faults-network.ts'
 import { CLOCK_FAULTS, PROCESS_FAULTS, RESOURCE_FAULTS } from './faults-process.ts'
 import { controlGroupReason, noRoomReason } from './isolation.ts'
@@ -23,14 +24,17 @@ export type Fault = {
   readonly layout?: Layout
   /** Keeps big values coming, so that disks fill. */
   readonly hasBallast?: boolean
-  /** Machines come and go for good: the groups have to stay. */
+  /** Machines or groups come and go: nobody else has a group leave. */
   readonly changesMembers?: boolean
+  /** A request that fails is a violation. */
+  readonly isUnfelt?: boolean
   round(arena: Arena): Promise<void>
 }
 
 export const FAULTS: readonly Fault[] = [
   ...PROCESS_FAULTS,
   ...MEMBER_FAULTS,
+  ...MOVE_FAULTS,
   ...NETWORK_FAULTS,
   ...DISK_FAULTS,
   ...CLOCK_FAULTS,

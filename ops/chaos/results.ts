@@ -16,6 +16,9 @@ export type RunResult = {
   readonly open: number
   /** Reads and changes of several keys that fit one order. */
   readonly transactions?: number
+  /** Operations without an answer in time; looks at all accounts at once, whose sum was right. */
+  readonly failed?: number
+  readonly audits?: number
   /** Rounds of the fault, processes killed, configurations, shards that changed their group. */
   readonly faults: number
   readonly kills: number
@@ -55,22 +58,28 @@ export function lineOf(result: RunResult): string {
   return detail === '' ? words : `${words}: ${detail}`
 }
 
+const SUMMED = [
+  'seconds',
+  'operations',
+  'open',
+  'failed',
+  'audits',
+  'faults',
+  'kills',
+  'moves',
+] as const
+
 /** A table by kind of fault, and the sums. */
 export function reportOf(results: readonly RunResult[]): string {
   const names = [...new Set(results.map(({ fault }) => fault))].sort()
   const rows = [...names, 'all'].map(name => {
     const runs = results.filter(({ fault }) => name === 'all' || fault === name)
-    const sum = (field: 'operations' | 'open' | 'faults' | 'kills' | 'moves' | 'seconds') =>
-      runs.reduce((total, run) => total + run[field], 0)
+    const sum = (field: (typeof SUMMED)[number]) =>
+      runs.reduce((total, run) => total + (run[field] ?? 0), 0)
     const services = runs.flatMap(run => (run.fullServiceMs === null ? [] : [run.fullServiceMs]))
     const figures = [
       runs.length,
-      sum('seconds'),
-      sum('operations'),
-      sum('open'),
-      sum('faults'),
-      sum('kills'),
-      sum('moves'),
+      ...SUMMED.map(sum),
       runs.filter(run => run.verdict === 'illegal' || run.verdict === 'broken').length,
       runs.filter(run => run.verdict === 'undecided').length,
       Math.max(0, ...runs.map(run => run.longestGapMs)),
@@ -78,7 +87,7 @@ export function reportOf(results: readonly RunResult[]): string {
     ]
     return [name, ...figures.map(String)]
   })
-  const head = ['FAULT', 'RUNS', 'SECONDS', 'OPERATIONS', 'OPEN', 'FAULTS', 'KILLS', 'MOVES']
+  const head = ['FAULT', 'RUNS', ...SUMMED.map(field => field.toUpperCase())]
   const more = ['VIOLATIONS', 'UNDECIDED', 'GAP MS', 'SERVICE MS']
   return columns([[...head, ...more], ...rows])
 }

@@ -29,6 +29,8 @@ export class Workload {
   readonly history: Operation[] = []
   /** Longest time without any answered operation since `watchGaps`, in ms. */
   longestGapMs = 0
+  /** Operations that got no answer in time, reads too. */
+  failed = 0
   private readonly options: WorkloadOptions
   private readonly counts = new Map<string, number>()
   private readonly generations: number[]
@@ -89,6 +91,7 @@ export class Workload {
       const key = this.takeKey(random)
       const isAnswered = await client.run(key, actionOf(random, `${index}.${turn}`))
       if (isAnswered) this.note(key)
+      else this.failed += 1
       await pause(random.between(0, restMs))
     }
   }
