@@ -56,7 +56,10 @@ async function start(life: Life): Promise<Running> {
       createApp: parts =>
         createShardkvApp({
           ...parts,
-          gateway: createGateway(parts.gatewayOptions),
+          gateway: createGateway({
+            ...parts.gatewayOptions,
+            groups: () => machine.config()?.groups ?? {},
+          }),
           describe: key => places.of(key),
           cluster: () => places.cluster(),
         }),

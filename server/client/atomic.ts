@@ -103,7 +103,7 @@ class Change {
       ...sources.headers,
       ...sessionHeaders(numbers, numbers.first),
       'content-type': 'application/json',
-      ...(router.knowsGroups && { 'shardglass-direct': '1' }),
+      ...router.headersFor(target.base),
       'shardglass-timeout-ms': String(Math.ceil(timeoutMs)),
     }
     const request = { method: 'POST', path: '/v1/atomic', headers, body } as const

@@ -361,14 +361,14 @@ export class Clerk {
   private queueOf(base: string): NodeQueue {
     const known = this.queues.get(base)
     if (known !== undefined) return known
-    const { connections, numbering, shardmasters, router } = this
+    const { connections, numbering, router } = this
     const { attemptTimeoutMs = ATTEMPT_TIMEOUT_MS, token, traceParent } = this.options
-    const headers = {
+    const headers = () => ({
       authorization: `Bearer ${token}`,
       'shardglass-timeout-ms': String(Math.min(NODE_TIMEOUT_MS_MAX, Math.ceil(attemptTimeoutMs))),
-      ...(shardmasters !== null && { 'shardglass-direct': '1' }),
+      ...router.headersFor(base),
       ...(traceParent !== undefined && { traceparent: traceParent }),
-    }
+    })
     const patience = { patienceMs: router.patienceMs, patienceMsMax: attemptTimeoutMs }
     const queue = new NodeQueue({ base, connections, numbering, headers, ...patience })
     this.queues.set(base, queue)

@@ -23,7 +23,7 @@ export type NodeQueueOptions = {
   readonly base: string
   readonly connections: Connections
   readonly numbering: Numbering
-  readonly headers: Readonly<Record<string, string>>
+  readonly headers: () => Readonly<Record<string, string>>
   /** For how long the node may be silent once it was asked: at first, … */
   readonly patienceMs: number
   /** … and at most. */
@@ -108,7 +108,7 @@ export class NodeQueue {
     const [first] = batch.writes
     if (first?.numbers === null) this.number(batch.writes)
     const session = first?.numbers ? sessionHeaders(first.numbers, first.number) : {}
-    const all = { ...headers, ...request.headers, ...session }
+    const all = { ...headers(), ...request.headers, ...session }
     const limits = {
       ...this.limitsOf(calls),
       ...(isSingle && { signal: only.signal }),

@@ -37,6 +37,13 @@ const NOT_ITS_FAULT = new Set(['shard-moving', 'overloaded', 'no-group', 'too-ma
  * it: by this time another may lead. */
 const NODE_PATIENCE_MS = 500
 
+/**
+ * A group that waits for one move adopts no further configuration, perhaps for minutes, and its shards are served
+ * where they were. A node that showed so finds them for this long.
+ */
+const LAG_MS = 2_000
+const DIRECT = { 'shardglass-direct': '1' }
+
 /** Nodes that pass requests on themselves, as the replicas of one group that has all shards. */
 function anyOf(endpoints: readonly string[]): ConfigView {
   return { num: 0, shards: [0], groups: { 0: endpoints }, partitioner: 'hash', cause: {}, at: 0 }
@@ -55,6 +62,8 @@ export class Router {
    * cut off from the rest one may name the other for ever.
    */
   private readonly turns = new Map<number, number>()
+  /** Base URL → until when it is left to that node to pass requests on, ms. */
+  private readonly lagging = new Map<string, number>()
   private readonly formerOwners = new FormerOwners()
   private refreshing: Promise<ShardglassError | null> | null = null
   private refreshedAt = Number.NEGATIVE_INFINITY
@@ -66,9 +75,11 @@ export class Router {
     this.patienceMs = isOnly ? Number.POSITIVE_INFINITY : NODE_PATIENCE_MS
   }
 
-  /** Otherwise nodes pass requests on by themselves. */
-  get knowsGroups(): boolean {
-    return this.shardmasters !== null
+  /** For a request to this node: it is to refuse what it does not serve, unless it knows better who does. */
+  headersFor(base: string): Readonly<Record<string, string>> {
+    const lagsUntil = this.lagging.get(base)
+    if (lagsUntil !== undefined && performance.now() >= lagsUntil) this.lagging.delete(base)
+    return this.shardmasters === null || this.lagging.has(base) ? {} : DIRECT
   }
 
   /** The newest configuration seen; asks for one if there is none. Throws ShardglassError. */
@@ -147,9 +158,11 @@ export class Router {
     const known = this.config?.num ?? -1
     const isOtherGroup = problem.gid !== null && problem.gid !== target.gid
     if (isOtherGroup && this.goesOnTo(target) === problem.gid) return 'elsewhere'
-    if (isOtherGroup || (problem.config ?? -1) > known) {
-      return (problem.config ?? known) >= known ? 'config' : 'wait'
+    if (isOtherGroup && (problem.config ?? known) < known) {
+      this.lagging.set(target.base, performance.now() + LAG_MS)
+      return 'wait'
     }
+    if (isOtherGroup || (problem.config ?? -1) > known) return 'config'
     if (problem.leader === null) {
       if (!NOT_ITS_FAULT.has(problem.code)) this.suspect(target)
       return 'wait'

@@ -15,6 +15,7 @@ import {
   VISITS_MAX,
 } from './gate/bounds.ts'
 import type { Attempt } from './request-trace.ts'
+import { type Groups, Trail } from './trail.ts'
 
 /** What a reply asks of the gateway. */
 export type Judgement =
@@ -53,6 +54,8 @@ export type GatewayOptions<Request, Reply> = {
   readonly self: { readonly gid: number; readonly replica: number }
   /** Ids of the replicas of this group, this one included. */
   readonly replicas: () => readonly number[]
+  /** All that may have shards. */
+  readonly groups?: () => Groups
   readonly deadlines: DeadlineList
   readonly onFault: (error: unknown) => void
   readonly nowMs?: () => number
@@ -100,6 +103,7 @@ export function createForwarder<Request, Reply extends { readonly type: string }
   const context: Context<Request, Reply> = {
     ...options,
     rules,
+    groups: options.groups ?? (() => ({})),
     nowMs: options.nowMs ?? (() => performance.now()),
     random: options.random ?? Math.random,
     leaderHints: new Map(),
@@ -199,7 +203,7 @@ class Errand<Request, Reply extends { readonly type: string }> implements Timed 
 
   /** Whom a refusal of the own replica names, a pause, and the own replica again. */
   private async goOn(refusal: Reply): Promise<void> {
-    const { self, nowMs, backend, rules } = this.context
+    const { self, nowMs, backend, rules, groups, random } = this.context
     let reply = refusal
     let askedAt = this.startedAt
     for (let pauses = 0; ; pauses++) {
@@ -208,9 +212,10 @@ class Errand<Request, Reply extends { readonly type: string }> implements Timed 
       this.noteAttempt(self, reply.type, askedAt)
       this.note(reply, judgement)
       const isOwn = !this.isDirect || (judgement.type === 'group' && judgement.isComing)
-      const visit = isOwn ? this.visitAfter(judgement) : 'nowhere'
+      const trail = new Trail(self.gid, groups, random)
+      const visit = isOwn ? this.visitAfter(judgement, trail) : 'nowhere'
       if (visit === 'nowhere') return this.finish(reply)
-      if (visit !== null) await this.visit(visit)
+      if (visit !== null) await this.visit(visit, trail)
       if (!this.isOver) await pause(this.pauseMs(pauses))
       if (this.isOver) return
       askedAt = nowMs()
@@ -229,7 +234,7 @@ class Errand<Request, Reply extends { readonly type: string }> implements Timed 
   }
 
   /** Asks one replica after the other, following what they say. */
-  private async visit(first: Visit): Promise<void> {
+  private async visit(first: Visit, trail: Trail): Promise<void> {
     let visit = first
     for (let count = 0; count < VISITS_MAX; count++) {
       const replica = visit.left.shift()
@@ -245,9 +250,9 @@ class Errand<Request, Reply extends { readonly type: string }> implements Timed 
         if (!this.follow(visit, judgement.leader)) return
         continue
       }
-      const next = this.visitAfter(judgement)
+      const next = this.visitAfter(judgement, trail)
       if (next === 'nowhere') return this.finish(reply)
-      if (next === null || next.gid === visit.gid) return
+      if (next === null) return
       visit = next
     }
   }
@@ -327,7 +332,7 @@ class Errand<Request, Reply extends { readonly type: string }> implements Timed 
   }
 
   /** Whom to ask after a refusal: a group's servers, nobody for now (null), or nobody at all. */
-  private visitAfter(judgement: Judgement): Visit | null | 'nowhere' {
+  private visitAfter(judgement: Judgement, trail: Trail): Visit | null | 'nowhere' {
     const { self, replicas } = this.context
     switch (judgement.type) {
       case 'leader': {
@@ -338,13 +343,13 @@ class Errand<Request, Reply extends { readonly type: string }> implements Timed 
         return { gid: self.gid, servers: null, left }
       }
       case 'group': {
-        if (judgement.gid === self.gid || judgement.config < this.newestConfig) return null
-        this.newestConfig = judgement.config
-        return this.visitGroup(judgement.gid, judgement.servers)
+        this.newestConfig = Math.max(this.newestConfig, judgement.config)
+        const next = trail.next(judgement)
+        return next === null ? null : this.visitGroup(next.gid, next.servers)
       }
       case 'nowhere': {
-        if (judgement.config <= this.newestConfig) return 'nowhere'
-        this.newestConfig = judgement.config
+        if (judgement.config === this.newestConfig) return 'nowhere'
+        this.newestConfig = Math.max(this.newestConfig, judgement.config)
         return null
       }
       default:

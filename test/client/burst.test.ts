@@ -66,7 +66,13 @@ test('a call without a deadline of its own is not late while others are served b
   const connections = new Connections({ perNode: 8 })
   const numbering = new Numbering()
   const patience = { patienceMs: 5_000, patienceMsMax: 5_000 }
-  const queue = new NodeQueue({ base: kv.url, connections, numbering, headers: {}, ...patience })
+  const queue = new NodeQueue({
+    base: kv.url,
+    connections,
+    numbering,
+    headers: () => ({}),
+    ...patience,
+  })
   // Calls on one key go one by one, four at a time; each blocks the process for a while.
   kv.answer = (request, count) => {
     const until = performance.now() + 40

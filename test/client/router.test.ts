@@ -67,4 +67,12 @@ test('a former owner that is silent, or has not served for long, is not asked', 
   assert.is(router.target('b')?.gid, 2)
 })
 
+test('a node that lags behind the configuration is left to find the owner, and no other one is', async () => {
+  const router = await afterLeave(60_000)
+  const lags = problemOf(421, { type: 'urn:shardglass:wrong-group', config: 1, gid: 1 })
+  router.learn(router.target('a')!, lags)
+  assert.equal(router.headersFor('http://b:1'), {})
+  assert.equal(router.headersFor('http://a:1'), { 'shardglass-direct': '1' })
+})
+
 test.run()

@@ -326,4 +326,12 @@ test('an error of the transport is reported, and leaves a write uncertain', asyn
   assert.is(fixture.faults.length, 1)
 })
 
+test('a group that lags is believed where the newer word has led nowhere', async () => {
+  const fixture = new Fixture()
+  fixture.local.script = () => WRONG
+  fixture.node('http://b0', { type: 'wrongGroup', config: 4, gid: 3, servers: ['http://c0'] })
+  fixture.node('http://c0', 'run')
+  assert.is((await fixture.execute(PUT, 500)).reply?.type, 'ok')
+})
+
 test.run()

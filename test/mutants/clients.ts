@@ -276,4 +276,28 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     replace: '',
     by: { file: 'test/client/router.test.ts', test: 'a former owner that is silent' },
   },
+  {
+    name: 'clerk-waits-for-group-that-lags',
+    row: 'H5',
+    file: 'server/client/router.ts',
+    find: ' || this.lagging.has(base)',
+    replace: '',
+    by: { file: 'test/client/router.test.ts', test: 'left to find the owner' },
+  },
+  {
+    name: 'older-word-not-followed',
+    row: 'H5',
+    file: 'server/http/gateway.ts',
+    find: 'const next = trail.next(judgement)',
+    replace: 'const next = judgement.config < this.newestConfig ? null : trail.next(judgement)',
+    by: { file: 'test/http/gateway.test.ts', test: 'that lags is believed' },
+  },
+  {
+    name: 'circle-of-groups-never-left',
+    row: 'H5',
+    file: 'server/http/trail.ts',
+    find: '? this.anyOther()',
+    replace: '? null',
+    by: { file: 'test/http/trail.test.ts', test: 'a third is asked' },
+  },
 ]
