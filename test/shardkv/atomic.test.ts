@@ -3,6 +3,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { RULES } from '../../server/base/rules.ts'
+import { fingerprintOfItems } from '../../server/shardkv/atomic/task.ts'
 import type { Condition, Item } from '../../server/shardkv/operation.ts'
 import {
   DirectedShards,
@@ -342,6 +343,34 @@ test('by older rules it is refused', () => {
   world.configure(1, 1, 1, 1)
   world.settle()
   assert.is(world.said(change(world, 1, [add('d', 1), add('e', 1)])), 'olderRules')
+})
+
+test('a late repeat that home refuses does not undo in other shards what has happened', () => {
+  const world = settled()
+  const items = [add('g', 5), add('d', -5)]
+  const session = { client: 'c', number: 1 }
+  const withoutFinish = () => {
+    for (let turn = 0; turn < 8; turn++) {
+      for (const gid of world.gids) world.sync(gid)
+      world.deliver(item => !taskOf('finish')(item))
+    }
+  }
+  // Group 1 has just looked through what is under way, and does not again for a while.
+  change(world, 1, [add('f', 0), add('e', 0)])
+  world.settle()
+  // As if home's former owner had driven it: the decision is there, and nobody has told the others yet.
+  const txn = { ...session, acked: 0, fingerprint: fingerprintOfItems(items), home: 0 }
+  const hold = { type: 'hold', txn, shard: 3, items: items.slice(0, 1) } as const
+  const home = { shard: 0, items: items.slice(1), others: [3], failure: null }
+  world.decide(2, { type: 'task', time: 0, task: hold })
+  world.decide(1, { type: 'task', time: 0, task: { type: 'decide', txn, ...home } })
+  change(world, 1, [add('d', 0)], { client: 'c', number: 2, acked: 1 })
+  withoutFinish()
+  const again = change(world, 1, items, session)
+  withoutFinish()
+  assert.is(world.said(again), 'sessionExpired')
+  world.pass(2_000)
+  assert.is(values(world), '5 10 10 15')
 })
 
 test.run()

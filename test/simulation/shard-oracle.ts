@@ -32,6 +32,8 @@ export class ShardOracle {
   /** All configurations seen, by number. */
   readonly configs = new Map<number, Config>()
   private readonly world: World
+  /** Of atomic changes, by request: whether they have happened. */
+  private readonly outcomes = new Map<string, boolean>()
   private readonly known = new WeakSet<Config>()
   /** gid → the newest slot whose shard records were looked at. */
   private readonly looked = new Map<number, number>()
@@ -113,6 +115,8 @@ export class ShardOracle {
       this.note({ type: 'installed', config: event.config, shard: event.shard }, event.slot)
       if (!event.isFirst) this.world.count('handoff: installed with data', event.keys > 0 ? 1 : 0)
     }
+    if (event.type === 'atomicDecided') this.checkOutcome(event, event.outcome === 'done')
+    if (event.type === 'atomicFinished') this.checkOutcome(event, event.isDone)
     if (event.type === 'shardCompared') {
       this.check(
         event.isEqual,
@@ -123,6 +127,16 @@ export class ShardOracle {
       this.look(event.slot)
       this.checkAdoption(node.address.gid, event.config, event.slot)
     }
+  }
+
+  /** Also where no client would notice: keys that were only checked, or are written again before anybody reads. */
+  private checkOutcome(
+    { client, number }: { client: string; number: number },
+    isDone: boolean,
+  ): void {
+    const name = `${client}/${number}`
+    this.check(this.outcomes.get(name) !== !isDone, `I14: ${name} has one outcome in all shards`)
+    this.outcomes.set(name, isDone)
   }
 
   /** After a step in which shards changed hands, on the first replica that came so far. */

@@ -4,6 +4,7 @@
 import type { Address, Sender } from '../../base/contract.ts'
 import type { MachineContext } from '../../base/machine.ts'
 import { encodeCommand } from '../command.ts'
+import { anyoneOf } from '../masters.ts'
 import type { ShardkvReply } from '../reply.ts'
 import type { GroupState } from '../state.ts'
 import type { Holds } from './holds.ts'
@@ -21,6 +22,8 @@ type Asked = {
   /** Who was asked and has said nothing; −1: nobody. */
   replica: number
   patience: number
+  /** How often it was said to be elsewhere. */
+  detours: number
   /** After which it is asked again for keys that somebody else holds. */
   pause: number
   /** When to ask again, µs; Infinity: it is in the own log. */
@@ -35,6 +38,8 @@ const BUSY_MICROS_MAX = 32 * MS
 const ELSEWHERE_MICROS = 20 * MS
 const PATIENCE_MICROS = 100 * MS
 const PATIENCE_MICROS_MAX = 800 * MS
+/** After so many hints in vain another group is asked: those that lag may name each other, and not who serves. */
+const DETOURS = 8
 
 export class Tasks {
   private readonly state: GroupState
@@ -71,7 +76,7 @@ export class Tasks {
     const name = nameOf(task)
     if (this.asked.has(name)) return
     const pauses = { patience: PATIENCE_MICROS, pause: BUSY_MICROS }
-    this.asked.set(name, { task, done, gid: null, replica: -1, ...pauses, nextAt: 0 })
+    this.asked.set(name, { task, done, gid: null, replica: -1, ...pauses, detours: 0, nextAt: 0 })
     this.send(name, context)
   }
 
@@ -95,10 +100,16 @@ export class Tasks {
     }
     const leader = this.leaders.get(gid) ?? 0
     // Silence: another one may lead by now.
-    const replica = (asked.replica === leader ? leader + 1 : leader) % count
+    const replica = asked.replica === leader ? (leader + 1) % count : leader
     this.leaders.set(gid, replica)
     asked.replica = replica
-    context.send([{ gid, replica }], { type: 'task', task })
+    // Long silence: the group may have other replicas by now, or have left and be gone.
+    const isLost = asked.patience === PATIENCE_MICROS_MAX
+    if (isLost) asked.gid = null
+    context.send([{ gid, replica }, ...(isLost ? anyoneOf(gid).slice(count) : [])], {
+      type: 'task',
+      task,
+    })
     this.later(asked, asked.patience, context)
     asked.patience = Math.min(PATIENCE_MICROS_MAX, asked.patience * 2)
   }
@@ -173,7 +184,8 @@ export class Tasks {
     if (asked === undefined || from.gid === this.state.gid) return
     if (result.type === 'notLeader') {
       if (asked.replica !== from.replica) return // somebody else was asked meanwhile
-      this.leaders.set(from.gid, result.leader ?? from.replica + 1)
+      const count = this.state.servers.get(from.gid)?.length ?? 1
+      this.leaders.set(from.gid, result.leader ?? (from.replica + 1) % count)
       asked.replica = -1
       // Two may name each other for a while.
       return this.later(asked, result.leader === null ? ELSEWHERE_MICROS : BUSY_MICROS, context)
@@ -194,11 +206,21 @@ export class Tasks {
         return
       case 'elsewhere':
         if (this.isOfSeveral(asked.task)) return this.end(name, asked, result, context)
-        asked.gid = result.gid === this.state.gid ? null : result.gid
+        asked.gid = this.groupAfter(asked, result.gid)
         return this.later(asked, ELSEWHERE_MICROS, context)
       default:
         this.end(name, asked, result, context)
     }
+  }
+
+  private groupAfter(asked: Asked, named: number | null): number | null {
+    const { gid: own, config } = this.state
+    asked.detours += 1
+    if (asked.detours % DETOURS !== 0) return named === own ? null : named
+    const others = Object.keys(config?.groups ?? {})
+      .map(Number)
+      .filter(gid => gid !== own)
+    return others[(asked.detours / DETOURS) % others.length] ?? null
   }
 
   private end(name: string, { done }: Asked, result: TaskResult, context: Context): void {

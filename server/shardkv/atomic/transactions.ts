@@ -156,6 +156,8 @@ export class Transactions {
     this.changes.delete(`${txn.client}/${txn.number}`)
     for (const id of ids) context.reply(id, result.reply)
     if (result.reply.type === 'ok') return this.finish(txn, context)
+    // A refusal decides nothing: this may be a late repeat of what has happened. Who holds keys will ask home.
+    if (result.type === 'refused') return
     for (const { shard } of parts.slice(0, held)) {
       this.tasks.ask({ type: 'finish', txn, shard, isDone: false }, () => undefined, context)
     }
