@@ -79,7 +79,8 @@ async function runOn(cluster: ChaosCluster, options: RunOptions): Promise<RunRes
   })
   for (const clients of [workload, editors]) await clients.stop().catch(fail)
   const transactions = editors.history.filter(({ outcome }) => outcome === 'done').length
-  const counts = { ...arena.tally, ...countsOf(workload), transactions, audits: audits ?? 0 }
+  const checked = { transactions, audits: audits ?? 0, watched: editors.watched }
+  const counts = { ...arena.tally, ...countsOf(workload), ...checked }
   const base = { ...emptyResult(options), ...counts, ...result }
   if (failure === null && cluster.endings.length > 0) failure = unexpected(cluster)
   if (fault.isUnfelt === true && workload.failed > 0) fail(`${workload.failed} requests failed`)

@@ -6,9 +6,11 @@ import { Random } from '../history/random.ts'
 import type { TransactionRecord } from '../history/transactions.ts'
 import type { ChaosCluster } from './cluster.ts'
 import { pause } from './command.ts'
+import { Watcher } from './watcher.ts'
 
 const EDITORS = 2
-const KEYS = Array.from({ length: 6 }, (_, index) => `edited-${index}`)
+const PREFIX = 'edited-'
+const KEYS = Array.from({ length: 6 }, (_, index) => PREFIX + index)
 const AT_ONCE_MAX = 3
 const REST_MS = 40
 const TIMEOUT_MS = 12_000
@@ -17,10 +19,14 @@ type Read = TransactionRecord['reads'][number]
 
 export class Editors {
   readonly history: TransactionRecord[] = []
+  /** Changes that a watcher had to hear of; known after `stop`. */
+  watched = 0
+  private readonly watcher: Watcher
   private readonly working: Promise<unknown>
   private isStopped = false
 
   constructor(cluster: ChaosCluster, seed: number) {
+    this.watcher = new Watcher(cluster.clerk(TIMEOUT_MS), PREFIX)
     const all = Array.from({ length: EDITORS }, (_, index) => {
       const name = `editor${index}`
       return this.edit(name, cluster.clerk(TIMEOUT_MS), new Random(seed, name))
@@ -33,6 +39,7 @@ export class Editors {
   async stop(): Promise<void> {
     this.isStopped = true
     await this.working
+    this.watched = await this.watcher.judge(this.history)
   }
 
   private async edit(client: string, clerk: Clerk, random: Random): Promise<void> {

@@ -26,7 +26,7 @@ async function leaveAndJoin(arena: Arena): Promise<void> {
   if (gids.length < 2) return await arena.hold(500, 1_000)
   const gid = random.pick(gids)
   await masters.leave(gid)
-  await arena.hold(0, 1_000)
+  await Promise.all([askAsNewcomer(arena), arena.hold(0, 1_000)])
   await masters.join(gid, cluster.urls(gid))
   await askAsNewcomer(arena)
   await arena.hold(4_000, 12_000)
@@ -38,4 +38,11 @@ async function askAsNewcomer({ cluster }: Arena): Promise<void> {
   await Promise.all(KEYS.map(key => clerk.put(key, '')))
   const count = await clerk.count({ prefix: PREFIX })
   if (count !== KEYS.length) throw new ChaosViolation(`${count} of ${KEYS.length} keys are listed`)
+  for await (const { type } of clerk.watch({
+    prefix: PREFIX,
+    signal: AbortSignal.timeout(CALL_MS),
+  })) {
+    if (type === 'current') return
+  }
+  throw new ChaosViolation('a watch does not begin')
 }

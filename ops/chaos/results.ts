@@ -19,6 +19,8 @@ export type RunResult = {
   /** Operations without an answer in time; looks at all accounts at once, whose sum was right. */
   readonly failed?: number
   readonly audits?: number
+  /** Changes that a watcher had to hear of. */
+  readonly watched?: number
   /** Rounds of the fault, processes killed, configurations, shards that changed their group. */
   readonly faults: number
   readonly kills: number
@@ -64,6 +66,7 @@ const SUMMED = [
   'open',
   'failed',
   'audits',
+  'watched',
   'faults',
   'kills',
   'moves',

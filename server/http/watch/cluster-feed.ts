@@ -6,9 +6,9 @@ import { setTimeout as pause } from 'node:timers/promises'
 import type { ChangesRequest } from '../../shardkv/operation.ts'
 import type { Change } from '../../shardkv/recent.ts'
 import type { ShardkvReply } from '../../shardkv/reply.ts'
-import type { ShardkvGateway } from '../routes/kv-replies.ts'
 import { Audience, type Listener } from './audience.ts'
 import { Place } from './cursor.ts'
+import { ASKING, type FeedOptions, Sources } from './sources.ts'
 
 /** shard → version. */
 export type Positions = readonly number[]
@@ -16,23 +16,15 @@ export type Positions = readonly number[]
 /** Changes, and where all shards are behind them. */
 export type Batch = { readonly changes: readonly Change[]; readonly positions: Positions }
 
-export type FeedOptions = {
-  readonly gateway: ShardkvGateway
-  readonly cluster: () => { readonly shards: number; readonly gids: readonly number[] }
-}
-
 /** From the first listener to the last: what belongs to an earlier one must not move the places of the next. */
 type Following = { readonly begun: Promise<void>; readonly ending: AbortController }
 type Missing = { readonly since: number; readonly answered: Set<number> }
 type Answer = Extract<ShardkvReply, { type: 'changes' }>
 
-const ASK_MS = 2_000
 /** After a refusal, or while the next version of a shard is still with another group. */
 const AGAIN_MS = 50
 /** Between two questions: changes that come together go together. */
 const REST_MS = 2
-/** A group that has left still remembers what it did. */
-const DEPARTED_MS = 30_000
 /** What no group has told by then, though each has answered, is forgotten. */
 const LOST_MS = 1_000
 
@@ -42,14 +34,14 @@ export class ClusterFeed {
   private reached: number[] = []
   /** Null: it is another one since it was asked for. */
   private known: Place | null = null
-  /** gid → when it was last in the configuration, ms; each is asked by a loop of its own. */
-  private readonly groups = new Map<number, number>()
+  private readonly sources: Sources
   /** Shard → since when its next change is missing, and who has answered without it. */
   private readonly missing = new Map<number, Missing>()
   private following: Following | null = null
 
   constructor(options: FeedOptions) {
     this.options = options
+    this.sources = new Sources(options)
   }
 
   /** All changes from then on; where they begin. Rejects when the signal is aborted first. */
@@ -85,7 +77,9 @@ export class ClusterFeed {
     const isBehind = () => to.some((version, shard) => (positions[shard] ?? 0) < version)
     let newsAt = performance.now()
     while (isBehind()) {
-      const answers = await Promise.all(this.gids().map(gid => this.ask(gid, positions, false)))
+      const answers = await Promise.all(
+        this.sources.gids().map(gid => this.ask(gid, positions, false)),
+      )
       signal.throwIfAborted()
       const next = answers.flatMap(answer => accept(positions, answer?.changes ?? []))
       changes.push(...next)
@@ -95,12 +89,6 @@ export class ClusterFeed {
       else await rest(AGAIN_MS)
     }
     return { changes, positions }
-  }
-
-  private gids(): readonly number[] {
-    const now = performance.now()
-    for (const gid of this.options.cluster().gids) this.groups.set(gid, now)
-    return [...this.groups].filter(([, at]) => now - at < DEPARTED_MS).map(([gid]) => gid)
   }
 
   private start(): Following {
@@ -114,7 +102,9 @@ export class ClusterFeed {
   private async begin(over: AbortSignal): Promise<void> {
     while (!over.aborted) {
       const known: number[] = []
-      for (const answer of await Promise.all(this.gids().map(gid => this.ask(gid, [], false)))) {
+      for (const answer of await Promise.all(
+        this.sources.gids().map(gid => this.ask(gid, [], false)),
+      )) {
         for (const { shard, version } of answer?.served ?? []) known[shard] = version
       }
       if (over.aborted) return
@@ -125,7 +115,7 @@ export class ClusterFeed {
         this.known = null
         return
       }
-      await rest(AGAIN_MS)
+      await Promise.all([this.sources.findGivers(), rest(AGAIN_MS)])
     }
   }
 
@@ -133,8 +123,11 @@ export class ClusterFeed {
   private async follow(over: AbortSignal): Promise<void> {
     const loops = new Set<number>()
     const poll = async (gid: number): Promise<void> => {
-      while (!over.aborted && this.gids().includes(gid)) {
+      while (!over.aborted && this.sources.gids().includes(gid)) {
         const answer = await this.ask(gid, this.reached, true)
+        const hasLeft = !this.options.cluster().gids.includes(gid)
+        // Silent for good, or without a majority for a while?
+        if (answer === null && hasLeft) await this.sources.findGivers()
         if (over.aborted) break
         const isNews = answer !== null && this.take(gid, answer)
         await rest(answer === null || (answer.changes.length > 0 && !isNews) ? AGAIN_MS : REST_MS)
@@ -142,7 +135,7 @@ export class ClusterFeed {
       loops.delete(gid)
     }
     while (!over.aborted) {
-      for (const gid of this.gids()) {
+      for (const gid of this.sources.gids()) {
         if (loops.has(gid)) continue
         loops.add(gid)
         void poll(gid)
@@ -155,9 +148,10 @@ export class ClusterFeed {
   private async ask(gid: number, positions: Positions, isPatient: boolean): Promise<Answer | null> {
     const after = [...positions.entries()]
     const request: ChangesRequest = { type: 'changes', gid, after, isPatient }
-    const terms = { deadlineMs: ASK_MS, isDirect: false }
-    const { reply } = await this.options.gateway.ask(request, terms)
-    return reply?.type === 'changes' ? reply : null
+    const { reply } = await this.options.gateway.ask(request, ASKING)
+    if (reply?.type !== 'changes') return null
+    if (reply.served.length > 0) this.sources.onServing(gid)
+    return reply
   }
 
   private take(gid: number, { served, changes }: Answer): boolean {
@@ -183,7 +177,7 @@ export class ClusterFeed {
     const now = performance.now()
     const missing = this.missing.get(shard) ?? { since: now, answered: new Set() }
     this.missing.set(shard, missing)
-    const isAnswered = this.gids().every(gid => missing.answered.has(gid))
+    const isAnswered = this.sources.gids().every(gid => missing.answered.has(gid))
     return isAnswered && now - missing.since > LOST_MS
   }
 }

@@ -1,0 +1,39 @@
+// Group 2 has left the configuration, and serves the only shard until group 1 has it.
+
+import { setTimeout as pause } from 'node:timers/promises'
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { eventually } from '../../../ops/chaos/command.ts'
+import { ClusterFeed } from '../../../server/http/watch/cluster-feed.ts'
+import type { ShardkvRequest } from '../../../server/shardkv/operation.ts'
+import type { ShardkvReply } from '../../../server/shardkv/reply.ts'
+
+const test = suite('changes of a group that has left')
+const ANSWER_MS = 10
+const DEPARTED_MS = 1_000
+/** They take longer than a group without shards is asked. */
+const CHANGES = (1.5 * DEPARTED_MS) / ANSWER_MS
+
+/** Group 2 has one more change each time. */
+function replyTo(request: ShardkvRequest): ShardkvReply {
+  if (request.type !== 'changes')
+    return { type: 'listed', shards: [], entries: [], isWhole: true, givers: [2] }
+  if (request.gid === 1) return { type: 'changes', served: [], changes: [] }
+  const place = { shard: 0, version: (request.after[0]?.[1] ?? 0) + 1 }
+  return { type: 'changes', served: [place], changes: [{ ...place, key: 'k', value: null }] }
+}
+
+test('a watch finds it, and hears it for as long as it serves', async () => {
+  const ask = (request: ShardkvRequest) =>
+    pause(ANSWER_MS, { reply: replyTo(request), isDefinite: true, attempts: [], tries: 1 })
+  const cluster = () => ({ shards: 1, gids: [1] })
+  const feed = new ClusterFeed({ gateway: { ask }, cluster, departedMs: DEPARTED_MS })
+  let heard = 0
+  const listener = { prefix: '', onChanges: () => (heard += 1), onLost: () => undefined }
+  void feed.join(listener, new AbortController().signal)
+  const hasHeard = await eventually(() => heard >= CHANGES, 10_000)
+  feed.leave(listener)
+  assert.ok(hasHeard, `${heard} changes`)
+})
+
+test.run()
