@@ -1,7 +1,7 @@
 // Files of keys and values as people have them: what `shardctl export` wrote, tables, dumps of etcd and Consul; in the
 // encodings and with the separators of those who saved them. What is ambiguous is refused with its place.
 
-import { Readable } from 'node:stream'
+import { pipeline, type Readable } from 'node:stream'
 import { TextDecoder } from 'node:util'
 import { parse } from 'csv-parse'
 import { parse as parseNow } from 'csv-parse/sync'
@@ -30,6 +30,8 @@ const DUMP_CHARS_MAX = 256 * 1024 * 1024
 const ROWS_ABOVE = 10
 /** A row with the longest key and value in base64 has fewer. */
 const PEEK_CHARS = 2 * 1024 * 1024
+/** The longest value, with each of its bytes escaped, has fewer. */
+const ENTRY_CHARS_MAX = 8 * 1024 * 1024
 const SEPARATORS = [',', ';', '\t', '|']
 
 export async function* pairsIn(input: Readable, options: FileOptions): AsyncGenerator<Pair> {
@@ -169,6 +171,9 @@ async function* ofLines(text: AsyncIterable<string>): AsyncGenerator<Pair> {
       number += 1
       if (line.trim() !== '') yield ofLine(line, `line ${number}`)
     }
+    if (rest.length > ENTRY_CHARS_MAX) {
+      throw new UsageError(`line ${number + 1} has more than ${ENTRY_CHARS_MAX} characters`)
+    }
   }
   if (rest.trim() !== '') yield ofLine(rest, `line ${number + 1}`)
 }
@@ -210,7 +215,8 @@ type Columns = {
 
 async function* ofTable(columns: Columns, text: AsyncIterable<string>): AsyncGenerator<Pair> {
   const { separator: delimiter, key, value, isBase64, above } = columns
-  const rows = Readable.from(text).pipe(parse({ ...LOOSE, delimiter, info: true }))
+  const rows = parse({ ...LOOSE, delimiter, info: true, max_record_size: ENTRY_CHARS_MAX })
+  pipeline(text, rows, () => undefined) // what goes wrong is thrown by the rows
   let number = 0
   try {
     for await (const { record, info } of rows) {

@@ -121,4 +121,26 @@ test('how long a key has left is taken along', async () => {
   assert.match(await refusal('{"key":"a","value":"1","ttl":"soon"}'), /line 1: "ttl"/)
 })
 
+/** Of a large file, in these pieces. */
+async function lateRefusal(...pieces: (string | Buffer)[]): Promise<string> {
+  try {
+    for await (const _ of pairsIn(Readable.from(pieces), {}));
+  } catch (error) {
+    return String(error)
+  }
+  return 'it was read'
+}
+
+test('a table whose first wrong byte comes after megabytes names its encoding, too', async () => {
+  const rows = `key,value\n${`k,${'v'.repeat(100_000)}\n`.repeat(30)}`
+  assert.match(await lateRefusal(rows, Buffer.from('größe,1\n', 'latin1')), '--encoding')
+})
+
+test('a line or a quote without an end is refused before all of the file is in memory', async () => {
+  const endless = Array.from({ length: 10 }, () => 'v'.repeat(1_000_000))
+  assert.match(await lateRefusal('{"key":"', ...endless), 'line 1 has more than')
+  const table = `key,value\n${'k,v\n'.repeat(20)}k,"`
+  assert.match(await lateRefusal(table, ...endless), 'Max Record Size')
+})
+
 test.run()
