@@ -92,6 +92,8 @@ export class Bench {
         return startBareLog(this.folder)
       case 'shardglass-5':
         return this.shardglass({ replicas: 5 })
+      case 'shardglass-split':
+        return this.shardglass({ groups: 2 })
       case 'shardglass-filled':
         return this.filled()
       case 'shardglass-other':

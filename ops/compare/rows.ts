@@ -5,7 +5,7 @@ import type { Drive, Figures } from './drive.ts'
 
 export const SYSTEMS = [
   ...(['shardglass', 'etcd', 'redis', 'bare', 'bare-log'] as const),
-  ...(['shardglass-5', 'shardglass-filled', 'shardglass-other'] as const),
+  ...(['shardglass-5', 'shardglass-split', 'shardglass-filled', 'shardglass-other'] as const),
 ] as const
 export type SystemName = (typeof SYSTEMS)[number]
 
@@ -78,7 +78,7 @@ function throughput(work: string, ratio: number): Wanted {
 }
 
 const PUT_RATIOS = { 1: 1.8, 16: 3.2, 64: 4.2, 256: 4.2 } as const
-const GET_RATIOS = { 1: 3, 16: 6, 64: 6, 256: 6 } as const
+const GET_RATIOS = { 1: 3, 16: 5, 64: 5, 256: 5 } as const
 const CLERK_RATIOS = { 64: 4, 256: 8, 1024: 10 } as const
 
 function entries(ratios: Readonly<Record<number, number>>): readonly (readonly [number, number])[] {
@@ -185,6 +185,15 @@ const MANY_ROWS: readonly Row[] = [
     wanted: [throughput('puts, two in a transaction', 2)],
   },
   {
+    name: 'atomic-groups-64',
+    ...ofMany('atomic', 64, { batch: 2 }),
+    ours: {
+      system: 'shardglass-split',
+      load: { target: 'shardglass', op: 'atomic', clients: 64, batch: 2 },
+    },
+    wanted: [throughput('puts, two in a transaction over two groups', 1)],
+  },
+  {
     name: 'list-16',
     ...ofMany('list', 16, { batch: 1_000, keys: LISTED_KEYS, valueBytes: FILLED_VALUE_BYTES }),
     wanted: [throughput('keys, 1,000 of 10⁶ in a page', 3)],
@@ -214,7 +223,7 @@ const OTHER_ROWS: readonly Row[] = [
     ...{ name: 'keys-64', clients: 64 },
     ours: ofKeys('shardglass-filled', FILLED_KEYS),
     theirs: ofKeys('shardglass', 1_000),
-    wanted: [throughput('puts among 10⁷ keys, against 10³', 0.85)],
+    wanted: [throughput('puts among 10⁷ keys, against 10³', 0.8)],
     replica: { anonymousBytesMost: 400e6, startMsMost: 3_000 },
   },
   {

@@ -5,11 +5,13 @@
 import { createHash, randomBytes } from 'node:crypto'
 import { mkdtempSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { ShardmasterClient } from '../../server/client/clerk.ts'
 import { Connections } from '../../server/client/connections.ts'
 import { eventually } from '../chaos/command.ts'
 import { Member } from '../chaos/member.ts'
 import { nodeViews } from '../cluster-view.ts'
 import { commandOf } from '../launcher.ts'
+import { areSettled } from '../load/settled.ts'
 import { INTERVAL_SECONDS } from '../observe/local-prometheus.ts'
 import { freePorts } from '../ports.ts'
 import { Program } from './program.ts'
@@ -19,6 +21,8 @@ export type ShardglassPlan = {
   readonly folder: string
   readonly replicas: number
   readonly shards: number
+  /** Of so many replicas each; default 1. Clients ask the first. */
+  readonly groups?: number
   /** Further variables of the environment of all nodes. */
   readonly env: Readonly<Record<string, string>>
   /** Checkout whose build is run; absent: this one. */
@@ -51,6 +55,7 @@ export class Shardglass implements System {
       await system.lay(plan)
       for (const member of system.members) member.start()
       await system.ready()
+      if (plan.groups !== undefined) await system.interleave(plan.groups)
       system.scraper = setInterval(() => void system.scrape(), SCRAPE_MS)
       return system
     } catch (error) {
@@ -107,6 +112,23 @@ export class Shardglass implements System {
     throw new Error(`not ready: ${this.members.map(({ output }) => output.slice(-300)).join('\n')}`)
   }
 
+  /** Shards go to the groups in turn. With two, nine of ten keys of a load lie in another group than the next key. */
+  private async interleave(groups: number): Promise<void> {
+    const masters = new ShardmasterClient({ shardmasters: this.clientUrls, token: this.token })
+    try {
+      await eventually(async () => (await masters.query()).num === groups, READY_MS)
+      const { shards } = await masters.query()
+      const { num } = await masters.moves(
+        shards.map((_, shard) => ({ shard, gid: 1 + (shard % groups) })),
+      )
+      const urls = this.members.filter(({ gid }) => gid > 0).map(({ url }) => url)
+      const haveMoved = async () => areSettled(await nodeViews(urls, this.token), num)
+      if (!(await eventually(haveMoved, READY_MS))) throw new Error('the shards do not arrive')
+    } finally {
+      await masters.close()
+    }
+  }
+
   /** False: no traces of instances and requests are made, and nobody reads metrics. */
   async see(isSeen: boolean): Promise<void> {
     this.isSeen = isSeen
@@ -140,24 +162,24 @@ export class Shardglass implements System {
     return answers.filter(answer => answer.type === 'answer' && answer.status === 200).length
   }
 
-  private async lay({ replicas, shards, env, root }: ShardglassPlan): Promise<void> {
-    const ports = await freePorts(SHARDMASTERS + replicas + 1)
+  private async lay({ replicas, groups = 1, shards, env, root }: ShardglassPlan): Promise<void> {
+    const ports = await freePorts(SHARDMASTERS + groups * replicas + 1)
     const archivePort = ports.pop() ?? 0
     const urls = ports.map(port => `http://127.0.0.1:${port}`)
     const masters = urls.slice(0, SHARDMASTERS)
     const common = [...this.commonFlags(), ...this.archiveFlags(archivePort, root)]
     for (const [index, url] of urls.entries()) {
-      const gid = index < SHARDMASTERS ? 0 : 1
-      const replica = gid === 0 ? index : index - SHARDMASTERS
-      const group = gid === 0 ? masters : urls.slice(SHARDMASTERS)
-      const name = gid === 0 ? `sm${replica}` : `kv1-${replica}`
+      const gid = index < SHARDMASTERS ? 0 : 1 + Math.floor((index - SHARDMASTERS) / replicas)
+      const replica = gid === 0 ? index : (index - SHARDMASTERS) % replicas
+      const group = gid === 0 ? masters : urls.slice(index - replica, index - replica + replicas)
+      const name = gid === 0 ? `sm${replica}` : `kv${gid}-${replica}`
       const folder = join(this.folder, name)
       const peers = group.map((peer, id) => `${id}=${peer}`).join(',')
       const own = ['--name', name, '--replica', String(replica), '--listen', new URL(url).host]
       const kind =
         gid === 0
           ? ['--shards', String(shards)]
-          : ['--gid', '1', '--shardmasters', masters.join(','), '--auto-join']
+          : ['--gid', String(gid), '--shardmasters', masters.join(','), '--auto-join']
       const args = [...own, '--advertise', url, '--peers', peers, '--data', folder, ...kind]
       const place = { name, gid, replica, url, folder, disk: null, prefix: [] }
       const fields = { ...place, env, ...(root !== undefined && { root }) }

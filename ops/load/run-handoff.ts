@@ -1,9 +1,8 @@
-// npm run handoff -- [--megabytes 200] [--rate 1000]: what clients feel while half of the shards move. A
+// npm run handoff -- [--megabytes 200] [--rate 1000] [--one]: what clients feel while half of the shards move. A
 // group holds all data, another one joins, and leaves again; puts of random keys go on all the time. In between
 // all puts go to one shard, which moves there and back.
 
 import type { ShardmasterClient } from '../../server/client/clerk.ts'
-import type { ShardkvStatus } from '../../server/shardkv/status.ts'
 import { shardOf } from '../../server/shardmaster/config.ts'
 import type { Change, Plan } from '../../server/shardmaster/operation.ts'
 import type { ChaosCluster } from '../chaos/cluster.ts'
@@ -12,6 +11,7 @@ import { columns } from '../cluster-view.ts'
 import { memoryOf } from './memory.ts'
 import { GIVE_UP_MS, onCluster } from './on-cluster.ts'
 import { OpenPuts, putsHead, putsOptions } from './open-puts.ts'
+import { areSettled } from './settled.ts'
 
 const QUIET_MS = 10_000
 const SETTLE_MS = 3_600_000
@@ -30,18 +30,6 @@ type Bench = {
   readonly load: OpenPuts
 }
 
-/** Every shard is served by its owner, and nothing is on its way or left behind. */
-async function isSettled(cluster: ChaosCluster, config: number): Promise<boolean> {
-  const views = await cluster.views(cluster.members.filter(({ gid }) => gid > 0))
-  return views.every(({ status }) => {
-    const seen = status?.machine as ShardkvStatus | undefined
-    return (
-      seen?.config === config &&
-      seen.shards.every(({ phase, peer }) => phase === 'serving' && peer === 0)
-    )
-  })
-}
-
 async function rowOf(
   { cluster, masters, load }: Bench,
   name: string,
@@ -52,9 +40,9 @@ async function rowOf(
   let grown = 0
   const startedAt = performance.now()
   const { num } = await masters.change(change)
-  const look = (): Promise<boolean> => {
+  const look = async (): Promise<boolean> => {
     grown = Math.max(grown, ...before.map(({ pid, megabytes }) => memoryOf(pid) - megabytes))
-    return isSettled(cluster, num)
+    return areSettled(await cluster.views(cluster.members.filter(({ gid }) => gid > 0)), num)
   }
   if (!(await eventually(look, SETTLE_MS, LOOK_MS))) throw new Error('the shards do not arrive')
   const bytes = moves.reduce((sum, move) => sum + (move.bytes ?? 0), 0)
@@ -89,10 +77,14 @@ await onCluster(async cluster => {
   const rows = [
     await load.during(QUIET_MS, 'one group'),
     await rowOf(bench, 'group 2 joins', { op: 'join', gid: 2, servers: cluster.urls(2) }),
-    ...(await hotRows(bench)),
     await load.during(QUIET_MS, 'two groups'),
-    await rowOf(bench, 'group 2 leaves', { op: 'leave', gid: 2 }),
   ]
+  if (!options.isOne) {
+    rows.push(
+      ...(await hotRows(bench)),
+      await rowOf(bench, 'group 2 leaves', { op: 'leave', gid: 2 }),
+    )
+  }
   load.stop()
   console.log(columns([HEAD, ...rows]))
   for (const [reason, count] of load.reasons) console.log(`${count} failed: ${reason}`)

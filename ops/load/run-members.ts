@@ -87,6 +87,7 @@ async function measure(cluster: ChaosCluster, folder: string): Promise<void> {
     `the replica voted after ${voted.toFixed(1)} s; cp of its data: ${copied.toFixed(1)} s`,
   )
   if (options.isOne) return load.stop()
+  await load.during(QUIET_MS / 2, 'what is left of the copy')
   await masters.join(GROUPS, cluster.urls(GROUPS))
   const endMoves = keepMoving(masters)
   await load.during(QUIET_MS, 'group 2 joins')

@@ -1,0 +1,15 @@
+// When a measurement takes moves for done.
+
+import type { ShardkvStatus } from '../../server/shardkv/status.ts'
+import type { NodeView } from '../cluster-view.ts'
+
+/** Every shard is served by its owner in this configuration, and nothing is on its way or left behind. */
+export function areSettled(views: readonly NodeView[], config: number): boolean {
+  return views.every(({ status }) => {
+    const seen = status?.machine as ShardkvStatus | undefined
+    return (
+      seen?.config === config &&
+      seen.shards.every(({ phase, peer }) => phase === 'serving' && peer === 0)
+    )
+  })
+}
