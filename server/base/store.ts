@@ -1,7 +1,7 @@
 // What the state machines keep their state in: an ordered map of byte strings to bytes, with atomic
 // transactions and consistent snapshots. Everything is synchronous and deterministic, so a replica
 // on a memory store under virtual time takes the same steps as one on disk.
-// Implementations: host/store-memory.ts, host/store-lmdb.ts.
+// Implementations: storage/memory.ts, storage/lmdb/lmdb-store.ts.
 
 import type { ByteString } from './bytes.ts'
 

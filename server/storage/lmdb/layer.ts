@@ -13,10 +13,13 @@ export type LayerEntry = readonly [ByteString, LayerValue]
 const SCANS_MAX = 8
 /** An entry takes about so much beside its key and value. */
 const ENTRY_BYTES = 100
+const SMALL_BYTES = 128
 
 export class Layer {
   /** Of keys, values, and what keeping them takes; all that values lie in counts to the end. */
   bytes = 0
+  /** Of values that are not small, as they will be written. */
+  bulkBytes = 0
   private lastSource: Uint8Array | null = null
   private readonly changes: Map<ByteString, LayerValue>
   /** All entries in order, once somebody wanted them; forgotten at the next change. */
@@ -47,6 +50,7 @@ export class Layer {
     const before = this.changes.get(key)
     this.changes.set(key, value)
     this.bytes += sizeOf(key, value) - (before === undefined ? 0 : sizeOf(key, before))
+    this.bulkBytes += bulkOf(value) - bulkOf(before)
     if (value !== null && !(value instanceof Uint8Array)) this.countSource(value.source)
     this.sorted = null
     this.scans = 0
@@ -67,6 +71,7 @@ export class Layer {
       return
     }
     this.bytes -= sizeOf(key, this.changes.get(key) ?? null)
+    this.bulkBytes -= bulkOf(this.changes.get(key))
     this.changes.delete(key)
     this.sorted = null
   }
@@ -119,6 +124,10 @@ export function byKey(
   right: readonly [ByteString, unknown],
 ): number {
   return left[0] < right[0] ? -1 : left[0] > right[0] ? 1 : 0
+}
+
+function bulkOf(value: LayerValue | undefined): number {
+  return Math.max(0, (value?.length ?? 0) - SMALL_BYTES)
 }
 
 function sizeOf(key: ByteString, value: LayerValue): number {

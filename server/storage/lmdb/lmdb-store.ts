@@ -40,10 +40,15 @@ type Waiter = { readonly resolve: () => void; readonly reject: (error: Error) =>
 const MAP_BYTES = 2 ** 40
 /** Values in the log's bytes count with all that these hold, replaced ones too. */
 const ROUND_BYTES = 8 * 1024 * 1024
-/** A replacement is filled in the order of its keys: large rounds save nothing, and syncs of logs wait behind them. */
-const FILLING_BYTES = 1024 * 1024
 /** LMDB holds the pages that change in memory until they are written: 4 KiB for each key at worst. */
 const ROUND_KEYS = 16_384
+/**
+ * Syncs of the log wait behind a round for as long as the disk takes for it. So one begins with so much to write, or up
+ * to twice that, by chance: replicas apply the same, and would otherwise all be slow at once.
+ */
+const BULK_BYTES = 1024 * 1024
+/** … but no more often, where values may be replaced before they are written: else a quarter fewer puts of 4 KiB. */
+const BULK_MS = 250
 const LAYER_BYTES_MAX = 32 * 1024 * 1024
 const RETRY_MS = 1000
 const RUNS: RunOptions = { isAlways: false, most: 128 }
@@ -84,6 +89,8 @@ export class LmdbStore extends DurableStore<Layers> {
   private readonly parts: Parts
   /** The current state is not the one on disk yet. */
   private isSwitchPending = false
+  private bulkBytes = BULK_BYTES
+  private bulkAt = 0
   private isClosing = false
   private failure: Error | null = null
   /** The states that the round under way is about. */
@@ -224,6 +231,8 @@ export class LmdbStore extends DurableStore<Layers> {
       this.resolveWaiters()
       return
     }
+    this.bulkBytes = BULK_BYTES * (1 + Math.random())
+    this.bulkAt = performance.now() + BULK_MS
     writer.send({
       parts: this.writing.flatMap(({ number, frozen }) =>
         frozen === null ? [] : [{ state: number, layer: frozen }],
@@ -243,10 +252,11 @@ export class LmdbStore extends DurableStore<Layers> {
   }
 
   private isRound(state: Layers): boolean {
-    const { active } = state
-    const usual = state === this.replacement ? FILLING_BYTES : ROUND_BYTES
-    const { roundBytes = usual, roundKeys = ROUND_KEYS } = this.parts.options
-    return active.bytes >= roundBytes || active.size >= roundKeys
+    const { roundBytes = ROUND_BYTES, roundKeys = ROUND_KEYS } = this.parts.options
+    const { bytes, size, bulkBytes } = state.active
+    if (bytes >= roundBytes || size >= roundKeys) return true
+    if (bulkBytes < this.bulkBytes) return false
+    return state === this.replacement || performance.now() >= this.bulkAt
   }
 
   private resolveWaiters(): void {

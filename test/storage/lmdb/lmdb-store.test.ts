@@ -236,4 +236,16 @@ on(
   },
 )
 
+on(
+  'two megabytes of values begin a round, and those that were replaced do not',
+  {},
+  async store => {
+    const value = Buffer.alloc(100_000)
+    for (let turn = 0; turn < 30; turn++) store.transact(each => each.put('same', value))
+    assert.ok(store.layerBytes < 2 * value.length, 'none is being written')
+    for (let turn = 0; turn < 20; turn++) store.transact(each => each.put(`key ${turn}`, value))
+    await until(() => store.layerBytes < 15 * value.length)
+  },
+)
+
 test.run()
