@@ -174,11 +174,11 @@ export class ChaosCluster {
   private readonly noteEnding = (ending: Ending): void => void this.endings.push(ending)
 
   /** An address and an empty folder, in the network of this member. */
-  private async placeBeside({ name }: Member): Promise<Place> {
+  private async placeBeside({ name, url }: Member): Promise<Place> {
     const number = ++this.newcomers
     const { network } = this
     const [port = 0] = network === null ? await freePorts(1) : [PORT + number]
-    const host = `${network === null ? '127.0.0.1' : network.address(name)}:${port}`
+    const host = `${new URL(url).hostname}:${port}`
     const others = this.members.filter(one => one.isRunning && one.name !== name)
     const folder = join(this.folder, `newcomer${number}`)
     return { host, folder, join: others.map(({ url }) => url) }
