@@ -187,4 +187,12 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     replace: '[to]',
     by: { file: 'test/shardkv/handoff/finding-takers.test.ts', test: 'are gone' },
   },
+  {
+    name: 'removed-takers-asked-for-ever',
+    row: 'C3',
+    file: 'server/shardkv/handoff/transfer.ts',
+    find: 'this.misses >= MISSES_MAX',
+    replace: 'this.patienceMs >= HANDOFF_TIMEOUT_MS',
+    by: { file: 'test/shardkv/handoff/finding-takers.test.ts', test: 'know no leader' },
+  },
 ]

@@ -14,6 +14,7 @@ import type { CopyPlace, Pace, ReceiveResult } from '../message.ts'
 const MS = 1000
 /** An answer is late after so many times the time of the one before. */
 const PATIENCE = 4
+const MISSES_MAX = 3
 export const START: CopyPlace = { cursor: '', upTo: 0 }
 
 export class Transfer {
@@ -48,6 +49,8 @@ export class Transfer {
   private patienceMs = HANDOFF_TIMEOUT_MIN_MS
   /** Who was asked last without being named. */
   private turn: number
+  /** So many were asked in vain since the last progress. */
+  private misses = 0
   /** When a replica last said that it is not the leader. */
   private redirectedAt = Number.NEGATIVE_INFINITY
 
@@ -82,9 +85,9 @@ export class Transfer {
     return this.sentAt === null ? null : this.sentAt + this.patienceMs * MS
   }
 
-  /** Several were asked in vain: the taker may have other replicas by now than the giver's configuration says. */
+  /** Several were silent, or knew no leader: the taker may have other replicas than the giver's configuration says. */
   get isLost(): boolean {
-    return this.patienceMs >= HANDOFF_TIMEOUT_MS
+    return this.misses >= MISSES_MAX
   }
 
   /** There was no answer in time: another of `replicas` is asked, with more patience. */
@@ -99,6 +102,7 @@ export class Transfer {
     const patienceMs = this.sentAt === null ? 0 : (PATIENCE * (micros - this.sentAt)) / MS
     this.place = place
     this.isAwaited = true
+    this.misses = 0
     this.patienceMs = Math.min(HANDOFF_TIMEOUT_MS, Math.max(HANDOFF_TIMEOUT_MIN_MS, patienceMs))
     this.sentAt = null
     this.nextAt = micros
@@ -135,6 +139,7 @@ export class Transfer {
 
   /** All get their turn: two that know no better may name each other for ever. */
   private askNext(replicas: number): void {
+    this.misses += 1
     this.turn = (this.turn + 1) % replicas
     this.replica = this.turn
   }

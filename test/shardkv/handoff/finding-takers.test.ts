@@ -21,7 +21,12 @@ function leaving(): DirectedShards {
 }
 
 /** 8 s pass in which only `leader` of group 2 hears anything; its answers take `lateMs`. */
-function pass(world: DirectedShards, leader: number, lateMs: (answer: Passing) => number): void {
+function pass(
+  world: DirectedShards,
+  leader: number,
+  lateMs: (answer: Passing) => number,
+  onOther: (asked: Passing) => void = () => undefined,
+): void {
   const answers = new Map<Passing, number>()
   for (let ms = 0; ms < 8_000; ms += 50) {
     world.skip(50)
@@ -32,6 +37,7 @@ function pass(world: DirectedShards, leader: number, lateMs: (answer: Passing) =
     for (const item of world.drop()) {
       if (item.to.gid === 1) answers.set(item, ms + lateMs(item))
       else if (item.to.replica === leader) world.inject(item)
+      else onOther(item)
     }
     for (const [answer, dueAt] of answers) {
       if (dueAt === ms) world.inject({ ...answer, from: { ...answer.from, replica: leader } })
@@ -56,6 +62,17 @@ test('a shard is compared with who took it, though another was asked meanwhile',
   pass(world, 0, ({ message }) => {
     return message.type === 'receiveShardReply' && message.result.type === 'installed' ? 600 : 0
   })
+  assertMovedAndCompared(world)
+})
+
+test('a shard arrives though the replicas that its giver knows of run on, and know no leader', () => {
+  const world = leaving()
+  const result = { type: 'notLeader', leader: null } as const
+  const refuse = ({ from, to }: Passing) => {
+    const message = { type: 'receiveShardReply', config: 2, shard: 0, result } as const
+    world.inject({ from: { ...to, incarnation: 'removed' }, to: from, message })
+  }
+  pass(world, 5, () => 0, refuse)
   assertMovedAndCompared(world)
 })
 
