@@ -101,7 +101,7 @@ export const STORE_MUTANTS: readonly Mutant[] = [
     name: 'rounds-of-any-number-of-keys',
     row: 'G8',
     file: 'server/storage/lmdb/lmdb-store.ts',
-    find: ' || active.size >= roundKeys',
+    find: ' || size >= roundKeys',
     replace: '',
     by: { file: 'test/storage/lmdb/lmdb-store.test.ts', test: 'many small changes' },
   },

@@ -37,6 +37,7 @@ export class ClusterFeed {
   private readonly sources: Sources
   /** Shard → since when its next change is missing, and who has answered without it. */
   private readonly missing = new Map<number, Missing>()
+  private heardAt = 0
   private following: Following | null = null
 
   constructor(options: FeedOptions) {
@@ -61,6 +62,11 @@ export class ClusterFeed {
   get place(): Place {
     this.known ??= new Place([...this.reached])
     return this.known
+  }
+
+  /** For how long no group has answered, ms. */
+  get silentMs(): number {
+    return performance.now() - this.heardAt
   }
 
   leave(listener: Listener): void {
@@ -150,6 +156,7 @@ export class ClusterFeed {
     const request: ChangesRequest = { type: 'changes', gid, after, isPatient }
     const { reply } = await this.options.gateway.ask(request, ASKING)
     if (reply?.type !== 'changes') return null
+    this.heardAt = performance.now()
     if (reply.served.length > 0) this.sources.onServing(gid)
     return reply
   }

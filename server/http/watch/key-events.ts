@@ -17,6 +17,7 @@ export type WatchSources = {
   readonly page: (after: ByteString) => Promise<Page>
   readonly shardOf: (key: ByteString) => number
   readonly heartbeatMs?: number
+  readonly cutOffMs?: number
 }
 
 export type Watched = {
@@ -40,7 +41,7 @@ export async function* keyEvents(
       await follower.begin(signal)
       if (from === null) yield* present(sources, follower)
       else yield* missed(sources, follower, { prefix, from }, signal)
-      yield* coming(sources, follower, signal)
+      return yield* coming(sources, follower, signal)
     } catch (error) {
       if (signal.aborted) return
       if (!(error instanceof Lost)) throw error
@@ -93,6 +94,8 @@ async function* late(
 }
 
 const LATE_MS = 5_000
+/** A node that hears no group for so long ends its streams: their clients would believe that nothing changes. */
+const CUT_OFF_MS = 10_000
 
 /** From where the client was to where the feed was when this stream joined it. */
 async function* missed(
@@ -109,13 +112,13 @@ async function* missed(
 }
 
 async function* coming(
-  { heartbeatMs = HEARTBEAT_COMMENT_MS }: WatchSources,
+  { feed, heartbeatMs = HEARTBEAT_COMMENT_MS, cutOffMs = CUT_OFF_MS }: WatchSources,
   follower: Follower,
   signal: AbortSignal,
 ): AsyncGenerator<string> {
   while (!signal.aborted) {
     await follower.rest(heartbeatMs)
-    if (signal.aborted) return
+    if (signal.aborted || feed.silentMs > cutOffMs) return
     const changes = follower.take()
     // Without any it keeps the client's place fresh: what is far behind is forgotten.
     if (changes.length === 0) yield eventOf('current', {}, follower.place.cursor)

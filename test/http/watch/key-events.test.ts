@@ -218,4 +218,15 @@ test('a place is one of this cluster, or none', () => {
     assert.is(positionsIn(text, 3), null, text)
 })
 
+test('a node that hears no group any more ends the stream, and does not call it current for ever', async () => {
+  const groups = new Groups()
+  const sources = { ...groups.sources(), heartbeatMs: 10, cutOffMs: 100 }
+  const signal = AbortSignal.timeout(10_000)
+  for await (const event of keyEvents(sources, { prefix: '', after: null }, signal)) {
+    if (event.includes('current'))
+      Object.assign(groups.gateway, { ask: async () => ({ reply: null }) })
+  }
+  assert.not(signal.aborted)
+})
+
 test.run()
