@@ -183,7 +183,11 @@ export class Transaction {
     const own = this.written.get(key)
     if (own?.op === 'put') return Buffer.from(own.value)
     if (own?.op === 'delete') return null
-    if (!this.read.has(key)) this.read.set(key, await this.clerk.get(key, this.options))
+    if (!this.read.has(key)) {
+      const entry = await this.clerk.get(key, this.options)
+      // Of two reads at once both give the first answer: only one version is checked.
+      if (!this.read.has(key)) this.read.set(key, entry)
+    }
     return this.read.get(key)?.value ?? null
   }
 

@@ -277,7 +277,8 @@ export class Clerk {
     const { connections, router } = this
     const { timeoutMs = REQUEST_TIMEOUT_MS, token } = this.options
     const headers = { authorization: `Bearer ${token}` }
-    return { connections, headers, timeoutMs, nodes: call => router.nodes(call) }
+    const refresh = () => void router.refresh()
+    return { connections, headers, timeoutMs, nodes: call => router.nodes(call), refresh }
   }
 
   /** The newest configuration seen so far; null for a clerk without shardmasters. */

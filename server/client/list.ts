@@ -34,9 +34,14 @@ export type ListSources = {
   readonly timeoutMs: number
   /** Base URLs, the newest that are known. */
   nodes(options: CallOptions): Promise<readonly string[]>
+  /** One of them has failed: its group may have left. */
+  refresh(): void
 }
 
 const PAGE_KEYS = 1_000
+/** A node that is paused or cut off must leave time for another; each next one has so much more. */
+const PATIENCE_MS = 2_000
+const PATIENCE_MS_MAX = 30_000
 const RETRIED = new Set([408, 429, 500, 502, 503, 504])
 const isFlag = (value: unknown) => (typeof value === 'boolean' ? null : 'true or false')
 const LIST_OPTIONS = new Map([
@@ -88,8 +93,13 @@ export function pagePath(asked: {
   readonly values?: boolean
   readonly count?: true
 }): string {
-  const query = Object.entries(asked).filter(([, value]) => value !== '')
-  return `/v1/keys?${query.map(([name, value]) => `${name}=${encodeURIComponent(value)}`).join('&')}`
+  return `/v1/keys?${queryOf(asked)}`
+}
+
+/** Not by URLSearchParams: nodes refuse its + for a space. */
+export function queryOf(asked: Readonly<Record<string, string | number | boolean>>): string {
+  const given = Object.entries(asked).filter(([, value]) => value !== '')
+  return given.map(([name, value]) => `${name}=${encodeURIComponent(value)}`).join('&')
 }
 
 let turn = 0
@@ -101,15 +111,19 @@ function fetched<T>(
   decode: (body: Buffer) => T | null,
 ): Promise<T> {
   const { connections, headers } = sources
+  let patienceMs = 0
   return untilDone(time, async (): Promise<Attempt<T>> => {
     const timeoutMs = Math.max(1, time.leftMs())
     const nodes = await sources.nodes({ timeoutMs })
     const base = nodes[turn % Math.max(1, nodes.length)] ?? ''
-    const limits = { timeoutMs, signal: time.signal }
-    const own = { ...headers, 'shardglass-timeout-ms': String(Math.ceil(timeoutMs)) }
+    patienceMs = Math.min(timeoutMs, patienceMs + PATIENCE_MS, PATIENCE_MS_MAX)
+    const limits = { timeoutMs, silenceMs: patienceMs + PATIENCE_MS / 4, signal: time.signal }
+    const own = { ...headers, 'shardglass-timeout-ms': String(Math.ceil(patienceMs)) }
     const answer = await connections.exchange(base, { method: 'GET', path, headers: own }, limits)
     const step = judge(answer, base, decode)
-    if (step.type === 'again') turn += 1
+    if (step.type !== 'again') return step
+    turn += 1
+    sources.refresh()
     return step
   })
 }

@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { isRecord } from '../base/json.ts'
 import { ArgumentError, checkOptions, isSignal, isText } from './arguments.ts'
 import { eventsIn, type ServerEvent } from './events.ts'
-import { decodeKey, type ListSources } from './list.ts'
+import { decodeKey, type ListSources, queryOf } from './list.ts'
 import { ShardglassError } from './problem.ts'
 import { backoffMs } from './retry.ts'
 
@@ -52,15 +52,16 @@ const REFUSED = new Set([400, 401, 403])
 
 export async function* watchKeys(
   options: KeyWatchOptions,
-  { connections, headers, nodes }: ListSources,
+  { connections, headers, nodes, refresh }: ListSources,
 ): AsyncGenerator<KeyEvent> {
   checkOptions(options, OPTIONS)
   const { prefix = '', signal = new AbortController().signal } = options
   let after = options.after ?? null
-  for (let tries = 0; !signal.aborted && !connections.isClosed; tries++) {
+  let tries = 0
+  for (let turn = 0; !signal.aborted && !connections.isClosed; turn++) {
     const bases = await nodes({}).catch(() => [])
-    const base = bases[tries % Math.max(1, bases.length)] ?? ''
-    const query = new URLSearchParams({ prefix, ...(after === null ? {} : { after }) })
+    const base = bases[turn % Math.max(1, bases.length)] ?? ''
+    const query = queryOf({ prefix, after: after ?? '' })
     const request = { method: 'GET', path: `/v1/watch?${query}`, headers } as const
     try {
       const found = await connections.stream(base, request, { silenceMs: SILENCE_MS_MAX, signal })
@@ -76,6 +77,8 @@ export async function* watchKeys(
       if (error instanceof ShardglassError || error instanceof ArgumentError) throw error
       // The stream broke or never began; the next node goes on with it.
     }
+    if (tries > 0) refresh()
+    tries += 1
     await sleep(backoffMs(tries, BACKOFF_MS_MAX), null, { signal }).catch(() => null)
   }
 }

@@ -1,0 +1,72 @@
+// Lists, watches and transactions of the Clerk, against nodes that say what a test wants.
+
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { Transaction } from '../../server/client/atomic.ts'
+import { Clerk } from '../../server/client/clerk.ts'
+import { configOf, type ScriptedNode, scriptedNode } from './scripted-node.ts'
+
+const test = suite('many keys by the Clerk')
+const COUNTED = { status: 200, body: '{"count":7,"next":null}' }
+const open: { close(): Promise<void> }[] = []
+test.after.each(async () => void (await Promise.all(open.splice(0).map(one => one.close()))))
+
+async function urlOf(answer: ScriptedNode['answer']): Promise<string> {
+  const node = await scriptedNode(answer)
+  open.push(node)
+  return node.url
+}
+
+function clerkOf(where: { endpoints: string[] } | { shardmasters: string[] }): Clerk {
+  const clerk = new Clerk({ ...where, token: 't' })
+  open.push(clerk)
+  return clerk
+}
+
+const streamOf = (name: string) => ({ status: 200, body: `id: 1\nevent: ${name}\ndata: {}\n\n` })
+
+async function isEverCurrent(clerk: Clerk, prefix = ''): Promise<boolean> {
+  for await (const { type } of clerk.watch({ prefix, signal: AbortSignal.timeout(5_000) })) {
+    if (type === 'current') return true
+  }
+  return false
+}
+
+test('a space in the prefix of a watch is written as nodes take it', async () => {
+  const url = await urlOf(({ target }) =>
+    target.endsWith('=my%20lock%2B') ? streamOf('current') : { status: 400 },
+  )
+  assert.ok(await isEverCurrent(clerkOf({ endpoints: [url] }), 'my lock+'))
+})
+
+test('a watch does not stay with a node that begins each stream and breaks it', async () => {
+  const endpoints = await Promise.all(
+    ['reset', 'reset', 'current'].map(name => urlOf(() => streamOf(name))),
+  )
+  assert.ok(await isEverCurrent(clerkOf({ endpoints })))
+})
+
+test('a node that is silent leaves a list the time to ask another', async () => {
+  let asked = 0
+  const answer = () => (asked++ === 0 ? 'silence' : COUNTED)
+  assert.is(await clerkOf({ endpoints: [await urlOf(answer), await urlOf(answer)] }).count(), 7)
+})
+
+test('a list finds the next group when all nodes that it knows are gone', async () => {
+  const [gone, next] = [await urlOf(() => 'reset'), await urlOf(() => COUNTED)]
+  const master = await urlOf((_, count) =>
+    count === 1 ? configOf(1, [1, 1], { 1: [gone] }) : configOf(2, [2, 2], { 2: [next] }),
+  )
+  assert.is(await clerkOf({ shardmasters: [master] }).count(), 7)
+})
+
+test('two reads of one key at once in a transaction give the version that is checked', async () => {
+  let version = 0
+  const get = async () => ({ version: ++version, value: Buffer.from(`v${version}`), ttlMs: null })
+  const transaction = new Transaction({ get }, {})
+  const values = await Promise.all([transaction.get('k'), transaction.get('k')])
+  assert.equal(values.map(String), ['v1', 'v1'])
+  assert.equal(transaction.checks, [{ key: 'k', version: 1 }])
+})
+
+test.run()
