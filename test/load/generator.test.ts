@@ -64,7 +64,6 @@ test('what is refused is counted as failed, and said', async () => {
 })
 
 test('a connection that breaks is opened again, and its operation has failed', async () => {
-  const server = await startBareServer('node')
   let count = 0
   const node = new KvNode()
   await withServer(node.app, async ({ port }) => {
@@ -74,10 +73,9 @@ test('a connection that breaks is opened again, and its operation has failed', a
       if (count !== 100) submit.call(node.backend, request, done)
     }
     const place = ['--url', `http://127.0.0.1:${port}`, '--token', TOKENS.admin]
-    const result = await generate(planOf(...place, '--timeout', '100'))
+    const result = await generate(planOf(...place, '--clients', '1', '--timeout', '2000'))
     assert.equal([result.operations, result.failed], [399, 1])
   })
-  server.close()
 })
 
 test('several processes share the work, and their figures are put together', async () => {
