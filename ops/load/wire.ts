@@ -42,7 +42,7 @@ export class Wire {
   send(request: Buffer, done: Waiting): void {
     this.waiting = done
     if (this.socket === null) {
-      setTimeout(() => this.reopen(), RECONNECT_MS)
+      setTimeout(() => this.reopen(request, done), RECONNECT_MS)
       return
     }
     this.sentAt = performance.now()
@@ -56,10 +56,10 @@ export class Wire {
     this.socket?.destroy()
   }
 
-  private reopen(): void {
+  private reopen(request: Buffer, done: Waiting): void {
     if (this.isClosed) return
-    this.open().catch(() => {}) // the next request tries again
-    this.settle(0)
+    this.open().catch(() => {}) // `close` follows, and the next request tries again
+    this.send(request, done)
   }
 
   private onData(chunk: Buffer): void {
