@@ -378,7 +378,7 @@ class Assembly<Request, Reply> {
 
   private resolve(address: Address): string | null {
     const known = this.parts.addresses.of(address.gid)
-    if (known !== null) return known[address.replica] || this.parts.addresses.formerly(address)
+    if (known !== null) return known[address.replica] || this.parts.addresses.leaverUrl(address)
     return this.replica?.urlOf(address) ?? null
   }
 

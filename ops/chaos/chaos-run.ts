@@ -62,7 +62,7 @@ async function runOn(cluster: ChaosCluster, options: RunOptions): Promise<RunRes
     failure ??= error
   }
   const isOver = (): boolean => arena.isOver || failure !== null
-  const areGroupsKept = fault.changesMembers === true
+  const areGroupsKept = fault.areGroupsKept === true
   const random = new Random(seed, 'moves')
   const moving = moveShards({ cluster, random, seconds, areGroupsKept, isOver })
   const ballast = fault.hasBallast === true ? keepBallast(cluster, isOver) : Promise.resolve()

@@ -12,14 +12,14 @@ export const MEMBER_FAULTS: readonly Fault[] = [
     name: 'lose-machine',
     summary: 'a machine is lost with its disk, and another one joins in its place',
     needs: [],
-    changesMembers: true,
+    areGroupsKept: true,
     round: loseMachine,
   },
   {
     name: 'grow-and-shrink',
     summary: 'a group gets two more replicas and gives two up, while leaders are killed',
     needs: [],
-    changesMembers: true,
+    areGroupsKept: true,
     round: growAndShrink,
   },
 ]

@@ -9,7 +9,7 @@ export const MOVE_FAULTS: readonly Fault[] = [
     summary: 'groups leave and join again while their shards are on the way',
     needs: [],
     hasBallast: true,
-    changesMembers: true,
+    areGroupsKept: true,
     isUnfelt: true,
     round: leaveAndJoin,
   },

@@ -25,7 +25,7 @@ export type Fault = {
   /** Keeps big values coming, so that disks fill. */
   readonly hasBallast?: boolean
   /** Machines or groups come and go: nobody else has a group leave. */
-  readonly changesMembers?: boolean
+  readonly areGroupsKept?: boolean
   /** A request that fails is a violation. */
   readonly isUnfelt?: boolean
   round(arena: Arena): Promise<void>

@@ -44,7 +44,7 @@ export class Watcher {
     }
   }
 
-  /** When nobody writes any more. Gives how many changes it had to hear of, and did. */
+  /** To be called after the last write. Gives how many changes it had to hear of, and did. */
   async judge(history: readonly TransactionRecord[]): Promise<number> {
     await this.level()
     let owed = 0

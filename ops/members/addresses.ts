@@ -44,8 +44,8 @@ export class Addresses {
     return (isNewer ? heard.moved[gid] : undefined) ?? this.known(gid)
   }
 
-  /** Where a shardmaster was that is to go: it goes on voting until its successors do, which may be never. */
-  formerly({ gid, replica }: Address): string | null {
+  /** Of a shardmaster that is to go, by this node's flags: it goes on voting until its successors do, which may be never. */
+  leaverUrl({ gid, replica }: Address): string | null {
     const isOtherGroup = gid === 0 && this.sources.gid !== 0
     return (isOtherGroup && this.sources.shardmasters[replica]) || null
   }

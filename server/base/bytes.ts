@@ -290,7 +290,7 @@ export function fnv1aBytes(
   start = 0,
   end = bytes.length,
 ): number {
-  let hash = seed | 0
+  let hash = seed | 0 // signed as all later ones, or V8's loop is half as slow again
   for (let index = start; index < end; index++) {
     hash = Math.imul(hash ^ (bytes[index] ?? 0), 0x01000193)
   }

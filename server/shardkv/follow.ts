@@ -11,8 +11,9 @@ import type { Config } from '../shardmaster/config.ts'
 import { ClusterRules } from './cluster-rules.ts'
 import { encodeCommand } from './command.ts'
 import type { Loads } from './loads.ts'
-import { anyoneOf, Masters } from './masters.ts'
+import { Masters } from './masters.ts'
 import type { Pace, ShardkvMessage, ShardSize } from './message.ts'
+import { possibleReplicas } from './possible-replicas.ts'
 import type { ShardkvReply } from './reply.ts'
 import { changeOf, isReadyFor, isServed } from './shard.ts'
 import type { GroupState } from './state.ts'
@@ -123,7 +124,7 @@ export class Follow {
     const isNew = context.rules.current.movesMany
     const sizes = this.sizes(isNew ? this.told.loads.at(micros) : null)
     const more = isNew ? this.more(after, context) : {}
-    const asked = this.silentMicros < LOST_MICROS ? [this.masters.present] : anyoneOf(0)
+    const asked = this.silentMicros < LOST_MICROS ? [this.masters.present] : possibleReplicas(0)
     context.send(asked, { type: 'configPoll', after, sizes, ...more })
   }
 

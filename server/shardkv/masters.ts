@@ -2,17 +2,8 @@
 // started with.
 
 import type { Address } from '../base/contract.ts'
-import { GROUP_SERVERS_MAX } from '../base/limits.ts'
 import { idsOf } from '../shardmaster/config.ts'
 import type { GroupState } from './state.ts'
-
-/**
- * All ids that replicas of a group can have, for who hears nothing of those that it knows. Its configuration may be
- * older than all of them, or name successors that never came. The host knows better which there are, and where.
- */
-export function anyoneOf(gid: number): readonly Address[] {
-  return Array.from({ length: GROUP_SERVERS_MAX }, (_, replica) => ({ gid, replica }))
-}
 
 export class Masters {
   private readonly state: GroupState

@@ -58,7 +58,7 @@ test('a shardmaster that is to go is looked for where it was, and nobody else is
   const places = addresses()
   places.hear({ config: 7, groups: {}, moved: { 0: ['', 'http://never-came'] } })
   assert.equal(
-    [0, 1].map(gid => places.formerly({ gid, replica: 0 })),
+    [0, 1].map(gid => places.leaverUrl({ gid, replica: 0 })),
     ['http://m', null],
   )
 })

@@ -83,9 +83,7 @@ export class ClusterFeed {
     const isBehind = () => to.some((version, shard) => (positions[shard] ?? 0) < version)
     let newsAt = performance.now()
     while (isBehind()) {
-      const answers = await Promise.all(
-        this.sources.gids().map(gid => this.ask(gid, positions, false)),
-      )
+      const answers = await this.askAll(positions)
       signal.throwIfAborted()
       const next = answers.flatMap(answer => accept(positions, answer?.changes ?? []))
       changes.push(...next)
@@ -108,9 +106,7 @@ export class ClusterFeed {
   private async begin(over: AbortSignal): Promise<void> {
     while (!over.aborted) {
       const known: number[] = []
-      for (const answer of await Promise.all(
-        this.sources.gids().map(gid => this.ask(gid, [], false)),
-      )) {
+      for (const answer of await this.askAll([])) {
         for (const { shard, version } of answer?.served ?? []) known[shard] = version
       }
       if (over.aborted) return
@@ -148,6 +144,10 @@ export class ClusterFeed {
       }
       await rest(AGAIN_MS * 4)
     }
+  }
+
+  private askAll(positions: Positions): Promise<readonly (Answer | null)[]> {
+    return Promise.all(this.sources.gids().map(gid => this.ask(gid, positions, false)))
   }
 
   /** Null: it did not say. */

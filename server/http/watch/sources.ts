@@ -7,7 +7,7 @@ import type { ShardkvGateway } from '../routes/kv-replies.ts'
 export type FeedOptions = {
   readonly gateway: Pick<ShardkvGateway, 'ask'>
   readonly cluster: () => { readonly shards: number; readonly gids: readonly number[] }
-  /** For so long a group is asked that has nothing any more: it remembers what it did. */
+  /** For so long a group is asked after its last shard has gone: it remembers what it did. */
   readonly departedMs?: number
 }
 

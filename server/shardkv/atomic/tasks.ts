@@ -4,7 +4,7 @@
 import type { Address, Sender } from '../../base/contract.ts'
 import type { MachineContext } from '../../base/machine.ts'
 import { encodeCommand } from '../command.ts'
-import { anyoneOf } from '../masters.ts'
+import { possibleReplicas } from '../possible-replicas.ts'
 import type { ShardkvReply } from '../reply.ts'
 import type { GroupState } from '../state.ts'
 import type { Holds } from './holds.ts'
@@ -106,7 +106,7 @@ export class Tasks {
     // Long silence: the group may have other replicas by now, or have left and be gone.
     const isLost = asked.patience === PATIENCE_MICROS_MAX
     if (isLost) asked.gid = null
-    context.send([{ gid, replica }, ...(isLost ? anyoneOf(gid).slice(count) : [])], {
+    context.send([{ gid, replica }, ...(isLost ? possibleReplicas(gid).slice(count) : [])], {
       type: 'task',
       task,
     })

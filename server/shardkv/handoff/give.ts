@@ -10,7 +10,6 @@ import type { MachineContext } from '../../base/machine.ts'
 import type { StoreEntry } from '../../base/store.ts'
 import { type Command, encodeCommand } from '../command.ts'
 import { isData, relativeKey, shardRangeAfter } from '../keyspace.ts'
-import { anyoneOf } from '../masters.ts'
 import {
   COPY_END,
   type CopyPlace,
@@ -19,6 +18,7 @@ import {
   type ShardkvMessage,
   type ShardTotal,
 } from '../message.ts'
+import { possibleReplicas } from '../possible-replicas.ts'
 import type { ShardkvReply } from '../reply.ts'
 import { isGiving, type ShardState } from '../shard.ts'
 import type { GroupState } from '../state.ts'
@@ -173,7 +173,7 @@ export class Giver {
     if (micros < nextAt) return this.wakeBy(nextAt)
     const message = this.nextMessage(shard, transfer, context)
     const to: Address = { gid: transfer.to, replica: transfer.replica }
-    const unknown = transfer.isLost ? anyoneOf(to.gid).slice(this.replicasOf(to.gid)) : []
+    const unknown = transfer.isLost ? possibleReplicas(to.gid).slice(this.replicasOf(to.gid)) : []
     context.send([to, ...unknown], message)
     transfer.sentAt = micros
     this.wakeBy(transfer.repeatAt ?? micros)
