@@ -69,4 +69,12 @@ test('two reads of one key at once in a transaction give the version that is che
   assert.equal(transaction.checks, [{ key: 'k', version: 1 }])
 })
 
+test('a watch finds the next group when all nodes that it knows are gone', async () => {
+  const [gone, next] = [await urlOf(() => 'reset'), await urlOf(() => streamOf('current'))]
+  const master = await urlOf((_, num) =>
+    configOf(num, [num, num], { [num]: [num === 1 ? gone : next] }),
+  )
+  assert.ok(await isEverCurrent(clerkOf({ shardmasters: [master] })))
+})
+
 test.run()

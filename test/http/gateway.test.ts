@@ -334,4 +334,11 @@ test('a group that lags is believed where the newer word has led nowhere', async
   assert.is((await fixture.execute(PUT, 500)).reply?.type, 'ok')
 })
 
+test('that no group has joined is no answer from one that knows only an older configuration', async () => {
+  const fixture = new Fixture()
+  inTurn(fixture.local, WRONG, 'run')
+  fixture.node('http://b0', { type: 'noGroup', config: 0 })
+  assert.is((await fixture.execute(PUT)).reply?.type, 'ok')
+})
+
 test.run()

@@ -23,17 +23,32 @@ function replyTo(request: ShardkvRequest): ShardkvReply {
   return { type: 'changes', served: [place], changes: [{ ...place, key: 'k', value: null }] }
 }
 
-test('a watch finds it, and hears it for as long as it serves', async () => {
+async function assertHeard(
+  changes: number,
+  answer: (request: ShardkvRequest) => ShardkvReply | null,
+): Promise<void> {
   const ask = (request: ShardkvRequest) =>
-    pause(ANSWER_MS, { reply: replyTo(request), isDefinite: true, attempts: [], tries: 1 })
+    pause(ANSWER_MS, { reply: answer(request), isDefinite: true, attempts: [], tries: 1 })
   const cluster = () => ({ shards: 1, gids: [1] })
   const feed = new ClusterFeed({ gateway: { ask }, cluster, departedMs: DEPARTED_MS })
   let heard = 0
   const listener = { prefix: '', onChanges: () => (heard += 1), onLost: () => undefined }
   void feed.join(listener, new AbortController().signal)
-  const hasHeard = await eventually(() => heard >= CHANGES, 10_000)
+  const hasHeard = await eventually(() => heard >= changes, 10_000)
   feed.leave(listener)
   assert.ok(hasHeard, `${heard} changes`)
+}
+
+test('a watch finds it, and hears it for as long as it serves', () => assertHeard(CHANGES, replyTo))
+
+test('it is heard again after a long silence, since its shard is still awaited', async () => {
+  let silentUntil: number | null = null
+  await assertHeard(1, request => {
+    if (request.type !== 'changes' || request.gid === 1 || !request.isPatient)
+      return replyTo(request)
+    silentUntil ??= performance.now() + 1.5 * DEPARTED_MS
+    return performance.now() < silentUntil ? null : replyTo(request)
+  })
 })
 
 test.run()
