@@ -224,4 +224,12 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
     replace: '',
     by: { file: 'test/shardkv/handoff/copying.test.ts', test: 'which comes late' },
   },
+  {
+    name: 'giver-never-goes-back',
+    row: 'H4',
+    file: 'server/shardkv/handoff/transfer.ts',
+    find: ' && this.misses === 0',
+    replace: '',
+    by: { file: 'test/shardkv/handoff/cleared-taker.test.ts', test: 'that of the copy' },
+  },
 ]

@@ -278,12 +278,9 @@ export class Giver {
         this.propose(transfer, 'release', { type: 'release', config, shard }, context)
         context.event({ type: 'handoffAcknowledged', config, shard })
         return
-      case 'progress': {
-        const { cursor } = transfer.place
-        // A doubled answer to an earlier part says nothing new.
-        if (result.cursor <= cursor && cursor !== '') return
+      case 'progress':
+        if (transfer.isEcho(result.cursor)) return
         return this.goOnAt(transfer, { cursor: result.cursor, upTo: 0 }, micros)
-      }
       case 'copied': {
         const isSameCopy = result.copy === this.state.shard(shard).copy
         const place = isSameCopy ? result.place : START

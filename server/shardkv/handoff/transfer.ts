@@ -154,6 +154,15 @@ export class Transfer {
     return result.type === 'progress' && result.cursor > this.place.cursor
   }
 
+  /**
+   * A doubled answer to an earlier part says nothing new. But a taker that is further back when it is asked once more
+   * has cleared what it had.
+   */
+  isEcho(cursor: string): boolean {
+    if (this.place.cursor === '') return false
+    return cursor === this.place.cursor || (cursor < this.place.cursor && this.misses === 0)
+  }
+
   isAt({ cursor, upTo }: CopyPlace): boolean {
     return cursor === this.place.cursor && upTo === this.place.upTo
   }
