@@ -67,6 +67,8 @@ export type Leadership = {
   /** What earlier leaders left open, and was not proposed again yet. */
   readonly inherited: Map<Slot, AcceptedEntry>
   readonly learners: Map<number, Learner>
+  /** Since when it waits for a sign of life from those who are to be the next members. */
+  rollCallAt: number
   readonly inFlight: SlotMap<InFlight>
   inFlightBytes: number
   nextSlot: Slot

@@ -53,6 +53,7 @@ export function beginLeadership(state: PeerState, ballot: Ballot): Leadership {
     formation: state.formation,
     inherited: new Map(),
     learners: new Map(),
+    rollCallAt: Number.NEGATIVE_INFINITY,
     followers,
     ownVotes: [],
     ownBytes: 0,

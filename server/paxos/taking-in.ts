@@ -13,7 +13,7 @@ import { hasRoom, type Leadership, type Learner, stepDown } from './leadership.t
 import { changesAt } from './members.ts'
 import type { Member, PaxosMessage } from './message.ts'
 import { NOOP, proposeAt } from './proposer.ts'
-import type { PeerState } from './state.ts'
+import { isMember, type PeerState } from './state.ts'
 
 /** So few slots behind the leader, a replica is as good as level. */
 const LEVEL_SLOTS = 32
@@ -64,7 +64,7 @@ export function tickMembers(state: PeerState, { changesMembers }: Rules): void {
   const { members: before } = formation
   const members = nextMembers(state, leadership, before)
   if (members === before) return goIfLast(state, leadership, before)
-  if (!hasRoom(state, leadership)) return
+  if (!haveAnswered(state, leadership, members) || !hasRoom(state, leadership)) return
   const number = (change?.number ?? 0) + 1
   const value = encodeNewMembers({ number, before, members })
   proposeAt(state, leadership.nextSlot, { ...NOOP, value, origin: 'own', queuedAt: state.now })
@@ -92,7 +92,7 @@ function nextMembers(
   if (newcomer !== null) {
     return [...staying, newcomer].sort((one, other) => one.replica - other.replica)
   }
-  return leaver !== undefined && areWell(state, leadership, staying) ? staying : before
+  return leaver === undefined ? before : staying
 }
 
 /** One that is well stays until the one is there that is to come. */
@@ -103,8 +103,8 @@ function leaverOf(
   isReplaced: boolean,
 ): number | undefined {
   const { self, leaving, wanted } = state
-  const isMember = (id: number) => before.some(({ replica }) => replica === id)
-  const mayGo = isReplaced || wanted?.every(isMember) === true
+  const votes = (id: number) => before.some(({ replica }) => replica === id)
+  const mayGo = isReplaced || wanted?.every(votes) === true
   return leaving.find(replica => {
     return replica !== self.replica && (mayGo || !isHeard(state, leadership, replica))
   })
@@ -140,8 +140,8 @@ function newcomerOf(
 ): Member | null {
   for (const [replica, learner] of learners) {
     const isWanted = state.wanted?.includes(replica) === true
-    const isMember = before.some(member => member.replica === replica)
-    if (isWanted && !isMember && isLevel(state, learner)) {
+    const votes = before.some(member => member.replica === replica)
+    if (isWanted && !votes && isLevel(state, learner)) {
       return { replica, incarnation: learner.incarnation }
     }
   }
@@ -153,6 +153,25 @@ function isLevel({ now, settings }: PeerState, { levelSince, heardAt }: Learner)
   return now - levelSince >= settings.learnerLevel && now - heardAt <= settings.electionMax
 }
 
+/** Whether a quorum of these has answered since the change is due: who was heard a moment before may be dead. */
+function haveAnswered(
+  state: PeerState,
+  leadership: Leadership,
+  members: readonly Member[],
+): boolean {
+  const { now, self, settings } = state
+  if (now - leadership.rollCallAt > settings.electionMax) leadership.rollCallAt = now
+  const { rollCallAt, followers, learners } = leadership
+  const present = members.filter(member => {
+    const { replica } = member
+    const at = isMember(state, member)
+      ? followers.get(replica)?.ackedSentAt
+      : learners.get(replica)?.heardAt
+    return replica === self.replica || (at !== undefined && at > rollCallAt)
+  })
+  return present.length * 2 > members.length
+}
+
 /** Whether a quorum of these was heard lately: the others could not go on without the one that leaves. */
 function areWell(state: PeerState, leadership: Leadership, members: readonly Member[]): boolean {
   const well = members.filter(({ replica }) => {
@@ -161,14 +180,14 @@ function areWell(state: PeerState, leadership: Leadership, members: readonly Mem
   return well.length * 2 > members.length
 }
 
-/** A new leader takes all for well until it misses them: that does not count. */
+/** A new leader takes all for well until it misses them. */
 function isHeard(
   { now, settings }: PeerState,
   { followers, since }: Leadership,
   replica: number,
 ): boolean {
   const heardAt = followers.get(replica)?.heardAt ?? since
-  return heardAt > since && now - heardAt <= settings.electionMax
+  return now - heardAt <= settings.electionMax
 }
 
 /** All others are as they should be: another leader has this one go. */

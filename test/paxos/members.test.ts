@@ -289,4 +289,16 @@ test('by the first rules nobody gets a vote back', () => {
   assert.is(group.status(lost).role, 'stranger')
 })
 
+test('nobody is removed where another one has died a moment before', () => {
+  const group = led()
+  const leader = leaderOf(group)
+  const [dead = 0, other = 0] = [0, 1, 2].filter(replica => replica !== leader)
+  group.pass(100, [leader, other])
+  group.wanted = [leader, dead]
+  group.request(leader, 'x')
+  group.pass(5_000, [leader, other])
+  assert.is(group.status(leader).role, 'leader')
+  assert.equal(voters(group), [0, 1, 2])
+})
+
 test.run()
