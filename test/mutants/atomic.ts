@@ -124,7 +124,7 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
     name: 'atomic-asks-a-silent-one-for-ever',
     row: 'shards',
     file: 'server/shardkv/atomic/tasks.ts',
-    find: 'asked.replica === leader ? (leader + 1) % count : leader',
+    find: 'asked.replica === leader ? nextOf(asked, count) : leader',
     replace: 'leader',
     by: alone('who says nothing is not asked for ever'),
   },
@@ -175,5 +175,13 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
     find: 'asked.patience === PATIENCE_MICROS_MAX',
     replace: 'false',
     by: { file: 'test/shardkv/atomic-finding.test.ts', test: 'are gone' },
+  },
+  {
+    name: 'task-asks-two-in-a-circle',
+    row: 'C4',
+    file: 'server/shardkv/atomic/tasks.ts',
+    find: '?? nextOf(asked, count)',
+    replace: '?? (from.replica + 1) % count',
+    by: { file: 'test/shardkv/atomic-finding.test.ts', test: 'names its neighbour' },
   },
 ]

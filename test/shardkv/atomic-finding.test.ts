@@ -3,6 +3,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { RULES } from '../../server/base/rules.ts'
+import { nameOf } from '../../server/shardkv/atomic/task.ts'
 import { DirectedShards, type Passing } from '../support/directed-shards.ts'
 
 const test = suite('atomic changes by an old configuration')
@@ -48,6 +49,26 @@ test('a group is found though all replicas that home knows of are gone', () => {
     outcome(settled(), ({ to }) => to.gid !== 2 || to.replica === 4),
     'ok()',
   )
+})
+
+test('a leader is found though a removed replica names its neighbour, which knows none', () => {
+  const world = settled()
+  const config = world.configure(1, 2, 3, 2)
+  const groups = { ...config.groups, 2: ['http://a:1', 'http://b:1', 'http://c:1'] }
+  world.configs[config.num] = { ...config, groups }
+  world.settle()
+  const refused = new Set<Passing>()
+  const arrives = (item: Passing) => {
+    const { from, to, message } = item
+    if (message.type !== 'task' || to.replica === 2) return true
+    if (to.replica > 2 || refused.has(item)) return false
+    refused.add(item)
+    const result = { type: 'notLeader', leader: to.replica === 1 ? 0 : null } as const
+    const answer = { type: 'taskDone', name: nameOf(message.task), result } as const
+    world.inject({ from: { ...to, incarnation: 'removed' }, to: from, message: answer })
+    return false
+  }
+  assert.is(outcome(world, arrives), 'ok()')
 })
 
 test.run()

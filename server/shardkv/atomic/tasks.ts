@@ -21,6 +21,8 @@ type Asked = {
   gid: number | null
   /** Who was asked and has said nothing; −1: nobody. */
   replica: number
+  /** Who was asked last without being named. */
+  turn: number
   patience: number
   /** How often it was said to be elsewhere. */
   detours: number
@@ -76,7 +78,8 @@ export class Tasks {
     const name = nameOf(task)
     if (this.asked.has(name)) return
     const pauses = { patience: PATIENCE_MICROS, pause: BUSY_MICROS }
-    this.asked.set(name, { task, done, gid: null, replica: -1, ...pauses, detours: 0, nextAt: 0 })
+    const whom = { gid: null, replica: -1, turn: 0, detours: 0 }
+    this.asked.set(name, { task, done, ...whom, ...pauses, nextAt: 0 })
     this.send(name, context)
   }
 
@@ -100,7 +103,7 @@ export class Tasks {
     }
     const leader = this.leaders.get(gid) ?? 0
     // Silence: another one may lead by now.
-    const replica = asked.replica === leader ? (leader + 1) % count : leader
+    const replica = asked.replica === leader ? nextOf(asked, count) : leader
     this.leaders.set(gid, replica)
     asked.replica = replica
     // Long silence: the group may have other replicas by now, or have left and be gone.
@@ -185,7 +188,7 @@ export class Tasks {
     if (result.type === 'notLeader') {
       if (asked.replica !== from.replica) return // somebody else was asked meanwhile
       const count = this.state.servers.get(from.gid)?.length ?? 1
-      this.leaders.set(from.gid, result.leader ?? (from.replica + 1) % count)
+      this.leaders.set(from.gid, result.leader ?? nextOf(asked, count))
       asked.replica = -1
       // Two may name each other for a while.
       return this.later(asked, result.leader === null ? ELSEWHERE_MICROS : BUSY_MICROS, context)
@@ -243,4 +246,10 @@ export class Tasks {
       else this.wake = Math.min(this.wake, nextAt)
     }
   }
+}
+
+/** All get their turn: the neighbour of one that was of no help may name it again, for ever. */
+function nextOf(asked: Asked, count: number): number {
+  asked.turn += (asked.turn + 1) % count === asked.replica ? 2 : 1
+  return asked.turn % count
 }

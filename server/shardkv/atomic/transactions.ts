@@ -181,11 +181,14 @@ export class Transactions {
     }
   }
 
+  /** Decisions of a shard that has left are its next owner's to forget. */
   private forget({ propose }: Context): void {
-    const finished = [...this.finished.values()]
+    const finished = [...this.finished.values()].filter(({ home }) =>
+      isServed(this.state.shard(home)),
+    )
     this.finished.clear()
     this.forgetAt = Number.POSITIVE_INFINITY
-    propose(encodeCommand({ type: 'forget', finished }), null)
+    if (finished.length > 0) propose(encodeCommand({ type: 'forget', finished }), null)
   }
 
   /** Only on a leader. */
