@@ -75,7 +75,8 @@ export class Clerk {
   private readonly leaders = new Map<number, number>()
   private readonly owners = new Map<number, number>()
   private number = 0
-  private turn = 0
+  /** By group: with one count for all, a circle through two groups would meet the same replicas for ever. */
+  private readonly turns = new Map<number, number>()
   private current: Attempted | null = null
 
   constructor(options: ClerkOptions) {
@@ -178,8 +179,9 @@ export class Clerk {
    * Not the one after it: two that are cut off, of which one names the other, would be asked for ever.
    */
   private askNext({ gid }: { readonly gid: number }): void {
-    this.turn += 1
-    this.leaders.set(gid, this.turn % this.options.replicas)
+    const turn = (this.turns.get(gid) ?? 0) + 1
+    this.turns.set(gid, turn)
+    this.leaders.set(gid, turn % this.options.replicas)
   }
 
   private finish(operation: Attempted, ended: Ended | null): void {

@@ -17,6 +17,9 @@ export class Healing {
   /** Nodes that all others reach. */
   private reachable: readonly AnyNode[] = []
 
+  /** Somebody was left with answers alone: nobody's call reaches it. */
+  hasDeaf = false
+
   constructor(cluster: Cluster, random: Random) {
     this.cluster = cluster
     this.random = random
@@ -38,6 +41,7 @@ export class Healing {
       const ailment = core.has(node) ? 'none' : random.pick(AILMENTS)
       cluster.world.trace?.(`${cluster.world.now} ${node.name} ails: ${ailment}`)
       this.ail(node, ailment)
+      this.hasDeaf ||= ailment === 'deaf'
       if (ailment === 'none' || ailment === 'slow') reachable.push(node)
     }
     this.reachable = reachable.filter(node => node.isUp)

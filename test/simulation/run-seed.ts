@@ -40,6 +40,9 @@ const ENDED_WITHIN = 10 * SECOND
 const SETTLED_WITHIN = 60 * SECOND
 /** … and more where configurations wait that could not be followed before: each moves shards. */
 const SERVED_WITHIN_EACH = 500_000
+const EQUAL_WITHIN_EACH = 3 * SECOND
+/** For so long after the last call that reached it, a replica may still be elected: see `isCalled`. */
+const DEAF_STANDS_FOR = 2 * SECOND
 const LOOK_EVERY = SECOND
 
 /** `trace` is told every event, a line each. */
@@ -214,7 +217,7 @@ class Run {
     const isLed = () => gids.every(gid => healing.leader(gid) !== null)
     // What is still on its way from before may unseat a leader.
     const { late, lateMax } = this.options.weather
-    const lastAt = chaosUntil + (late > 0 ? lateMax : 0)
+    const lastAt = chaosUntil + (late > 0 ? lateMax : 0) + (healing.hasDeaf ? DEAF_STANDS_FOR : 0)
     this.must(world.runWhile(isLed, lastAt + LEADER_WITHIN), 'I12: leaders 5 s after healing')
     const behind = this.cluster.shards.backlog() * SERVED_WITHIN_EACH
     const servedUntil = lastAt + SERVED_WITHIN + behind
@@ -232,7 +235,8 @@ class Run {
       'I12: every operation ends',
     )
     const isEqual = () => this.areShardsSettled() && healing.areEqual()
-    this.must(world.runWhile(isEqual, world.now + EQUAL_WITHIN), 'I12: equal replicas in the core')
+    const equalUntil = world.now + EQUAL_WITHIN + this.cluster.shards.backlog() * EQUAL_WITHIN_EACH
+    this.must(world.runWhile(isEqual, equalUntil), 'I12: equal replicas in the core')
   }
 
   private finish(): void {
