@@ -79,32 +79,29 @@ export function casOf(given: Given, expected: number | null, options: object): O
 }
 
 /** What of an operation is no option. */
-const ARGUMENTS: Readonly<Record<string, readonly string[]>> = {
-  put: ['value'],
-  puthash: ['value'],
-  touch: ['ttlMs'],
-  add: ['amount'],
+const ARGUMENTS: Readonly<Record<string, string>> = {
+  put: 'value',
+  puthash: 'value',
+  touch: 'ttlMs',
+  add: 'amount',
 }
 
 /** One operation of a batch, which has its options beside its key. Times and signals are the batch's. */
 export function operationOfBatch(given: Operation): Operation {
   if (!isObject(given)) throw new ArgumentError(`an operation is an object, not ${kindOf(given)}`)
-  const { op, key, ...rest } = given
+  const { op } = given
   if (!OPS.includes(op)) {
     throw new ArgumentError(
       "an operation's op is 'get', 'put', 'puthash', 'delete', 'touch' or 'add'",
     )
   }
-  for (const name of CALL_OPTIONS.keys()) {
-    if (name in rest) throw new ArgumentError(`${name} is an option of the batch`)
+  const fields: Readonly<Record<string, unknown>> = given
+  const options: Record<string, unknown> = {}
+  for (const name of Object.keys(fields)) {
+    if (CALL_OPTIONS.has(name)) throw new ArgumentError(`${name} is an option of the batch`)
+    if (name !== 'op' && name !== 'key' && name !== ARGUMENTS[op]) options[name] = fields[name]
   }
-  const options: Record<string, unknown> = { ...rest }
-  const own: Record<string, unknown> = {}
-  for (const name of ARGUMENTS[op] ?? []) {
-    if (name in options) own[name] = options[name]
-    delete options[name]
-  }
-  return operationOf({ op, key, ...own }, options)
+  return operationOf(given, options)
 }
 
 function ownValue(value: unknown): Uint8Array | string {

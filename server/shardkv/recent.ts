@@ -26,7 +26,7 @@ type Applied = {
   readonly isExpired: boolean
 }
 
-/** Of one shard: where its changes from version `first` on lie, without a gap. */
+/** Of one shard: where its changes from version `first` on lie, without a gap. The first may be forgotten. */
 type Row = { first: number; places: number[] }
 
 /** A larger change has one of its own. */
@@ -55,7 +55,7 @@ export class RecentChanges {
     at = piece.writeUInt32LE(next === null ? DELETED : size, at)
     at = piece.writeUInt16LE(key.length, at)
     at = piece.writeUInt8(isExpired ? 1 : 0, at)
-    at += piece.write(key, at, 'latin1')
+    for (let index = 0; index < key.length; index++) piece[at++] = key.charCodeAt(index)
     if (next !== null) piece.set(next.value, at)
     const row = this.rows.get(shard)
     // Where it was elsewhere meanwhile, those changes are there.
@@ -67,17 +67,23 @@ export class RecentChanges {
   /** All that came after `version`; null: some of it is not known here. */
   after(shard: number, version: number): Iterable<Change> | null {
     const row = this.rows.get(shard)
-    return row === undefined || version + 1 < row.first ? null : this.from(shard, row, version + 1)
+    if (row === undefined || version + 1 < row.first) return null
+    const isForgotten = this.isForgotten(row.places[version + 1 - row.first])
+    return isForgotten ? null : this.from(shard, row, version + 1)
+  }
+
+  private isForgotten(place: number | undefined): boolean {
+    return place !== undefined && place < this.number * PIECE_BYTES
   }
 
   private *from(shard: number, { first, places }: Row, begin: number): Generator<Change> {
     for (let version = begin; version < first + places.length; version++) {
-      yield { shard, version, ...this.read(places[version - first] ?? 0) }
+      yield this.read(shard, version, places[version - first] ?? 0)
     }
   }
 
   /** Copies: the piece may be used for other changes soon. */
-  private read(place: number): Omit<Change, 'shard' | 'version'> {
+  private read(shard: number, version: number, place: number): Change {
     const piece = this.pieces[Math.floor(place / PIECE_BYTES) - this.number] ?? Buffer.alloc(0)
     const start = place % PIECE_BYTES
     const size = piece.readUInt32LE(start)
@@ -85,7 +91,8 @@ export class RecentChanges {
     const valueAt = keyAt + piece.readUInt16LE(start + 4)
     const key = piece.toString('latin1', keyAt, valueAt)
     const value = size === DELETED ? null : Buffer.from(piece.subarray(valueAt, valueAt + size))
-    return piece[start + 6] === 1 ? { key, value, isExpired: true } : { key, value }
+    const change = { shard, version, key, value }
+    return piece[start + 6] === 1 ? { ...change, isExpired: true } : change
   }
 
   private room(length: number): number {
@@ -111,11 +118,12 @@ export class RecentChanges {
     const [oldest = Buffer.alloc(0)] = this.pieces.splice(0, 1)
     this.bytes -= oldest.length
     this.number += 1
-    const least = this.number * PIECE_BYTES
     for (const [shard, row] of this.rows) {
-      const kept = row.places.findIndex(place => place >= least)
+      // Not for each piece: all that stays would be copied each time.
+      if (!this.isForgotten(row.places[row.places.length >> 2])) continue
+      const kept = row.places.findIndex(place => !this.isForgotten(place))
       if (kept < 0) this.rows.delete(shard)
-      else if (kept > 0) {
+      else {
         row.places = row.places.slice(kept)
         row.first += kept
       }

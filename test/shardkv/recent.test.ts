@@ -60,12 +60,22 @@ test('the oldest are forgotten, of whatever shard, and memory is bounded', () =>
   const recent = new RecentChanges()
   const size = RECENT_BYTES / 64
   recent.add(change(2, 1, value(1, size)))
-  for (let version = 1; version <= 20_000; version++)
+  for (let version = 1; version <= 20_000; version++) {
     recent.add(change(1, version, value(version, size)))
+    if (version > 1 && version < 200) assert.is(versions(recent, 1, version - 2)?.length, 2)
+  }
   assert.is(versions(recent, 2, 0), null)
   const kept = versions(recent, 1, 19_950)
   assert.is(kept?.length, 50)
   assert.is(versions(recent, 1, 19_900), null)
+})
+
+test('nothing is told from a piece that is forgotten, while most of its shard is still known', () => {
+  const recent = new RecentChanges()
+  for (let version = 1; version <= 66; version++)
+    recent.add(change(1, version, value(version, RECENT_BYTES / 64)))
+  assert.is(versions(recent, 1, 1), null)
+  assert.is(versions(recent, 1, 6)?.length, 60)
 })
 
 test.run()
