@@ -94,4 +94,20 @@ export const LIST_MUTANTS: readonly Mutant[] = [
     replace: 'if (batch === null) return',
     by: watched('who comes back goes on'),
   },
+  {
+    name: 'watch-told-from-a-forgotten-piece',
+    row: 'shards',
+    file: 'server/shardkv/recent.ts',
+    find: 'isForgotten ? null : ',
+    replace: '',
+    by: { file: 'test/shardkv/recent.test.ts', test: 'a piece that is forgotten' },
+  },
+  {
+    name: 'watch-rests-whatever-waits',
+    row: 'shards',
+    file: 'server/http/watch/follower.ts',
+    find: 'this.sleep(ms, PLENTY_BYTES)',
+    replace: 'this.sleep(ms, Infinity)',
+    by: { file: 'test/http/watch/pace.test.ts', test: 'lets few changes gather' },
+  },
 ]

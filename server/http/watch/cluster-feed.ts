@@ -8,6 +8,7 @@ import type { Change } from '../../shardkv/recent.ts'
 import type { ShardkvReply } from '../../shardkv/reply.ts'
 import { Audience, type Listener } from './audience.ts'
 import { Place } from './cursor.ts'
+import { EventPace } from './pace.ts'
 import { ASKING, type FeedOptions, Sources } from './sources.ts'
 
 /** shard → version. */
@@ -29,6 +30,7 @@ const REST_MS = 2
 const LOST_MS = 1_000
 
 export class ClusterFeed {
+  readonly pace = new EventPace()
   private readonly options: FeedOptions
   private readonly audience = new Audience()
   private reached: number[] = []

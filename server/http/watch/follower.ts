@@ -8,6 +8,8 @@ import type { ClusterFeed, Positions } from './cluster-feed.ts'
 import { Place } from './cursor.ts'
 
 const WAITING_BYTES_MAX = 8 * 1024 * 1024
+/** So much is worth an event, whatever the pace. */
+const PLENTY_BYTES = 64 * 1024
 
 /** Changes are gone that it has not seen. */
 export class Lost extends Error {
@@ -22,6 +24,8 @@ export class Follower implements Listener {
   private isLost = false
   /** Where the client was, while the feed is not there yet. */
   private seen: Positions = []
+  /** Whoever sleeps is woken when so many bytes wait. */
+  private wakeBytes = 0
   private wake: () => void = () => undefined
   /** All that concerns it was taken up to there. */
   place = new Place([])
@@ -57,7 +61,7 @@ export class Follower implements Listener {
     for (const { key, value } of own) this.bytes += key.length + (value?.length ?? 0)
     if (this.bytes > WAITING_BYTES_MAX) return this.onLost()
     this.waiting.push(own)
-    this.wake()
+    if (this.bytes >= this.wakeBytes) this.wake()
   }
 
   onLost(): void {
@@ -87,8 +91,18 @@ export class Follower implements Listener {
   }
 
   /** Until something waits, or so long, or until the client has gone. */
-  async rest(ms: number): Promise<void> {
-    if (this.waiting.length > 0 || this.isLost) return
+  rest(ms: number): Promise<void> {
+    return this.sleep(ms, 1)
+  }
+
+  /** Lets changes gather, for as long as the node's pace asks. */
+  gather(): Promise<void> {
+    return this.feed.pace.rest(ms => this.sleep(ms, PLENTY_BYTES))
+  }
+
+  private async sleep(ms: number, wakeBytes: number): Promise<void> {
+    if (this.bytes >= wakeBytes || this.isLost) return
+    this.wakeBytes = wakeBytes
     await new Promise<void>(resolve => {
       const timer = setTimeout(resolve, ms)
       this.wake = () => {

@@ -122,7 +122,10 @@ async function* coming(
     const changes = follower.take()
     // Without any it keeps the client's place fresh: what is far behind is forgotten.
     if (changes.length === 0) yield eventOf('current', {}, follower.place.cursor)
-    else yield changesOf(changes, follower.place.cursor)
+    else {
+      yield changesOf(changes, follower.place.cursor)
+      if (!signal.aborted) await follower.gather()
+    }
   }
 }
 
@@ -148,7 +151,6 @@ function shown({ key, version, value }: ListedEntry): object {
 }
 
 function changed({ key, version, value, isExpired }: Change): object {
-  const own = { key: textOf(key), version }
-  if (isExpired === true) return { ...own, deleted: true, expired: true }
-  return value === null ? { ...own, deleted: true } : { ...own, value: shownValue(value) }
+  if (value !== null) return shown({ key, version, value })
+  return { key: textOf(key), version, deleted: true, ...(isExpired === true && { expired: true }) }
 }
