@@ -3,12 +3,14 @@
 
 import { type Drive, drive, type Figures, type Generator } from './drive.ts'
 import type { System } from './system.ts'
+import type { Beside } from './watchers.ts'
 
 export type Side = {
   readonly system: System
   readonly load: Drive
   /** Before each of its turns, where both sides are one system. */
   readonly enter?: () => Promise<void>
+  readonly beside?: Beside | undefined
 }
 export type Pair = { readonly ours: Figures; readonly theirs: Figures }
 
@@ -27,13 +29,14 @@ export async function measurePairs(
   options: PairsOptions,
 ): Promise<readonly Pair[]> {
   const warmUp = { ...options, seconds: WARM_UP_SECONDS }
-  const measure = async ({ system, load, enter }: Side): Promise<Figures> => {
+  const measure = async ({ system, load, enter, beside }: Side): Promise<Figures> => {
     if (enter !== undefined) {
       await enter()
       // What the turn before left to do, such as traces that wait to be sent, does not fall on this one.
       await drive(system, load, warmUp)
     }
-    return drive(system, load, options)
+    const run = () => drive(system, load, options)
+    return beside?.(system, run) ?? run()
   }
   for (const { system, load } of [ours, theirs]) await drive(system, load, warmUp)
   const pairs: Pair[] = []

@@ -2,6 +2,7 @@
 // wanted to be.
 
 import type { Drive, Figures } from './drive.ts'
+import { type Beside, crowd, probe } from './watchers.ts'
 
 export const SYSTEMS = [
   ...(['shardglass', 'etcd', 'redis', 'bare', 'bare-log'] as const),
@@ -14,6 +15,8 @@ export type Wanted = {
   readonly figure: keyof Pick<Figures, 'perSecond' | 'p99' | 'systemMicros'>
   /** Null: stated, not wanted. */
   readonly ratio: { readonly least: number } | { readonly most: number } | null
+  /** What our own figure is to stay below, whatever theirs is. */
+  readonly below?: number
   readonly work: string
 }
 
@@ -27,6 +30,8 @@ export type Row = {
   readonly times?: number
   /** The rate of both is this part of what `theirs` reaches by itself. */
   readonly load?: number
+  /** … or that of each, of what it reaches itself. */
+  readonly isLoadOfEach?: boolean
   /** A replica of `ours` is looked at and started again afterwards. */
   readonly replica?: { readonly anonymousBytesMost: number; readonly startMsMost: number }
 }
@@ -46,6 +51,7 @@ export type RowSide = {
    * differ by 4 %, so what this costs shows in one that is switched.
    */
   readonly isSeen?: boolean
+  readonly beside?: Beside
 }
 
 const least = (ratio: number): { readonly least: number } => ({ least: ratio })
@@ -200,6 +206,27 @@ const MANY_ROWS: readonly Row[] = [
   },
 ]
 
+function probed(system: 'shardglass' | 'etcd'): RowSide {
+  return { system, load: { ...http(system, 'put', 64).load, isOwn: true }, beside: probe(system) }
+}
+
+const WATCH_ROWS: readonly Row[] = [
+  {
+    ...{ name: 'watch-delay-64', clients: 64, load: 0.5, isLoadOfEach: true },
+    ours: probed('shardglass'),
+    theirs: probed('etcd'),
+    wanted: [
+      { figure: 'p99', ratio: null, below: 10, work: 'p99 from put to watcher, each at half load' },
+    ],
+  },
+  {
+    ...{ name: 'watch-crowd-64', clients: 64 },
+    ours: { ...http('shardglass', 'put', 64), beside: crowd },
+    theirs: http('shardglass', 'put', 64),
+    wanted: [throughput('puts with 1,000 watchers, against without', 0.8)],
+  },
+]
+
 const OTHER_ROWS: readonly Row[] = [
   ...[16, 64].map(clients => ({
     ...{ name: `redis-${clients}`, clients },
@@ -239,6 +266,7 @@ export const ROWS: readonly Row[] = [
   ...LIMIT_ROWS,
   ...CLIENT_ROWS,
   ...MANY_ROWS,
+  ...WATCH_ROWS,
   ...OTHER_ROWS,
 ]
 

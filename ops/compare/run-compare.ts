@@ -11,7 +11,7 @@ import { busyness, describeMachine } from './machine.ts'
 import { measurePairs, type PairsOptions, type Side } from './pairs.ts'
 import { markdownText, writeSection } from './report.ts'
 import { lookAtReplica } from './restarts.ts'
-import { againstOther, FILLED_KEYS, ROWS, type Row, rowsNamed } from './rows.ts'
+import { againstOther, FILLED_KEYS, ROWS, type Row, type RowSide, rowsNamed } from './rows.ts'
 import { Shardglass } from './shardglass.ts'
 import { detailTable, linesOf, type Outcome, textTable } from './table.ts'
 import { WARM_UP_SECONDS, WarmUps } from './warm-up.ts'
@@ -56,13 +56,17 @@ function missingFor({ ours, theirs }: Row): string | null {
 
 /** The row with the rate at which both sides are to be driven, where it has one. */
 async function rated(bench: Bench, row: Row, options: PairsOptions): Promise<Row> {
-  if (row.load === undefined) return row
-  const { system, load } = row.theirs
+  const { load: share, isLoadOfEach = false } = row
+  if (share === undefined) return row
   const terms = { ...options, seconds: Math.max(PROBE_SECONDS, options.seconds) }
-  const { perSecond } = await drive(bench.system(system), load, terms)
-  const rate = Math.round(perSecond * row.load)
-  const at = (side: Row['ours']): Row['ours'] => ({ ...side, load: { ...side.load, rate } })
-  return { ...row, ours: at(row.ours), theirs: at(row.theirs) }
+  const rateOf = async ({ system, load }: RowSide): Promise<number> => {
+    const { perSecond } = await drive(bench.system(system), load, terms)
+    return Math.round(perSecond * share)
+  }
+  const theirs = await rateOf(row.theirs)
+  const ours = isLoadOfEach ? await rateOf(row.ours) : theirs
+  const at = (side: RowSide, rate: number): RowSide => ({ ...side, load: { ...side.load, rate } })
+  return { ...row, ours: at(row.ours, ours), theirs: at(row.theirs, theirs) }
 }
 
 async function run(bench: Bench, given: Row, options: PairsOptions): Promise<Outcome> {
@@ -81,9 +85,9 @@ async function run(bench: Bench, given: Row, options: PairsOptions): Promise<Out
   return { row, pairs, replica: await lookAtReplica(system) }
 }
 
-function sideOf(bench: Bench, { system: name, load, isSeen }: Row['ours']): Side {
+function sideOf(bench: Bench, { system: name, load, isSeen, beside }: Row['ours']): Side {
   const system = bench.system(name)
-  if (isSeen === undefined || !(system instanceof Shardglass)) return { system, load }
+  if (isSeen === undefined || !(system instanceof Shardglass)) return { system, load, beside }
   return { system, load, enter: () => system.see(isSeen) }
 }
 

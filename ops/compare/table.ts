@@ -56,15 +56,19 @@ function replicaLines(row: Row, figures: ReplicaFigures): readonly Line[] {
 }
 
 function lineOf(row: Row, wanted: Wanted, pairs: readonly Pair[]): Line {
-  const { figure, work, ratio: bound } = wanted
+  const { figure, work, ratio: bound, below } = wanted
   const ratio = spreadOf(pairs.map(({ ours, theirs }) => ours[figure] / theirs[figure]))
-  const side = (of: (pair: Pair) => Figures): string =>
-    figureText(spreadOf(pairs.map(pair => of(pair)[figure])).median, figure)
+  const median = (side: keyof Pair): number =>
+    spreadOf(pairs.map(pair => pair[side][figure])).median
   return {
     ...{ row: row.name, work, clients: row.clients, ratio },
-    ours: side(({ ours }) => ours),
-    theirs: side(({ theirs }) => theirs),
+    ours: figureText(median('ours'), figure),
+    theirs: figureText(median('theirs'), figure),
     ...judged(ratio.median, bound),
+    ...(below !== undefined && {
+      wanted: `< ${below}${UNITS[figure]}`,
+      isMet: median('ours') < below,
+    }),
   }
 }
 

@@ -259,4 +259,11 @@ test('wrk drives both dialects, where it is installed, and reads find keys', asy
   }
 })
 
+test('a bound on our own figure is missed, however much worse theirs is', () => {
+  const [row] = rowsNamed(['watch-delay'])
+  const isMet = (perSecond: number) =>
+    linesOf({ row: row!, pairs: [{ ours: figures(perSecond), theirs: figures(1) }] })[0]?.isMet
+  assert.equal([isMet(90), isMet(110)], [false, true])
+})
+
 test.run()
