@@ -10,7 +10,12 @@ import type { Member } from './member.ts'
 import { startStrace } from './strace.ts'
 
 /** What was done in a run, added up. */
-export type Tally = { kills: number; faults: number }
+export type Tally = {
+  kills: number
+  faults: number
+  /** From each kill of a leader until its group had another, where a fault looks at that. */
+  readonly electionsMs: number[]
+}
 
 /** What must hold of a kind of fault and did not. */
 export class ChaosViolation extends Error {
@@ -20,7 +25,7 @@ export class ChaosViolation extends Error {
 export class Arena {
   readonly cluster: ChaosCluster
   readonly random: Random
-  readonly tally: Tally = { kills: 0, faults: 0 }
+  readonly tally: Tally = { kills: 0, faults: 0, electionsMs: [] }
   private readonly deadline: number
   private readonly undo: (() => Promise<void> | void)[] = []
 

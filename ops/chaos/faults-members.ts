@@ -38,7 +38,11 @@ async function loseMachine(arena: Arena): Promise<void> {
   await arena.hold(0, 1_000)
   const successor = await cluster.replace(gone)
   successor.start()
-  if (random.chance(0.5)) await killLeader(arena, gid)
+  if (random.chance(0.5)) {
+    const leader = await arena.leader(gid)
+    await arena.kill(leader)
+    await startSoon(arena, leader)
+  }
   await voting(arena, [successor])
   await arena.hold(300, 2_000)
 }
@@ -87,8 +91,28 @@ async function killLeader(
   const leader = await arena.leader(gid)
   if (leaving.includes(leader)) return
   await arena.kill(leader)
+  await Promise.all([timeElection(arena, gid), startSoon(arena, leader)])
+}
+
+async function startSoon(arena: Arena, member: Member): Promise<void> {
   await arena.hold(0, 1_000)
-  leader.start()
+  member.start()
+}
+
+/** Each is asked by itself: one that is starting answers late. */
+async function timeElection({ cluster, tally }: Arena, gid: number): Promise<void> {
+  const killedAt = performance.now()
+  let isLed = false
+  const leads = async (member: Member): Promise<boolean> => {
+    const [view] = await cluster.views([member])
+    isLed ||= view?.status?.role === 'leader'
+    return isLed
+  }
+  await Promise.race(
+    cluster.group(gid).map(member => eventually(() => leads(member), CHANGED_MS_MAX)),
+  )
+  if (!isLed) throw new ChaosViolation(`group ${gid} has no leader for ${CHANGED_MS_MAX} ms`)
+  tally.electionsMs.push(Math.round(performance.now() - killedAt))
 }
 
 async function voting(arena: Arena, members: readonly Member[]): Promise<void> {

@@ -28,6 +28,8 @@ export type RunResult = {
   readonly moves: number
   /** Longest time without an answered operation while things were broken. */
   readonly longestGapMs: number
+  /** See Tally. */
+  readonly electionsMs?: readonly number[]
   /** From mending until every key was served, and until no shard was on its way. */
   readonly fullServiceMs: number | null
   readonly settledMs: number | null
@@ -92,5 +94,13 @@ export function reportOf(results: readonly RunResult[]): string {
   })
   const head = ['FAULT', 'RUNS', ...SUMMED.map(field => field.toUpperCase())]
   const more = ['VIOLATIONS', 'UNDECIDED', 'GAP MS', 'SERVICE MS']
-  return columns([[...head, ...more], ...rows])
+  return columns([[...head, ...more], ...rows]) + electionsOf(results)
+}
+
+function electionsOf(results: readonly RunResult[]): string {
+  const times = results.flatMap(run => run.electionsMs ?? []).sort((one, other) => one - other)
+  if (times.length === 0) return ''
+  const late = times.filter(ms => ms > 1_000).length
+  const took = `${times[times.length >> 1]} ms (median), ${times.at(-1)} ms at most`
+  return `\n${times.length} leaders killed while members change: another after ${took}; ${late} over 1 s`
 }
