@@ -41,11 +41,12 @@ export class GroupTime {
     return (this.seenAt ?? 0) + (time - this.seen) * 1000
   }
 
-  /** The log has this time. */
+  /** The log has this time. It may be an old one, from a leader that has just started: keys live from it all the same. */
   pass(time: number, { now, isLeader }: Pick<MachineContext<never>, 'now' | 'isLeader'>): void {
-    if (time <= this.latest) return
-    this.latest = time
-    this.isWritten = false
+    if (time > this.latest) {
+      this.latest = time
+      this.isWritten = false
+    }
     // A leader has written it itself, and measured on since.
     if (isLeader && this.seenAt !== null) return
     this.seen = this.latest

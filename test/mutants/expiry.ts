@@ -86,4 +86,12 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
     replace: "return true || (write.op !== 'touch'",
     by: due('by older rules'),
   },
+  {
+    name: 'follower-measures-from-long-ago',
+    row: 'shards',
+    file: 'server/shardkv/group-time.ts',
+    find: 'if (time > this.latest) {',
+    replace: 'if (time <= this.latest) return; {',
+    by: { file: 'test/shardkv/group-time.test.ts', test: 'writes the old time again' },
+  },
 ]

@@ -1,0 +1,25 @@
+// What a replica measures by, for the day on which it leads.
+
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { GroupTime } from '../../server/shardkv/group-time.ts'
+
+const test = suite('the time of a group')
+const SECOND = 1_000_000
+const following = (micros: number) => ({ now: { micros, wallMs: 0 }, isLeader: false })
+
+test('a follower measures anew when a leader that has just started writes the old time again', () => {
+  const time = new GroupTime()
+  time.pass(5_000, following(0))
+  time.pass(5_000, following(3_600 * SECOND))
+  assert.is(time.at(3_601 * SECOND), 6_000, 'or a key of that write would end an hour early')
+})
+
+test('a time that is older than the latest sets nothing back', () => {
+  const time = new GroupTime()
+  time.pass(5_000, following(0))
+  time.pass(4_000, following(SECOND))
+  assert.equal([time.latest, time.at(SECOND)], [5_000, 5_000])
+})
+
+test.run()
