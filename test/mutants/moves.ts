@@ -132,4 +132,12 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
     replace: 'const replica = 1',
     by: { file: 'test/shardkv/handoff/finding-takers.test.ts', test: 'compared with who took it' },
   },
+  {
+    name: 'kept-shard-never-comes-back',
+    row: 'H4',
+    file: 'server/shardkv/handoff/departures.ts',
+    find: 'departure?.config !== config',
+    replace: 'departure === undefined',
+    by: { file: 'test/shardkv/handoff/compared-shards.test.ts', test: 'to the same leader' },
+  },
 ]

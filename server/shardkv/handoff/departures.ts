@@ -54,9 +54,10 @@ export class Departures {
   }
 
   /** Does what is due. When to look again, µs; null: the shard's data may go. */
-  tick(shard: number, context: Context): number | null {
+  tick(shard: number, config: number, context: Context): number | null {
     const departure = this.departures.get(shard)
-    if (departure === undefined) return null
+    // One that was kept may come back, by a later configuration.
+    if (departure?.config !== config) return null
     const { micros } = context.now
     if (micros < departure.nextAt) return departure.nextAt
     if (departure.isKept) this.keep(shard, departure, context)
@@ -69,8 +70,7 @@ export class Departures {
         this.departures.delete(shard)
         return null
       }
-      const { config, to } = departure
-      context.send([to], { type: 'receiveShard', config, shard, ...QUESTION })
+      context.send([departure.to], { type: 'receiveShard', config, shard, ...QUESTION })
       departure.nextAt = micros + ASK_MICROS
     }
     return departure.nextAt

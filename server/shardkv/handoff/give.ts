@@ -316,7 +316,9 @@ export class Giver {
 
   /** One step at a time: the next is proposed when this one was applied. */
   private sweep(shard: number, context: Context): void {
-    const awaitsUntil = this.departures.tick(shard, context) ?? this.sweeps.tick(shard, context)
+    const { config } = this.state.shard(shard)
+    const awaitsUntil =
+      this.departures.tick(shard, config, context) ?? this.sweeps.tick(shard, context)
     if (awaitsUntil !== null) this.wakeBy(awaitsUntil)
   }
 

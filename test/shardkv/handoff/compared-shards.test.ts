@@ -173,4 +173,17 @@ test('a request that was held up goes on when the taker is heard, not a round of
   assert.is(world.said(read), 'wrongGroup')
 })
 
+test('a shard that was kept comes back to the same leader, too', () => {
+  const world = leaving()
+  released(world)
+  world
+    .life(1)
+    .store.transact(transaction => transaction.put(dataKey(0, 'p'), Buffer.from('broken')))
+  world.pass(5_000)
+  assert.is(world.phases(1)[0], 'kept')
+  world.configure(1, 1, 2, 2)
+  world.pass(5_000)
+  assert.is(world.phases(1)[0], 'serving')
+})
+
 test.run()
