@@ -30,7 +30,7 @@ type Keys = Pick<Clerk, 'put' | 'touch' | 'delete' | 'watch'>
 
 const OPTIONS = new Map([...CALL_OPTIONS, ['ttlMs', isTtl], ['value', isText]])
 const TTL_MS = 10_000
-/** Renewals in the time of one life: two may fail. */
+/** A renewal is due after this part of the time that is left: one that fails is repeated ever sooner. */
 const RENEWALS = 3
 /** Others hear a little later that a lock is free. Whoever has released it and wants it again would always win. */
 const COURTESY_MS = 50
@@ -49,7 +49,9 @@ export async function takeLock(keys: Keys, name: string, options: LockOptions): 
     if (end.aborted) throw unheld(signal?.aborted === true)
     const askedAt = performance.now()
     const version = await create(keys, name, { value, ttlMs, signal: end })
-    if (version !== null) return new Held(keys, { name, version, ttlMs }, askedAt)
+    // After so long it may be another's already.
+    const isOver = performance.now() - askedAt >= ttlMs
+    if (version !== null && !isOver) return new Held(keys, { name, version, ttlMs }, askedAt)
     await untilFree(keys, name, end)
   }
 }
@@ -127,7 +129,7 @@ class Held implements Lock {
     const { signal, ttlMs } = this
     while (!signal.aborted) {
       const until = this.renewedAt + ttlMs
-      const pause = Math.min(ttlMs / RENEWALS, until - performance.now())
+      const pause = (until - performance.now()) / RENEWALS
       await sleep(Math.max(0, pause), undefined, { ref: false, signal }).catch(() => undefined)
       const leftMs = until - performance.now()
       if (signal.aborted) return

@@ -13,6 +13,8 @@ class OneKey {
   isHeld = false
   /** When somebody wanted to create it, ms. */
   readonly asked: number[] = []
+  /** The time that the last renewal was given. */
+  renewalMs = 0
   events: readonly KeyEvent[] = []
 
   async put(): Promise<{ readonly version: number }> {
@@ -24,7 +26,8 @@ class OneKey {
     return { version: this.asked.length }
   }
 
-  async touch(): Promise<boolean> {
+  async touch(_key: string, _ttlMs: number, { timeoutMs = 0 } = {}): Promise<boolean> {
+    this.renewalMs = timeoutMs
     return true
   }
 
@@ -66,6 +69,33 @@ test('whoever has just released a lock lets others have it first', async () => {
   const [, atOnce = 0, later = 0] = keys.asked
   assert.ok(atOnce < later)
   assert.ok(later - releasedAt > 40, `${later - releasedAt} ms`)
+})
+
+/** Its first put takes so long. */
+function slowAtFirst(ms: number): OneKey {
+  const keys = new OneKey()
+  const put = keys.put.bind(keys)
+  keys.events = [{ type: 'current', cursor }]
+  keys.put = async () => {
+    if (keys.asked.length === 0) await sleep(ms)
+    keys.isHeld = false
+    return put()
+  }
+  return keys
+}
+
+test('a lock whose time is over when its answer comes is taken anew', async () => {
+  const lock = await takeLock(slowAtFirst(350), 'job', { ttlMs: 300 })
+  await lock.release()
+  assert.ok(lock.version > 1)
+})
+
+test('a lock of which less than a third is left is renewed', async () => {
+  const keys = slowAtFirst(2_050)
+  const lock = await takeLock(keys, 'job', { ttlMs: 3_000 })
+  while (keys.renewalMs === 0 && !lock.signal.aborted) await sleep(10)
+  assert.ok(keys.renewalMs > 10, `its renewal has ${keys.renewalMs} ms`)
+  await lock.release()
 })
 
 test.run()
