@@ -84,14 +84,18 @@ export class ClusterFeed {
     const changes: Change[] = []
     const isBehind = () => to.some((version, shard) => (positions[shard] ?? 0) < version)
     let newsAt = performance.now()
-    while (isBehind()) {
+    // The client may come from a quicker node, or know of changes that the cluster has lost.
+    let isAhead = to.some((version, shard) => version < (from[shard] ?? 0))
+    while (isAhead || isBehind()) {
       const answers = await this.askAll(positions)
       signal.throwIfAborted()
       const next = answers.flatMap(answer => accept(positions, answer?.changes ?? []))
-      changes.push(...next)
+      for (const change of next) changes.push(change)
+      const served = answers.flatMap(answer => answer?.served ?? [])
+      isAhead &&= served.some(({ shard, version }) => version < (from[shard] ?? 0))
       const now = performance.now()
-      if (next.length > 0) newsAt = now
-      else if (!answers.includes(null) && now - newsAt > LOST_MS) return null
+      if (next.length > 0 && !isAhead) newsAt = now
+      else if ((isAhead || !answers.includes(null)) && now - newsAt > LOST_MS) return null
       else await rest(AGAIN_MS)
     }
     return { changes, positions }
@@ -170,7 +174,8 @@ export class ClusterFeed {
     for (const { shard } of news) this.missing.delete(shard)
     for (const { answered } of this.missing.values()) answered.add(gid)
     for (const { shard, version } of served) {
-      if ((this.reached[shard] ?? 0) >= version) this.missing.delete(shard)
+      // A shard that stays behind what was told has lost changes, as by `recover`.
+      if ((this.reached[shard] ?? 0) === version) this.missing.delete(shard)
       else if (this.isForgotten(shard)) {
         this.missing.delete(shard)
         this.reached[shard] = version

@@ -229,4 +229,24 @@ test('a node that hears no group any more ends the stream, and does not call it 
   assert.not(signal.aborted)
 })
 
+test('who comes with a place that the cluster has never reached begins anew', async () => {
+  const groups = new Groups()
+  groups.write('a', 'new')
+  const told = tell(groups.sources(), { prefix: '', after: [70, 0] })
+  await told.has('a=new').finally(told.end)
+  assert.equal(told.texts, ['reset', 'a=new'])
+})
+
+test('watchers begin anew where a group has lost changes that they were told', async () => {
+  const groups = new Groups()
+  for (const value of ['1', '2', '3']) groups.write('a', value)
+  const told = tell(groups.sources(), { prefix: '', after: null })
+  await told.has('current')
+  groups.remembered.set(1, [])
+  groups.versions[0] = 0
+  groups.write('a', 'again')
+  await told.has('a=again').finally(told.end)
+  assert.equal(told.texts, ['reset', 'a=3', 'reset', 'a=again'])
+})
+
 test.run()
