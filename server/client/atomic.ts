@@ -220,15 +220,37 @@ export async function transact<T>(
   for (let tries = 0; ; tries++) {
     const left = { timeoutMs: Math.max(1, endsAt - performance.now()), ...(signal && { signal }) }
     const transaction = new Transaction(clerk, left)
-    const value = await work(transaction)
-    const { checks, operations } = transaction
-    if (checks.length + operations.length === 0) return value
-    const result = await clerk.atomic(checks, operations, left)
-    if (result.isDone) return value
+    const result = await attemptOnce(clerk, transaction, work, left)
+    if (result.isDone) return result.value
     if (performance.now() >= endsAt) {
       const detail = `others changed ${JSON.stringify(result.key)} each time`
       throw new ShardglassError({ code: 'timeout', detail, outcome: 'not_applied' })
     }
     await sleep(backoffMs(tries, BACKOFF_MS_MAX))
   }
+}
+
+async function attemptOnce<T>(
+  clerk: Pick<Clerk, 'atomic'>,
+  transaction: Transaction,
+  work: (transaction: Transaction) => Promise<T>,
+  options: CallOptions,
+): Promise<
+  { readonly isDone: true; readonly value: T } | Extract<AtomicResult, { isDone: false }>
+> {
+  let value: T
+  try {
+    value = await work(transaction)
+  } catch (error) {
+    // Keys that are read one after the other may show a state that never was: what it makes `work` throw does not count.
+    const { checks } = transaction
+    if (checks.length < 2 || error instanceof ShardglassError) throw error
+    const result = await clerk.atomic(checks, [], options).catch(() => null)
+    if (result === null || result.isDone) throw error
+    return result
+  }
+  const { checks, operations } = transaction
+  if (checks.length + operations.length === 0) return { isDone: true, value }
+  const result = await clerk.atomic(checks, operations, options)
+  return result.isDone ? { isDone: true, value } : result
 }
