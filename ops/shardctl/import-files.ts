@@ -141,13 +141,20 @@ function* dumped(text: string): Generator<Pair> {
     if (!isRecord(entry) || typeof entry.key !== 'string')
       throw new UsageError(`${where} has no "key"`)
     if (!isOfEtcd && !('flags' in entry)) {
-      yield { key: entry.key, value: shownValue(entry, where), where }
+      yield exported(entry, where)
       continue
     }
-    const value = Buffer.from(typeof entry.value === 'string' ? entry.value : '', 'base64')
-    const key = isOfEtcd ? utf8(Buffer.from(entry.key, 'base64'), where) : entry.key
+    const value = decoded(typeof entry.value === 'string' ? entry.value : '', where)
+    const key = isOfEtcd ? utf8(decoded(entry.key, where), where) : entry.key
     yield { key, value, where }
   }
+}
+
+/** Node would pass over what does not belong there. */
+function decoded(base64: string, where: string): Buffer {
+  if (/[^\w\s+/=-]|=\s*[^=\s]/.test(base64))
+    throw new UsageError(`${where} has text where base64 is to be`)
+  return Buffer.from(base64, 'base64')
 }
 
 function utf8(bytes: Buffer, where: string): string {
@@ -183,6 +190,11 @@ function ofLine(line: string, where: string): Pair {
   if (found === undefined) {
     throw new UsageError(`${where} is no JSON: each is to be {"key": "…", "value": "…"}`)
   }
+  return exported(found, where)
+}
+
+/** One entry as `export` writes it. */
+function exported(found: unknown, where: string): Pair {
   if (!isRecord(found) || typeof found.key !== 'string') {
     throw new UsageError(`${where} has no "key"`)
   }
@@ -194,7 +206,7 @@ function ofLine(line: string, where: string): Pair {
 
 function shownValue({ value, base64 }: Readonly<Record<string, unknown>>, where: string) {
   if (typeof value === 'string') return value
-  if (typeof base64 === 'string') return Buffer.from(base64, 'base64')
+  if (typeof base64 === 'string') return decoded(base64, where)
   throw new UsageError(`${where} has neither a "value", a text, nor "base64"`)
 }
 
@@ -211,10 +223,12 @@ type Columns = {
   readonly isBase64: boolean
   /** Rows that are no data. */
   readonly above: number
+  /** Columns in a row. */
+  readonly width: number
 }
 
 async function* ofTable(columns: Columns, text: AsyncIterable<string>): AsyncGenerator<Pair> {
-  const { separator: delimiter, key, value, isBase64, above } = columns
+  const { separator: delimiter, key, value, isBase64, above, width } = columns
   const rows = parse({ ...LOOSE, delimiter, info: true, max_record_size: ENTRY_CHARS_MAX })
   pipeline(text, rows, () => undefined) // what goes wrong is thrown by the rows
   let number = 0
@@ -227,7 +241,11 @@ async function* ofTable(columns: Columns, text: AsyncIterable<string>): AsyncGen
       if (found.key === undefined || found.value === undefined) {
         throw new UsageError(`${where} has ${record.length} columns, and no key with a value`)
       }
-      const own = isBase64 ? Buffer.from(found.value, 'base64') : found.value
+      if (record.slice(width).some((field: string) => field.trim() !== '')) {
+        const hint = `a value with ${JSON.stringify(delimiter)} in it is to stand in quotes`
+        throw new UsageError(`${where} has ${record.length} columns, and not ${width}: ${hint}`)
+      }
+      const own = isBase64 ? decoded(found.value, where) : found.value
       yield { key: found.key, value: own, where }
     }
   } catch (error) {
@@ -245,7 +263,8 @@ function columnsIn(head: string, isWhole: boolean): Columns {
       const value = names.findIndex(name => name === 'value' || name === 'base64')
       const key = names.indexOf('key')
       if (key >= 0 && value >= 0) {
-        return { separator, key, value, isBase64: names[value] === 'base64', above: above + 1 }
+        const isBase64 = names[value] === 'base64'
+        return { separator, key, value, isBase64, above: above + 1, width: row.length }
       }
     }
   }
@@ -255,7 +274,7 @@ function columnsIn(head: string, isWhole: boolean): Columns {
   })
   const [separator] = plain
   if (separator !== undefined && plain.length === 1) {
-    return { separator, key: 0, value: 1, isBase64: false, above: 0 }
+    return { separator, key: 0, value: 1, isBase64: false, above: 0, width: 2 }
   }
   throw new UsageError(
     'the file is no table with columns "key" and "value": name them in its first row',

@@ -105,6 +105,10 @@ test('what cannot be read is named with its place', async () => {
     ['{"key":"a","value":"1"}\n{"value":"1"}', 'line 2 has no "key"'],
     ['name,text,more\na,1,2\n', 'name them in its first row'],
     ['key,value\na,1\nb\n', 'line 3 has 1 columns'],
+    ['key,value\na,1,\nb,Hello, world\n', 'line 3 has 3 columns, and not 2'],
+    ['key,base64\na,MQ==\nb,#NAME?\n', 'line 3 has text where base64'],
+    ['{"key":"a","base64":"MQ==MQ=="}', 'line 1 has text where base64'],
+    ['[{"key":"a","flags":0,"value":"10.0.0.1"}]', 'entry 1 has text where base64'],
     ['[{"value":"MQ=="}]', 'entry 1 has no "key"'],
     ['{\n"some": "thing"\n}', 'no dump of etcd or Consul'],
   ]
@@ -115,9 +119,11 @@ test('what cannot be read is named with its place', async () => {
 
 test('how long a key has left is taken along', async () => {
   const lines = '{"key":"a","value":"1","ttl":1.5}\n{"key":"b","value":"2"}\n'
-  const found: (number | undefined)[] = []
-  for await (const { ttlMs } of pairsIn(Readable.from([Buffer.from(lines)]), {})) found.push(ttlMs)
-  assert.equal(found, [1_500, undefined])
+  for (const file of [lines, `[${lines.replace('\n', ',')}]`]) {
+    const found: (number | undefined)[] = []
+    for await (const { ttlMs } of pairsIn(Readable.from([Buffer.from(file)]), {})) found.push(ttlMs)
+    assert.equal(found, [1_500, undefined])
+  }
   assert.match(await refusal('{"key":"a","value":"1","ttl":"soon"}'), /line 1: "ttl"/)
 })
 
