@@ -28,14 +28,16 @@ export class Batches {
   }
 
   /** Rejects where an earlier one failed: no more are begun then. */
-  async add(operation: Operation): Promise<void> {
-    if (this.waiting.has(operation.key)) this.send()
-    for (const [promise, keys] of this.underWay) if (keys.has(operation.key)) await promise
-    this.waiting.set(operation.key, operation)
-    if (this.waiting.size < (this.isGentle ? GENTLE_BATCH : BATCH)) return
-    this.send()
-    if (this.isGentle) await this.rest()
-    else if (this.underWay.size >= UNDER_WAY) await Promise.race(this.underWay.keys())
+  async add(operations: Iterable<Operation>): Promise<void> {
+    for (const operation of operations) {
+      if (this.waiting.has(operation.key)) this.send()
+      for (const [promise, keys] of this.underWay) if (keys.has(operation.key)) await promise
+      this.waiting.set(operation.key, operation)
+      if (this.waiting.size < (this.isGentle ? GENTLE_BATCH : BATCH)) continue
+      this.send()
+      if (this.isGentle) await this.rest()
+      else if (this.underWay.size >= UNDER_WAY) await Promise.race(this.underWay.keys())
+    }
   }
 
   /** As long as it took. */

@@ -5,24 +5,15 @@ import { pipeline, type Readable } from 'node:stream'
 import { TextDecoder } from 'node:util'
 import { parse } from 'csv-parse'
 import { parse as parseNow } from 'csv-parse/sync'
-import { isRecord } from '../../server/base/json.ts'
+import { decoded, dumped, ENTRY_CHARS_MAX, ofLines, type Pair } from './import-json.ts'
 import { UsageError } from './session.ts'
-
-export type Pair = {
-  readonly key: string
-  readonly value: string | Uint8Array
-  /** `line 7`, or `entry 7` of a dump. */
-  readonly where: string
-  /** How long it had left when it was written down. */
-  readonly ttlMs?: number | undefined
-}
 
 export type FileOptions = {
   /** As TextDecoder names it; default: what the file says, or else UTF-8. */
   readonly encoding?: string
+  /** Told what the file has and the keys will lack, or what seems to be missing in it. */
+  readonly onNote?: (text: string) => void
 }
-
-const LINE_END = /\r\n|\n|\r/
 
 /** Of a dump, which is one JSON text: larger ones have to be divided. */
 const DUMP_CHARS_MAX = 256 * 1024 * 1024
@@ -30,11 +21,14 @@ const DUMP_CHARS_MAX = 256 * 1024 * 1024
 const ROWS_ABOVE = 10
 /** A row with the longest key and value in base64 has fewer. */
 const PEEK_CHARS = 2 * 1024 * 1024
-/** The longest value, with each of its bytes escaped, has fewer. */
-const ENTRY_CHARS_MAX = 8 * 1024 * 1024
 const SEPARATORS = [',', ';', '\t', '|']
 
-export async function* pairsIn(input: Readable, options: FileOptions): AsyncGenerator<Pair> {
+/** Some pairs at a time, to be read before the next are asked for: to wait for each costs more than to read it. */
+export async function* pairsIn(
+  input: Readable,
+  options: FileOptions,
+): AsyncGenerator<Iterable<Pair>> {
+  const { onNote = () => undefined } = options
   const text = textOf(input, options)
   let head = ''
   let isOver = false
@@ -50,8 +44,8 @@ export async function* pairsIn(input: Readable, options: FileOptions): AsyncGene
   const start = head.trimStart()
   if (start === '') return
   if (start.startsWith('[') || DUMP.test(start)) {
-    yield* dumped(await wholeOf(all))
-  } else if (start.startsWith('{')) yield* ofLines(all)
+    yield dumped(await wholeOf(all), onNote)
+  } else if (start.startsWith('{')) yield* ofLines(all, onNote)
   else yield* ofTable(columnsIn(head, isOver), all)
 }
 
@@ -106,14 +100,6 @@ function encodingIn([first, second]: Buffer): string {
 /** How what `etcdctl get -w json` prints begins, or any JSON that is laid out. */
 const DUMP = /^\{\s*(\r|\n|"(header|kvs|more|count)")/
 
-function parsed(text: string): unknown {
-  try {
-    return JSON.parse(text)
-  } catch {
-    return undefined
-  }
-}
-
 async function wholeOf(text: AsyncIterable<string>): Promise<string> {
   const parts: string[] = []
   let length = 0
@@ -125,89 +111,6 @@ async function wholeOf(text: AsyncIterable<string>): Promise<string> {
     }
   }
   return parts.join('')
-}
-
-/** `etcdctl get -w json`, `consul kv export`, or what `export` writes as one list. */
-function* dumped(text: string): Generator<Pair> {
-  const found = parsed(text)
-  if (found === undefined) throw new UsageError('the file begins as JSON, and is none')
-  const isOfEtcd = isRecord(found) && (Array.isArray(found.kvs) || found.header !== undefined)
-  const entries = isOfEtcd ? (found.kvs ?? []) : found
-  if (!Array.isArray(entries)) {
-    throw new UsageError('the file is no dump of etcd or Consul, and no lines of {"key", "value"}')
-  }
-  for (const [index, entry] of entries.entries()) {
-    const where = `entry ${index + 1}`
-    if (!isRecord(entry) || typeof entry.key !== 'string')
-      throw new UsageError(`${where} has no "key"`)
-    if (!isOfEtcd && !('flags' in entry)) {
-      yield exported(entry, where)
-      continue
-    }
-    const value = decoded(typeof entry.value === 'string' ? entry.value : '', where)
-    const key = isOfEtcd ? utf8(decoded(entry.key, where), where) : entry.key
-    yield { key, value, where }
-  }
-}
-
-/** Node would pass over what does not belong there. */
-function decoded(base64: string, where: string): Buffer {
-  if (/[^\w\s+/=-]|=\s*[^=\s]/.test(base64))
-    throw new UsageError(`${where} has text where base64 is to be`)
-  return Buffer.from(base64, 'base64')
-}
-
-function utf8(bytes: Buffer, where: string): string {
-  try {
-    return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes)
-  } catch {
-    throw new UsageError(`${where}: its key is not UTF-8, as keys are to be`)
-  }
-}
-
-async function* ofLines(text: AsyncIterable<string>): AsyncGenerator<Pair> {
-  let number = 0
-  let rest = ''
-  for await (const part of text) {
-    const text = rest + part
-    // The second half of an end may come with the next part.
-    const whole = text.endsWith('\r') ? text.slice(0, -1) : text
-    const lines = whole.split(LINE_END)
-    rest = (lines.pop() ?? '') + text.slice(whole.length)
-    for (const line of lines) {
-      number += 1
-      if (line.trim() !== '') yield ofLine(line, `line ${number}`)
-    }
-    if (rest.length > ENTRY_CHARS_MAX) {
-      throw new UsageError(`line ${number + 1} has more than ${ENTRY_CHARS_MAX} characters`)
-    }
-  }
-  if (rest.trim() !== '') yield ofLine(rest, `line ${number + 1}`)
-}
-
-function ofLine(line: string, where: string): Pair {
-  const found = parsed(line)
-  if (found === undefined) {
-    throw new UsageError(`${where} is no JSON: each is to be {"key": "…", "value": "…"}`)
-  }
-  return exported(found, where)
-}
-
-/** One entry as `export` writes it. */
-function exported(found: unknown, where: string): Pair {
-  if (!isRecord(found) || typeof found.key !== 'string') {
-    throw new UsageError(`${where} has no "key"`)
-  }
-  const { key, ttl } = found
-  if (ttl === undefined) return { key, value: shownValue(found, where), where }
-  if (typeof ttl !== 'number' || ttl <= 0) throw new UsageError(`${where}: "ttl" is to be seconds`)
-  return { key, value: shownValue(found, where), where, ttlMs: ttl * 1000 }
-}
-
-function shownValue({ value, base64 }: Readonly<Record<string, unknown>>, where: string) {
-  if (typeof value === 'string') return value
-  if (typeof base64 === 'string') return decoded(base64, where)
-  throw new UsageError(`${where} has neither a "value", a text, nor "base64"`)
 }
 
 const LOOSE = {
@@ -227,7 +130,7 @@ type Columns = {
   readonly width: number
 }
 
-async function* ofTable(columns: Columns, text: AsyncIterable<string>): AsyncGenerator<Pair> {
+async function* ofTable(columns: Columns, text: AsyncIterable<string>): AsyncGenerator<[Pair]> {
   const { separator: delimiter, key, value, isBase64, above, width } = columns
   const rows = parse({ ...LOOSE, delimiter, info: true, max_record_size: ENTRY_CHARS_MAX })
   pipeline(text, rows, () => undefined) // what goes wrong is thrown by the rows
@@ -246,7 +149,7 @@ async function* ofTable(columns: Columns, text: AsyncIterable<string>): AsyncGen
         throw new UsageError(`${where} has ${record.length} columns, and not ${width}: ${hint}`)
       }
       const own = isBase64 ? decoded(found.value, where) : found.value
-      yield { key: found.key, value: own, where }
+      yield [{ key: found.key, value: own, where }]
     }
   } catch (error) {
     if (error instanceof UsageError || !(error instanceof Error)) throw error

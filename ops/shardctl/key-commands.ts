@@ -78,12 +78,11 @@ function addCommon(program: Command, run: Run): void {
 }
 
 function addLists(program: Command, run: Run): void {
-  program
-    .command('list [prefix]')
+  withRange(program.command('list [prefix]'))
     .description('keys in the order of their bytes, all or those that begin so')
     .option('--count', 'only how many there are')
     .action(
-      run((session, prefix: string | undefined, flags: { count?: boolean }) =>
+      run((session, prefix: string | undefined, flags: lists.RangeFlags & { count?: boolean }) =>
         lists.list(session, prefix, flags),
       ),
     )
@@ -91,13 +90,17 @@ function addLists(program: Command, run: Run): void {
   program
     .command('watch [prefix]')
     .description('keys that begin so, and then each of their changes, until it is ended')
+    .option('--key <key>', 'in place of a prefix: this one alone')
     .option('--after <cursor>', 'where an earlier one ended; --json prints it')
     .action(run((session, prefix: string | undefined, flags) => watch(session, prefix, flags)))
 
-  program
-    .command('export [prefix]')
+  withRange(program.command('export [prefix]'))
     .description('keys with their values, as lines of JSON')
-    .action(run((session, prefix: string | undefined) => lists.exportKeys(session, prefix)))
+    .action(
+      run((session, prefix: string | undefined, flags: lists.RangeFlags) =>
+        lists.exportKeys(session, prefix, flags),
+      ),
+    )
 
   program
     .command('import <file>')
@@ -107,6 +110,12 @@ function addLists(program: Command, run: Run): void {
     .option('--encoding <name>', 'of a file that does not say it, such as windows-1252')
     .option('--prefix <text>', 'put before each key')
     .action(run((session, file: string, flags) => lists.importKeys(session, file, flags)))
+}
+
+function withRange(command: Command): Command {
+  return command
+    .option('--from <key>', 'only keys from this one on')
+    .option('--to <key>', 'only keys before this one')
 }
 
 function withConditions(command: Command): Command {

@@ -113,6 +113,10 @@ export function reportFailure(error: unknown, isJson: boolean): number {
   const { code, outcome, detail, status } = error
   if (isJson) say(JSON.stringify({ code, outcome, status, detail }))
   else say(`shardctl: ${code}: ${escaped(detail)}${outcome === 'unknown' ? UNKNOWN : ''}`)
+  return codeOf(error)
+}
+
+export function codeOf({ code, outcome, status }: ShardglassError): number {
   if (outcome === 'unknown') return CODE.unavailable
   if (code === 'condition-failed' || code === 'no-such-key') return CODE.notMet
   if (status !== null && status >= 400 && status < 500 && status !== 429) {

@@ -8,9 +8,9 @@ import { CODE, type Session } from './session.ts'
 export async function watch(
   session: Session,
   prefix: string | undefined,
-  { after }: { readonly after?: string },
+  flags: { readonly after?: string; readonly key?: string },
 ): Promise<number> {
-  const options = { prefix: prefix ?? '', ...(after === undefined ? {} : { after }) }
+  const options = { prefix: prefix ?? '', ...flags }
   for await (const event of session.clerk.watch(options)) {
     const line = session.isJson ? JSON.stringify(jsonOf(event)) : textOf(event)
     if (line !== null && !process.stdout.write(`${line}\n`)) {

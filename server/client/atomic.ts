@@ -51,7 +51,11 @@ export async function changeAll(
   sources: AtomicSources,
 ): Promise<AtomicResult> {
   checkOptions(options, CALL_OPTIONS)
+  if (![checks, operations].every(Array.isArray)) {
+    throw new ArgumentError('checks and operations are to be arrays')
+  }
   const asked = { checks: checks.map(checkOf), ops: operations.map(jsonOf) }
+  if (checks.length + operations.length === 0) return { isDone: true }
   const { timeoutMs = sources.timeoutMs, signal } = options
   const change = new Change(sources, asked, signal)
   try {
@@ -250,7 +254,8 @@ async function attemptOnce<T>(
     return result
   }
   const { checks, operations } = transaction
-  if (checks.length + operations.length === 0) return { isDone: true, value }
+  // One read has seen one state.
+  if (checks.length <= 1 && operations.length === 0) return { isDone: true, value }
   const result = await clerk.atomic(checks, operations, options)
   return result.isDone ? { isDone: true, value } : result
 }

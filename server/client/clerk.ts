@@ -97,6 +97,8 @@ const NO_GROUP = new ShardglassError({
 export class Clerk {
   private readonly options: Omit<ClerkOptions, 'shardmasters' | 'endpoints' | 'refreshMs'>
   private readonly connections = new Connections({ perNode: 8 })
+  /** Lists and atomic changes share no requests, and may wait for seconds: calls on one key do not wait behind them. */
+  private readonly ownConnections = new Connections({ perNode: 64 })
   private readonly numbering = new Numbering()
   private readonly shardmasters: ShardmasterClient | null
   private readonly router: Router
@@ -274,9 +276,10 @@ export class Clerk {
   }
 
   private sources(): ListSources {
-    const { connections, router } = this
-    const { timeoutMs = REQUEST_TIMEOUT_MS, token } = this.options
-    const headers = { authorization: `Bearer ${token}` }
+    const { ownConnections: connections, router } = this
+    const { timeoutMs = REQUEST_TIMEOUT_MS, token, traceParent } = this.options
+    const trace = traceParent === undefined ? {} : { traceparent: traceParent }
+    const headers = { authorization: `Bearer ${token}`, ...trace }
     const refresh = () => void router.refresh()
     return { connections, headers, timeoutMs, nodes: call => router.nodes(call), refresh }
   }
@@ -290,7 +293,8 @@ export class Clerk {
   /** Calls under way fail. */
   async close(): Promise<void> {
     this.endRefresh()
-    await Promise.all([this.connections.close(), this.shardmasters?.close()])
+    const { connections, ownConnections, shardmasters } = this
+    await Promise.all([connections.close(), ownConnections.close(), shardmasters?.close()])
   }
 
   /**

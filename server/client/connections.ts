@@ -18,6 +18,8 @@ const KEEP_ALIVE_MS = 30_000
 /** What the slowest line carries that is waited for, in bytes per ms. Buffers on the way (the kernel's, a
  * tunnel's) take a body at once, so that its progress cannot be seen from here. */
 const BYTES_PER_MS_MIN = 64
+/** A problem is much shorter; a proxy's page need not be read to its end. */
+const REFUSAL_CHARS_MAX = 64 * 1024
 
 export type Exchange = {
   readonly method: 'GET' | 'PUT' | 'POST' | 'DELETE'
@@ -44,6 +46,9 @@ export type Answer =
       readonly isFinal?: boolean
     }
 
+/** The answer in the place of a stream. */
+export type Refusal = { readonly status: number; readonly body: string }
+
 export type ExchangeLimits = {
   /** For all of it. */
   readonly timeoutMs: number
@@ -59,6 +64,7 @@ export type ExchangeLimits = {
 }
 
 export type ConnectionsOptions = {
+  /** Exchanges under way at once; streams do not count. */
   readonly perNode: number
   /** For `https:` URLs: whom to trust, and this side's own certificate. */
   readonly tls?: SecureContextOptions | null
@@ -68,6 +74,7 @@ export type ConnectionsOptions = {
 export class Connections {
   isClosed = false
   private readonly lines = new Map<string, Line>()
+  private readonly streamLines = new Map<string, Line>()
   private readonly running = new Set<Running>()
   private readonly options: ConnectionsOptions
 
@@ -92,15 +99,15 @@ export class Connections {
     })
   }
 
-  /** The texts of an answer as they come; null when its status is not 200. Rejects when it breaks. */
+  /** The texts of an answer as they come, or why there are none. Rejects when it breaks. */
   async stream(
     base: string,
     request: Omit<Exchange, 'body'>,
     limits: { readonly silenceMs: number; readonly signal: AbortSignal },
-  ): Promise<AsyncIterable<string> | { readonly status: number }> {
+  ): Promise<AsyncIterable<string> | Refusal> {
     const { silenceMs, signal } = limits
     if (this.isClosed) throw closed()
-    const sent = this.line(base).request(request)
+    const sent = this.streamLine(base).request(request)
     const abort = (): void => void sent.destroy()
     signal.addEventListener('abort', abort, { once: true })
     sent.on('close', () => signal.removeEventListener('abort', abort))
@@ -110,24 +117,38 @@ export class Connections {
       if (signal.aborted) abort()
     })
     // A character may be split between chunks.
-    if (response.statusCode === 200) return response.setEncoding('utf8')
-    sent.destroy()
-    return { status: response.statusCode ?? 0 }
+    const texts = response.setEncoding('utf8')
+    if (response.statusCode === 200) return texts
+    let body = ''
+    for await (const text of texts) {
+      body += text
+      if (body.length > REFUSAL_CHARS_MAX) break
+    }
+    return { status: response.statusCode ?? 0, body }
   }
 
   /** Ends all connections; exchanges under way fail. */
   async close(): Promise<void> {
     this.isClosed = true
     for (const running of this.running) running.fail('aborted', closed())
-    for (const line of this.lines.values()) line.close()
-    this.lines.clear()
+    for (const lines of [this.lines, this.streamLines]) {
+      for (const line of lines.values()) line.close()
+      lines.clear()
+    }
   }
 
   private line(base: string): Line {
-    const known = this.lines.get(base)
-    if (known !== undefined) return known
-    const line = new Line(base, this.options.perNode, this.options.tls ?? null)
-    this.lines.set(base, line)
+    return this.lineIn(this.lines, base, this.options.perNode)
+  }
+
+  /** A stream keeps its connection for ever: a few of them would leave none for the next one, nor for requests. */
+  private streamLine(base: string): Line {
+    return this.lineIn(this.streamLines, base, Number.POSITIVE_INFINITY)
+  }
+
+  private lineIn(lines: Map<string, Line>, base: string, connectionsMax: number): Line {
+    const line = lines.get(base) ?? new Line(base, connectionsMax, this.options.tls ?? null)
+    lines.set(base, line)
     return line
   }
 }

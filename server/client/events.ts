@@ -8,16 +8,19 @@ export type ServerEvent = {
 }
 
 export async function* eventsIn(chunks: AsyncIterable<string>): AsyncGenerator<ServerEvent> {
-  let text = ''
+  let begun: string[] = []
   for await (const chunk of chunks) {
-    text += chunk
+    begun.push(chunk)
+    // An event of megabytes is put together once, not for each of its chunks.
+    if (!chunk.includes('\n')) continue
+    const text = begun.join('')
     let start = 0
     for (let end = text.indexOf('\n\n'); end >= 0; end = text.indexOf('\n\n', start)) {
       const event = eventOf(text.slice(start, end))
       start = end + 2
       if (event.data !== '') yield event
     }
-    text = text.slice(start)
+    begun = [text.slice(start)]
   }
 }
 

@@ -4,12 +4,16 @@
 import { isRecord } from '../base/json.ts'
 import { CALL_OPTIONS, checkOptions, isCount, isText } from './arguments.ts'
 import { type Answer, type Connections, failure } from './connections.ts'
-import { errorOf, notUnderstood, readProblem } from './problem.ts'
+import { errorOf, notUnderstood, readProblem, ShardglassError } from './problem.ts'
 import { type Attempt, type CallOptions, CallTime, untilDone } from './retry.ts'
 
 export type ListOptions = CallOptions & {
   /** Only keys that begin so. */
   readonly prefix?: string
+  /** Only keys from this one on, … */
+  readonly from?: string
+  /** … and before this one. */
+  readonly to?: string
   /** Only keys behind this one. */
   readonly after?: string
   /** With their values; default false. */
@@ -43,10 +47,17 @@ const PAGE_KEYS = 1_000
 const PATIENCE_MS = 2_000
 const PATIENCE_MS_MAX = 30_000
 const RETRIED = new Set([408, 429, 500, 502, 503, 504])
+const NO_GROUP = new ShardglassError({
+  code: 'no-group',
+  detail: 'no group has joined',
+  outcome: 'not_applied',
+})
 const isFlag = (value: unknown) => (typeof value === 'boolean' ? null : 'true or false')
 const LIST_OPTIONS = new Map([
   ...CALL_OPTIONS,
   ['prefix', isText],
+  ['from', isText],
+  ['to', isText],
   ['after', isText],
   ['values', isFlag],
 ])
@@ -57,10 +68,11 @@ export async function* listKeys(
   sources: ListSources,
 ): AsyncGenerator<ListedKey> {
   checkOptions(options, LIST_OPTIONS)
-  const { prefix = '', values = false, timeoutMs = sources.timeoutMs, signal } = options
+  const { prefix = '', from = '', to = '', values = false } = options
+  const { timeoutMs = sources.timeoutMs, signal } = options
   let { after = '' } = options
   for (;;) {
-    const path = pagePath({ prefix, after, limit: PAGE_KEYS, values })
+    const path = pagePath({ prefix, from, to, after, limit: PAGE_KEYS, values })
     const page = await fetched(path, sources, new CallTime(timeoutMs, signal), decodePage)
     yield* page.keys
     if (page.next === null) return
@@ -73,11 +85,11 @@ type Counted = { readonly count: number; readonly next: string | null }
 /** Without having them sent. `timeoutMs` is for a part of them. */
 export async function countKeys(options: ListOptions, sources: ListSources): Promise<number> {
   checkOptions(options, LIST_OPTIONS)
-  const { prefix = '', timeoutMs = sources.timeoutMs, signal } = options
+  const { prefix = '', from = '', to = '', timeoutMs = sources.timeoutMs, signal } = options
   let count = 0
   let { after = '' } = options
   for (;;) {
-    const path = pagePath({ prefix, after, count: true })
+    const path = pagePath({ prefix, from, to, after, count: true })
     const part = await fetched(path, sources, new CallTime(timeoutMs, signal), decodeCount)
     count += part.count
     if (part.next === null) return count
@@ -88,6 +100,8 @@ export async function countKeys(options: ListOptions, sources: ListSources): Pro
 /** Where a page is; '' names nothing. */
 export function pagePath(asked: {
   readonly prefix: string
+  readonly from?: string
+  readonly to?: string
   readonly after: string
   readonly limit?: number
   readonly values?: boolean
@@ -115,7 +129,11 @@ function fetched<T>(
   return untilDone(time, async (): Promise<Attempt<T>> => {
     const timeoutMs = Math.max(1, time.leftMs())
     const nodes = await sources.nodes({ timeoutMs })
-    const base = nodes[turn % Math.max(1, nodes.length)] ?? ''
+    const base = nodes[turn % nodes.length]
+    if (base === undefined) {
+      sources.refresh()
+      return { type: 'again', error: NO_GROUP }
+    }
     patienceMs = Math.min(timeoutMs, patienceMs + PATIENCE_MS, PATIENCE_MS_MAX)
     const limits = { timeoutMs, silenceMs: patienceMs + PATIENCE_MS / 4, signal: time.signal }
     const own = { ...headers, 'shardglass-timeout-ms': String(Math.ceil(patienceMs)) }

@@ -7,10 +7,11 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { CALL_OPTIONS, checkOptions, isText } from './arguments.ts'
 import { isTtl } from './asked.ts'
 import type { Clerk } from './clerk.ts'
+import { TIMER_MS_MAX } from './deadline-list.ts'
 import { ShardglassError } from './problem.ts'
 import type { CallOptions } from './retry.ts'
 
-/** `timeoutMs`: how long to wait for the lock; default: for as long as it takes. */
+/** `timeoutMs`: how long to wait for others to give it up; 0: not at all; default: for as long as it takes. */
 export type LockOptions = CallOptions & {
   /** So long after its holder was heard last it is free again; default 10 s. */
   readonly ttlMs?: number
@@ -34,26 +35,59 @@ const TTL_MS = 10_000
 const RENEWALS = 3
 /** Others hear a little later that a lock is free. Whoever has released it and wants it again would always win. */
 const COURTESY_MS = 50
+/** An attempt has so long, however little is left of the wait: one that is broken off may leave the lock held by nobody. */
+const ATTEMPT_MS_MIN = 1_000
 /** By a Clerk, just now. */
 const released = new WeakMap<Keys, Set<string>>()
 
 export async function takeLock(keys: Keys, name: string, options: LockOptions): Promise<Lock> {
   checkOptions(options, OPTIONS)
-  const { ttlMs = TTL_MS, value = randomUUID(), timeoutMs, signal } = options
-  const ends = [signal, timeoutMs === undefined ? undefined : AbortSignal.timeout(timeoutMs)]
-  const end = AbortSignal.any(ends.filter(each => each !== undefined))
-  if (released.get(keys)?.has(name)) {
-    await sleep(COURTESY_MS, undefined, { signal: end }).catch(() => undefined)
+  const { ttlMs = TTL_MS, value = randomUUID(), signal } = options
+  const { timeoutMs = Number.POSITIVE_INFINITY } = options
+  const endsAt = performance.now() + timeoutMs
+  const waiting = new AbortController()
+  const giveUp = (): void => waiting.abort()
+  const timer = timeoutMs > TIMER_MS_MAX ? undefined : setTimeout(giveUp, Math.max(0, timeoutMs))
+  signal?.addEventListener('abort', giveUp)
+  try {
+    if (signal?.aborted === true) throw unheld(true)
+    const lock = await holdOnce(keys, name, { value, ttlMs, endsAt, signal }, waiting.signal)
+    if (lock === null) throw unheld(signal?.aborted ?? false)
+    return lock
+  } finally {
+    clearTimeout(timer)
+    signal?.removeEventListener('abort', giveUp)
   }
-  for (;;) {
-    if (end.aborted) throw unheld(signal?.aborted === true)
+}
+
+type Claim = {
+  readonly value: string
+  readonly ttlMs: number
+  /** Of the wait, ms of `performance.now()`; Infinity: it has no end. */
+  readonly endsAt: number
+  readonly signal: AbortSignal | undefined
+}
+
+/** Null: others held it until `waiting` was aborted. There is one attempt however short the wait. */
+async function holdOnce(
+  keys: Keys,
+  name: string,
+  claim: Claim,
+  waiting: AbortSignal,
+): Promise<Lock | null> {
+  const { ttlMs } = claim
+  if (released.get(keys)?.has(name)) {
+    await sleep(COURTESY_MS, undefined, { signal: waiting }).catch(() => undefined)
+  }
+  do {
     const askedAt = performance.now()
-    const version = await create(keys, name, { value, ttlMs, signal: end })
+    const version = await create(keys, name, claim)
     // After so long it may be another's already.
     const isOver = performance.now() - askedAt >= ttlMs
     if (version !== null && !isOver) return new Held(keys, { name, version, ttlMs }, askedAt)
-    await untilFree(keys, name, end)
-  }
+    await untilFree(keys, name, waiting)
+  } while (!waiting.aborted)
+  return null
 }
 
 function unheld(isAborted: boolean): ShardglassError {
@@ -66,26 +100,28 @@ function unheld(isAborted: boolean): ShardglassError {
 async function create(
   keys: Keys,
   name: string,
-  { value, ttlMs, signal }: { value: string; ttlMs: number; signal: AbortSignal },
+  { value, ttlMs, endsAt, signal }: Claim,
 ): Promise<number | null> {
   try {
     const condition = { ifAbsent: true } as const
-    return (await keys.put(name, value, { condition, ttlMs, signal })).version
+    const timeoutMs = Math.max(ATTEMPT_MS_MIN, endsAt - performance.now())
+    const terms = { ...(Number.isFinite(timeoutMs) && { timeoutMs }), ...(signal && { signal }) }
+    return (await keys.put(name, value, { condition, ttlMs, ...terms })).version
   } catch (error) {
     const isRefusal = error instanceof ShardglassError
     if (isRefusal && (error.code === 'condition-failed' || error.outcome === 'unknown')) return null
-    if (isRefusal && signal.aborted) return null
+    if (isRefusal && signal?.aborted === true) return null
     throw error
   }
 }
 
 async function untilFree(keys: Keys, name: string, signal: AbortSignal): Promise<void> {
   let isHeld = false
-  for await (const event of keys.watch({ prefix: name, signal })) {
+  for await (const event of keys.watch({ key: name, signal })) {
     // What is there comes again: it may have been deleted meanwhile.
     if (event.type === 'reset') isHeld = false
-    if (event.type === 'put' && event.key === name) isHeld = true
-    if (event.type === 'delete' && event.key === name) return
+    if (event.type === 'put') isHeld = true
+    if (event.type === 'delete') return
     if (event.type === 'current' && !isHeld) return
   }
 }

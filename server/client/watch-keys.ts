@@ -1,17 +1,21 @@
-// The changes of all keys that begin with a prefix. Any node tells them; when its stream breaks, the next one goes on
+// The changes of one key, or of all that begin with a prefix. Any node tells them; when its stream breaks, the next one goes on
 // where it ended.
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isRecord } from '../base/json.ts'
 import { ArgumentError, checkOptions, isSignal, isText } from './arguments.ts'
+import type { Refusal } from './connections.ts'
 import { eventsIn, type ServerEvent } from './events.ts'
 import { decodeKey, type ListSources, queryOf } from './list.ts'
-import { ShardglassError } from './problem.ts'
+import { keyBytes } from './operation.ts'
+import { errorOf, readProblem, ShardglassError } from './problem.ts'
 import { backoffMs } from './retry.ts'
 
 export type KeyWatchOptions = {
   /** Only keys that begin so. */
   readonly prefix?: string
+  /** In place of a prefix: this key alone. */
+  readonly key?: string
   /** Where an earlier watch ended: the `cursor` of its last event that had one. */
   readonly after?: string
   readonly signal?: AbortSignal
@@ -41,6 +45,7 @@ export type KeyEvent =
 
 const OPTIONS = new Map([
   ['prefix', isText],
+  ['key', isText],
   ['after', isText],
   ['signal', isSignal],
 ])
@@ -55,17 +60,18 @@ export async function* watchKeys(
   { connections, headers, nodes, refresh }: ListSources,
 ): AsyncGenerator<KeyEvent> {
   checkOptions(options, OPTIONS)
-  const { prefix = '', signal = new AbortController().signal } = options
+  const { prefix = '', key = '', signal = new AbortController().signal } = options
+  if (options.key !== undefined) keyBytes(key)
   let after = options.after ?? null
   let tries = 0
   for (let turn = 0; !signal.aborted && !connections.isClosed; turn++) {
     const bases = await nodes({}).catch(() => [])
     const base = bases[turn % Math.max(1, bases.length)] ?? ''
-    const query = queryOf({ prefix, after: after ?? '' })
+    const query = queryOf({ prefix, key, after: after ?? '' })
     const request = { method: 'GET', path: `/v1/watch?${query}`, headers } as const
     try {
       const found = await connections.stream(base, request, { silenceMs: SILENCE_MS_MAX, signal })
-      if ('status' in found) refuse(found.status)
+      if ('status' in found) refuse(found)
       else {
         for await (const event of eventsIn(found)) {
           tries = 0
@@ -83,12 +89,8 @@ export async function* watchKeys(
   }
 }
 
-function refuse(status: number): void {
-  if (!REFUSED.has(status)) return
-  const code = status === 400 ? 'bad-request' : 'forbidden'
-  const detail =
-    status === 400 ? 'no key begins so, or the cursor is none' : 'the token may not read these keys'
-  throw new ShardglassError({ code, detail, outcome: 'not_applied' })
+function refuse({ status, body }: Refusal): void {
+  if (REFUSED.has(status)) throw errorOf(readProblem(status, body), status, false)
 }
 
 function* keyEventsOf({ name, id, data }: ServerEvent): Generator<KeyEvent> {

@@ -1,5 +1,5 @@
 // One request and its one answer, as the gate and the routes see them: on Node's own objects, or on a bare
-// socket (fast/). Answers are plain values; an answer's body may be a stream of server-sent events.
+// socket (fast/). Answers are plain values; an answer's body may be a stream.
 
 import { STATUS_CODES } from 'node:http'
 import type { Auth, Caller, Grant } from './gate/auth.ts'
@@ -29,7 +29,7 @@ export type Answer = {
 /** Headers that many answers have alike: as a flat list, and as they are written. */
 export type HeaderBlock = { readonly list: readonly string[]; readonly text: string }
 
-/** Server-sent events, already formatted; ends soon after the signal is aborted. */
+/** Server-sent events or lines, already formatted; ends soon after the signal is aborted. */
 export type EventStream = { readonly events: (signal: AbortSignal) => AsyncIterable<string> }
 
 export const EMPTY = Buffer.alloc(0)
@@ -145,6 +145,14 @@ export abstract class Exchange implements Caller {
     const traceState = traceStateOf(this)
     const state = traceState === null ? NO_HEADERS : ['tracestate', traceState]
     return ['traceparent', traceParent, ...state]
+  }
+
+  /** Whether its token would let it in now as it did: a stream outlasts many changes of tokens. */
+  protected isStillGranted(): boolean {
+    const { grant, shared } = this
+    if (grant === null) return true
+    const found = shared.auth.authenticate(this)
+    return 'code' in found ? shared.auth.isPeer(this) : found.keyPrefix === grant.keyPrefix
   }
 
   /** Why a body of so many bytes is not taken; those that are held already are among them. */

@@ -104,7 +104,9 @@ export class NodeExchange extends Exchange {
     outgoing.writeHead(answer.status, headersOf(answer))
     outgoing.flushHeaders()
     if (this.method === 'HEAD' || shared.isClosing) control.abort()
-    pump(outgoing, stream.events(control.signal), shared.answerTimeoutMs)
+    pump(outgoing, stream.events(control.signal), shared.answerTimeoutMs, () =>
+      this.isStillGranted(),
+    )
       .catch(error => outgoing.destroy(error))
       .finally(() => {
         shared.traffic.streams.delete(control)
@@ -148,9 +150,11 @@ async function pump(
   outgoing: ServerResponse,
   events: AsyncIterable<string>,
   unreadMs: number,
+  isGranted: () => boolean,
 ): Promise<void> {
   for await (const event of events) {
     if (outgoing.destroyed) return
+    if (!isGranted()) throw new Error('its token has been revoked or changed')
     if (outgoing.write(event)) continue
     await new Promise<void>(resolve => {
       const stopTimer = cutWhenUnread(outgoing, unreadMs)

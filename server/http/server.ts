@@ -22,7 +22,7 @@ import { trySockets } from '../sockets/trial.ts'
 import type { HttpApp } from './app.ts'
 import { problemText } from './exchange.ts'
 import { PlainConnections, type PlainOptions } from './fast/plain-connections.ts'
-import { KEEP_ALIVE_MS, PIPELINED_MAX } from './gate/bounds.ts'
+import { KEEP_ALIVE_MS, PIPELINED_MAX, WATCHERS_MAX } from './gate/bounds.ts'
 import { type Problem, parserProblem, problem, problemAnswer } from './gate/problem.ts'
 import { isHost } from './gate/target.ts'
 import { NodeExchange } from './node-exchange.ts'
@@ -47,11 +47,12 @@ export type HttpServerOptions = PeerHandlers & {
   readonly isPlainServed?: boolean
 }
 
-const BOUNDS = {
+export const BOUNDS = {
   headersTimeoutMs: HEADERS_TIMEOUT_MS,
   bodyTimeoutMs: BODY_TIMEOUT_MS,
   checkMs: CONNECTIONS_CHECK_MS,
-  connectionsMax: CONNECTIONS_MAX,
+  // Watchers keep theirs for ever: with all of them there is as much room for requests and peers as without.
+  connectionsMax: CONNECTIONS_MAX + WATCHERS_MAX,
   keepAliveMs: KEEP_ALIVE_MS,
 }
 type ServerBounds = Readonly<typeof BOUNDS>

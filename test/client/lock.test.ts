@@ -71,6 +71,17 @@ test('whoever has just released a lock lets others have it first', async () => {
   assert.ok(later - releasedAt > 40, `${later - releasedAt} ms`)
 })
 
+test('without time to wait a free lock is taken, and a held one is not', async () => {
+  const keys = new OneKey()
+  const lock = await takeLock(keys, 'job', { timeoutMs: 0 })
+  for (const timeoutMs of [0, -1, 20.5]) {
+    const code = await takeLock(keys, 'job', { timeoutMs }).catch(error => error.code)
+    assert.is(code, 'timeout')
+  }
+  await lock.release()
+  await (await takeLock(keys, 'job', { timeoutMs: Number.POSITIVE_INFINITY })).release()
+})
+
 /** Its first put takes so long. */
 function slowAtFirst(ms: number): OneKey {
   const keys = new OneKey()

@@ -4,6 +4,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Transaction } from '../../server/client/atomic.ts'
 import { Clerk } from '../../server/client/clerk.ts'
+import { until } from '../support/cluster.ts'
 import { configOf, type ScriptedNode, scriptedNode } from './scripted-node.ts'
 
 const test = suite('many keys by the Clerk')
@@ -75,6 +76,48 @@ test('a watch finds the next group when all nodes that it knows are gone', async
     configOf(num, [num, num], { [num]: [num === 1 ? gone : next] }),
   )
   assert.ok(await isEverCurrent(clerkOf({ shardmasters: [master] })))
+})
+
+const WRITTEN = { status: 204, headers: { etag: '"1"' } }
+
+test('watches leave each other, and puts, their connections', async () => {
+  const node = await scriptedNode(({ method }) => (method === 'PUT' ? WRITTEN : 'silence'))
+  open.push(node)
+  const clerk = clerkOf({ endpoints: [node.url] })
+  const watching = Array.from({ length: 100 }, () => clerk.watch().next())
+  await until('all watches have begun', () => node.got.length === watching.length, 10_000)
+  assert.equal(await clerk.put('key', 'value', { timeoutMs: 5_000 }), { version: 1 })
+})
+
+test('a put does not wait behind atomic changes that wait for their keys', async () => {
+  const node = await scriptedNode(({ method }) => (method === 'PUT' ? WRITTEN : 'silence'))
+  open.push(node)
+  const clerk = clerkOf({ endpoints: [node.url] })
+  for (let count = 0; count < 300; count++) {
+    clerk.atomic([], [{ op: 'add', key: 'held' }]).catch(() => undefined)
+  }
+  await until('they are under way', () => node.got.length >= 8)
+  assert.equal(await clerk.put('key', 'value', { timeoutMs: 2_500 }), { version: 1 })
+})
+
+test('lists and atomic changes belong to the trace of their Clerk', async () => {
+  const node = await scriptedNode(() => COUNTED)
+  const traceParent = `00-${'1'.repeat(32)}-${'2'.repeat(16)}-01`
+  const clerk = new Clerk({ endpoints: [node.url], token: 't', traceParent })
+  open.push(node, clerk)
+  await clerk.count()
+  await clerk.atomic([], [{ op: 'add', key: 'a' }])
+  assert.equal(
+    node.got.map(({ headers }) => headers.traceparent),
+    [traceParent, traceParent],
+  )
+})
+
+test('a change of nothing is done, and a list without any group says so', async () => {
+  const clerk = clerkOf({ shardmasters: [await urlOf(() => configOf(0, [0, 0], {}))] })
+  assert.equal(await clerk.atomic([], []), { isDone: true })
+  const said = await clerk.count({ timeoutMs: 1_000 }).then(String, String)
+  assert.match(said, 'no group has joined')
 })
 
 test.run()

@@ -5,6 +5,10 @@ import { type FileOptions, pairsIn } from '../../ops/shardctl/import-files.ts'
 
 const test = suite('files to import')
 
+async function* eachPair(input: Readable, options: FileOptions) {
+  for await (const pairs of pairsIn(input, options)) yield* pairs
+}
+
 async function read(file: string | Buffer, options: FileOptions = {}): Promise<string[]> {
   const bytes = Buffer.from(file)
   // In small pieces, as a pipe may bring them.
@@ -12,7 +16,7 @@ async function read(file: string | Buffer, options: FileOptions = {}): Promise<s
     bytes.subarray(index * 7, index * 7 + 7),
   )
   const found: string[] = []
-  for await (const { key, value } of pairsIn(Readable.from(pieces), options)) {
+  for await (const { key, value } of eachPair(Readable.from(pieces), options)) {
     found.push(`${key}=${Buffer.from(value)}`)
   }
   return found
@@ -55,7 +59,7 @@ test('a table of long values, though only its beginning is looked at first', asy
     return `key ${index},"${long.replaceAll('"', '""')}"\n`
   })
   const keys: string[] = []
-  for await (const { key, value } of pairsIn(
+  for await (const { key, value } of eachPair(
     Readable.from(rows.map(row => Buffer.from(row))),
     {},
   )) {
@@ -121,16 +125,48 @@ test('how long a key has left is taken along', async () => {
   const lines = '{"key":"a","value":"1","ttl":1.5}\n{"key":"b","value":"2"}\n'
   for (const file of [lines, `[${lines.replace('\n', ',')}]`]) {
     const found: (number | undefined)[] = []
-    for await (const { ttlMs } of pairsIn(Readable.from([Buffer.from(file)]), {})) found.push(ttlMs)
+    for await (const { ttlMs } of eachPair(Readable.from([Buffer.from(file)]), {}))
+      found.push(ttlMs)
     assert.equal(found, [1_500, undefined])
   }
   assert.match(await refusal('{"key":"a","value":"1","ttl":"soon"}'), /line 1: "ttl"/)
 })
 
+test('a key whose time was over when it was exported ends at once, and the file goes on', async () => {
+  const file = Buffer.from('{"key":"a","value":"1","ttl":0}\n{"key":"b","value":"2"}\n')
+  const found: (number | undefined)[] = []
+  for await (const { ttlMs } of eachPair(Readable.from([file]), {})) found.push(ttlMs)
+  assert.equal(found, [1, undefined])
+})
+
+async function notesOn(file: string): Promise<string> {
+  const notes: string[] = []
+  await read(file, { onNote: text => notes.push(text) })
+  return notes.join('; ')
+}
+
+test('the lines of a node are read, and said to be a part where their last one is missing', async () => {
+  const lines =
+    '{"key":"a","version":1,"value":"1"}\n{"key":"b","version":2,"value":{"base64":"Mg=="}}\n'
+  assert.equal(await read(`${lines}{"next":null}\n`), ['a=1', 'b=2'])
+  assert.equal(await read('{"next":null}\n'), [])
+  assert.is(await notesOn(`${lines}{"next":null}\n`), '')
+  assert.match(await notesOn(lines), 'this does not')
+  assert.match(await refusal('{"keys":[{"key":"a","value":"1"}],"next":null}'), 'has no "key"')
+})
+
+test('what a dump has and its keys will lack is said', async () => {
+  const kvs = [{ key: 'YQ==', lease: 7587 }, { key: 'Yg==' }]
+  assert.match(await notesOn(JSON.stringify({ header: {}, kvs })), /^keys with a lease .*: 1$/)
+  assert.match(await notesOn(JSON.stringify({ header: {}, kvs: [], more: true })), '--limit')
+  assert.match(await notesOn('[{"key":"a","flags":42,"value":""}]'), /flags of Consul.*: 1$/)
+  assert.is(await notesOn('[{"key":"a","flags":0,"value":""}]'), '')
+})
+
 /** Of a large file, in these pieces. */
 async function lateRefusal(...pieces: (string | Buffer)[]): Promise<string> {
   try {
-    for await (const _ of pairsIn(Readable.from(pieces), {}));
+    for await (const _ of eachPair(Readable.from(pieces), {}));
   } catch (error) {
     return String(error)
   }

@@ -2,7 +2,7 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { TestCluster } from '../support/cluster.ts'
+import { TestCluster, TOKEN } from '../support/cluster.ts'
 import { joined } from '../support/joined.ts'
 import { prepare } from '../support/prepare.ts'
 import { runShardctl } from '../support/shardctl.ts'
@@ -59,6 +59,37 @@ test('what shardctl writes out comes in again', async () => {
   )
   assert.is(broken.code, 2)
   assert.match(broken.err, 'line 2 is no JSON')
+})
+
+test('shardctl lists, counts and exports a range of keys', async () => {
+  const range = ['--from', 'key 1498', '--to', 'key 150']
+  const printed = async (...args: string[]) =>
+    (await runShardctl([...args, ...range], cluster.shardctlEnv)).out.toString()
+  assert.is(await printed('list'), 'key 1498\nkey 1499\nkey 15\n')
+  assert.is(await printed('list', 'key 14', '--count'), '2\n')
+  assert.is(await printed('export', 'key 15'), '{"key":"key 15","value":"key 15\'s"}\n')
+})
+
+test('an import ends at a key that cannot be, names its line, and sets none behind it', async () => {
+  const file = `key,value\nbefore/1,x\n${'k'.repeat(1_025)},x\nbehind/1,x\n`
+  const { code, err } = await runShardctl(['import', '-'], cluster.shardctlEnv, Buffer.from(file))
+  assert.is(code, 2)
+  assert.match(err, /line 3: a key is 1–1024 bytes.* 1 keys are imported, of those up to line 2/)
+  assert.is(await cluster.clerk().count({ prefix: 'be' }), 1)
+})
+
+test('all keys come as lines in one answer, which shardctl imports', async () => {
+  const headers = { authorization: `Bearer ${TOKEN}`, accept: 'application/x-ndjson' }
+  const answer = await fetch(`${cluster.group(1)[0]!.url}/v1/keys?prefix=key&values=true`, {
+    headers,
+  })
+  const file = Buffer.from(await answer.arrayBuffer())
+  const { out, err } = await runShardctl(
+    ['import', '-', '--prefix', 'copy/'],
+    cluster.shardctlEnv,
+    file,
+  )
+  assert.equal([out.toString(), err], [`${KEYS.length} keys imported\n`, ''])
 })
 
 test.run()

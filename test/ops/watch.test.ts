@@ -153,8 +153,45 @@ test('who may not read a prefix, or names a place that is none, is told so', asy
     await hear('nowhere')
     assert.unreachable()
   } catch (error) {
-    assert.match(String(error), 'no key begins so, or the cursor is none')
+    assert.match(String(error), 'after is to be the id of an event')
   }
+})
+
+test('who watches one key hears of no other that begins with it', async () => {
+  const clerk = cluster.clerk()
+  const puts = async (value: string): Promise<void> => {
+    for (const key of ['job/1', 'jobs', 'job']) await clerk.put(key, value)
+  }
+  const hear = async (last: string, options: { after?: string } = {}) => {
+    const heard: string[] = []
+    for await (const event of clerk.watch({ key: 'job', ...options })) {
+      if (event.type === 'current' && last === 'live') await puts('live')
+      if (event.type !== 'put') continue
+      heard.push(`${event.key}=${event.value}`)
+      if (String(event.value) === last) return { heard, after: event.cursor ?? '' }
+    }
+    throw new Error('the watch has ended')
+  }
+  await puts('there')
+  const { heard, after } = await hear('live')
+  assert.equal(heard, ['job=there', 'job=live'])
+  await puts('missed')
+  assert.equal((await hear('missed', { after })).heard, ['job=missed'])
+})
+
+test('thirty callers of one Clerk wait for one lock, and each gets it in its turn', async () => {
+  const clerk = cluster.clerk(30_000)
+  const versions: number[] = []
+  let holders = 0
+  const hold = async (): Promise<void> => {
+    const lock = await clerk.lock('shared', { timeoutMs: 120_000 })
+    assert.is(++holders, 1)
+    versions.push((await clerk.put('guarded', 'x')).version)
+    holders -= 1
+    await lock.release()
+  }
+  await Promise.all(Array.from({ length: 30 }, hold))
+  assert.is(new Set(versions).size, 30)
 })
 
 test.run()

@@ -49,6 +49,8 @@ export const ANSWER_TIMEOUT_MS = 60_000
 export const HEARTBEAT_COMMENT_MS = 15_000
 /** Event streams open at once; each holds a connection. */
 export const STREAMS_MAX = 500
+/** … of lists that are sent as lines: each holds a page; … */
+export const LIST_STREAMS_MAX = 100
 /** … and of those who watch keys: each costs a connection and what it has not read yet. */
 export const WATCHERS_MAX = 10_000
 

@@ -58,7 +58,7 @@ export function parseQuery(query: string, allowed: readonly string[]): Query | P
     const name = equals < 0 ? part : part.slice(0, equals)
     if (!allowed.includes(name)) return unknownProblem(name, allowed)
     if (found.has(name)) return problem('bad-request', `query parameter ${name} is given twice`)
-    if (KEY_NAMES.includes(name) && part.includes('+')) return problem('bad-request', BARE_PLUS)
+    if (part.includes('+') && isKeyName(name, allowed)) return barePlusProblem(name)
     const value = percentDecoded(equals < 0 ? '' : part.slice(equals + 1))
     if (value === null) return problem('bad-request', `query parameter ${name} is badly escaped`)
     found.set(name, value)
@@ -75,11 +75,15 @@ function unknownProblem(name: string, allowed: readonly string[]): Problem {
   return problem('bad-request', `unknown query parameter (known here: ${names}); ${hint}`)
 }
 
-/** They name keys. */
-const KEY_NAMES = ['key', 'prefix']
+/** Beside a prefix, `after`, `from` and `to` name keys, too; elsewhere they are numbers and times. */
+function isKeyName(name: string, allowed: readonly string[]): boolean {
+  return name === 'key' || allowed.includes('prefix')
+}
 
-const BARE_PLUS =
-  'a bare + in ?key= can mean two things: write %20 for a space, %2B for a plus sign'
+function barePlusProblem(name: string): Problem {
+  const hint = 'write %20 for a space, %2B for a plus sign'
+  return problem('bad-request', `a bare + in ?${name}= can mean two things: ${hint}`)
+}
 
 /** The key in a path after its route's prefix: all of the rest, slashes included. */
 export function keyInPath(path: string, prefix: string): ByteString | Problem {

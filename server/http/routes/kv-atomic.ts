@@ -6,7 +6,7 @@ import type { RequestId } from '../../replica/session.ts'
 import { bytesOf, type Item } from '../../shardkv/operation.ts'
 import { type KeyReply, replyAlone } from '../../shardkv/reply.ts'
 import type { Answer, Exchange } from '../exchange.ts'
-import { keyProblem } from '../gate/auth.ts'
+import { type Grant, keyProblem, roleProblem } from '../gate/auth.ts'
 import {
   NO_CONDITION,
   numberedBy,
@@ -36,7 +36,8 @@ export function atomicRoute(options: KvRoutesOptions): Route {
     method: 'POST',
     path: '/v1/atomic',
     op: 'atomic',
-    role: 'writer',
+    // Checks alone are a reader's right; the handler looks.
+    role: 'reader',
     scope: 'key',
     isHot: true,
     doc: ATOMIC_DOC,
@@ -50,15 +51,16 @@ async function handleAtomic(
 ): Promise<Answer | Problem> {
   const terms = termsOf(exchange)
   if (isProblem(terms)) return terms
-  const given = sessionOf(exchange)
-  if (given !== null && isProblem(given)) return given
+  const named = sessionOf(exchange)
+  if (named !== null && isProblem(named)) return named
   const items =
     jsonHeadersProblem(exchange) ?? (await readBody(exchange, BATCH_REQUEST_BYTES_MAX, itemsOf))
   if (isProblem(items)) return items
-  for (const { key } of items) {
-    const foreign = exchange.grant === null ? null : keyProblem(exchange.grant, key)
-    if (foreign !== null) return foreign
-  }
+  const { grant } = exchange
+  const denied = grant === null ? null : grantProblem(grant, items)
+  if (denied !== null) return denied
+  // Checks can be repeated as they are, and a reader must not use up the numbers of who writes.
+  const given = grant?.role === 'reader' ? null : named
   const deadlineAt = performance.now() + terms.deadlineMs
   for (;;) {
     const deadlineMs = Math.max(1, deadlineAt - performance.now())
@@ -69,6 +71,14 @@ async function handleAtomic(
     if (heard.reply?.type === 'givenUp' && !isOver) continue
     return answerOf(options, exchange, { heard, items, isDirect: terms.isDirect })
   }
+}
+
+function grantProblem(grant: Grant, items: readonly Item[]): Problem | null {
+  for (const { key, write } of items) {
+    const denied = (write === null ? null : roleProblem(grant, 'writer')) ?? keyProblem(grant, key)
+    if (denied !== null) return denied
+  }
+  return null
 }
 
 type Asked = {

@@ -93,14 +93,19 @@ export const GET_DOC: OperationDoc = {
   },
 }
 
+export const LINES_TYPE = 'application/x-ndjson'
+
 export const LIST_DOC: OperationDoc = {
   operationId: 'list',
   summary: 'Keys in the order of their bytes, a page at a time',
   description:
     'A key that is there all the time comes exactly once, also while shards move. The next page is asked ' +
-    'for with after=, the last one has next: null.',
+    `for with after=, the last one has next: null. With Accept: ${LINES_TYPE} all keys come, a line each, and ` +
+    'then the line {"next":null}: without that the list is not whole.',
   parameters: [
     { name: 'prefix', in: 'query', description: 'only keys that begin so', schema: STRING },
+    { name: 'from', in: 'query', description: 'only keys from this one on', schema: STRING },
+    { name: 'to', in: 'query', description: 'only keys before this one', schema: STRING },
     { name: 'after', in: 'query', description: 'only keys behind this one', schema: STRING },
     {
       name: 'limit',
@@ -122,7 +127,12 @@ export const LIST_DOC: OperationDoc = {
     },
     ...ROUTING,
   ],
-  responses: { 200: { description: 'a page', ...jsonOf('Keys') } },
+  responses: {
+    200: {
+      description: 'a page, or lines',
+      content: { ...jsonOf('Keys').content, [LINES_TYPE]: { schema: STRING } },
+    },
+  },
 }
 
 export const WATCH_DOC: OperationDoc = {
@@ -135,6 +145,7 @@ export const WATCH_DOC: OperationDoc = {
     'id of the last event, as after= or Last-Event-ID, at any node, goes on behind it; after a long time with a reset.',
   parameters: [
     { name: 'prefix', in: 'query', description: 'only keys that begin so', schema: STRING },
+    { name: 'key', in: 'query', description: 'in place of a prefix: this one', schema: STRING },
     { name: 'after', in: 'query', description: 'id of an event', schema: STRING },
   ],
   responses: {

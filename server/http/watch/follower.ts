@@ -19,6 +19,7 @@ export class Lost extends Error {
 export class Follower implements Listener {
   private readonly feed: ClusterFeed
   readonly prefix: ByteString
+  private readonly isExact: boolean
   private waiting: (readonly Change[])[] = []
   private bytes = 0
   private isLost = false
@@ -30,9 +31,11 @@ export class Follower implements Listener {
   /** All that concerns it was taken up to there. */
   place = new Place([])
 
-  constructor(feed: ClusterFeed, prefix: ByteString) {
+  /** `isExact`: of the keys that begin so, only the one that is the prefix. */
+  constructor(feed: ClusterFeed, prefix: ByteString, isExact = false) {
     this.feed = feed
     this.prefix = prefix
+    this.isExact = isExact
   }
 
   async begin(signal: AbortSignal): Promise<void> {
@@ -50,13 +53,18 @@ export class Follower implements Listener {
     this.waiting = this.waiting.map(changes => changes.filter(change => this.isNews(change)))
   }
 
-  private isNews({ shard, version }: Change): boolean {
-    return version > (this.seen[shard] ?? 0)
+  concerns(key: ByteString): boolean {
+    return this.isExact ? key === this.prefix : key.startsWith(this.prefix)
+  }
+
+  private isNews({ shard, version, key }: Change): boolean {
+    return version > (this.seen[shard] ?? 0) && this.concerns(key)
   }
 
   onChanges(changes: readonly Change[]): void {
     if (this.isLost) return
-    const own = this.seen.length === 0 ? changes : changes.filter(change => this.isNews(change))
+    const isAll = this.seen.length === 0 && !this.isExact
+    const own = isAll ? changes : changes.filter(change => this.isNews(change))
     if (own.length === 0) return
     for (const { key, value } of own) this.bytes += key.length + (value?.length ?? 0)
     if (this.bytes > WAITING_BYTES_MAX) return this.onLost()

@@ -5,8 +5,8 @@ import { type ByteString, textOf } from '../../base/bytes.ts'
 import type { Change } from '../../shardkv/recent.ts'
 import type { ListedEntry } from '../../shardkv/reply.ts'
 import { HEARTBEAT_COMMENT_MS } from '../gate/bounds.ts'
+import type { Page } from '../routes/key-pages.ts'
 import { shownValue } from '../routes/kv-batch.ts'
-import type { Page } from '../routes/kv-list.ts'
 import type { ClusterFeed, Positions } from './cluster-feed.ts'
 import { cursorOf, START } from './cursor.ts'
 import { Follower, Lost } from './follower.ts'
@@ -22,6 +22,8 @@ export type WatchSources = {
 
 export type Watched = {
   readonly prefix: ByteString
+  /** The prefix is the one key that is meant. */
+  readonly isExact?: boolean
   /** Null: from what is there on. */
   readonly after: Positions | null
 }
@@ -29,18 +31,18 @@ export type Watched = {
 /** Server-sent events, until the signal is aborted. */
 export async function* keyEvents(
   sources: WatchSources,
-  { prefix, after }: Watched,
+  { prefix, isExact, after }: Watched,
   signal: AbortSignal,
 ): AsyncGenerator<string> {
   // At once, so that the client and what is between know that the stream is open.
   yield 'retry: 1000\n: changes\n\n'
   let from = after
   while (!signal.aborted) {
-    const follower = new Follower(sources.feed, prefix)
+    const follower = new Follower(sources.feed, prefix, isExact)
     try {
       await follower.begin(signal)
       if (from === null) yield* present(sources, follower)
-      else yield* missed(sources, follower, { prefix, from }, signal)
+      else yield* missed(sources, follower, from, signal)
       return yield* coming(sources, follower, signal)
     } catch (error) {
       if (signal.aborted) return
@@ -101,12 +103,12 @@ const CUT_OFF_MS = 10_000
 async function* missed(
   { feed }: WatchSources,
   follower: Follower,
-  { prefix, from }: { readonly prefix: ByteString; readonly from: Positions },
+  from: Positions,
   signal: AbortSignal,
 ): AsyncGenerator<string> {
   const batch = await feed.between(from, follower.place.positions, signal)
   if (batch === null) throw new Lost('changes are forgotten')
-  const changes = batch.changes.filter(({ key }) => key.startsWith(prefix))
+  const changes = batch.changes.filter(({ key }) => follower.concerns(key))
   if (changes.length > 0) yield changesOf(changes, cursorOf(batch.positions))
   follower.skipTo(batch.positions)
 }

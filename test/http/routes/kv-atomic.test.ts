@@ -97,4 +97,25 @@ test('what took too long is asked for anew, if the node has numbered it', async 
   assert.equal([own.status, own.type], [503, 'urn:shardglass:given-up'])
 })
 
+test('a reader may check keys, under no number of its choice, and change none', async () => {
+  const node = new KvNode()
+  const named = { 'idempotency-key': 'worker/1' }
+  const reader = { ...named, authorization: `Bearer ${TOKENS.reader}` }
+  const checks = [{ key: 'a', version: 0 }]
+  const ops = [{ op: 'put', key: 'a', value: '1' }]
+  const { submit } = node.backend
+  const clients: string[] = []
+  node.backend.submit = (request, done) => {
+    if (request.type === 'atomic') clients.push(request.session.client)
+    submit.call(node.backend, request, done)
+  }
+  assert.is((await send(node, { checks }, reader)).status, 200)
+  assert.is((await send(node, { checks, ops }, reader)).status, 403)
+  assert.is((await send(node, { checks, ops }, named)).status, 200)
+  assert.equal(
+    clients.map(client => client === 'worker'),
+    [false, true],
+  )
+})
+
 test.run()

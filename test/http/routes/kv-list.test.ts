@@ -4,7 +4,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { ShardkvRequest } from '../../../server/shardkv/operation.ts'
 import type { ShardkvReply } from '../../../server/shardkv/reply.ts'
-import { KvNode, TOKENS } from '../../support/kv-node.ts'
+import { KvNode, TOKENS, withServer } from '../../support/kv-node.ts'
 
 const test = suite('lists of keys')
 
@@ -35,6 +35,16 @@ test('pages follow one another, in the order of bytes', async () => {
   assert.is(named(await page(node, '?prefix=a/')), 'a/1 a/2 | null')
   assert.is(named(await page(node, '?prefix=%C3%A4')), 'ä | null')
   assert.is(named(await page(node, '?prefix=x')), ' | null')
+})
+
+test('a range begins with its first key and ends before its last, within prefix and token', async () => {
+  const node = await nodeWith('a', 'b', 'b/1', 'b/2', 'c', 'tenant/a', 'u')
+  assert.is(named(await page(node, '?from=b&to=c')), 'b b/1 b/2 | null')
+  assert.is(named(await page(node, '?to=b/2&prefix=b/')), 'b/1 | null')
+  assert.is(named(await page(node, '?from=a&to=z&prefix=b/')), 'b/1 b/2 | null')
+  assert.is(named(await page(node, '?from=b&to=c&after=b/1')), 'b/2 | null')
+  assert.is(named(await page(node, '?from=c&to=b')), ' | null')
+  assert.is(named(await page(node, '?from=a&to=z', TOKENS.prefixed)), 'tenant/a | null')
 })
 
 test('values come as text, or as base64 where they are none', async () => {
@@ -74,6 +84,9 @@ test('what cannot be asked for is said', async () => {
     '?values=yes',
     '?count=1',
     '?prefix=a+b',
+    '?after=a+b',
+    '?from=a+b',
+    '?to=%FF',
     '?prefix=%FF',
   ]) {
     assert.is((await node.request('GET', `/v1/keys${query}`)).status, 400, query)
@@ -134,6 +147,30 @@ test('what is not counted in half of the time is left to the next request', asyn
   }
   assert.equal(await ask('', 1_100), { count: 3, next: 'c' })
   assert.equal(await ask('&after=c', 5_000), { count: 2, next: null })
+})
+
+const LINES = { accept: 'application/x-ndjson' }
+
+test('as lines all pages come in one answer, and a last line says that it is whole', async () => {
+  const node = twoGroups(['0:ac:more', '1:bd'], ['0:e', '1:df'])
+  const answer = await node.request('GET', '/v1/keys', { headers: LINES })
+  assert.is(answer.headers.get('content-type'), 'application/x-ndjson')
+  const keys = [...'abcdef'].map(key => `{"key":"${key}","version":1}\n`)
+  assert.is(await answer.text(), `${keys.join('')}{"next":null}\n`)
+  assert.is((await node.request('GET', '/v1/keys?limit=5', { headers: LINES })).status, 400)
+})
+
+test('lines break off where a later page cannot be read', async () => {
+  await withServer(twoGroups(['0:ac:more', '1:bd']).app, async ({ port }) => {
+    const headers = {
+      ...LINES,
+      authorization: `Bearer ${TOKENS.reader}`,
+      'shardglass-timeout-ms': '300',
+    }
+    const answer = await fetch(`http://127.0.0.1:${port}/v1/keys`, { headers })
+    assert.is(answer.status, 200)
+    assert.is(await answer.text().catch(() => 'broken'), 'broken')
+  })
 })
 
 test.run()

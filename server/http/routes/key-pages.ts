@@ -1,0 +1,115 @@
+// A page of keys in the order of their bytes, put together from all groups. Each group is asked for its own; the page
+// is whole when every shard has been covered by one of them. While one moves, for a few milliseconds nobody covers
+// it: then all are asked again.
+
+import { setTimeout as pause } from 'node:timers/promises'
+import type { ByteString } from '../../base/bytes.ts'
+import { LIST_SHARDS } from '../../base/limits.ts'
+import { prefixRange } from '../../base/store.ts'
+import type { ListRequest } from '../../shardkv/operation.ts'
+import type { ListedEntry, ShardkvReply } from '../../shardkv/reply.ts'
+import { type Problem, problem } from '../gate/problem.ts'
+import type { KvRoutesOptions } from './kv-replies.ts'
+
+/** What is asked for: keys from `from` on, before `to` ('': no end). */
+export type Asked = Pick<ListRequest, 'from' | 'to' | 'limit' | 'hasValues'>
+/** `next`: the last key of the page; null: there are no more. */
+export type Page = { readonly entries: readonly ListedEntry[]; readonly next: ByteString | null }
+type Listed = Extract<ShardkvReply, { type: 'listed' }>
+
+/** Keys begin with `prefix`, lie behind `after`, from `from` on, and before `to`. '' names nothing. */
+export type Bounds = Readonly<Record<'prefix' | 'after' | 'from' | 'to', ByteString>>
+
+const AGAIN_MS = 20
+
+/** What lies within all bounds. */
+export function rangeOf({ prefix, after, from, to }: Bounds): Pick<Asked, 'from' | 'to'> {
+  const starts = [prefix, from, after === '' ? '' : `${after}\0`]
+  const ends = [to, prefix === '' ? '' : prefixRange(prefix).to].filter(end => end !== '')
+  return { from: starts.sort().at(-1) ?? '', to: ends.sort().at(0) ?? '' }
+}
+
+/** One page, of all groups. */
+export async function readPage(
+  options: KvRoutesOptions,
+  asked: Asked,
+  deadlineAt: number,
+): Promise<Page | Problem> {
+  /** Groups that have left and give their shards away still. */
+  let givers: readonly number[] = []
+  for (;;) {
+    const { shards, gids } = options.cluster()
+    if (gids.length === 0) return problem('no-group', 'no group has joined')
+    const asking = { gids: [...new Set([...gids, ...givers])], shards, deadlineAt }
+    const replies = await askAll(options, asked, asking)
+    const page = joined(options, asked, shards, replies)
+    if (page !== null) return page
+    givers = replies.flatMap(reply => (reply?.type === 'listed' ? reply.givers : []))
+    if (performance.now() + AGAIN_MS >= deadlineAt) {
+      return problem('timeout', 'not all groups have answered in time')
+    }
+    await pause(AGAIN_MS)
+  }
+}
+
+/**
+ * A group is asked for some of its shards at a time: each has its own range to look into. And for not many more keys
+ * than its share: with many groups most would be thrown away.
+ */
+function askAll(
+  { gateway }: KvRoutesOptions,
+  asked: Asked,
+  of: { readonly gids: readonly number[]; readonly shards: number; readonly deadlineAt: number },
+): Promise<readonly (ShardkvReply | null)[]> {
+  const { gids, shards, deadlineAt } = of
+  const parts = Array.from({ length: Math.ceil(shards / LIST_SHARDS) }, (_, index) => ({
+    first: index * LIST_SHARDS,
+    end: Math.min(shards, (index + 1) * LIST_SHARDS),
+  }))
+  const share = Math.ceil(asked.limit / (gids.length * parts.length))
+  const limit = Math.min(asked.limit, 2 * share + 8)
+  const requests = gids.flatMap(gid => {
+    return parts.map(part => ({ type: 'list', gid, ...part, ...asked, limit }) as const)
+  })
+  return Promise.all(
+    requests.map(async request => {
+      const deadlineMs = Math.max(1, deadlineAt - performance.now())
+      return (await gateway.ask(request, { deadlineMs, isDirect: false })).reply
+    }),
+  )
+}
+
+/** Null: a shard is missing. One that moved meanwhile may be there twice: then the first to say so counts. */
+function joined(
+  { describe }: KvRoutesOptions,
+  { limit }: Asked,
+  shards: number,
+  replies: readonly (ShardkvReply | null)[],
+): Page | null {
+  const covered = new Set<number>()
+  const entries: ListedEntry[] = []
+  /** No part has told of the keys behind it. */
+  let horizon: ByteString | null = null
+  for (const reply of replies) {
+    if (reply?.type !== 'listed') continue
+    const fresh = new Set(reply.shards.filter(shard => !covered.has(shard)))
+    const isAll = fresh.size === reply.shards.length
+    entries.push(...reply.entries.filter(({ key }) => isAll || fresh.has(describe(key).shard)))
+    for (const shard of fresh) covered.add(shard)
+    horizon = nearer(horizon, reply)
+  }
+  if (covered.size < shards) return null
+  const known = entries.filter(({ key }) => horizon === null || key <= horizon).sort(byKey)
+  const page = known.slice(0, limit)
+  if (known.length > limit) return { entries: page, next: page.at(-1)?.key ?? null }
+  return { entries: page, next: horizon }
+}
+
+function nearer(horizon: ByteString | null, { isWhole, entries }: Listed): ByteString | null {
+  const last = isWhole ? undefined : entries.at(-1)?.key
+  return last === undefined || (horizon !== null && horizon < last) ? horizon : last
+}
+
+function byKey(one: ListedEntry, other: ListedEntry): number {
+  return one.key < other.key ? -1 : 1
+}
