@@ -40,8 +40,13 @@ export function leaderOf(gid: string, views: readonly NodeView[]): NodeView | un
 
 /** Ids of those who vote, as their leader says; null: none answers. */
 export function votersOf(gid: string, views: readonly NodeView[]): readonly number[] | null {
-  const members = leaderOf(gid, views)?.status?.members
-  if (!Array.isArray(members)) return null
+  const leader = leaderOf(gid, views)
+  return Array.isArray(leader?.status?.members) ? membersOf(leader) : null
+}
+
+/** Ids of those who vote, as this one says. */
+export function membersOf({ status }: NodeView): readonly number[] {
+  const members = Array.isArray(status?.members) ? status.members : []
   return members.filter(isRecord).map(({ replica }) => Number(replica))
 }
 

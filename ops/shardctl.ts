@@ -203,7 +203,7 @@ withChange(
 program
   .command('recover <gid>')
   .description('most disks of a group are lost for good: what is left, and to go on with that')
-  .option('--from <replica>', 'the one that goes on; default: who has most')
+  .option('--from <replica>', 'the one that goes on, such as 1/2; default: who has most')
   .option('--yes', 'do it; without, it is only said')
   .action(run((session, gid: string, flags: RecoverFlags) => recover(session, gid, flags)))
 

@@ -53,9 +53,10 @@ export class Addresses {
   /**
    * What others know. A group adopts a configuration when its shards allow it, which needs a leader, and so replicas
    * that find each other: they must not have to wait for that.
+   * One who lags does not take back what another has told.
    */
   hear(places: Places): void {
-    this.heard = places
+    if (this.heard === null || places.config >= this.heard.config) this.heard = places
   }
 
   /** By its own configuration: what it only heard, whoever asks hears from the same ones. */

@@ -4,7 +4,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type ConfigView, ShardglassError } from '../../server/client/clerk.ts'
 import { parseBaseUrl } from '../../server/shardmaster/base-url.ts'
-import { type NodeView, nodeViews, votersOf } from '../cluster-view.ts'
+import { membersOf, type NodeView, nodeViews, votersOf } from '../cluster-view.ts'
 import { type ChangeFlags, change } from './config.ts'
 import { learnerLines, memberTable } from './member-table.ts'
 import { CODE, microsOf, type Session, say, show, UsageError } from './session.ts'
@@ -32,9 +32,9 @@ export async function add(
   flags: ChangeFlags,
 ): Promise<number> {
   let replica = 0
-  const { code, gid } = await regroup(session, group, flags, servers => {
-    replica = freeIdIn(servers)
-    return servers.toSpliced(replica, 1, url)
+  const { code, gid } = await regroup(session, group, flags, (servers, freeId) => {
+    replica = freeId
+    return withReplica(servers, replica, url)
   })
   const isOver = (views: readonly NodeView[]) => votersOf(gid, views)?.includes(replica) === true
   const todo = `start it with --join: ${gid}/${replica} votes once it has learned`
@@ -65,7 +65,7 @@ export async function replace(
 ): Promise<number> {
   const { gid, replica } = placeOf(place)
   let successor = 0
-  const { code } = await regroup(session, gid, flags, servers => {
+  const { code } = await regroup(session, gid, flags, (servers, freeId) => {
     if (!servers[replica]) throw new UsageError(`there is no replica ${place}`)
     if (parseBaseUrl(url)?.identity === parseBaseUrl(servers[replica])?.identity) {
       throw new UsageError(`${place} is at that address: start it there with an empty directory`)
@@ -73,8 +73,8 @@ export async function replace(
     if (servers.filter(Boolean).length === 1) {
       throw new UsageError(`${place} is the only one: add the new replica first, then remove it`)
     }
-    successor = freeIdIn(servers)
-    return servers.toSpliced(successor, 1, url).with(replica, '')
+    successor = freeId
+    return withReplica(servers, successor, url).with(replica, '')
   })
   const isOver = (views: readonly NodeView[]): boolean => {
     const voters = votersOf(gid, views) ?? []
@@ -84,9 +84,22 @@ export async function replace(
   return (await awaited(session, flags, { todo, isOver, gone: place })) ? code : CODE.unavailable
 }
 
-function freeIdIn(servers: readonly string[]): number {
-  const free = servers.indexOf('')
-  return free < 0 ? servers.length : free
+/**
+ * Not that of one which is to go and votes yet: the others would look for it at the new address, and so lose its vote,
+ * and the newcomer would seem to vote at once.
+ */
+async function freeIdIn(servers: readonly string[], token: string): Promise<number> {
+  const views = await nodeViews(servers.filter(Boolean), token)
+  const voters = views.flatMap(membersOf)
+  let id = 0
+  while (servers[id] || voters.includes(id)) id += 1
+  return id
+}
+
+/** Ids before it that nobody has are empty. */
+function withReplica(servers: readonly string[], id: number, url: string): readonly string[] {
+  const length = Math.max(servers.length, id + 1)
+  return Array.from({ length }, (_, at) => (at === id ? url : (servers[at] ?? '')))
 }
 
 /** `place`: GROUP/REPLICA. */
@@ -114,11 +127,12 @@ async function regroup(
   session: Session,
   group: string,
   flags: ChangeFlags,
-  edit: (servers: readonly string[]) => readonly string[],
+  edit: (servers: readonly string[], freeId: number) => readonly string[],
 ): Promise<Regrouped> {
   for (;;) {
     const { num, servers, gid } = await groupNow(session, group)
-    const wanted = { op: 'address', gid: Number(gid), servers: edit(servers) } as const
+    const freeId = await freeIdIn(servers, session.token)
+    const wanted = { op: 'address', gid: Number(gid), servers: edit(servers, freeId) } as const
     try {
       return { gid, code: await change(session, wanted, { ifConfig: String(num), ...flags }) }
     } catch (error) {

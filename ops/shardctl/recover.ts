@@ -28,14 +28,15 @@ export async function recover(session: Session, gid: string, flags: RecoverFlags
   if (places === undefined) throw new UsageError(`there is no group ${gid}`)
   const views = await nodeViews(places.filter(Boolean), session.token)
   const left = survivorsIn(views)
-  const chosen = choose(left, flags.from)
+  const chosen = choose(left, flags.from?.replace(`${gid}/`, ''))
   const missing = chosen.voters - left.length
   if (left.length * 2 > chosen.voters) {
     throw new UsageError(
       `${left.length} of ${chosen.voters} replicas answer: nothing is lost, they elect a leader`,
     )
   }
-  show(session, { chosen, left }, textOf(gid, { chosen, left, missing }))
+  const how = flags.yes === true ? '' : '\nTo do so: the same command with --yes'
+  show(session, { chosen, left }, textOf(gid, { chosen, left, missing }) + how)
   if (flags.yes !== true) return CODE.usage
   await begin(session, chosen)
   const isBack = await serves(session, chosen.url)
@@ -89,7 +90,6 @@ function textOf(
     columns([['REPLICA', 'ADDRESS', 'DECIDED', 'ACCEPTED'], ...rows]),
     `${missing} of ${chosen.voters} replicas of group ${gid} do not answer. If their disks exist, start them instead: nothing is lost then.`,
     `Otherwise ${gid}/${chosen.replica} can go on alone, with all that it accepted, up to slot ${chosen.accepted}. What was acknowledged behind that is lost, and what others kept of it is set aside when they come back.`,
-    'To do so: the same command with --yes',
   ].join('\n')
 }
 

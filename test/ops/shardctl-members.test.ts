@@ -5,13 +5,13 @@ import * as assert from 'uvu/assert'
 import { add } from '../../ops/shardctl/members.ts'
 import type { Session } from '../../ops/shardctl/session.ts'
 import { ShardglassError } from '../../server/client/clerk.ts'
+import { scriptedNode } from '../client/scripted-node.ts'
 
 const test = suite('shardctl members')
 const url = (port: number) => `http://127.0.0.1:${port}`
 
 /** A cluster in which somebody else adds a replica to the group whenever `others` are left. */
-function clusterWith(others: number[]) {
-  const servers = [url(1), url(2)]
+function clusterWith(others: number[], servers = [url(1), url(2)]) {
   let num = 5
   const config = () => ({ num, shards: [1], groups: { 1: servers }, cause: { op: 'init' }, at: 0 })
   const change = async (
@@ -51,6 +51,20 @@ test('not where the configuration was named', async () => {
     assert.match(String(error), 'there is a newer configuration')
   }
   assert.equal(servers, [1, 2, 3].map(url))
+})
+
+test('a new replica does not get the id of one that is to go and votes yet', async () => {
+  const cases = [
+    { voters: [0, 1, 2], places: (own: string) => ['', own, '', url(9)] },
+    { voters: [1, 2], places: (own: string) => [url(9), own] },
+  ]
+  for (const { voters, places } of cases) {
+    const body = JSON.stringify({ members: voters.map(replica => ({ replica })) })
+    const node = await scriptedNode(() => ({ status: 200, body }))
+    const { servers, session } = clusterWith([], ['', node.url])
+    await add(session, '1', url(9), {}).finally(() => node.close())
+    assert.equal(servers, places(node.url))
+  }
 })
 
 test.run()
