@@ -1,6 +1,7 @@
 // Declares shardctl's commands on keys.
 
 import type { Command } from 'commander'
+import { atomic } from './atomic.ts'
 import * as keys from './keys.ts'
 import * as lists from './lists.ts'
 import { lock } from './lock.ts'
@@ -63,7 +64,7 @@ function addCommon(program: Command, run: Run): void {
     .description(
       'several keys at once, or none: { "checks": [{ key, version }], "ops": [{ op, key, … }] }',
     )
-    .action(run((session, change: string) => keys.atomic(session, change)))
+    .action(run((session, change: string) => atomic(session, change)))
 
   program
     .command('lock <name> <command...>')

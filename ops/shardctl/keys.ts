@@ -3,15 +3,8 @@
 import { isUtf8 } from 'node:buffer'
 import { fstatSync } from 'node:fs'
 import { SECOND } from '../../server/base/duration.ts'
-import { isRecord } from '../../server/base/json.ts'
 import { VALUE_BYTES_MAX } from '../../server/base/limits.ts'
-import {
-  type AtomicOperation,
-  type Check,
-  ShardglassError,
-  type WriteCondition,
-} from '../../server/client/clerk.ts'
-import { escaped } from '../log.ts'
+import { ShardglassError, type WriteCondition } from '../../server/client/clerk.ts'
 import { CODE, microsOf, type Session, say, show, UsageError, wholeNumber } from './session.ts'
 
 export type ConditionFlags = {
@@ -66,45 +59,6 @@ export async function add(
   return CODE.ok
 }
 
-/** `{ checks, ops }` as `POST /v1/atomic` takes them: from an argument, or from standard input. */
-export async function atomic(session: Session, text: string): Promise<number> {
-  const body = (await readValue(text)).toString()
-  const { checks = [], ops = [], ...others } = changeOf(body)
-  const [other] = Object.keys(others)
-  if (other !== undefined) throw new UsageError(`there is no "${other}", only "checks" and "ops"`)
-  const result = await session.clerk.atomic(checks, ops.map(operationOf))
-  if (result.isDone) {
-    show(session, result, 'done')
-    return CODE.ok
-  }
-  const { key, version } = result
-  const is = version === 0 ? 'is absent' : `has version ${version}`
-  show(session, result, `nothing was changed: ${escaped(key)} ${is}`)
-  return CODE.notMet
-}
-
-type Asked = {
-  readonly checks?: readonly Check[]
-  readonly ops?: readonly (AtomicOperation & { readonly ttl?: number })[]
-}
-
-function changeOf(text: string): Asked {
-  try {
-    const found: unknown = JSON.parse(text)
-    if (isRecord(found)) return found
-  } catch {
-    // Said below.
-  }
-  throw new UsageError(
-    'the change is to be JSON: { "checks": [{ key, version }], "ops": [{ op, key, … }] }',
-  )
-}
-
-/** A life is told in seconds there, and in ms to the library. */
-function operationOf({ ttl, ...operation }: AtomicOperation & { readonly ttl?: number }) {
-  return ttl === undefined ? operation : { ...operation, ttlMs: ttl * 1000 }
-}
-
 /** Seconds, or a duration. */
 export function ttlMsOf(text: string, what: string): number {
   return Math.ceil(microsOf(text, SECOND, `${what} is to be seconds`) / 1000)
@@ -132,15 +86,15 @@ function absent(session: Session, key: string): number {
 }
 
 async function readValue(argument: string): Promise<Buffer> {
-  const value = argument === '-' ? await readInput() : Buffer.from(argument, 'utf8')
+  const value = argument === '-' ? await readInput(VALUE_BYTES_MAX) : Buffer.from(argument, 'utf8')
   if (value.length <= VALUE_BYTES_MAX) return value
   // As the cluster would say it after the whole of it had been sent.
   const detail = `a value has at most ${VALUE_BYTES_MAX} bytes, and this one has more`
   throw new ShardglassError({ code: 'too-large', detail, outcome: 'not_applied', status: 413 })
 }
 
-/** Standard input, as far as a value may go and one byte more. */
-async function readInput(): Promise<Buffer> {
+/** Standard input, as far as it may go and one byte more. */
+export async function readInput(bytesMax: number): Promise<Buffer> {
   // Node reads a folder as nothing at all.
   if (fstatSync(0).isDirectory()) throw new UsageError('standard input is a folder, not a file')
   const chunks: Buffer[] = []
@@ -149,7 +103,7 @@ async function readInput(): Promise<Buffer> {
     for await (const chunk of process.stdin) {
       chunks.push(Buffer.from(chunk))
       length += chunk.length
-      if (length > VALUE_BYTES_MAX) break
+      if (length > bytesMax) break
     }
   } catch (error) {
     const reason = error instanceof Error ? error.message : String(error)

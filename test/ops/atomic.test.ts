@@ -116,4 +116,18 @@ test('shardctl says what was done, and what kept it from happening', async () =>
   assert.is((await shardctl({ ops: [{ op: 'get', key: 'one' }] })).code, 2)
 })
 
+test('shardctl takes a change as HTTP does, also from a file that an editor has saved', async () => {
+  const long = 'x'.repeat(700_000)
+  const ops = [
+    { op: 'put', key: 'bytes', value: { base64: '/w==' }, version: 0 },
+    ...['long 1', 'long 2'].map(key => ({ op: 'put', key, value: long })),
+  ]
+  const file = Buffer.from(`\ufeff${JSON.stringify({ ops })}\r\n`)
+  const shardctl = () => runShardctl(['atomic', '-'], cluster.shardctlEnv, file)
+  assert.equal([(await shardctl()).code, (await shardctl()).code], [0, 1])
+  assert.equal((await cluster.clerk().get('bytes'))?.value, Buffer.from([255]))
+  const { err } = await runShardctl(['atomic', '{"ops":{}}'], cluster.shardctlEnv, null)
+  assert.match(err, 'the change is to be JSON')
+})
+
 test.run()
