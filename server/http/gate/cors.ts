@@ -7,7 +7,7 @@ import type { Exchange } from '../exchange.ts'
 /** What of an answer scripts may read beside its body. */
 const EXPOSED = [
   ...['ETag', 'Retry-After', 'traceparent', 'tracestate', 'Shardglass-Config', 'Shardglass-Shard'],
-  ...['Shardglass-Group', 'Shardglass-Slot', 'Shardglass-Stale-Ms'],
+  ...['Shardglass-Group', 'Shardglass-Slot', 'Shardglass-Stale-Ms', 'Shardglass-TTL'],
 ].join(', ')
 
 /** Browsers ask anew after so many seconds, some sooner. */

@@ -46,7 +46,8 @@ const STRING = { type: 'string' }
 const TTL = {
   name: 'ttl',
   in: 'query',
-  description: 'the key is deleted after so long: seconds, or a duration such as 30min or 7 days',
+  description:
+    'the key is deleted after so long: seconds, or a duration such as 30min or 7 days; the header Shardglass-TTL says the same',
   schema: STRING,
 }
 const RAW = { type: 'string', format: 'binary' }

@@ -120,7 +120,7 @@ function startWrite(asked: Asked, op: Write['op']): Problem | null {
   if (isProblem(conditions)) return conditions
   const given = sessionOf(exchange)
   if (given !== null && isProblem(given)) return given
-  const ttlMs = ttlMsOf(exchange.query.get('ttl'))
+  const ttlMs = ttlMsOf(exchange, op)
   if (typeof ttlMs !== 'number') return ttlMs
   const encoding = encodingProblem(exchange)
   if (encoding !== null) return encoding

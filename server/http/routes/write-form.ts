@@ -1,8 +1,9 @@
-// Writes as a request's body and `?ttl=` say them.
+// Writes as a request says them: by its body, and a life by `?ttl=` or `Shardglass-TTL`.
 
 import { microsIn, SECOND } from '../../base/duration.ts'
 import { TTL_MS_MAX, VALUE_BYTES_MAX } from '../../base/limits.ts'
 import type { Write } from '../../shardkv/operation.ts'
+import type { Exchange } from '../exchange.ts'
 import { type Problem, problem } from '../gate/problem.ts'
 
 const NUMBER_BYTES_MAX = 64
@@ -14,8 +15,14 @@ export function bodyBytesOf(op: Write['op']): number {
 }
 
 /** Seconds, or a duration such as `30min`; 0: nothing is said. */
-export function ttlMsOf(text: string | undefined): number | Problem {
+export function ttlMsOf(exchange: Exchange, op: Write['op']): number | Problem {
+  const header = exchange.header('shardglass-ttl')
+  const text = exchange.query.get('ttl') ?? header
   if (text === undefined) return 0
+  if (header !== undefined && header !== text) {
+    return problem('bad-request', 'give ?ttl= or Shardglass-TTL, not both')
+  }
+  if (op !== 'put' && op !== 'touch') return problem('bad-request', `${op} takes no Shardglass-TTL`)
   const ttlMs = Math.ceil((microsIn(text, SECOND) ?? 0) / 1000)
   if (ttlMs > 0 && ttlMs <= TTL_MS_MAX) return ttlMs
   const detail = 'ttl must be seconds, or a duration such as 30min or 7days, up to ten years'

@@ -337,4 +337,13 @@ test('an unexpected error is a 500 without a word of it, and the fault is report
   assert.is((await node.request('GET', '/v1/kv/a')).status, 500)
 })
 
+test('a life may be given in the header in which reads tell it', async () => {
+  const node = new KvNode()
+  const init = { body: '1', headers: { 'shardglass-ttl': '30' } }
+  assert.is((await node.request('PUT', '/v1/kv/k', init)).status, 204)
+  assert.is((await node.request('GET', '/v1/kv/k')).headers.get('shardglass-ttl'), '30')
+  assert.is((await node.request('PUT', '/v1/kv/k?ttl=5', init)).status, 400)
+  assert.is((await node.request('POST', '/v1/add/k', init)).status, 400)
+})
+
 test.run()
