@@ -31,8 +31,16 @@ test('what others know is right while this group has not adopted it, and not for
   const heard = [0, 1, 2].map(gid => places.of(gid))
   assert.equal(heard, [['http://m'], ['http://a7', ''], ['http://c7']])
   assert.equal(places.all().groups['1'], ['http://a1', 'http://b'], 'it passes on no hearsay')
-  places.hear({ config: 5, groups: {}, moved: { 1: ['http://old'] } })
-  assert.equal(places.of(1), ['http://a1', 'http://b'])
+  const level = addresses()
+  level.hear({ config: 5, groups: {}, moved: { 1: ['http://old'] } })
+  assert.equal(level.of(1), ['http://a1', 'http://b'])
+})
+
+test('a node that lags does not take back what another has told', () => {
+  const places = addresses()
+  places.hear({ config: 7, groups: {}, moved: { 1: ['http://a7', 'http://b7'] } })
+  places.hear({ config: 5, groups: {}, moved: {} })
+  assert.equal(places.of(1), ['http://a7', 'http://b7'])
 })
 
 test('the newest counts, and another cluster does not', async () => {
