@@ -1,10 +1,11 @@
 // What watchers cost who writes, and how soon they hear of a change:
 //   npm run build && node --import tsx test/support/run-watchers.ts [--pairs 3] [--seconds 3] [--watchers 1000]
 // Puts of 64 clients into a thousand keys, without and with a watcher for each key, in turns; then the time from
-// before a put until it is told, beside half as many puts. All of it shares this machine.
+// before a put until it is answered and told, beside half as many puts. All of it shares this machine.
 
 import { execFile } from 'node:child_process'
 import { type ClientRequest, get } from 'node:http'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs, promisify } from 'node:util'
 import { TestCluster, TOKEN, until } from './cluster.ts'
 
@@ -16,7 +17,7 @@ const { values } = parseArgs({
   },
 })
 const run = promisify(execFile)
-const PROBES = 500
+const PROBES = 1_500
 
 async function puts(cluster: TestCluster, rate = 0): Promise<number> {
   const { url } = await cluster.leader(1)
@@ -55,22 +56,33 @@ function median(numbers: readonly number[]): number {
   return numbers.toSorted((one, other) => one - other)[Math.floor(numbers.length / 2)] ?? 0
 }
 
-async function latencies(cluster: TestCluster): Promise<readonly number[]> {
+/** From when a put is sent, ms: until it is answered, and until it is told. */
+type Probe = { readonly answered: number; readonly told: number }
+
+async function probes(cluster: TestCluster): Promise<readonly Probe[]> {
   const clerk = cluster.clerk()
-  const heard: number[] = []
-  let next = () => undefined as unknown
-  const hearing = (async () => {
-    for await (const event of clerk.watch({ prefix: 'probe' })) {
-      if (event.type === 'current') next()
-      if (event.type !== 'put') continue
-      heard.push(performance.now() - Number(event.value.toString()))
-      if (heard.length === PROBES) return
-      next()
-    }
-  })()
-  next = () => setTimeout(() => clerk.put('probe', String(performance.now())), 5)
-  await hearing
-  return heard.toSorted((one, other) => one - other)
+  const events = clerk.watch({ key: 'probe' })
+  const next = async (type: string): Promise<void> => {
+    while ((await events.next()).value.type !== type);
+  }
+  await next('current')
+  const all: Probe[] = []
+  while (all.length < PROBES) {
+    await sleep(5)
+    const sentAt = performance.now()
+    const since = (): number => performance.now() - sentAt
+    const put = clerk.put('probe', 'value').then(since)
+    const [answered, told] = await Promise.all([put, next('put').then(since)])
+    all.push({ answered, told })
+  }
+  await events.return(undefined)
+  return all
+}
+
+function spread(times: readonly number[]): string {
+  const sorted = times.toSorted((one, other) => one - other)
+  const at = (part: number) => sorted[Math.floor(part * sorted.length)]?.toFixed(1)
+  return `${at(0.5)} ms, p99 ${at(0.99)} ms`
 }
 
 const cluster = await TestCluster.start({ groups: [3] })
@@ -93,11 +105,13 @@ try {
   const load = (async () => {
     while (!isOver) await puts(cluster, half)
   })()
-  const all = await latencies(cluster)
+  const all = await probes(cluster)
   isOver = true
   await load
-  const at = (part: number) => all[Math.floor(part * all.length)]?.toFixed(1)
-  console.log(`a change is told after ${at(0.5)} ms, p99 ${at(0.99)} ms, beside ${half} puts/s`)
+  console.log(`beside ${half} puts/s`)
+  console.log(`a put is answered after ${spread(all.map(({ answered }) => answered))}`)
+  console.log(`and told after ${spread(all.map(({ told }) => told))}`)
+  console.log(`from its answer on: ${spread(all.map(({ answered, told }) => told - answered))}`)
 } finally {
   await cluster.stop()
 }
