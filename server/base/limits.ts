@@ -274,9 +274,7 @@ export const WAITERS_MAX = QUEUE_OPS_MAX + READS_MAX
 export const STORE_FLUSH_MS = 5_000
 /** … or when the log has grown by so much: what a restart has to read again. */
 export const STORE_FLUSH_LOG_BYTES = 8 * 1024 * 1024
-/** How long a stopping process tries to give its leadership away and to finish requests. */
-export const STOP_GRACE_MS = 2_000
-/** … of which so much for requests, once the leadership is gone. */
+/** How long a stopping process waits for its requests, once the leadership is gone. */
 export const STOP_FINISH_MS = 500
 
 // Peers.

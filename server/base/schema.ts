@@ -31,9 +31,6 @@ export type Schema<T> = {
   decode(raw: unknown, from: Reading): T
 }
 
-/** The type of what a schema lets through. */
-export type TypeOf<S> = S extends Schema<infer T> ? T : never
-
 type Fields<T> = { readonly [K in keyof T]-?: Schema<T[K]> }
 type Tag = 'type' | 'op'
 type VariantsOf<T extends Record<K, string>, K extends Tag> = {

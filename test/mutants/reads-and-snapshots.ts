@@ -2,8 +2,6 @@
 
 import type { Mutant } from './mutant.ts'
 
-const DIRECTED = 'test/paxos/directed.test.ts'
-const FOUND = 'test/paxos/found.test.ts'
 const TIME = 'test/pitfalls/time.test.ts'
 const STORAGE = 'test/pitfalls/storage.test.ts'
 
@@ -23,7 +21,7 @@ export const READ_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/reads.ts',
     find: 'leadership.confirm += 1',
     replace: 'leadership.confirm = Math.max(1, leadership.confirm)',
-    by: { file: FOUND, test: 'a read waits' },
+    by: { file: 'test/paxos/reads.test.ts', test: 'a read waits' },
   },
   {
     name: 'deposed-leader-confirmed',
@@ -47,7 +45,7 @@ export const READ_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/reads.ts',
     find: 'reads.isUnread = true',
     replace: 'reads.isUnread = false',
-    by: { file: FOUND, test: 'a read is done' },
+    by: { file: 'test/paxos/reads.test.ts', test: 'a read is done' },
   },
   {
     name: 'lease-checked-at-no-time',
@@ -79,7 +77,7 @@ export const READ_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/acceptor.ts',
     find: 'state.now < state.leaseHeldUntil && !isOwnLeader',
     replace: 'state.now < 0',
-    by: { file: DIRECTED, test: 'T6' },
+    by: { file: 'test/paxos/acceptor.test.ts', test: 'T6' },
   },
   {
     name: 'lease-vote-forgotten-by-restart',
@@ -135,7 +133,7 @@ export const READ_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/snapshot.ts',
     find: "state.effects.record({ type: 'installed', slot: target.slot })",
     replace: '',
-    by: { file: FOUND, test: 'mark in the log' },
+    by: { file: 'test/paxos/snapshot.test.ts', test: 'mark in the log' },
   },
   {
     name: 'snapshot-not-loaded',
@@ -151,7 +149,7 @@ export const READ_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/recovery.ts',
     find: 'isDoubtful: slot <= watermark',
     replace: 'isDoubtful: false',
-    by: { file: FOUND, test: 'watermark from before a restart' },
+    by: { file: 'test/paxos/recovery.test.ts', test: 'watermark from before a restart' },
   },
   {
     name: 'snapshot-doubts-nothing',
@@ -159,7 +157,7 @@ export const READ_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/recovery.ts',
     find: "if (record.type === 'installed') doubt(entries, watermark + 1, record.slot)",
     replace: '',
-    by: { file: FOUND, test: 'under a snapshot' },
+    by: { file: 'test/paxos/recovery.test.ts', test: 'under a snapshot' },
   },
   {
     name: 'log-cut-before-the-store-is-durable',
@@ -183,7 +181,7 @@ export const READ_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/log.ts',
     find: 'if (below > this.first) this.trimBelow(below)',
     replace: '',
-    by: { file: DIRECTED, test: 'P9' },
+    by: { file: 'test/paxos/snapshot.test.ts', test: 'P9' },
   },
   {
     name: 'requests-under-a-snapshot-forgotten',
@@ -207,7 +205,7 @@ export const READ_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/catch-up.ts',
     find: 'catchUp.source = otherThan(state, from.replica)\n',
     replace: '\n',
-    by: { file: FOUND, test: 'not asked in a circle' },
+    by: { file: 'test/paxos/catch-up.test.ts', test: 'not asked in a circle' },
   },
   {
     name: 'state-compared-at-any-slot',

@@ -93,7 +93,7 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
     file: 'server/replica/replica.ts',
     find: "reply: { type: 'unknown' }",
     replace: "reply: { type: 'notLeader', leader: null }",
-    by: { file: 'test/paxos/directed.test.ts', test: 'without a quorum of answers' },
+    by: { file: 'test/paxos/election.test.ts', test: 'without a quorum of answers' },
   },
   {
     name: 'lost-read-never-answered',
@@ -142,7 +142,7 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/peer.ts',
     find: "if (claims.length > 0 || candidate?.phase === 'persisting') return true",
     replace: '',
-    by: { file: 'test/paxos/awaited.test.ts', test: 'a follower owes its leader an answer' },
+    by: { file: 'test/paxos/own-disk.test.ts', test: 'a follower owes its leader an answer' },
   },
   {
     name: 'own-vote-never-decisive',
@@ -150,7 +150,7 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/proposer.ts',
     find: 'if (votes + 1 >= quorum) return true',
     replace: '',
-    by: { file: 'test/paxos/awaited.test.ts', test: 'as soon as its own vote would decide' },
+    by: { file: 'test/paxos/own-disk.test.ts', test: 'as soon as its own vote would decide' },
   },
   {
     name: 'other-frames-taken',

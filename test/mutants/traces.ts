@@ -2,7 +2,7 @@
 
 import type { Mutant } from './mutant.ts'
 
-const TOLD = 'test/paxos/told.test.ts'
+const TOLD = 'test/paxos/events.test.ts'
 const EXPORT = 'test/telemetry/export.test.ts'
 const INSTANCES = 'test/telemetry/instances.test.ts'
 const REQUESTS = 'ops/telemetry/request-spans.ts'

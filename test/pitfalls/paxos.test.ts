@@ -1,4 +1,4 @@
-// Ways to lose agreement or progress, beside those in test/paxos/directed.test.ts.
+// Ways to lose agreement or progress, beside those in test/paxos/.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -3,7 +3,7 @@
 import { by, chaos, type Row } from './row.ts'
 
 const network = by('pitfalls/network')
-const directed = by('paxos/directed')
+const agreement = (role: string, name: string) => by(`paxos/${role}`)(name)
 const time = by('pitfalls/time')
 const storage = by('pitfalls/storage')
 const handoff = by('pitfalls/handoff')
@@ -166,14 +166,14 @@ export const CLUSTER_ROWS: readonly Row[] = [
     pitfall: 'a refusal after proposing is taken for no effect',
     shown: [
       clients('R8'),
-      directed('a leader without a quorum of answers'),
+      agreement('election', 'a leader without a quorum of answers'),
       gateway('after one lost attempt no refusal is definite'),
     ],
   },
   {
     id: 'G1',
     pitfall: 'a leader whose disk is slow',
-    shown: [directed('a leader whose disk stands still'), chaos('slow-disk')],
+    shown: [agreement('election', 'a leader whose disk stands still'), chaos('slow-disk')],
   },
   {
     id: 'G2',

@@ -4,8 +4,7 @@ import { by, chaos, type Row } from './row.ts'
 
 const network = by('pitfalls/network')
 const paxos = by('pitfalls/paxos')
-const directed = by('paxos/directed')
-const found = by('paxos/found')
+const agreement = (role: string, name: string) => by(`paxos/${role}`)(name)
 const record = by('paxos/record')
 const time = by('pitfalls/time')
 const storage = by('pitfalls/storage')
@@ -31,8 +30,8 @@ export const GROUP_ROWS: readonly Row[] = [
     id: 'P1',
     pitfall: 'a promise or a vote is told before it is durable',
     shown: [
-      directed('nothing is claimed before'),
-      directed('a leader counts its own vote only'),
+      agreement('acceptor', 'nothing is claimed before'),
+      agreement('proposer', 'a leader counts its own vote only'),
       paxos('P1'),
       chaos('power-cut'),
     ],
@@ -40,32 +39,39 @@ export const GROUP_ROWS: readonly Row[] = [
   {
     id: 'P2',
     pitfall: 'an answer to an older ballot is counted for a newer one',
-    shown: [directed('a promise for an older ballot'), paxos('P2')],
+    shown: [agreement('election', 'a promise for an older ballot'), paxos('P2')],
   },
   {
     id: 'P3',
     pitfall: 'an accept does not raise the promise',
-    shown: [directed('an accept raises the promise'), paxos('P3')],
+    shown: [agreement('acceptor', 'an accept raises the promise'), paxos('P3')],
   },
   {
     id: 'P4',
     pitfall: 'a ballot is used again after a restart',
-    shown: [directed('a prepare leaves only'), paxos('P4: the end'), paxos('P4: ballots')],
+    shown: [
+      agreement('election', 'a prepare leaves only'),
+      paxos('P4: the end'),
+      paxos('P4: ballots'),
+    ],
   },
   {
     id: 'P5',
     pitfall: 'a doubled vote is counted twice',
-    shown: [directed('a doubled accepted counts once'), paxos('P5')],
+    shown: [agreement('proposer', 'a doubled accepted counts once'), paxos('P5')],
   },
   {
     id: 'P6',
     pitfall: 'of accepted values not the one of the highest ballot is proposed again',
-    shown: [directed('of two accepted values'), found('of open values in one slot')],
+    shown: [
+      agreement('election', 'of two accepted values'),
+      agreement('election', 'of open values in one slot'),
+    ],
   },
   {
     id: 'P7',
     pitfall: 'a noop over a value, or applying past a gap',
-    shown: [directed('a hole is filled'), paxos('P7')],
+    shown: [agreement('election', 'a hole is filled'), paxos('P7')],
   },
   {
     id: 'P8',
@@ -75,7 +81,10 @@ export const GROUP_ROWS: readonly Row[] = [
   {
     id: 'P9',
     pitfall: 'a slot is forgotten that a peer needs, or none because a peer is dead',
-    shown: [directed('a replica far behind takes a snapshot'), storage('S11: a lost chunk')],
+    shown: [
+      agreement('snapshot', 'a replica far behind takes a snapshot'),
+      storage('S11: a lost chunk'),
+    ],
   },
   { id: 'P10', pitfall: 'proposers outbid each other for ever', shown: [network('P10')] },
   {
@@ -113,10 +122,10 @@ export const GROUP_ROWS: readonly Row[] = [
     id: 'T1',
     pitfall: 'a deposed leader answers reads',
     shown: [
-      directed('a deposed leader answers no read'),
+      agreement('reads', 'a deposed leader answers no read'),
       time('T1: a deposed leader'),
       time('T1: a new leader'),
-      found('a read waits for a confirmation'),
+      agreement('reads', 'a read waits for a confirmation'),
     ],
   },
   {
@@ -135,7 +144,7 @@ export const GROUP_ROWS: readonly Row[] = [
     id: 'T6',
     pitfall: 'a lease counts from its answer',
     shown: [
-      directed('the vote kept for a lease'),
+      agreement('acceptor', 'the vote kept for a lease'),
       time('T6: a lease counts'),
       time('T6: a vote'),
       time('T6: the late word'),
@@ -206,7 +215,7 @@ export const GROUP_ROWS: readonly Row[] = [
       storage('S9: the applied slot'),
       storage('S9: a store'),
       walCrash('whatever is trimmed'),
-      found('a value that lost, under a snapshot'),
+      agreement('recovery', 'a value that lost, under a snapshot'),
       storeCrash('kill -9 at any moment'),
     ],
   },
@@ -253,7 +262,7 @@ export const GROUP_ROWS: readonly Row[] = [
     id: 'C1',
     pitfall: 'an emptied disk votes under its old name',
     shown: [
-      directed('a replica with an emptied disk'),
+      agreement('acceptor', 'a replica with an emptied disk'),
       paxos('C1: a vote'),
       paxos('C1: a replica'),
       paxos('C1: a group'),

@@ -375,3 +375,12 @@ export function passLosing(
     }
   }
 }
+
+/** Replica 0 leads, and nothing is under way. */
+export function ledGroup(count = 3): DirectedGroup {
+  const group = new DirectedGroup(count)
+  group.campaign(0)
+  group.settle()
+  if (group.status(0).role !== 'leader') throw new Error('replica 0 was not elected')
+  return group
+}

@@ -23,9 +23,6 @@ export type LmdbFile = {
 
 export type Tree = Database<Buffer, ByteString>
 
-/** Sees one state of the file until `done` is called. */
-export type ReadTransaction = ReturnType<RootDatabase['useReadTransaction']>
-
 export type RunOptions = {
   /** Every round is written as a run; otherwise where that costs less. */
   readonly isAlways: boolean
