@@ -65,7 +65,7 @@ export async function* watchKeys(
   let after = options.after ?? null
   let tries = 0
   for (let turn = 0; !signal.aborted && !connections.isClosed; turn++) {
-    const bases = await nodes({}).catch(() => [])
+    const bases = await nodes({ signal }).catch(noneUnlessRefused)
     const base = bases[turn % Math.max(1, bases.length)] ?? ''
     const query = queryOf({ prefix, key, after: after ?? '' })
     const request = { method: 'GET', path: `/v1/watch?${query}`, headers } as const
@@ -87,6 +87,12 @@ export async function* watchKeys(
     tries += 1
     await sleep(backoffMs(tries, BACKOFF_MS_MAX), null, { signal }).catch(() => null)
   }
+}
+
+/** Shardmasters that are silent may answer later; those that refuse the token will not. */
+function noneUnlessRefused(error: unknown): readonly string[] {
+  if (error instanceof ShardglassError && REFUSED.has(error.status ?? 0)) throw error
+  return []
 }
 
 function refuse({ status, body }: Refusal): void {

@@ -5,7 +5,7 @@ import * as assert from 'uvu/assert'
 import { Transaction } from '../../server/client/atomic.ts'
 import { Clerk } from '../../server/client/clerk.ts'
 import { until } from '../support/cluster.ts'
-import { configOf, type ScriptedNode, scriptedNode } from './scripted-node.ts'
+import { configOf, refusal, type ScriptedNode, scriptedNode } from './scripted-node.ts'
 
 const test = suite('many keys by the Clerk')
 const COUNTED = { status: 200, body: '{"count":7,"next":null}' }
@@ -76,6 +76,11 @@ test('a watch finds the next group when all nodes that it knows are gone', async
     configOf(num, [num, num], { [num]: [num === 1 ? gone : next] }),
   )
   assert.ok(await isEverCurrent(clerkOf({ shardmasters: [master] })))
+})
+
+test('a watch whose token the shardmasters refuse says so', async () => {
+  const clerk = clerkOf({ shardmasters: [await urlOf(() => refusal(401, 'unauthorized'))] })
+  assert.is(await isEverCurrent(clerk).catch(error => error.code), 'unauthorized')
 })
 
 const WRITTEN = { status: 204, headers: { etag: '"1"' } }
