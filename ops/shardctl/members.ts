@@ -2,14 +2,13 @@
 // survives; and that one comes, goes or has moved.
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type ConfigView, ShardglassError } from '../../server/client/clerk.ts'
+import { placesOf, ShardglassError } from '../../server/client/clerk.ts'
 import { parseBaseUrl } from '../../server/shardmaster/base-url.ts'
 import { membersOf, type NodeView, nodeViews, votersOf } from '../cluster-view.ts'
 import { type ChangeFlags, change } from './config.ts'
 import { learnerLines, memberTable } from './member-table.ts'
 import { CODE, microsOf, type Session, say, show, UsageError } from './session.ts'
 
-type Groups = ConfigView['groups']
 type Place = { readonly gid: string; readonly replica: number }
 
 const POLL_MS = 250
@@ -145,12 +144,12 @@ async function regroup(
 async function groupNow(session: Session, gid: string) {
   if (!/^\d{1,10}$/.test(gid))
     throw new UsageError('a group is named by its number; 0: the shardmasters')
-  const { num } = await session.shardmasters.query()
-  const groups: Groups = await session.shardmasters.members()
+  const config = await session.shardmasters.query()
   const name = String(Number(gid))
-  const servers = groups[name]
+  // Of the configuration that the change will name: one shardmaster's own word may be older, and would undo a change.
+  const servers = placesOf(config, Number(gid)) ?? (await session.shardmasters.members())[name]
   if (servers === undefined) throw new UsageError(`there is no group ${name}`)
-  return { num, servers, gid: name }
+  return { num: config.num, servers, gid: name }
 }
 
 type Ending = {

@@ -67,4 +67,11 @@ test('a new replica does not get the id of one that is to go and votes yet', asy
   }
 })
 
+test('a shardmaster that lags does not have the last change undone', async () => {
+  const { servers, session } = clusterWith([], [1, 2, 3].map(url))
+  session.shardmasters.members = async () => ({ 1: [url(1), url(2)] })
+  assert.is(await add(session, '1', url(9), {}), 0)
+  assert.equal(servers, [1, 2, 3, 9].map(url))
+})
+
 test.run()
