@@ -73,6 +73,8 @@ async function growAndShrink(arena: Arena): Promise<void> {
     await arena.kill(member)
     cluster.forget(member)
   }
+  // With the last leader still starting, the next kill would leave no majority, and time a start in place of an election.
+  await voting(arena, cluster.group(gid))
 }
 
 /** One that the shardmasters know: nobody can join another one. */
