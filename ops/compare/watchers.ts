@@ -1,5 +1,5 @@
 // Those who watch beside a load, from this process: a crowd, which costs the writers something, and one whose delay is
-// measured. All are at the leader, where they cost most.
+// measured. All are at the leader; test/support/run-watchers.ts spreads them over its group.
 
 import { once } from 'node:events'
 import { type IncomingMessage, request } from 'node:http'

@@ -21,6 +21,7 @@ const DUMP_CHARS_MAX = 256 * 1024 * 1024
 const ROWS_ABOVE = 10
 /** A row with the longest key and value in base64 has fewer. */
 const PEEK_CHARS = 2 * 1024 * 1024
+const PADDED = 'spaces stand beside its separators: they are kept as parts of keys and values'
 const SEPARATORS = [',', ';', '\t', '|']
 
 /** Some pairs at a time, to be read before the next are asked for: to wait for each costs more than to read it. */
@@ -46,7 +47,7 @@ export async function* pairsIn(
   if (start.startsWith('[') || DUMP.test(start)) {
     yield dumped(await wholeOf(all), onNote)
   } else if (start.startsWith('{')) yield* ofLines(all, onNote)
-  else yield* ofTable(columnsIn(head, isOver), all)
+  else yield* ofTable(columnsIn(head, isOver, onNote), all)
 }
 
 /** Throws a UsageError where the bytes are none of that encoding. */
@@ -158,7 +159,7 @@ async function* ofTable(columns: Columns, text: AsyncIterable<string>): AsyncGen
 }
 
 /** By the names of its columns, in whatever order; without names there are to be two of them. */
-function columnsIn(head: string, isWhole: boolean): Columns {
+function columnsIn(head: string, isWhole: boolean, onNote: (text: string) => void): Columns {
   for (const separator of SEPARATORS) {
     const rows = rowsAbove(head, isWhole, separator)
     for (const [above, row] of rows.entries()) {
@@ -166,6 +167,7 @@ function columnsIn(head: string, isWhole: boolean): Columns {
       const value = names.findIndex(name => name === 'value' || name === 'base64')
       const key = names.indexOf('key')
       if (key >= 0 && value >= 0) {
+        if (row.some(name => name !== name.trim())) onNote(PADDED)
         const isBase64 = names[value] === 'base64'
         return { separator, key, value, isBase64, above: above + 1, width: row.length }
       }

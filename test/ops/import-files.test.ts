@@ -163,6 +163,12 @@ test('what a dump has and its keys will lack is said', async () => {
   assert.is(await notesOn('[{"key":"a","flags":0,"value":""}]'), '')
 })
 
+test('spaces beside separators stay in the values, which is said', async () => {
+  assert.equal(await read('key, value\na, 1\n'), ['a= 1'])
+  assert.match(await notesOn('key, value\na, 1\n'), 'they are kept')
+  assert.is(await notesOn('key,value\na, 1\n'), '')
+})
+
 /** Of a large file, in these pieces. */
 async function lateRefusal(...pieces: (string | Buffer)[]): Promise<string> {
   try {
