@@ -104,7 +104,7 @@ for (const [name, flags] of [
 
 test('the library imports nothing but what Node, Bun and Deno have', () => {
   const imports = readFileSync(LIBRARY, 'utf8').matchAll(
-    /(?:\bfrom|\bimport|\bimport\() *['"]([^'"]+)['"]/g,
+    /(?<!['"])(?:\bfrom|\bimport|\bimport\() *['"]([^'"]+)['"]/g,
   )
   const names = Array.from(imports, ([, name = '']) => name)
   assert.ok(names.includes('node:http'))
