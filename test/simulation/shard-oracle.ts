@@ -26,6 +26,8 @@ type Seen = {
   readonly shard: number
 }
 
+const ATOMIC_STEPS = new Set<Event['type']>(['atomicHeld', 'atomicDecided', 'atomicFinished'])
+
 export class ShardOracle {
   /** shard → gid of the group that serves it. */
   readonly serving = new Map<number, number>()
@@ -115,6 +117,8 @@ export class ShardOracle {
       this.note({ type: 'installed', config: event.config, shard: event.shard }, event.slot)
       if (!event.isFirst) this.world.count('handoff: installed with data', event.keys > 0 ? 1 : 0)
     }
+    // It may have changed a shard that an earlier command of the same slot has installed.
+    if (ATOMIC_STEPS.has(event.type)) this.seen = this.seen.filter(({ type }) => type === 'frozen')
     if (event.type === 'atomicDecided') this.checkOutcome(event, event.outcome === 'done')
     if (event.type === 'atomicFinished') this.checkOutcome(event, event.isDone)
     if (event.type === 'shardCompared') {

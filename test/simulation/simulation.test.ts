@@ -30,6 +30,11 @@ const FOUND: readonly { readonly shape: RunShape; readonly seed: number; readonl
     },
     {
       shape: CLUSTER,
+      seed: 61_831,
+      why: 'a shard was compared after an atomic change in the slot that had installed it',
+    },
+    {
+      shape: CLUSTER,
       seed: 294,
       why: 'two replicas asked each other for a slot that neither had, without a pause',
     },
