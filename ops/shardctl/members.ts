@@ -31,8 +31,8 @@ export async function add(
   flags: ChangeFlags,
 ): Promise<number> {
   let replica = 0
-  const { code, gid } = await regroup(session, group, flags, (servers, freeId) => {
-    replica = freeId
+  const { code, gid } = await regroup(session, group, flags, async servers => {
+    replica = await freeIdIn(servers, session.token)
     return withReplica(servers, replica, url)
   })
   const isOver = (views: readonly NodeView[]) => votersOf(gid, views)?.includes(replica) === true
@@ -64,7 +64,7 @@ export async function replace(
 ): Promise<number> {
   const { gid, replica } = placeOf(place)
   let successor = 0
-  const { code } = await regroup(session, gid, flags, (servers, freeId) => {
+  const { code } = await regroup(session, gid, flags, async servers => {
     if (!servers[replica]) throw new UsageError(`there is no replica ${place}`)
     if (parseBaseUrl(url)?.identity === parseBaseUrl(servers[replica])?.identity) {
       throw new UsageError(`${place} is at that address: start it there with an empty directory`)
@@ -72,7 +72,7 @@ export async function replace(
     if (servers.filter(Boolean).length === 1) {
       throw new UsageError(`${place} is the only one: add the new replica first, then remove it`)
     }
-    successor = freeId
+    successor = await freeIdIn(servers, session.token)
     return withReplica(servers, successor, url).with(replica, '')
   })
   const isOver = (views: readonly NodeView[]): boolean => {
@@ -126,12 +126,11 @@ async function regroup(
   session: Session,
   group: string,
   flags: ChangeFlags,
-  edit: (servers: readonly string[], freeId: number) => readonly string[],
+  edit: (servers: readonly string[]) => readonly string[] | Promise<readonly string[]>,
 ): Promise<Regrouped> {
   for (;;) {
     const { num, servers, gid } = await groupNow(session, group)
-    const freeId = await freeIdIn(servers, session.token)
-    const wanted = { op: 'address', gid: Number(gid), servers: edit(servers, freeId) } as const
+    const wanted = { op: 'address', gid: Number(gid), servers: await edit(servers) } as const
     try {
       return { gid, code: await change(session, wanted, { ifConfig: String(num), ...flags }) }
     } catch (error) {

@@ -16,7 +16,7 @@ import type { Clerk, Entry } from './clerk.ts'
 import { type Connections, failure } from './connections.ts'
 import { type Numbering, type Numbers, sessionHeaders } from './numbering.ts'
 import { keyBytes, type Operation } from './operation.ts'
-import { errorOf, readProblem, ShardglassError } from './problem.ts'
+import { errorOf, noGroup, readProblem, ShardglassError } from './problem.ts'
 import { type Attempt, backoffMs, type CallOptions, CallTime, untilDone } from './retry.ts'
 import type { Router, Target } from './router.ts'
 
@@ -98,9 +98,7 @@ class Change {
     const target = router.home(this.keys)
     if (target === null) {
       await router.refresh()
-      const detail = 'no group serves these keys'
-      const error = new ShardglassError({ code: 'no-group', detail, outcome: 'not_applied' })
-      return { type: 'again', error }
+      return { type: 'again', error: noGroup('no group serves these keys') }
     }
     const timeoutMs = Math.min(ATTEMPT_MS_MAX, leftMs)
     const headers = {

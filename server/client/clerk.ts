@@ -30,7 +30,7 @@ import { type Lock, type LockOptions, takeLock } from './lock.ts'
 import { NodeQueue } from './node-queue.ts'
 import { Numbering } from './numbering.ts'
 import { isResult, type Operation, type Result, type WriteCondition } from './operation.ts'
-import { errorOf, notUnderstood, ShardglassError } from './problem.ts'
+import { errorOf, noGroup, notUnderstood, ShardglassError } from './problem.ts'
 import { type Attempt, type CallOptions, untilDone } from './retry.ts'
 import { Router, type Target } from './router.ts'
 import { ShardmasterClient } from './shardmaster-client.ts'
@@ -88,17 +88,13 @@ const CLERK_OPTIONS = new Map([
 ])
 const RETRIED = new Set([408, 421, 429, 500, 502, 503, 504])
 
-const NO_GROUP = new ShardglassError({
-  code: 'no-group',
-  detail: "no group owns the key's shard",
-  outcome: 'not_applied',
-})
+const NO_GROUP = noGroup("no group owns the key's shard")
 
 export class Clerk {
   private readonly options: Omit<ClerkOptions, 'shardmasters' | 'endpoints' | 'refreshMs'>
   private readonly connections = new Connections({ perNode: 8 })
   /** Lists and atomic changes share no requests, and may wait for seconds: calls on one key do not wait behind them. */
-  private readonly ownConnections = new Connections({ perNode: 64 })
+  private readonly unbatched = new Connections({ perNode: 64 })
   private readonly numbering = new Numbering()
   private readonly shardmasters: ShardmasterClient | null
   private readonly router: Router
@@ -276,7 +272,7 @@ export class Clerk {
   }
 
   private sources(): ListSources {
-    const { ownConnections: connections, router } = this
+    const { unbatched: connections, router } = this
     const { timeoutMs = REQUEST_TIMEOUT_MS, token, traceParent } = this.options
     const trace = traceParent === undefined ? {} : { traceparent: traceParent }
     const headers = { authorization: `Bearer ${token}`, ...trace }
@@ -293,8 +289,8 @@ export class Clerk {
   /** Calls under way fail. */
   async close(): Promise<void> {
     this.endRefresh()
-    const { connections, ownConnections, shardmasters } = this
-    await Promise.all([connections.close(), ownConnections.close(), shardmasters?.close()])
+    const { connections, unbatched, shardmasters } = this
+    await Promise.all([connections.close(), unbatched.close(), shardmasters?.close()])
   }
 
   /**

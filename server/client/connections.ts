@@ -47,7 +47,7 @@ export type Answer =
     }
 
 /** The answer in the place of a stream. */
-export type Refusal = { readonly status: number; readonly body: string }
+export type StreamRefusal = { readonly status: number; readonly body: string }
 
 export type ExchangeLimits = {
   /** For all of it. */
@@ -104,7 +104,7 @@ export class Connections {
     base: string,
     request: Omit<Exchange, 'body'>,
     limits: { readonly silenceMs: number; readonly signal: AbortSignal },
-  ): Promise<AsyncIterable<string> | Refusal> {
+  ): Promise<AsyncIterable<string> | StreamRefusal> {
     const { silenceMs, signal } = limits
     if (this.isClosed) throw closed()
     const sent = this.streamLine(base).request(request)

@@ -4,7 +4,7 @@
 import { isRecord } from '../base/json.ts'
 import { CALL_OPTIONS, checkOptions, isCount, isText } from './arguments.ts'
 import { type Answer, type Connections, failure } from './connections.ts'
-import { errorOf, notUnderstood, readProblem, ShardglassError } from './problem.ts'
+import { errorOf, noGroup, notUnderstood, readProblem } from './problem.ts'
 import { type Attempt, type CallOptions, CallTime, untilDone } from './retry.ts'
 
 export type ListOptions = CallOptions & {
@@ -47,11 +47,7 @@ const PAGE_KEYS = 1_000
 const PATIENCE_MS = 2_000
 const PATIENCE_MS_MAX = 30_000
 const RETRIED = new Set([408, 429, 500, 502, 503, 504])
-const NO_GROUP = new ShardglassError({
-  code: 'no-group',
-  detail: 'no group has joined',
-  outcome: 'not_applied',
-})
+const NO_GROUP = noGroup('no group has joined')
 const isFlag = (value: unknown) => (typeof value === 'boolean' ? null : 'true or false')
 const LIST_OPTIONS = new Map([
   ...CALL_OPTIONS,

@@ -51,7 +51,7 @@ export async function takeLock(keys: Keys, name: string, options: LockOptions): 
   signal?.addEventListener('abort', giveUp)
   try {
     if (signal?.aborted === true) throw unheld(true)
-    const lock = await holdOnce(keys, name, { value, ttlMs, endsAt, signal }, waiting.signal)
+    const lock = await acquire(keys, name, { value, ttlMs, endsAt, signal }, waiting.signal)
     if (lock === null) throw unheld(signal?.aborted ?? false)
     return lock
   } finally {
@@ -69,7 +69,7 @@ type Claim = {
 }
 
 /** Null: others held it until `waiting` was aborted. There is one attempt however short the wait. */
-async function holdOnce(
+async function acquire(
   keys: Keys,
   name: string,
   claim: Claim,

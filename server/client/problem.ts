@@ -91,6 +91,11 @@ export function errorOf(problem: Problem, status: number, isWrite: boolean): Sha
   return new ShardglassError({ code: problem.code, detail: problem.detail, outcome, status })
 }
 
+/** Nobody could be asked. */
+export function noGroup(detail: string): ShardglassError {
+  return new ShardglassError({ code: 'no-group', detail, outcome: 'not_applied' })
+}
+
 /** An answer that does not tell what was done. */
 export function notUnderstood(
   base: string,

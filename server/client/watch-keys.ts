@@ -4,7 +4,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isRecord } from '../base/json.ts'
 import { ArgumentError, checkOptions, isSignal, isText } from './arguments.ts'
-import type { Refusal } from './connections.ts'
+import type { StreamRefusal } from './connections.ts'
 import { eventsIn, type ServerEvent } from './events.ts'
 import { decodeKey, type ListSources, queryOf } from './list.ts'
 import { keyBytes } from './operation.ts'
@@ -95,7 +95,7 @@ function noneUnlessRefused(error: unknown): readonly string[] {
   return []
 }
 
-function refuse({ status, body }: Refusal): void {
+function refuse({ status, body }: StreamRefusal): void {
   if (REFUSED.has(status)) throw errorOf(readProblem(status, body), status, false)
 }
 

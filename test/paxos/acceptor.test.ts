@@ -71,9 +71,7 @@ test('the vote kept for a lease is not given to another candidate (T6)', () => {
 })
 
 test('an accept that comes again is answered at once, though it writes nothing new', () => {
-  const group = new DirectedGroup(3)
-  group.campaign(0)
-  group.settle()
+  const group = ledGroup()
   group.request(0, 'x')
   const [accept] = group.drop(item => item.to === 1 && ofType('accept')(item))
   assert.ok(accept)

@@ -69,9 +69,7 @@ test('a leader that is told of its own open slot as decided goes on with the nex
 })
 
 test('a leader that is told of a decision not its own steps down, and proposes nothing there', () => {
-  const group = new DirectedGroup(3)
-  group.campaign(0)
-  group.settle()
+  const group = ledGroup()
   const slot = group.status(0).slots.decided + 1
   const [value] = group.life(1).records.flatMap(one => (one.type === 'accept' ? [one.value] : []))
   assert.ok(value)

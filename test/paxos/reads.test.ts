@@ -3,7 +3,7 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { DirectedGroup, ledGroup, ofType } from '../support/directed-group.ts'
+import { ledGroup, ofType } from '../support/directed-group.ts'
 
 const test = suite('reads')
 
@@ -23,9 +23,7 @@ test('a deposed leader answers no read (T1)', () => {
 })
 
 test('a read waits for a confirmation that left after it came', () => {
-  const group = new DirectedGroup(3)
-  group.campaign(0)
-  group.settle()
+  const group = ledGroup()
   const first = group.request(0, 'read')
   assert.is(group.replies.get(first), undefined)
   const second = group.request(0, 'read')
@@ -39,9 +37,7 @@ test('a read waits for a confirmation that left after it came', () => {
 })
 
 test('a read is done while others are asked to confirm it, and answered when they have', () => {
-  const group = new DirectedGroup(3)
-  group.campaign(0)
-  group.settle()
+  const group = ledGroup()
   group.request(0, 'a')
   group.settle()
   const id = group.request(0, 'read')

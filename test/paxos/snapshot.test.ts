@@ -7,7 +7,8 @@ import { DirectedGroup, ofType } from '../support/directed-group.ts'
 
 const test = suite('snapshot')
 
-test('a replica far behind takes a snapshot and continues with the log (P9, S10)', () => {
+/** Replica 2 has missed more than the others' logs keep. */
+function farBehind(): DirectedGroup {
   const group = new DirectedGroup(3, { retainedSlots: 10, retainedBytes: 1000 })
   group.campaign(0)
   group.settle()
@@ -15,6 +16,11 @@ test('a replica far behind takes a snapshot and continues with the log (P9, S10)
     group.request(0, 'x')
     group.settle([0, 1])
   }
+  return group
+}
+
+test('a replica far behind takes a snapshot and continues with the log (P9, S10)', () => {
+  const group = farBehind()
   assert.ok(group.status(0).log.entries <= 12, 'a dead replica holds up no trimming')
   group.pass(21_000)
   const { slots } = group.status(2)
@@ -22,13 +28,7 @@ test('a replica far behind takes a snapshot and continues with the log (P9, S10)
 })
 
 test('a snapshot whose source falls silent is asked for elsewhere within three seconds', () => {
-  const group = new DirectedGroup(3, { retainedSlots: 10, retainedBytes: 1000 })
-  group.campaign(0)
-  group.settle()
-  for (let count = 0; count < 50; count++) {
-    group.request(0, 'x')
-    group.settle([0, 1])
-  }
+  const group = farBehind()
   const { decided } = group.status(0).slots
   const from = { gid: 1, replica: 0, incarnation: 'a0' }
   const ballot = { round: 1, replica: 0, incarnation: 'a0' }
@@ -51,13 +51,7 @@ test('a snapshot whose source falls silent is asked for elsewhere within three s
 })
 
 test('a snapshot leaves its mark in the log', () => {
-  const group = new DirectedGroup(3, { retainedSlots: 10, retainedBytes: 1000 })
-  group.campaign(0)
-  group.settle()
-  for (let count = 0; count < 50; count++) {
-    group.request(0, 'x')
-    group.settle([0, 1])
-  }
+  const group = farBehind()
   group.pass(21_000)
   assert.ok(group.life(2).records.some(record => record.type === 'installed'))
 })
