@@ -2,7 +2,7 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { Transaction } from '../../server/client/atomic.ts'
+import { Transaction, transact } from '../../server/client/atomic.ts'
 import { Clerk } from '../../server/client/clerk.ts'
 import { until } from '../support/cluster.ts'
 import { configOf, refusal, type ScriptedNode, scriptedNode } from './scripted-node.ts'
@@ -81,6 +81,19 @@ test('a watch finds the next group when all nodes that it knows are gone', async
 test('a watch whose token the shardmasters refuse says so', async () => {
   const clerk = clerkOf({ shardmasters: [await urlOf(() => refusal(401, 'unauthorized'))] })
   assert.is(await isEverCurrent(clerk).catch(error => error.code), 'unauthorized')
+})
+
+test('a transaction that only reads is checked from two keys on', async () => {
+  const checked: number[] = []
+  const get = async () => null
+  const atomic = async (checks: readonly unknown[]) => {
+    checked.push(checks.length)
+    return { isDone: true } as const
+  }
+  for (const keys of [['a'], ['a', 'b']]) {
+    await transact({ get, atomic }, all => Promise.all(keys.map(key => all.get(key))), {}, 1_000)
+  }
+  assert.equal(checked, [2])
 })
 
 const WRITTEN = { status: 204, headers: { etag: '"1"' } }

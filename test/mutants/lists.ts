@@ -150,4 +150,20 @@ export const LIST_MUTANTS: readonly Mutant[] = [
     replace: 'null',
     by: { file: 'test/http/routes/kv-atomic.test.ts', test: 'a reader may check' },
   },
+  {
+    name: 'two-reads-are-not-checked',
+    row: 'http',
+    file: 'server/client/atomic.ts',
+    find: 'checks.length <= 1 &&',
+    replace: 'checks.length <= 2 &&',
+    by: { file: 'test/client/many-keys.test.ts', test: 'a transaction that only reads' },
+  },
+  {
+    name: 'lists-as-lines-without-bound',
+    row: 'http',
+    file: 'server/http/routes/kv-list.ts',
+    find: 'streams.open >= LIST_STREAMS_MAX',
+    replace: 'streams.open < 0',
+    by: { file: LISTS, test: 'one list more than' },
+  },
 ]

@@ -2,6 +2,7 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { LIST_STREAMS_MAX } from '../../../server/http/gate/bounds.ts'
 import type { ShardkvRequest } from '../../../server/shardkv/operation.ts'
 import type { ShardkvReply } from '../../../server/shardkv/reply.ts'
 import { KvNode, TOKENS, withServer } from '../../support/kv-node.ts'
@@ -170,6 +171,27 @@ test('lines break off where a later page cannot be read', async () => {
     const answer = await fetch(`http://127.0.0.1:${port}/v1/keys`, { headers })
     assert.is(answer.status, 200)
     assert.is(await answer.text().catch(() => 'broken'), 'broken')
+  })
+})
+
+test('one list more than a node sends at once is refused', async () => {
+  const node = new KvNode({ cluster: () => ({ shards: 1, gids: [1] }) } as never)
+  const entries = [{ key: 'a', version: 1, value: new Uint8Array(0) }]
+  // The second page never comes.
+  node.backend.submit = (request, done) => {
+    if (request.type !== 'list' || request.from !== '') return
+    done({ type: 'listed', shards: [0], givers: [], entries, isWhole: false })
+  }
+  await withServer(node.app, async ({ port }) => {
+    const headers = { ...LINES, authorization: `Bearer ${TOKENS.reader}` }
+    const answers: Response[] = []
+    while (answers.length <= LIST_STREAMS_MAX) {
+      answers.push(await fetch(`http://127.0.0.1:${port}/v1/keys`, { headers }))
+    }
+    assert.equal(
+      answers.map(({ status }) => status),
+      [...Array(LIST_STREAMS_MAX).fill(200), 503],
+    )
   })
 })
 
