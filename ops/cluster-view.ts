@@ -50,6 +50,26 @@ export function membersOf({ status }: NodeView): readonly number[] {
   return members.filter(isRecord).map(({ replica }) => Number(replica))
 }
 
+/** How far a node's log is decided, or its state is on its disk; 0 where it does not say. */
+export function slotOf(view: NodeView | undefined, name: 'decided' | 'durable'): number {
+  const slots = view?.status?.slots
+  return isRecord(slots) ? Number(slots[name]) : 0
+}
+
+/**
+ * Whether a majority of those who vote has the state up to this slot on its disks. Before, one who voted in earlier
+ * slots may be the only one who has them: a vote needs no earlier slot, and a snapshot is used before it is written.
+ */
+export function isKept(gid: string, slot: number, views: readonly NodeView[]): boolean {
+  const voters = votersOf(gid, views) ?? []
+  const keepers = views.filter(view => {
+    const { status } = view
+    const votes = String(status?.gid) === gid && voters.includes(Number(status?.replica))
+    return votes && slotOf(view, 'durable') >= slot
+  })
+  return keepers.length * 2 > voters.length
+}
+
 /** One line per node, in columns. */
 export function statusTable(views: readonly NodeView[]): string {
   const head = [

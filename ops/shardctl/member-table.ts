@@ -2,7 +2,7 @@
 
 import { isRecord } from '../../server/base/json.ts'
 import type { ConfigView } from '../../server/client/clerk.ts'
-import { columns, leaderOf, type NodeView, votersOf } from '../cluster-view.ts'
+import { columns, leaderOf, type NodeView, slotOf, votersOf } from '../cluster-view.ts'
 
 export function memberTable(groups: ConfigView['groups'], views: readonly NodeView[]): string {
   const head = ['GROUP', 'REPLICA', 'ADDRESS', 'STATE']
@@ -41,7 +41,7 @@ function stateOf(view: NodeView | undefined, leader: NodeView | undefined): stri
   if (role !== 'stranger') return STATES[role] ?? `silent (${view?.error ?? 'unknown'})`
   const snapshot = view?.status?.snapshot
   if (isRecord(snapshot)) return `learns, without a vote: ${copied(Number(snapshot.bytes), leader)}`
-  const behind = decidedBy(leader) - decidedBy(view)
+  const behind = slotOf(leader, 'decided') - slotOf(view, 'decided')
   return `learns, without a vote${behind > 0 ? `: ${behind} slots to go` : ''}`
 }
 
@@ -52,11 +52,6 @@ function copied(bytes: number, leader: NodeView | undefined): string {
   const all = shards.filter(isRecord).reduce((sum, shard) => sum + Number(shard.bytes), 0)
   const of = all > bytes ? ` of about ${Math.ceil(all / 1e6)}` : ''
   return `${Math.floor(bytes / 1e6)}${of} MB copied`
-}
-
-function decidedBy(view: NodeView | undefined): number {
-  const slots = view?.status?.slots
-  return isRecord(slots) ? Number(slots.decided) : 0
 }
 
 function survivalOf(gid: string, views: readonly NodeView[]): string {

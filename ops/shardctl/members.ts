@@ -4,7 +4,15 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { placesOf, ShardglassError } from '../../server/client/clerk.ts'
 import { parseBaseUrl } from '../../server/shardmaster/base-url.ts'
-import { membersOf, type NodeView, nodeViews, votersOf } from '../cluster-view.ts'
+import {
+  isKept,
+  leaderOf,
+  membersOf,
+  type NodeView,
+  nodeViews,
+  slotOf,
+  votersOf,
+} from '../cluster-view.ts'
 import { type ChangeFlags, change } from './config.ts'
 import { learnerLines, memberTable } from './member-table.ts'
 import { CODE, microsOf, type Session, say, show, UsageError } from './session.ts'
@@ -50,7 +58,7 @@ export async function remove(session: Session, place: string, flags: ChangeFlags
     }
     return servers.with(replica, '')
   })
-  const isOver = (views: readonly NodeView[]) => votersOf(gid, views)?.includes(replica) === false
+  const isOver = forGood(gid, voters => !voters.includes(replica))
   const todo = `${place} votes until the others go on without it: see shardctl members`
   return (await awaited(session, flags, { todo, isOver, gone: place })) ? code : CODE.unavailable
 }
@@ -75,12 +83,20 @@ export async function replace(
     successor = await freeIdIn(servers, session.token)
     return withReplica(servers, successor, url).with(replica, '')
   })
-  const isOver = (views: readonly NodeView[]): boolean => {
-    const voters = votersOf(gid, views) ?? []
-    return voters.includes(successor) && !voters.includes(replica)
-  }
+  const isOver = forGood(gid, voters => voters.includes(successor) && !voters.includes(replica))
   const todo = `start it with --join: ${gid}/${successor} votes in place of ${place} once it has learned`
   return (await awaited(session, flags, { todo, isOver, gone: place })) ? code : CODE.unavailable
+}
+
+/** Those vote who are to, and they have on their disks all that was decided until then. */
+function forGood(gid: string, areRight: (voters: readonly number[]) => boolean): Ending['isOver'] {
+  let changedAt: number | null = null
+  return views => {
+    const voters = votersOf(gid, views)
+    if (voters === null || !areRight(voters)) return false
+    changedAt ??= slotOf(leaderOf(gid, views), 'decided')
+    return isKept(gid, changedAt, views)
+  }
 }
 
 /**

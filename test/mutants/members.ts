@@ -203,4 +203,12 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     replace: 'at >= now - settings.electionMax',
     by: { file: 'test/paxos/members.test.ts', test: 'died a moment before' },
   },
+  {
+    name: 'removed-before-others-have-its-past',
+    row: 'C1',
+    file: 'ops/cluster-view.ts',
+    find: "slotOf(view, 'durable') >= slot",
+    replace: "slotOf(view, 'decided') >= slot",
+    by: { file: 'test/ops/shardctl-members.test.ts', test: 'is needed until' },
+  },
 ]

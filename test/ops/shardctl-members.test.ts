@@ -2,8 +2,8 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { add } from '../../ops/shardctl/members.ts'
-import type { Session } from '../../ops/shardctl/session.ts'
+import { add, remove } from '../../ops/shardctl/members.ts'
+import { CODE, type Session } from '../../ops/shardctl/session.ts'
 import { ShardglassError } from '../../server/client/clerk.ts'
 import { scriptedNode } from '../client/scripted-node.ts'
 
@@ -13,7 +13,7 @@ const url = (port: number) => `http://127.0.0.1:${port}`
 /** A cluster in which somebody else adds a replica to the group whenever `others` are left. */
 function clusterWith(others: number[], servers = [url(1), url(2)]) {
   let num = 5
-  const config = () => ({ num, shards: [1], groups: { 1: servers }, cause: { op: 'init' }, at: 0 })
+  const config = () => ({ num, shards: [], groups: { 1: servers }, cause: { op: 'init' }, at: 0 })
   const change = async (
     wanted: { readonly servers: readonly string[] },
     { ifConfig }: { readonly ifConfig?: number },
@@ -72,6 +72,31 @@ test('a shardmaster that lags does not have the last change undone', async () =>
   session.shardmasters.members = async () => ({ 1: [url(1), url(2)] })
   assert.is(await add(session, '1', url(9), {}), 0)
   assert.equal(servers, [1, 2, 3, 9].map(url))
+})
+
+test('a removed replica is needed until most of the others have on their disks what it voted for', async () => {
+  const durable = [40, 39]
+  const nodes = await Promise.all(
+    ['leader', 'follower'].map((role, replica) => {
+      return scriptedNode(() => {
+        const slots = { decided: 40, durable: durable[replica] }
+        const members = [{ replica: 0 }, { replica: 1 }]
+        const status = { gid: 1, replica, role, members, slots, machine: { config: 6, shards: [] } }
+        return { status: 200, body: JSON.stringify(status) }
+      })
+    }),
+  )
+  const removed = () => {
+    const { session } = clusterWith([], [...nodes.map(node => node.url), url(9)])
+    return remove(session, '1/2', { wait: true, waitSeconds: '0.2' })
+  }
+  try {
+    assert.is(await removed(), CODE.unavailable)
+    durable[1] = 40
+    assert.is(await removed(), CODE.ok)
+  } finally {
+    await Promise.all(nodes.map(node => node.close()))
+  }
 })
 
 test.run()

@@ -1,15 +1,18 @@
 // A run of very many seeds in pieces: what it came to so far is kept in a file, and the next piece
-// goes on with the seed after the last. A piece adds to the file only when it is whole.
+// goes on with the seed after the last. A piece adds to the file only when it is whole. It begins with the seeds
+// that failed: those that hold now are listed as mended, with the commit at which they did.
 
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { runSeeds } from './jobs.ts'
-import type { RunShape } from './options.ts'
-import { addResult, noTotals, type Totals } from './totals.ts'
+import { drawOptions, type RunShape } from './options.ts'
+import { runSeed } from './run-seed.ts'
+import { addResult, type Failure, noTotals, type Totals } from './totals.ts'
 
 export type LongRun = {
   readonly shape: RunShape
   nextSeed: number
   totals: Totals
+  mended?: (Failure & { readonly commit: string })[]
   /** Where each piece was made: commit, first seed, how many. */
   readonly pieces: { readonly commit: string; readonly first: number; seeds: number }[]
 }
@@ -29,6 +32,7 @@ export async function runPiece(options: PieceOptions): Promise<LongRun> {
   if (JSON.stringify(run.shape) !== JSON.stringify(shape)) {
     throw new Error(`${file} is of another shape: ${JSON.stringify(run.shape)}`)
   }
+  tryFailures(run, commit)
   const first = run.nextSeed
   await runSeeds({ first, count: seeds }, { shape, jobs }, result => {
     addResult(run.totals, result)
@@ -40,6 +44,16 @@ export async function runPiece(options: PieceOptions): Promise<LongRun> {
   else run.pieces.push({ commit, first, seeds })
   writeFileSync(file, `${JSON.stringify(sorted(run), null, 2)}\n`)
   return run
+}
+
+function tryFailures(run: LongRun, commit: string): void {
+  const { totals, shape } = run
+  const held = totals.failures.filter(({ seed }) => {
+    return runSeed(drawOptions(seed, shape)).violation === null
+  })
+  totals.failures = totals.failures.filter(failure => !held.includes(failure))
+  totals.failed -= held.length
+  run.mended = [...(run.mended ?? []), ...held.map(failure => ({ ...failure, commit }))]
 }
 
 /** null: nothing was run yet. */

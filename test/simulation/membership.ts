@@ -74,7 +74,16 @@ export class Membership {
     const whole = this.cluster
       .group(gid)
       .filter(other => other !== node && !atlas.isDestroyed(other))
-    return lives.filter(life => whole.some(one => lifeOf(one) === life)).length * 2 > lives.length
+    const voters = whole.filter(one => lives.includes(lifeOf(one)))
+    const keepers = lives.includes(lifeOf(node)) ? voters : voters.filter(one => this.hasPast(one))
+    return keepers.length * 2 > lives.length
+  }
+
+  /** It has all that earlier members decided, also on its disk: `shardctl members remove --wait` waits for that. */
+  private hasPast(node: AnyNode): boolean {
+    const { from } = this.cluster.oracle.voters(node.address.gid)
+    const known = node.status()?.slots.decided ?? from
+    return from <= 1 || Math.min(known, node.rebuild().decided) + 1 >= from
   }
 
   private lives(gid: number): readonly string[] {

@@ -27,9 +27,14 @@ export class Voters {
     return this.electorates.at(-1)?.lives ?? []
   }
 
+  /** The first slot of the newest. */
+  get from(): number {
+    return (this.electorates.at(-1) ?? NOBODY).from
+  }
+
   /** The newest hold, and no others are on their way. */
   get isCalm(): boolean {
-    return this.open.size === 0 && this.chosen + 1 >= (this.electorates.at(-1) ?? NOBODY).from
+    return this.open.size === 0 && this.chosen + 1 >= this.from
   }
 
   onProposed(slot: number, value: Uint8Array): void {
