@@ -14,8 +14,6 @@ export type NodeAnswer =
 /** A bound on what piles up where more is asked for than a cluster can do. */
 const HELD_MS_MAX = 60_000
 
-function unasked(): void {}
-
 export type CallTerms = {
   readonly timeoutMs: number
   readonly signal?: AbortSignal | undefined
@@ -36,17 +34,19 @@ export class Call extends CallTime {
   /** The request that it left with; null while it waits for one. */
   request: { readonly isSent: boolean } | null = null
   /** Takes what its attempt ends with. */
-  answer: (answer: NodeAnswer) => void = unasked
+  private onAnswer: ((answer: NodeAnswer) => void) | null = null
   private readonly isPatient: boolean
   private queue: { readonly servedAt: number } | null = null
   private queuedAt = 0
   private heldMs = 0
 
   constructor(operation: Operation, terms: CallTerms) {
+    // First: a bad key must leave no deadline behind.
+    const key = keyBytes(operation.key)
     super(terms.timeoutMs, terms.signal)
     this.isPatient = terms.isPatient
     this.operation = operation
-    this.key = keyBytes(operation.key)
+    this.key = key
   }
 
   get isRead(): boolean {
@@ -70,8 +70,24 @@ export class Call extends CallTime {
     this.request = request
   }
 
+  /** An attempt begins. `onAnswer` is called once, at the latest when the call's time is over. */
+  expect(onAnswer: (answer: NodeAnswer) => void): void {
+    this.onAnswer = onAnswer
+  }
+
+  answer(answer: NodeAnswer): void {
+    const { onAnswer } = this
+    this.onAnswer = null
+    onAnswer?.(answer)
+  }
+
+  protected override finish(end: 'timeout' | 'aborted'): void {
+    super.finish(end)
+    if (this.onAnswer) this.answer(this.unanswered())
+  }
+
   /** Its time was over before there was an answer. */
-  unanswered(): NodeAnswer {
+  private unanswered(): NodeAnswer {
     const reason = this.end ?? 'timeout'
     const cause = new Error(reason === 'aborted' ? 'aborted by the caller' : 'no answer in time')
     return { type: 'failed', isDefinite: this.request?.isSent !== true, reason, cause }

@@ -21,18 +21,17 @@ import {
   type Transaction,
   transact,
 } from './atomic.ts'
-import { Call } from './call.ts'
+import { Attempts } from './attempts.ts'
 import type { ConfigView } from './config-decode.ts'
-import { Connections, failure } from './connections.ts'
+import { Connections } from './connections.ts'
 import { type Entry, entryOf, versionOf, wasThere, writtenOf } from './given.ts'
 import { countKeys, type ListedKey, type ListOptions, type ListSources, listKeys } from './list.ts'
 import { type Lock, type LockOptions, takeLock } from './lock.ts'
-import { NodeQueue } from './node-queue.ts'
 import { Numbering } from './numbering.ts'
-import { isResult, type Operation, type Result, type WriteCondition } from './operation.ts'
-import { errorOf, noGroup, notUnderstood, ShardglassError } from './problem.ts'
-import { type Attempt, type CallOptions, untilDone } from './retry.ts'
-import { Router, type Target } from './router.ts'
+import type { Operation, Result, WriteCondition } from './operation.ts'
+import { ShardglassError } from './problem.ts'
+import type { CallOptions } from './retry.ts'
+import { Router } from './router.ts'
 import { ShardmasterClient } from './shardmaster-client.ts'
 import { type KeyEvent, type KeyWatchOptions, watchKeys } from './watch-keys.ts'
 
@@ -76,19 +75,12 @@ export type ReadOptions = CallOptions & { readonly consistency?: 'linearizable' 
 
 export type BatchResult = Result | { readonly type: 'failed'; readonly error: ShardglassError }
 
-/** Longer than a healthy answer by far, shorter than a user's patience with a dead leader. */
-const ATTEMPT_TIMEOUT_MS = 2_000
-/** The longest that a node takes as a request's deadline. */
-const NODE_TIMEOUT_MS_MAX = 60_000
 const REFRESH_MS = 60_000
 const CLERK_OPTIONS = new Map([
   ...CLIENT_OPTIONS,
   ['endpoints', isUrls],
   ['refreshMs', isPositiveMs],
 ])
-const RETRIED = new Set([408, 421, 429, 500, 502, 503, 504])
-
-const NO_GROUP = noGroup("no group owns the key's shard")
 
 export class Clerk {
   private readonly options: Omit<ClerkOptions, 'shardmasters' | 'endpoints' | 'refreshMs'>
@@ -99,8 +91,7 @@ export class Clerk {
   private readonly shardmasters: ShardmasterClient | null
   private readonly router: Router
   private readonly endRefresh: () => void
-  /** base URL → what is under way there. */
-  private readonly queues = new Map<string, NodeQueue>()
+  private readonly attempts: Attempts
 
   /** Throws an ArgumentError on options that cannot be. */
   constructor(options: ClerkOptions) {
@@ -114,6 +105,8 @@ export class Clerk {
       throw new ArgumentError('no node was given')
     }
     this.router = new Router(this.shardmasters, [...endpoints])
+    const { router, connections, numbering } = this
+    this.attempts = new Attempts(this.options, { router, connections, numbering })
     this.endRefresh = this.router.keepUp(refreshMs)
   }
 
@@ -233,21 +226,29 @@ export class Clerk {
     checkOptions(options, CALL_OPTIONS)
     if (!Array.isArray(operations)) throw new ArgumentError('operations are to be an array')
     const given: readonly Operation[] = operations
-    return Promise.all(
-      Array.from(given, async (operation): Promise<BatchResult> => {
+    const results = new Array<BatchResult>(given.length)
+    let left = results.length
+    if (left === 0) return results
+    return new Promise((resolve, reject) => {
+      const onResult = (index: number, result: BatchResult): void => {
+        results[index] = result
+        left -= 1
+        if (left === 0) resolve(results)
+      }
+      const onError = (index: number, error: unknown): void => {
+        const failed = failedBy(error)
+        if (failed === null) reject(error)
+        else onResult(index, failed)
+      }
+      const listener = { onResult, onError }
+      for (const [index, operation] of given.entries()) {
         try {
-          return await this.run(
-            () => operationOfBatch(operation),
-            options,
-            result => result,
-          )
+          this.attempts.begin(operationOfBatch(operation), options, listener, index)
         } catch (error) {
-          if (error instanceof ShardglassError) return { type: 'failed', error }
-          if (error instanceof ArgumentError) return { type: 'failed', error: wrongOf(error) }
-          throw error
+          onError(index, error)
         }
-      }),
-    )
+      }
+    })
   }
 
   /**
@@ -302,83 +303,20 @@ export class Clerk {
     options: CallOptions,
     give: (result: Result) => T,
   ): Promise<T> {
-    const { timeoutMs = this.options.timeoutMs, signal } = options
-    const isPatient = timeoutMs === undefined
-    const call = new Call(make(), { timeoutMs: timeoutMs ?? REQUEST_TIMEOUT_MS, signal, isPatient })
-    try {
-      return give(await untilDone(call, () => this.attempt(call)))
-    } finally {
-      if (call.numbers !== null) this.numbering.release(call.numbers)
-    }
-  }
-
-  private async attempt(call: Call): Promise<Attempt<Result>> {
-    const target = this.router.target(call.key)
-    if (target === null) return this.afterRefresh(call, null, null)
-    const queue = this.queueOf(target.base)
-    const answer = (await queue.ask(call)) ?? call.unanswered()
-    if (isResult(answer)) {
-      this.router.onServed(target, queue.servedAt)
-      return { type: 'done', value: answer }
-    }
-    const isWrite = !call.isRead
-    if (answer.type === 'notUnderstood') {
-      return { type: 'failed', error: notUnderstood(target.base, null, isWrite) }
-    }
-    if (answer.type === 'failed') {
-      const error = failure(answer, isWrite, target.base)
-      if (answer.reason === 'aborted') return { type: 'failed', error }
-      call.silences += 1
-      this.router.suspect(target)
-      // A group that has left and was stopped says nothing more, not even where its shards went. The next
-      // attempt does not wait for this: most often one replica of a group is down, no more.
-      void this.router.refresh()
-      return { type: 'again', error }
-    }
-    const { status, problem } = answer
-    const error = errorOf(problem, status, isWrite)
-    if (!RETRIED.has(status)) return { type: 'failed', error }
-    if (status === 429) return { type: 'again', error, waitMs: 1_000 }
-    const lesson = this.router.learn(target, problem)
-    if (lesson === 'config') return this.afterRefresh(call, target, error)
-    return { type: 'again', error, isFree: lesson === 'elsewhere' }
-  }
-
-  /** The next attempt goes at once where a new configuration names another node than the one that refused. */
-  private async afterRefresh(
-    call: Call,
-    refused: Target | null,
-    refusal: ShardglassError | null,
-  ): Promise<Attempt<Result>> {
-    const trouble = await call.during(this.router.refresh())
-    const target = this.router.target(call.key)
-    if (target === null && trouble !== null && trouble.code !== 'timeout') {
-      return { type: 'failed', error: trouble }
-    }
-    const error = refusal ?? trouble ?? NO_GROUP
-    return { type: 'again', error, isFree: target?.base !== refused?.base }
-  }
-
-  private queueOf(base: string): NodeQueue {
-    const known = this.queues.get(base)
-    if (known !== undefined) return known
-    const { connections, numbering, router } = this
-    const { attemptTimeoutMs = ATTEMPT_TIMEOUT_MS, token, traceParent } = this.options
-    const headers = () => ({
-      authorization: `Bearer ${token}`,
-      'shardglass-timeout-ms': String(Math.min(NODE_TIMEOUT_MS_MAX, Math.ceil(attemptTimeoutMs))),
-      ...router.headersFor(base),
-      ...(traceParent !== undefined && { traceparent: traceParent }),
+    const result = new Promise<Result>((resolve, reject) => {
+      this.attempts.begin(make(), options, {
+        onResult: (_, value) => resolve(value),
+        onError: (_, error) => reject(error),
+      })
     })
-    const patience = { patienceMs: router.patienceMs, patienceMsMax: attemptTimeoutMs }
-    const queue = new NodeQueue({ base, connections, numbering, headers, ...patience })
-    this.queues.set(base, queue)
-    return queue
+    return give(await result)
   }
 }
 
-/** In a batch every failure has the same form. */
-function wrongOf(cause: ArgumentError): ShardglassError {
+/** In a batch every failure has the same form. Null: it is a fault of ours. */
+function failedBy(cause: unknown): BatchResult | null {
+  if (cause instanceof ShardglassError) return { type: 'failed', error: cause }
+  if (!(cause instanceof ArgumentError)) return null
   const { code, detail, outcome } = cause
-  return new ShardglassError({ code, detail, outcome, cause })
+  return { type: 'failed', error: new ShardglassError({ code, detail, outcome, cause }) }
 }

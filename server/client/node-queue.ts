@@ -43,13 +43,10 @@ export class NodeQueue {
     this.options = options
   }
 
-  /** Null when the call's time is over before. */
-  ask(call: Call): Promise<NodeAnswer | null> {
-    const answer = new Promise<NodeAnswer>(resolve => {
-      call.answer = resolve
-    })
+  /** The call's time must not be over. */
+  ask(call: Call, onAnswer: (answer: NodeAnswer) => void): void {
+    call.expect(onAnswer)
     this.add(call)
-    return call.during(answer)
   }
 
   private add(call: Call): void {

@@ -54,6 +54,11 @@ export class CallTime implements Timed {
     return this.endsAt() - performance.now()
   }
 
+  /** Enough for an attempt. */
+  hasTime(): boolean {
+    return this.end === null && this.leftMs() >= ATTEMPT_MS_MIN
+  }
+
   /** What comes of `work`, which goes on for others; null when this time is over before. */
   during<T>(work: Promise<T>): Promise<T | null> {
     return new Promise((resolve, reject) => {
@@ -76,7 +81,7 @@ export class CallTime implements Timed {
     if (this.onAbort !== null) this.signal?.removeEventListener('abort', this.onAbort)
   }
 
-  private finish(end: 'timeout' | 'aborted'): void {
+  protected finish(end: 'timeout' | 'aborted'): void {
     this.end ??= end
     this.onEnd?.()
   }
@@ -93,15 +98,22 @@ export type Attempt<T> =
     }
   | { readonly type: 'failed'; readonly error: ShardglassError }
 
-/** Repeats `attempt` until it is done, fails for good, or `time` is over. Throws ShardglassError. */
-export async function untilDone<T>(time: CallTime, attempt: () => Promise<Attempt<T>>): Promise<T> {
+/**
+ * Repeats `attempt` until it is done, fails for good, or `time` is over. Throws ShardglassError. `first`: one that was
+ * made already, which counts however late it is.
+ */
+export async function untilDone<T>(
+  time: CallTime,
+  attempt: () => Promise<Attempt<T>>,
+  first: Attempt<T> | Promise<Attempt<T>> | null = null,
+): Promise<T> {
   let mayHaveRun = false
   let free = 0
   let tries = 0
   let last: ShardglassError | null = null
   try {
-    while (time.end === null && time.leftMs() >= ATTEMPT_MS_MIN) {
-      const step = await attempt()
+    for (let made = first; made !== null || time.hasTime(); made = null) {
+      const step = await (made ?? attempt())
       if (step.type === 'done') return step.value
       if (step.error.outcome === 'unknown') mayHaveRun = true
       if (step.type === 'failed') throw mayHaveRun ? step.error.asUnknown() : step.error

@@ -81,9 +81,9 @@ test('a call without a deadline of its own is not late while others are served b
   }
   const ask = async (isPatient: boolean): Promise<NodeAnswer> => {
     const call = new Call({ op: 'put', key: 'same', value: 'v' }, { timeoutMs: 1_000, isPatient })
-    const answer = await queue.ask(call)
+    const answer = await new Promise<NodeAnswer>(resolve => queue.ask(call, resolve))
     call.close()
-    return answer ?? call.unanswered()
+    return answer
   }
   const patient = await Promise.all(Array.from({ length: 60 }, () => ask(true)))
   assert.ok(patient.every(({ type }) => type === 'written'))

@@ -1,3 +1,4 @@
+import { getEventListeners } from 'node:events'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Clerk, type ClerkOptions, ShardglassError } from '../../server/client/clerk.ts'
@@ -257,6 +258,23 @@ test('keys that no cluster takes are refused here', async () => {
   for (const key of ['', 'x'.repeat(1025), '\ud800']) {
     assert.is((await failureOf(clerk.get(key))).code, 'bad-request')
   }
+})
+
+test('a call that is refused here leaves nothing that waits', async () => {
+  const { clerk } = await clerkOf([await node(() => OK)])
+  const { signal } = new AbortController()
+  assert.is((await failureOf(clerk.put('', 'x', { signal }))).code, 'bad-request')
+  assert.equal(getEventListeners(signal, 'abort'), [])
+})
+
+test('a first attempt that is under way when the time ends may have an effect', async () => {
+  const kv = await node((_, count) => (count === 1 ? OK : 'silence'))
+  const { clerk } = await clerkOf([kv])
+  await clerk.put('a', 'so that the node is known')
+  const puts = ['a', 'b'].map(key => ({ op: 'put', key, value: 'x' }) as const)
+  const results = await clerk.batch(puts, { timeoutMs: 300 })
+  const outcomes = results.map(result => result.type === 'failed' && result.error.outcome)
+  assert.equal(outcomes, ['unknown', 'unknown'])
 })
 
 test('values come back byte for byte, absent keys as null', async () => {

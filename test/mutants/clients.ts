@@ -316,4 +316,12 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     replace: '[',
     by: { file: 'test/http/watch/cluster-feed.test.ts', test: 'a watch finds it' },
   },
+  {
+    name: 'late-first-attempt-forgotten',
+    row: 'R5',
+    file: 'server/client/retry.ts',
+    find: 'made !== null || time.hasTime()',
+    replace: 'time.hasTime()',
+    by: { file: 'test/client/clerk.test.ts', test: 'when the time ends' },
+  },
 ]

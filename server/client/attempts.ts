@@ -1,0 +1,160 @@
+// Calls on keys from their first attempt to their end: which node is asked, what its answer means, and whether to go on.
+
+import { REQUEST_TIMEOUT_MS } from '../base/limits.ts'
+import { Call, type NodeAnswer } from './call.ts'
+import { type Connections, failure } from './connections.ts'
+import { NodeQueue } from './node-queue.ts'
+import type { Numbering } from './numbering.ts'
+import { isResult, type Operation, type Result } from './operation.ts'
+import { errorOf, noGroup, notUnderstood, type ShardglassError } from './problem.ts'
+import { type Attempt, type CallOptions, untilDone } from './retry.ts'
+import type { Router, Target } from './router.ts'
+
+export type AttemptOptions = {
+  readonly token: string
+  readonly timeoutMs?: number
+  readonly attemptTimeoutMs?: number
+  readonly traceParent?: string
+}
+
+type Parts = {
+  readonly router: Router
+  readonly connections: Connections
+  readonly numbering: Numbering
+}
+
+/** Who hears how calls end, each by the number that it was begun with. */
+export type Listener = {
+  onResult(index: number, result: Result): void
+  onError(index: number, error: unknown): void
+}
+
+type Step = Attempt<Result> | Promise<Attempt<Result>>
+
+/** Longer than a healthy answer by far, shorter than a user's patience with a dead leader. */
+const ATTEMPT_TIMEOUT_MS = 2_000
+/** The longest that a node takes as a request's deadline. */
+const NODE_TIMEOUT_MS_MAX = 60_000
+const RETRIED = new Set([408, 421, 429, 500, 502, 503, 504])
+
+const NO_GROUP = noGroup("no group owns the key's shard")
+
+export class Attempts {
+  private readonly options: AttemptOptions
+  private readonly parts: Parts
+  /** base URL → what is under way there. */
+  private readonly queues = new Map<string, NodeQueue>()
+
+  constructor(options: AttemptOptions, parts: Parts) {
+    this.options = options
+    this.parts = parts
+  }
+
+  /**
+   * Throws on a key that cannot be. A first attempt that is served makes no promise: of thousands of calls under way,
+   * these were most of what the collector of garbage had to keep.
+   */
+  begin(operation: Operation, options: CallOptions, listener: Listener, index = 0): void {
+    const { timeoutMs = this.options.timeoutMs, signal } = options
+    const isPatient = timeoutMs === undefined
+    const call = new Call(operation, {
+      timeoutMs: timeoutMs ?? REQUEST_TIMEOUT_MS,
+      signal,
+      isPatient,
+    })
+    const target = call.hasTime() ? this.parts.router.target(call.key) : null
+    if (target === null) return this.goOn(call, null, listener, index)
+    this.queueOf(target.base).ask(call, answer => {
+      const step = this.stepAfter(call, target, answer)
+      if (step instanceof Promise || step.type !== 'done')
+        return this.goOn(call, step, listener, index)
+      call.close()
+      this.release(call)
+      listener.onResult(index, step.value)
+    })
+  }
+
+  private goOn(call: Call, first: Step | null, listener: Listener, index: number): void {
+    untilDone(call, () => this.attempt(call), first)
+      .finally(() => this.release(call))
+      .then(
+        result => listener.onResult(index, result),
+        error => listener.onError(index, error),
+      )
+  }
+
+  private release({ numbers }: Call): void {
+    if (numbers !== null) this.parts.numbering.release(numbers)
+  }
+
+  private async attempt(call: Call): Promise<Attempt<Result>> {
+    const target = this.parts.router.target(call.key)
+    if (target === null) return this.afterRefresh(call, null, null)
+    const answer = await new Promise<NodeAnswer>(resolve =>
+      this.queueOf(target.base).ask(call, resolve),
+    )
+    return this.stepAfter(call, target, answer)
+  }
+
+  private stepAfter(call: Call, target: Target, answer: NodeAnswer): Step {
+    const { router } = this.parts
+    if (isResult(answer)) {
+      router.onServed(target, this.queueOf(target.base).servedAt)
+      return { type: 'done', value: answer }
+    }
+    const isWrite = !call.isRead
+    if (answer.type === 'notUnderstood') {
+      return { type: 'failed', error: notUnderstood(target.base, null, isWrite) }
+    }
+    if (answer.type === 'failed') {
+      const error = failure(answer, isWrite, target.base)
+      if (answer.reason === 'aborted') return { type: 'failed', error }
+      call.silences += 1
+      router.suspect(target)
+      // A group that has left and was stopped says nothing more, not even where its shards went. The next
+      // attempt does not wait for this: most often one replica of a group is down, no more.
+      void router.refresh()
+      return { type: 'again', error }
+    }
+    const { status, problem } = answer
+    const error = errorOf(problem, status, isWrite)
+    if (!RETRIED.has(status)) return { type: 'failed', error }
+    if (status === 429) return { type: 'again', error, waitMs: 1_000 }
+    const lesson = router.learn(target, problem)
+    if (lesson === 'config') return this.afterRefresh(call, target, error)
+    return { type: 'again', error, isFree: lesson === 'elsewhere' }
+  }
+
+  /** The next attempt goes at once where a new configuration names another node than the one that refused. */
+  private async afterRefresh(
+    call: Call,
+    refused: Target | null,
+    refusal: ShardglassError | null,
+  ): Promise<Attempt<Result>> {
+    const { router } = this.parts
+    const trouble = await call.during(router.refresh())
+    const target = router.target(call.key)
+    if (target === null && trouble !== null && trouble.code !== 'timeout') {
+      return { type: 'failed', error: trouble }
+    }
+    const error = refusal ?? trouble ?? NO_GROUP
+    return { type: 'again', error, isFree: target?.base !== refused?.base }
+  }
+
+  private queueOf(base: string): NodeQueue {
+    const known = this.queues.get(base)
+    if (known !== undefined) return known
+    const { connections, numbering, router } = this.parts
+    const { attemptTimeoutMs = ATTEMPT_TIMEOUT_MS, token, traceParent } = this.options
+    const headers = () => ({
+      authorization: `Bearer ${token}`,
+      'shardglass-timeout-ms': String(Math.min(NODE_TIMEOUT_MS_MAX, Math.ceil(attemptTimeoutMs))),
+      ...router.headersFor(base),
+      ...(traceParent !== undefined && { traceparent: traceParent }),
+    })
+    const patience = { patienceMs: router.patienceMs, patienceMsMax: attemptTimeoutMs }
+    const queue = new NodeQueue({ base, connections, numbering, headers, ...patience })
+    this.queues.set(base, queue)
+    return queue
+  }
+}
