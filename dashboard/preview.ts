@@ -1,11 +1,12 @@
 // What a change would do, before it is made: the shardmasters' own plan, with what the dashboard
 // knows beside it (who answers), and the reasons not to.
 
+import { isOfAddresses, survivalOf, survivalText } from '../ops/survival.ts'
 import type { ShardmasterClient } from '../server/client/clerk.ts'
 import { type Asked, changeOf, type Wish } from './change-form.ts'
 import type { ClusterView } from './cluster-reader.ts'
 import { type GroupView, groupName, groupsOf } from './groups.ts'
-import type { NodeStatus } from './node-status.ts'
+import { answers, type NodeStatus } from './node-status.ts'
 import { type PlanDetail, planOf } from './plan.ts'
 
 export type Preview = Omit<PlanDetail, 'warnings' | 'movesMin'> & {
@@ -39,7 +40,7 @@ export async function previewOf(asked: Asked, parts: PreviewParts): Promise<Prev
   const { moves } = plan
   const wish = asked.op === 'balance' ? wishFor(plan) : asked
   const findings = await checks(wish, parts, moves.length)
-  const told = plan.warnings.filter(text => !SIZE_OF_MOVE.test(text))
+  const told = plan.warnings.filter(text => !SIZE_OF_MOVE.test(text) && !isOfAddresses(text))
   return {
     ...plan,
     wish,
@@ -75,6 +76,9 @@ async function checks(wish: Wish, parts: PreviewParts, moved: number): Promise<F
     obstacles.push(...found.obstacles)
     warnings.push(...found.warnings)
   }
+  const regrouped = wish.op === 'address' ? byGid.get(wish.gid) : undefined
+  if (wish.op === 'address' && regrouped !== undefined)
+    warnings.push(survival(regrouped, wish.servers))
   for (const gid of takersOf(wish, groups))
     obstacles.push(...weakness(byGid.get(gid), 'takes shards'))
   for (const gid of giversOf(wish, parts.view, groups)) {
@@ -87,6 +91,13 @@ async function checks(wish: Wish, parts: PreviewParts, moved: number): Promise<F
     )
   }
   return { obstacles, warnings }
+}
+
+function survival({ gid, places, replicas, leader }: GroupView, after: readonly string[]): string {
+  const voters = leader?.status?.members.map(({ replica }) => replica) ?? null
+  const roleAt = (url: string): string | null =>
+    replicas.find(node => node.url === url && answers(node))?.status?.role ?? null
+  return survivalText(gid, survivalOf({ before: places, after, voters, roleAt }))
 }
 
 /** A group without a majority can neither take nor give: its shards would be out of use. */

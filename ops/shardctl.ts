@@ -165,37 +165,37 @@ const members = program
   .command('members')
   .description('all replicas: where they are, whether they vote, what their groups survive')
   .action(run(session => memberships.members(session)))
-withChange(
+withMembers(
   members
     .command('add <gid> <url>')
     .description('one replica more (0: of the shardmasters), to be started there with --join'),
 ).action(
-  run((session, gid: string, url: string, flags: configs.ChangeFlags) =>
+  run((session, gid: string, url: string, flags: memberships.MemberFlags) =>
     memberships.add(session, gid, url, flags),
   ),
 )
-withChange(
+withMembers(
   members.command('remove <replica>').description('one replica less: GROUP/REPLICA'),
 ).action(
-  run((session, replica: string, flags: configs.ChangeFlags) =>
+  run((session, replica: string, flags: memberships.MemberFlags) =>
     memberships.remove(session, replica, flags),
   ),
 )
-withChange(
+withMembers(
   members
     .command('replace <replica> <url>')
     .description('a new replica, to be started there with --join, in place of GROUP/REPLICA'),
 ).action(
-  run((session, replica: string, url: string, flags: configs.ChangeFlags) =>
+  run((session, replica: string, url: string, flags: memberships.MemberFlags) =>
     memberships.replace(session, replica, url, flags),
   ),
 )
-withChange(
+withMembers(
   members
     .command('address <replica> <url>')
     .description('a replica (GROUP/REPLICA) is at another address'),
 ).action(
-  run((session, replica: string, url: string, flags: configs.ChangeFlags) =>
+  run((session, replica: string, url: string, flags: memberships.MemberFlags) =>
     memberships.address(session, replica, url, flags),
   ),
 )
@@ -277,6 +277,13 @@ function withChange(command: Command): Command {
 }
 
 type PinFlags = { readonly pin?: boolean; readonly unpin?: boolean }
+
+function withMembers(command: Command): Command {
+  return withChange(command).option(
+    '--plan',
+    'only say what the group would survive before, during and after',
+  )
+}
 
 function withPin(command: Command): Command {
   return command

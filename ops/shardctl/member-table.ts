@@ -3,6 +3,7 @@
 import { isRecord } from '../../server/base/json.ts'
 import type { ConfigView } from '../../server/client/clerk.ts'
 import { columns, leaderOf, type NodeView, slotOf, votersOf } from '../cluster-view.ts'
+import { isVoting, spareOf } from '../survival.ts'
 
 export function memberTable(groups: ConfigView['groups'], views: readonly NodeView[]): string {
   const head = ['GROUP', 'REPLICA', 'ADDRESS', 'STATE']
@@ -28,7 +29,6 @@ function rowsOf(gid: string, servers: readonly string[], views: readonly NodeVie
   return [...rows, ...leaving.map(id => [nameOf(gid), String(id), '-', 'is to go, and votes yet'])]
 }
 
-const VOTING = ['leader', 'follower', 'candidate']
 const STATES: Readonly<Record<string, string>> = {
   leader: 'leads',
   follower: 'votes',
@@ -60,9 +60,9 @@ function survivalOf(gid: string, views: readonly NodeView[]): string {
   if (voters === null) return `${name}: no leader, it serves nothing`
   const well = views.filter(({ status }) => {
     const isOne = String(status?.gid) === gid && voters.includes(Number(status?.replica))
-    return isOne && VOTING.includes(String(status?.role))
+    return isOne && isVoting(status?.role)
   })
-  const spare = well.length - (Math.floor(voters.length / 2) + 1)
+  const spare = spareOf(well.length, voters.length)
   const head = `${name}: ${well.length} of ${voters.length} vote`
   if (spare < 0) return `${head}: no majority, it serves nothing`
   return `${head}: ${spare === 0 ? 'the next failure stops it' : `${spare} more may fail`}`

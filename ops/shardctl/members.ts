@@ -13,9 +13,13 @@ import {
   slotOf,
   votersOf,
 } from '../cluster-view.ts'
+import { survivalText } from '../survival.ts'
 import { type ChangeFlags, change } from './config.ts'
+import { planMembers, survivalIn } from './member-plan.ts'
 import { learnerLines, memberTable } from './member-table.ts'
 import { CODE, microsOf, type Session, say, show, UsageError } from './session.ts'
+
+export type MemberFlags = ChangeFlags & { readonly plan?: boolean }
 
 type Place = { readonly gid: string; readonly replica: number }
 
@@ -36,7 +40,7 @@ export async function add(
   session: Session,
   group: string,
   url: string,
-  flags: ChangeFlags,
+  flags: MemberFlags,
 ): Promise<number> {
   let replica = 0
   const { code, gid } = await regroup(session, group, flags, async servers => {
@@ -49,7 +53,7 @@ export async function add(
 }
 
 /** `place`: GROUP/REPLICA. */
-export async function remove(session: Session, place: string, flags: ChangeFlags): Promise<number> {
+export async function remove(session: Session, place: string, flags: MemberFlags): Promise<number> {
   const { gid, replica } = placeOf(place)
   const { code } = await regroup(session, gid, flags, servers => {
     if (!servers[replica]) throw new UsageError(`there is no replica ${place}`)
@@ -68,7 +72,7 @@ export async function replace(
   session: Session,
   place: string,
   url: string,
-  flags: ChangeFlags,
+  flags: MemberFlags,
 ): Promise<number> {
   const { gid, replica } = placeOf(place)
   let successor = 0
@@ -122,7 +126,7 @@ export async function address(
   session: Session,
   place: string,
   url: string,
-  flags: ChangeFlags,
+  flags: MemberFlags,
 ): Promise<number> {
   const { gid, replica } = placeOf(place)
   const { code } = await regroup(session, gid, flags, servers => {
@@ -141,12 +145,14 @@ type Regrouped = { readonly gid: string; readonly code: number }
 async function regroup(
   session: Session,
   group: string,
-  flags: ChangeFlags,
+  flags: MemberFlags,
   edit: (servers: readonly string[]) => readonly string[] | Promise<readonly string[]>,
 ): Promise<Regrouped> {
   for (;;) {
     const { num, servers, gid } = await groupNow(session, group)
     const wanted = { op: 'address', gid: Number(gid), servers: await edit(servers) } as const
+    if (flags.plan === true) return { gid, code: await planMembers(session, servers, wanted) }
+    if (!session.isJson) say(survivalText(wanted.gid, await survivalIn(session, servers, wanted)))
     try {
       return { gid, code: await change(session, wanted, { ifConfig: String(num), ...flags }) }
     } catch (error) {
@@ -177,9 +183,10 @@ type Ending = {
 /** With `--wait`: until the group itself has changed. Otherwise says what follows. */
 async function awaited(
   session: Session,
-  { wait, waitSeconds = '300' }: ChangeFlags,
+  { plan, wait, waitSeconds = '300' }: MemberFlags,
   { todo, isOver, gone }: Ending,
 ): Promise<boolean> {
+  if (plan === true) return true
   if (!session.isJson) say(todo)
   if (wait !== true) return true
   const deadline = performance.now() + microsOf(waitSeconds, 1e6, '--wait-seconds') / 1e3

@@ -133,7 +133,12 @@ test("a group's replicas come and go by its list of addresses", async () => {
   })
   const servers = `-\r\n${others.join('\r\n')}\r\n`
   const asked = `/reconfigure/plan?op=address&gid=1&servers=${encodeURIComponent(servers)}`
-  assert.match(await (await get(asked)).text(), /It survives the failure of 1 now/)
+  assert.match(await (await get(asked)).text(), 'now 1, during the change 0, afterwards 0.')
+  rig.cluster.statuses.delete(others[1] ?? '')
+  for (let looks = 0; looks < 3; looks++) await later()
+  const weak = await (await get(asked)).text()
+  assert.match(weak, 'now 0, during the change no majority, afterwards no majority; 1/2 does not')
+  assert.not.match(weak, 'the failure of 1 now')
   const { csrf, cookie } = session
   const form = { csrf, op: 'address', gid: '1', servers, base: '2' }
   await rig.post('/reconfigure/apply', form, { cookie })

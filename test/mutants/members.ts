@@ -211,4 +211,12 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     replace: "slotOf(view, 'decided') >= slot",
     by: { file: 'test/ops/shardctl-members.test.ts', test: 'is needed until' },
   },
+  {
+    name: 'preview-counts-on-the-dead',
+    row: 'C1',
+    file: 'ops/survival.ts',
+    find: 'wanted.length - silent.length',
+    replace: 'wanted.length',
+    by: { file: 'test/ops/survival.test.ts', test: 'the wrong one is removed' },
+  },
 ]

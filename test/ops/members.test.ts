@@ -59,6 +59,15 @@ test('they start again without those that are gone', async () => {
   assert.match(await shardctl('members'), 'group 1: 3 of 3 vote: 1 more may fail')
 })
 
+test('a plan says what the group would survive, and changes nothing', async () => {
+  const before = await shardctl('members')
+  const said = await shardctl('members', 'remove', '1/1', '--plan', '--wait')
+  assert.match(said, '1/1 goes')
+  assert.match(said, 'now 1, during the change 0, afterwards 0')
+  const places = (text: string) => text.match(/http:\S+/g)
+  assert.equal(places(await shardctl('members')), places(before))
+})
+
 test('the last replica, and one that is not there, are not removed', async () => {
   const refused = async (place: string) => {
     return (await runShardctl(['members', 'remove', place], cluster.shardctlEnv)).err

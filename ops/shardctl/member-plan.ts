@@ -1,0 +1,35 @@
+// What a change of a group's replicas would do, as the group stands now.
+
+import type { Change } from '../../server/shardmaster/operation.ts'
+import { nodeViews, votersOf } from '../cluster-view.ts'
+import { isOfAddresses, type Survival, survivalOf, survivalText } from '../survival.ts'
+import { CODE, type Session, show } from './session.ts'
+
+type Wanted = Extract<Change, { readonly op: 'address' }>
+
+/** `before`: base URLs by replica id. */
+export async function survivalIn(
+  { token }: Session,
+  before: readonly string[],
+  { gid, servers: after }: Wanted,
+): Promise<Survival> {
+  const views = await nodeViews(before.filter(Boolean), token)
+  const roleAt = (url: string): string | null => {
+    const status = views.find(view => view.url === url)?.status
+    return status ? String(status.role) : null
+  }
+  return survivalOf({ before, after, voters: votersOf(String(gid), views), roleAt })
+}
+
+export async function planMembers(
+  session: Session,
+  before: readonly string[],
+  wanted: Wanted,
+): Promise<number> {
+  const { base, warnings } = await session.shardmasters.plan(wanted)
+  const steps = warnings.filter(text => !isOfAddresses(text))
+  const survives = await survivalIn(session, before, wanted)
+  const lines = [`on configuration ${base}`, ...steps, survivalText(wanted.gid, survives)]
+  show(session, { base, steps, survives }, lines.join('\n'))
+  return CODE.ok
+}
