@@ -4,7 +4,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isRecord } from '../../server/base/json.ts'
 import type { ConfigView, PlanView } from '../../server/client/clerk.ts'
-import { nodesOf, type ShardMove } from '../../server/shardmaster/config.ts'
+import { nodesOf, placesOf, type ShardMove } from '../../server/shardmaster/config.ts'
 import type { Change } from '../../server/shardmaster/operation.ts'
 import { columns, type NodeView, nodeViews, progressOf, statusTable } from '../cluster-view.ts'
 import { ranges } from '../lines/move-lines.ts'
@@ -148,7 +148,8 @@ function progressText(progress: { config: number; moving: number }, target: Conf
 
 /** Number, cause, and per group how many shards it has and where it lives. */
 export function configText(found: ConfigView): string {
-  const rows = Object.entries(found.groups).map(([gid, servers]) => {
+  const rows = Object.keys(found.groups).map(gid => {
+    const servers = (placesOf(found, Number(gid)) ?? []).map(url => url || '-')
     const count = found.shards.filter(owner => owner === Number(gid)).length
     return [gid, String(count), servers.join(' ')]
   })

@@ -32,6 +32,7 @@ async function exchangeFirst(gid: number): Promise<void> {
   assert.match(await shardctl('members'), '4 of 4 vote: 1 more may fail')
   const said = await shardctl('members', 'remove', `${gid}/0`, '--wait')
   assert.match(said, `${gid}/0 may be switched off`)
+  assert.not.match(said, new RegExp(`${first?.url}\\b`), 'the configuration is shown without it')
   await cluster.kill(first?.name ?? '')
 }
 
