@@ -1,8 +1,10 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { CLIENT_OUTSTANDING_MAX } from '../../server/base/limits.ts'
+import { Clerk } from '../../server/client/clerk.ts'
 import { Numbering, type Numbers } from '../../server/client/numbering.ts'
 import * as fc from '../support/property.ts'
+import { scriptedNode } from './scripted-node.ts'
 
 const test = suite('numbering')
 
@@ -66,5 +68,19 @@ function spansAreNarrow(out: readonly Numbers[]): boolean {
     return lane.length === 1 || high - low < CLIENT_OUTSTANDING_MAX
   })
 }
+
+test('a write that was served at once is said to be over with the next one', async () => {
+  const node = await scriptedNode(() => ({ status: 204, headers: { etag: '"7"' } }))
+  const clerk = new Clerk({ endpoints: [node.url], token: 't' })
+  try {
+    for (const key of ['a', 'b', 'c']) await clerk.put(key, 'x')
+    assert.equal(
+      node.got.map(({ headers }) => headers['shardglass-acked']),
+      ['0', '1', '2'],
+    )
+  } finally {
+    await Promise.all([clerk.close(), node.close()])
+  }
+})
 
 test.run()

@@ -99,4 +99,18 @@ test('a removed replica is needed until most of the others have on their disks w
   }
 })
 
+test('a group that writes all the time is not waited for until its disks have caught up', async () => {
+  let decided = 40
+  const node = await scriptedNode(() => {
+    decided += 1
+    const slots = { decided, durable: decided - 1 }
+    const leader = { gid: 1, replica: 0, role: 'leader', members: [{ replica: 0 }] }
+    const body = JSON.stringify({ ...leader, slots, machine: { config: 6, shards: [] } })
+    return { status: 200, body }
+  })
+  const { session } = clusterWith([], [node.url, url(9)])
+  const flags = { wait: true, waitSeconds: '10' }
+  assert.is(await remove(session, '1/1', flags).finally(() => node.close()), CODE.ok)
+})
+
 test.run()
