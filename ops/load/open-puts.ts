@@ -1,27 +1,53 @@
 // Puts of random keys at a steady rate, whether answers come or not, and what clients feel of them.
 
-import { parseArgs } from 'node:util'
 import type { Clerk } from '../../server/client/clerk.ts'
 import { pause } from '../chaos/command.ts'
+import { flagsOf } from '../usage.ts'
 import { newHistogram } from './recorder.ts'
 
 const VALUE = 'v'.repeat(1_000)
 const BATCH = 500
 const TICK_MS = 5
+/** The greatest rate is that of so many callers in so much time, after as long for warming up. */
+const CALLERS = 256
+const GREATEST_MS = 3_000
+
+const FLAGS = `  --megabytes N    of values that are there, 1 kB each (200)
+  --rate N|half    puts a second (1000); half: of the most that the group takes
+  --one            the first change alone`
 
 /** So many values of 1 kB are there, and so many puts a second come. */
-export type PutsOptions = { readonly keys: number; readonly rate: number }
+export type PutsOptions = { readonly keys: number; readonly rate: number | 'half' }
 
-/** `--megabytes` and `--rate` of a command line; `--one`: the first change alone is measured. */
-export function putsOptions(): PutsOptions & { readonly isOne: boolean } {
-  const { values } = parseArgs({
+/** Those of this program's command line. */
+export function putsOptions(program: string): PutsOptions & { readonly isOne: boolean } {
+  const { values } = flagsOf(`${program} -- [flags]\n\n${FLAGS}`, {
     options: {
       megabytes: { type: 'string', default: '200' },
       rate: { type: 'string', default: '1000' },
       one: { type: 'boolean', default: false },
     },
   })
-  return { keys: Number(values.megabytes) * 1_000, rate: Number(values.rate), isOne: values.one }
+  const rate = values.rate === 'half' ? 'half' : Number(values.rate)
+  return { keys: Number(values.megabytes) * 1_000, rate, isOne: values.one }
+}
+
+function keyAmong(keys: number): string {
+  return `key ${Math.floor(Math.random() * keys)}`
+}
+
+/** Puts a second, where each caller puts again as soon as it has its answer. */
+async function greatestRate(clerk: Clerk, keys: number): Promise<number> {
+  const from = performance.now() + GREATEST_MS
+  let puts = 0
+  const call = async (): Promise<void> => {
+    while (performance.now() < from + GREATEST_MS) {
+      await clerk.put(keyAmong(keys), VALUE)
+      if (performance.now() >= from) puts += 1
+    }
+  }
+  await Promise.all(Array.from({ length: CALLERS }, call))
+  return (puts * 1_000) / (performance.now() - from)
 }
 
 export const putsHead = ['', 's', 'puts', 'failed', 'p50 ms', 'p99 ms', 'max ms']
@@ -30,36 +56,40 @@ export class OpenPuts {
   private latencies = newHistogram()
   private failed = 0
   /** The next key to put. */
-  draw = (): string => `key ${Math.floor(Math.random() * this.options.keys)}`
+  draw = (): string => keyAmong(this.keys)
   /** Why puts have failed, and how many of them. */
   readonly reasons = new Map<string, number>()
+  /** Puts a second. */
+  readonly rate: number
   private readonly clerk: Clerk
-  private readonly options: PutsOptions
+  private readonly keys: number
   private readonly timer: NodeJS.Timeout
   private dueAt = performance.now()
   private rowAt = performance.now()
 
-  private constructor(clerk: Clerk, options: PutsOptions) {
+  private constructor(clerk: Clerk, keys: number, rate: number) {
     this.clerk = clerk
-    this.options = options
+    this.keys = keys
+    this.rate = rate
     this.timer = setInterval(() => this.tick(), TICK_MS)
   }
 
   /** Writes all keys once, then begins. */
-  static async begin(clerk: Clerk, options: PutsOptions): Promise<OpenPuts> {
-    for (let from = 0; from < options.keys; from += BATCH) {
-      const count = Math.min(BATCH, options.keys - from)
+  static async begin(clerk: Clerk, { keys, rate }: PutsOptions): Promise<OpenPuts> {
+    for (let from = 0; from < keys; from += BATCH) {
+      const count = Math.min(BATCH, keys - from)
       const puts = Array.from({ length: count }, (_, index) => {
         return { op: 'put', key: `key ${from + index}`, value: VALUE } as const
       })
       for (const result of await clerk.batch(puts)) if (result.type === 'failed') throw result.error
     }
-    return new OpenPuts(clerk, options)
+    if (rate !== 'half') return new OpenPuts(clerk, keys, rate)
+    return new OpenPuts(clerk, keys, Math.round((await greatestRate(clerk, keys)) / 2))
   }
 
   /** Latencies count from when a put was due. */
   private tick(): void {
-    const { rate } = this.options
+    const { rate } = this
     if (rate === 0) return
     for (const now = performance.now(); this.dueAt <= now; this.dueAt += 1_000 / rate) {
       const { dueAt } = this

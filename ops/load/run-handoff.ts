@@ -1,4 +1,4 @@
-// npm run handoff -- [--megabytes 200] [--rate 1000] [--one]: what clients feel while half of the shards move. A
+// npm run handoff -- [--megabytes 200] [--rate 1000|half] [--one]: what clients feel while half of the shards move. A
 // group holds all data, another one joins, and leaves again; puts of random keys go on all the time. In between
 // all puts go to one shard, which moves there and back.
 
@@ -21,7 +21,7 @@ const HOT_SHARD = 0
 const HOT_KEYS = 100
 const HEAD = [...putsHead, 'MB/s', 'forecast s', 'pause ms', 'a node grows, MB']
 
-const options = putsOptions()
+const options = putsOptions('npm run handoff')
 
 type Row = readonly string[]
 type Bench = {
@@ -70,8 +70,8 @@ async function hotRows(bench: Bench): Promise<readonly Row[]> {
 }
 
 await onCluster(async cluster => {
-  console.log(`${options.keys / 1_000} MB, ${options.rate} puts a second`)
   const load = await OpenPuts.begin(cluster.clerk(GIVE_UP_MS), options)
+  console.log(`${options.keys / 1_000} MB, ${load.rate} puts a second`)
   const bench = { cluster, masters: cluster.shardmasters(GIVE_UP_MS), load }
   await load.during(QUIET_MS, 'warm up')
   const rows = [

@@ -17,7 +17,7 @@ const LOOK_MS = 500
 const MOVE_EVERY_MS = 2_000
 const GROUPS = 2
 
-const options = putsOptions()
+const options = putsOptions('npm run members')
 
 /**
  * It is stopped as an operator does it, and another machine takes its place. Gives the seconds until that votes, and
@@ -74,6 +74,7 @@ function keepMoving(masters: ShardmasterClient): () => Promise<void> {
 async function measure(cluster: ChaosCluster, folder: string): Promise<void> {
   const masters = cluster.shardmasters(GIVE_UP_MS)
   const load = await OpenPuts.begin(cluster.clerk(GIVE_UP_MS), options)
+  console.log(`${options.keys / 1_000} MB, ${load.rate} puts a second`)
   await load.during(QUIET_MS / 2, 'warm up')
   const rows = [await load.during(QUIET_MS, 'one group')]
   const [first] = cluster.group(1)
@@ -102,5 +103,4 @@ async function measure(cluster: ChaosCluster, folder: string): Promise<void> {
   for (const [reason, count] of load.reasons) console.log(`${count} failed: ${reason}`)
 }
 
-console.log(`${options.keys / 1_000} MB, ${options.rate} puts a second`)
 await onCluster(measure)

@@ -1,5 +1,5 @@
-// npm run prefix -- [--keys 1000000] [--rate 1000]: what it costs to import, list, export and delete a prefix of many
-// keys by shardctl: time, the most memory that it and any node took, and what other clients feel meanwhile.
+// npm run prefix: what it costs to import, list, export and delete a prefix of many keys by shardctl: time, the most
+// memory that it and any node took, and what other clients feel meanwhile.
 
 import { spawn } from 'node:child_process'
 import { createWriteStream } from 'node:fs'
@@ -7,9 +7,9 @@ import { join } from 'node:path'
 import { Readable, Writable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { fileURLToPath } from 'node:url'
-import { parseArgs } from 'node:util'
 import type { ChaosCluster } from '../chaos/cluster.ts'
 import { columns } from '../cluster-view.ts'
+import { flagsOf } from '../usage.ts'
 import { memoryOf } from './memory.ts'
 import { GIVE_UP_MS, onCluster } from './on-cluster.ts'
 import { OpenPuts, putsHead } from './open-puts.ts'
@@ -20,10 +20,17 @@ const PREFIX = 'many/'
 const LINES_AT_ONCE = 1_000
 const SHARDCTL = fileURLToPath(new URL('../shardctl.js', import.meta.url))
 
-const { values: given } = parseArgs({
+const USAGE = `npm run prefix -- [flags]
+
+  --keys N      in the prefix (1000000)
+  --rate N      puts a second of others (1000)
+  --only JOB    after the import only this one: count, list, export or delete`
+
+const { values: given } = flagsOf(USAGE, {
   options: {
     keys: { type: 'string', default: '1000000' },
     rate: { type: 'string', default: '1000' },
+    only: { type: 'string' },
   },
 })
 const keys = Number(given.keys)
@@ -94,6 +101,7 @@ async function measure(cluster: ChaosCluster, folder: string): Promise<void> {
     { name: 'delete', args: ['del', '--prefix', PREFIX, '--yes'] },
   ]
   for (const job of jobs) {
+    if (given.only !== undefined && ![given.only, 'import'].includes(job.name)) continue
     const cost = await run(cluster, job)
     rows.push([...load.row(job.name), ...cost])
     console.log(columns(rows.slice(-1)))
