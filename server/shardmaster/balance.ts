@@ -22,6 +22,9 @@ type Group = {
   readonly shards: number[]
 }
 
+/** `isEven`: after these moves no group bears much more than its share. */
+type Evened = { readonly moves: readonly ShardMove[]; readonly isEven: boolean }
+
 export function planBalance(latest: Config, by: Weight, facts: PlanFacts): Plan | Refusal {
   const known = latest.shards.map((_, shard) => facts.sizes.of(shard)?.[by] ?? 0)
   const all = known.reduce((sum, weight) => sum + weight, 0)
@@ -31,10 +34,10 @@ export function planBalance(latest: Config, by: Weight, facts: PlanFacts): Plan 
   }
   const idle = (IDLE_PART * all) / known.length
   const weights = known.map(weight => weight + idle)
-  const moves = evenOut(latest, weights, WORTH[by])
+  const { moves, isEven } = evenOut(latest, weights, WORTH[by])
   const plan =
     moves.length === 0
-      ? unchanged(latest, by)
+      ? unchanged(latest, by, isEven)
       : planChange(latest, { op: 'moves', moves, pin: null }, facts)
   if ('type' in plan) return plan
   const [before, after] = [latest.shards, plan.shards].map(owners => sumByGroup(owners, known))
@@ -55,21 +58,23 @@ function sumByGroup(
   return sums
 }
 
-/** The heaviest group gives to the lightest, until none bears much more than its share, or one shard alone. */
-function evenOut(latest: Config, weights: readonly number[], worth: number): readonly ShardMove[] {
+/** The heaviest group that can gives to the lightest, until none can that bears much more than its share. */
+function evenOut(latest: Config, weights: readonly number[], worth: number): Evened {
   const groups = groupsOf(latest, weights)
   const share = weights.reduce((sum, weight) => sum + weight, 0) / groups.length
   const limit = Math.max(TOLERANCE * share, share + worth)
   const owners = new Map<number, number>()
+  // Its move makes the heavier of the two lighter.
+  const placeOfNext = (from: Group, to: Group): number =>
+    from.shards.findIndex(shard => (weights[shard] ?? 0) < from.weight - to.weight)
   while (owners.size < MOVES_MAX) {
-    const heaviest = groups.reduce((one, other) => (other.weight > one.weight ? other : one))
     const lightest = groups.reduce((one, other) => (other.weight < one.weight ? other : one))
-    if (heaviest.weight <= limit) break
-    // Its move makes the heavier of the two lighter.
-    const room = heaviest.weight - lightest.weight
-    const place = heaviest.shards.findIndex(shard => (weights[shard] ?? 0) < room)
-    const [shard] = place < 0 ? [] : heaviest.shards.splice(place, 1)
-    if (shard === undefined) break
+    const heaviest = groups
+      .filter(group => group.weight > limit)
+      .sort((one, other) => other.weight - one.weight)
+      .find(group => placeOfNext(group, lightest) >= 0)
+    const [shard] = heaviest?.shards.splice(placeOfNext(heaviest, lightest), 1) ?? []
+    if (heaviest === undefined || shard === undefined) break
     const weight = weights[shard] ?? 0
     heaviest.weight -= weight
     lightest.weight += weight
@@ -77,10 +82,11 @@ function evenOut(latest: Config, weights: readonly number[], worth: number): rea
     lightest.shards.splice(behind < 0 ? lightest.shards.length : behind, 0, shard)
     owners.set(shard, lightest.gid)
   }
-  return [...owners]
+  const moves = [...owners]
     .filter(([shard, gid]) => latest.shards[shard] !== gid)
     .map(([shard, gid]) => ({ shard, gid }))
     .sort((one, other) => one.shard - other.shard)
+  return { moves, isEven: groups.every(({ weight }) => weight <= limit) }
 }
 
 function groupsOf(latest: Config, weights: readonly number[]): readonly Group[] {
@@ -99,7 +105,10 @@ function groupsOf(latest: Config, weights: readonly number[]): readonly Group[] 
   return [...groups.values()]
 }
 
-function unchanged(latest: Config, by: Weight): Plan {
+function unchanged(latest: Config, by: Weight, isEven: boolean): Plan {
+  const why = isEven
+    ? `the groups bear about the same ${by} already`
+    : `the groups differ in ${by}, by shards that are pinned or too heavy for any other group`
   return {
     base: latest.num,
     change: { op: 'moves', moves: [], pin: null },
@@ -107,6 +116,6 @@ function unchanged(latest: Config, by: Weight): Plan {
     moves: [],
     groups: groupsBetween(latest, latest),
     movesMin: 0,
-    warnings: [`nothing changes: the groups bear about the same ${by} already`],
+    warnings: [`nothing changes: ${why}`],
   }
 }

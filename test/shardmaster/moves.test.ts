@@ -136,6 +136,22 @@ test('a shard with nearly all of the load gets its group for itself in one step'
   assert.equal(applied.shards, plan.shards)
 })
 
+test('a group that one shard makes the heaviest does not keep others from being relieved', () => {
+  const shards = [1, 2, 2, 2, 2, 2, 2, 2, 2, 2, 3, 4]
+  const config = { ...withGroups(1, 2, 3, 4), shards }
+  const weights = Object.fromEntries(shards.map((_, shard) => [shard, shard === 0 ? 1_000 : 100]))
+  const plan = balance(config, 'load', weights)
+  if ('type' in plan) throw new Error(plan.detail)
+  assert.equal(
+    plan.weights?.map(row => row.after),
+    [1_000, 500, 300, 300],
+  )
+  const again = balance({ ...config, shards: plan.shards }, 'load', weights)
+  if ('type' in again) throw new Error(again.detail)
+  assert.equal(again.moves, [])
+  assert.match(again.warnings.join(), /the groups differ in load, by shards that are pinned or too/)
+})
+
 test('groups that bear about the same are left alone, and nothing is evened out that nobody knows', () => {
   const config = withGroups(1, 2)
   const even = balance(config, 'bytes', Object.fromEntries(config.shards.map((_, at) => [at, 7])))
