@@ -9,7 +9,7 @@ export type Moving = {
   readonly shard: number
   readonly from: number
   readonly to: number
-  /** waiting: the giver has not begun. copying: frozen there and on its way. arrived: served anew. */
+  /** waiting: the giver has not begun. copying: parts of it are on their way. arrived: served anew. */
   readonly phase: 'waiting' | 'copying' | 'arrived'
   readonly keys: number
   readonly bytes: number
@@ -26,7 +26,9 @@ const KEPT_MS = 600_000
 const KEPT_MAX = 20_000
 
 export class HandoffTracker {
-  private readonly known = new Map<string, Moving & { readonly lookedAt: number }>()
+  /** When a taker was last seen to get further with any shard, ms. */
+  advancedAt = Number.NEGATIVE_INFINITY
+  private readonly known = new Map<string, Moving & Open & { readonly lookedAt: number }>()
 
   /** Of one configuration, or of all: under way first, then the newest. */
   list(config: number | null = null): readonly Moving[] {
@@ -49,6 +51,7 @@ export class HandoffTracker {
       const hasPassed = (configs.get(entry.to) ?? 0) >= entry.config
       if (entry.phase !== 'arrived' && !stillOpen.has(key) && hasPassed) {
         const { keys, bytes } = entry
+        this.advancedAt = after.at
         this.known.set(key, {
           ...entry,
           phase: 'arrived',
@@ -71,6 +74,8 @@ export class HandoffTracker {
     const key = keyOf(found)
     const known = this.known.get(key)
     if (known?.phase === 'arrived') return
+    const takenBytes = Math.max(found.takenBytes, known?.takenBytes ?? 0)
+    if (takenBytes > (known?.takenBytes ?? 0)) this.advancedAt = at
     const sentKeys = Math.max(found.sentKeys, known?.sentKeys ?? 0)
     const sentBytes = Math.max(found.sentBytes, known?.sentBytes ?? 0)
     const elapsed = known === undefined ? 0 : at - known.lookedAt
@@ -82,6 +87,7 @@ export class HandoffTracker {
       bytes: Math.max(found.bytes, known?.bytes ?? 0),
       sentKeys,
       sentBytes,
+      takenBytes,
       rate,
       since: known?.since ?? at,
       doneAt: null,
@@ -90,7 +96,8 @@ export class HandoffTracker {
   }
 }
 
-type Open = Omit<Moving, 'rate' | 'since' | 'doneAt'>
+/** `takenBytes`: in the taker's log. What the giver has sent also grows while it repeats itself in vain. */
+type Open = Omit<Moving, 'rate' | 'since' | 'doneAt'> & { readonly takenBytes: number }
 
 /** Both sides tell of a handoff; the giver knows the size. */
 function openHandoffs(view: ClusterView): readonly Open[] {
@@ -98,7 +105,8 @@ function openHandoffs(view: ClusterView): readonly Open[] {
   for (const group of groupsOf(view)) {
     for (const { shard, phase, config, peer, keys, bytes } of group.held) {
       const isTaker = phase === 'awaited'
-      if (!isTaker && (phase !== 'leaving' || peer === 0)) continue
+      const isGiver = (phase === 'serving' || phase === 'leaving') && peer !== 0
+      if (!isTaker && !isGiver) continue
       const from = isTaker ? peer : group.gid
       const to = isTaker ? group.gid : peer
       const key = keyOf({ config, shard })
@@ -114,6 +122,7 @@ function openHandoffs(view: ClusterView): readonly Open[] {
         bytes: Math.max(bytes, known?.bytes ?? 0),
         sentKeys: Math.max(isTaker ? keys : (sent?.sentKeys ?? 0), known?.sentKeys ?? 0),
         sentBytes: Math.max(isTaker ? bytes : (sent?.sentBytes ?? 0), known?.sentBytes ?? 0),
+        takenBytes: isTaker ? bytes : (known?.takenBytes ?? 0),
       })
     }
   }

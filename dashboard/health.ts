@@ -18,11 +18,13 @@ export type Known = {
   readonly others: readonly Finding[]
   /** Shards on their way. */
   readonly moving: readonly Moving[]
+  /** When any of them last got further, ms. */
+  readonly advancedAt: number
 }
 
 /** The view is newer while somebody looks and every node answers. */
 const OLD_MS = 10_000
-/** As long as the alerts wait: a handoff, and a group that follows a new configuration, take seconds. */
+/** As long as the alerts wait, once nothing arrives any more: before that, shards and configurations wait for their turn. */
 const STUCK_MS = 60_000
 const BEHIND_MS = 120_000
 
@@ -74,19 +76,20 @@ function unevenText(members: readonly GroupView[]): string | null {
   const counts = members.filter(({ gid }) => gid > 0).map(({ assigned }) => assigned.length)
   const [least, most] = [Math.min(...counts), Math.max(...counts)]
   if (counts.length === 0 || most - least <= 1) return null
-  return `The groups have uneven shares, ${least} to ${most} shards; the next join or leave evens them out.`
+  return `The groups have uneven shares, ${least} to ${most} shards; the next join or leave evens out those that are not pinned.`
 }
 
 function stuckFindings(
   { at, config }: ClusterView,
   groups: readonly GroupView[],
-  { moving }: Known,
+  { moving, advancedAt }: Known,
 ): readonly Finding[] {
+  if (at - advancedAt <= STUCK_MS) return []
   const stuck = moving.filter(({ since }) => at - since > STUCK_MS)
   const found: Finding[] = []
   if (stuck.length > 0) {
     const shards = stuck.length > 20 ? '' : ` (${ranges(stuck.map(({ shard }) => shard))})`
-    const text = `${plural(stuck.length, 'shard')}${shards} on the way for over a minute: look after both of its groups.`
+    const text = `${plural(stuck.length, 'shard')}${shards} on the way, and nothing has arrived for a minute: look after giver and taker.`
     found.push({ level: 'bad', text, href: '/handoffs' })
   }
   const isSettling = config === null || at - config.at < BEHIND_MS

@@ -17,7 +17,7 @@ const heldShard = z.object({
   shard: z.number(),
   phase: z.string(),
   config: count,
-  /** awaited: where it comes from; leaving, releasing: where it goes. */
+  /** awaited: where it comes from; otherwise where it goes, 0 if it stays. */
   peer: count,
   keys: count,
   bytes: count,

@@ -364,12 +364,12 @@ groups:
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassshardnoowner"
       - alert: ShardglassHandoffStuck
         expr: |
-          max by (cluster, group) (shardglass_handoff_oldest_age_seconds) > 60
+          max by (cluster, group) (shardglass_handoff_oldest_age_seconds) > 60 unless on (cluster) (sum by (cluster) (increase(shardglass_handoff_bytes_total{direction="in"}[1m])) > 0 or sum by (cluster) (increase(shardglass_handoffs_total{direction="in"}[1m])) > 0)
         for: 15s
         labels:
           severity: critical
         annotations:
-          summary: "Group {{ $labels.group }}: a handoff has been under way for {{ $value | humanizeDuration }}"
+          summary: "Group {{ $labels.group }}: a handoff has been under way for {{ $value | humanizeDuration }}, and nothing arrives"
           description: "Mostly the group at the other end has no majority or cannot be reached. The shard is not lost: the giver keeps it until the taker has it."
           panel: "shards-and-handoff: How long have handoffs been under way?"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglasshandoffstuck"
@@ -386,7 +386,7 @@ groups:
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassmovedsharddiffers"
       - alert: ShardglassConfigBehind
         expr: |
-          max by (cluster) (shardglass_master_config_number) - on (cluster) group_right () max by (cluster, group) (shardglass_config_number) > 0 unless on (cluster, group) group:shardglass_left:max
+          max by (cluster) (shardglass_master_config_number) - on (cluster) group_right () max by (cluster, group) (shardglass_config_number) > 0 unless on (cluster, group) group:shardglass_left:max unless on (cluster) (sum by (cluster) (increase(shardglass_handoff_bytes_total{direction="in"}[1m])) > 0 or sum by (cluster) (increase(shardglass_handoffs_total{direction="in"}[1m])) > 0)
         for: 120s
         labels:
           severity: critical
@@ -425,7 +425,7 @@ groups:
           severity: info
         annotations:
           summary: "The groups’ shares of shards differ by {{ $value }}"
-          description: "Single shards were moved by hand. The next join or leave evens it out."
+          description: "Shards were moved by hand. The next join or leave evens out those that are not pinned."
           panel: "shards-and-handoff: Groups, and how even their shares are"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassunbalanced"
   - name: shardglass-traces

@@ -12,6 +12,7 @@ import { visible } from '../html.ts'
 import { InstanceTable } from '../instance-table.tsx'
 import { recentInstances } from '../instances-of.ts'
 import { Csrf, Empty, Findings, GroupTag, Notice, Panel, Table, Time } from '../layout.tsx'
+import type { HeldShard } from '../node-status.ts'
 import type { Observation } from '../observations.ts'
 import { type Action, Missing, type PageContext, page, wholeParam } from '../page.ts'
 import { type Disks, disksOf, ReplicaTable } from '../replica-table.tsx'
@@ -213,9 +214,7 @@ const SHARDS_SHOWN = 300
 
 function ShardTable({ group }: { readonly group: GroupView }) {
   const { held, assigned } = group
-  const shown = [...held].sort(
-    (one, other) => rank(one.phase) - rank(other.phase) || one.shard - other.shard,
-  )
+  const shown = [...held].sort((one, other) => rank(one) - rank(other) || one.shard - other.shard)
   return (
     <Panel
       title="Shards"
@@ -254,8 +253,10 @@ function ShardTable({ group }: { readonly group: GroupView }) {
   )
 }
 
-function rank(phase: string): number {
-  return ['awaited', 'leaving', 'releasing', 'kept', 'serving'].indexOf(phase)
+/** Those on their way come first. */
+function rank({ phase, peer }: HeldShard): number {
+  const seen = phase === 'serving' && peer !== 0 ? 'leaving' : phase
+  return ['awaited', 'leaving', 'releasing', 'kept', 'serving'].indexOf(seen)
 }
 
 function phaseText(phase: string, peer: number): string {

@@ -211,7 +211,7 @@ function Waterfall({ spans }: { readonly spans: readonly ArchivedSpan[] }) {
     <>
       <Panel
         title="Across both groups"
-        note={pause === null ? undefined : `clients were refused for ${micros(pause)}`}
+        note={pause === null ? undefined : `clients waited for ${micros(pause)}`}
       >
         <SpanFigure spans={spans} />
       </Panel>
@@ -232,6 +232,7 @@ function Waterfall({ spans }: { readonly spans: readonly ArchivedSpan[] }) {
 }
 
 const WORDS: Readonly<Record<string, string>> = {
+  planned: 'the shard is to go: it is served here until it is copied',
   frozen: 'the shard is frozen: clients wait from here on',
   awaited: 'the shard is awaited',
   chunk: 'a part of its keys',

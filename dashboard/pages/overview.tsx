@@ -42,6 +42,7 @@ export const overview = page<OverviewModel>({
     const groups = groupsOf(view)
     const decided = groups.reduce((sum, group) => sum + (group.decided ?? 0), 0)
     const { archive } = services.clients.of(session.token)
+    const { advancedAt } = reader.handoffs
     const moving = reader.handoffs.list().filter(({ phase }) => phase !== 'arrived')
     const others = [
       ...reader.metrics.alarms.findings(view.nodes),
@@ -51,7 +52,7 @@ export const overview = page<OverviewModel>({
     ]
     return {
       at: view.at,
-      findings: healthOf(view, groups, { nowMs: nowMs(), others, moving }),
+      findings: healthOf(view, groups, { nowMs: nowMs(), others, moving, advancedAt }),
       config: view.config,
       groups,
       moving,

@@ -40,6 +40,7 @@ type Makers = { readonly paxos: PaxosLines; readonly moves: MoveLines }
 
 function lineOf(event: Event, now: Now, { paxos, moves }: Makers): Line | null {
   switch (event.type) {
+    case 'handoffPlanned':
     case 'handoffFrozen':
     case 'handoffAwaited':
     case 'handoffInstalled':

@@ -7,7 +7,7 @@ import { debug, info, type Line, ms } from './line.ts'
 
 type Of<Type extends ShardkvEvent['type']> = Extract<ShardkvEvent, { type: Type }>
 export type MoveEvent = Of<
-  'handoffFrozen' | 'handoffAwaited' | 'handoffInstalled' | 'handoffReleased'
+  'handoffPlanned' | 'handoffFrozen' | 'handoffAwaited' | 'handoffInstalled' | 'handoffReleased'
 >
 
 /** All shards that one configuration sends from one group to another. */
@@ -38,6 +38,8 @@ export class MoveLines {
   /** `now` in µs. Beginnings are told by `begun`, when all events of the step are known. */
   on(event: MoveEvent, now: number): Line | null {
     switch (event.type) {
+      case 'handoffPlanned':
+        return this.begin(this.moveOf(event, 'away', event.to, now), event.shard)
       case 'handoffFrozen':
         return this.begin(this.moveOf(event, 'away', event.to, now), event.shard, event)
       case 'handoffAwaited':
@@ -78,8 +80,9 @@ export class MoveLines {
     return from === this.gid ? this.begin(move, shard) : this.end(move, event, now)
   }
 
+  /** A shard that is copied first comes here twice: its size is known when it is frozen. */
   private begin(move: Move, shard: number, size = { keys: 0, bytes: 0 }): null {
-    move.shards.push(shard)
+    if (!move.left.has(shard)) move.shards.push(shard)
     move.left.add(shard)
     move.keys += size.keys
     move.bytes += size.bytes

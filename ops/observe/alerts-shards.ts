@@ -2,6 +2,15 @@
 
 import type { Alert } from './alert.ts'
 
+const arrived = (counter: string): string =>
+  `sum by (cluster) (increase(shardglass_${counter}{direction="in"}[1m])) > 0`
+
+/**
+ * Shards are copied one by one, at a pace that clients bear: the last of a large move waits for hours, and so does a
+ * later configuration. That is no trouble while something arrives. What givers send would count their repeats.
+ */
+const UNLESS_ARRIVING = `unless on (cluster) (${arrived('handoff_bytes_total')} or ${arrived('handoffs_total')})`
+
 export const SHARD_ALERTS: readonly Alert[] = [
   {
     name: 'ShardglassShardTwoOwners',
@@ -26,11 +35,11 @@ export const SHARD_ALERTS: readonly Alert[] = [
   },
   {
     name: 'ShardglassHandoffStuck',
-    expr: 'max by (cluster, group) (shardglass_handoff_oldest_age_seconds) > 60',
+    expr: `max by (cluster, group) (shardglass_handoff_oldest_age_seconds) > 60 ${UNLESS_ARRIVING}`,
     forSeconds: 15,
     severity: 'critical',
     summary:
-      'Group {{ $labels.group }}: a handoff has been under way for {{ $value | humanizeDuration }}',
+      'Group {{ $labels.group }}: a handoff has been under way for {{ $value | humanizeDuration }}, and nothing arrives',
     description:
       'Mostly the group at the other end has no majority or cannot be reached. The shard is not lost: the giver keeps it until the taker has it.',
     panel: ['shards-and-handoff', 'How long have handoffs been under way?'],
@@ -47,7 +56,7 @@ export const SHARD_ALERTS: readonly Alert[] = [
   },
   {
     name: 'ShardglassConfigBehind',
-    expr: 'max by (cluster) (shardglass_master_config_number) - on (cluster) group_right () max by (cluster, group) (shardglass_config_number) > 0 unless on (cluster, group) group:shardglass_left:max',
+    expr: `max by (cluster) (shardglass_master_config_number) - on (cluster) group_right () max by (cluster, group) (shardglass_config_number) > 0 unless on (cluster, group) group:shardglass_left:max ${UNLESS_ARRIVING}`,
     forSeconds: 120,
     severity: 'critical',
     summary: 'Group {{ $labels.group }} is {{ $value }} configurations behind',
@@ -80,7 +89,8 @@ export const SHARD_ALERTS: readonly Alert[] = [
     forSeconds: 900,
     severity: 'info',
     summary: 'The groups’ shares of shards differ by {{ $value }}',
-    description: 'Single shards were moved by hand. The next join or leave evens it out.',
+    description:
+      'Shards were moved by hand. The next join or leave evens out those that are not pinned.',
     panel: ['shards-and-handoff', 'Groups, and how even their shares are'],
   },
 ]

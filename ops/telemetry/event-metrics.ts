@@ -25,6 +25,7 @@ export class EventMetrics {
       case 'configHeard':
       case 'configAdopted':
       case 'configSettled':
+      case 'handoffPlanned':
       case 'handoffFrozen':
       case 'handoffAwaited':
       case 'handoffChunk':

@@ -161,6 +161,8 @@ export class EventSpans {
         return this.configurations.onAdopted(event)
       case 'configSettled':
         return this.configurations.onSettled(event)
+      case 'handoffPlanned':
+        return this.handoffs.onPlanned(event)
       case 'handoffFrozen':
         return this.handoffs.onFrozen(event)
       case 'handoffAwaited':

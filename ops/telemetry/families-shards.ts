@@ -54,7 +54,7 @@ export const SHARD_FAMILIES = {
   handoffs_in_progress: gauge(GROUPS, 'Shards on their way to or from this group', DIRECTION),
   handoff_oldest_age_seconds: gauge(
     GROUPS,
-    'Age of the oldest of these, since this process first saw it; 0 when there is none',
+    'Age of the oldest of these that has not arrived, since this process first saw it; 0 when there is none',
   ),
   handoffs_total: counter(GROUPS, 'Handoffs done: taken over, or given away', DIRECTION),
   handoffs_compared_total: counter(

@@ -1,5 +1,5 @@
-// Each side of a shard's move, as its group sees it: the giver from the freeze until the shard is
-// deleted, the taker from the configuration until it serves. Both write into one computed trace.
+// Each side of a shard's move, as its group sees it: from the configuration on, the giver until the shard is
+// deleted, the taker until it serves. Both write into one computed trace.
 
 import type { ShardkvEvent } from '../../server/shardkv/event.ts'
 import { ATTR, EVENT, handoffTraceId, SPAN, spanIdOf } from '../trace/span-model.ts'
@@ -43,9 +43,15 @@ export class Handoffs {
     this.held = held
   }
 
+  onPlanned(event: Of<'handoffPlanned'>): void {
+    const move = this.begin('giver', event, { from: this.context.gid, to: event.to })
+    this.add(move, EVENT.planned, this.at(event), { [ATTR.slot]: event.slot })
+  }
+
   onFrozen(event: Of<'handoffFrozen'>): void {
     const { to, keys, bytes, slot, isLeader } = event
-    const move = this.begin('giver', event, { from: this.context.gid, to })
+    const planned = this.moves.get(keyOf('giver', event))
+    const move = planned ?? this.begin('giver', event, { from: this.context.gid, to })
     move.keys = keys
     move.bytes = bytes
     this.add(move, EVENT.frozen, this.at(event), { [ATTR.slot]: slot })

@@ -67,6 +67,7 @@ export class ShardMetrics {
         return this.onSettled(event, micros)
       case 'handoffFrozen':
         return this.onFrozen(event, micros)
+      case 'handoffPlanned':
       case 'handoffAwaited':
         return this.begin(event.shard, micros)
       case 'handoffInstalled':
@@ -159,15 +160,17 @@ export class ShardMetrics {
   }
 
   /**
-   * Seconds that the oldest of these shards has been on its way. Whatever was on its way when this
-   * process started counts from the first look; what a snapshot brought to its end is forgotten.
+   * Seconds that the oldest of these shards has been on its way, until it has arrived: deleting it here may take
+   * long, and nobody waits for that. Whatever was on its way when this process started counts from the first look;
+   * what a snapshot brought to its end is forgotten.
    */
   oldestAge(held: readonly HeldShard[], micros: number): number {
-    const onTheWay = new Set(held.filter(isMoving).map(({ shard }) => shard))
+    const onTheWay = new Map(held.filter(isMoving).map(({ shard, phase }) => [shard, phase]))
     for (const shard of this.moving.keys()) if (!onTheWay.has(shard)) this.moving.delete(shard)
     let oldest = micros
-    for (const shard of onTheWay) {
+    for (const [shard, phase] of onTheWay) {
       if (!this.moving.has(shard)) this.begin(shard, micros)
+      if (phase === 'releasing') continue
       oldest = Math.min(oldest, this.moving.get(shard)?.since ?? micros)
     }
     return (micros - oldest) / SECOND

@@ -149,8 +149,9 @@ export const EVENT = {
   heard: 'heard',
   adopted: 'adopted',
   settled: 'settled',
-  /** Handoff: on the giver frozen, chunk…, acknowledged, released, swept; on the taker awaited,
-   * chunk…, installed. */
+  /** Handoff: on the giver planned, chunk…, frozen, chunk…, acknowledged, released, swept; on the taker
+   * awaited, chunk…, installed. */
+  planned: 'planned',
   frozen: 'frozen',
   awaited: 'awaited',
   chunk: 'chunk',

@@ -162,6 +162,8 @@ function handoffText(span: ArchivedSpan, event: Event, part: number): string {
     `${plural(Number(keys ?? 0), 'key')}, ${bytesText(Number(bytes ?? 0))}`
   const whole = size(of[ATTR.keys], of[ATTR.shardBytes])
   switch (event.name) {
+    case EVENT.planned:
+      return `has configuration ${String(of[ATTR.config])} in its log and serves the shard until it is copied`
     case EVENT.frozen:
       return `froze shard ${String(of[ATTR.shard])} (${whole}): clients wait`
     case EVENT.awaited:

@@ -30,6 +30,16 @@ export type ShardkvEvent =
   | { readonly type: 'dataMissing' }
   /** All shards of the configuration are where they belong, as far as this group is concerned. */
   | { readonly type: 'configSettled'; readonly config: number; readonly isLeader: boolean }
+  /** The giver is to hand the shard over, and serves it until it is copied. Not by the first rules. */
+  | {
+      readonly type: 'handoffPlanned'
+      readonly config: number
+      readonly shard: number
+      readonly to: number
+      readonly slot: number
+      readonly loggedMs: number
+      readonly isLeader: boolean
+    }
   /** The giver serves the shard no more. `to` is 0 when all groups left: the data stays here. */
   | {
       readonly type: 'handoffFrozen'
@@ -131,10 +141,10 @@ export type ShardkvEvent =
   /** Their time was over. */
   | { readonly type: 'keysExpired'; readonly shard: number; readonly count: number }
 
-/** What a configuration's change of one shard is for those who watch. */
+/** What a configuration's change of one shard is for those who watch; given is its state after that. */
 export function eventOf(
   kind: Change,
-  { keys, bytes }: ShardState,
+  { phase, keys, bytes }: ShardState,
   place: {
     readonly config: number
     readonly shard: number
@@ -151,6 +161,7 @@ export function eventOf(
       return null
     case 'leave':
     case 'strand':
+      if (phase === 'serving') return { type: 'handoffPlanned', ...common, to }
       return { type: 'handoffFrozen', ...common, to, keys, bytes }
     case 'await':
       return { type: 'handoffAwaited', ...common, from }

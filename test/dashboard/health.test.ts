@@ -107,6 +107,41 @@ test('what an alert is about is never called good', async () => {
   assert.match(await told(), /Trouble Group 1 follows configuration 1, and 3 is the latest/)
 })
 
+/** Shards 0 and 2 are to go from group 1 to group 2, which has so many bytes of the first; the giver has sent more. */
+function copy(takenBytes: number, sentBytes: number): void {
+  const of = { config: 3, keys: 10, bytes: 1_000 }
+  for (const gid of [1, 2]) {
+    const held = [0, 2].map(shard => {
+      if (gid === 1) return { ...of, shard, phase: 'serving', peer: 2 }
+      const bytes = shard === 0 ? takenBytes : 0
+      return { ...of, shard, phase: 'awaited', peer: 1, keys: bytes / 100, bytes }
+    })
+    const handoffs = gid === 1 ? [{ ...of, shard: 0, to: 2, sentKeys: 1, sentBytes }] : []
+    for (const [replica, url] of urlsOf(gid).entries()) {
+      const status = statusOf(gid, replica, held)
+      const machine = { ...status.machine, config: 3, handoffs }
+      rig.cluster.statuses.set(url, { ...status, machine })
+    }
+  }
+}
+
+test('a long move shows how much is left, and is trouble only when nothing arrives', async () => {
+  const { config } = rig.cluster
+  rig.cluster.config = { ...config, num: 4, at: rig.nowMs }
+  for (const bytes of [100, 200, 300, 400]) {
+    copy(bytes, bytes)
+    await later(50_000)
+    assert.not.match(await told(), /Trouble/)
+  }
+  const page = await textOf('/handoffs')
+  assert.match(page, /0 g1 g2 being copied 400 B of 1000 B, 10 keys/)
+  assert.match(page, /2 g1 g2 waiting 0 B of 1000 B, 10 keys/)
+  copy(400, 900)
+  await later(70_000)
+  assert.match(await told(), /Trouble 2 shards \(0, 2\) on the way, and nothing has arrived/)
+  assert.match(await told(), /Trouble Group 1 follows configuration 3, and 4 is the latest/)
+})
+
 test('a replica that stands still again and again is told, also while it answers', async () => {
   const [, url = ''] = urlsOf(1)
   const status = rig.cluster.statuses.get(url)!

@@ -139,4 +139,20 @@ export const DASHBOARD_MUTANTS: readonly Mutant[] = [
     replace: "role: 'writer',",
     by: { file: LEADER, test: 'nobody else may' },
   },
+  {
+    name: 'dashboard-knows-only-frozen-shards',
+    row: 'dashboard',
+    file: 'dashboard/handoff-tracker.ts',
+    find: "(phase === 'serving' || phase === 'leaving')",
+    replace: "phase === 'leaving'",
+    by: { file: 'test/dashboard/health.test.ts', test: 'a long move shows' },
+  },
+  {
+    name: 'dashboard-takes-repeats-for-progress',
+    row: 'dashboard',
+    file: 'dashboard/handoff-tracker.ts',
+    find: 'Math.max(found.takenBytes,',
+    replace: 'Math.max(found.sentBytes,',
+    by: { file: 'test/dashboard/health.test.ts', test: 'a long move shows' },
+  },
 ]

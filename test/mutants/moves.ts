@@ -96,8 +96,8 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
     name: 'balance-stops-at-the-heaviest',
     row: 'H11',
     file: 'server/shardmaster/balance.ts',
-    find: 'const room = heaviest.weight - lightest.weight',
-    replace: 'const room = limit - lightest.weight - heaviest.weight',
+    find: '< from.weight - to.weight)',
+    replace: '< limit - to.weight - from.weight)',
     by: moves('a shard with nearly all of the load'),
   },
   {
@@ -139,5 +139,21 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
     find: 'departure?.config !== config',
     replace: 'departure === undefined',
     by: { file: 'test/shardkv/handoff/compared-shards.test.ts', test: 'to the same leader' },
+  },
+  {
+    name: 'balance-ends-at-a-group-that-cannot-give',
+    row: 'H11',
+    file: 'server/shardmaster/balance.ts',
+    find: '      .find(group => placeOfNext',
+    replace: '      .slice(0, 1)\n      .find(group => placeOfNext',
+    by: moves('a group that one shard makes the heaviest'),
+  },
+  {
+    name: 'move-told-shard-by-shard',
+    row: 'observe',
+    file: 'ops/lines/move-lines.ts',
+    find: "return this.begin(this.moveOf(event, 'away', event.to, now), event.shard)\n",
+    replace: 'return null\n',
+    by: { file: 'test/ops/lines/event-lines.test.ts', test: 'copied one after the other' },
   },
 ]

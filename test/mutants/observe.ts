@@ -46,4 +46,20 @@ export const OBSERVE_MUTANTS: readonly Mutant[] = [
     replace: 'const JOINING = new Set([0, 1, 2, 3])',
     by: { file: SCRAPED, test: 'names every node once' },
   },
+  {
+    name: 'repeats-taken-for-arrivals',
+    row: 'observe',
+    file: 'ops/observe/alerts-shards.ts',
+    find: '{direction="in"}[1m]',
+    replace: '[1m]',
+    by: CASES,
+  },
+  {
+    name: 'long-move-called-stuck',
+    row: 'observe',
+    file: 'ops/observe/alerts-shards.ts',
+    find: '`unless on (cluster) (',
+    replace: '`unless on (cluster, group) (',
+    by: CASES,
+  },
 ]

@@ -141,4 +141,12 @@ export const TRACE_MUTANTS: readonly Mutant[] = [
     replace: '    return Math.abs(this.wallMs - loggedMs) > OLD_MS',
     by: { file: HANDOFFS, test: 'old news' },
   },
+  {
+    name: 'copy-missing-in-the-trace',
+    row: 'observe',
+    file: 'ops/telemetry/handoffs.ts',
+    find: 'planned ?? this.begin',
+    replace: 'this.begin',
+    by: { file: HANDOFFS, test: 'the giver tells of the copy' },
+  },
 ]

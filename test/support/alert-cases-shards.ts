@@ -48,13 +48,25 @@ export const SHARD_CASES: readonly AlertCase[] = [
   {
     alert: 'ShardglassHandoffStuck',
     fires: {
-      what: 'under way and no end',
-      series: { [of('handoff_oldest_age_seconds')]: '0+5x100' },
+      what: 'under way, and the giver repeats itself',
+      series: {
+        [of('handoff_oldest_age_seconds')]: '0+5x100',
+        [of('handoff_bytes_total', {}, 'direction="out"')]: '0+1000x100',
+        [of('handoff_bytes_total', { group: 2 }, 'direction="in"')]: '0+1000x4 4000x100',
+      },
       at: '2m',
     },
     spares: {
       what: 'done within a minute',
       series: { [of('handoff_oldest_age_seconds')]: '0+5x10 0x100' },
+      at: '2m',
+    },
+    sparesToo: {
+      what: 'a large move, of which parts arrive',
+      series: {
+        [of('handoff_oldest_age_seconds')]: '0+5x100',
+        [of('handoff_bytes_total', { group: 2 }, 'direction="in"')]: '0+1000x100',
+      },
       at: '2m',
     },
   },
@@ -91,6 +103,15 @@ export const SHARD_CASES: readonly AlertCase[] = [
         [of('master_config_number', master)]: '4x100',
         [of('config_number', { replica: 0 })]: '4x100',
         [of('config_number', { replica: 1 })]: '3x100',
+      },
+      at: '3m',
+    },
+    sparesToo: {
+      what: 'it waits for shards of an earlier one, which arrive',
+      series: {
+        [of('master_config_number', master)]: '4x100',
+        [of('config_number')]: '3x100',
+        [of('handoffs_total', {}, 'direction="in"')]: '0+1x100',
       },
       at: '3m',
     },

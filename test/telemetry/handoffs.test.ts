@@ -5,15 +5,16 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { configTraceId, handoffTraceId } from '../../ops/trace/span-model.ts'
 import type { Event } from '../../server/base/contract.ts'
+import { RULES } from '../../server/base/rules.ts'
 import { DirectedShards, KEYS } from '../support/directed-shards.ts'
 import { SpanCollector, steps, WALL_MS } from '../support/span-collector.ts'
 
 const test = suite('spans of handoffs')
 
 /** A world in which group 1 gave shard 0 to group 2, and what each group's switch made of it. */
-function moved(): readonly SpanCollector[] {
+function moved(rules = 0): readonly SpanCollector[] {
   const collectors = [1, 2].map(gid => new SpanCollector(gid))
-  const world = new DirectedShards(2)
+  const world = new DirectedShards(2, {}, () => rules)
   world.onTold = (gid, events, now) => collectors[gid - 1]?.events.onEvents(events, now)
   for (const [index, collector] of collectors.entries()) {
     const gid = index + 1
@@ -60,6 +61,14 @@ test('giver and taker tell every step of a move into one trace that anyone can c
     const { 'shardglass.shard.bytes': _, ...rest } = attributes
     assert.equal(rest, { ...about, 'shardglass.side': side })
   }
+})
+
+test('the giver tells of the copy that it made while it served', () => {
+  const [giver] = moved(RULES.length - 1)
+  const [given, other] = giver?.named('shardkv.handoff') ?? []
+  assert.is(steps(given).join(' '), 'planned chunk frozen chunk acknowledged released swept')
+  assert.is(given?.attributes['shardglass.chunks'], 2)
+  assert.is(other, undefined)
 })
 
 test('what nobody had before is no move', () => {

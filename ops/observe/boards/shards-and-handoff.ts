@@ -115,12 +115,12 @@ const handoffs: readonly Panel[] = [
   {
     kind: 'lines',
     title: 'How long have handoffs been under way?',
-    description: 'Age of the oldest that has not ended, and how many there are.',
+    description:
+      'Age of the oldest that has not arrived. Shards are copied one by one: the last of a large move waits long.',
     unit: 'seconds',
     width: 8,
     page: '/handoffs',
     alerts: ['ShardglassHandoffStuck'],
-    badFrom: 60,
     queries: [{ expr: maxBy('group', chosen('handoff_oldest_age_seconds')), legend: GROUP }],
   },
   {
@@ -160,7 +160,7 @@ const handoffs: readonly Panel[] = [
     kind: 'lines',
     title: 'How long does each part of a handoff take?',
     description:
-      'receive: the taker waits until it serves, for so long clients wait too. send: frozen until released. sweep: deleting. 95 of 100 in the last hour were faster.',
+      'receive: until the taker serves, its turn and its copy included. send: frozen until released, about as long as clients wait. sweep: deleting. 95 of 100 in the last hour were faster.',
     unit: 'seconds',
     width: 8,
     page: '/traces?name=shardkv.handoff&order=slowest',

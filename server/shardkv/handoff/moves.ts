@@ -10,7 +10,7 @@ import { eventOf } from '../event.ts'
 import { canAdopt } from '../follow.ts'
 import { isSession, relativeKey, shardRangeAfter } from '../keyspace.ts'
 import type { ShardkvReply } from '../reply.ts'
-import { ABSENT, change, changeOf, isMoving, isServed, type ShardState } from '../shard.ts'
+import { ABSENT, change, changeOf, isServed, type ShardState } from '../shard.ts'
 import { NONE_COUNTED } from '../shard-counts.ts'
 import type { GroupState } from '../state.ts'
 import type { Changes } from './changes.ts'
@@ -66,7 +66,6 @@ export class Moves {
     const isServedOn = applied.rules.servesWhileCopied
     const state = change(this.state.shard(shard), kind, { config, from, to, isServedOn })
     this.state.setShard(shard, state)
-    if (state.phase === 'serving' && isMoving(state)) return // clients feel nothing yet
     const { slot, wallMs: loggedMs } = applied
     const place = { config, shard, from, to, slot, loggedMs, isLeader: context.isLeader }
     const told = eventOf(kind, state, place)

@@ -6,8 +6,10 @@ import { eventLines } from '../../../ops/lines/event-lines.ts'
 import { ranges } from '../../../ops/lines/move-lines.ts'
 import type { Fields } from '../../../ops/log.ts'
 import type { Event } from '../../../server/base/contract.ts'
+import { RULES } from '../../../server/base/rules.ts'
 import type { StepDownReason } from '../../../server/paxos/event.ts'
 import { DirectedGroup } from '../../support/directed-group.ts'
+import { DirectedShards, KEYS } from '../../support/directed-shards.ts'
 
 const test = suite('lines from events')
 const ballot = { round: 3, replica: 1, incarnation: 'aa' }
@@ -126,6 +128,28 @@ test('a move is two lines, however many shards it has', () => {
     assert.equal(tell(released.slice(2), 3_000), [
       `${level} shards have moved away to=2 config=4 count=3 keys=30 bytes=300 ms=2000`,
     ])
+  }
+})
+
+test('shards that are copied one after the other are one move, by all rules', () => {
+  for (const rules of RULES.keys()) {
+    const { lines, sink } = reader()
+    const world = new DirectedShards(2, {}, () => rules)
+    world.configure(1, 1, 1, 2)
+    world.settle()
+    for (const key of KEYS.slice(0, 3)) world.put(1, key, 'value')
+    world.settle()
+    world.onTold = (gid, events, now) => void (gid === 1 && sink(events, now))
+    world.configure(2, 2, 2, 2)
+    world.pass(2_000)
+    const told = lines.filter(line => line.startsWith('info shards'))
+    assert.equal(
+      told.map(line => line.replace(/ ms=\d+/, '')),
+      [
+        'info shards begin to move away to=2 config=2 shards=0-2',
+        'info shards have moved away to=2 config=2 count=3 keys=3 bytes=18',
+      ],
+    )
   }
 })
 

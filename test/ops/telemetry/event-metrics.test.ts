@@ -205,6 +205,19 @@ test('the oldest handoff ages until it ends, by whatever way it ends', () => {
   assert.is(shards.oldestAge(held, 8_000_000), 2)
 })
 
+test('a shard ages from its configuration on, while it is copied, and not while it is deleted', () => {
+  const metrics = new EventMetrics(2, () => 0)
+  const { shards } = metrics
+  const move = { config: 3, shard: 4, to: 1, ...AT }
+  tell(metrics, 1_000_000, { type: 'handoffPlanned', ...move })
+  assert.is(shards.oldestAge([{ shard: 4, phase: 'serving', peer: 1 }], 4_000_000), 3)
+  tell(metrics, 5_000_000, { type: 'handoffFrozen', ...move, keys: 1, bytes: 2 })
+  tell(metrics, 5_500_000, { type: 'handoffReleased', ...move })
+  assert.is(shards.oldestAge([{ shard: 4, phase: 'releasing', peer: 1 }], 99_000_000), 0)
+  tell(metrics, 100_500_000, { type: 'shardSwept', ...move })
+  assert.equal([shards.phases.send.sum, shards.phases.sweep.sum], [0.5, 95])
+})
+
 test('a group that gets data of its own back took nothing over', () => {
   const { world, metrics } = moving(2)
   world.configure(1, 1, 1, 1)
