@@ -6,6 +6,7 @@ import { EventEmitter } from 'node:events'
 import {
   type ConfigView,
   nodesOf,
+  placesOf,
   ShardglassError,
   ShardmasterClient,
 } from '../server/client/clerk.ts'
@@ -158,7 +159,7 @@ export class ClusterReader {
     const token = this.options.token()
     if (token === null || this.isClosed) return
     const before = this.view
-    const departed = departedOf(before)
+    const departed = [...departedOf(before), ...giversOf(before)]
     const [found, views] = await Promise.all([
       this.configOrError(token),
       this.statuses([...new Set([...urlsOf(this.options, before.config), ...departed])], token),
@@ -272,6 +273,15 @@ function departedOf(before: ClusterView): readonly string[] {
       return status !== null && status.gid > 0 && isRecent
     })
     .map(({ url }) => url)
+}
+
+/** Those from whom shards are awaited: they may have left before anybody looked, and serve on for hours. */
+function giversOf({ nodes, recent }: ClusterView): readonly string[] {
+  const shards = nodes.flatMap(({ status }) => status?.machine.shards ?? [])
+  const gids = new Set(shards.filter(({ phase }) => phase === 'awaited').map(({ peer }) => peer))
+  return [...gids]
+    .flatMap(gid => recent.map(config => placesOf(config, gid)).find(Boolean) ?? [])
+    .filter(Boolean)
 }
 
 /** A shardmaster that lags behind must not take a page back in time. */

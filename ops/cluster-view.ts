@@ -131,6 +131,16 @@ export function progressOf(views: readonly NodeView[], gids: readonly number[]):
   return { config, moving: moving.size }
 }
 
+/** What these nodes have got so far of shards and snapshots that are on their way to them. */
+export function bytesComing(views: readonly NodeView[]): number {
+  const parts = views.flatMap(({ status }) => {
+    const { machine, snapshot } = status ?? {}
+    const shards = isRecord(machine) && Array.isArray(machine.shards) ? machine.shards : []
+    return [snapshot, ...shards.filter(isRecord).filter(({ phase }) => phase === 'awaited')]
+  })
+  return parts.filter(isRecord).reduce((sum, { bytes }) => sum + Number(bytes), 0)
+}
+
 /** Whether each of these nodes, leaders or not, has adopted configuration `num`. */
 export function haveAdopted(views: readonly NodeView[], num: number): boolean {
   return views.every(({ status }) => {

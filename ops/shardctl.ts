@@ -273,7 +273,10 @@ function withChange(command: Command): Command {
     .option('--reason <text>', 'kept in the configuration')
     .option('--if-config <n>', 'only if this is the latest configuration')
     .option('--wait', 'until the shards have arrived')
-    .option('--wait-seconds <n>', 'how long to wait', '300')
+    .option(
+      '--wait-seconds <n>',
+      'how long to wait (default: until nothing has got further for 300)',
+    )
 }
 
 type PinFlags = { readonly pin?: boolean; readonly unpin?: boolean }

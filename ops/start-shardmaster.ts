@@ -33,6 +33,7 @@ async function start(life: Life): Promise<Running> {
     isUpgradeHeld,
   })
   const config = () => machine.config()
+  const leavers = () => machine.leavers.places()
   const addresses = new Addresses({ cluster, gid: 0, peers, shardmasters: peers, config })
   const masters = () => addresses.of(0) ?? []
   const allowedHosts = followHosts({ given: joinHosts, masters, config }, life)
@@ -47,7 +48,7 @@ async function start(life: Life): Promise<Running> {
       overloaded: { type: 'overloaded' },
       ownMetrics: ({ events: { shards: events } }) =>
         shardmasterSources({ config, sessions: () => machine.status().sessions, events }),
-      moreRoutes: [targetsRoute({ cluster, shardmasters: masters, config })],
+      moreRoutes: [targetsRoute({ cluster, shardmasters: masters, config, leavers })],
       misfit,
       onEvents: untilKnown(config, () => {
         const reason = misfit()

@@ -73,6 +73,7 @@ export const overview = page<OverviewModel>({
         <div>
           {part('map')}
           {part('groups')}
+          {part('moving')}
         </div>
         <div>
           {part('config')}
@@ -99,26 +100,25 @@ export const overview = page<OverviewModel>({
       </Panel>
     ),
     groups: model => <Groups {...model} />,
-    config: ({ config, moving }) => (
-      <>
-        <Panel title="Configuration">
-          {config === null ? (
-            <Empty>None was seen yet.</Empty>
-          ) : (
-            <p>
-              <a class="big" href={`/configs/${config.num}`}>
-                {config.num}
-              </a>{' '}
-              {visible(causeText(config))}
-            </p>
-          )}
+    moving: ({ moving }) =>
+      moving.length === 0 ? null : (
+        <Panel title="On the way" note={plural(moving.length, 'shard')}>
+          <HandoffList moving={moving.slice(0, 12)} />
         </Panel>
-        {moving.length === 0 ? null : (
-          <Panel title="On the way" note={plural(moving.length, 'shard')}>
-            <HandoffList moving={moving.slice(0, 12)} />
-          </Panel>
+      ),
+    config: ({ config }) => (
+      <Panel title="Configuration">
+        {config === null ? (
+          <Empty>None was seen yet.</Empty>
+        ) : (
+          <p>
+            <a class="big" href={`/configs/${config.num}`}>
+              {config.num}
+            </a>{' '}
+            {visible(causeText(config))}
+          </p>
         )}
-      </>
+      </Panel>
     ),
     events: ({ events }) => (
       <Panel title="Last events" note="configurations, and what this dashboard saw">

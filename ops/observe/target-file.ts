@@ -42,7 +42,8 @@ export async function newestTargets(
   const token = readFileSync(options.tokenFile, 'utf8').trim()
   const lists = await Promise.all(options.shardmasters.map(url => targetsFrom(url, token)))
   const known = lists.filter(list => list !== null)
-  known.sort((one, other) => other.config - one.config)
+  // Not each of them hears of groups that have left and still hold shards.
+  known.sort((one, other) => other.config - one.config || other.targets.length - one.targets.length)
   return known[0]?.targets ?? null
 }
 

@@ -6,11 +6,20 @@ import { isRecord } from '../../server/base/json.ts'
 import type { ConfigView, PlanView } from '../../server/client/clerk.ts'
 import { nodesOf, placesOf, type ShardMove } from '../../server/shardmaster/config.ts'
 import type { Change } from '../../server/shardmaster/operation.ts'
-import { columns, type NodeView, nodeViews, progressOf, statusTable } from '../cluster-view.ts'
+import {
+  bytesComing,
+  columns,
+  type NodeView,
+  nodeViews,
+  progressOf,
+  statusTable,
+} from '../cluster-view.ts'
 import { ranges } from '../lines/move-lines.ts'
 import { escaped } from '../log.ts'
+import { movesUnderWay } from '../trace/under-way.ts'
 import { upgradeLine } from '../upgrade-text.ts'
-import { CODE, microsOf, type Session, say, show, UsageError, wholeNumber } from './session.ts'
+import { Patience } from './patience.ts'
+import { CODE, type Session, say, show, UsageError, wholeNumber } from './session.ts'
 
 export type ChangeFlags = {
   readonly reason?: string
@@ -27,13 +36,13 @@ export async function change(
   flags: ChangeFlags,
 ): Promise<number> {
   const { reason, ifConfig } = flags
-  const waitMs = microsOf(flags.waitSeconds ?? '300', 1e6, '--wait-seconds is to be seconds') / 1e3
+  const patience = new Patience(flags.waitSeconds)
   const before = await session.shardmasters.query()
   const config = await session.shardmasters.change(wanted, {
     ...(reason === undefined ? {} : { reason }),
     ...(ifConfig === undefined ? {} : { ifConfig: wholeNumber(ifConfig, '--if-config') }),
   })
-  const isSettled = flags.wait !== true || (await settled(session, { before, config, waitMs }))
+  const isSettled = flags.wait !== true || (await settled(session, { before, config, patience }))
   const isNew = config.num > before.num
   show(session, config, `${isNew ? '' : `${nothingNew(wanted)}\n`}${configText(config)}`)
   return isSettled ? CODE.ok : CODE.unavailable
@@ -96,7 +105,8 @@ export async function history(session: Session, flags: { limit: string }): Promi
 }
 
 export async function status(session: Session): Promise<number> {
-  const { latest, views } = await allNodes(session)
+  const { latest, views: known } = await allNodes(session)
+  const views = [...known, ...(await leaverViews(session, latest, known))]
   const head = latest === null ? 'no shardmaster answers\n' : `${configText(latest)}\n\n`
   const upgrade = upgradeLine(views)
   const last = upgrade === null ? '' : `\n\n${upgrade}`
@@ -115,23 +125,42 @@ export async function allNodes(
   return { latest, views: await nodeViews(urls, session.token) }
 }
 
+/** Of groups that have left, and from which shards are still awaited: they serve these. */
+async function leaverViews(
+  session: Session,
+  latest: ConfigView | null,
+  known: readonly NodeView[],
+): Promise<readonly NodeView[]> {
+  if (latest === null) return []
+  const awaited = movesUnderWay(known).filter(({ phase }) => phase === 'awaited')
+  const urls = new Set<string>()
+  for (const [gid, num] of new Map(awaited.map(({ peer, config }) => [peer, config]))) {
+    if (placesOf(latest, gid) !== null) continue
+    const before = await session.shardmasters.query(num - 1).catch(() => latest)
+    for (const url of placesOf(before, gid) ?? []) urls.add(url)
+  }
+  const unasked = [...urls].filter(url => url !== '' && !known.some(view => view.url === url))
+  return nodeViews(unasked, session.token)
+}
+
 /** True when all groups have adopted the configuration and no shard is on its way. */
 async function settled(
   session: Session,
-  wait: { before: ConfigView; config: ConfigView; waitMs: number },
+  wait: { before: ConfigView; config: ConfigView; patience: Patience },
 ): Promise<boolean> {
-  const { before, config: target } = wait
+  const { before, config: target, patience } = wait
   const groups = { ...before.groups, ...target.groups } // one that left still gives shards away
   const gids = Object.keys(groups).map(Number)
   const urls = Object.values(groups).flat()
-  const deadline = performance.now() + wait.waitMs
   let said = ''
-  while (performance.now() < deadline) {
-    const progress = progressOf(await nodeViews(urls, session.token), gids)
+  while (!patience.isOver) {
+    const views = await nodeViews(urls, session.token)
+    const progress = progressOf(views, gids)
     if (progress !== null && progress.config >= target.num && progress.moving === 0) return true
     const text = progress === null ? 'waiting for the leaders' : progressText(progress, target)
     if (text !== said && !session.isJson) say(text)
     said = text
+    if (progress !== null) patience.note(`${text} ${bytesComing(views)}`)
     await sleep(WAIT_POLL_MS)
   }
   const detail = 'the change is made, but its shards have not all arrived in time'

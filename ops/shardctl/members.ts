@@ -5,6 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { placesOf, ShardglassError } from '../../server/client/clerk.ts'
 import { parseBaseUrl } from '../../server/shardmaster/base-url.ts'
 import {
+  bytesComing,
   isKept,
   leaderOf,
   membersOf,
@@ -17,7 +18,8 @@ import { survivalText } from '../survival.ts'
 import { type ChangeFlags, change } from './config.ts'
 import { planMembers, survivalIn } from './member-plan.ts'
 import { learnerLines, memberTable } from './member-table.ts'
-import { CODE, microsOf, type Session, say, show, UsageError } from './session.ts'
+import { Patience } from './patience.ts'
+import { CODE, type Session, say, show, UsageError } from './session.ts'
 
 export type MemberFlags = ChangeFlags & { readonly plan?: boolean }
 
@@ -183,14 +185,14 @@ type Ending = {
 /** With `--wait`: until the group itself has changed. Otherwise says what follows. */
 async function awaited(
   session: Session,
-  { plan, wait, waitSeconds = '300' }: MemberFlags,
+  { plan, wait, waitSeconds }: MemberFlags,
   { todo, isOver, gone }: Ending,
 ): Promise<boolean> {
   if (plan === true) return true
   if (!session.isJson) say(todo)
   if (wait !== true) return true
-  const deadline = performance.now() + microsOf(waitSeconds, 1e6, '--wait-seconds') / 1e3
-  for (let polls = 1; performance.now() < deadline; polls++) {
+  const patience = new Patience(waitSeconds)
+  for (let polls = 1; !patience.isOver; polls++) {
     const groups = await session.shardmasters.members()
     const urls = Object.values(groups).flat().filter(Boolean)
     const views = await nodeViews(urls, session.token)
@@ -198,6 +200,7 @@ async function awaited(
       if (gone !== undefined && !session.isJson) say(`${gone} may be switched off`)
       return true
     }
+    patience.note(String(bytesComing(views)))
     if (polls % PROGRESS_POLLS === 0 && !session.isJson)
       for (const line of learnerLines(views)) say(line)
     await sleep(POLL_MS)

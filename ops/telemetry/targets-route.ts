@@ -20,6 +20,8 @@ export type TargetOptions = {
   readonly shardmasters: () => readonly string[]
   /** The latest configuration; null before the first. */
   readonly config: () => Config | null
+  /** Groups that have left it and still hold shards. */
+  readonly leavers: () => Config['groups']
 }
 
 export function targetsRoute(options: TargetOptions): Route {
@@ -39,18 +41,15 @@ export function targetsRoute(options: TargetOptions): Route {
   }
 }
 
-/** Shardmasters, and the replicas of all groups in the configuration. */
-export function targetsOf({
-  cluster,
-  shardmasters,
-  config,
-}: TargetOptions): readonly TargetGroup[] {
+/** Shardmasters, and the replicas of all groups that are in the configuration or hold shards. */
+export function targetsOf(options: TargetOptions): readonly TargetGroup[] {
+  const { cluster, shardmasters, config, leavers } = options
   const known = config()
   const inGroup = (group: string, role: string, urls: readonly string[]) =>
     idsIn(urls).map(id => target(urls[id] ?? '', { cluster, role, group, replica: String(id) }))
-  const members = Object.keys(known?.groups ?? {}).flatMap(group => {
+  const members = Object.entries({ ...leavers(), ...known?.groups }).flatMap(([group, last]) => {
     const urls = known === null ? null : placesOf(known, Number(group))
-    return inGroup(group, 'shardkv', urls ?? [])
+    return inGroup(group, 'shardkv', urls ?? last)
   })
   return [...inGroup('0', 'shardmaster', shardmasters()), ...members]
 }

@@ -163,7 +163,7 @@ function handoffText(span: ArchivedSpan, event: Event, part: number): string {
   const whole = size(of[ATTR.keys], of[ATTR.shardBytes])
   switch (event.name) {
     case EVENT.planned:
-      return `has configuration ${String(of[ATTR.config])} in its log and serves the shard until it is copied`
+      return `has configuration ${String(of[ATTR.config])} in its log and serves on meanwhile`
     case EVENT.frozen:
       return `froze shard ${String(of[ATTR.shard])} (${whole}): clients wait`
     case EVENT.awaited:

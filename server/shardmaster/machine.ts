@@ -23,6 +23,7 @@ import { decodeCommand, encodeCommand } from './command.ts'
 import { type Config, idsOf, type Partitioner, placesOf } from './config.ts'
 import { isReadRequest, type ReadRequest } from './decode.ts'
 import { Duties } from './duties.ts'
+import { Leavers } from './leavers.ts'
 import { Callers, isOther } from './lives.ts'
 import type { ShardmasterReply, ShardmasterRequest } from './operation.ts'
 import { planChange } from './plan.ts'
@@ -61,6 +62,7 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
   private readonly state = new ShardmasterState()
   private readonly audience = new Audience(this.state.history)
   private readonly sizes = new ReportedSizes()
+  readonly leavers = new Leavers(this.state.history)
   private readonly witnesses = new Witnesses()
   private readonly callers = new Callers()
   private readonly duties: Duties
@@ -135,6 +137,7 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
     const gid = from.gid === context.self.gid ? (message.gid ?? 0) : from.gid
     const { latest, latestNum } = this.state.history
     this.sizes.take(gid, message, latest?.shards.length ?? 0)
+    this.leavers.onPoll(gid, message.sizes.length, context)
     if (context.isLeader) this.witnesses.hear(gid, message, latestNum, context)
     const isUnknown = isOther(gid, message, latest, this.asking(context))
     // Passed on by another replica of this group, which answers it itself.

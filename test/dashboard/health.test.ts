@@ -142,6 +142,22 @@ test('a long move shows how much is left, and is trouble only when nothing arriv
   assert.match(await told(), /Trouble Group 1 follows configuration 3, and 4 is the latest/)
 })
 
+test('a group that left before anybody looked is found while its shards are awaited', async () => {
+  await rig.stop()
+  const cluster = simulated(16, 2)
+  const { config } = cluster
+  const cause = { op: 'leave', gid: 1, actor: 'admin' } as const
+  const shards = config.shards.map(() => 2)
+  cluster.earlier = [config]
+  cluster.config = { ...config, num: 3, shards, groups: { 2: urlsOf(2) }, cause }
+  rig = new DashboardRig(cluster, null)
+  copy(100, 100)
+  cookie = (await rig.login(TOKEN.admin)).cookie
+  await later()
+  await later()
+  assert.match(await told(), /Group 1 has left and still holds 2 shards: do not stop it yet/)
+})
+
 test('a replica that stands still again and again is told, also while it answers', async () => {
   const [, url = ''] = urlsOf(1)
   const status = rig.cluster.statuses.get(url)!

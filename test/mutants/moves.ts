@@ -156,4 +156,12 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
     replace: 'return null\n',
     by: { file: 'test/ops/lines/event-lines.test.ts', test: 'copied one after the other' },
   },
+  {
+    name: 'wait-gives-up-on-a-long-move',
+    row: 'observe',
+    file: 'ops/shardctl/patience.ts',
+    find: 'this.givenMs === null) this',
+    replace: 'this.givenMs !== null) this',
+    by: { file: 'test/ops/shardctl-patience.test.ts', test: 'waits while things get further' },
+  },
 ]

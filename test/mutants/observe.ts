@@ -62,4 +62,12 @@ export const OBSERVE_MUTANTS: readonly Mutant[] = [
     replace: '`unless on (cluster, group) (',
     by: CASES,
   },
+  {
+    name: 'leaving-group-not-scraped',
+    row: 'observe',
+    file: 'ops/telemetry/targets-route.ts',
+    find: '...leavers(), ',
+    replace: '',
+    by: { file: 'test/shardmaster/leavers.test.ts', test: 'is scraped for as long' },
+  },
 ]

@@ -3,9 +3,12 @@
 
 import { ByteReader } from '../../server/base/bytes.ts'
 import type { Address, Event, Message, Send } from '../../server/base/contract.ts'
-import type { Machine, MachineContext, RulesView, Taken } from '../../server/base/machine.ts'
+import type { MachineContext, RulesView, Taken } from '../../server/base/machine.ts'
 import type { Config, Partitioner } from '../../server/shardmaster/config.ts'
-import { createShardmasterMachine } from '../../server/shardmaster/machine.ts'
+import {
+  createShardmasterMachine,
+  type ShardmasterMachine,
+} from '../../server/shardmaster/machine.ts'
 import type {
   Change,
   ShardmasterReply,
@@ -113,7 +116,7 @@ export class Group {
 
 /** One replica: its machine and store, and what it said. */
 export class Member {
-  machine: Machine<ShardmasterRequest, ShardmasterReply>
+  machine: ShardmasterMachine
   readonly store = new MemoryStore()
   readonly replies = new Map<number, ShardmasterReply>()
   readonly sends: Send[] = []

@@ -6,6 +6,8 @@ import { type ConfigView, ShardglassError } from '../../server/client/clerk.ts'
 
 export type Simulated = {
   config: ConfigView
+  /** Those before it, newest first. */
+  earlier?: readonly ConfigView[]
   /** By URL; who is not in it does not answer. */
   readonly statuses: Map<string, NodeStatus>
   isMasterAway: boolean
@@ -76,7 +78,7 @@ function askerOf(cluster: () => Simulated): Asker {
   }
   return {
     config: async () => latest(),
-    history: async () => [latest()],
+    history: async () => [latest(), ...(cluster().earlier ?? [])],
     status: async url => {
       const status = cluster().statuses.get(url)
       return status === undefined ? { error: 'not reachable' } : { status }

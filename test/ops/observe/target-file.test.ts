@@ -52,6 +52,12 @@ test('one that is behind, fails or is down does not count', async () => {
   assert.is(await newestTargets({ shardmasters: [down, failing], tokenFile }), null)
 })
 
+test('of those with the newest configuration, one counts that also knows a group that is leaving', async () => {
+  const follower = await shardmaster({ config: 10, groups: ['a'] })
+  const leader = await shardmaster({ config: 10, groups: ['a', 'leaving'] })
+  assert.is((await newestTargets({ shardmasters: [follower, leader], tokenFile }))?.length, 2)
+})
+
 test('the file follows, and keeps what is known while nobody answers', async () => {
   const told: Told = { config: 1, groups: ['a', 'b'] }
   const path = join(folder, 'targets.json')

@@ -107,6 +107,7 @@ test('targets keep the scheme and the path of their URLs', () => {
   const found = targetsOf({
     cluster: 'c',
     shardmasters: () => ['http://sm:1'],
+    leavers: () => ({}),
     config: () => config,
   })
   const common = { cluster: 'c', role: 'shardkv', group: '4' }
