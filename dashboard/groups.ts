@@ -1,6 +1,7 @@
 // The groups as a page shows them, from the configuration and what the nodes say: who leads, who
 // answers, which shards are where, and in words what that means.
 
+import { isVoting } from '../ops/survival.ts'
 import { type ConfigView, placesOf } from '../server/client/clerk.ts'
 import type { ClusterView } from './cluster-reader.ts'
 import { answers, type HeldShard, type NodeView, type Transfer } from './node-status.ts'
@@ -21,6 +22,9 @@ export type GroupView = {
   readonly places: readonly string[]
   readonly leader: NodeView | null
   readonly answering: number
+  /** Those of them that have a vote. */
+  readonly voting: number
+  /** Of those who vote: a replica that was added counts once it has learned. */
   readonly majority: number
   /** Shards that the configuration gives it. */
   readonly assigned: readonly number[]
@@ -125,6 +129,7 @@ function groupOf(
   const leader = leaders.sort((one, other) => roundOf(other) - roundOf(one))[0] ?? null
   const best = leader ?? [...live].sort((one, other) => appliedOf(other) - appliedOf(one))[0]
   const machine = best?.status?.machine ?? null
+  const members = best?.status?.members.length || replicas.length
   const held = machine?.shards ?? []
   const decided = best?.status?.slots.decided ?? null
   const lags = live.map(node => Math.max(0, (decided ?? 0) - appliedOf(node)))
@@ -135,7 +140,8 @@ function groupOf(
     replicas,
     leader,
     answering: live.length,
-    majority: Math.floor(replicas.length / 2) + 1,
+    voting: live.filter(({ status }) => isVoting(status?.role)).length,
+    majority: Math.floor(Math.min(members, replicas.length) / 2) + 1,
     held,
     transfers: machine?.handoffs ?? [],
     configNum: machine?.config ?? null,

@@ -104,7 +104,7 @@ function stuckFindings(
 
 function allWell(groups: readonly GroupView[]): string {
   const members = groups.filter(({ isMember }) => isMember)
-  const spared = Math.min(...members.map(({ answering, majority }) => answering - majority))
+  const spared = Math.min(...members.map(({ voting, majority }) => voting - majority))
   const margin = spared === 1 ? 'any one replica' : `any ${spared} replicas`
   const served = plural(members.length - 1, 'group')
   const well = `The shardmasters and ${served} serve, and every replica answers.`
@@ -141,12 +141,12 @@ function missingData(group: GroupView): Finding {
 }
 
 function silentFindings(group: GroupView): readonly Finding[] {
-  const { gid, answering, majority } = group
+  const { gid, voting, majority } = group
   const silent = silentOf(group)
   if (silent.length === 0) return []
   const who = gid === 0 ? 'them' : 'it'
   const margin =
-    answering === majority ? `, and ${hasOf(group)} no margin: one more failure stops ${who}` : ''
+    voting === majority ? `, and ${hasOf(group)} no margin: one more failure stops ${who}` : ''
   const verb = silent.length === 1 ? 'does' : 'do'
   const text = `${titleOf(group)}: ${silent.join(', ')} ${verb} not answer${margin}.`
   return [{ level: 'warn', text, href: hrefOf(group) }]
@@ -175,7 +175,7 @@ function laggingFindings(group: GroupView): readonly Finding[] {
   warn(unheard, 'answers here, and not its leader.')
   warn(live.filter(isUnkept), 'is far behind with its store on disk.')
   const strangers = live.filter(({ status }) => status?.role === 'stranger')
-  warn(strangers, 'lost its disk; it learns from the others, and then gets its vote back.')
+  warn(strangers, 'is new or lost its disk; it learns from the others, and then gets a vote.')
   const decided = group.decided ?? 0
   const behind = live.filter(node => decided - appliedOf(node) > LAG_SLOTS)
   warn(behind, `is more than ${whole(LAG_SLOTS)} slots behind.`)

@@ -15,7 +15,7 @@ groups:
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassreplicadown"
       - alert: ShardglassOneFailureFromLoss
         expr: |
-          group:shardglass_failures_survived:min == 0 and group:shardglass_voters:sum < group:shardglass_replicas:count
+          group:shardglass_failures_survived:min == 0 and group:shardglass_voters:sum < group:shardglass_members:min
         for: 300s
         labels:
           severity: warning
@@ -87,7 +87,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} has no vote"
-          description: "Its group is still forming, or its disk was emptied: then it learns and does not vote until its group takes it back."
+          description: "Its group is still forming; or it is new, or its disk was emptied: then it learns, and gets its vote when it has caught up."
           panel: "paxos: Who is ready, and who has a vote?"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassreplicahasnovote"
   - name: shardglass-replicas

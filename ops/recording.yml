@@ -55,10 +55,15 @@ groups:
         expr: |
           sum by (cluster, role, group) (shardglass_paxos_is_voter or 0 * up{role=~"shardmaster|shardkv"})
           unless on (cluster, role, group) group:shardglass_left:max
+      # Replicas of which a majority is needed: not those that were added and still learn.
+      - record: group:shardglass_members:min
+        expr: |
+          max by (cluster, role, group) (shardglass_paxos_members > 0) < group:shardglass_replicas:count
+          or group:shardglass_replicas:count
       # Voters that may fail before the majority is lost; below 0 it is.
       - record: group:shardglass_failures_survived:min
         expr: |
-          group:shardglass_voters:sum - floor(group:shardglass_replicas:count / 2) - 1
+          group:shardglass_voters:sum - floor(group:shardglass_members:min / 2) - 1
   - name: shardglass-recorded-long
     interval: 30s
     rules:

@@ -16,7 +16,7 @@ export const QUORUM_ALERTS: readonly Alert[] = [
   },
   {
     name: 'ShardglassOneFailureFromLoss',
-    expr: 'group:shardglass_failures_survived:min == 0 and group:shardglass_voters:sum < group:shardglass_replicas:count',
+    expr: 'group:shardglass_failures_survived:min == 0 and group:shardglass_voters:sum < group:shardglass_members:min',
     forSeconds: 300,
     severity: 'warning',
     summary: '{{ $labels.role }} {{ $labels.group }} is one failure from losing its majority',
@@ -81,7 +81,7 @@ export const QUORUM_ALERTS: readonly Alert[] = [
     severity: 'warning',
     summary: '{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} has no vote',
     description:
-      'Its group is still forming, or its disk was emptied: then it learns and does not vote until its group takes it back.',
+      'Its group is still forming; or it is new, or its disk was emptied: then it learns, and gets its vote when it has caught up.',
     panel: ['paxos', 'Who is ready, and who has a vote?'],
   },
 ]

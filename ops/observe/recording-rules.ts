@@ -25,6 +25,7 @@ export type RecordedName =
   | 'group:shardglass_voters:sum'
   | 'group:shardglass_replicas:count'
   | 'group:shardglass_replicas_up:count'
+  | 'group:shardglass_members:min'
   | 'group:shardglass_failures_survived:min'
 
 /** Replicas that Prometheus knows of, whether they answer or not. */
@@ -113,8 +114,13 @@ const PROMPT: readonly Recording[] = [
     why: 'Replicas that are up and have a vote; one that does not answer has none.',
   },
   {
+    record: 'group:shardglass_members:min',
+    expr: `max by (${GROUP_LABELS}) (shardglass_paxos_members > 0) < group:shardglass_replicas:count\nor group:shardglass_replicas:count`,
+    why: 'Replicas of which a majority is needed: not those that were added and still learn.',
+  },
+  {
     record: 'group:shardglass_failures_survived:min',
-    expr: 'group:shardglass_voters:sum - floor(group:shardglass_replicas:count / 2) - 1',
+    expr: 'group:shardglass_voters:sum - floor(group:shardglass_members:min / 2) - 1',
     why: 'Voters that may fail before the majority is lost; below 0 it is.',
   },
 ]

@@ -24,7 +24,7 @@ export const PAXOS_FAMILIES = {
   paxos_has_leader: gauge(NODES, '1 when this replica leads or knows who does'),
   paxos_is_ready: gauge(NODES, '1 when this replica has a leader and is caught up (as /readyz)'),
   paxos_is_voter: gauge(NODES, '1 unless the group is forming or this replica is no member of it'),
-  paxos_members: gauge(NODES, 'Voters of the group as formed'),
+  paxos_members: gauge(NODES, 'Voters of the group, as this replica knows'),
   rules_current: gauge(NODES, 'Rules by which this replica applies its next slot'),
   rules_newest: gauge(NODES, 'Newest rules that the release of this replica knows'),
   paxos_leader_contact_age_seconds: gauge(

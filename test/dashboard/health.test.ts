@@ -158,6 +158,19 @@ test('a group that left before anybody looked is found while its shards are awai
   assert.match(await told(), /Group 1 has left and still holds 2 shards: do not stop it yet/)
 })
 
+test('a majority, and what can be lost, is counted among those who vote', async () => {
+  const [leader = '', follower = ''] = urlsOf(1)
+  const { statuses } = rig.cluster
+  statuses.set(follower, { ...statusOf(1, 1, []), role: 'stranger' })
+  await later()
+  assert.not.match(await told(), /can lose/)
+  const alone = statusOf(1, 0, [])
+  statuses.set(leader, { ...alone, members: alone.members.slice(0, 1) })
+  for (const added of urlsOf(1).slice(1)) statuses.delete(added)
+  await later()
+  assert.match(await told(), /^ Warning Group 1: \S+ \S+ do not answer, and has no margin/)
+})
+
 test('a replica that stands still again and again is told, also while it answers', async () => {
   const [, url = ''] = urlsOf(1)
   const status = rig.cluster.statuses.get(url)!

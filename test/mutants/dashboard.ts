@@ -155,4 +155,12 @@ export const DASHBOARD_MUTANTS: readonly Mutant[] = [
     replace: 'Math.max(found.sentBytes,',
     by: { file: 'test/dashboard/health.test.ts', test: 'a long move shows' },
   },
+  {
+    name: 'dashboard-counts-learners',
+    row: 'dashboard',
+    file: 'dashboard/groups.ts',
+    find: 'Math.min(members, replicas.length)',
+    replace: 'replicas.length',
+    by: { file: 'test/dashboard/health.test.ts', test: 'among those who vote' },
+  },
 ]

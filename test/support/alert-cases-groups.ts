@@ -13,6 +13,13 @@ function group(up: readonly number[], votes: readonly (number | null)[] = up) {
   return series
 }
 
+/** So many vote, and one more that was added still learns. */
+function growing(members: number): Record<string, string> {
+  const votes = [...new Array<number>(members).fill(1), 0]
+  const series = group(new Array<number>(members + 1).fill(1), votes)
+  return { ...series, [of('paxos_members')]: `${members}x200` }
+}
+
 const leads = (values: readonly string[]): Record<string, string> =>
   Object.fromEntries(
     values.map((value, replica) => [of('paxos_is_leader', { replica }), `${value}x200`]),
@@ -51,6 +58,7 @@ export const QUORUM_CASES: readonly AlertCase[] = [
     alert: 'ShardglassOneFailureFromLoss',
     fires: { what: 'two of three are up', series: group([1, 0, 1]), at: '7m' },
     spares: { what: 'three of three, or the only one of one', series: group([1, 1, 1]), at: '7m' },
+    sparesToo: { what: 'three vote, and a fourth learns', series: growing(3), at: '7m' },
   },
   {
     alert: 'ShardglassQuorumLost',
@@ -60,7 +68,10 @@ export const QUORUM_CASES: readonly AlertCase[] = [
       at: '2m',
     },
     spares: { what: 'two of three are up', series: group([1, 0, 1]), at: '2m' },
-    sparesToo: { what: LEFT, series: afterItLeft({ [of('up', gone)]: '0x200' }), at: '5m' },
+    sparesToo: [
+      { what: LEFT, series: afterItLeft({ [of('up', gone)]: '0x200' }), at: '5m' },
+      { what: 'one votes, and a second learns', series: growing(1), at: '2m' },
+    ],
   },
   {
     alert: 'ShardglassNoLeader',

@@ -19,8 +19,8 @@ export type AlertCase = {
   readonly stepSeconds?: 60
   readonly fires: Omit<Situation, 'firing'> & { readonly firing?: number }
   readonly spares: Omit<Situation, 'firing'>
-  /** Another thing that it must not fire for. */
-  readonly sparesToo?: Omit<Situation, 'firing'>
+  /** Other things that it must not fire for. */
+  readonly sparesToo?: Omit<Situation, 'firing'> | readonly Omit<Situation, 'firing'>[]
 }
 
 export type Where = { readonly role?: string; readonly group?: number; readonly replica?: number }

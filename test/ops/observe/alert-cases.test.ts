@@ -36,6 +36,7 @@ function fileOf(cases: readonly AlertCase[], rules: readonly string[], stepSecon
     tests: cases.flatMap(({ alert, fires, spares, sparesToo }) => [
       testOf(alert, stepSeconds, { firing: 1, ...fires }),
       ...[spares, sparesToo]
+        .flat()
         .filter(one => one !== undefined)
         .map(one => testOf(alert, stepSeconds, { firing: 0, ...one })),
     ]),
