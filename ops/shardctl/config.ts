@@ -153,7 +153,7 @@ async function settled(
   const gids = Object.keys(groups).map(Number)
   const urls = Object.values(groups).flat()
   let said = ''
-  while (!patience.isOver) {
+  while (!patience.isOver()) {
     const views = await nodeViews(urls, session.token)
     const progress = progressOf(views, gids)
     if (progress !== null && progress.config >= target.num && progress.moving === 0) return true

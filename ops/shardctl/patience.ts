@@ -8,14 +8,14 @@ export class Patience {
   /** Null: nobody has said. */
   private readonly givenMs: number | null
   private readonly nowMs: () => number
-  private since: number
+  /** The first look, or the last progress, ms. */
+  private since: number | null = null
   private state = ''
 
   constructor(waitSeconds: string | undefined, nowMs = () => performance.now()) {
     const why = '--wait-seconds is to be seconds'
     this.givenMs = waitSeconds === undefined ? null : microsOf(waitSeconds, 1e6, why) / 1e3
     this.nowMs = nowMs
-    this.since = nowMs()
   }
 
   /** `state` is another one than before only where something has got further. */
@@ -24,7 +24,8 @@ export class Patience {
     this.state = state
   }
 
-  get isOver(): boolean {
+  isOver(): boolean {
+    this.since ??= this.nowMs()
     return this.nowMs() - this.since >= (this.givenMs ?? STILL_MS)
   }
 }

@@ -161,22 +161,6 @@ export class EventSpans {
         return this.configurations.onAdopted(event)
       case 'configSettled':
         return this.configurations.onSettled(event)
-      case 'handoffPlanned':
-        return this.handoffs.onPlanned(event)
-      case 'handoffFrozen':
-        return this.handoffs.onFrozen(event)
-      case 'handoffAwaited':
-        return this.handoffs.onAwaited(event)
-      case 'handoffChunk':
-        return this.handoffs.onChunk(event)
-      case 'handoffInstalled':
-        return this.handoffs.onInstalled(event)
-      case 'handoffAcknowledged':
-        return this.handoffs.onAcknowledged(event)
-      case 'handoffReleased':
-        return this.handoffs.onReleased(event)
-      case 'shardSwept':
-        return this.handoffs.onSwept(event)
       case 'configDecided':
         return this.configurations.onDecided(event)
       case 'changeRefused':
@@ -201,6 +185,29 @@ export class EventSpans {
       case 'historyMissing':
       case 'shardCompared':
         return
+      default:
+        return this.onHandoff(event)
+    }
+  }
+
+  private onHandoff(event: Extract<Event, { type: `handoff${string}` | 'shardSwept' }>): void {
+    switch (event.type) {
+      case 'handoffPlanned':
+        return this.handoffs.onPlanned(event)
+      case 'handoffFrozen':
+        return this.handoffs.onFrozen(event)
+      case 'handoffAwaited':
+        return this.handoffs.onAwaited(event)
+      case 'handoffChunk':
+        return this.handoffs.onChunk(event)
+      case 'handoffInstalled':
+        return this.handoffs.onInstalled(event)
+      case 'handoffAcknowledged':
+        return this.handoffs.onAcknowledged(event)
+      case 'handoffReleased':
+        return this.handoffs.onReleased(event)
+      case 'shardSwept':
+        return this.handoffs.onSwept(event)
       default:
         return unreachable(event)
     }

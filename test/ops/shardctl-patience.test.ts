@@ -11,7 +11,7 @@ const test = suite('shardctl --wait')
 function minuteOfGivingUp(waitSeconds?: string): number {
   let minute = 0
   const patience = new Patience(waitSeconds, () => minute * 60_000)
-  for (; !patience.isOver; minute++) patience.note(String(Math.min(minute, 20)))
+  for (; !patience.isOver(); minute++) patience.note(String(Math.min(minute, 20)))
   return minute
 }
 
