@@ -165,7 +165,7 @@ test('a handoff is opened, and an instance replayed step by step with the keyboa
   await page.goto(`${site.url}/handoffs?config=3`)
   await page.locator('tbody th a').first().waitFor()
   await page.locator('tbody th a').first().click()
-  await sees(/clients were refused for/)
+  await sees(/clients waited for/)
   await sees(/all of it is in the log of a majority/)
   handoffPath = new URL(page.url()).pathname
   await page.goto(`${site.url}/instances?gid=2&origin=own`)

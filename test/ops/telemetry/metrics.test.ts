@@ -313,8 +313,12 @@ test('readers alone may scrape, except on a listener of its own', async () => {
 })
 
 test('shardmasters list every node of the cluster for discovery', async () => {
-  const response = await get(`${cluster.node('sm0').url}/v1/targets`)
-  const targets = (await response.json()) as { targets: string[]; labels: Record<string, string> }[]
+  let targets: readonly { labels: Record<string, string> }[] = []
+  await until('the group that has left is not listed any more', async () => {
+    const response = await get(`${cluster.node('sm0').url}/v1/targets`)
+    targets = (await response.json()) as typeof targets
+    return targets.every(({ labels }) => labels.group !== '2')
+  })
   const wanted = ['sm0', 'kv1-0', 'kv1-1', 'kv1-2'].map(name => {
     const { url, gid, replica } = cluster.node(name)
     return {
