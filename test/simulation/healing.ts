@@ -6,16 +6,20 @@ import type { Random } from '../support/random.ts'
 import type { Cluster } from './cluster.ts'
 import { CALM } from './network.ts'
 import type { AnyNode } from './node.ts'
+import { lifeOf } from './voters.ts'
 
 type Ailment = 'none' | 'down' | 'cut' | 'mute' | 'deaf' | 'slow'
 
 const AILMENTS: readonly Ailment[] = ['none', 'down', 'cut', 'mute', 'deaf', 'slow']
+const LOOK_EVERY = 100_000
 
 export class Healing {
   private readonly cluster: Cluster
   private readonly random: Random
   /** Nodes that all others reach. */
   private reachable: readonly AnyNode[] = []
+  /** Those left with a slow disk, where members change. */
+  private readonly slow = new Set<AnyNode>()
 
   /** Somebody was left with answers alone: nobody's call reaches it. */
   hasDeaf = false
@@ -41,15 +45,37 @@ export class Healing {
       const ailment = core.has(node) ? 'none' : random.pick(AILMENTS)
       cluster.world.trace?.(`${cluster.world.now} ${node.name} ails: ${ailment}`)
       this.ail(node, ailment)
+      if (ailment === 'slow' && cluster.options.spares) this.slow.add(node)
       this.hasDeaf ||= ailment === 'deaf'
       if (ailment === 'none' || ailment === 'slow') reachable.push(node)
     }
     this.reachable = reachable.filter(node => node.isUp)
     cluster.world.count('healed: a quorum core')
+    this.keepCoreWell()
+  }
+
+  /**
+   * A leader leaves its group to those who answer and have caught up: it cannot know that a disk is too slow to go on
+   * with. Where members change so that the others are no majority, such a replica belongs to the core.
+   */
+  private keepCoreWell(): void {
+    const { cluster, slow } = this
+    for (const node of slow) {
+      const { lives } = cluster.oracle.voters(node.address.gid)
+      const isVoter = (one: AnyNode) => lives.includes(lifeOf(one))
+      const well = cluster.group(node.address.gid).filter(one => {
+        return isVoter(one) && this.reachable.includes(one) && !slow.has(one)
+      })
+      if (!isVoter(node) || well.length * 2 > lives.length) continue
+      node.disk.speed = cluster.options
+      slow.delete(node)
+    }
+    if (slow.size > 0) cluster.world.after(LOOK_EVERY, () => this.keepCoreWell())
   }
 
   /** Disks that were refused are replaced, and everybody starts. */
   healAll(): void {
+    this.slow.clear()
     this.calm()
     for (const node of this.cluster.nodes) {
       if (node.isBroken) this.cluster.wipe(node)

@@ -40,6 +40,11 @@ const FOUND: readonly { readonly shape: RunShape; readonly seed: number; readonl
     },
     {
       shape: CLUSTER,
+      seed: 73_903,
+      why: 'a group was left to two replicas, of which one had a disk that was kept too slow',
+    },
+    {
+      shape: CLUSTER,
       seed: 294,
       why: 'two replicas asked each other for a slot that neither had, without a pause',
     },
