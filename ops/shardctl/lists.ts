@@ -145,10 +145,16 @@ export async function deleteKeys(
   if (prefix === '') throw new UsageError('--prefix: every key begins with nothing')
   if (!yes && !(await confirmed(session, prefix))) return CODE.usage
   const batches = new Batches(operations => run(session, operations), { isGentle: true })
-  for await (const { key } of session.clerk.list({ prefix })) {
-    await batches.add([{ op: 'delete', key }])
+  try {
+    for await (const { key } of session.clerk.list({ prefix })) {
+      await batches.add([{ op: 'delete', key }])
+    }
+    await batches.end()
+  } catch (error) {
+    const done = `at least ${batches.done} keys are deleted; the same command deletes the rest`
+    if (batches.done > 0 && !session.isJson) say(`shardctl: ${done}`)
+    throw error
   }
-  await batches.end()
   show(session, { deleted: batches.done }, `${batches.done} keys deleted`)
   return CODE.ok
 }
