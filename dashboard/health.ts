@@ -24,7 +24,7 @@ export type Known = {
 
 /** The view is newer while somebody looks and every node answers. */
 const OLD_MS = 10_000
-/** As long as the alerts wait, once nothing arrives any more: before that, shards and configurations wait for their turn. */
+/** As long as the alerts wait. While parts of shards arrive, other shards and configurations only wait for their turn. */
 const STUCK_MS = 60_000
 const BEHIND_MS = 120_000
 

@@ -141,7 +141,7 @@ export type ShardkvEvent =
   /** Their time was over. */
   | { readonly type: 'keysExpired'; readonly shard: number; readonly count: number }
 
-/** What a configuration's change of one shard is for those who watch; given is its state after that. */
+/** What a configuration's change of one shard is for those who watch, by the shard's new state. */
 export function eventOf(
   kind: Change,
   { phase, keys, bytes }: ShardState,
