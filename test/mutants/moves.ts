@@ -164,4 +164,12 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
     replace: 'this.givenMs !== null) this',
     by: { file: 'test/ops/shardctl-patience.test.ts', test: 'waits while things get further' },
   },
+  {
+    name: 'wait-sees-no-progress',
+    row: 'observe',
+    file: 'ops/shardctl/config.ts',
+    find: 'if (progress !== null) patience.note',
+    replace: 'if (progress === null) patience.note',
+    by: { file: 'test/ops/shardctl-patience.test.ts', test: 'comes in for ten minutes' },
+  },
 ]

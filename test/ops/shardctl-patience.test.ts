@@ -3,7 +3,10 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { bytesComing } from '../../ops/cluster-view.ts'
+import { change } from '../../ops/shardctl/config.ts'
 import { Patience } from '../../ops/shardctl/patience.ts'
+import { CODE, type Session } from '../../ops/shardctl/session.ts'
+import { scriptedNode } from '../client/scripted-node.ts'
 
 const test = suite('shardctl --wait')
 
@@ -32,6 +35,33 @@ test('parts of shards and of snapshots are progress, and what clients write is n
     return { url: '', status, error: null }
   })
   assert.is(bytesComing(views), 320)
+})
+
+test('a move is waited for while its one shard comes in for ten minutes', async () => {
+  let looks = 0
+  const node = await scriptedNode(() => {
+    const shards = looks < 5 ? [{ shard: 0, phase: 'awaited', peer: 2, bytes: looks }] : []
+    const machine = { config: 6, shards }
+    return { status: 200, body: JSON.stringify({ gid: 1, role: 'leader', machine }) }
+  })
+  const config = { num: 6, shards: [1], groups: { 1: [node.url] }, cause: { op: 'init' }, at: 0 }
+  const session = {
+    shardmasters: { query: async () => config, change: async () => config },
+    isJson: true,
+    // Read once before each look: two minutes pass there, and not while an answer is awaited.
+    get token(): string {
+      looks += 1
+      return ''
+    },
+  } as unknown as Session
+  const now = performance.now.bind(performance)
+  performance.now = () => now() + looks * 120_000
+  try {
+    assert.is(await change(session, { op: 'move', shard: 0, gid: 1 }, { wait: true }), CODE.ok)
+  } finally {
+    performance.now = now
+    await node.close()
+  }
 })
 
 test.run()
