@@ -63,8 +63,9 @@ export function listIn(
       if (entries.length >= request.limit || bytes >= LIST_BYTES_MAX) {
         return { type: 'listed', shards, givers, entries, isWhole: false }
       }
-      const { version, value, size, dueAt } = decodeVersioned(next.entry[1])
-      const entry = { key: next.key, version, value: request.hasValues ? value : NO_VALUE }
+      const stored = decodeVersioned(next.entry[1])
+      const { version, size, dueAt } = stored
+      const entry = { key: next.key, version, value: request.hasValues ? stored.value : NO_VALUE }
       const ttlMs = dueAt === 0 ? 0 : Math.max(0, dueAt - state.timeAt(next.shard, now.micros))
       entries.push(dueAt === 0 ? entry : { ...entry, ttlMs })
       bytes += next.key.length + (request.hasValues ? size : 0)

@@ -6,14 +6,16 @@ import type { StoreEntry, StoreRange } from '../../base/store.ts'
 import { copyOf, findInBlock, hashOf } from './block.ts'
 import { blockKey, foundBlock, type LmdbFile, readRuns, type StateNumber } from './file.ts'
 import { RunIndex } from './run-index.ts'
-import { changesOfRuns } from './run-scan.ts'
+import { changesOfRuns, type Marks } from './run-scan.ts'
 import { NO_RUNS } from './runs.ts'
 
 /** A page of a range ends after the entry that reaches this: many who read want no more. */
 const PAGE_BYTES = 64 * 1024
 /** Keys read from the tree at first; a scan that goes on reads more at once. */
-const KEYS_MIN = 64
+const KEYS_MIN = 16
 const KEYS_MAX = 1024
+/** Ranges whose marks are kept: a list has one in each shard. 5 MB at most. */
+const MARKED_RANGES = 256
 
 /** The first entries of a range; there may be more from `rest` on, null: there are none. */
 export type BasePage = { readonly entries: readonly StoreEntry[]; readonly rest: ByteString | null }
@@ -28,6 +30,8 @@ export class LmdbBase {
   /** Null: it reads the state as it is now. */
   private readonly held: Held | null
   private list = NO_RUNS
+  /** By the end of their range, which all its pages share. */
+  private marks = new Map<ByteString, Marks>()
 
   /** `index`: what is known of its runs already. */
   constructor(
@@ -45,7 +49,9 @@ export class LmdbBase {
 
   /** To be called when a round has landed or runs were merged, after the reading transaction's reset. */
   refresh(): void {
+    const [oldest] = this.list.runs
     this.list = readRuns(this.file, this.state)
+    if (this.list.runs[0]?.first !== oldest?.first) this.marks = new Map()
     this.index.follow(this.list, this.read)
   }
 
@@ -87,7 +93,7 @@ export class LmdbBase {
   *scan(range: StoreRange): Generator<StoreEntry> {
     const { read, index } = this
     const near = index.near.bind(index)
-    const changes = changesOfRuns(this.list.runs, { read, near }, range)
+    const changes = changesOfRuns(this.list.runs, { read, near, marks: this.marksOf(range) }, range)
     let change = changes.next()
     for (const key of this.keysInTree(range)) {
       for (; change.done !== true && change.value[0] < key; change = changes.next()) {
@@ -103,6 +109,15 @@ export class LmdbBase {
     }
   }
 
+  private marksOf({ to }: StoreRange): Marks {
+    const known = this.marks.get(to)
+    if (known !== undefined) return known
+    if (this.marks.size >= MARKED_RANGES) this.marks.clear()
+    const marks: Marks = new Map()
+    this.marks.set(to, marks)
+    return marks
+  }
+
   private *keysInTree({ from, to }: StoreRange): Generator<ByteString> {
     const tree = this.file.states[this.state]
     for (let start = from, limit = KEYS_MIN; ; limit = Math.min(limit * 4, KEYS_MAX)) {
@@ -113,8 +128,9 @@ export class LmdbBase {
     }
   }
 
-  private valueInTree(key: ByteString): Buffer {
-    const value = this.file.states[this.state].get(key, this.held ?? {})
+  private valueInTree(key: ByteString): Uint8Array {
+    const { held } = this
+    const value = held === null ? this.inTree(key) : this.file.states[this.state].get(key, held)
     assert(value !== undefined, 'what is held stays')
     return value
   }
@@ -125,6 +141,7 @@ export class LmdbBase {
     const transaction = this.file.root.useReadTransaction()
     const base = new LmdbBase(this.file, this.state, this.index, { transaction })
     base.list = this.list
+    base.marks = this.marks
     return { base, release: () => transaction.done() }
   }
 

@@ -1,6 +1,6 @@
 // The newest changes of a state, in memory until one disk transaction takes them. Nearly all that is
-// asked of it is one key, so it has no order; that is made when somebody asks for a range, which
-// handoffs and catch-up alone do.
+// asked of it is one key, so it has no order; that is made when somebody asks for many ranges, as
+// each page of a list does.
 
 import type { ByteString } from '../../base/bytes.ts'
 import type { StoreRange, StoreValue } from '../../base/store.ts'
@@ -22,8 +22,10 @@ export class Layer {
   bulkBytes = 0
   private lastSource: Uint8Array | null = null
   private readonly changes: Map<ByteString, LayerValue>
-  /** All entries in order, once somebody wanted them; forgotten at the next change. */
+  /** All entries in order, as they were when somebody wanted them last, … */
   private sorted: readonly LayerEntry[] | null = null
+  /** … and the keys that were changed since. To sort all for each page of a list would hold up others for 10 ms. */
+  private changedSince: ByteString[] = []
   /** Ranges since the last change. */
   private scans = 0
 
@@ -52,9 +54,14 @@ export class Layer {
     this.bytes += sizeOf(key, value) - (before === undefined ? 0 : sizeOf(key, before))
     this.bulkBytes += bulkOf(value) - bulkOf(before)
     if (value !== null && !(value instanceof Uint8Array)) this.countSource(value.source)
-    this.sorted = null
+    if (this.sorted !== null && this.changedSince.push(key) > this.size) this.forgetOrder()
     this.scans = 0
     return before
+  }
+
+  private forgetOrder(): void {
+    this.sorted = null
+    this.changedSince = []
   }
 
   /** Values that lie in the same bytes are put one after another. */
@@ -73,7 +80,7 @@ export class Layer {
     this.bytes -= sizeOf(key, this.changes.get(key) ?? null)
     this.bulkBytes -= bulkOf(this.changes.get(key))
     this.changes.delete(key)
-    this.sorted = null
+    this.forgetOrder()
   }
 
   /** All changes, in no order; the layer must not change meanwhile. */
@@ -84,7 +91,7 @@ export class Layer {
   /** Those of the range, in order, as they are now. */
   within({ from, to }: StoreRange): readonly LayerEntry[] {
     this.scans += 1
-    if (this.scans > SCANS_MAX) this.sort()
+    if (this.sorted !== null || this.scans > SCANS_MAX) this.sort()
     if (this.sorted !== null) {
       return this.sorted.slice(placeIn(this.sorted, from), placeIn(this.sorted, to))
     }
@@ -93,9 +100,14 @@ export class Layer {
     return found.sort(byKey)
   }
 
-  /** For a layer that does not change any more: makes the order once, for all later ranges. */
+  /** Makes the order, or brings it up to date, for all later ranges. */
   sort(): this {
     this.sorted ??= [...this.changes].sort(byKey)
+    if (this.changedSince.length === 0) return this
+    const keys = [...new Set(this.changedSince)].sort()
+    const changed = keys.map((key): LayerEntry => [key, this.changes.get(key) ?? null])
+    this.sorted = overlaid(this.sorted, changed)
+    this.changedSince = []
     return this
   }
 
@@ -103,6 +115,23 @@ export class Layer {
   copy(): Layer {
     return new Layer(this.changes)
   }
+}
+
+/** Both are in order. Of a key that both have, the newer entry counts. */
+function overlaid(older: readonly LayerEntry[], newer: readonly LayerEntry[]): LayerEntry[] {
+  const all: LayerEntry[] = []
+  let next = 0
+  const copyUpTo = (end: number): void => {
+    for (const entry of older.slice(next, end)) all.push(entry)
+  }
+  for (const entry of newer) {
+    const place = placeIn(older, entry[0])
+    copyUpTo(place)
+    all.push(entry)
+    next = older[place]?.[0] === entry[0] ? place + 1 : place
+  }
+  copyUpTo(older.length)
+  return all
 }
 
 /** Of the first entry whose key is not below. */

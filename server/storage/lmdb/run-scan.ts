@@ -11,7 +11,23 @@ export type Blocks = {
   readonly read: ReadBlock
   /** The part of a run in which the last block lies that begins with this key or one before it. Default: all of it. */
   readonly near?: (run: Run, key: ByteString) => Run
+  /** Read, and added to. */
+  readonly marks?: Marks
 }
+
+/** Where a search ended: from `from` on, the run's next key is `key`, at this place. Runs never change. */
+type Mark = {
+  readonly from: ByteString
+  readonly key: ByteString | null
+  readonly number: number
+  readonly index: number
+}
+
+/**
+ * Of a range that is read page by page: first block of a run → its last search. A page takes keys from few runs, and
+ * finds all others where it left them.
+ */
+export type Marks = Map<number, Mark>
 
 /** Of each key the newest change; the oldest run comes first. The blocks must stay as they are meanwhile. */
 export function* changesOfRuns(
@@ -46,7 +62,7 @@ class Place {
   private readonly run: Run
   private readonly blocks: Blocks
   private number = 0
-  private block: Buffer = Buffer.alloc(0)
+  private opened: Buffer | null = null
   private index = 0
 
   constructor(run: Run, age: number, blocks: Blocks) {
@@ -61,7 +77,21 @@ class Place {
   }
 
   /** To the first change whose key is not below. */
-  goTo(key: ByteString): this {
+  goTo(from: ByteString): this {
+    const { marks } = this.blocks
+    const mark = marks?.get(this.run.first)
+    if (mark !== undefined && mark.from <= from && (mark.key === null || from <= mark.key)) {
+      this.key = mark.key
+      this.number = mark.number
+      this.index = mark.index
+      return this
+    }
+    this.search(from)
+    marks?.set(this.run.first, { from, key: this.key, number: this.number, index: this.index })
+    return this
+  }
+
+  private search(key: ByteString): void {
     const { run, blocks } = this
     this.open(blockOf(blocks.near?.(run, key) ?? run, blocks.read, key))
     let high = countOf(this.block)
@@ -71,7 +101,6 @@ class Place {
       else high = middle
     }
     this.look()
-    return this
   }
 
   goOn(): void {
@@ -93,7 +122,12 @@ class Place {
   private open(number: number): void {
     this.number = number
     this.index = 0
-    this.block = copyOf(this.blocks.read(number))
+    this.opened = null
+  }
+
+  private get block(): Buffer {
+    this.opened ??= copyOf(this.blocks.read(this.number))
+    return this.opened
   }
 }
 

@@ -50,6 +50,23 @@ test('an order does not outlast a change, nor its being taken back', () => {
   assert.equal(keys(), ['b'])
 })
 
+test('an order follows the changes between its ranges', () => {
+  const random = new Random(1, 'order')
+  const layer = new Layer().sort()
+  const model = new Map<string, LayerValue>()
+  for (let page = 0; page < 200; page++) {
+    for (let count = random.between(0, page % 50 === 49 ? 900 : 20); count > 0; count--) {
+      const value = random.chance(0.2) ? null : Buffer.from(`${page}`)
+      const key = `key ${random.between(0, 500)}`
+      layer.set(key, value)
+      model.set(key, value)
+    }
+    const wanted = [...model].sort(([left], [right]) => (left < right ? -1 : 1))
+    assert.equal(layer.within({ from: '', to: 'z' }), wanted, `page ${page}`)
+    layer.sort()
+  }
+})
+
 test('what was taken back counts nothing', () => {
   const layer = new Layer()
   layer.set('a', Buffer.alloc(10))

@@ -8,7 +8,7 @@ import type { Change } from '../../../server/storage/lmdb/change.ts'
 import { Layer } from '../../../server/storage/lmdb/layer.ts'
 import { packedChanges, packPieces } from '../../../server/storage/lmdb/piece.ts'
 import { RunIndex } from '../../../server/storage/lmdb/run-index.ts'
-import { changesOfRuns } from '../../../server/storage/lmdb/run-scan.ts'
+import { changesOfRuns, type Marks } from '../../../server/storage/lmdb/run-scan.ts'
 import type { Run } from '../../../server/storage/lmdb/runs.ts'
 import { Random } from '../../support/random.ts'
 
@@ -101,6 +101,43 @@ test('a range begins with few blocks of each run, also where older runs were mer
   assert.is(first('z'), undefined)
   index.forgetBefore(runs.list[10]?.first ?? 0)
   assert.is(first(key(77_777)), key(77_777), 'who holds a state reads all of its runs')
+})
+
+/** Each run has a stretch of keys of its own, as an import leaves them. */
+function stretches(): Runs {
+  const layers = Array.from({ length: 40 }, (_, age) => {
+    const keys = Array.from({ length: 500 }, (_, at) => `key ${10_000 + 500 * age + at}`)
+    return new Layer(keys.map(key => [key, Buffer.from(key)]))
+  })
+  return new Runs(layers)
+}
+
+function pageOf(runs: Runs, from: ByteString, marks: Marks): readonly string[] {
+  const page: string[] = []
+  for (const [key, value] of changesOfRuns(runs.list, { ...runs, marks }, { from, to: '~' })) {
+    if (page.push(`${key}=${value}`) === 20) break
+  }
+  return page
+}
+
+test('marks change nothing of what is found, wherever a range begins', () => {
+  const random = new Random(3, 'marks')
+  const runs = stretches()
+  const marks: Marks = new Map()
+  for (let round = 0; round < 300; round++) {
+    const from = `key ${random.between(9_900, 30_100)}`
+    assert.equal(pageOf(runs, from, marks), pageOf(runs, from, new Map()), from)
+  }
+})
+
+test('the next page reads no run that it takes nothing from', () => {
+  const runs = stretches()
+  const marks: Marks = new Map()
+  pageOf(runs, 'key 20100', marks)
+  assert.ok(runs.reads >= 40)
+  runs.reads = 0
+  assert.is(pageOf(runs, 'key 20120', marks)[0], 'key 20120=key 20120')
+  assert.ok(runs.reads <= 5, `${runs.reads} blocks`)
 })
 
 test.run()
