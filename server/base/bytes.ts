@@ -24,8 +24,29 @@ export function uintLength(value: number): number {
 /** Writers that are done leave their room to the next one: most of what is written is short. */
 let spare: Buffer | null = null
 const SPARE_BYTES = 4096
-/** Up to so many characters are written sooner here than by a call of Node's own code. */
+/** Up to so many bytes are written sooner here than by a call of Node's own code. */
 const SHORT = 48
+
+/** There must be room. Returns the place behind it. */
+export function writeByteString(target: Buffer, at: number, value: ByteString): number {
+  const { length } = value
+  if (length > SHORT) target.write(value, at, 'latin1')
+  else for (let index = 0; index < length; index++) target[at + index] = value.charCodeAt(index)
+  return at + length
+}
+
+/** Some bytes among others. */
+type Stretch = { readonly source: Uint8Array; readonly start: number; readonly end: number }
+
+/** There must be room. */
+export function writeStretch(
+  target: Uint8Array,
+  at: number,
+  { source, start, end }: Stretch,
+): void {
+  if (end - start > SHORT) target.set(source.subarray(start, end), at)
+  else for (let from = start; from < end; from++) target[at + from - start] = source[from] ?? 0
+}
 
 export class ByteWriter {
   private buffer: Buffer
@@ -76,14 +97,9 @@ export class ByteWriter {
   }
 
   byteString(value: ByteString): this {
-    const { length } = value
-    this.uint(length)
-    this.reserve(length)
-    const { buffer } = this
-    const start = this.length
-    this.length += length
-    if (length > SHORT) buffer.write(value, start, 'latin1')
-    else for (let at = 0; at < length; at++) buffer[start + at] = value.charCodeAt(at)
+    this.uint(value.length)
+    this.reserve(value.length)
+    this.length = writeByteString(this.buffer, this.length, value)
     return this
   }
 

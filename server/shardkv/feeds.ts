@@ -39,12 +39,12 @@ export class Feeds {
 
   /** Something was applied, or time has passed, or the leadership. */
   tick(context: Context): void {
-    const { fresh } = this.recent
+    const { hasNews } = this.recent
     const { micros } = context.now
-    if (this.waiting.length > 0 && (fresh.size > 0 || micros >= this.wakeAt || !context.isLeader)) {
+    if (this.waiting.length > 0 && (hasNews || micros >= this.wakeAt || !context.isLeader)) {
       this.waiting = this.waiting.filter(waiting => !this.answer(waiting, context))
     }
-    fresh.clear()
+    this.recent.hasNews = false
   }
 
   /** False: there is nothing to say yet. */

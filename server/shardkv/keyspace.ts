@@ -1,7 +1,13 @@
 // Where what stands in a group's store. All that belongs to a shard, data and sessions, is one range
 // of keys, so that it can be handed over and deleted as one.
 
-import { ByteReader, type ByteString, DecodeError, uintLength } from '../base/bytes.ts'
+import {
+  ByteReader,
+  type ByteString,
+  DecodeError,
+  uintLength,
+  writeStretch,
+} from '../base/bytes.ts'
 import {
   asBytes,
   prefixRange,
@@ -57,8 +63,16 @@ function number4(value: number): ByteString {
   return String.fromCharCode(value >>> 24, (value >>> 16) & 255, (value >>> 8) & 255, value & 255)
 }
 
+/** Most writes read their key first. A string that is made anew for the write has to be joined and hashed anew. */
+const latest = { shard: -1, key: '', made: '' }
+
 export function dataKey(shard: number, key: ByteString): ByteString {
-  return shardPrefix(shard) + DATA + key
+  if (shard !== latest.shard || key !== latest.key) {
+    latest.shard = shard
+    latest.key = key
+    latest.made = shardPrefix(shard) + DATA + key
+  }
+  return latest.made
 }
 
 export function sessionKey(shard: number, client: string): ByteString {
@@ -181,7 +195,7 @@ export class Versioned implements StoreParts {
       next = writeNumber(target, next + 1, this.dueAt)
     }
     next = writeNumber(target, next, this.version)
-    target.set(this.value, next)
+    writeStretch(target, next, this)
   }
 }
 

@@ -4,7 +4,7 @@
 // They lie as bytes in a few large pieces: as objects, which live long enough to be moved and marked, they would take a
 // fifth of the processor time of a put.
 
-import type { ByteString } from '../base/bytes.ts'
+import { type ByteString, writeByteString, writeStretch } from '../base/bytes.ts'
 import { RECENT_BYTES } from '../base/limits.ts'
 import type { Versioned } from './keyspace.ts'
 
@@ -36,8 +36,8 @@ const HEAD_BYTES = 7
 const DELETED = 0xffffffff
 
 export class RecentChanges {
-  /** Shards with changes since somebody looked. */
-  readonly fresh = new Set<number>()
+  /** There were changes since somebody looked. */
+  hasNews = false
   private readonly rows = new Map<number, Row>()
   /** Oldest first. A place is the number of a piece, times its length, and an offset. */
   private readonly pieces: Buffer[] = []
@@ -55,13 +55,13 @@ export class RecentChanges {
     at = piece.writeUInt32LE(next === null ? DELETED : size, at)
     at = piece.writeUInt16LE(key.length, at)
     at = piece.writeUInt8(isExpired ? 1 : 0, at)
-    for (let index = 0; index < key.length; index++) piece[at++] = key.charCodeAt(index)
-    if (next !== null) piece.set(next.value, at)
+    at = writeByteString(piece, at, key)
+    if (next !== null) writeStretch(piece, at, next)
     const row = this.rows.get(shard)
     // Where it was elsewhere meanwhile, those changes are there.
     if (row !== undefined && row.first + row.places.length === version) row.places.push(place)
     else this.rows.set(shard, { first: version, places: [place] })
-    this.fresh.add(shard)
+    this.hasNews = true
   }
 
   /** All that came after `version`; null: some of it is not known here. */

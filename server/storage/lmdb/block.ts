@@ -2,7 +2,7 @@
 // changed is written one page behind another, and found again by a hash of the key (run-index.ts).
 // Count 4 | for each change: hash of its key 4, where it is 4 | the changes.
 
-import { type ByteString, fnv1a, fnv1aBytes } from '../../base/bytes.ts'
+import { type ByteString, fnv1a, fnv1aBytes, writeStretch } from '../../base/bytes.ts'
 import { endOf, keyAt, keyEnd, keyStart, valueAt } from './change.ts'
 import type { PackedChanges } from './piece.ts'
 
@@ -28,16 +28,16 @@ export function* packBlocks({ bytes, places }: PackedChanges): Generator<Buffer>
     const place = places[index] ?? 0
     const more = PLACE_BYTES + endOf(bytes, place) - place
     if (length + more > BLOCK_BYTES && index > from) {
-      yield pack(bytes, places.subarray(from, index), length)
+      yield pack(bytes, places.slice(from, index), length)
       from = index
       length = HEAD_BYTES
     }
     length += more
   }
-  if (from < places.length) yield pack(bytes, places.subarray(from), length)
+  if (from < places.length) yield pack(bytes, places.slice(from), length)
 }
 
-function pack(bytes: Buffer, places: Uint32Array, length: number): Buffer {
+function pack(bytes: Buffer, places: readonly number[], length: number): Buffer {
   const block = Buffer.allocUnsafe(length)
   block.writeUInt32LE(places.length, 0)
   let head = HEAD_BYTES
@@ -92,7 +92,7 @@ export function valueIn(block: Buffer, index: number): Buffer | null {
 /** Of a view that LMDB gives: it lies in a buffer that is longer than it says. */
 export function copyOf(view: Buffer): Buffer {
   const copy = Buffer.allocUnsafe(view.length)
-  copy.set(view.subarray(0, view.length))
+  writeStretch(copy, 0, { source: view, start: 0, end: view.length })
   return copy
 }
 

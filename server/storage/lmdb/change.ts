@@ -1,7 +1,7 @@
 // One change of a state as bytes, on its way to the writer thread and in blocks on disk.
 // Key length 2 | value length 4, all ones for a deletion | key | value.
 
-import type { ByteString } from '../../base/bytes.ts'
+import { type ByteString, writeByteString } from '../../base/bytes.ts'
 import type { LayerEntry } from './layer.ts'
 
 /** Null: the key is deleted. */
@@ -19,7 +19,7 @@ export function writeChange(bytes: Buffer, at: number, [key, value]: LayerEntry)
   const length = value?.length ?? DELETED
   bytes.writeUInt16LE(key.length, at)
   bytes.writeUInt32LE(length, at + 2)
-  const valueAt = at + HEADER_BYTES + bytes.write(key, at + HEADER_BYTES, 'latin1')
+  const valueAt = writeByteString(bytes, at + HEADER_BYTES, key)
   if (value === null) return valueAt
   if (value instanceof Uint8Array) bytes.set(value, valueAt)
   else value.writeTo(bytes, valueAt)

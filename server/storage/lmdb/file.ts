@@ -6,7 +6,7 @@
 
 import { type Database, open, type RootDatabase } from 'lmdb'
 import { assert } from '../../base/assert.ts'
-import type { ByteString } from '../../base/bytes.ts'
+import { type ByteString, writeByteString } from '../../base/bytes.ts'
 import type { IndexParts } from './run-index.ts'
 import { decodeRuns, encodeRuns, NO_RUNS, type RunList } from './runs.ts'
 
@@ -75,8 +75,7 @@ const READERS_MAX = 512
 const BLOCK_KEY_BYTES = 6
 
 const KEYS = {
-  writeKey: (key: ByteString, target: Buffer, start: number) =>
-    start + target.write(key, start, 'latin1'),
+  writeKey: (key: ByteString, target: Buffer, start: number) => writeByteString(target, start, key),
   readKey: (source: Buffer, start: number, end: number) => source.toString('latin1', start, end),
 }
 

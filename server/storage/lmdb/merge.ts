@@ -4,7 +4,7 @@
 
 import type { ByteString } from '../../base/bytes.ts'
 import { packBlocks } from './block.ts'
-import { type Change, isDeletedAt, keyAt } from './change.ts'
+import { type Change, isDeletedAt } from './change.ts'
 import {
   blockKey,
   foundBlock,
@@ -167,9 +167,9 @@ export class Merger {
   }
 
   /** Whether the changes share the tree's pages well enough to go there at once. */
-  private isForTree({ bytes, places }: PackedChanges, runs: readonly Run[]): boolean {
+  private isForTree({ keys }: PackedChanges, runs: readonly Run[]): boolean {
     if (this.options.isAlways || runs.length > 0 || this.isLookedInto) return false
-    if (places.length < RUN_CHANGES_MIN) return true
+    if (keys.length < RUN_CHANGES_MIN) return true
     const tree = this.file.states[this.state]
     const { entries, leafPages } = statsOf(tree)
     const perPage = entries / Math.max(1, leafPages)
@@ -177,10 +177,8 @@ export class Merger {
     let near = 0
     for (let sample = 0; sample < SAMPLES; sample++) {
       // At random: even steps may meet each shard at its end.
-      const index = Math.floor(Math.random() * (places.length - 1))
-      const [start = '', end = ''] = Array.from(places.subarray(index, index + 2), at =>
-        keyAt(bytes, at),
-      )
+      const index = Math.floor(Math.random() * (keys.length - 1))
+      const [start = '', end = ''] = keys.slice(index, index + 2)
       if ([...tree.getKeys({ start, end, limit })].length < limit) near += 1
     }
     return 2 * near >= SAMPLES

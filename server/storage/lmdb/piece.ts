@@ -10,7 +10,11 @@ import { byKey, type Layer } from './layer.ts'
 const PIECE_BYTES = 128 * 1024
 
 /** Changes to one state in the order of their keys. Each begins at its place (change.ts). */
-export type PackedChanges = { readonly bytes: Buffer; readonly places: Uint32Array }
+export type PackedChanges = {
+  readonly bytes: Buffer
+  readonly keys: readonly ByteString[]
+  readonly places: readonly number[]
+}
 
 /** All changes of a layer, in no order; the layer must not change meanwhile. */
 export function* packPieces(layer: Layer): Generator<Buffer<ArrayBuffer>> {
@@ -38,10 +42,10 @@ export function packedChanges(pieces: readonly Uint8Array[]): PackedChanges {
   const found: (readonly [ByteString, number])[] = []
   for (let at = 0; at < bytes.length; at = endOf(bytes, at)) found.push([keyAt(bytes, at), at])
   found.sort(byKey)
-  return { bytes, places: Uint32Array.from(found, ([, at]) => at) }
+  return { bytes, keys: found.map(one => one[0]), places: found.map(one => one[1]) }
 }
 
 /** In their order, with views on the values. */
-export function unpacked({ bytes, places }: PackedChanges): readonly Change[] {
-  return Array.from(places, at => [keyAt(bytes, at), valueAt(bytes, at)])
+export function unpacked({ bytes, keys, places }: PackedChanges): readonly Change[] {
+  return keys.map((key, index) => [key, valueAt(bytes, places[index] ?? 0)])
 }
