@@ -34,6 +34,10 @@ const { values: given } = flagsOf(USAGE, {
   },
 })
 const keys = Number(given.keys)
+if (!['count', 'list', 'export', 'delete', undefined].includes(given.only)) {
+  console.error(`--only: there is no job "${given.only}"\n\n${USAGE}`)
+  process.exit(2)
+}
 
 function* lines(): Generator<string> {
   for (let from = 0; from < keys; from += LINES_AT_ONCE) {

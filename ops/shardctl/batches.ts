@@ -2,11 +2,14 @@
 // waited for before it is changed again.
 
 import { setTimeout as sleep } from 'node:timers/promises'
+import { REST_MS_MAX } from '../../server/base/limits.ts'
 import type { Operation } from '../../server/client/clerk.ts'
 
 const BATCH = 500
 /** Others wait behind each of them. */
 const GENTLE_BATCH = 100
+/** A gentle one is followed by a rest of so many times its length. */
+const REST = 2
 /** Keys that wait longer cost the collection of garbage more than they bring. */
 const UNDER_WAY = 3
 
@@ -15,10 +18,11 @@ export class Batches {
   done = 0
   private readonly run: (operations: readonly Operation[]) => Promise<void>
   private readonly isGentle: boolean
+  private restedAt = performance.now()
   private waiting = new Map<string, Operation>()
   private readonly underWay = new Map<Promise<void>, ReadonlyMap<string, Operation>>()
 
-  /** `run` rejects where one of them failed. `isGentle`: half of the time is left to others. */
+  /** `run` rejects where one of them failed. `isGentle`: most of the time is left to others. */
   constructor(
     run: (operations: readonly Operation[]) => Promise<void>,
     { isGentle = false }: { readonly isGentle?: boolean } = {},
@@ -40,11 +44,11 @@ export class Batches {
     }
   }
 
-  /** As long as it took. */
+  /** By how long the batch took, with the finding of its keys. */
   private async rest(): Promise<void> {
-    const begunAt = performance.now()
     await Promise.all(this.underWay.keys())
-    await sleep(performance.now() - begunAt)
+    await sleep(Math.min(REST * (performance.now() - this.restedAt), REST_MS_MAX))
+    this.restedAt = performance.now()
   }
 
   /** Until all are done. Rejects where one failed, once the others have ended. */

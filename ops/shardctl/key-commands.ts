@@ -49,6 +49,7 @@ function addSingle(program: Command, run: Run): void {
   )
     .option('--prefix <text>', 'all keys that begin so')
     .option('--yes', 'with --prefix: do not ask')
+    .option('--fast', 'with --prefix: do not rest for other clients')
     .action(run((session, key: string | undefined, flags: DeleteFlags) => del(session, key, flags)))
 
   program
@@ -126,13 +127,13 @@ function withConditions(command: Command): Command {
     .option('--if-present', 'only if there is one')
 }
 
-type DeleteFlags = keys.ConditionFlags & { readonly prefix?: string; readonly yes?: boolean }
+type DeleteFlags = keys.ConditionFlags & lists.PrefixFlags & { readonly prefix?: string }
 
 function del(session: Session, key: string | undefined, flags: DeleteFlags): Promise<number> {
-  const { prefix, yes = false, ...conditions } = flags
+  const { prefix, yes = false, fast = false, ...conditions } = flags
   if (key !== undefined && prefix === undefined) return keys.del(session, key, conditions)
   if (key !== undefined || prefix === undefined || Object.keys(conditions).length > 0) {
     throw new UsageError('del takes a key, or --prefix alone')
   }
-  return lists.deleteKeys(session, prefix, { yes })
+  return lists.deleteKeys(session, prefix, { yes, fast })
 }

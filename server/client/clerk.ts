@@ -25,7 +25,14 @@ import { Attempts } from './attempts.ts'
 import type { ConfigView } from './config-decode.ts'
 import { Connections } from './connections.ts'
 import { type Entry, entryOf, versionOf, wasThere, writtenOf } from './given.ts'
-import { countKeys, type ListedKey, type ListOptions, type ListSources, listKeys } from './list.ts'
+import {
+  type CountOptions,
+  countKeys,
+  type ListedKey,
+  type ListOptions,
+  type ListSources,
+  listKeys,
+} from './list.ts'
 import { type Lock, type LockOptions, takeLock } from './lock.ts'
 import { Numbering } from './numbering.ts'
 import type { Operation, Result, WriteCondition } from './operation.ts'
@@ -40,7 +47,7 @@ export { ArgumentError } from './arguments.ts'
 export type { AtomicOperation, AtomicResult, Check, Transaction } from './atomic.ts'
 export type { ConfigView, PlanView } from './config-decode.ts'
 export type { Entry } from './given.ts'
-export type { ListedKey, ListOptions } from './list.ts'
+export type { CountOptions, ListedKey, ListOptions } from './list.ts'
 export type { Lock, LockOptions } from './lock.ts'
 export type { Operation, Result, WriteCondition } from './operation.ts'
 export { type Outcome, ShardglassError } from './problem.ts'
@@ -260,7 +267,7 @@ export class Clerk {
   }
 
   /** How many keys `list` would give. */
-  count(options: ListOptions = NO_OPTIONS): Promise<number> {
+  count(options: CountOptions = NO_OPTIONS): Promise<number> {
     return countKeys(options, this.sources())
   }
 

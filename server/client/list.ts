@@ -16,9 +16,15 @@ export type ListOptions = CallOptions & {
   readonly to?: string
   /** Only keys behind this one. */
   readonly after?: string
+  /** Only keys of this shard. */
+  readonly shard?: number
+  /** No more keys than so many. */
+  readonly limit?: number
   /** With their values; default false. */
   readonly values?: boolean
 }
+
+export type CountOptions = Omit<ListOptions, 'limit'>
 
 /** `value`: null where values were not asked for. */
 export type ListedKey = {
@@ -49,14 +55,16 @@ const PATIENCE_MS_MAX = 30_000
 const RETRIED = new Set([408, 429, 500, 502, 503, 504])
 const NO_GROUP = noGroup('no group has joined')
 const isFlag = (value: unknown) => (typeof value === 'boolean' ? null : 'true or false')
-const LIST_OPTIONS = new Map([
+const COUNT_OPTIONS = new Map([
   ...CALL_OPTIONS,
   ['prefix', isText],
   ['from', isText],
   ['to', isText],
   ['after', isText],
+  ['shard', isCount],
   ['values', isFlag],
 ])
+const LIST_OPTIONS = new Map([...COUNT_OPTIONS, ['limit', isCount]])
 
 /** `timeoutMs` of the options is for each page. */
 export async function* listKeys(
@@ -64,28 +72,31 @@ export async function* listKeys(
   sources: ListSources,
 ): AsyncGenerator<ListedKey> {
   checkOptions(options, LIST_OPTIONS)
-  const { prefix = '', from = '', to = '', values = false } = options
+  const { prefix = '', from = '', to = '', shard = '', values = false } = options
   const { timeoutMs = sources.timeoutMs, signal } = options
-  let { after = '' } = options
-  for (;;) {
-    const path = pagePath({ prefix, from, to, after, limit: PAGE_KEYS, values })
+  let { after = '', limit: left = Number.POSITIVE_INFINITY } = options
+  while (left > 0) {
+    const limit = Math.min(left, PAGE_KEYS)
+    const path = pagePath({ prefix, from, to, after, shard, limit, values })
     const page = await fetched(path, sources, new CallTime(timeoutMs, signal), decodePage)
     yield* page.keys
     if (page.next === null) return
     after = page.next
+    left -= page.keys.length
   }
 }
 
 type Counted = { readonly count: number; readonly next: string | null }
 
 /** Without having them sent. `timeoutMs` is for a part of them. */
-export async function countKeys(options: ListOptions, sources: ListSources): Promise<number> {
-  checkOptions(options, LIST_OPTIONS)
-  const { prefix = '', from = '', to = '', timeoutMs = sources.timeoutMs, signal } = options
+export async function countKeys(options: CountOptions, sources: ListSources): Promise<number> {
+  checkOptions(options, COUNT_OPTIONS)
+  const { prefix = '', from = '', to = '', shard = '' } = options
+  const { timeoutMs = sources.timeoutMs, signal } = options
   let count = 0
   let { after = '' } = options
   for (;;) {
-    const path = pagePath({ prefix, from, to, after, count: true })
+    const path = pagePath({ prefix, from, to, after, shard, count: true })
     const part = await fetched(path, sources, new CallTime(timeoutMs, signal), decodeCount)
     count += part.count
     if (part.next === null) return count
@@ -99,6 +110,7 @@ export function pagePath(asked: {
   readonly from?: string
   readonly to?: string
   readonly after: string
+  readonly shard?: number | ''
   readonly limit?: number
   readonly values?: boolean
   readonly count?: true

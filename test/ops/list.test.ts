@@ -42,6 +42,30 @@ test('each key comes exactly once, in order', async () => {
   assert.ok((await moving) > 5)
 })
 
+test('the lists of all shards have each key once, and a list ends at its limit', async () => {
+  const clerk = cluster.clerk()
+  const listed = async (options: { readonly shard?: number; readonly limit?: number }) => {
+    const found: string[] = []
+    for await (const { key } of clerk.list({ prefix: 'key', ...options })) found.push(key)
+    return found
+  }
+  const lists = await Promise.all(Array.from({ length: SHARDS }, (_, shard) => listed({ shard })))
+  assert.equal(lists.flat().sort(), KEYS)
+  assert.is(await clerk.count({ prefix: 'key', shard: 0 }), lists[0]?.length)
+  for (const limit of [0, 3, 1_001, 2_000]) {
+    assert.equal(await listed({ limit }), KEYS.slice(0, limit))
+  }
+})
+
+test('shardctl deletes a prefix of many keys, and no other', async () => {
+  const clerk = cluster.clerk()
+  const keys = ['gone', 'gone0', ...Array.from({ length: 2_000 }, (_, at) => `gone/${at}`)]
+  await clerk.batch(keys.map(key => ({ op: 'put', key, value: '' }) as const))
+  const args = ['del', '--prefix', 'gone/', '--yes', '--fast']
+  assert.is((await runShardctl(args, cluster.shardctlEnv)).out.toString(), '2000 keys deleted\n')
+  assert.is(await clerk.count({ prefix: 'gone' }), 2)
+})
+
 test('what shardctl writes out comes in again', async () => {
   const env = cluster.shardctlEnv
   const { out } = await runShardctl(['export', 'key 1'], env)

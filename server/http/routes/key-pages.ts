@@ -11,8 +11,12 @@ import type { ListedEntry, ShardkvReply } from '../../shardkv/reply.ts'
 import { type Problem, problem } from '../gate/problem.ts'
 import type { KvRoutesOptions } from './kv-replies.ts'
 
-/** What is asked for: keys from `from` on, before `to` ('': no end). */
-export type Asked = Pick<ListRequest, 'from' | 'to' | 'limit' | 'hasValues'>
+/** What is asked for: keys from `from` on, before `to` ('': no end); of one shard, or of all. */
+export type Asked = Pick<ListRequest, 'from' | 'to' | 'limit' | 'hasValues'> & {
+  readonly shard?: number
+}
+/** From `first` to before `end`. */
+type Shards = Pick<ListRequest, 'first' | 'end'>
 /** `next`: the last key of the page; null: there are no more. */
 export type Page = { readonly entries: readonly ListedEntry[]; readonly next: ByteString | null }
 type Listed = Extract<ShardkvReply, { type: 'listed' }>
@@ -32,14 +36,16 @@ export function rangeOf({ prefix, after, from, to }: Bounds): Pick<Asked, 'from'
 /** One page, of all groups. */
 export async function readPage(
   options: KvRoutesOptions,
-  asked: Asked,
+  { shard, ...asked }: Asked,
   deadlineAt: number,
 ): Promise<Page | Problem> {
   /** Groups that have left and give their shards away still. */
   let givers: readonly number[] = []
   for (;;) {
-    const { shards, gids } = options.cluster()
+    const { shards: count, gids } = options.cluster()
     if (gids.length === 0) return problem('no-group', 'no group has joined')
+    const shards = { first: shard ?? 0, end: shard === undefined ? count : shard + 1 }
+    if (shards.end > count) return problem('bad-request', `shard must be 0 to ${count - 1}`)
     const asking = { gids: [...new Set([...gids, ...givers])], shards, deadlineAt }
     const replies = await askAll(options, asked, asking)
     const page = joined(options, asked, shards, replies)
@@ -59,14 +65,15 @@ export async function readPage(
 function askAll(
   { gateway }: KvRoutesOptions,
   asked: Asked,
-  of: { readonly gids: readonly number[]; readonly shards: number; readonly deadlineAt: number },
+  of: { readonly gids: readonly number[]; readonly shards: Shards; readonly deadlineAt: number },
 ): Promise<readonly (ShardkvReply | null)[]> {
   const { gids, shards, deadlineAt } = of
-  const parts = Array.from({ length: Math.ceil(shards / LIST_SHARDS) }, (_, index) => ({
-    first: index * LIST_SHARDS,
-    end: Math.min(shards, (index + 1) * LIST_SHARDS),
-  }))
-  const share = Math.ceil(asked.limit / (gids.length * parts.length))
+  const parts: Shards[] = []
+  for (let { first } = shards; first < shards.end; first += LIST_SHARDS) {
+    parts.push({ first, end: Math.min(shards.end, first + LIST_SHARDS) })
+  }
+  const owners = Math.min(gids.length, shards.end - shards.first)
+  const share = Math.ceil(asked.limit / (owners * parts.length))
   const limit = Math.min(asked.limit, 2 * share + 8)
   const requests = gids.flatMap(gid => {
     return parts.map(part => ({ type: 'list', gid, ...part, ...asked, limit }) as const)
@@ -83,7 +90,7 @@ function askAll(
 function joined(
   { describe }: KvRoutesOptions,
   { limit }: Asked,
-  shards: number,
+  shards: Shards,
   replies: readonly (ShardkvReply | null)[],
 ): Page | null {
   const covered = new Set<number>()
@@ -98,7 +105,7 @@ function joined(
     for (const shard of fresh) covered.add(shard)
     horizon = nearer(horizon, reply)
   }
-  if (covered.size < shards) return null
+  if (covered.size < shards.end - shards.first) return null
   const known = entries.filter(({ key }) => horizon === null || key <= horizon).sort(byKey)
   const page = known.slice(0, limit)
   if (known.length > limit) return { entries: page, next: page.at(-1)?.key ?? null }

@@ -109,6 +109,12 @@ export const LIST_DOC: OperationDoc = {
     { name: 'to', in: 'query', description: 'only keys before this one', schema: STRING },
     { name: 'after', in: 'query', description: 'only keys behind this one', schema: STRING },
     {
+      name: 'shard',
+      in: 'query',
+      description: 'only keys of this shard: where their order does not matter, that costs less',
+      schema: { type: 'integer', minimum: 0 },
+    },
+    {
       name: 'limit',
       in: 'query',
       schema: { type: 'integer', minimum: 1, maximum: LIST_KEYS_MAX, default: 100 },

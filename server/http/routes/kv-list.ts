@@ -34,7 +34,7 @@ export function listRoute(options: KvRoutesOptions): Route {
     op: 'list',
     role: 'reader',
     scope: 'key',
-    query: ['prefix', 'from', 'to', 'after', 'limit', 'values', 'count'],
+    query: ['prefix', 'from', 'to', 'after', 'shard', 'limit', 'values', 'count'],
     doc: LIST_DOC,
     handle: exchange => handleList(options, streams, exchange),
   }
@@ -145,5 +145,9 @@ function askedBy({ query, grant }: Exchange, usualLimit: number): Asked | Proble
     if (/^(true|false)$/.test(query.get(name) ?? 'false')) continue
     return problem('bad-request', `${name} must be true or false`)
   }
-  return { ...rangeOf(bounds), limit, hasValues: query.get('values') === 'true' }
+  const asked = { ...rangeOf(bounds), limit, hasValues: query.get('values') === 'true' }
+  const shard = query.get('shard')
+  if (shard === undefined) return asked
+  if (!/^\d{1,9}$/.test(shard)) return problem('bad-request', 'shard must be the number of one')
+  return { ...asked, shard: Number(shard) }
 }

@@ -82,6 +82,9 @@ test('what cannot be asked for is said', async () => {
   for (const query of [
     '?limit=0',
     '?limit=1001',
+    '?shard=-1',
+    '?shard=',
+    '?shard=100000',
     '?values=yes',
     '?count=1',
     '?prefix=a+b',
@@ -116,6 +119,19 @@ function twoGroups(...rounds: readonly (readonly [string, string])[]): KvNode {
 
 test('a shard that nobody covers at the moment is waited for', async () => {
   assert.is(named(await page(twoGroups(['0:a', ':'], ['0:a', '1:b']))), 'a b | null')
+})
+
+test('one shard is listed alone, by whichever group has it', async () => {
+  const node = new KvNode({ cluster: () => ({ shards: 4, gids: [1, 2] }) } as never)
+  node.backend.submit = (request, done) => {
+    const { gid = 0, first = 0, end = 0 } = request.type === 'list' ? request : {}
+    const shards = (gid === 1 ? [0, 1] : [2, 3]).filter(shard => shard >= first && shard < end)
+    const entries = shards.map(shard => ({ key: `in${shard}`, version: 1, value: Buffer.alloc(0) }))
+    done({ type: 'listed', shards, givers: [], entries, isWhole: true })
+  }
+  assert.is(named(await page(node, '?shard=0')), 'in0 | null')
+  assert.is(named(await page(node, '?shard=2')), 'in2 | null')
+  assert.is((await node.request('GET', '/v1/keys?shard=4')).status, 400)
 })
 
 test('a group that has left is asked for what it still gives away', async () => {
