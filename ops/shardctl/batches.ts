@@ -3,7 +3,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { REST_MS_MAX } from '../../server/base/limits.ts'
-import type { Operation } from '../../server/client/clerk.ts'
+import type { Clerk, Operation } from '../../server/client/clerk.ts'
 
 const BATCH = 500
 /** Others wait behind each of them. */
@@ -16,19 +16,25 @@ const UNDER_WAY = 3
 export class Batches {
   /** Operations that are done. */
   done = 0
-  private readonly run: (operations: readonly Operation[]) => Promise<void>
+  /** Batches that were sent, and were not refused as a whole. */
+  private effective = 0
+  private readonly clerk: Pick<Clerk, 'batch'>
   private readonly isGentle: boolean
   private restedAt = performance.now()
   private waiting = new Map<string, Operation>()
   private readonly underWay = new Map<Promise<void>, ReadonlyMap<string, Operation>>()
 
-  /** `run` rejects where one of them failed. `isGentle`: most of the time is left to others. */
+  /** `isGentle`: most of the time is left to others. */
   constructor(
-    run: (operations: readonly Operation[]) => Promise<void>,
+    clerk: Pick<Clerk, 'batch'>,
     { isGentle = false }: { readonly isGentle?: boolean } = {},
   ) {
-    this.run = run
+    this.clerk = clerk
     this.isGentle = isGentle
+  }
+
+  get mayHaveEffect(): boolean {
+    return this.effective > 0
   }
 
   /** Rejects where an earlier one failed: no more are begun then. */
@@ -56,6 +62,16 @@ export class Batches {
     if (this.waiting.size > 0) this.send()
     const results = await Promise.allSettled(this.underWay.keys())
     for (const result of results) if (result.status === 'rejected') throw result.reason
+  }
+
+  /** Rejects where one of them failed. */
+  private async run(operations: readonly Operation[]): Promise<void> {
+    this.effective += 1
+    const results = await this.clerk.batch(operations)
+    const errors = results.flatMap(result => (result.type === 'failed' ? [result.error] : []))
+    const refusals = errors.filter(({ outcome }) => outcome === 'not_applied')
+    if (refusals.length === operations.length) this.effective -= 1
+    if (errors[0] !== undefined) throw errors[0]
   }
 
   private send(): void {

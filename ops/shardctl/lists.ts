@@ -27,7 +27,7 @@ export type RangeFlags = { readonly from?: string; readonly to?: string }
 const OUTPUT_CHARS = 16 * 1024
 /** With so many keys for each shard it is worth asking each by itself. */
 const MANY_IN_SHARD = 10
-/** Listed in about a millisecond, for which others wait. */
+/** Others wait while a leader lists them. */
 const TURN_KEYS = 200
 
 export async function list(
@@ -98,7 +98,7 @@ export async function importKeys(
   { prefix = '', ...options }: ImportFlags,
 ): Promise<number> {
   const input = file === '-' ? process.stdin : createReadStream(file)
-  const batches = new Batches(operations => run(session, operations))
+  const batches = new Batches(session.clerk)
   const onNote = (text: string): void => say(`shardctl: note: ${text}`)
   let last = ''
   function* putsOf(pairs: Iterable<Pair>): Generator<Operation> {
@@ -118,7 +118,8 @@ export async function importKeys(
     // Of a batch that failed some keys may be set.
     const count = `${isRefused ? 'at least ' : ''}${batches.done} keys are imported`
     const done = `${count}${last === '' ? '' : `, of those up to ${last}`}`
-    sayFailure({ code: 'not-imported', detail: `${detail}; ${done}` }, session.isJson)
+    const outcome = batches.mayHaveEffect ? 'unknown' : 'not_applied'
+    sayFailure({ code: 'not-imported', detail: `${detail}; ${done}`, outcome }, session.isJson)
     return isRefused ? codeOf(error) : CODE.usage
   }
   show(session, { imported: batches.done }, `${batches.done} keys imported`)
@@ -136,12 +137,6 @@ function putOf(key: string, { value, ttlMs, where }: Pair): Operation {
   }
 }
 
-async function run(session: Session, operations: readonly Operation[]): Promise<void> {
-  for (const result of await session.clerk.batch(operations)) {
-    if (result.type === 'failed') throw result.error
-  }
-}
-
 export type PrefixFlags = { readonly yes?: boolean; readonly fast?: boolean }
 
 /** All keys that begin so, after a question. */
@@ -152,16 +147,18 @@ export async function deleteKeys(
 ): Promise<number> {
   if (prefix === '') throw new UsageError('--prefix: every key begins with nothing')
   if (!yes && !(await confirmed(session, prefix))) return CODE.usage
-  const batches = new Batches(operations => run(session, operations), { isGentle: !fast })
+  const batches = new Batches(session.clerk, { isGentle: !fast })
   try {
     for await (const { key } of inAnyOrder(session.clerk, prefix)) {
       await batches.add([{ op: 'delete', key }])
     }
     await batches.end()
   } catch (error) {
+    if (!batches.mayHaveEffect) throw error
     const done = `at least ${batches.done} keys are deleted; the same command deletes the rest`
-    if (batches.done > 0 && !session.isJson) say(`shardctl: ${done}`)
-    throw error
+    const detail = `${error instanceof Error ? error.message : String(error)}; ${done}`
+    sayFailure({ code: 'not-deleted', detail, outcome: 'unknown' }, session.isJson)
+    return error instanceof ShardglassError ? codeOf(error) : CODE.unavailable
   }
   show(session, { deleted: batches.done }, `${batches.done} keys deleted`)
   return CODE.ok

@@ -125,13 +125,19 @@ export function codeOf({ code, outcome, status }: ShardglassError): number {
   return status === null && code === 'bad-request' ? CODE.usage : CODE.unavailable
 }
 
-/** Of what never reached a node. */
+type Failure = {
+  readonly code: string
+  readonly detail: string
+  /** Absent: nothing has reached a node. */
+  readonly outcome?: ShardglassError['outcome']
+}
+
 export function sayFailure(
-  { code, detail }: { readonly code: string; readonly detail: string },
+  { code, detail, outcome = 'not_applied' }: Failure,
   isJson: boolean,
 ): void {
   if (!isJson) return say(`shardctl: ${escaped(detail)}`)
-  say(JSON.stringify({ code, outcome: 'not_applied', status: null, detail }))
+  say(JSON.stringify({ code, outcome, status: null, detail }))
 }
 
 const UNKNOWN = ' (it may take effect yet: look before you repeat it)'

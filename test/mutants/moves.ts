@@ -172,4 +172,12 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
     replace: 'if (progress === null) patience.note',
     by: { file: 'test/ops/shardctl-patience.test.ts', test: 'comes in for ten minutes' },
   },
+  {
+    name: 'members-wait-sees-no-progress',
+    row: 'observe',
+    file: 'ops/shardctl/members.ts',
+    find: 'patience.note(String(bytesComing(views)))',
+    replace: '',
+    by: { file: 'test/ops/shardctl-patience.test.ts', test: 'while its snapshot comes in' },
+  },
 ]

@@ -102,6 +102,15 @@ test('an import ends at a key that cannot be, names its line, and sets none behi
   assert.is(await cluster.clerk().count({ prefix: 'be' }), 1)
 })
 
+test('a program is told whether an import that broke off has set keys', async () => {
+  const outcomeOf = async (file: string) => {
+    const args = ['--json', 'import', '-']
+    return JSON.parse((await runShardctl(args, cluster.shardctlEnv, Buffer.from(file))).err).outcome
+  }
+  assert.is(await outcomeOf('{"key":"a","value":"b"}\nkey\n'), 'unknown')
+  assert.is(await outcomeOf('{"value":"b"}\n'), 'not_applied')
+})
+
 test('all keys come as lines in one answer, which shardctl imports', async () => {
   const headers = { authorization: `Bearer ${TOKEN}`, accept: 'application/x-ndjson' }
   const answer = await fetch(`${cluster.group(1)[0]!.url}/v1/keys?prefix=key&values=true`, {

@@ -3,7 +3,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { deleteKeys } from '../../ops/shardctl/lists.ts'
-import type { Session } from '../../ops/shardctl/session.ts'
+import { CODE, type Session } from '../../ops/shardctl/session.ts'
 import type { ListOptions } from '../../server/client/clerk.ts'
 
 const test = suite('shardctl del --prefix')
@@ -33,17 +33,29 @@ test('one that breaks off says how many keys are gone', async () => {
     throw new Error('no next page')
   }
   const clerk = { list, batch: async () => [], config: async () => null }
-  const session = { clerk, isJson: false } as unknown as Session
+  const session = { clerk, isJson: true } as unknown as Session
   const { write } = process.stderr
   let said = ''
   process.stderr.write = text => {
     said += String(text)
     return true
   }
-  const failure = await deleteKeys(session, 'many/', { yes: true }).catch(String)
+  const code = await deleteKeys(session, 'many/', { yes: true }).catch(String)
   process.stderr.write = write
-  assert.is(failure, 'Error: no next page')
-  assert.match(said, /at least 200 keys are deleted/)
+  assert.is(code, CODE.unavailable)
+  const { outcome, detail } = JSON.parse(said)
+  assert.is(outcome, 'unknown')
+  assert.match(detail, /^no next page; at least 200 keys are deleted/)
+})
+
+test('one that is refused from its first key on says no more than why', async () => {
+  async function* list() {
+    yield { key: 'many/0' }
+  }
+  const error = Object.assign(new Error('no writer'), { outcome: 'not_applied' })
+  const clerk = { list, batch: async () => [{ type: 'failed', error }], config: async () => null }
+  const session = { clerk } as unknown as Session
+  assert.is(await deleteKeys(session, 'many/', { yes: true }).catch(String), 'Error: no writer')
 })
 
 test.run()

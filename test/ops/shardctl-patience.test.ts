@@ -4,6 +4,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { bytesComing } from '../../ops/cluster-view.ts'
 import { change } from '../../ops/shardctl/config.ts'
+import { add } from '../../ops/shardctl/members.ts'
 import { Patience } from '../../ops/shardctl/patience.ts'
 import { CODE, type Session } from '../../ops/shardctl/session.ts'
 import { scriptedNode } from '../client/scripted-node.ts'
@@ -58,6 +59,32 @@ test('a move is waited for while its one shard comes in for ten minutes', async 
   performance.now = () => now() + looks * 120_000
   try {
     assert.is(await change(session, { op: 'move', shard: 0, gid: 1 }, { wait: true }), CODE.ok)
+  } finally {
+    performance.now = now
+    await node.close()
+  }
+})
+
+test('a new replica is waited for while its snapshot comes in for ten minutes', async () => {
+  let looks = 0
+  const node = await scriptedNode(() => {
+    const members = looks < 5 ? [{ replica: 0 }] : [{ replica: 0 }, { replica: 1 }]
+    const machine = { config: 6, shards: [] }
+    const status = { gid: 1, role: 'leader', machine, members, snapshot: { bytes: looks } }
+    return { status: 200, body: JSON.stringify(status) }
+  })
+  const groups = { 1: [node.url] }
+  const config = { num: 6, shards: [1], groups, cause: { op: 'init' }, at: 0 }
+  const members = async () => {
+    looks += 1
+    return groups
+  }
+  const shardmasters = { query: async () => config, change: async () => config, members }
+  const session = { shardmasters, isJson: true, token: '' } as unknown as Session
+  const now = performance.now.bind(performance)
+  performance.now = () => now() + looks * 120_000
+  try {
+    assert.is(await add(session, '1', node.url, { wait: true }), CODE.ok)
   } finally {
     performance.now = now
     await node.close()
