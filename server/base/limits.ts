@@ -34,7 +34,7 @@ export const FEED_WAIT_MS = 600
 export const FEEDS_MAX = 1_000
 /** A watcher's place is a number for each shard, and goes with every request. */
 export const WATCH_SHARDS_MAX = 4_096
-/** Shards that a group looks into for one page before others have their turn. */
+/** Shards that a group looks into at most for one page before others have their turn. */
 export const LIST_SHARDS = 256
 export const CLIENT_ID_LENGTH_MAX = 64
 /** Requests of one client under way at once: how far its numbers may run apart. */

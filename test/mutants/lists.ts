@@ -23,6 +23,14 @@ export const LIST_MUTANTS: readonly Mutant[] = [
     by: { file: LISTS, test: 'one shard is listed alone' },
   },
   {
+    name: 'list-of-all-shards-in-one-step',
+    row: 'shards',
+    file: 'server/http/routes/key-pages.ts',
+    find: '{ step: 16,',
+    replace: '{ step: 256,',
+    by: { file: LISTS, test: 'a few of its shards at a time' },
+  },
+  {
     name: 'deletion-ends-after-one-turn',
     row: 'shards',
     file: 'ops/shardctl/lists.ts',

@@ -24,7 +24,16 @@ type Listed = Extract<ShardkvReply, { type: 'listed' }>
 /** Keys begin with `prefix`, lie behind `after`, from `from` on, and before `to`. '' names nothing. */
 export type Bounds = Readonly<Record<'prefix' | 'after' | 'from' | 'to', ByteString>>
 
+/** Shards in one question; and a group is asked for so many times its share of a page, or most would be thrown away. */
+type Portion = { readonly step: number; readonly spare: number }
+
 const AGAIN_MS = 20
+const OF_ONE: Portion = { step: 16, spare: 1.25 }
+
+/** They have some of the shards each, and not all as many. */
+function ofSeveral(groups: number): Portion {
+  return { step: Math.min(LIST_SHARDS, 32 * groups), spare: 2 }
+}
 
 /** What lies within all bounds. */
 export function rangeOf({ prefix, after, from, to }: Bounds): Pick<Asked, 'from' | 'to'> {
@@ -59,31 +68,31 @@ export async function readPage(
 }
 
 /**
- * A group is asked for some of its shards at a time: each has its own range to look into. And for not many more keys
- * than its share: with many groups most would be thrown away.
+ * Some shards at a time: each has its own range to look into, which takes 3 ms after a large import, and a leader that
+ * does it for all at once is taken for dead. All groups are asked for the same ones, so that one which moves is seldom
+ * missed.
  */
-function askAll(
+async function askAll(
   { gateway }: KvRoutesOptions,
   asked: Asked,
   of: { readonly gids: readonly number[]; readonly shards: Shards; readonly deadlineAt: number },
 ): Promise<readonly (ShardkvReply | null)[]> {
   const { gids, shards, deadlineAt } = of
-  const parts: Shards[] = []
-  for (let { first } = shards; first < shards.end; first += LIST_SHARDS) {
-    parts.push({ first, end: Math.min(shards.end, first + LIST_SHARDS) })
+  const count = shards.end - shards.first
+  const owners = Math.min(gids.length, count)
+  const { step, spare } = owners === 1 ? OF_ONE : ofSeveral(owners)
+  const replies: (ShardkvReply | null)[] = []
+  for (let { first } = shards; first < shards.end; first += step) {
+    const end = Math.min(shards.end, first + step)
+    const share = (asked.limit * (end - first)) / (count * owners)
+    const limit = Math.min(asked.limit, Math.ceil(spare * share) + 8)
+    const terms = { deadlineMs: Math.max(1, deadlineAt - performance.now()), isDirect: false }
+    const ask = (gid: number) =>
+      gateway.ask({ type: 'list', gid, first, end, ...asked, limit }, terms)
+    for (const { reply } of await Promise.all(gids.map(ask))) replies.push(reply)
+    if (performance.now() >= deadlineAt) break
   }
-  const owners = Math.min(gids.length, shards.end - shards.first)
-  const share = Math.ceil(asked.limit / (owners * parts.length))
-  const limit = Math.min(asked.limit, 2 * share + 8)
-  const requests = gids.flatMap(gid => {
-    return parts.map(part => ({ type: 'list', gid, ...part, ...asked, limit }) as const)
-  })
-  return Promise.all(
-    requests.map(async request => {
-      const deadlineMs = Math.max(1, deadlineAt - performance.now())
-      return (await gateway.ask(request, { deadlineMs, isDirect: false })).reply
-    }),
-  )
+  return replies
 }
 
 /** Null: a shard is missing. One that moved meanwhile may be there twice: then the first to say so counts. */

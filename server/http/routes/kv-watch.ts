@@ -81,7 +81,8 @@ async function pageOf(
   after: ByteString,
 ): Promise<Page> {
   const range = rangeOf({ prefix, after, from: '', to: isExact ? `${prefix}\0` : '' })
-  const asked = { ...range, limit: LIST_KEYS_MAX, hasValues: true }
+  const own = isExact ? { shard: options.describe(prefix).shard } : {}
+  const asked = { ...range, ...own, limit: LIST_KEYS_MAX, hasValues: true }
   const page = await readPage(options, asked, performance.now() + REQUEST_TIMEOUT_MS)
   if (isProblem(page)) throw new Error(page.detail)
   return page

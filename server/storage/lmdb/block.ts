@@ -84,6 +84,18 @@ export function keyIn(block: Buffer, index: number): ByteString {
   return keyAt(block, placeOf(block, index))
 }
 
+/** Below 0 where the key with this index comes before the other one, 0 where it is the same. No text is made of it. */
+export function compareIn(block: Buffer, index: number, other: ByteString): number {
+  const at = placeOf(block, index)
+  const start = keyStart(at)
+  const length = keyEnd(block, at) - start
+  for (let byte = 0; byte < length && byte < other.length; byte++) {
+    const difference = (block[start + byte] ?? 0) - other.charCodeAt(byte)
+    if (difference !== 0) return difference
+  }
+  return length - other.length
+}
+
 /** A view; null: the key is deleted. */
 export function valueIn(block: Buffer, index: number): Buffer | null {
   return valueAt(block, placeOf(block, index))

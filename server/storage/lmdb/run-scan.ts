@@ -3,7 +3,7 @@
 
 import type { ByteString } from '../../base/bytes.ts'
 import type { StoreRange } from '../../base/store.ts'
-import { copyOf, countOf, firstKeyOf, keyIn, valueIn } from './block.ts'
+import { compareIn, copyOf, countOf, keyIn, valueIn } from './block.ts'
 import type { Change } from './change.ts'
 import type { ReadBlock, Run } from './runs.ts'
 
@@ -94,13 +94,11 @@ class Place {
   private search(key: ByteString): void {
     const { run, blocks } = this
     this.open(blockOf(blocks.near?.(run, key) ?? run, blocks.read, key))
-    let high = countOf(this.block)
-    while (this.index < high) {
-      const middle = (this.index + high) >>> 1
-      if (keyIn(this.block, middle) < key) this.index = middle + 1
-      else high = middle
-    }
-    this.look()
+    // Not copied: most runs have nothing for a page.
+    const view = blocks.read(this.number)
+    this.index = indexIn(view, key)
+    if (this.index < countOf(view)) this.key = keyIn(view, this.index)
+    else this.look()
   }
 
   goOn(): void {
@@ -137,7 +135,19 @@ function blockOf({ first, end }: Run, read: ReadBlock, key: ByteString): number 
   let high = end
   while (high - low > 1) {
     const middle = Math.floor((low + high) / 2)
-    if (firstKeyOf(read(middle)) <= key) low = middle
+    if (compareIn(read(middle), 0, key) <= 0) low = middle
+    else high = middle
+  }
+  return low
+}
+
+/** Of the first change whose key is not below. */
+function indexIn(block: Buffer, key: ByteString): number {
+  let low = 0
+  let high = countOf(block)
+  while (low < high) {
+    const middle = (low + high) >>> 1
+    if (compareIn(block, middle, key) < 0) low = middle + 1
     else high = middle
   }
   return low

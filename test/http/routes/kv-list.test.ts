@@ -134,6 +134,23 @@ test('one shard is listed alone, by whichever group has it', async () => {
   assert.is((await node.request('GET', '/v1/keys?shard=4')).status, 400)
 })
 
+test('a group is asked for a few of its shards at a time, and others have their turn between', async () => {
+  const node = new KvNode({ cluster: () => ({ shards: 40, gids: [1] }) } as never)
+  const steps: string[] = []
+  node.backend.submit = (request, done) => {
+    const { first = 0, end = 0 } = request.type === 'list' ? request : {}
+    const shards = Array.from({ length: end - first }, (_, index) => first + index)
+    const entries = [{ key: `in${first}`, version: 1, value: Buffer.alloc(0) }]
+    steps.push(`${first}-${end}`)
+    setImmediate(() => {
+      steps.push('answer')
+      done({ type: 'listed', shards, givers: [], entries, isWhole: true })
+    })
+  }
+  assert.is(named(await page(node)), 'in0 in16 in32 | null')
+  assert.is(steps.join(' '), '0-16 answer 16-32 answer 32-40 answer')
+})
+
 test('a group that has left is asked for what it still gives away', async () => {
   const node = new KvNode({ cluster: () => ({ shards: 2, gids: [1] }) } as never)
   const asked: number[] = []

@@ -125,7 +125,7 @@ test('marks change nothing of what is found, wherever a range begins', () => {
   const runs = stretches()
   const marks: Marks = new Map()
   for (let round = 0; round < 300; round++) {
-    const from = `key ${random.between(9_900, 30_100)}`
+    const from = `key ${random.between(9_900, 30_100)}`.slice(0, random.between(7, 12))
     assert.equal(pageOf(runs, from, marks), pageOf(runs, from, new Map()), from)
   }
 })
