@@ -3,8 +3,8 @@
 import type { Forecast, PlannedMove } from './operation.ts'
 import type { Pace, ReportedSizes } from './sizes.ts'
 
-/** Where no move was measured: on two cores it is 7 MB/s without clients, and 2.5 beside 1,000 puts a second. */
-const USUAL: Pace = { bytesPerSecond: 4_200_000, pauseMicros: 30_000 }
+/** Where no move was measured: on two cores it is 8 MB/s without clients, and 2.5 beside 1,000 puts a second. */
+const USUAL: Pace = { bytesPerSecond: 4_700_000, pauseMicros: 30_000 }
 
 /** Null where nothing is to be copied, or nobody knows how much. */
 export function forecastOf(
