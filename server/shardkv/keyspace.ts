@@ -63,16 +63,8 @@ function number4(value: number): ByteString {
   return String.fromCharCode(value >>> 24, (value >>> 16) & 255, (value >>> 8) & 255, value & 255)
 }
 
-/** Most writes read their key first. A string that is made anew for the write has to be joined and hashed anew. */
-const latest = { shard: -1, key: '', made: '' }
-
 export function dataKey(shard: number, key: ByteString): ByteString {
-  if (shard !== latest.shard || key !== latest.key) {
-    latest.shard = shard
-    latest.key = key
-    latest.made = shardPrefix(shard) + DATA + key
-  }
-  return latest.made
+  return shardPrefix(shard) + DATA + key
 }
 
 export function sessionKey(shard: number, client: string): ByteString {
