@@ -2,6 +2,7 @@
 
 import type { Command } from 'commander'
 import { atomic } from './atomic.ts'
+import { deleteKeys, type PrefixFlags } from './delete-prefix.ts'
 import * as keys from './keys.ts'
 import * as lists from './lists.ts'
 import { lock } from './lock.ts'
@@ -127,7 +128,7 @@ function withConditions(command: Command): Command {
     .option('--if-present', 'only if there is one')
 }
 
-type DeleteFlags = keys.ConditionFlags & lists.PrefixFlags & { readonly prefix?: string }
+type DeleteFlags = keys.ConditionFlags & PrefixFlags & { readonly prefix?: string }
 
 function del(session: Session, key: string | undefined, flags: DeleteFlags): Promise<number> {
   const { prefix, yes = false, fast = false, ...conditions } = flags
@@ -135,5 +136,5 @@ function del(session: Session, key: string | undefined, flags: DeleteFlags): Pro
   if (key !== undefined || prefix === undefined || Object.keys(conditions).length > 0) {
     throw new UsageError('del takes a key, or --prefix alone')
   }
-  return lists.deleteKeys(session, prefix, { yes, fast })
+  return deleteKeys(session, prefix, { yes, fast })
 }

@@ -33,7 +33,7 @@ export const LIST_MUTANTS: readonly Mutant[] = [
   {
     name: 'deletion-ends-after-one-turn',
     row: 'shards',
-    file: 'ops/shardctl/lists.ts',
+    file: 'ops/shardctl/delete-prefix.ts',
     find: 'left = unfinished',
     replace: 'left = []',
     by: { file: 'test/ops/shardctl-delete.test.ts', test: 'many keys go shard by shard' },

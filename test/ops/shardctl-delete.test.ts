@@ -2,7 +2,7 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { deleteKeys } from '../../ops/shardctl/lists.ts'
+import { deleteKeys } from '../../ops/shardctl/delete-prefix.ts'
 import { CODE, type Session } from '../../ops/shardctl/session.ts'
 import type { ListOptions } from '../../server/client/clerk.ts'
 

@@ -1,0 +1,92 @@
+// `shardctl del --prefix`: finds the keys and deletes them, in steps that other clients do not wait long for.
+
+import { createInterface } from 'node:readline/promises'
+import {
+  type Clerk,
+  type ListedKey,
+  type ListOptions,
+  ShardglassError,
+} from '../../server/client/clerk.ts'
+import { escaped } from '../log.ts'
+import { Batches } from './batches.ts'
+import { CODE, codeOf, type Session, sayFailure, show, UsageError } from './session.ts'
+
+/** With so many keys for each shard it is worth asking each by itself. */
+const MANY_IN_SHARD = 10
+/** Others wait while a leader lists them. */
+const TURN_KEYS = 200
+
+export type PrefixFlags = { readonly yes?: boolean; readonly fast?: boolean }
+
+/** All keys that begin so, after a question. */
+export async function deleteKeys(
+  session: Session,
+  prefix: string,
+  { yes = false, fast = false }: PrefixFlags,
+): Promise<number> {
+  if (prefix === '') throw new UsageError('--prefix: every key begins with nothing')
+  if (!yes && !(await confirmed(session, prefix))) return CODE.usage
+  const batches = new Batches(session.clerk, { isGentle: !fast })
+  try {
+    for await (const { key } of inAnyOrder(session.clerk, prefix)) {
+      await batches.add([{ op: 'delete', key }])
+    }
+    await batches.end()
+  } catch (error) {
+    if (!batches.mayHaveEffect) throw error
+    const done = `at least ${batches.done} keys are deleted; the same command deletes the rest`
+    const detail = `${error instanceof Error ? error.message : String(error)}; ${done}`
+    sayFailure({ code: 'not-deleted', detail, outcome: 'unknown' }, session.isJson)
+    return error instanceof ShardglassError ? codeOf(error) : CODE.unavailable
+  }
+  show(session, { deleted: batches.done }, `${batches.done} keys deleted`)
+  return CODE.ok
+}
+
+/** Where they are many, by shards: a page of all shards holds up a leader for several times as long. */
+async function* inAnyOrder(clerk: Clerk, prefix: string): AsyncGenerator<ListedKey> {
+  const shards = (await clerk.config())?.shards.length ?? Number.POSITIVE_INFINITY
+  let count = 0
+  for await (const listed of clerk.list({ prefix })) {
+    yield listed
+    count += 1
+    if (count < shards * MANY_IN_SHARD) continue
+    const after = listed.key
+    return yield* inTurns(
+      clerk,
+      Array.from({ length: shards }, (_, shard) => ({ prefix, after, shard })),
+    )
+  }
+}
+
+/**
+ * Some keys of each list in turn. Whoever reads a shard passes each key that was deleted there lately, so none is to have
+ * all of them.
+ */
+async function* inTurns(clerk: Clerk, lists: readonly ListOptions[]): AsyncGenerator<ListedKey> {
+  for (let left = lists; left.length > 0; ) {
+    const unfinished: ListOptions[] = []
+    for (const asked of left) {
+      let count = 0
+      for await (const listed of clerk.list({ ...asked, limit: TURN_KEYS })) {
+        yield listed
+        count += 1
+        if (count === TURN_KEYS) unfinished.push({ ...asked, after: listed.key })
+      }
+    }
+    left = unfinished
+  }
+}
+
+async function confirmed(session: Session, prefix: string): Promise<boolean> {
+  if (!process.stdin.isTTY) {
+    throw new UsageError('--prefix deletes many keys: say --yes where nobody can be asked')
+  }
+  const count = await session.clerk.count({ prefix })
+  const lines = createInterface({ input: process.stdin, output: process.stderr })
+  const answer = await lines.question(
+    `Delete ${count} keys that begin with ${escaped(prefix)}? [y/N] `,
+  )
+  lines.close()
+  return /^y(es)?$/i.test(answer.trim())
+}
