@@ -2,11 +2,14 @@
 // costs least; all else, and open loops, by the project's own generator in processes of its own.
 
 import { spawn } from 'node:child_process'
+import { randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
+import { pipeline } from 'node:stream'
 import { fileURLToPath } from 'node:url'
 import { hasProgram } from '../chaos/command.ts'
 import { flagsOf } from '../load/generator.ts'
+import { importLines } from '../load/import-lines.ts'
 import type { LoadPlan, LoadTargetName } from '../load/plan.ts'
 import type { LoadResult } from '../load/result.ts'
 import { cpuMicros } from './program.ts'
@@ -26,6 +29,8 @@ export type Drive = {
   readonly count?: number
   /** By the project's own generator even where wrk could. */
   readonly isOwn?: boolean
+  /** By `shardctl import`, of keys that are new each time. */
+  readonly isImport?: boolean
 }
 
 /** Latencies in ms, of requests; processor time in µs for each operation. */
@@ -66,7 +71,8 @@ export async function drive(
   const isHttp = !isClient && load.target !== 'redis' && load.op !== 'puthash'
   const byWrk = options.generator === 'wrk' && isHttp && isPlain && load.isOwn !== true
   const before = cpuMicros(system.pids)
-  const run = byWrk ? await wrk(system, load, url, options) : await own(system, load, url, options)
+  const generate = load.isImport === true ? imported : byWrk ? wrk : own
+  const run = await generate(system, load, url, options)
   if (run.operations === 0) throw new Error(`no answers from ${url}: ${run.trouble ?? ''}`)
   const systemMicros = (cpuMicros(system.pids) - before) / (run.operations + run.early)
   const { operations: _, early: __, trouble: ___, ...figures } = run
@@ -97,7 +103,7 @@ async function own(
     ...(distribution !== undefined && { distribution }),
     ...(system.token !== null && { token: system.token }),
   }
-  const script = resolve(HERE, `../load/run-load${HERE.includes('/dist/') ? '.js' : '.ts'}`)
+  const script = programAt('../load/run-load')
   const spreading = ['--processes', String(processes ?? 1)]
   const args = [...process.execArgv, script, ...flagsOf(plan), ...spreading]
   const { printed } = await output(process.execPath, args)
@@ -138,6 +144,35 @@ async function wrk(
   }
 }
 
+/** From the start of shardctl to its end. It tells no latencies. */
+async function imported(
+  system: System,
+  { count }: Drive,
+  url: string,
+  { seconds }: { readonly seconds: number },
+): Promise<Run> {
+  const startedAt = performance.now()
+  const prefix = `${randomBytes(3).toString('hex')}/`
+  const lines =
+    count === undefined
+      ? importLines(prefix, Number.POSITIVE_INFINITY, startedAt + seconds * 1000)
+      : importLines(prefix, count)
+  const env = { SHARDGLASS_SHARDMASTERS: url, SHARDGLASS_TOKEN: system.token ?? '' }
+  const args = [...process.execArgv, programAt('../shardctl'), 'import', '-', '--json']
+  const { printed, micros } = await output(process.execPath, args, { env, lines })
+  const { imported: operations = 0 } = JSON.parse(printed)
+  const perSecond = operations / ((performance.now() - startedAt) / 1000)
+  const none = { early: 0, failed: 0, p50: 0, p99: 0 }
+  return { ...none, operations, perSecond, trouble: printed, clientMicros: micros / operations }
+}
+
+/** Built, or its source, as this file is. */
+function programAt(path: string): string {
+  return resolve(HERE, `${path}${HERE.includes('/dist/') ? '.js' : '.ts'}`)
+}
+
+type Input = { readonly env?: Readonly<Record<string, string>>; readonly lines?: Iterable<string> }
+
 type Output = {
   readonly printed: string
   /** Processor time that it had used when it was last looked at, µs. */
@@ -146,8 +181,9 @@ type Output = {
 
 const LOOK_MS = 100
 
-function output(program: string, args: readonly string[]): Promise<Output> {
-  const child = spawn(program, args, { stdio: ['ignore', 'pipe', 'pipe'] })
+function output(program: string, args: readonly string[], input: Input = {}): Promise<Output> {
+  const child = spawn(program, args, { env: { ...process.env, ...input.env } })
+  pipeline(input.lines ?? [], child.stdin, () => undefined) // one that ends early says why
   let printed = ''
   let complaint = ''
   let micros = 0

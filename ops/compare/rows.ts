@@ -17,6 +17,8 @@ export type Wanted = {
   readonly ratio: { readonly least: number } | { readonly most: number } | null
   /** What our own figure is to stay below, whatever theirs is. */
   readonly below?: number
+  /** … or to reach. */
+  readonly from?: number
   readonly work: string
 }
 
@@ -42,6 +44,9 @@ export const FILLED_VALUE_BYTES = 100
 /** Puts in one request, where a row has many. */
 const BATCH = 64
 const LISTED_KEYS = 1_000_000
+const IMPORTED_KEYS = 1_000_000
+/** The most that etcd takes in one transaction. */
+const ETCD_BATCH_MAX = 128
 
 export type RowSide = {
   readonly system: SystemName
@@ -203,6 +208,18 @@ const MANY_ROWS: readonly Row[] = [
     name: 'list-16',
     ...ofMany('list', 16, { batch: 1_000, keys: LISTED_KEYS, valueBytes: FILLED_VALUE_BYTES }),
     wanted: [throughput('keys, 1,000 of 10⁶ in a page', 3)],
+  },
+  {
+    ...{ name: 'import-1', clients: 1 },
+    ours: {
+      system: 'shardglass',
+      load: { ...clerk('put', 1).load, count: IMPORTED_KEYS, isImport: true },
+    },
+    theirs: {
+      system: 'etcd',
+      load: { ...grpc('put', 16, ETCD_BATCH_MAX).load, keys: IMPORTED_KEYS, valueBytes: 12 },
+    },
+    wanted: [{ ...stated('10⁶ new keys by shardctl, against batches by gRPC'), from: 50_000 }],
   },
 ]
 

@@ -56,7 +56,7 @@ function replicaLines(row: Row, figures: ReplicaFigures): readonly Line[] {
 }
 
 function lineOf(row: Row, wanted: Wanted, pairs: readonly Pair[]): Line {
-  const { figure, work, ratio: bound, below } = wanted
+  const { figure, work, ratio: bound, below, from } = wanted
   const ratio = spreadOf(pairs.map(({ ours, theirs }) => ours[figure] / theirs[figure]))
   const median = (side: keyof Pair): number =>
     spreadOf(pairs.map(pair => pair[side][figure])).median
@@ -68,6 +68,10 @@ function lineOf(row: Row, wanted: Wanted, pairs: readonly Pair[]): Line {
     ...(below !== undefined && {
       wanted: `< ${below}${UNITS[figure]}`,
       isMet: median('ours') < below,
+    }),
+    ...(from !== undefined && {
+      wanted: `≥ ${figureText(from, figure)}`,
+      isMet: median('ours') >= from,
     }),
   }
 }

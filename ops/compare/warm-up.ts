@@ -35,7 +35,7 @@ export class WarmUps {
   /** Does nothing the second time. Who reads finds what was put. */
   async ensure(system: System, load: Drive, options: WarmUp): Promise<void> {
     if (load.op === 'get') await this.ensure(system, { ...load, op: 'put' }, options)
-    const kind = `${load.target} ${load.op} ${load.batch ?? 1}`
+    const kind = `${load.target} ${load.op} ${load.batch ?? 1} ${load.isImport === true}`
     const kinds = this.done.get(system) ?? new Set()
     if (kinds.has(kind)) return
     this.done.set(system, kinds.add(kind))

@@ -10,6 +10,7 @@ import { fileURLToPath } from 'node:url'
 import type { ChaosCluster } from '../chaos/cluster.ts'
 import { columns } from '../cluster-view.ts'
 import { flagsOf } from '../usage.ts'
+import { importLines } from './import-lines.ts'
 import { memoryOf } from './memory.ts'
 import { GIVE_UP_MS, onCluster } from './on-cluster.ts'
 import { OpenPuts, putsHead } from './open-puts.ts'
@@ -17,7 +18,6 @@ import { OpenPuts, putsHead } from './open-puts.ts'
 const QUIET_MS = 10_000
 const LOOK_MS = 500
 const PREFIX = 'many/'
-const LINES_AT_ONCE = 1_000
 const SHARDCTL = fileURLToPath(new URL('../shardctl.js', import.meta.url))
 
 const USAGE = `npm run prefix -- [flags]
@@ -37,16 +37,6 @@ const keys = Number(given.keys)
 if (!['count', 'list', 'export', 'delete', undefined].includes(given.only)) {
   console.error(`--only: there is no job "${given.only}"\n\n${USAGE}`)
   process.exit(2)
-}
-
-function* lines(): Generator<string> {
-  for (let from = 0; from < keys; from += LINES_AT_ONCE) {
-    const count = Math.min(LINES_AT_ONCE, keys - from)
-    const part = Array.from({ length: count }, (_, index) => {
-      return `{"key":"${PREFIX}${from + index}","value":"value ${from + index}"}\n`
-    })
-    yield part.join('')
-  }
 }
 
 type Job = {
@@ -94,7 +84,7 @@ async function measure(cluster: ChaosCluster, folder: string): Promise<void> {
     [...quiet, '', '', ''],
   ]
   const jobs: readonly Job[] = [
-    { name: 'import', args: ['import', '-'], input: Readable.from(lines()) },
+    { name: 'import', args: ['import', '-'], input: Readable.from(importLines(PREFIX, keys)) },
     { name: 'count', args: ['list', PREFIX, '--count'] },
     { name: 'list', args: ['list', PREFIX] },
     {
