@@ -34,6 +34,7 @@ const PIECE_BYTES = 256 * 1024
 /** Length of the value 4, all ones for a deletion | of the key 2 | whether it expired 1 | key | value. */
 const HEAD_BYTES = 7
 const DELETED = 0xffffffff
+const NONE: readonly Change[] = []
 
 export class RecentChanges {
   /** There were changes since somebody looked. */
@@ -68,6 +69,7 @@ export class RecentChanges {
   after(shard: number, version: number): Iterable<Change> | null {
     const row = this.rows.get(shard)
     if (row === undefined || version + 1 < row.first) return null
+    if (version + 1 >= row.first + row.places.length) return NONE
     const isForgotten = this.isForgotten(row.places[version + 1 - row.first])
     return isForgotten ? null : this.from(shard, row, version + 1)
   }

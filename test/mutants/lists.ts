@@ -135,6 +135,14 @@ export const LIST_MUTANTS: readonly Mutant[] = [
     by: { file: 'test/http/watch/pace.test.ts', test: 'lets few changes gather' },
   },
   {
+    name: 'watch-tells-a-key-unescaped',
+    row: 'http',
+    file: 'server/http/watch/told.ts',
+    find: ' || !PLAIN.test(key)',
+    replace: '',
+    by: { file: 'test/http/watch/told.test.ts', test: 'any character' },
+  },
+  {
     name: 'range-leaves-its-prefix',
     row: 'http',
     file: 'server/http/routes/key-pages.ts',

@@ -3,17 +3,21 @@
 
 import type { ByteString } from '../../base/bytes.ts'
 import type { Change } from '../../shardkv/recent.ts'
+import { type Told, toldOf } from './told.ts'
 
 export type Listener = {
   /** Of the keys whose changes it wants. */
   readonly prefix: ByteString
-  onChanges(changes: readonly Change[]): void
+  onChanges(changes: readonly Told[]): void
   /** Some changes cannot be found any more. */
   onLost(): void
 }
 
+/** Those of one prefix, and what was found for them among the changes that are being told. */
+type Circle = { readonly listeners: Set<Listener>; found: Told[] | null }
+
 export class Audience {
-  private readonly byPrefix = new Map<ByteString, Set<Listener>>()
+  private readonly byPrefix = new Map<ByteString, Circle>()
   /** Length → prefixes that have it. */
   private readonly lengths = new Map<number, number>()
 
@@ -25,14 +29,16 @@ export class Audience {
     const { prefix } = listener
     const known = this.byPrefix.get(prefix)
     if (known === undefined) {
-      this.byPrefix.set(prefix, new Set([listener]))
+      // A copy: it is a slice of its request, and each comparison with one is a call into V8's runtime.
+      const own = Buffer.from(prefix, 'latin1').toString('latin1')
+      this.byPrefix.set(own, { listeners: new Set([listener]), found: null })
       this.lengths.set(prefix.length, (this.lengths.get(prefix.length) ?? 0) + 1)
-    } else known.add(listener)
+    } else known.listeners.add(listener)
   }
 
   remove(listener: Listener): void {
     const { prefix } = listener
-    const known = this.byPrefix.get(prefix)
+    const known = this.byPrefix.get(prefix)?.listeners
     if (known?.delete(listener) !== true || known.size > 0) return
     this.byPrefix.delete(prefix)
     const left = (this.lengths.get(prefix.length) ?? 0) - 1
@@ -41,23 +47,29 @@ export class Audience {
   }
 
   tell(changes: readonly Change[]): void {
-    const found = new Map<ByteString, Change[]>()
+    const circles: Circle[] = []
     for (const change of changes) {
+      const { key } = change
+      let told: Told | null = null
       for (const length of this.lengths.keys()) {
-        const prefix = change.key.slice(0, length)
-        if (prefix.length < length || !this.byPrefix.has(prefix)) continue
-        const own = found.get(prefix)
-        if (own === undefined) found.set(prefix, [change])
-        else own.push(change)
+        const circle = length > key.length ? undefined : this.byPrefix.get(key.slice(0, length))
+        if (circle === undefined) continue
+        told ??= toldOf(change)
+        if (circle.found === null) {
+          circle.found = [told]
+          circles.push(circle)
+        } else circle.found.push(told)
       }
     }
-    for (const [prefix, own] of found) {
-      for (const listener of this.byPrefix.get(prefix) ?? []) listener.onChanges(own)
+    for (const circle of circles) {
+      const found = circle.found ?? []
+      circle.found = null
+      for (const listener of circle.listeners) listener.onChanges(found)
     }
   }
 
   tellLost(): void {
-    for (const listeners of this.byPrefix.values()) {
+    for (const { listeners } of this.byPrefix.values()) {
       for (const listener of listeners) listener.onLost()
     }
   }

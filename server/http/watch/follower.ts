@@ -2,10 +2,10 @@
 // them, and begins anew: nobody is waited for.
 
 import type { ByteString } from '../../base/bytes.ts'
-import type { Change } from '../../shardkv/recent.ts'
 import type { Listener } from './audience.ts'
 import type { ClusterFeed, Positions } from './cluster-feed.ts'
 import { Place } from './cursor.ts'
+import type { Told } from './told.ts'
 
 const WAITING_BYTES_MAX = 8 * 1024 * 1024
 /** So much is worth an event, whatever the pace. */
@@ -20,7 +20,8 @@ export class Follower implements Listener {
   private readonly feed: ClusterFeed
   readonly prefix: ByteString
   private readonly isExact: boolean
-  private waiting: (readonly Change[])[] = []
+  /** The lists are shared by all who have this prefix. */
+  private waiting: (readonly Told[])[] = []
   private bytes = 0
   private isLost = false
   /** Where the client was, while the feed is not there yet. */
@@ -57,16 +58,16 @@ export class Follower implements Listener {
     return this.isExact ? key === this.prefix : key.startsWith(this.prefix)
   }
 
-  private isNews({ shard, version, key }: Change): boolean {
+  private isNews({ shard, version, key }: Told): boolean {
     return version > (this.seen[shard] ?? 0) && this.concerns(key)
   }
 
-  onChanges(changes: readonly Change[]): void {
+  onChanges(changes: readonly Told[]): void {
     if (this.isLost) return
     const isAll = this.seen.length === 0 && !this.isExact
     const own = isAll ? changes : changes.filter(change => this.isNews(change))
     if (own.length === 0) return
-    for (const { key, value } of own) this.bytes += key.length + (value?.length ?? 0)
+    for (const { bytes } of own) this.bytes += bytes
     if (this.bytes > WAITING_BYTES_MAX) return this.onLost()
     this.waiting.push(own)
     if (this.bytes >= this.wakeBytes) this.wake()
@@ -79,9 +80,10 @@ export class Follower implements Listener {
   }
 
   /** All that waits, perhaps nothing. Throws Lost. */
-  take(): readonly Change[] {
+  take(): readonly Told[] {
     if (this.isLost) throw new Lost('changes are gone')
-    const taken = this.waiting.flat()
+    const taken: Told[] = []
+    for (const changes of this.waiting) for (const change of changes) taken.push(change)
     this.waiting = []
     this.bytes = 0
     this.place = this.placeNow()
@@ -108,16 +110,16 @@ export class Follower implements Listener {
     return this.feed.pace.rest(ms => this.sleep(ms, PLENTY_BYTES))
   }
 
-  private async sleep(ms: number, wakeBytes: number): Promise<void> {
-    if (this.bytes >= wakeBytes || this.isLost) return
+  private sleep(ms: number, wakeBytes: number): Promise<void> {
+    if (this.bytes >= wakeBytes || this.isLost) return Promise.resolve()
     this.wakeBytes = wakeBytes
-    await new Promise<void>(resolve => {
-      const timer = setTimeout(resolve, ms)
+    return new Promise(resolve => {
       this.wake = () => {
+        this.wakeBytes = Number.POSITIVE_INFINITY
         clearTimeout(timer)
         resolve()
       }
+      const timer = setTimeout(this.wake, ms)
     })
-    this.wake = () => undefined
   }
 }

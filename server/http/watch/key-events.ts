@@ -1,15 +1,13 @@
 // What a watching client is told: first all keys that are there, page by page, and then each change, once. It comes
 // back with the place that it was told last, and goes on from there, at any node.
 
-import { type ByteString, textOf } from '../../base/bytes.ts'
-import type { Change } from '../../shardkv/recent.ts'
-import type { ListedEntry } from '../../shardkv/reply.ts'
+import type { ByteString } from '../../base/bytes.ts'
 import { HEARTBEAT_COMMENT_MS } from '../gate/bounds.ts'
 import type { Page } from '../routes/key-pages.ts'
-import { shownValue } from '../routes/kv-batch.ts'
 import type { ClusterFeed, Positions } from './cluster-feed.ts'
 import { cursorOf, START } from './cursor.ts'
 import { Follower, Lost } from './follower.ts'
+import { shown, type Told, toldOf } from './told.ts'
 
 export type WatchSources = {
   readonly feed: ClusterFeed
@@ -108,7 +106,7 @@ async function* missed(
 ): AsyncGenerator<string> {
   const batch = await feed.between(from, follower.place.positions, signal)
   if (batch === null) throw new Lost('changes are forgotten')
-  const changes = batch.changes.filter(({ key }) => follower.concerns(key))
+  const changes = batch.changes.filter(({ key }) => follower.concerns(key)).map(toldOf)
   if (changes.length > 0) yield changesOf(changes, cursorOf(batch.positions))
   follower.skipTo(batch.positions)
 }
@@ -136,23 +134,6 @@ function eventOf(name: string, data: object | string, cursor: string | null = nu
   return `${id}event: ${name}\ndata: ${typeof data === 'string' ? data : JSON.stringify(data)}\n\n`
 }
 
-/** As JSON; many are told the same. */
-const texts = new WeakMap<Change, string>()
-
-function changesOf(changes: readonly Change[], cursor: string | null = null): string {
-  const list = changes.map(change => {
-    const text = texts.get(change) ?? JSON.stringify(changed(change))
-    texts.set(change, text)
-    return text
-  })
-  return eventOf('changes', `{"changes":[${list.join()}]}`, cursor)
-}
-
-function shown({ key, version, value }: ListedEntry): object {
-  return { key: textOf(key), version, value: shownValue(value) }
-}
-
-function changed({ key, version, value, isExpired }: Change): object {
-  if (value !== null) return shown({ key, version, value })
-  return { key: textOf(key), version, deleted: true, ...(isExpired === true && { expired: true }) }
+function changesOf(changes: readonly Told[], cursor: string | null = null): string {
+  return eventOf('changes', `{"changes":[${changes.map(({ text }) => text).join()}]}`, cursor)
 }

@@ -4,15 +4,24 @@
 /** Of all streams together, while few enough are busy for each to have its turn within REST_MS_MAX. */
 const EVENTS_PER_SECOND = 1_000
 const REST_MS_MAX = 1_000
+/** Long rests end at multiples of this: each that ends alone wakes the node, and its client's machine. */
+const TURN_MS = 32
 
 export class EventPace {
+  private readonly now: () => number
   private resting = 0
+
+  /** `now`: ms. */
+  constructor(now = () => performance.now()) {
+    this.now = now
+  }
 
   /** After an event: `sleep` is told for how long, ms, and may end sooner. */
   async rest(sleep: (ms: number) => Promise<void>): Promise<void> {
-    const ms = (this.resting * 1_000) / EVENTS_PER_SECOND
+    const ms = Math.min((this.resting * 1_000) / EVENTS_PER_SECOND, REST_MS_MAX)
+    const beyond = ms < 2 * TURN_MS ? 0 : Math.floor(this.now() + ms) % TURN_MS
     this.resting += 1
-    await sleep(Math.min(ms, REST_MS_MAX))
+    await sleep(ms - beyond)
     this.resting -= 1
   }
 }

@@ -6,6 +6,7 @@ import * as assert from 'uvu/assert'
 import type { ClusterFeed } from '../../../server/http/watch/cluster-feed.ts'
 import { Follower } from '../../../server/http/watch/follower.ts'
 import { EventPace } from '../../../server/http/watch/pace.ts'
+import { toldOf } from '../../../server/http/watch/told.ts'
 
 const test = suite('the pace of events')
 
@@ -20,8 +21,20 @@ async function rests(pace: EventPace, streams: number): Promise<readonly number[
 test('streams rest the longer the more of them do, but for a second at most', async () => {
   const pace = new EventPace()
   const asked = await rests(pace, 10_000)
-  assert.equal([asked[0], asked[100], asked.at(-1)], [0, 100, 1_000])
+  assert.equal([asked[0], asked[50]], [0, 50])
+  for (const [others, ms] of asked.entries()) {
+    const most = Math.min(others, 1_000)
+    assert.ok(ms <= most && ms > most - 32, `${ms} ms beside ${others}`)
+  }
   assert.equal(await rests(pace, 1), [0], 'when the crowd is quiet again')
+})
+
+test('long rests end together', async () => {
+  const asked: number[] = []
+  const pace = new EventPace(() => 7.5)
+  await Promise.all(Array.from({ length: 1_000 }, () => pace.rest(async ms => void asked.push(ms))))
+  assert.is(new Set(asked.slice(100)).size, 29)
+  assert.ok(asked.slice(100).every(ms => (7 + ms) % 32 === 0))
 })
 
 test('a stream that rests lets few changes gather, but not so many that it could lose them', async () => {
@@ -32,7 +45,7 @@ test('a stream that rests lets few changes gather, but not so many that it could
     isAwake = true
   })
   const awakeAfter = async (version: number, bytes: number): Promise<boolean> => {
-    follower.onChanges([{ shard: 0, version, key: 'a', value: Buffer.alloc(bytes) }])
+    follower.onChanges([toldOf({ shard: 0, version, key: 'a', value: Buffer.alloc(bytes) })])
     await turn()
     return isAwake
   }
