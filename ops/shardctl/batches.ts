@@ -13,6 +13,8 @@ const REST = 2
 /** Keys that wait longer cost the collection of garbage more than they bring. */
 const UNDER_WAY = 3
 
+type Sent = { readonly ended: Promise<void>; readonly keys: ReadonlyMap<string, Operation> }
+
 export class Batches {
   /** Operations that are done. */
   done = 0
@@ -22,7 +24,8 @@ export class Batches {
   private readonly isGentle: boolean
   private restedAt = performance.now()
   private waiting = new Map<string, Operation>()
-  private readonly underWay = new Map<Promise<void>, ReadonlyMap<string, Operation>>()
+  /** An array: the entries of a long-lived Map outlive their removal. */
+  private underWay: readonly Sent[] = []
 
   /** `isGentle`: most of the time is left to others. */
   constructor(
@@ -41,18 +44,22 @@ export class Batches {
   async add(operations: Iterable<Operation>): Promise<void> {
     for (const operation of operations) {
       if (this.waiting.has(operation.key)) this.send()
-      for (const [promise, keys] of this.underWay) if (keys.has(operation.key)) await promise
+      for (const { ended, keys } of this.underWay) if (keys.has(operation.key)) await ended
       this.waiting.set(operation.key, operation)
       if (this.waiting.size < (this.isGentle ? GENTLE_BATCH : BATCH)) continue
       this.send()
       if (this.isGentle) await this.rest()
-      else if (this.underWay.size >= UNDER_WAY) await Promise.race(this.underWay.keys())
+      else if (this.underWay.length >= UNDER_WAY) await Promise.race(this.ends)
     }
+  }
+
+  private get ends(): readonly Promise<void>[] {
+    return this.underWay.map(({ ended }) => ended)
   }
 
   /** By how long the batch took, with the finding of its keys. */
   private async rest(): Promise<void> {
-    await Promise.all(this.underWay.keys())
+    await Promise.all(this.ends)
     await sleep(Math.min(REST * (performance.now() - this.restedAt), REST_MS_MAX))
     this.restedAt = performance.now()
   }
@@ -60,7 +67,7 @@ export class Batches {
   /** Until all are done. Rejects where one failed, once the others have ended. */
   async end(): Promise<void> {
     if (this.waiting.size > 0) this.send()
-    const results = await Promise.allSettled(this.underWay.keys())
+    const results = await Promise.allSettled(this.ends)
     for (const result of results) if (result.status === 'rejected') throw result.reason
   }
 
@@ -75,13 +82,13 @@ export class Batches {
   }
 
   private send(): void {
-    const batch = this.waiting
+    const keys = this.waiting
     this.waiting = new Map()
-    const promise = this.run([...batch.values()]).then(() => {
-      this.done += batch.size
-      this.underWay.delete(promise)
+    const ended = this.run([...keys.values()]).then(() => {
+      this.done += keys.size
+      this.underWay = this.underWay.filter(sent => sent.ended !== ended)
     })
-    promise.catch(() => undefined) // whoever waits next is told
-    this.underWay.set(promise, batch)
+    ended.catch(() => undefined) // whoever waits next is told
+    this.underWay = [...this.underWay, { ended, keys }]
   }
 }

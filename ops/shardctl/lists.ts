@@ -123,7 +123,9 @@ export async function importKeys(
 function putOf(key: string, { value, ttlMs, where }: Pair): Operation {
   try {
     keyBytes(key)
-    return operationOf({ op: 'put', key, value }, ttlMs === undefined ? NO_OPTIONS : { ttlMs })
+    const put = { op: 'put', key, value } as const
+    operationOf(put, ttlMs === undefined ? NO_OPTIONS : { ttlMs })
+    return ttlMs === undefined ? put : { ...put, ttlMs }
   } catch (error) {
     if (!(error instanceof ShardglassError || error instanceof ArgumentError)) throw error
     throw new UsageError(`${where}: ${error.detail}`)

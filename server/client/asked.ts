@@ -12,6 +12,7 @@ import {
   isObject,
   isWhole,
   kindOf,
+  NO_OPTIONS,
   type OptionChecks,
 } from './arguments.ts'
 import type { Operation, WriteCondition } from './operation.ts'
@@ -63,8 +64,8 @@ export function operationOf(given: Given, options: Terms): Operation {
       checkArgument('amount', amount, isWhole)
       return { op, key, amount: Number(amount), condition }
     case 'put': {
-      const ttl = options.ttlMs === undefined ? {} : { ttlMs: Math.ceil(options.ttlMs) }
-      return { op, key, value: ownValue(value), condition, ...ttl }
+      const put = { op, key, value: ownValue(value), condition }
+      return options.ttlMs === undefined ? put : { ...put, ttlMs: Math.ceil(options.ttlMs) }
     }
     case 'puthash':
       return { op, key, value: ownValue(value), condition }
@@ -96,10 +97,11 @@ export function operationOfBatch(given: Operation): Operation {
     )
   }
   const fields: Readonly<Record<string, unknown>> = given
-  const options: Record<string, unknown> = {}
+  let options: Terms = NO_OPTIONS
   for (const name of Object.keys(fields)) {
+    if (name === 'op' || name === 'key' || name === ARGUMENTS[op]) continue
     if (CALL_OPTIONS.has(name)) throw new ArgumentError(`${name} is an option of the batch`)
-    if (name !== 'op' && name !== 'key' && name !== ARGUMENTS[op]) options[name] = fields[name]
+    options = { ...options, [name]: fields[name] }
   }
   return operationOf(given, options)
 }

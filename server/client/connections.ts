@@ -75,7 +75,8 @@ export class Connections {
   isClosed = false
   private readonly lines = new Map<string, Line>()
   private readonly streamLines = new Map<string, Line>()
-  private readonly running = new Set<Running>()
+  /** An array: the entries of a long-lived Set outlive their removal, with all their calls. */
+  private readonly running: Running[] = []
   private readonly options: ConnectionsOptions
 
   constructor(options: ConnectionsOptions) {
@@ -86,11 +87,12 @@ export class Connections {
   exchange(base: string, request: Exchange, limits: ExchangeLimits): Promise<Answer> {
     return new Promise(resolve => {
       const running = new Running(limits, answer => {
-        this.running.delete(running)
+        const place = this.running.indexOf(running)
+        if (place >= 0) this.running.splice(place, 1)
         resolve(answer)
       })
       if (this.isClosed) return running.fail('aborted', closed())
-      this.running.add(running)
+      this.running.push(running)
       try {
         running.start(this.line(base), request)
       } catch (cause) {
@@ -130,7 +132,7 @@ export class Connections {
   /** Ends all connections; exchanges under way fail. */
   async close(): Promise<void> {
     this.isClosed = true
-    for (const running of this.running) running.fail('aborted', closed())
+    for (const running of this.running.splice(0)) running.fail('aborted', closed())
     for (const lines of [this.lines, this.streamLines]) {
       for (const line of lines.values()) line.close()
       lines.clear()
