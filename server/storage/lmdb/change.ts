@@ -7,6 +7,22 @@ import type { LayerEntry } from './layer.ts'
 /** Null: the key is deleted. */
 export type Change = readonly [key: ByteString, value: Buffer | null]
 
+/** Some of them, by their index: the view on a value may be made when it is asked for, and is gone with that. */
+export type Changes = {
+  readonly keys: readonly ByteString[]
+  /** Of the value; 0 where there is none. */
+  lengthAt(index: number): number
+  valueAt(index: number): Buffer | null
+}
+
+export function listed(changes: readonly Change[]): Changes {
+  return {
+    keys: changes.map(([key]) => key),
+    lengthAt: index => changes[index]?.[1]?.length ?? 0,
+    valueAt: index => changes[index]?.[1] ?? null,
+  }
+}
+
 const HEADER_BYTES = 6
 const DELETED = 0xffffffff
 

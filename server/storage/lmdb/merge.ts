@@ -4,7 +4,7 @@
 
 import type { ByteString } from '../../base/bytes.ts'
 import { packBlocks } from './block.ts'
-import { type Change, isDeletedAt } from './change.ts'
+import { type Change, type Changes, isDeletedAt, listed } from './change.ts'
 import {
   blockKey,
   foundBlock,
@@ -21,7 +21,7 @@ import { changesOfRuns } from './run-scan.ts'
 import type { Run } from './runs.ts'
 
 /** Changes to one tree of the file. */
-export type TreeChanges = { readonly tree: Tree; readonly changes: readonly Change[] }
+export type TreeChanges = { readonly tree: Tree; readonly changes: Changes }
 
 /** Fewer changes cost the tree too little to keep them beside it. */
 const RUN_CHANGES_MIN = 1_024
@@ -86,8 +86,8 @@ export class Merger {
     const run = { first: next, end, changes: changes.places.length }
     const entry = runsEntry(state, { runs: [...before, run], next: end })
     return [
-      { tree: file.runs[state], changes: blocks },
-      { tree: file.meta, changes: [entry] },
+      { tree: file.runs[state], changes: listed(blocks) },
+      { tree: file.meta, changes: listed([entry]) },
     ]
   }
 
@@ -96,7 +96,7 @@ export class Merger {
     this.merging = null
     const { runs, next } = readRuns(this.file, this.state)
     const entry = runsEntry(this.state, { runs: [], next })
-    return runs.length === 0 ? null : { tree: this.file.meta, changes: [entry] }
+    return runs.length === 0 ? null : { tree: this.file.meta, changes: listed([entry]) }
   }
 
   /** Null when there is not enough to merge. */
@@ -116,17 +116,17 @@ export class Merger {
       bytes += value?.length ?? 0
       if (changes.length < most.changes && bytes < most.bytes) continue
       return {
-        parts: [{ tree: file.states[state], changes }],
+        parts: [{ tree: file.states[state], changes: listed(changes) }],
         onWritten: () => {
           merging.from = `${key}\0`
         },
       }
     }
-    const part = { tree: file.states[state], changes }
+    const part = { tree: file.states[state], changes: listed(changes) }
     const { runs, next } = readRuns(file, state)
     const rest = runsEntry(state, { runs: runs.slice(merging.runs.length), next })
     return {
-      parts: [part, { tree: file.meta, changes: [rest] }],
+      parts: [part, { tree: file.meta, changes: listed([rest]) }],
       onWritten: () => {
         this.merging = null
         this.isLookedInto = true

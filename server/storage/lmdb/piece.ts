@@ -3,8 +3,8 @@
 // an object for each key and value was half of what a put of one of many keys cost the writer.
 
 import type { ByteString } from '../../base/bytes.ts'
-import { type Change, changeLength, endOf, keyAt, valueAt, writeChange } from './change.ts'
-import { byKey, type Layer } from './layer.ts'
+import { type Changes, changeLength, endOf, keyAt, keyEnd, valueAt, writeChange } from './change.ts'
+import type { Layer } from './layer.ts'
 
 /** Packed in about 0.3 ms. */
 const PIECE_BYTES = 128 * 1024
@@ -39,13 +39,26 @@ function emptyPiece(length: number): Buffer<ArrayBuffer> {
 
 export function packedChanges(pieces: readonly Uint8Array[]): PackedChanges {
   const bytes = Buffer.concat(pieces)
-  const found: (readonly [ByteString, number])[] = []
-  for (let at = 0; at < bytes.length; at = endOf(bytes, at)) found.push([keyAt(bytes, at), at])
-  found.sort(byKey)
-  return { bytes, keys: found.map(one => one[0]), places: found.map(one => one[1]) }
+  const keys: ByteString[] = []
+  const places: number[] = []
+  for (let at = 0; at < bytes.length; at = endOf(bytes, at)) {
+    keys.push(keyAt(bytes, at))
+    places.push(at)
+  }
+  const order = keys.map((_, index) => index)
+  order.sort((one, other) => ((keys[one] ?? '') < (keys[other] ?? '') ? -1 : 1))
+  return {
+    bytes,
+    keys: order.map(index => keys[index] ?? ''),
+    places: order.map(index => places[index] ?? 0),
+  }
 }
 
-/** In their order, with views on the values. */
-export function unpacked({ bytes, keys, places }: PackedChanges): readonly Change[] {
-  return keys.map((key, index) => [key, valueAt(bytes, places[index] ?? 0)])
+export function unpacked({ bytes, keys, places }: PackedChanges): Changes {
+  const placeOf = (index: number): number => places[index] ?? 0
+  return {
+    keys,
+    lengthAt: index => endOf(bytes, placeOf(index)) - keyEnd(bytes, placeOf(index)),
+    valueAt: index => valueAt(bytes, placeOf(index)),
+  }
 }

@@ -5,11 +5,11 @@
 
 import fs from 'node:fs'
 import { isOutOfRoom } from '../log/files.ts'
-import type { Change } from './change.ts'
+import type { Changes } from './change.ts'
 import type { LmdbFile, Tree } from './file.ts'
 
 /** What changes, as far as it takes room. */
-type Changes = {
+type Extent = {
   readonly count: number
   /** Of keys and values that share pages, with what LMDB keeps beside them. */
   readonly sharedBytes: number
@@ -33,17 +33,19 @@ const FREED_PER_PAGE = 400
 const SPARE_PAGES = 16
 const STEP_BYTES = 1024 * 1024
 
-function changesOf(changes: Iterable<Change>, pageBytes: number): Changes {
+function extentOf(round: readonly Changes[], pageBytes: number): Extent {
   let count = 0
   let sharedBytes = 0
   let ownPages = 0
-  for (const [key, value] of changes) {
-    const length = value?.length ?? 0
-    count += 1
-    const entry = ENTRY_BYTES + key.length + length
-    sharedBytes += entry > SHARED_PAGE_MAX * pageBytes ? entry - length : entry
-    if (entry > OWN_PAGE_MIN * pageBytes) ownPages += Math.ceil((length + ENTRY_BYTES) / pageBytes)
-  }
+  for (const { keys, lengthAt } of round)
+    keys.forEach((key, index) => {
+      const length = lengthAt(index)
+      count += 1
+      const entry = ENTRY_BYTES + key.length + length
+      sharedBytes += entry > SHARED_PAGE_MAX * pageBytes ? entry - length : entry
+      if (entry > OWN_PAGE_MIN * pageBytes)
+        ownPages += Math.ceil((length + ENTRY_BYTES) / pageBytes)
+    })
   return { count, sharedBytes, ownPages }
 }
 
@@ -58,9 +60,9 @@ export class FileRoom {
   }
 
   /** Whether these changes, as one transaction, find room; if not, nothing is taken. */
-  has(round: Iterable<Change>): boolean {
+  has(round: readonly Changes[]): boolean {
     const { lastPage, treePages, pageBytes } = this.pages()
-    const changes = changesOf(round, pageBytes)
+    const changes = extentOf(round, pageBytes)
     // A page is copied when an entry in it changes, and may be split in two halves.
     const split = Math.ceil((2 * changes.sharedBytes) / pageBytes)
     const copied = Math.min(2 * changes.count, treePages)

@@ -6,7 +6,7 @@ import { constants, getPriority, setPriority } from 'node:os'
 import { join } from 'node:path'
 import { parentPort, workerData } from 'node:worker_threads'
 import type { ByteString } from '../../base/bytes.ts'
-import type { Change } from './change.ts'
+import { type Change, listed } from './change.ts'
 import {
   blockKey,
   foundBlock,
@@ -158,23 +158,24 @@ class Writer {
       if (own.length > 0) parts.push(...this.mergers[of].placed(packedChanges(own), isCleared))
     }
     const entry: Change = [STATE_KEY, Buffer.from(String(state), 'latin1')]
-    if (state !== null) parts.push({ tree: this.file.meta, changes: [entry] })
+    if (state !== null) parts.push({ tree: this.file.meta, changes: listed([entry]) })
     return this.write(parts, clear)
   }
 
   /** All in one transaction; false if there is no room for it. */
   private write(parts: readonly TreeChanges[], clear: readonly StateNumber[] = []): boolean {
-    if (!this.room.has(parts.flatMap(({ changes }) => changes))) return false
+    if (!this.room.has(parts.map(({ changes }) => changes))) return false
     this.file.root.transactionSync(() => {
       for (const state of clear) {
         this.file.states[state].clearSync()
         this.file.runs[state].clearSync()
       }
       for (const { tree, changes } of parts) {
-        for (const [key, value] of changes) {
+        changes.keys.forEach((key, index) => {
+          const value = changes.valueAt(index)
           if (value === null) tree.removeSync(key)
           else tree.putSync(key, value)
-        }
+        })
       }
     })
     return true
@@ -204,7 +205,7 @@ class Writer {
   private clearStep(): Did | null {
     for (const { tree, keys } of this.unused()) {
       if (keys.length === 0) continue
-      const changes = keys.map((key): Change => [key, null])
+      const changes = listed(keys.map((key): Change => [key, null]))
       return this.write([{ tree, changes }]) ? 'cleared' : 'full'
     }
     return null

@@ -50,10 +50,11 @@ function writeRounds(seed: number, pageBytes: number): void {
   const random = new Random(seed, 'rounds')
   for (let round = 1; round <= 25; round++) {
     const changes = unpacked(packedChanges([...packPieces(drawRound(random))]))
-    assert.is(room.has(changes), true)
+    assert.is(room.has([changes]), true)
     const made = fs.statSync(data).size
     file.root.transactionSync(() => {
-      for (const [key, value] of changes) {
+      for (const [index, key] of changes.keys.entries()) {
+        const value = changes.valueAt(index)
         if (value === null) file.states[0].removeSync(key)
         else file.states[0].putSync(key, value)
       }

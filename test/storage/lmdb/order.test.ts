@@ -12,11 +12,12 @@ function ordered(keys: readonly string[]): readonly string[] {
   const layer = new Layer()
   for (const key of keys) layer.set(key, key.length % 3 === 0 ? null : Buffer.from(key, 'latin1'))
   const changes = unpacked(packedChanges([...packPieces(layer)]))
-  for (const [key, value] of changes) {
+  for (const [index, key] of changes.keys.entries()) {
     const expected = key.length % 3 === 0 ? undefined : key
-    assert.is(value?.toString('latin1'), expected)
+    assert.is(changes.valueAt(index)?.toString('latin1'), expected)
+    assert.is(changes.lengthAt(index), expected?.length ?? 0)
   }
-  return changes.map(([key]) => key)
+  return changes.keys
 }
 
 function check(keys: readonly string[]): void {

@@ -63,7 +63,9 @@ function blocksIn({ file }: Rig): number {
 function writeTo(file: LmdbFile, parts: readonly TreeChanges[]): void {
   file.root.transactionSync(() => {
     for (const { tree, changes } of parts) {
-      for (const [key, value] of changes) tree.putSync(key, value ?? Buffer.alloc(0))
+      for (const [index, key] of changes.keys.entries()) {
+        tree.putSync(key, changes.valueAt(index) ?? Buffer.alloc(0))
+      }
     }
   })
 }
@@ -188,7 +190,7 @@ test('what lands while runs are merged stays, and merged blocks do until nobody 
     if (steps === 1) round('second')
     const step = merger.step()
     assert.ok(step !== null && steps < 9)
-    sizes.push(step.parts[0]?.changes.length ?? 0)
+    sizes.push(step.parts[0]?.changes.keys.length ?? 0)
     writeTo(file, step.parts)
     step.onWritten()
   }
