@@ -82,6 +82,14 @@ export const STORE_MUTANTS: readonly Mutant[] = [
     by: { file: 'test/storage/lmdb/run-scan.test.ts', test: 'marks change nothing' },
   },
   {
+    name: 'each-page-searches-all-runs',
+    row: 'S9',
+    file: 'server/storage/lmdb/base.ts',
+    find: ', marks: this.marksOf(range) }',
+    replace: ' }',
+    by: { file: RUNS, test: 'a later page looks into no run' },
+  },
+  {
     name: 'round-in-no-order',
     row: 'S9',
     file: 'server/storage/lmdb/piece.ts',

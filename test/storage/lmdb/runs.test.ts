@@ -115,6 +115,30 @@ on('keys with the same hash are told apart', { isAlways: true }, async ({ store 
   assert.is(store.get(other), undefined)
 })
 
+on('a later page looks into no run that has nothing for it', { isAlways: true }, async rig => {
+  const { store, file } = rig
+  for (let run = 0; run < 20; run++) {
+    put(
+      store,
+      numbered(10, 'v').map(([key, value]) => [`${run + 10} ${key}`, value]),
+    )
+    await store.flush()
+  }
+  assert.is(rig.runs(), 20)
+  const base = new LmdbBase(file, 0)
+  const [blocks] = file.runs
+  const read = blocks.getBinaryFast.bind(blocks)
+  let reads = 0
+  blocks.getBinaryFast = key => {
+    reads += 1
+    return read(key)
+  }
+  const { rest } = base.page({ from: '1', to: '3' }, 3)
+  const first = reads
+  assert.is(base.page({ from: rest ?? '', to: '3' }, 3).entries.length, 3)
+  assert.ok(first >= 20 && reads - first <= 3, `${first}, then ${reads - first} blocks`)
+})
+
 on('few changes among many keys stay beside the tree, and neighbours go into it', {}, async rig => {
   const { store, runs } = rig
   const all = numbered(60_000, 'v'.repeat(100))
