@@ -57,8 +57,9 @@ export class Call extends CallTime {
     return super.endsAt() + this.held()
   }
 
-  /** From here on it waits for its turn at a node. */
+  /** From here on it waits for its turn at a node; it may have waited at another, and been sent away. */
   enter(queue: { readonly servedAt: number }): void {
+    this.heldMs = this.held()
     this.queue = queue
     this.queuedAt = performance.now()
     this.request = null

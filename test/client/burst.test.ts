@@ -93,4 +93,16 @@ test('a call without a deadline of its own is not late while others are served b
   await Promise.all([connections.close(), kv.close()])
 })
 
+test('nor when that node falls silent, and it goes to another', () => {
+  const call = new Call({ op: 'get', key: 'a' }, { timeoutMs: 1_000, isPatient: true })
+  const silent = { servedAt: 0 }
+  call.enter(silent)
+  silent.servedAt = performance.now() + 20_000
+  const endsAt = call.endsAt()
+  call.enter({ servedAt: 0 })
+  call.close()
+  assert.ok(endsAt > silent.servedAt)
+  assert.is(call.endsAt(), endsAt)
+})
+
 test.run()

@@ -317,6 +317,14 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     by: { file: 'test/http/watch/cluster-feed.test.ts', test: 'a watch finds it' },
   },
   {
+    name: 'wait-for-a-silent-node-counts',
+    row: 'R5',
+    file: 'server/client/call.ts',
+    find: 'this.heldMs = this.held()\n    this.queue = queue',
+    replace: 'this.queue = queue',
+    by: { file: 'test/client/burst.test.ts', test: 'nor when that node falls silent' },
+  },
+  {
     name: 'late-first-attempt-forgotten',
     row: 'R5',
     file: 'server/client/retry.ts',
