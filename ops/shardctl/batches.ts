@@ -5,12 +5,14 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { REST_MS_MAX } from '../../server/base/limits.ts'
 import type { Clerk, Operation } from '../../server/client/clerk.ts'
 
-const BATCH = 500
+const BATCH = 1_000
+/** … or so many bytes or characters of values, and one value more: a thousand may have a gigabyte. */
+const BATCH_BYTES = 1024 * 1024
 /** Others wait behind each of them. */
 const GENTLE_BATCH = 100
 /** A gentle one is followed by a rest of so many times its length. */
 const REST = 2
-/** Keys that wait longer cost the collection of garbage more than they bring. */
+/** More bring little, and others wait behind all of them. */
 const UNDER_WAY = 3
 
 type Sent = { readonly ended: Promise<void>; readonly keys: ReadonlyMap<string, Operation> }
@@ -24,6 +26,7 @@ export class Batches {
   private readonly isGentle: boolean
   private restedAt = performance.now()
   private waiting = new Map<string, Operation>()
+  private waitingBytes = 0
   /** An array: the entries of a long-lived Map outlive their removal. */
   private underWay: readonly Sent[] = []
 
@@ -46,11 +49,17 @@ export class Batches {
       if (this.waiting.has(operation.key)) this.send()
       for (const { ended, keys } of this.underWay) if (keys.has(operation.key)) await ended
       this.waiting.set(operation.key, operation)
-      if (this.waiting.size < (this.isGentle ? GENTLE_BATCH : BATCH)) continue
+      if ('value' in operation) this.waitingBytes += operation.value.length
+      if (!this.isFull) continue
       this.send()
       if (this.isGentle) await this.rest()
       else if (this.underWay.length >= UNDER_WAY) await Promise.race(this.ends)
     }
+  }
+
+  private get isFull(): boolean {
+    const most = this.isGentle ? GENTLE_BATCH : BATCH
+    return this.waiting.size >= most || this.waitingBytes >= BATCH_BYTES
   }
 
   private get ends(): readonly Promise<void>[] {
@@ -84,6 +93,7 @@ export class Batches {
   private send(): void {
     const keys = this.waiting
     this.waiting = new Map()
+    this.waitingBytes = 0
     const ended = this.run([...keys.values()]).then(() => {
       this.done += keys.size
       this.underWay = this.underWay.filter(sent => sent.ended !== ended)

@@ -31,6 +31,14 @@ export const LIST_MUTANTS: readonly Mutant[] = [
     by: { file: LISTS, test: 'a few of its shards at a time' },
   },
   {
+    name: 'import-holds-a-thousand-large-values',
+    row: 'shards',
+    file: 'ops/shardctl/batches.ts',
+    find: ' || this.waitingBytes >= BATCH_BYTES',
+    replace: '',
+    by: { file: 'test/ops/shardctl-batches.test.ts', test: 'few large ones' },
+  },
+  {
     name: 'deletion-ends-after-one-turn',
     row: 'shards',
     file: 'ops/shardctl/delete-prefix.ts',
