@@ -143,6 +143,7 @@ export class OpenSession<Reply> {
     this.isBegun = true
     this.acked = Math.max(this.acked, Math.min(asked.acked, number - 1))
     this.activeAt = Math.max(this.activeAt, at)
+    if (this.newest <= this.acked) this.forgetAll()
     while (this.oldest <= this.acked) this.forgetOldest()
     if (2 * this.first > this.kept.length) this.dropForgotten()
     let place = this.kept.length
@@ -193,6 +194,12 @@ export class OpenSession<Reply> {
     const oldest = this.kept[this.first]
     if (oldest !== undefined) this.bytes -= this.form.lengthOf(oldest.reply)
     this.first += 1
+  }
+
+  /** As after each batch: without a look at any of them, for they have left the processor's caches. */
+  private forgetAll(): void {
+    this.first = this.kept.length
+    this.bytes = 0
   }
 
   /** Not at each one that is forgotten: then a long list would be moved for each request. */

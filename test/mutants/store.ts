@@ -93,7 +93,7 @@ export const STORE_MUTANTS: readonly Mutant[] = [
     name: 'round-in-no-order',
     row: 'S9',
     file: 'server/storage/lmdb/piece.ts',
-    find: "order.sort((one, other) => ((keys[one] ?? '') < (keys[other] ?? '') ? -1 : 1))",
+    find: 'found.sort((one, other) => (one.key < other.key ? -1 : 1))',
     replace: '',
     by: { file: 'test/storage/lmdb/order.test.ts', test: 'of many keys that begin alike' },
   },

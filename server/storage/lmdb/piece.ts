@@ -37,21 +37,21 @@ function emptyPiece(length: number): Buffer<ArrayBuffer> {
   return Buffer.allocUnsafeSlow(Math.max(PIECE_BYTES, length))
 }
 
+/** Without `map`: V8 throws its compiled code away at each array of a whole round's length. */
 export function packedChanges(pieces: readonly Uint8Array[]): PackedChanges {
   const bytes = Buffer.concat(pieces)
+  const found: { readonly key: ByteString; readonly at: number }[] = []
+  for (let at = 0; at < bytes.length; at = endOf(bytes, at)) {
+    found.push({ key: keyAt(bytes, at), at })
+  }
+  found.sort((one, other) => (one.key < other.key ? -1 : 1))
   const keys: ByteString[] = []
   const places: number[] = []
-  for (let at = 0; at < bytes.length; at = endOf(bytes, at)) {
-    keys.push(keyAt(bytes, at))
+  for (const { key, at } of found) {
+    keys.push(key)
     places.push(at)
   }
-  const order = keys.map((_, index) => index)
-  order.sort((one, other) => ((keys[one] ?? '') < (keys[other] ?? '') ? -1 : 1))
-  return {
-    bytes,
-    keys: order.map(index => keys[index] ?? ''),
-    places: order.map(index => places[index] ?? 0),
-  }
+  return { bytes, keys, places }
 }
 
 export function unpacked({ bytes, keys, places }: PackedChanges): Changes {
