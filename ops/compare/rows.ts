@@ -67,6 +67,11 @@ function http(system: SystemName, op: Drive['op'], clients: number): RowSide {
   return { system, load: { target, op, clients } }
 }
 
+/** Puts by our generator, which alone keeps a rate: so also where it is found out. */
+function ownHttp(system: SystemName): RowSide {
+  return { system, load: { ...http(system, 'put', 64).load, isOwn: true } }
+}
+
 function clerk(op: Drive['op'], clients: number): RowSide {
   return { system: 'shardglass', load: { target: 'clerk', op, clients } }
 }
@@ -143,6 +148,14 @@ const LIMIT_ROWS: readonly Row[] = [
       wanted: [stated(`${op}s of a bare replicated log on Node`)],
     })),
   ),
+  {
+    ...{ name: 'limit-delay-64', clients: 64, load: 0.5, isLoadOfEach: true },
+    ours: ownHttp('bare-log'),
+    theirs: ownHttp('shardglass'),
+    wanted: [
+      { figure: 'p99', ratio: null, work: 'p99 of puts at half load: a bare log, and ours' },
+    ],
+  },
   {
     ...{ name: 'limit-batch-16', clients: 16 },
     ours: { system: 'bare-log', load: { target: 'http', op: 'put', clients: 16, batch: BATCH } },
@@ -224,7 +237,7 @@ const MANY_ROWS: readonly Row[] = [
 ]
 
 function probed(system: 'shardglass' | 'etcd'): RowSide {
-  return { system, load: { ...http(system, 'put', 64).load, isOwn: true }, beside: probe(system) }
+  return { ...ownHttp(system), beside: probe(system) }
 }
 
 const WATCH_ROWS: readonly Row[] = [
