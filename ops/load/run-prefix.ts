@@ -18,24 +18,27 @@ import { OpenPuts, putsHead } from './open-puts.ts'
 const QUIET_MS = 10_000
 const LOOK_MS = 500
 const PREFIX = 'many/'
+const JOBS = ['count', 'list', 'export', 'delete']
 const SHARDCTL = fileURLToPath(new URL('../shardctl.js', import.meta.url))
 
 const USAGE = `npm run prefix -- [flags]
 
   --keys N      in the prefix (1000000)
   --rate N      puts a second of others (1000)
-  --only JOB    after the import only this one: count, list, export or delete`
+  --only JOB,…  after the import only these: count, list, export, delete`
 
 const { values: given } = flagsOf(USAGE, {
   options: {
     keys: { type: 'string', default: '1000000' },
     rate: { type: 'string', default: '1000' },
-    only: { type: 'string' },
+    only: { type: 'string', default: JOBS.join() },
   },
 })
 const keys = Number(given.keys)
-if (!['count', 'list', 'export', 'delete', undefined].includes(given.only)) {
-  console.error(`--only: there is no job "${given.only}"\n\n${USAGE}`)
+const wanted = given.only.split(',')
+const unknown = wanted.find(name => !JOBS.includes(name))
+if (unknown !== undefined) {
+  console.error(`--only: there is no job "${unknown}"\n\n${USAGE}`)
   process.exit(2)
 }
 
@@ -95,7 +98,7 @@ async function measure(cluster: ChaosCluster, folder: string): Promise<void> {
     { name: 'delete', args: ['del', '--prefix', PREFIX, '--yes'] },
   ]
   for (const job of jobs) {
-    if (given.only !== undefined && ![given.only, 'import'].includes(job.name)) continue
+    if (![...wanted, 'import'].includes(job.name)) continue
     const cost = await run(cluster, job)
     rows.push([...load.row(job.name), ...cost])
     console.log(columns(rows.slice(-1)))
