@@ -24,8 +24,6 @@ type Answer = Extract<ShardkvReply, { type: 'changes' }>
 
 /** After a refusal, or while the next version of a shard is still with another group. */
 const AGAIN_MS = 50
-/** Between two questions: changes that come together go together. */
-const REST_MS = 2
 /** What no group has told by then, though each has answered, is forgotten. */
 const LOST_MS = 1_000
 
@@ -138,7 +136,8 @@ export class ClusterFeed {
         if (answer === null && hasLeft) await this.sources.findGivers()
         if (over.aborted) break
         const isNews = answer !== null && this.take(gid, answer)
-        await rest(answer === null || (answer.changes.length > 0 && !isNews) ? AGAIN_MS : REST_MS)
+        const isInVain = answer === null || (answer.changes.length > 0 && !isNews)
+        await rest(isInVain ? AGAIN_MS : this.pace.questionRestMs)
       }
       loops.delete(gid)
     }

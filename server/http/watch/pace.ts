@@ -6,6 +6,10 @@ const EVENTS_PER_SECOND = 1_000
 const REST_MS_MAX = 1_000
 /** Long rests end at multiples of this: each that ends alone wakes the node, and its client's machine. */
 const TURN_MS = 32
+/** Between two questions to a group: changes that come together go together. … */
+const QUESTION_REST_MS = 1
+/** … More of them where so many streams rest that few would hear sooner. */
+const CROWD = { streams: 100, questionRestMs: 4 }
 
 export class EventPace {
   private readonly now: () => number
@@ -14,6 +18,10 @@ export class EventPace {
   /** `now`: ms. */
   constructor(now = () => performance.now()) {
     this.now = now
+  }
+
+  get questionRestMs(): number {
+    return this.resting < CROWD.streams ? QUESTION_REST_MS : CROWD.questionRestMs
   }
 
   /** After an event: `sleep` is told for how long, ms, and may end sooner. */

@@ -29,6 +29,14 @@ test('streams rest the longer the more of them do, but for a second at most', as
   assert.equal(await rests(pace, 1), [0], 'when the crowd is quiet again')
 })
 
+test('groups are asked less often while a crowd rests', async () => {
+  const pace = new EventPace()
+  const ending = rests(pace, 1_000)
+  const meanwhile = pace.questionRestMs
+  await ending
+  assert.equal([meanwhile, pace.questionRestMs], [4, 1])
+})
+
 test('long rests end together', async () => {
   const asked: number[] = []
   const pace = new EventPace(() => 7.5)
