@@ -1,11 +1,11 @@
 // Files of keys and values as people have them: what `shardctl export` wrote, tables, dumps of etcd and Consul; in the
 // encodings and with the separators of those who saved them. What is ambiguous is refused with its place.
 
-import { pipeline, type Readable } from 'node:stream'
+import type { Readable } from 'node:stream'
 import { TextDecoder } from 'node:util'
-import { parse } from 'csv-parse'
 import { parse as parseNow } from 'csv-parse/sync'
 import { decoded, dumped, ENTRY_CHARS_MAX, ofLines, type Pair } from './import-json.ts'
+import { type Row, rowsIn } from './import-rows.ts'
 import { UsageError } from './session.ts'
 
 export type FileOptions = {
@@ -131,31 +131,38 @@ type Columns = {
   readonly width: number
 }
 
-async function* ofTable(columns: Columns, text: AsyncIterable<string>): AsyncGenerator<[Pair]> {
-  const { separator: delimiter, key, value, isBase64, above, width } = columns
-  const rows = parse({ ...LOOSE, delimiter, info: true, max_record_size: ENTRY_CHARS_MAX })
-  pipeline(text, rows, () => undefined) // what goes wrong is thrown by the rows
+async function* ofTable(
+  columns: Columns,
+  text: AsyncIterable<string>,
+): AsyncGenerator<Iterable<Pair>> {
+  const options = { ...LOOSE, delimiter: columns.separator, max_record_size: ENTRY_CHARS_MAX }
   let number = 0
-  try {
-    for await (const { record, info } of rows) {
+  function* pairsOf(rows: readonly Row[]): Generator<Pair> {
+    for (const row of rows) {
       number += 1
-      if (number <= above || record.every((field: string) => field.trim() === '')) continue
-      const where = `line ${info.lines}`
-      const found = { key: record[key], value: record[value] }
-      if (found.key === undefined || found.value === undefined) {
-        throw new UsageError(`${where} has ${record.length} columns, and no key with a value`)
-      }
-      if (record.slice(width).some((field: string) => field.trim() !== '')) {
-        const hint = `a value with ${JSON.stringify(delimiter)} in it is to stand in quotes`
-        throw new UsageError(`${where} has ${record.length} columns, and not ${width}: ${hint}`)
-      }
-      const own = isBase64 ? decoded(found.value, where) : found.value
-      yield [{ key: found.key, value: own, where }]
+      if (number > columns.above && !row.fields.every(isEmpty)) yield pairOf(row, columns)
     }
-  } catch (error) {
-    if (error instanceof UsageError || !(error instanceof Error)) throw error
-    throw new UsageError(`the table cannot be read: ${error.message}`)
   }
+  for await (const rows of rowsIn(text, options)) yield pairsOf(rows)
+}
+
+function pairOf({ fields, line }: Row, columns: Columns): Pair {
+  const { separator, isBase64, width } = columns
+  const where = `line ${line}`
+  const key = fields[columns.key]
+  const value = fields[columns.value]
+  if (key === undefined || value === undefined) {
+    throw new UsageError(`${where} has ${fields.length} columns, and no key with a value`)
+  }
+  if (!fields.slice(width).every(isEmpty)) {
+    const hint = `a value with ${JSON.stringify(separator)} in it is to stand in quotes`
+    throw new UsageError(`${where} has ${fields.length} columns, and not ${width}: ${hint}`)
+  }
+  return { key, value: isBase64 ? decoded(value, where) : value, where }
+}
+
+function isEmpty(field: string): boolean {
+  return field.trim() === ''
 }
 
 /** By the names of its columns, in whatever order; without names there are to be two of them. */

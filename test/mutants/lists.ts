@@ -31,6 +31,14 @@ export const LIST_MUTANTS: readonly Mutant[] = [
     by: { file: LISTS, test: 'a few of its shards at a time' },
   },
   {
+    name: 'table-ends-at-a-wrong-quote-in-silence',
+    row: 'shards',
+    file: 'ops/shardctl/import-rows.ts',
+    find: 'if (error) throw',
+    replace: 'if (error && parser.rows.length > 0) throw',
+    by: { file: 'test/ops/import-files.test.ts', test: 'all rows before a wrong quote' },
+  },
+  {
     name: 'import-holds-a-thousand-large-values',
     row: 'shards',
     file: 'ops/shardctl/batches.ts',

@@ -121,6 +121,19 @@ test('what cannot be read is named with its place', async () => {
   assert.equal(await read(''), [])
 })
 
+test('all rows before a wrong quote are read, each with its line', async () => {
+  const rows = Array.from({ length: 20 }, (_, index) => `k${index},v\n`).join('')
+  for (const wrong of ['b,"open', 'b,x"y\nc,3\n']) {
+    const input = Readable.from([Buffer.from(`key,value\n${rows}\na,"1\n2"\n${wrong}`)])
+    const places: string[] = []
+    const readAll = async () => {
+      for await (const { where } of eachPair(input, {})) places.push(where)
+    }
+    assert.match(String(await readAll().catch(String)), /the table cannot be read: .* line 25/)
+    assert.equal([places.length, places[0], places.at(-1)], [21, 'line 2', 'line 24'])
+  }
+})
+
 test('how long a key has left is taken along', async () => {
   const lines = '{"key":"a","value":"1","ttl":1.5}\n{"key":"b","value":"2"}\n'
   for (const file of [lines, `[${lines.replace('\n', ',')}]`]) {

@@ -1,0 +1,33 @@
+// The rows of a table, with their lines, all of a part of its text at once. As a stream, with csv-parse's own `info` for
+// each row, they take three times as long.
+
+import { type Options, Parser } from 'csv-parse'
+import { UsageError } from './session.ts'
+
+/** `line`: in which it ends. */
+export type Row = { readonly fields: readonly string[]; readonly line: number }
+
+class RowParser extends Parser {
+  readonly rows: Row[] = []
+
+  override push(fields: readonly string[] | null): boolean {
+    if (fields !== null) this.rows.push({ fields, line: this.info.lines })
+    return true
+  }
+}
+
+/** Throws a UsageError, behind all rows that stand before what cannot be read. */
+export async function* rowsIn(
+  text: AsyncIterable<string>,
+  options: Options,
+): AsyncGenerator<readonly Row[]> {
+  const parser = new RowParser(options)
+  parser.on('error', () => undefined) // told to each step
+  async function* step(run: (done: (error?: Error | null) => void) => void) {
+    const error = await new Promise<Error | null | undefined>(run)
+    yield parser.rows.splice(0)
+    if (error) throw new UsageError(`the table cannot be read: ${error.message}`)
+  }
+  for await (const part of text) yield* step(done => parser.write(part, done))
+  yield* step(done => parser.end(done))
+}
