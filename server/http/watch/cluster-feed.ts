@@ -137,7 +137,7 @@ export class ClusterFeed {
         if (over.aborted) break
         const isNews = answer !== null && this.take(gid, answer)
         const isInVain = answer === null || (answer.changes.length > 0 && !isNews)
-        await rest(isInVain ? AGAIN_MS : this.pace.questionRestMs)
+        await rest(isInVain ? AGAIN_MS : this.pace.questionRestMs(answer.changes))
       }
       loops.delete(gid)
     }

@@ -29,12 +29,13 @@ test('streams rest the longer the more of them do, but for a second at most', as
   assert.equal(await rests(pace, 1), [0], 'when the crowd is quiet again')
 })
 
-test('groups are asked less often while a crowd rests', async () => {
+test('groups are asked less often while a crowd rests, unless they have much to tell', async () => {
   const pace = new EventPace()
   const ending = rests(pace, 1_000)
-  const meanwhile = pace.questionRestMs
+  const large = { shard: 0, version: 1, key: 'a', value: Buffer.alloc(1024 * 1024) }
+  const meanwhile = [pace.questionRestMs([]), pace.questionRestMs([large])]
   await ending
-  assert.equal([meanwhile, pace.questionRestMs], [4, 1])
+  assert.equal([...meanwhile, pace.questionRestMs([])], [20, 1, 1])
 })
 
 test('long rests end together', async () => {
