@@ -34,6 +34,8 @@ export type Row = {
   readonly load?: number
   /** … or that of each, of what it reaches itself. */
   readonly isLoadOfEach?: boolean
+  /** It leaves so many keys that later rows are given new systems. */
+  readonly isFilling?: boolean
   /** A replica of `ours` is looked at and started again afterwards. */
   readonly replica?: { readonly anonymousBytesMost: number; readonly startMsMost: number }
 }
@@ -218,12 +220,12 @@ const MANY_ROWS: readonly Row[] = [
     wanted: [throughput('puts, two in a transaction over two groups', 1)],
   },
   {
-    name: 'list-16',
+    ...{ name: 'list-16', isFilling: true },
     ...ofMany('list', 16, { batch: 1_000, keys: LISTED_KEYS, valueBytes: FILLED_VALUE_BYTES }),
     wanted: [throughput('keys, 1,000 of 10⁶ in a page', 3)],
   },
   {
-    ...{ name: 'import-1', clients: 1 },
+    ...{ name: 'import-1', clients: 1, isFilling: true },
     ours: {
       system: 'shardglass',
       load: { ...clerk('put', 1).load, count: IMPORTED_KEYS, isImport: true },

@@ -110,6 +110,7 @@ async function runAll(bench: Bench, rows: readonly Row[]): Promise<All> {
       const outcome = await run(bench, row, options)
       outcomes.push(outcome)
       console.log(textTable(linesOf(outcome)).split('\n').slice(1).join('\n'))
+      if (row.isFilling === true) await bench.have([])
     } catch (error) {
       if (bench.isClosed) break
       // The other rows are worth having; what was started for this one is not trusted any more.

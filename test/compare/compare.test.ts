@@ -266,4 +266,11 @@ test('a bound on our own figure is missed, however much worse theirs is', () => 
   assert.equal([isMet(90), isMet(110)], [false, true])
 })
 
+test('so is one that it is to reach', () => {
+  const [row] = rowsNamed(['import'])
+  const isMet = (perSecond: number) =>
+    linesOf({ row: row!, pairs: [{ ours: figures(perSecond), theirs: figures(1) }] })[0]?.isMet
+  assert.equal([isMet(49_999), isMet(50_000)], [false, true])
+})
+
 test.run()
