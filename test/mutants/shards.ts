@@ -27,6 +27,14 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
     by: { file: WRITE, test: 'R1' },
   },
   {
+    name: 'forgotten-replies-keep-their-room',
+    row: 'R1',
+    file: 'server/replica/session.ts',
+    find: 'this.first = this.kept.length\n    this.bytes = 0',
+    replace: 'this.first = this.kept.length',
+    by: { file: 'test/replica/session.test.ts', test: 'leave their room' },
+  },
+  {
     name: 'client-taken-for-a-longer-one',
     row: 'R1',
     file: 'server/base/bytes.ts',
