@@ -168,7 +168,7 @@ function isEmpty(field: string): boolean {
 /** By the names of its columns, in whatever order; without names there are to be two of them. */
 function columnsIn(head: string, isWhole: boolean, onNote: (text: string) => void): Columns {
   for (const separator of SEPARATORS) {
-    const rows = rowsAbove(head, isWhole, separator)
+    const { rows } = rowsAbove(head, isWhole, separator)
     for (const [above, row] of rows.entries()) {
       const names = row.map(name => name.trim().toLowerCase())
       const value = names.findIndex(name => name === 'value' || name === 'base64')
@@ -181,8 +181,8 @@ function columnsIn(head: string, isWhole: boolean, onNote: (text: string) => voi
     }
   }
   const plain = SEPARATORS.filter(separator => {
-    const rows = rowsAbove(head, isWhole, separator)
-    return rows.length > 0 && rows.every(({ length }) => length === 2)
+    const { rows, isWrong } = rowsAbove(head, isWhole, separator)
+    return !isWrong && rows.length > 0 && rows.every(({ length }) => length === 2)
   })
   const [separator] = plain
   if (separator !== undefined && plain.length === 1) {
@@ -193,8 +193,11 @@ function columnsIn(head: string, isWhole: boolean, onNote: (text: string) => voi
   )
 }
 
+/** `isWrong`: what follows them cannot be read. */
+type FirstRows = { readonly rows: readonly string[][]; readonly isWrong: boolean }
+
 /** The first ones. A head that is not the whole file may end within a row, which is left out. */
-function rowsAbove(head: string, isWhole: boolean, delimiter: string): readonly string[][] {
+function rowsAbove(head: string, isWhole: boolean, delimiter: string): FirstRows {
   const rows: string[][] = []
   const take = (row: string[]) => {
     rows.push(row)
@@ -204,7 +207,7 @@ function rowsAbove(head: string, isWhole: boolean, delimiter: string): readonly 
     parseNow(head, { ...LOOSE, delimiter, to: ROWS_ABOVE, on_record: take })
   } catch {
     // The rest is cut off within quotes; or there is a quote where this separator has none.
-    return isWhole ? [] : rows
+    return { rows, isWrong: isWhole }
   }
-  return isWhole || rows.length === ROWS_ABOVE ? rows : rows.slice(0, -1)
+  return { rows: isWhole || rows.length === ROWS_ABOVE ? rows : rows.slice(0, -1), isWrong: false }
 }

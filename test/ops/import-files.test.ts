@@ -134,6 +134,13 @@ test('all rows before a wrong quote are read, each with its line', async () => {
   }
 })
 
+test('a wrong quote in one of the first rows is named, too', async () => {
+  assert.match(
+    await refusal('key,value\na,1\nb,"open'),
+    /cannot be read: Quote Not Closed.* line 3/,
+  )
+})
+
 test('how long a key has left is taken along', async () => {
   const lines = '{"key":"a","value":"1","ttl":1.5}\n{"key":"b","value":"2"}\n'
   for (const file of [lines, `[${lines.replace('\n', ',')}]`]) {
