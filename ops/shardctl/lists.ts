@@ -124,7 +124,7 @@ function putOf(key: string, { value, ttlMs, where }: Pair): Operation {
   try {
     keyBytes(key)
     const put = { op: 'put', key, value } as const
-    operationOf(put, ttlMs === undefined ? NO_OPTIONS : { ttlMs })
+    operationOf(put, ttlMs === undefined ? NO_OPTIONS : { ttlMs }) // for its refusals
     return ttlMs === undefined ? put : { ...put, ttlMs }
   } catch (error) {
     if (!(error instanceof ShardglassError || error instanceof ArgumentError)) throw error

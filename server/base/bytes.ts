@@ -285,11 +285,9 @@ export class ByteReader {
   }
 }
 
-const BEYOND_ASCII = /[\x80-\xff]/
-
 /** The text whose UTF-8 these are. */
 export function textOf(bytes: ByteString): string {
-  return BEYOND_ASCII.test(bytes) ? Buffer.from(bytes, 'latin1').toString('utf8') : bytes
+  return Buffer.from(bytes, 'latin1').toString('utf8')
 }
 
 /** FNV-1a 32 over bytes given as characters 0–255 (the course's hash), unsigned. */

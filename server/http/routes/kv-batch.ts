@@ -118,9 +118,7 @@ function shown(result: BatchResult, isRead: boolean): unknown {
 
 /** A value as text where it is text, so that people can read it. */
 export function shownValue(bytes: Uint8Array): string | { readonly base64: string } {
-  const buffer = Buffer.isBuffer(bytes)
-    ? bytes
-    : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
+  const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
   return isUtf8(buffer) ? buffer.toString('utf8') : { base64: buffer.toString('base64') }
 }
 

@@ -148,10 +148,7 @@ function placeIn(sorted: readonly LayerEntry[], key: ByteString): number {
 }
 
 /** The order of all ranges. */
-export function byKey(
-  left: readonly [ByteString, unknown],
-  right: readonly [ByteString, unknown],
-): number {
+function byKey(left: LayerEntry, right: LayerEntry): number {
   return left[0] < right[0] ? -1 : left[0] > right[0] ? 1 : 0
 }
 

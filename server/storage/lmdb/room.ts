@@ -37,15 +37,16 @@ function extentOf(round: readonly Changes[], pageBytes: number): Extent {
   let count = 0
   let sharedBytes = 0
   let ownPages = 0
-  for (const { keys, lengthAt } of round)
-    keys.forEach((key, index) => {
+  for (const { keys, lengthAt } of round) {
+    count += keys.length
+    for (let index = 0; index < keys.length; index++) {
       const length = lengthAt(index)
-      count += 1
-      const entry = ENTRY_BYTES + key.length + length
+      const entry = ENTRY_BYTES + (keys[index]?.length ?? 0) + length
       sharedBytes += entry > SHARED_PAGE_MAX * pageBytes ? entry - length : entry
       if (entry > OWN_PAGE_MIN * pageBytes)
         ownPages += Math.ceil((length + ENTRY_BYTES) / pageBytes)
-    })
+    }
+  }
   return { count, sharedBytes, ownPages }
 }
 
