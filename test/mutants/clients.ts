@@ -325,6 +325,14 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     by: { file: 'test/client/burst.test.ts', test: 'nor when that node falls silent' },
   },
   {
+    name: 'client-keeps-every-exchange',
+    row: 'R5',
+    file: 'server/client/connections.ts',
+    find: 'this.running.splice(place, 1)',
+    replace: 'this.running.splice(place, 0)',
+    by: { file: 'test/client/connections.test.ts', test: 'are let go' },
+  },
+  {
     name: 'late-first-attempt-forgotten',
     row: 'R5',
     file: 'server/client/retry.ts',
