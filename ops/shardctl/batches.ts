@@ -2,7 +2,6 @@
 // waited for before it is changed again.
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { REST_MS_MAX } from '../../server/base/limits.ts'
 import type { Clerk, Operation } from '../../server/client/clerk.ts'
 
 const BATCH = 1_000
@@ -12,6 +11,8 @@ const BATCH_BYTES = 1024 * 1024
 const GENTLE_BATCH = 100
 /** A gentle one is followed by a rest of so many times its length. */
 const REST = 2
+/** … but not long after one that waited for an election. */
+const REST_MS_MAX = 500
 /** More bring little, and others wait behind all of them. */
 const UNDER_WAY = 3
 

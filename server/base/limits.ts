@@ -201,15 +201,22 @@ export const CONFIGS_PER_POLL = 16
 export const HANDOFF_CHUNK_BYTES = 256 * 1024
 /** … and of one that is served meanwhile: its writes wait behind each part. So it begins small, … */
 export const COPY_PART_BYTES = 64 * 1024
-/** … and parts grow as long as each is in the next owner's log within this time. */
-export const COPY_PART_MICROS = 10_000
+/** … and parts grow as long as each is in the next owner's log within this time: about that of a put, … */
+export const COPY_PART_MICROS = 2_500
+/** … or more where the giver has no clients. The next owner may have some. */
+export const COPY_PART_IDLE_MICROS = 10_000
 /** Copies, and the deleting of what was given away, leave clients their latency: after each step they rest for so many
  * times as long as it took, … */
-export const REST_SHARE = 3
-/** … but not long after one that took long because its group had no leader. */
-export const REST_MS_MAX = 500
+export const REST_SHARE = 6
+/** … but not long after one that took long because it waited for a core, or its group had no leader, … */
+export const REST_MS_MAX = 120
 /** … and not at all in a group that no client has asked for so long. */
 export const IDLE_MS = 1_000
+/** What is forecast of a group that has not given a shard yet: as it goes on two cores, beside 1,000 puts a second. */
+export const USUAL_PACES = {
+  idle: { bytesPerSecond: 8_000_000, pauseMicros: 30_000 },
+  busy: { bytesPerSecond: 1_300_000, pauseMicros: 30_000 },
+} as const
 /** Parts under way from one group to another: bounds memory on both sides. */
 export const HANDOFFS_PARALLEL = 8
 /** A smaller shard is frozen and sent as a whole: nobody waits longer for it than for the rest of a copy. */

@@ -10,9 +10,10 @@ import { isPresent } from '../shardmaster/change.ts'
 import type { Config } from '../shardmaster/config.ts'
 import { ClusterRules } from './cluster-rules.ts'
 import { encodeCommand } from './command.ts'
+import type { Paces } from './handoff/paces.ts'
 import type { Loads } from './loads.ts'
 import { Masters } from './masters.ts'
-import type { Pace, ShardkvMessage, ShardSize } from './message.ts'
+import type { ShardkvMessage, ShardSize } from './message.ts'
 import { possibleReplicas } from './possible-replicas.ts'
 import type { ShardkvReply } from './reply.ts'
 import { changeOf, isReadyFor, isServed } from './shard.ts'
@@ -25,7 +26,7 @@ const QUIET_POLLS = 8
 const LOST_MICROS = 2 * CONFIG_POLL_TIMEOUT_MS * MS
 
 /** What the shardmasters are told beside the sizes of shards. */
-type Told = { readonly loads: Loads; readonly giver: { readonly pace: Pace | null } }
+type Told = { readonly loads: Loads; readonly giver: { readonly paces: Pick<Paces, 'at'> } }
 
 export class Follow {
   private readonly state: GroupState
@@ -128,10 +129,9 @@ export class Follow {
     context.send(asked, { type: 'configPoll', after, sizes, ...more })
   }
 
-  private more(after: number, { life }: MachineContext<ShardkvReply>): object {
-    const { pace } = this.told.giver
+  private more(after: number, { life, now }: MachineContext<ShardkvReply>): object {
     return {
-      ...(pace === null ? {} : { pace }),
+      pace: this.told.giver.paces.at(now.micros),
       ...(life === null ? {} : { life }),
       ...(after < 0 && this.mayBeginEmpty ? { isNew: true } : {}),
     }

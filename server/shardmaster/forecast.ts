@@ -1,10 +1,8 @@
 // How long a change will take, and for how long requests for one shard will wait: as the moves before it went.
 
+import { USUAL_PACES } from '../base/limits.ts'
 import type { Forecast, PlannedMove } from './operation.ts'
-import type { Pace, ReportedSizes } from './sizes.ts'
-
-/** Where no move was measured: on two cores it is 8 MB/s without clients, and 2.5 beside 1,000 puts a second. */
-const USUAL: Pace = { bytesPerSecond: 4_700_000, pauseMicros: 30_000 }
+import type { ReportedSizes } from './sizes.ts'
 
 /** Null where nothing is to be copied, or nobody knows how much. */
 export function forecastOf(
@@ -17,7 +15,7 @@ export function forecastOf(
   const secondsByWay = new Map<string, number>()
   let pauseMicros = 0
   for (const { from, to, bytes } of copied) {
-    const pace = sizes.paceOf(from) ?? USUAL
+    const pace = sizes.paceOf(from) ?? USUAL_PACES.busy
     const way = `${from} ${to}`
     const seconds = (bytes ?? 0) / Math.max(1, pace.bytesPerSecond)
     secondsByWay.set(way, (secondsByWay.get(way) ?? 0) + seconds + pace.pauseMicros / 1e6)

@@ -31,7 +31,7 @@ export class ReportedSizes {
     return this.sizes.get(shard) ?? null
   }
 
-  /** How the group's last moves went; null: it has had none. */
+  /** How the group expects a move to go; null: it has not said. */
   paceOf(gid: number): Pace | null {
     return this.paces.get(gid) ?? null
   }

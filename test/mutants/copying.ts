@@ -193,6 +193,22 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
     by: { file: 'test/shardkv/handoff/copying.test.ts', test: 'rests only in a group' },
   },
   {
+    name: 'copy-rests-while-changes-pile-up',
+    row: 'H6',
+    file: HANDOFF,
+    find: 'transfer.isBehind = part.isBehind',
+    replace: '',
+    by: { file: 'test/shardkv/handoff/copying.test.ts', test: 'more has changed than' },
+  },
+  {
+    name: 'forecast-ignores-clients',
+    row: 'H6',
+    file: 'server/shardkv/handoff/paces.ts',
+    find: "this.rest.isIdle(micros) ? 'idle' : 'busy'",
+    replace: "'busy'",
+    by: { file: 'test/shardkv/handoff/paces.test.ts', test: 'by their own kind' },
+  },
+  {
     name: 'copy-ignores-clients',
     row: 'H6',
     file: 'server/shardkv/requests.ts',

@@ -10,6 +10,8 @@ import {
 } from '../../server/base/limits.ts'
 import type { MachineContext } from '../../server/base/machine.ts'
 import { Follow } from '../../server/shardkv/follow.ts'
+import { Paces } from '../../server/shardkv/handoff/paces.ts'
+import { Rest } from '../../server/shardkv/handoff/rest.ts'
 import { Loads } from '../../server/shardkv/loads.ts'
 import type { ShardkvReply } from '../../server/shardkv/reply.ts'
 import { GroupState } from '../../server/shardkv/state.ts'
@@ -33,7 +35,10 @@ class Leader {
     const state = new GroupState(1)
     const store = new TinyStore()
     store.transact(transaction => state.setConfig(config, transaction))
-    this.follow = new Follow(state, 3, { loads: new Loads(), giver: { pace: null } })
+    this.follow = new Follow(state, 3, {
+      loads: new Loads(),
+      giver: { paces: new Paces(new Rest()) },
+    })
     const leader = this
     this.context = {
       get now() {

@@ -12,6 +12,8 @@ export type CopyPart = {
   readonly entries: readonly StoreEntry[]
   readonly deleted: readonly ByteString[]
   readonly bytes: number
+  /** Changes are left for the next part. */
+  readonly isBehind: boolean
 }
 
 /** Of an entry in a message beside key and value, about. */
@@ -33,15 +35,14 @@ export function readCopyPart(
   const rest = store.range(shardRangeAfter(shard, at.cursor))[Symbol.iterator]()
   const part = new Part()
   let { upTo } = at
-  let isFull = false
   for (const [key, change] of changes.after(shard, at.upTo)) {
     if (key > at.cursor) continue // it comes with the keys that follow
-    isFull = part.bytes >= bytesMax
-    if (isFull) break
+    part.isBehind = part.bytes >= bytesMax
+    if (part.isBehind) break
     part.add(key, store.get(shardPrefix(shard) + key) ?? null)
     upTo = change
   }
-  if (!isFull) upTo = changes.countOf(shard, copy) ?? upTo
+  if (!part.isBehind) upTo = changes.countOf(shard, copy) ?? upTo
   if (at.cursor === COPY_END) return part.endingAt({ cursor: COPY_END, upTo })
   let { cursor } = at
   const enough = Math.max(bytesMax, part.bytes + bytesMax / 2)
@@ -57,6 +58,7 @@ export function readCopyPart(
 
 class Part {
   bytes = 0
+  isBehind = false
   private readonly entries: StoreEntry[] = []
   private readonly deleted: ByteString[] = []
 
@@ -68,7 +70,7 @@ class Part {
   }
 
   endingAt(next: CopyPlace): CopyPart {
-    const { entries, deleted, bytes } = this
-    return { next, entries, deleted, bytes }
+    const { entries, deleted, bytes, isBehind } = this
+    return { next, entries, deleted, bytes, isBehind }
   }
 }

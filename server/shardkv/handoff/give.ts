@@ -13,7 +13,6 @@ import { isData, relativeKey, shardRangeAfter } from '../keyspace.ts'
 import {
   COPY_END,
   type CopyPlace,
-  type Pace,
   type ReceiveResult,
   type ShardkvMessage,
   type ShardTotal,
@@ -25,6 +24,7 @@ import type { GroupState } from '../state.ts'
 import type { Changes } from './changes.ts'
 import { readCopyPart } from './copy.ts'
 import { Departures, QUESTION } from './departures.ts'
+import { Paces } from './paces.ts'
 import { Rest } from './rest.ts'
 import { Sweeps } from './sweeps.ts'
 import { START, Transfer } from './transfer.ts'
@@ -36,13 +36,12 @@ export class Giver {
   private readonly changes: Changes
   private readonly transfers = new Map<number, Transfer>()
   readonly rest = new Rest()
+  readonly paces = new Paces(this.rest)
   private readonly departures = new Departures(this.rest)
   private readonly sweeps = new Sweeps(this.rest)
   /** gid → the replica that took a part last: it leads there, and is asked first. */
   private readonly takers = new Map<number, number>()
   private wake = Number.POSITIVE_INFINITY
-  /** How the last shards went over, as a mean; null: none did since this replica leads. */
-  pace: Pace | null = null
 
   constructor(state: GroupState, changes: Changes) {
     this.state = state
@@ -222,6 +221,7 @@ export class Giver {
     const size = Math.min(transfer.partBytes, this.state.settings.handoffChunkBytes)
     const part = readCopyPart({ shard, copy, at }, from, size)
     const { next, entries, deleted, bytes } = part
+    transfer.isBehind = part.isBehind
     if (at.cursor === COPY_END) transfer.partsAtEnd += 1
     this.tellSent(shard, transfer, { keys: entries.length + deleted.length, bytes }, context)
     const isWhole = next.cursor === COPY_END && next.upTo === this.changes.countOf(shard, copy)
@@ -274,7 +274,7 @@ export class Giver {
       case 'installed':
         if (transfer.proposed === 'release') return
         transfer.hasArrived = true
-        this.pace = mixed(this.pace, transfer.paceAt(micros))
+        this.paces.note(micros, transfer.paceAt(micros))
         this.propose(transfer, 'release', { type: 'release', config, shard }, context)
         context.event({ type: 'handoffAcknowledged', config, shard })
         return
@@ -290,8 +290,8 @@ export class Giver {
         const tookMicros = transfer.sentAt === null ? 0 : micros - transfer.sentAt
         this.goOnAt(transfer, place, micros)
         if (this.state.shard(shard).phase !== 'copying') return
-        transfer.nextAt = this.rest.endsAt(micros, tookMicros)
-        transfer.resize(tookMicros)
+        if (!transfer.isBehind) transfer.nextAt = this.rest.endsAt(micros, tookMicros)
+        transfer.resize(tookMicros, this.rest.isIdle(micros))
         return
       }
       case 'freezeFirst':
@@ -328,15 +328,5 @@ export class Giver {
 
   private wakeBy(at: number): void {
     this.wake = Math.min(this.wake, at)
-  }
-}
-
-/** The newer one counts for a third. */
-function mixed(before: Pace | null, now: Pace | null): Pace | null {
-  if (before === null || now === null) return now ?? before
-  const mean = (one: number, other: number) => Math.round((2 * one + other) / 3)
-  return {
-    bytesPerSecond: mean(before.bytesPerSecond, now.bytesPerSecond),
-    pauseMicros: mean(before.pauseMicros, now.pauseMicros),
   }
 }

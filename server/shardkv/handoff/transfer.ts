@@ -3,6 +3,7 @@
 
 import {
   COPY_PART_BYTES,
+  COPY_PART_IDLE_MICROS,
   COPY_PART_MICROS,
   HANDOFF_CHUNK_BYTES,
   HANDOFF_RETRY_MS,
@@ -30,6 +31,8 @@ export class Transfer {
   partsAtEnd = 0
   /** Of the next part of a copy. */
   partBytes = COPY_PART_BYTES
+  /** The last part had no room for all that was changed. What stays behind would be sent while the shard is frozen. */
+  isBehind = false
   /** The taker has said that it awaits the shard: before, it is not frozen. */
   isAwaited = false
   /** The taker has said that it serves the shard. */
@@ -109,8 +112,9 @@ export class Transfer {
   }
 
   /** The last part of a copy took so long. The taker's clients wait behind each: they are small where it is busy. */
-  resize(tookMicros: number): void {
-    const wanted = tookMicros < COPY_PART_MICROS ? this.partBytes * 2 : this.partBytes / 2
+  resize(tookMicros: number, isIdle: boolean): void {
+    const isQuick = tookMicros < (isIdle ? COPY_PART_IDLE_MICROS : COPY_PART_MICROS)
+    const wanted = isQuick ? this.partBytes * 2 : this.partBytes / 2
     this.partBytes = Math.min(Math.max(wanted, COPY_PART_BYTES), HANDOFF_CHUNK_BYTES)
   }
 

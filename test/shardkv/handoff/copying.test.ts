@@ -215,12 +215,15 @@ test('a shard arrives though some of its keys change faster than they are sent',
 
 test('parts grow while they are taken at once, and shrink where they wait', () => {
   const transfer = new Transfer({ config: 1, to: 2, replica: 0 }, 0)
-  const sizeAfter = (ms: number): number => {
-    transfer.resize(ms * 1_000)
-    return transfer.partBytes / 1024
-  }
-  assert.equal([1, 1, 1].map(sizeAfter), [128, 256, 256])
-  assert.equal([50, 50, 50].map(sizeAfter), [128, 64, 64])
+  const sizesAfter = (isIdle: boolean, ...times: readonly number[]): readonly number[] =>
+    times.map(ms => {
+      transfer.resize(ms * 1_000, isIdle)
+      return transfer.partBytes / 1024
+    })
+  assert.equal(sizesAfter(false, 1, 1, 1), [128, 256, 256])
+  assert.equal(sizesAfter(false, 5, 5, 5), [128, 64, 64], 'clients wait behind them')
+  assert.equal(sizesAfter(true, 5, 5, 5), [128, 256, 256])
+  assert.equal(sizesAfter(true, 50, 50, 50), [128, 64, 64])
 })
 
 test('a small shard goes over as a whole', () => {
@@ -314,6 +317,25 @@ test('a copy rests only in a group that has clients', () => {
     return world.drop(ofKind('copyPart')).length
   }
   assert.equal([partsAtOnce(true), partsAtOnce(false)], [0, 1])
+})
+
+test('a copy does not rest while more has changed than its parts hold', () => {
+  const partsAtOnce = (changedBytes: number): number => {
+    const world = settled()
+    const keys = Array.from({ length: 40 }, (_, index) => `d${index}`).sort()
+    for (const key of keys) world.put(1, key, 'v'.repeat(10_000))
+    world.settle()
+    copied(world)
+    for (const key of keys.slice(0, 3)) world.put(1, key, 'w'.repeat(changedBytes))
+    for (let turn = 0; turn < 3; turn++) world.sync(1)
+    world.deliver(ofKind('receiveShardReply'))
+    assert.is(world.deliver(ofKind('copyPart')).length, 1, 'the part that has the changes')
+    for (let turn = 0; turn < 2; turn++) world.sync(2)
+    world.skip(50)
+    world.deliver(ofKind('receiveShardReply'))
+    return world.drop(ofKind('copyPart')).length
+  }
+  assert.equal([partsAtOnce(10), partsAtOnce(200_000)], [0, 1])
 })
 
 test('a question from when the shard was small, which comes late, does not end its copy', () => {
