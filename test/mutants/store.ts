@@ -2,6 +2,7 @@
 
 import type { Mutant } from './mutant.ts'
 
+const APPEND = 'test/storage/lmdb/append.test.ts'
 const FULL = 'test/storage/lmdb/full-disk.test.ts'
 const RUNS = 'test/storage/lmdb/runs.test.ts'
 
@@ -37,6 +38,22 @@ export const STORE_MUTANTS: readonly Mutant[] = [
     find: 'const pages = copied + 2 * split',
     replace: 'const pages = split',
     by: { file: FULL, test: 'room made for a round' },
+  },
+  {
+    name: 'room-for-appended-branches-forgotten',
+    row: 'S7',
+    file: 'server/storage/lmdb/room.ts',
+    find: 'return leaves + branches + ownPages',
+    replace: 'return leaves + ownPages',
+    by: { file: APPEND, test: 'room made for appending' },
+  },
+  {
+    name: 'deletion-appended',
+    row: 'S9',
+    file: 'server/storage/lmdb/append.ts',
+    find: ' && valueAt(index) !== null',
+    replace: '',
+    by: { file: APPEND, test: 'only values for ever greater keys' },
   },
   {
     name: 'flushed-while-in-memory',

@@ -21,6 +21,7 @@ const STATS = {
   entries: 'entryCount',
   branchPages: 'treeBranchPageCount',
   leafPages: 'treeLeafPageCount',
+  ownPages: 'overflowPages',
   lastPage: 'lastPageNumber',
   pageBytes: 'pageSize',
 }
@@ -31,6 +32,9 @@ const ENTRY_BYTES = 24
 /** Page numbers in one page of LMDB's list of free pages, fewer than there can be in the smallest. */
 const FREED_PER_PAGE = 400
 const SPARE_PAGES = 16
+const PAGE_HEAD_BYTES = 32
+/** From a tree's root to a leaf. */
+const DEPTH_MAX = 32
 const STEP_BYTES = 1024 * 1024
 
 function extentOf(round: readonly Changes[], pageBytes: number): Extent {
@@ -42,12 +46,42 @@ function extentOf(round: readonly Changes[], pageBytes: number): Extent {
     for (let index = 0; index < keys.length; index++) {
       const length = lengthAt(index)
       const entry = ENTRY_BYTES + (keys[index]?.length ?? 0) + length
-      sharedBytes += entry > SHARED_PAGE_MAX * pageBytes ? entry - length : entry
-      if (entry > OWN_PAGE_MIN * pageBytes)
-        ownPages += Math.ceil((length + ENTRY_BYTES) / pageBytes)
+      sharedBytes += sharedBytesOf(entry, length, pageBytes)
+      ownPages += ownPagesOf(entry, length, pageBytes)
     }
   }
   return { count, sharedBytes, ownPages }
+}
+
+function sharedBytesOf(entry: number, value: number, pageBytes: number): number {
+  return entry > SHARED_PAGE_MAX * pageBytes ? entry - value : entry
+}
+
+function ownPagesOf(entry: number, value: number, pageBytes: number): number {
+  return entry > OWN_PAGE_MIN * pageBytes ? Math.ceil((value + ENTRY_BYTES) / pageBytes) : 0
+}
+
+/** The new pages of changes that are appended (append.ts). */
+function appendedPages({ keys, lengthAt }: Changes, pageBytes: number): number {
+  let leaves = 0
+  let ownPages = 0
+  let left = 0
+  let longest = 0
+  for (const [index, key] of keys.entries()) {
+    const length = lengthAt(index)
+    const entry = ENTRY_BYTES + key.length + length
+    const shared = sharedBytesOf(entry, length, pageBytes)
+    if (shared > left) {
+      leaves += 1
+      left = pageBytes - PAGE_HEAD_BYTES
+    }
+    left -= shared
+    ownPages += ownPagesOf(entry, length, pageBytes)
+    longest = Math.max(longest, key.length)
+  }
+  // Each leaf has a key in a branch, which may be half full, and all levels above have no more than that one.
+  const branches = Math.ceil((4 * leaves * (ENTRY_BYTES + longest)) / pageBytes)
+  return leaves + branches + ownPages
 }
 
 /** An open data file that can be lengthened. */
@@ -72,6 +106,14 @@ export class FileRoom {
     return this.lengthenTo((lastPage + 1 + pages) * pageBytes)
   }
 
+  /** The same for changes that are appended. Zeros that they leave over reach the disk, to be written once more. */
+  hasBehindAll(changes: Changes): boolean {
+    const { lastPage, treePages, ownPages, pageBytes } = this.pages()
+    const free = (lastPage - treePages - ownPages) / FREED_PER_PAGE
+    const pages = appendedPages(changes, pageBytes) + DEPTH_MAX + Math.ceil(free) + SPARE_PAGES
+    return this.lengthenTo((lastPage + 1 + pages) * pageBytes)
+  }
+
   close(): void {
     fs.closeSync(this.fd)
   }
@@ -92,27 +134,36 @@ export class FileRoom {
   }
 
   /**
-   * The last page of the file that was ever used, and how many pages trees have but for values. They are
+   * The last page of the file that was ever used, and how many pages trees have, and their values. They are
    * as large as those of the machine that made the file.
    */
   private pages(): {
     readonly lastPage: number
     readonly treePages: number
+    readonly ownPages: number
     readonly pageBytes: number
   } {
     const { root, meta, states, runs } = this.file
     const stats = [root, meta, ...states, ...runs].map(statsOf)
     const treePages = stats.reduce((sum, tree) => sum + tree.branchPages + tree.leafPages, 0)
+    const ownPages = stats.reduce((sum, tree) => sum + tree.ownPages, 0)
     const { lastPage = 0, pageBytes = 0 } = stats[0] ?? {}
-    return { lastPage, treePages, pageBytes }
+    return { lastPage, treePages, ownPages, pageBytes }
   }
 }
 
 /** Of one tree of the file; `lastPage` is the file's. */
 export function statsOf(tree: Pick<Tree, 'getStats'>): Record<keyof typeof STATS, number> {
   const stats: Readonly<Record<string, unknown>> = { ...tree.getStats() }
-  const numbers = { entries: 0, branchPages: 0, leafPages: 0, lastPage: 0, pageBytes: 0 }
-  for (const name of ['entries', 'branchPages', 'leafPages', 'lastPage', 'pageBytes'] as const) {
+  const numbers = {
+    entries: 0,
+    branchPages: 0,
+    leafPages: 0,
+    ownPages: 0,
+    lastPage: 0,
+    pageBytes: 0,
+  }
+  for (const name of Object.keys(STATS) as (keyof typeof STATS)[]) {
     const value = stats[STATS[name]]
     if (typeof value !== 'number') throw new Error(`LMDB does not tell ${STATS[name]}`)
     numbers[name] = value

@@ -6,6 +6,7 @@ import { constants, getPriority, setPriority } from 'node:os'
 import { join } from 'node:path'
 import { parentPort, workerData } from 'node:worker_threads'
 import type { ByteString } from '../../base/bytes.ts'
+import { append, areBehindAll } from './append.ts'
 import { type Change, listed } from './change.ts'
 import {
   blockKey,
@@ -159,7 +160,12 @@ class Writer {
     }
     const entry: Change = [STATE_KEY, Buffer.from(String(state), 'latin1')]
     if (state !== null) parts.push({ tree: this.file.meta, changes: listed([entry]) })
-    return this.write(parts, clear)
+    const [only] = parts.length === 1 && clear.length === 0 ? parts : []
+    if (only === undefined || !areBehindAll(only.tree, only.changes))
+      return this.write(parts, clear)
+    if (!this.room.hasBehindAll(only.changes)) return false
+    this.file.root.transactionSync(() => append(only.tree, only.changes))
+    return true
   }
 
   /** All in one transaction; false if there is no room for it. */
