@@ -238,19 +238,19 @@ const MANY_ROWS: readonly Row[] = [
   },
 ]
 
-function probed(system: 'shardglass' | 'etcd'): RowSide {
-  return { ...ownHttp(system), beside: probe(system) }
+function probed(name: string, from: 'request' | 'answer'): Row {
+  const work = `p99 from a put's ${from} to its watcher, each at half load`
+  return {
+    ...{ name, clients: 64, load: 0.5, isLoadOfEach: true },
+    ours: { ...ownHttp('shardglass'), beside: probe('shardglass', from) },
+    theirs: { ...ownHttp('etcd'), beside: probe('etcd', from) },
+    wanted: [{ figure: 'p99', ratio: null, below: 10, work }],
+  }
 }
 
 const WATCH_ROWS: readonly Row[] = [
-  {
-    ...{ name: 'watch-delay-64', clients: 64, load: 0.5, isLoadOfEach: true },
-    ours: probed('shardglass'),
-    theirs: probed('etcd'),
-    wanted: [
-      { figure: 'p99', ratio: null, below: 10, work: 'p99 from put to watcher, each at half load' },
-    ],
-  },
+  probed('watch-told-64', 'answer'),
+  probed('watch-delay-64', 'request'),
   {
     ...{ name: 'watch-crowd-64', clients: 64 },
     ours: { ...http('shardglass', 'put', 64), beside: crowd },

@@ -13,6 +13,9 @@ export type Beside = (system: System, measure: () => Promise<Figures>) => Promis
 
 type Call = { readonly method: string; readonly path: string; readonly body: string }
 
+/** Ms until a put is heard of: from its request, and from its answer, as etcd's `benchmark watch-latency` counts. */
+type Delay = { readonly request: number; readonly answer: number }
+
 /** How one system is asked, and how it answers. */
 type Dialect = {
   put(key: string, value: string): Call
@@ -75,8 +78,8 @@ export const crowd: Beside = async (system, measure) => {
   }
 }
 
-/** The latencies are not those of the load: they count from when a put is sent until its watcher has it. */
-export function probe(name: keyof typeof DIALECTS): Beside {
+/** The latencies are not those of the load, but of a put until its watcher has it. */
+export function probe(name: keyof typeof DIALECTS, from: keyof Delay): Beside {
   return async (system, measure) => {
     const url = await system.leaderUrl()
     const watcher = new Watcher({ url, token: system.token, dialect: DIALECTS[name], key: 'probe' })
@@ -85,7 +88,7 @@ export function probe(name: keyof typeof DIALECTS): Beside {
     const putAll = async (): Promise<void> => {
       await pause(PROBE_AFTER_MS)
       do {
-        delays.push(await watcher.delayOf(String(delays.length)))
+        delays.push((await watcher.delayOf(String(delays.length)))[from])
         await pause(PROBE_PAUSE_MS)
       } while (!isOver)
     }
@@ -130,13 +133,16 @@ class Watcher {
     await this.hears(dialect.begun)
   }
 
-  /** Puts the value; ms until it is heard of. */
-  async delayOf(value: string): Promise<number> {
+  /** Puts the value. */
+  async delayOf(value: string): Promise<Delay> {
     const { dialect, key } = this.options
     const sentAt = performance.now()
-    const put = this.ask(dialect.put(key, value)).then(answer => answer.resume())
-    const [heardAt] = await Promise.all([this.hears(dialect.shown(value)), put])
-    return heardAt - sentAt
+    const put = this.ask(dialect.put(key, value)).then(answer => {
+      answer.resume()
+      return performance.now()
+    })
+    const [heardAt, answeredAt] = await Promise.all([this.hears(dialect.shown(value)), put])
+    return { request: heardAt - sentAt, answer: Math.max(0, heardAt - answeredAt) }
   }
 
   close(): void {

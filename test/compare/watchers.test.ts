@@ -20,14 +20,14 @@ test('a thousand watchers hear of their keys to the end, and the delay of one is
       drive(system, LOAD, { seconds: 60, generator: 'load' }),
     )
     assert.is(figures.failed, 0)
-    const { p50, p99 } = await probe('shardglass')(system, async () => ({
+    const { p50, p99 } = await probe('shardglass', 'request')(system, async () => ({
       ...figures,
       p50: 0,
       p99: 0,
     }))
     assert.ok(p50 > 0 && p99 >= p50)
     assert.match(
-      String(await probe('etcd')(system, async () => figures).catch(String)),
+      String(await probe('etcd', 'answer')(system, async () => figures).catch(String)),
       'answered 404',
     )
   } finally {
