@@ -13,13 +13,14 @@ import { GIVE_UP_MS, onCluster } from './on-cluster.ts'
 import { OpenPuts, putsHead, putsOptions } from './open-puts.ts'
 import { areSettled } from './settled.ts'
 
-const QUIET_MS = 10_000
+const WARM_UP_MS = 10_000
+/** Long enough to hold some of the store's rounds and collections of garbage, as a move does. */
+const QUIET_MS = 30_000
 const SETTLE_MS = 3_600_000
 /** Each look costs all nodes a connection and their status. */
 const LOOK_MS = 1_000
 const HOT_SHARD = 0
-const HOT_KEYS = 100
-const HEAD = [...putsHead, 'MB/s', 'forecast s', 'pause ms', 'a node grows, MB']
+const HEAD = [...putsHead, 'largest node, MB', 'one grows, MB', 'MB/s', 'forecast s', 'pause ms']
 
 const options = putsOptions('npm run handoff')
 
@@ -30,38 +31,57 @@ type Bench = {
   readonly load: OpenPuts
 }
 
-async function rowOf(
-  { cluster, masters, load }: Bench,
+/** Until it is over: what clients feel, the most that a node holds, and the most by which one has grown. */
+async function rowUntil(
+  { cluster, load }: Bench,
   name: string,
-  change: Change,
+  isOver: () => Promise<boolean>,
 ): Promise<Row> {
-  const { moves = [], forecast }: Partial<Plan> = await masters.plan(change)
   const before = cluster.members.map(({ pid }) => ({ pid, megabytes: memoryOf(pid) }))
+  let largest = 0
   let grown = 0
-  const startedAt = performance.now()
-  const { num } = await masters.change(change)
-  const look = async (): Promise<boolean> => {
-    grown = Math.max(grown, ...before.map(({ pid, megabytes }) => memoryOf(pid) - megabytes))
-    return areSettled(await cluster.views(cluster.members.filter(({ gid }) => gid > 0)), num)
+  const look = (): Promise<boolean> => {
+    for (const { pid, megabytes } of before) {
+      const now = memoryOf(pid)
+      largest = Math.max(largest, now)
+      grown = Math.max(grown, now - megabytes)
+    }
+    return isOver()
   }
   if (!(await eventually(look, SETTLE_MS, LOOK_MS))) throw new Error('the shards do not arrive')
+  return [...load.row(name), largest.toFixed(0), grown.toFixed(0)]
+}
+
+function quietRow(bench: Bench, name: string): Promise<Row> {
+  const endsAt = performance.now() + QUIET_MS
+  return rowUntil(bench, name, async () => performance.now() >= endsAt)
+}
+
+async function rowOf(bench: Bench, name: string, change: Change): Promise<Row> {
+  const { cluster, masters } = bench
+  const { moves = [], forecast }: Partial<Plan> = await masters.plan(change)
+  const startedAt = performance.now()
+  const { num } = await masters.change(change)
+  const row = await rowUntil(bench, name, async () =>
+    areSettled(await cluster.views(cluster.members.filter(({ gid }) => gid > 0)), num),
+  )
   const bytes = moves.reduce((sum, move) => sum + (move.bytes ?? 0), 0)
   const pace = bytes / 1_000 / (performance.now() - startedAt)
   const told = [forecast?.seconds, forecast?.pauseMs].map(figure => String(figure ?? ''))
-  return [...load.row(name), pace.toFixed(1), ...told, grown.toFixed(0)]
+  return [...row, pace.toFixed(1), ...told]
 }
 
 /** The longest wait of these puts is the pause of their shard. */
 async function hotRows(bench: Bench): Promise<readonly Row[]> {
   const { masters, load } = bench
   const { shards, partitioner } = await masters.query()
-  const keys = Array.from(
-    { length: HOT_KEYS * shards.length },
-    (_, index) => `key ${index}`,
-  ).filter(key => shardOf(key, partitioner, shards.length) === HOT_SHARD)
   const { draw } = load
-  load.draw = () => keys[Math.floor(Math.random() * keys.length)] ?? ''
-  const rows = [await load.during(QUIET_MS / 2, 'all puts on one shard')]
+  load.draw = () => {
+    let key = draw()
+    while (shardOf(key, partitioner, shards.length) !== HOT_SHARD) key = draw()
+    return key
+  }
+  const rows = [await quietRow(bench, 'all puts on one shard')]
   for (const gid of shards[HOT_SHARD] === 1 ? [2, 1] : [1, 2]) {
     rows.push(await rowOf(bench, `it moves to group ${gid}`, { op: 'move', shard: HOT_SHARD, gid }))
   }
@@ -73,11 +93,11 @@ await onCluster(async cluster => {
   const load = await OpenPuts.begin(cluster.clerk(GIVE_UP_MS), options)
   console.log(`${options.keys / 1_000} MB, ${load.rate} puts a second`)
   const bench = { cluster, masters: cluster.shardmasters(GIVE_UP_MS), load }
-  await load.during(QUIET_MS, 'warm up')
+  await load.during(WARM_UP_MS, 'warm up')
   const rows = [
-    await load.during(QUIET_MS, 'one group'),
+    await quietRow(bench, 'one group'),
     await rowOf(bench, 'group 2 joins', { op: 'join', gid: 2, servers: cluster.urls(2) }),
-    await load.during(QUIET_MS, 'two groups'),
+    await quietRow(bench, 'two groups'),
   ]
   if (!options.isOne) {
     rows.push(

@@ -81,8 +81,10 @@ async function measure(cluster: ChaosCluster, folder: string): Promise<void> {
   if (first === undefined) throw new Error('no replica')
   const voted = await replace(cluster, first)
   rows.push(load.row('one replica replaced'))
-  // Afterwards: it keeps the disk from all others for longer than it lasts.
+  rows.push(await load.during(QUIET_MS, 'afterwards'))
+  // Last: it keeps the disk from all others for longer than it lasts.
   const copied = await copyingSeconds(first, folder)
+  rows.push(load.row('beside cp of its data'))
   console.log(columns([putsHead, ...rows.splice(0)]))
   console.log(
     `the replica voted after ${voted.toFixed(1)} s; cp of its data: ${copied.toFixed(1)} s`,
