@@ -59,6 +59,7 @@ async function start(life: Life): Promise<Running> {
           gateway: createGateway({
             ...parts.gatewayOptions,
             groups: () => machine.config()?.groups ?? {},
+            movedSince: (num, other) => addresses.movedSince(num, other),
           }),
           describe: key => places.of(key),
           cluster: () => places.cluster(),
@@ -68,7 +69,8 @@ async function start(life: Life): Promise<Running> {
   )
   life.log('info', 'serving', { url: options.advertise, gid, replica })
   const hasJoined = Object.hasOwn(machine.config()?.groups ?? {}, String(gid))
-  const duties = dutiesOf({ node, options, addresses, found, hasJoined, log: life.log })
+  const hasMoves = () => machine.hasMoves()
+  const duties = dutiesOf({ node, options, addresses, found, hasJoined, hasMoves, log: life.log })
   return withDuties(node, duties)
 }
 
@@ -79,10 +81,16 @@ function dutiesOf(of: {
   readonly addresses: Addresses
   readonly found: Found | null
   readonly hasJoined: boolean
+  readonly hasMoves: () => boolean
   readonly log: Log
 }): readonly Duty[] {
-  const { node, options, addresses, found, hasJoined, log } = of
-  const hearing = startHearingAddresses({ asker: options, addresses, status: node.status })
+  const { node, options, addresses, found, hasJoined, hasMoves, log } = of
+  const hearing = startHearingAddresses({
+    asker: options,
+    addresses,
+    status: node.status,
+    hasMoves,
+  })
   if (!options.autoJoin && found === null) return [hearing]
   const urlOf = (master: number) => addresses.of(0)?.[master] || null
   const masters = openMasters({ ...node, options, urlOf })

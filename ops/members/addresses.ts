@@ -39,9 +39,13 @@ export class Addresses {
 
   /** Of its own group, and of the shardmasters; null: of others the replica itself knows. */
   of(gid: number): readonly string[] | null {
+    return this.movedSince(this.config, gid) ?? this.known(gid)
+  }
+
+  /** By what was heard; null: that is no newer than this configuration, or the group has not moved. */
+  movedSince(config: number, gid: number): readonly string[] | null {
     const { heard } = this
-    const isNewer = heard !== null && heard.config > this.config
-    return (isNewer ? heard.moved[gid] : undefined) ?? this.known(gid)
+    return heard !== null && heard.config > config ? (heard.moved[gid] ?? null) : null
   }
 
   /** Of a shardmaster that is to go, by this node's flags: it goes on voting until its successors do, which may be never. */

@@ -1,5 +1,6 @@
 // Every node asks others where all replicas are, now and then, and often while its group does not lead it: it may
-// look for the others where they are no more, and they for it.
+// look for the others where they are no more, and they for it. Often, too, while its shards move: a group may adopt no
+// configuration for minutes then, and so miss those that say where the other end of a move is now.
 
 import type { ReplicaStatus } from '../../server/base/contract.ts'
 import type { Duty } from '../life.ts'
@@ -10,17 +11,19 @@ export type HearingOptions = {
   readonly asker: Asker
   readonly addresses: Addresses
   readonly status: () => Pick<ReplicaStatus, 'isReady'>
+  readonly hasMoves?: () => boolean
 }
 
 const LOOK_MS = 2_000
 const ASK_MS = 30_000
 
-export function startHearingAddresses({ asker, addresses, status }: HearingOptions): Duty {
+export function startHearingAddresses(options: HearingOptions): Duty {
+  const { asker, addresses, status, hasMoves = () => false } = options
   let timer: NodeJS.Timeout | null = null
   let isStopped = false
   let askedAt = performance.now()
   const look = async (): Promise<void> => {
-    if (!status().isReady || performance.now() - askedAt >= ASK_MS) {
+    if (!status().isReady || hasMoves() || performance.now() - askedAt >= ASK_MS) {
       askedAt = performance.now()
       const places = await askMembers(whoMayKnow(addresses), asker).catch(() => null)
       if (places !== null) addresses.hear(places)

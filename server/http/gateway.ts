@@ -56,6 +56,8 @@ export type GatewayOptions<Request, Reply> = {
   readonly replicas: () => readonly number[]
   /** All that may have shards. */
   readonly groups?: () => Groups
+  /** Where a group's replicas are, if later news of that has come than this configuration. */
+  readonly movedSince?: (config: number, gid: number) => readonly string[] | null
   readonly deadlines: DeadlineList
   readonly onFault: (error: unknown) => void
   readonly nowMs?: () => number
@@ -104,6 +106,7 @@ export function createForwarder<Request, Reply extends { readonly type: string }
     ...options,
     rules,
     groups: options.groups ?? (() => ({})),
+    movedSince: options.movedSince ?? (() => null),
     nowMs: options.nowMs ?? (() => performance.now()),
     random: options.random ?? Math.random,
     leaderHints: new Map(),
@@ -345,7 +348,9 @@ class Errand<Request, Reply extends { readonly type: string }> implements Timed 
       case 'group': {
         this.newestConfig = Math.max(this.newestConfig, judgement.config)
         const next = trail.next(judgement)
-        return next === null ? null : this.visitGroup(next.gid, next.servers)
+        if (next === null) return null
+        const moved = this.context.movedSince(judgement.config, next.gid)
+        return this.visitGroup(next.gid, moved ?? next.servers)
       }
       case 'nowhere': {
         if (judgement.config === this.newestConfig) return 'nowhere'
@@ -360,7 +365,8 @@ class Errand<Request, Reply extends { readonly type: string }> implements Timed 
   private visitGroup(gid: number, servers: readonly string[]): Visit {
     const { leaderHints, random } = this.context
     const start = Math.floor(random() * servers.length)
-    const left = servers.map((_, index) => (start + index) % servers.length)
+    const all = servers.map((_, index) => (start + index) % servers.length)
+    const left = all.filter(replica => servers[replica] !== '')
     const hint = leaderHints.get(gid)
     if (hint !== undefined && hint < servers.length) moveFirst(left, hint)
     return { gid, servers, left }

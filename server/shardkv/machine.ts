@@ -120,6 +120,11 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
     return this.state.config
   }
 
+  /** Shards of it are not where they belong yet: a later one may have to wait for them. */
+  hasMoves(): boolean {
+    return (this.state.config?.num ?? -1) > this.settled
+  }
+
   onRequest(id: number, request: ShardkvRequest, context: Context): void {
     this.requests.take(id, request, context)
   }

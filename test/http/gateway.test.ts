@@ -29,6 +29,8 @@ class Fixture {
   readonly deadlines = new DeadlineList()
   readonly faults: unknown[] = []
   readonly gateway = createGateway(this.gatewayOptions())
+  /** Where others say that group 2 is, by the configuration of this number. */
+  heard = { config: 0, servers: [''] }
 
   gatewayOptions() {
     return {
@@ -36,6 +38,8 @@ class Fixture {
       peers: this.peers,
       self: { gid: 1, replica: 0 },
       replicas: () => [0, 1, 2],
+      movedSince: (config: number, gid: number) =>
+        gid === 2 && this.heard.config > config ? this.heard.servers : null,
       deadlines: this.deadlines,
       onFault: (error: unknown) => this.faults.push(error),
       random: () => 0,
@@ -145,6 +149,18 @@ test('the owning group is asked by URL, its leader found and remembered', async 
   assert.is(leader.runs, 1)
   await fixture.execute({ ...PUT, session: { ...session, number: 2 } })
   assert.equal(fixture.peers.calls.slice(2), ['http://b2'])
+})
+
+test('a group is asked where it has moved to since the configuration that names it', async () => {
+  const calledBy = async (config: number): Promise<readonly string[]> => {
+    const fixture = new Fixture()
+    fixture.heard = { config, servers: ['', 'http://new1'] }
+    fixture.local.script = () => WRONG
+    for (const url of ['http://b0', 'http://new1']) fixture.node(url)
+    await fixture.execute(PUT)
+    return fixture.peers.calls
+  }
+  assert.equal([await calledBy(6), await calledBy(5)], [['http://new1'], ['http://b0']])
 })
 
 test('a dead server is passed over, and is no news about the effect', async () => {
