@@ -2,7 +2,7 @@
 // that answered last as its leader. Refusals teach it; the shardmasters are asked at most once per
 // REFRESH_MS however many calls were sent the wrong way.
 
-import { clearInterval, setInterval } from 'node:timers'
+import { clearInterval, clearTimeout, setInterval, setTimeout } from 'node:timers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ByteString } from '../base/bytes.ts'
 import { nodesOf, shardOf } from '../shardmaster/config.ts'
@@ -29,6 +29,8 @@ export type Lesson =
 const REFRESH_MS = 100
 /** Calls wait for it: where shardmasters are silent, they go on with what is known. */
 const REFRESH_TIMEOUT_MS = 2_000
+/** All that are known may have been replaced: after so long, nodes are asked meanwhile where they are now. */
+const FIND_AFTER_MS = 200
 
 /** Another replica of the group would say the same, or knows less. */
 const NOT_ITS_FAULT = new Set(['shard-moving', 'overloaded', 'no-group', 'too-many-requests'])
@@ -200,11 +202,13 @@ export class Router {
     const waitMs = this.refreshedAt + REFRESH_MS - performance.now()
     if (waitMs > 0) await sleep(waitMs, undefined, { ref: false })
     this.refreshedAt = performance.now()
-    const failure = await this.ask(this.shardmasters)
-    const nodes = this.config === null ? [] : nodesOf(this.config)
+    const { shardmasters } = this
+    const find = () => shardmasters.findBy(this.config === null ? [] : nodesOf(this.config))
+    const timer = setTimeout(find, FIND_AFTER_MS).unref()
+    const failure = await this.ask(shardmasters).finally(() => clearTimeout(timer))
     const isAnswered = failure === null || failure.status !== null
-    if (isAnswered || !(await this.shardmasters.findBy(nodes))) return failure
-    return await this.ask(this.shardmasters)
+    if (isAnswered || !(await find())) return failure
+    return await this.ask(shardmasters)
   }
 
   private async ask(shardmasters: ShardmasterClient): Promise<ShardglassError | null> {

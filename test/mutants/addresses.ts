@@ -59,6 +59,14 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
     by: { file: 'test/http/gateway.test.ts', test: 'where it has moved to since' },
   },
   {
+    name: 'shardmasters-looked-for-late',
+    row: 'C4',
+    file: 'server/client/router.ts',
+    find: 'setTimeout(find, FIND_AFTER_MS)',
+    replace: 'setTimeout(find, 60_000)',
+    by: { file: 'test/client/replaced-shardmasters.test.ts', test: 'nodes are asked for them' },
+  },
+  {
     name: 'address-of-another-cluster',
     row: 'C4',
     file: 'ops/members/ask-members.ts',
