@@ -95,7 +95,9 @@ test('with btrfs beneath it, a full disk is waited for', () => {
   fs.truncateSync(image, 128 * 1024 * 1024)
   const made = spawnSync('mkfs.btrfs', ['-q', image])
   const mount = `mount -o loop ${image} ${folder} || exit 77`
-  const ran = made.status === 0 ? runOnSmallDisk(folder, mount, '6 tree') : null
+  // Whether btrfs finds room elsewhere depends on when it has cleaned up: so its flag is looked at, too.
+  const flags = `lsattr -l ${folder}/store/data.mdb >&2`
+  const ran = made.status === 0 ? runOnSmallDisk(folder, mount, '6 tree', flags) : null
   fs.rmSync(image)
   fs.rmSync(folder, { recursive: true })
   if (ran === null || ran.status === 77) {
@@ -103,13 +105,14 @@ test('with btrfs beneath it, a full disk is waited for', () => {
   }
   const said = `${ran.signal ?? ran.status}: ${ran.stdout}${ran.stderr}`
   assert.match(ran.stdout, /^steps 6, refused [1-6], entries (\d+) of \1\n$/, said)
+  assert.match(ran.stderr, /No_COW/, said)
 })
 
-function runOnSmallDisk(folder: string, mount: string, script: string) {
+function runOnSmallDisk(folder: string, mount: string, script: string, after = 'true') {
   const file = path.join(import.meta.dirname, '../../support/full-disk-script.ts')
   const [steps = '', kind = ''] = script.split(' ')
-  const run = `exec ${process.execPath} --import tsx ${file} ${folder} ${steps} ${kind}`
-  return spawnSync('unshare', ['--mount', 'sh', '-c', `${mount}; ${run}`], {
+  const run = `timeout 55 ${process.execPath} --import tsx ${file} ${folder} ${steps} ${kind}`
+  return spawnSync('unshare', ['--mount', 'sh', '-c', `${mount}; ${run} && ${after}`], {
     encoding: 'utf8',
     timeout: 60_000,
   })
