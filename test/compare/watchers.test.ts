@@ -1,12 +1,17 @@
 // What the rows on watches rest on: that the watchers are there, hear all, and are missed where they do not.
 
+import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
+import { createServer, type ServerResponse } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { drive } from '../../ops/compare/drive.ts'
+import { drive, type Figures } from '../../ops/compare/drive.ts'
 import { Shardglass } from '../../ops/compare/shardglass.ts'
+import type { System } from '../../ops/compare/system.ts'
 import { crowd, probe } from '../../ops/compare/watchers.ts'
 
 const test = suite('watchers beside a load')
@@ -33,6 +38,35 @@ test('a thousand watchers hear of their keys to the end, and the delay of one is
   } finally {
     await system.stop()
     rmSync(folder, { recursive: true, force: true })
+  }
+})
+
+test("a watcher that is told late shows in the delay from the put's answer", async () => {
+  let stream: ServerResponse | null = null
+  let lateMs = 0
+  const server = createServer(async (request, response) => {
+    if (request.method === 'GET') {
+      stream = response
+      return void response.write('event: current\n\n')
+    }
+    request.resume()
+    response.end()
+    // The answer is read in these turns, however busy the machine is.
+    for (let turn = 0; turn < 10; turn++) await nextTurn()
+    const from = performance.now()
+    for (let turn = 0; turn < 1_000; turn++) await nextTurn()
+    lateMs = performance.now() - from
+    stream?.write('data: "0"\n\n')
+  })
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  try {
+    const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+    const system = { leaderUrl: async () => url, token: null } as unknown as System
+    const { p99 } = await probe('shardglass', 'answer')(system, async () => ({}) as Figures)
+    assert.ok(lateMs > 0 && p99 >= lateMs, `${p99} ms, told after ${lateMs}`)
+  } finally {
+    server.closeAllConnections()
+    server.close()
   }
 })
 
