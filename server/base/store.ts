@@ -30,7 +30,12 @@ export function asBytes(value: StoreValue): Uint8Array {
 export type StoreEntry = readonly [key: ByteString, value: Uint8Array]
 
 /** A range of keys: from (inclusive) to (exclusive). */
-export type StoreRange = { readonly from: ByteString; readonly to: ByteString }
+export type StoreRange = {
+  readonly from: ByteString
+  readonly to: ByteString
+  /** Nobody looks at the values: a store may give empty ones. */
+  readonly isForKeys?: boolean
+}
 
 export interface StoreReader {
   get(key: ByteString): Uint8Array | undefined

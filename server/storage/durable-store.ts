@@ -47,6 +47,10 @@ export abstract class DurableStore<State extends StoreState = StoreState> implem
   abstract get sizeBytes(): number
 
   protected abstract emptyState(): State
+  /** What the replacement keeps of a value that lies in one buffer with all others of its `put`. */
+  protected toFill(value: Uint8Array): Uint8Array {
+    return compactValue(value)
+  }
   /** Entries were put into the replacement. */
   protected onFilled(_state: State): void {}
   /** The replacement is the current state now. */
@@ -108,7 +112,7 @@ export abstract class DurableStore<State extends StoreState = StoreState> implem
         assertOpen()
         for (const [key, value] of entries) {
           assertKey(key)
-          filled.set(key, compactValue(value))
+          filled.set(key, this.toFill(value))
         }
         this.onFilled(filled)
       },

@@ -190,9 +190,8 @@ export const STORE_MUTANTS: readonly Mutant[] = [
     name: 'deleted-key-comes-back-from-the-tree',
     row: 'S9',
     file: 'server/storage/lmdb/base.ts',
-    find: 'if (change.done === true || change.value[0] !== key) yield',
-    replace:
-      'if (change.done === true || change.value[0] !== key || change.value[1] === null) yield',
+    find: 'change.value[0] === key) continue',
+    replace: 'change.value[0] === key && change.value[1] !== null) continue',
     by: { file: RUNS, test: 'what a run deletes' },
   },
   {

@@ -125,7 +125,8 @@ export class Moves {
     const state = this.state.shard(shard)
     if (state.phase !== 'releasing' && state.phase !== 'clearing') return
     const keys: ByteString[] = []
-    for (const [key] of transaction.range(shardRangeAfter(shard, this.sweptTo.get(state) ?? ''))) {
+    const left = shardRangeAfter(shard, this.sweptTo.get(state) ?? '')
+    for (const [key] of transaction.range({ ...left, isForKeys: true })) {
       keys.push(key)
       if (keys.length >= rules.sweepKeys) break
     }

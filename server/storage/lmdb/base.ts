@@ -3,25 +3,19 @@
 import { assert } from '../../base/assert.ts'
 import type { ByteString } from '../../base/bytes.ts'
 import type { StoreEntry, StoreRange } from '../../base/store.ts'
-import { copyOf, findInBlock, hashOf } from './block.ts'
+import { findInBlock, hashOf } from './block.ts'
 import { blockKey, foundBlock, type LmdbFile, readRuns, type StateNumber } from './file.ts'
 import { RunIndex } from './run-index.ts'
 import { changesOfRuns, type Marks } from './run-scan.ts'
 import { NO_RUNS } from './runs.ts'
+import { type Held, PAGE_BYTES, TreeScan } from './tree-scan.ts'
 
-/** A page of a range ends after the entry that reaches this: many who read want no more. */
-const PAGE_BYTES = 64 * 1024
-/** Keys read from the tree at first; a scan that goes on reads more at once. */
-const KEYS_MIN = 16
-const KEYS_MAX = 1024
+const NO_VALUE = new Uint8Array()
 /** Ranges whose marks are kept: a list has one in each shard. 5 MB at most. */
 const MARKED_RANGES = 256
 
 /** The first entries of a range; there may be more from `rest` on, null: there are none. */
 export type BasePage = { readonly entries: readonly StoreEntry[]; readonly rest: ByteString | null }
-
-/** What a held base reads with, whatever is written meanwhile. */
-type Held = { readonly transaction: ReturnType<LmdbFile['root']['useReadTransaction']> }
 
 export class LmdbBase {
   private readonly file: LmdbFile
@@ -67,7 +61,7 @@ export class LmdbBase {
   get(key: ByteString): Uint8Array | undefined {
     if (this.held !== null) return this.page({ from: key, to: `${key}\0` }, 1).entries[0]?.[1]
     const { runs, next } = this.list
-    if (runs.length === 0) return this.inTree(key)
+    if (runs.length === 0) return this.file.states[this.state].get(key)
     const hash = hashOf(key)
     let number = this.index.find(hash, next)
     while (number !== null) {
@@ -75,7 +69,7 @@ export class LmdbBase {
       if (value !== undefined) return value === null ? undefined : Buffer.from(value)
       number = this.index.find(hash, number)
     }
-    return this.inTree(key)
+    return this.file.states[this.state].get(key)
   }
 
   page(range: StoreRange, limit: number): BasePage {
@@ -95,13 +89,21 @@ export class LmdbBase {
     const near = index.near.bind(index)
     const changes = changesOfRuns(this.list.runs, { read, near, marks: this.marksOf(range) }, range)
     let change = changes.next()
-    for (const key of this.keysInTree(range)) {
-      for (; change.done !== true && change.value[0] < key; change = changes.next()) {
-        const [changed, value] = change.value
-        if (value !== null) yield [changed, value]
+    const tree = new TreeScan(this.file.states[this.state], this.held, range)
+    const isForKeys = range.isForKeys === true
+    for (;;) {
+      // A deletion may be the first of thousands, whose values are never read.
+      const page = tree.nextPage(!isForKeys && (change.done === true || change.value[1] !== null))
+      if (page.length === 0) break
+      for (const [key, found] of page) {
+        for (; change.done !== true && change.value[0] < key; change = changes.next()) {
+          const [changed, value] = change.value
+          if (value !== null) yield [changed, value]
+        }
+        // A key that was changed comes in its turn.
+        if (change.done !== true && change.value[0] === key) continue
+        yield [key, found ?? (isForKeys ? NO_VALUE : this.valueInTree(key))]
       }
-      // A key that was changed comes in its turn. The values of deleted ones are never read.
-      if (change.done === true || change.value[0] !== key) yield [key, this.valueInTree(key)]
     }
     for (; change.done !== true; change = changes.next()) {
       const [changed, value] = change.value
@@ -118,19 +120,8 @@ export class LmdbBase {
     return marks
   }
 
-  private *keysInTree({ from, to }: StoreRange): Generator<ByteString> {
-    const tree = this.file.states[this.state]
-    for (let start = from, limit = KEYS_MIN; ; limit = Math.min(limit * 4, KEYS_MAX)) {
-      const keys = [...tree.getKeys({ ...this.held, start, end: to, limit })]
-      yield* keys
-      if (keys.length < limit) return
-      start = `${keys.at(-1)}\0`
-    }
-  }
-
   private valueInTree(key: ByteString): Uint8Array {
-    const { held } = this
-    const value = held === null ? this.inTree(key) : this.file.states[this.state].get(key, held)
+    const value = this.file.states[this.state].get(key, this.held ?? undefined)
     assert(value !== undefined, 'what is held stays')
     return value
   }
@@ -149,11 +140,5 @@ export class LmdbBase {
     const blocks = this.file.runs[this.state]
     const key = blockKey(number)
     return foundBlock(this.held ? blocks.get(key, this.held) : blocks.getBinaryFast(key))
-  }
-
-  /** LMDB's own `get` takes half as long again: it has a buffer made by the class of its own one. */
-  private inTree(key: ByteString): Uint8Array | undefined {
-    const found = this.file.states[this.state].getBinaryFast(key)
-    return found === undefined ? undefined : copyOf(found)
   }
 }

@@ -7,6 +7,7 @@
 import { type Database, open, type RootDatabase } from 'lmdb'
 import { assert } from '../../base/assert.ts'
 import { type ByteString, writeByteString } from '../../base/bytes.ts'
+import { copyOf } from './block.ts'
 import type { IndexParts } from './run-index.ts'
 import { decodeRuns, encodeRuns, NO_RUNS, type RunList } from './runs.ts'
 
@@ -79,6 +80,9 @@ const KEYS = {
   readKey: (source: Buffer, start: number, end: number) => source.toString('latin1', start, end),
 }
 
+/** LMDB's own copy of a value has memory of its own, which costs as much to make and collect as finding it does. */
+const VALUES = { encode: (value: Buffer) => value, decode: copyOf }
+
 /** Opens the file, creating it when it is not there; in both threads with the same options. `pageBytes`: of a
  * new one, for tests; otherwise as the system has it. */
 export function openLmdbFile(
@@ -95,10 +99,12 @@ export function openLmdbFile(
     ...(options.pageBytes === undefined ? {} : { pageSize: options.pageBytes }),
   })
   const tree = (name: string): Tree => root.openDB<Buffer, ByteString>(name, encoding)
+  const copying = { ...encoding, encoder: VALUES }
+  const state = (name: string): Tree => root.openDB<Buffer, ByteString>(name, copying)
   return {
     root,
     meta: tree('meta'),
-    states: [tree('state-0'), tree('state-1')],
+    states: [state('state-0'), state('state-1')],
     runs: [tree('runs-0'), tree('runs-1')],
   }
 }

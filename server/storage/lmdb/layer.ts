@@ -96,7 +96,9 @@ export class Layer {
       return this.sorted.slice(placeIn(this.sorted, from), placeIn(this.sorted, to))
     }
     const found: LayerEntry[] = []
-    for (const entry of this.changes) if (entry[0] >= from && entry[0] < to) found.push(entry)
+    for (const key of this.changes.keys()) {
+      if (key >= from && key < to) found.push([key, this.changes.get(key) ?? null])
+    }
     return found.sort(byKey)
   }
 

@@ -45,16 +45,22 @@ export class Layers implements StoreState {
     return {
       [Symbol.iterator]: () => {
         if (range.from >= range.to) return [][Symbol.iterator]()
-        const layers = this.frozen === null ? [this.active] : [this.active, this.frozen]
-        // Ranges are what held layers are for: their order is made once.
-        if (this.isHeld) for (const layer of layers) layer.sort()
-        const sources: Iterator<LayerEntry>[] = layers.map(layer =>
-          layer.within(range)[Symbol.iterator](),
-        )
-        if (this.base !== null) sources.push(pages(this.base, range))
-        return merged(sources)
+        const layers = this.frozen === null ? [this.active] : [this.frozen, this.active]
+        let entries: Iterable<LayerEntry> = this.inBase(range)
+        for (const layer of layers) {
+          // Ranges are what held layers are for: their order is made once.
+          const changes = (this.isHeld ? layer.sort() : layer).within(range)
+          if (changes.length > 0) entries = under(changes, entries)
+        }
+        return present(entries)
       },
     }
+  }
+
+  private inBase(range: StoreRange): Iterable<LayerEntry> {
+    const { base } = this
+    if (base === null) return []
+    return base.isHeld ? base.scan(range) : pages(base, range)
   }
 
   set(key: ByteString, value: LayerValue): LayerValue | undefined {
@@ -93,37 +99,29 @@ export class Layers implements StoreState {
   }
 }
 
-/** The newest entry of a key counts, that of the first source; deleted ones are left out. */
-function* merged(sources: readonly Iterator<LayerEntry>[]): Generator<StoreEntry> {
-  try {
-    const heads = sources.map(source => source.next())
-    for (;;) {
-      let least: LayerEntry | null = null
-      for (const head of heads) {
-        if (head.done !== true && (least === null || head.value[0] < least[0])) least = head.value
-      }
-      if (least === null) return
-      const [key, value] = least
-      for (const [index, source] of sources.entries()) {
-        const head = heads[index]
-        if (head?.done !== true && head?.value[0] === key) heads[index] = source.next()
-      }
-      if (value !== null) yield [key, asBytes(value)]
-    }
-  } finally {
-    for (const source of sources) source.return?.()
+/** Both are in order. Of a key that both have, the newer entry counts. */
+function* under(newer: readonly LayerEntry[], older: Iterable<LayerEntry>): Generator<LayerEntry> {
+  let next = 0
+  let head = newer[0]
+  for (const entry of older) {
+    for (; head !== undefined && head[0] < entry[0]; head = newer[++next]) yield head
+    if (head === undefined || head[0] !== entry[0]) yield entry
   }
+  for (; head !== undefined; head = newer[++next]) yield head
+}
+
+function* present(entries: Iterable<LayerEntry>): Generator<StoreEntry> {
+  for (const entry of entries) if (entry[1] !== null) yield [entry[0], asBytes(entry[1])]
 }
 
 /** A range that ends within its first page, as most do, needs not hold the base. */
 function* pages(base: LmdbBase, range: StoreRange): Generator<LayerEntry> {
-  if (base.isHeld) return yield* base.scan(range)
   const { entries, rest } = base.page(range, PAGE_ENTRIES)
   if (rest === null) return yield* entries
   const held = base.hold()
   try {
     yield* entries
-    yield* held.base.scan({ from: rest, to: range.to })
+    yield* held.base.scan({ ...range, from: rest })
   } finally {
     held.release()
   }

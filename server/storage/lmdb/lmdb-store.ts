@@ -200,6 +200,11 @@ export class LmdbStore extends DurableStore<Layers> {
     return new Layers(this.current.number === 0 ? 1 : 0, null)
   }
 
+  /** One round takes them all. */
+  protected override toFill(value: Uint8Array): Uint8Array {
+    return value
+  }
+
   protected override onFilled(state: Layers): void {
     this.writeIfLarge(state)
   }

@@ -8,6 +8,8 @@ import type { Layer } from './layer.ts'
 
 /** Packed in about 0.3 ms. */
 const PIECE_BYTES = 128 * 1024
+/** Enough for a usual round. */
+const ROOM_KEPT_BYTES = 16 * 1024 * 1024
 
 /** Changes to one state in the order of their keys. Each begins at its place (change.ts). */
 export type PackedChanges = {
@@ -37,9 +39,36 @@ function emptyPiece(length: number): Buffer<ArrayBuffer> {
   return Buffer.allocUnsafeSlow(Math.max(PIECE_BYTES, length))
 }
 
+/**
+ * The pieces of a round, one behind the other in memory that serves the next round again. Kept as they come they would
+ * outlive the young generation, and tens of MB of them would wait to be collected.
+ */
+export class Gathered {
+  private room = Buffer.alloc(0)
+  private length = 0
+
+  add(piece: Uint8Array): void {
+    const length = this.length + piece.length
+    if (length > this.room.length) {
+      const larger = Buffer.allocUnsafeSlow(2 * length)
+      this.room.copy(larger, 0, 0, this.length)
+      this.room = larger
+    }
+    this.room.set(piece, this.length)
+    this.length = length
+  }
+
+  /** All since the last time; it holds until the next piece is added. */
+  take(): Buffer {
+    const bytes = this.room.subarray(0, this.length)
+    if (this.room.length > ROOM_KEPT_BYTES) this.room = Buffer.alloc(0)
+    this.length = 0
+    return bytes
+  }
+}
+
 /** Without `map`: V8 throws its compiled code away at each array of a whole round's length. */
-export function packedChanges(pieces: readonly Uint8Array[]): PackedChanges {
-  const bytes = Buffer.concat(pieces)
+export function packedChanges(bytes: Buffer): PackedChanges {
   const found: { readonly key: ByteString; readonly at: number }[] = []
   for (let at = 0; at < bytes.length; at = endOf(bytes, at)) {
     found.push({ key: keyAt(bytes, at), at })

@@ -35,7 +35,7 @@ const SPARE_PAGES = 16
 const PAGE_HEAD_BYTES = 32
 /** From a tree's root to a leaf. */
 const DEPTH_MAX = 32
-const STEP_BYTES = 1024 * 1024
+const ZEROS = Buffer.alloc(1024 * 1024)
 
 function extentOf(round: readonly Changes[], pageBytes: number): Extent {
   let count = 0
@@ -120,10 +120,9 @@ export class FileRoom {
 
   private lengthenTo(bytes: number): boolean {
     const { size } = fs.fstatSync(this.fd)
-    const zeros = Buffer.alloc(Math.min(STEP_BYTES, Math.max(0, bytes - size)))
     try {
       for (let at = size; at < bytes; ) {
-        at += fs.writeSync(this.fd, zeros, 0, Math.min(zeros.length, bytes - at), at)
+        at += fs.writeSync(this.fd, ZEROS, 0, Math.min(ZEROS.length, bytes - at), at)
       }
       return true
     } catch (error) {

@@ -21,11 +21,10 @@ import {
   type WriterReport,
 } from './file.ts'
 import { Merger, type TreeChanges } from './merge.ts'
-import { packedChanges } from './piece.ts'
+import { Gathered, packedChanges } from './piece.ts'
 import { FileRoom } from './room.ts'
 import { RunIndex } from './run-index.ts'
 
-type Piece = Extract<WriterMessage, { readonly type: 'piece' }>
 type Commit = Extract<WriterMessage, { readonly type: 'commit' }>
 /** What a step of the work between rounds did. */
 type Did = 'cleared' | 'merged' | 'full'
@@ -51,7 +50,8 @@ class Writer {
   private readonly progress: Int32Array
   private readonly room: FileRoom
   private readonly mergers: readonly [Merger, Merger]
-  private pieces: Piece[] = []
+  /** For each of the two states. */
+  private readonly gathered = [new Gathered(), new Gathered()] as const
   private clearing: StateNumber | null = null
   private work: NodeJS.Timeout | null = null
 
@@ -70,7 +70,7 @@ class Writer {
   onMessage(message: WriterMessage): void {
     switch (message.type) {
       case 'piece':
-        this.pieces.push(message)
+        this.gathered[message.state].add(message.bytes)
         return
       case 'commit':
         this.commit(message)
@@ -126,11 +126,10 @@ class Writer {
 
   private commit(message: Commit): void {
     const start = performance.now()
-    const { pieces } = this
-    this.pieces = []
+    const round = [this.gathered[0].take(), this.gathered[1].take()] as const
     if (this.clearing !== null && message.clear.includes(this.clearing)) this.clearing = null
     try {
-      if (!this.put(message, pieces)) {
+      if (!this.put(message, round)) {
         this.onFailed(message, { message: 'the disk is full', isFull: true })
         return
       }
@@ -148,13 +147,13 @@ class Writer {
     report({ type: 'failed', round, ...how })
   }
 
-  private put({ clear, state }: Commit, pieces: readonly Piece[]): boolean {
+  private put({ clear, state }: Commit, round: readonly [Buffer, Buffer]): boolean {
     const parts: TreeChanges[] = []
     for (const of of [0, 1] as const) {
       const isCleared = clear.includes(of)
       const dropped = isCleared ? this.mergers[of].drop() : null
       if (dropped !== null) parts.push(dropped)
-      const own = pieces.filter(({ state }) => state === of).map(({ bytes }) => bytes)
+      const own = round[of]
       // LMDB is filled faster in the order of its pages; sorting here keeps the main thread free.
       if (own.length > 0) parts.push(...this.mergers[of].placed(packedChanges(own), isCleared))
     }

@@ -49,7 +49,7 @@ function writeRounds(seed: number, pageBytes: number): void {
   const room = new FileRoom(file, data)
   const random = new Random(seed, 'rounds')
   for (let round = 1; round <= 25; round++) {
-    const changes = unpacked(packedChanges([...packPieces(drawRound(random))]))
+    const changes = unpacked(packedChanges(Buffer.concat([...packPieces(drawRound(random))])))
     assert.is(room.has([changes]), true)
     const made = fs.statSync(data).size
     file.root.transactionSync(() => {

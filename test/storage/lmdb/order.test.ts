@@ -11,7 +11,7 @@ const test = suite('order of keys')
 function ordered(keys: readonly string[]): readonly string[] {
   const layer = new Layer()
   for (const key of keys) layer.set(key, key.length % 3 === 0 ? null : Buffer.from(key, 'latin1'))
-  const changes = unpacked(packedChanges([...packPieces(layer)]))
+  const changes = unpacked(packedChanges(Buffer.concat([...packPieces(layer)])))
   for (const [index, key] of changes.keys.entries()) {
     const expected = key.length % 3 === 0 ? undefined : key
     assert.is(changes.valueAt(index)?.toString('latin1'), expected)

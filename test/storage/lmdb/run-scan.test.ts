@@ -24,7 +24,7 @@ class Runs {
   constructor(layers: readonly Layer[]) {
     for (const layer of layers) {
       const first = this.blocks.length
-      this.blocks.push(...packBlocks(packedChanges([...packPieces(layer)])))
+      this.blocks.push(...packBlocks(packedChanges(Buffer.concat([...packPieces(layer)]))))
       this.list.push({ first, end: this.blocks.length, changes: layer.size })
     }
   }

@@ -73,7 +73,7 @@ function writeTo(file: LmdbFile, parts: readonly TreeChanges[]): void {
 function packed(changes: Iterable<readonly [string, Buffer | null]>): PackedChanges {
   const layer = new Layer()
   for (const [key, value] of changes) layer.set(key, value)
-  return packedChanges([...packPieces(layer)])
+  return packedChanges(Buffer.concat([...packPieces(layer)]))
 }
 
 test('blocks fit into a page, but for a change that does not, and keep the order', () => {
