@@ -218,33 +218,38 @@ function decodeCompact(frame: Buffer, onSkipped: OnSkipped | null): Message | nu
 
 /** Cuts a stream of bytes into frames, whatever the chunks that it comes in. */
 export class FrameReader {
-  /** What came of a frame that is not whole yet, and up to how many bytes it is waited for. */
-  private parts: Buffer[] = []
+  /** Room for the frame that is not whole yet, or for its length while that is not, and how much has come. */
+  private partial: Buffer | null = null
   private length = 0
-  private wanted = PREFIX
 
-  /** Calls `onFrame` with each complete frame without its first length. */
+  /** Calls `onFrame` with each complete frame without its first length. `arrived` is used again for what comes next. */
   push(arrived: Buffer, onFrame: (frame: Buffer) => void): void {
-    this.length += arrived.length
-    if (this.length < this.wanted) {
-      // Its memory is used again for what comes next.
-      this.parts.push(Buffer.from(arrived))
-      return
-    }
-    const chunk = this.parts.length === 0 ? arrived : Buffer.concat([...this.parts, arrived])
     let at = 0
-    this.wanted = PREFIX
-    while (chunk.length - at >= PREFIX) {
-      const end = at + PREFIX + frameLength(chunk, at)
-      if (end > chunk.length) {
-        this.wanted = end - at
-        break
+    while (at < arrived.length) {
+      if (this.partial === null) {
+        const size = arrived.length - at < PREFIX ? PREFIX : PREFIX + frameLength(arrived, at)
+        if (at + size <= arrived.length) {
+          onFrame(arrived.subarray(at + PREFIX, at + size))
+          at += size
+          continue
+        }
+        this.partial = Buffer.allocUnsafe(size)
+        this.length = 0
       }
-      onFrame(chunk.subarray(at + PREFIX, end))
-      at = end
+      const copied = arrived.copy(this.partial, this.length, at)
+      at += copied
+      this.length += copied
+      if (this.length === this.partial.length) this.onFilled(this.partial, onFrame)
     }
-    this.length = chunk.length - at
-    this.parts = this.length === 0 ? [] : [Buffer.from(chunk.subarray(at))]
+  }
+
+  private onFilled(whole: Buffer, onFrame: (frame: Buffer) => void): void {
+    if (whole.length > PREFIX) {
+      this.partial = null
+      return onFrame(whole.subarray(PREFIX))
+    }
+    this.partial = Buffer.allocUnsafe(PREFIX + frameLength(whole, 0))
+    whole.copy(this.partial)
   }
 }
 

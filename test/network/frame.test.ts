@@ -243,8 +243,10 @@ test('frames come out whole, whatever the chunks they came in', () => {
   for (const size of [1, 2, 3, 5, 7, 64, 1000, 65_536, stream.length]) {
     const reader = new FrameReader()
     const got: Buffer[] = []
+    const shared = Buffer.alloc(size)
     for (let at = 0; at < stream.length; at += size) {
-      reader.push(stream.subarray(at, at + size), frame => got.push(Buffer.from(frame)))
+      const chunk = shared.subarray(0, stream.copy(shared, 0, at))
+      reader.push(chunk, frame => got.push(Buffer.from(frame)))
     }
     assert.is(got.length, frames.length, `chunks of ${size}`)
     for (const [index, frame] of frames.entries()) {
