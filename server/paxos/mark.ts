@@ -34,10 +34,15 @@ export function recordValue(
   return state.effects.record(record)
 }
 
+/** Of the store that these are a part of; 0 where it is another part that says so. */
+export function rulesAmong(entries: readonly StoreEntry[]): number {
+  const found = entries.find(([key]) => key === RULES_KEY)
+  return found === undefined ? 0 : new ByteReader(found[1]).uint()
+}
+
 /** Whether a part of another store may be taken: not before the mark for its rules is durable. */
 export function mayTake(state: PeerState, entries: readonly StoreEntry[]): boolean {
-  const found = entries.find(([key]) => key === RULES_KEY)
-  const rules = found === undefined ? 0 : new ByteReader(found[1]).uint()
+  const rules = rulesAmong(entries)
   mark(state, rules)
   return isMarked(state, rules)
 }

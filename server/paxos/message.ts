@@ -3,6 +3,7 @@
 // plain data; values are bytes. Each reply repeats what it answers (ballot, slot, …), so a late or
 // doubled one is known as such. § refers to Lamport, Paxos Made Simple.
 
+import type { ByteString } from '../base/bytes.ts'
 import type { Message, Slot } from '../base/contract.ts'
 import {
   BATCH_OPS_MAX,
@@ -52,6 +53,25 @@ export type AcceptedEntry = {
 }
 
 export type DecidedEntry = { readonly slot: Slot; readonly value: Uint8Array }
+
+/** Slot 0 asks for any snapshot; otherwise for the rest, after `cursor`, of the one at `slot`. */
+type SnapshotFetch = {
+  readonly slot: Slot
+  readonly cursor: ByteString
+  readonly takesPacked?: boolean
+}
+
+type SnapshotChunk = {
+  readonly slot: Slot
+  /** The cursor it answers. */
+  readonly after: ByteString
+  readonly entries: readonly StoreEntry[]
+  readonly isLast: boolean
+  /** Of keys and values: damage on the way is not installed. */
+  readonly checksum: number
+  /** In the place of `entries`: chunk.ts. */
+  readonly packed?: Uint8Array
+}
 
 /** Entries without a value are a few dozen bytes: no list can be longer than this. */
 const ENTRIES_MAX = MESSAGE_BYTES_MAX / 16
@@ -147,16 +167,16 @@ export const PAXOS_MESSAGES = {
     first: slot,
     decided: slot,
   }),
-  /** Slot 0 asks for any snapshot; otherwise for the rest, after `cursor`, of the one at `slot`. */
-  snapshotFetch: message({ slot, cursor: storeKey }, ['snapshotChunk']),
-  snapshotChunk: message({
+  snapshotFetch: message<SnapshotFetch>({ slot, cursor: storeKey, takesPacked: optional(flag) }, [
+    'snapshotChunk',
+  ]),
+  snapshotChunk: message<SnapshotChunk>({
     slot,
-    /** The cursor it answers. */
     after: storeKey,
     entries: storeEntries,
     isLast: flag,
-    /** FNV-1a 32 over the chunk's keys and values: damage on the way is not installed. */
     checksum: uint32,
+    packed: optional(bytes),
   }),
 }
 

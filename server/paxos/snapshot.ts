@@ -4,11 +4,12 @@
 // holds the view; otherwise it begins anew with a newer one. The source keeps its log from the view's slot on
 // until the receiver has that too: else a large store under steady writes would be sent again and again.
 
-import { type ByteString, fnv1a, fnv1aBytes } from '../base/bytes.ts'
+import type { ByteString } from '../base/bytes.ts'
 import type { Sender } from '../base/contract.ts'
 import type { StoreEntry, StoreReplacement, StoreSnapshot } from '../base/store.ts'
+import { contentOf, entriesIn } from './chunk.ts'
 import { stepDown } from './leadership.ts'
-import { mayTake } from './mark.ts'
+import { mayTake, rulesAmong } from './mark.ts'
 import { readChange, settleMembers } from './members.ts'
 import type { PaxosMessage, Slot } from './message.ts'
 import type { PeerState } from './state.ts'
@@ -41,6 +42,8 @@ export type SnapshotTarget = {
   slot: Slot
   cursor: ByteString
   replacement: StoreReplacement | null
+  /** Its store has rules that the first release does not know: that one refuses a fetch with a field more. */
+  isSourceLater: boolean
   askedAt: number
   tries: number
   readonly startedAt: number
@@ -67,12 +70,16 @@ export function onSnapshotFetch(
   const { replica } = from
   const known = source.sent.get(replica)
   // Asked again while it was being read, where that took long: reading it once more would take as long.
-  if (known?.last?.after === after) return state.effects.send(replica, known.last)
+  // Not a packed one to who has begun anew, perhaps as another release.
+  const isPacked = message.takesPacked === true
+  if (known?.last?.after === after && (isPacked || known.last.packed === undefined)) {
+    return state.effects.send(replica, known.last)
+  }
   const sent = sentUpTo(source, replica, { after, now: state.now })
   const entries = readEntries(sent, state.settings.snapshotChunkBytes)
   const isLast = sent.next.done === true
-  const checksum = checksumOf(entries)
-  sent.last = { type: 'snapshotChunk', slot, after, entries, isLast, checksum }
+  const content = contentOf(entries, isPacked)
+  sent.last = { type: 'snapshotChunk', slot, after, isLast, ...content }
   state.effects.send(replica, sent.last)
   count(sent, entries)
   if (!isLast) return
@@ -157,6 +164,7 @@ export function beginSnapshot(state: PeerState, source: number): void {
     slot: 0,
     cursor: '',
     replacement: null,
+    isSourceLater: false,
     askedAt: Number.NEGATIVE_INFINITY,
     tries: 0,
     startedAt: state.now,
@@ -179,8 +187,9 @@ export function requestSnapshot(state: PeerState, target: SnapshotTarget): void 
 
 function ask(state: PeerState, target: SnapshotTarget): void {
   target.askedAt = state.now
-  const { slot, cursor } = target
-  state.effects.send(target.source, { type: 'snapshotFetch', slot, cursor })
+  const { slot, cursor, isSourceLater } = target
+  const fetch = { type: 'snapshotFetch', slot, cursor } as const
+  state.effects.send(target.source, isSourceLater ? { ...fetch, takesPacked: true } : fetch)
 }
 
 function abandon(state: PeerState, target: SnapshotTarget): void {
@@ -194,23 +203,25 @@ function abandon(state: PeerState, target: SnapshotTarget): void {
 export function onSnapshotChunk(state: PeerState, from: Sender, chunk: Chunk): boolean {
   const target = state.catchUp.snapshot
   if (target === null || from.replica !== target.source) return false
-  if (checksumOf(chunk.entries) !== chunk.checksum) return false
+  const entries = entriesIn(chunk)
+  if (entries === null) return false
   if (state.log.decided >= chunk.slot) {
     // The log has got there on its own: no step back.
     abandon(state, target)
     return false
   }
-  if (!mayTake(state, chunk.entries)) return false // it is asked for again
+  if (!mayTake(state, entries)) return false // it is asked for again
   if (chunk.slot !== target.slot) {
     if (chunk.after !== '' || chunk.slot < target.slot) return false
     target.replacement?.abort()
     target.slot = chunk.slot
     target.replacement = state.store.beginReplacement()
   } else if (chunk.after !== target.cursor) return false
-  target.replacement?.put(chunk.entries)
-  count(target.received, chunk.entries)
-  target.cursor = chunk.entries.at(-1)?.[0] ?? target.cursor
+  target.replacement?.put(entries)
+  count(target.received, entries)
+  target.cursor = entries.at(-1)?.[0] ?? target.cursor
   target.tries = 0
+  target.isSourceLater ||= rulesAmong(entries) > 0
   if (chunk.isLast) return install(state, target)
   ask(state, target)
   return false
@@ -255,10 +266,4 @@ function loseDecided(state: PeerState): void {
     state.lostWaiters.push(...waiters)
     state.decidedWaiters.delete(slot)
   }
-}
-
-function checksumOf(entries: readonly StoreEntry[]): number {
-  let hash = 0x811c9dc5
-  for (const [key, value] of entries) hash = fnv1aBytes(value, fnv1a(key, hash))
-  return hash
 }

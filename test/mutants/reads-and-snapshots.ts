@@ -106,9 +106,9 @@ export const READ_MUTANTS: readonly Mutant[] = [
   {
     name: 'snapshot-damaged-on-the-way',
     row: 'S11',
-    file: 'server/paxos/snapshot.ts',
-    find: 'if (checksumOf(chunk.entries) !== chunk.checksum) return false',
-    replace: '',
+    file: 'server/paxos/chunk.ts',
+    find: 'sumOfList(entries) === checksum ? entries : null',
+    replace: 'entries',
     by: { file: STORAGE, test: 'S11' },
   },
   {
