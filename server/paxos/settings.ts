@@ -78,7 +78,7 @@ export type Settings = {
   readonly rulesAsk: number
   /** Slots from a change of members to the first in which it holds: part of the log's format. */
   readonly membersWindow: number
-  /** For so long a new life of a member must have been level before it gets the vote. */
+  /** For so long a new member must have been level before it gets a vote, and a former life silent before it loses its. */
   readonly learnerLevel: number
   readonly readPath: 'quorum' | 'lease'
 }

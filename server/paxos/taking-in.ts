@@ -120,6 +120,7 @@ export function isHeir(
   return isLearner && now - silentSince >= settings.learnerLevel
 }
 
+/** Its vote is one that nobody casts, so the group can only gain: it need not prove for long that it keeps up. */
 function successorOf(
   state: PeerState,
   { learners, followers }: Leadership,
@@ -128,7 +129,8 @@ function successorOf(
   const learner = learners.get(replica)
   const silentSince = followers.get(replica)?.heardAt ?? state.now
   const isDue = state.now - silentSince >= state.settings.learnerLevel
-  return learner !== undefined && isDue && isLevel(state, learner)
+  const proof = Math.min(state.settings.learnerLevel, state.settings.electionMax)
+  return learner !== undefined && isDue && isLevel(state, learner, proof)
     ? { replica, incarnation: learner.incarnation }
     : null
 }
@@ -141,16 +143,20 @@ function newcomerOf(
   for (const [replica, learner] of learners) {
     const isWanted = state.wanted?.includes(replica) === true
     const votes = before.some(member => member.replica === replica)
-    if (isWanted && !votes && isLevel(state, learner)) {
+    if (isWanted && !votes && isLevel(state, learner, state.settings.learnerLevel)) {
       return { replica, incarnation: learner.incarnation }
     }
   }
   return null
 }
 
-/** It has been level for a while, and is there. */
-function isLevel({ now, settings }: PeerState, { levelSince, heardAt }: Learner): boolean {
-  return now - levelSince >= settings.learnerLevel && now - heardAt <= settings.electionMax
+/** It has been level for so many µs, and is there. */
+function isLevel(
+  { now, settings }: PeerState,
+  { levelSince, heardAt }: Learner,
+  micros: number,
+): boolean {
+  return now - levelSince >= micros && now - heardAt <= settings.electionMax
 }
 
 /** Whether a quorum of these has answered since the change is due: who was heard a moment before may be dead. */

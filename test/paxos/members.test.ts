@@ -58,6 +58,27 @@ test('a replica that lost its disk gets its vote back, and then another one may 
   assert.equal([...texts], ['abcdefgh'.repeat(6)])
 })
 
+test('the vote of a life that is long silent goes to the next one a second after that has caught up', () => {
+  const group = led({ learnerLevel: 10_000_000 })
+  const lost = (leaderOf(group) + 1) % 3
+  group.pass(11_000, [0, 1, 2].toSpliced(lost, 1))
+  group.restart(lost, true)
+  group.pass(800)
+  assert.is(group.status(lost).role, 'stranger')
+  group.pass(2_000)
+  assert.is(group.status(lost).role, 'follower')
+})
+
+test('it does not go to the next one while the former life may only be slow', () => {
+  const group = led({ learnerLevel: 10_000_000 })
+  const lost = (leaderOf(group) + 1) % 3
+  group.restart(lost, true)
+  group.pass(9_000)
+  assert.is(group.status(lost).role, 'stranger')
+  group.pass(3_000)
+  assert.is(group.status(lost).role, 'follower')
+})
+
 test('it gets no vote before it has all that its former life may have voted for', () => {
   const group = led()
   const leader = leaderOf(group)
