@@ -153,7 +153,7 @@ export const FETCH_TIMEOUT_MS = 500
 export const FETCH_BYTES_MAX = 1024 * 1024
 /** Slots between a change of members and the first in which it holds. Never changes: logs are read by it. */
 export const MEMBERS_WINDOW_SLOTS = 32
-/** A replica that lost its disk has caught up for so long when it gets its vote back. */
+/** A new replica has caught up for so long when it gets a vote; a former life has been silent when it loses its own. */
 export const LEARNER_LEVEL_MS = 10_000
 /** How far a candidate may lag: it must be given all that its voters know in one promise. */
 export const CANDIDATE_LAG_SLOTS_MAX = 256
@@ -203,18 +203,20 @@ export const HANDOFF_CHUNK_BYTES = 256 * 1024
 export const COPY_PART_BYTES = 64 * 1024
 /** … and parts grow as long as each is in the next owner's log within this time: about that of a put, … */
 export const COPY_PART_MICROS = 2_500
-/** … or more where the giver has no clients. The next owner may have some. */
-export const COPY_PART_IDLE_MICROS = 10_000
+/** … or more where neither of the two has clients: the first one that comes waits for so long, once. */
+export const COPY_PART_IDLE_MICROS = 50_000
 /** Copies, and the deleting of what was given away, leave clients their latency: after each step they rest for so many
  * times as long as it took, … */
 export const REST_SHARE = 6
 /** … but not long after one that took long because it waited for a core, or its group had no leader, … */
 export const REST_MS_MAX = 120
-/** … and not at all in a group that no client has asked for so long. */
+/** … and not at all where no client has asked giver or taker for so long. */
 export const IDLE_MS = 1_000
+/** Then each step is so many times as large: a slot costs as much as a hundred keys in it. */
+export const IDLE_STRIDE = 4
 /** What is forecast of a group that has not given a shard yet: as it goes on two cores, beside 1,000 puts a second. */
 export const USUAL_PACES = {
-  idle: { bytesPerSecond: 8_000_000, pauseMicros: 30_000 },
+  idle: { bytesPerSecond: 15_000_000, pauseMicros: 30_000 },
   busy: { bytesPerSecond: 1_300_000, pauseMicros: 30_000 },
 } as const
 /** Parts under way from one group to another: bounds memory on both sides. */

@@ -126,9 +126,15 @@ const KINDS = [
   'forget',
 ] as const
 
+/** About what a large command takes: to grow to it would copy it twice. */
+function roomFor(command: Command): number {
+  if (command.type === 'writes') return sizeOf(command.request)
+  if (command.type !== 'take' && command.type !== 'receive') return 0
+  return command.entries.reduce((sum, [key, value]) => sum + key.length + value.length + 8, 256)
+}
+
 export function encodeCommand(command: Command): Uint8Array {
-  const size = command.type === 'writes' ? sizeOf(command.request) : 0
-  const writer = new ByteWriter(size).u8(KINDS.indexOf(command.type))
+  const writer = new ByteWriter(roomFor(command)).u8(KINDS.indexOf(command.type))
   switch (command.type) {
     case 'write':
       return writeWriteRequest(writer, command.request, command.time).done()

@@ -89,7 +89,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
     this.giver = new Giver(this.state, this.changes)
     this.follow = new Follow(this.state, shardmasters, this, mayBeginEmpty)
     this.moves = new Moves(this.state, this.changes)
-    this.taker = new Taker(this.state, this.arrivals)
+    this.taker = new Taker(this.state, this.arrivals, this.giver.rest)
     this.expiry = new SessionExpiry(this.state)
     this.feeds = new Feeds(this.state, this.recent)
     const { state, sessions, changes, loads, recent, feeds, follow, giver } = this

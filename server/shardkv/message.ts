@@ -62,8 +62,13 @@ export const COPY_END: ByteString = '~'
 export type ReceiveResult =
   /** In the receiver's log up to `cursor`; go on from there. */
   | { readonly type: 'progress'; readonly cursor: ByteString }
-  /** The same of a copy whose shard is still served. */
-  | { readonly type: 'copied'; readonly copy: number; readonly place: CopyPlace }
+  /** The same of a copy whose shard is still served. `hasClients`: they wait behind each part; missing: none do. */
+  | {
+      readonly type: 'copied'
+      readonly copy: number
+      readonly place: CopyPlace
+      readonly hasClients?: boolean
+    }
   /** The receiver's group still goes by rules that know no copies of served shards. */
   | { readonly type: 'freezeFirst' }
   /**
@@ -92,7 +97,7 @@ const total = object<ShardTotal>({
 const place = object<CopyPlace>({ cursor: storeKey, upTo: uint })
 const receiveResult = union<ReceiveResult, 'type'>('type', {
   progress: variant({ cursor: storeKey }),
-  copied: variant({ copy: uint, place }),
+  copied: variant({ copy: uint, place, hasClients: optional(flag) }),
   freezeFirst: variant({}),
   installed: variant({ sum: optional(uint32) }),
   notReady: variant({ config: uint }),

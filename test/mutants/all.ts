@@ -3,6 +3,7 @@
 import { ADDRESS_MUTANTS } from './addresses.ts'
 import { ARCHIVE_MUTANTS } from './archive.ts'
 import { ATOMIC_MUTANTS } from './atomic.ts'
+import { BULK_MUTANTS } from './bulk.ts'
 import { CLIENT_MUTANTS } from './clients.ts'
 import { COPYING_MUTANTS } from './copying.ts'
 import { CUT_MUTANTS } from './cuts.ts'
@@ -42,6 +43,7 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...CUT_MUTANTS,
   ...SHARD_MUTANTS,
   ...COPYING_MUTANTS,
+  ...BULK_MUTANTS,
   ...MOVE_MUTANTS,
   ...LIFE_MUTANTS,
   ...ADDRESS_MUTANTS,

@@ -62,7 +62,8 @@ export class Departures {
     if (micros < departure.nextAt) return departure.nextAt
     if (departure.isKept) this.keep(shard, departure, context)
     else if (departure.after !== null) {
-      departure.after = departure.sum.addFrom(context.store, shard, departure.after)
+      const steps = this.rest.stride(micros)
+      departure.after = departure.sum.addFrom(context.store, shard, departure.after, steps)
       departure.nextAt = micros + (this.rest.isIdle(micros) ? IDLE_PAUSE_MICROS : SUM_PAUSE_MICROS)
     } else {
       departure.askedAt ??= micros

@@ -218,8 +218,8 @@ export class Giver {
     const { config, place: at } = transfer
     const { copy, phase } = this.state.shard(shard)
     const from = { store: context.store, changes: this.changes }
-    const size = Math.min(transfer.partBytes, this.state.settings.handoffChunkBytes)
-    const part = readCopyPart({ shard, copy, at }, from, size)
+    const most = this.state.settings.handoffChunkBytes * this.rest.stride(context.now.micros)
+    const part = readCopyPart({ shard, copy, at }, from, Math.min(transfer.partBytes, most))
     const { next, entries, deleted, bytes } = part
     transfer.isBehind = part.isBehind
     if (at.cursor === COPY_END) transfer.partsAtEnd += 1
@@ -282,6 +282,7 @@ export class Giver {
         if (transfer.isEcho(result.cursor)) return
         return this.goOnAt(transfer, { cursor: result.cursor, upTo: 0 }, micros)
       case 'copied': {
+        if (result.hasClients === true) this.rest.onTakerAsked(micros)
         const isSameCopy = result.copy === this.state.shard(shard).copy
         const place = isSameCopy ? result.place : START
         // Doubled, or the answer to a part that was doubled.

@@ -1,17 +1,33 @@
 // How long work that nobody waits for leaves the processors to clients: not at all where there are none.
 
-import { IDLE_MS, REST_MS_MAX, REST_SHARE } from '../../base/limits.ts'
+import { IDLE_MS, IDLE_STRIDE, REST_MS_MAX, REST_SHARE } from '../../base/limits.ts'
 
 export class Rest {
   /** When a client asked the group for something last, µs. */
   private askedAt = Number.NEGATIVE_INFINITY
+  /** When a taker said last that it has clients. Not passed on: two that give to each other would never be idle. */
+  private toldAt = Number.NEGATIVE_INFINITY
 
   onRequest(micros: number): void {
     this.askedAt = micros
   }
 
+  onTakerAsked(micros: number): void {
+    this.toldAt = micros
+  }
+
+  /** This group itself. */
+  hasClients(micros: number): boolean {
+    return micros - this.askedAt < IDLE_MS * 1_000
+  }
+
   isIdle(micros: number): boolean {
-    return micros - this.askedAt >= IDLE_MS * 1_000
+    return micros - Math.max(this.askedAt, this.toldAt) >= IDLE_MS * 1_000
+  }
+
+  /** How many of the steps that clients bear may be taken at once. */
+  stride(micros: number): number {
+    return this.isIdle(micros) ? IDLE_STRIDE : 1
   }
 
   /** When the next step is due, after one that has ended at `micros`. */

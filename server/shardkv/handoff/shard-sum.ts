@@ -22,14 +22,14 @@ export class ShardSum {
     this.value = (this.value - weightOf(key, value)) >>> 0
   }
 
-  /** What follows `after`, up to a step's work; returns where it ended, null at the end of the shard. */
-  addFrom(store: StoreReader, shard: number, after: ByteString): ByteString | null {
+  /** What follows `after`, up to the work of so many steps; returns where it ended, null at the end of the shard. */
+  addFrom(store: StoreReader, shard: number, after: ByteString, steps = 1): ByteString | null {
     let bytes = 0
     for (const [place, value] of store.range(shardRangeAfter(shard, after))) {
       const key = relativeKey(place)
       this.add(key, value)
       bytes += key.length + value.length
-      if (bytes >= STEP_BYTES) return key
+      if (bytes >= steps * STEP_BYTES) return key
     }
     return null
   }

@@ -9,8 +9,8 @@ import type { Rest } from './rest.ts'
 type Context = MachineContext<ShardkvReply>
 
 export class Sweeps {
-  /** The shard whose step is in the log's queue, and since when, µs. */
-  private proposed: { readonly shard: number; readonly at: number } | null = null
+  /** The shard whose steps are in the log's queue, since when, µs, and how many. */
+  private proposed: { readonly shard: number; readonly at: number; steps: number } | null = null
   private nextAt = 0
   private readonly rest: Rest
 
@@ -27,13 +27,18 @@ export class Sweeps {
   tick(shard: number, { now: { micros }, propose }: Context): number | null {
     if (this.proposed !== null) return null
     if (micros < this.nextAt) return this.nextAt
-    const isTaken = propose(encodeCommand({ type: 'sweep', shard }), null) === 'taken'
-    if (isTaken) this.proposed = { shard, at: micros }
+    // One behind the last key does nothing.
+    const step = encodeCommand({ type: 'sweep', shard })
+    let steps = 0
+    while (steps < this.rest.stride(micros) && propose(step, null) === 'taken') steps += 1
+    if (steps > 0) this.proposed = { shard, at: micros, steps }
     return null
   }
 
   onApplied(shard: number, { now: { micros } }: Context): void {
     if (this.proposed?.shard !== shard) return
+    this.proposed.steps -= 1
+    if (this.proposed.steps > 0) return
     this.nextAt = this.rest.endsAt(micros, micros - this.proposed.at)
     this.proposed = null
   }

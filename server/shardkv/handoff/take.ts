@@ -7,7 +7,7 @@ import { assert } from '../../base/assert.ts'
 import type { ByteString } from '../../base/bytes.ts'
 import type { Address, Sender } from '../../base/contract.ts'
 import type { Applied, MachineContext } from '../../base/machine.ts'
-import { asBytes, type StoreTransaction, type StoreValue } from '../../base/store.ts'
+import { asBytes, type StoreTransaction } from '../../base/store.ts'
 import { type Command, encodeCommand, type LoggedTotal, type TakeCommand } from '../command.ts'
 import { decodeVersioned, isData, isSession, isUnderWay, shardPrefix } from '../keyspace.ts'
 import {
@@ -22,6 +22,7 @@ import type { ShardState } from '../shard.ts'
 import { countChange, isAsMuch } from '../shard-counts.ts'
 import type { GroupState } from '../state.ts'
 import type { Arrivals } from './arrivals.ts'
+import type { Rest } from './rest.ts'
 import type { ShardSum } from './shard-sum.ts'
 
 type Context = MachineContext<ShardkvReply>
@@ -42,12 +43,14 @@ type Asking = { readonly from: Address; readonly config: number; readonly isCopy
 export class Taker {
   private readonly state: GroupState
   private readonly arrivals: Arrivals
+  private readonly rest: Rest
   /** Who waits for the part of this shard that is in the log's queue. */
   private readonly asking = new Map<number, Asking>()
   private readonly applied = new Set<number>()
 
-  constructor(state: GroupState, arrivals: Arrivals) {
+  constructor(state: GroupState, arrivals: Arrivals, rest: Rest) {
     this.state = state
+    this.rest = rest
     this.arrivals = arrivals
   }
 
@@ -87,7 +90,7 @@ export class Taker {
     if (copy > state.copy && state.cursor !== '') {
       return this.log(from, part, { type: 'clear', config, shard, copy }, context)
     }
-    if (!isAt(state, part.at)) return answer(from, part, resultOf(state), context)
+    if (!isAt(state, part.at)) return answer(from, part, this.resultOf(state, context), context)
     const total = this.timed(part.total, context)
     this.log(from, part, { ...part, type: 'take', total }, context)
   }
@@ -183,12 +186,13 @@ export class Taker {
     const before = transaction.find(at)
     if (before !== undefined) sum?.remove(key, asBytes(before))
     if (value !== null) sum?.add(key, value)
+    // As a put's value does, it stays in the log's bytes until a round takes it.
+    const data = value !== null && isData(key) ? decodeVersioned(value) : null
     if (value === null) transaction.delete(at)
-    else transaction.put(at, value)
+    else transaction.put(at, data ?? value)
     if (isData(key)) {
-      const size = (stored: StoreValue) => decodeVersioned(stored).size
-      const sizeBefore = before === undefined ? null : size(before)
-      countChange(counts, key.slice(1), sizeBefore, value === null ? null : size(value))
+      const sizeBefore = before === undefined ? null : decodeVersioned(before).size
+      countChange(counts, key.slice(1), sizeBefore, data?.size ?? null)
     } else if (isUnderWay(key)) {
       counts.underWay += (value === null ? 0 : 1) - (before === undefined ? 0 : 1)
     } else if (isSession(key)) {
@@ -262,12 +266,21 @@ export class Taker {
       const state = this.state.shard(shard)
       const { from, config, isCopy } = asking
       const progress = isCopy
-        ? resultOf(state)
+        ? this.resultOf(state, context)
         : ({ type: 'progress', cursor: state.cursor } as const)
       const result = state.installed >= config ? this.arrivals.resultOf(shard, config) : progress
       answer(from, { config, shard }, result, context)
     }
     this.applied.clear()
+  }
+
+  private resultOf(
+    { copy, cursor, upTo, phase, config }: ShardState,
+    { now }: Context,
+  ): ReceiveResult {
+    if (phase === 'clearing') return { type: 'notReady', config }
+    const copied = { type: 'copied', copy, place: { cursor, upTo } } as const
+    return this.rest.hasClients(now.micros) ? { ...copied, hasClients: true } : copied
   }
 }
 
@@ -278,11 +291,6 @@ function isCopied({ copy, cursor }: ShardState): boolean {
 
 function isAt({ cursor, upTo }: CopyPlace, at: CopyPlace): boolean {
   return cursor === at.cursor && upTo === at.upTo
-}
-
-function resultOf({ copy, cursor, upTo, phase, config }: ShardState): ReceiveResult {
-  if (phase === 'clearing') return { type: 'notReady', config }
-  return { type: 'copied', copy, place: { cursor, upTo } }
 }
 
 function answer(

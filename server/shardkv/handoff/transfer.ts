@@ -9,6 +9,7 @@ import {
   HANDOFF_RETRY_MS,
   HANDOFF_TIMEOUT_MIN_MS,
   HANDOFF_TIMEOUT_MS,
+  IDLE_STRIDE,
 } from '../../base/limits.ts'
 import type { CopyPlace, Pace, ReceiveResult } from '../message.ts'
 
@@ -115,7 +116,8 @@ export class Transfer {
   resize(tookMicros: number, isIdle: boolean): void {
     const isQuick = tookMicros < (isIdle ? COPY_PART_IDLE_MICROS : COPY_PART_MICROS)
     const wanted = isQuick ? this.partBytes * 2 : this.partBytes / 2
-    this.partBytes = Math.min(Math.max(wanted, COPY_PART_BYTES), HANDOFF_CHUNK_BYTES)
+    const most = HANDOFF_CHUNK_BYTES * (isIdle ? IDLE_STRIDE : 1)
+    this.partBytes = Math.min(Math.max(wanted, COPY_PART_BYTES), most)
   }
 
   /** The shard is about to be frozen: its clients wait for what is missing, so that does not rest. */

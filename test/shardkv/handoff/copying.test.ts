@@ -222,8 +222,10 @@ test('parts grow while they are taken at once, and shrink where they wait', () =
     })
   assert.equal(sizesAfter(false, 1, 1, 1), [128, 256, 256])
   assert.equal(sizesAfter(false, 5, 5, 5), [128, 64, 64], 'clients wait behind them')
-  assert.equal(sizesAfter(true, 5, 5, 5), [128, 256, 256])
-  assert.equal(sizesAfter(true, 50, 50, 50), [128, 64, 64])
+  assert.equal(sizesAfter(true, 5, 5, 5, 5, 5), [128, 256, 512, 1024, 1024])
+  assert.equal(sizesAfter(true, 50, 50), [512, 256])
+  assert.equal(sizesAfter(true, 5, 5), [512, 1024])
+  assert.equal(sizesAfter(false, 1), [256], 'a client has come')
 })
 
 test('a small shard goes over as a whole', () => {

@@ -1,0 +1,87 @@
+// Planted bugs of what carries many keys at once: ranges of the store, frames, chunks of snapshots, and the steps of moves.
+
+import type { Mutant } from './mutant.ts'
+
+const CHUNK = 'server/paxos/chunk.ts'
+const SNAPSHOT = 'server/paxos/snapshot.ts'
+const HANDOFF = 'server/shardkv/handoff'
+const LMDB = 'server/storage/lmdb'
+
+const chunks = (test: string) => ({ file: 'test/paxos/snapshot-chunks.test.ts', test })
+const rests = (test: string) => ({ file: 'test/shardkv/handoff/rest.test.ts', test })
+const scans = (test: string) => ({ file: 'test/storage/lmdb/tree-scan.test.ts', test })
+
+export const BULK_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'packed-chunk-damaged-on-the-way',
+    row: 'S11',
+    file: CHUNK,
+    find: 'if (sumOfWords(packed) !== checksum) return null',
+    replace: '',
+    by: chunks('with one changed bit'),
+  },
+  {
+    name: 'two-damages-cancel-out',
+    row: 'S11',
+    file: CHUNK,
+    find: '(mixed << 13) | (mixed >>> 19)',
+    replace: 'mixed',
+    by: chunks('with one changed bit'),
+  },
+  {
+    name: 'first-release-asked-for-packed-chunks',
+    row: 'S11',
+    file: SNAPSHOT,
+    find: 'rulesAmong(entries) > 0',
+    replace: 'true',
+    by: chunks('may be the first release'),
+  },
+  {
+    name: 'packed-chunk-repeated-to-an-older-release',
+    row: 'S11',
+    file: SNAPSHOT,
+    find: ' && (isPacked || known.last.packed === undefined)',
+    replace: '',
+    by: chunks('knows only lists'),
+  },
+  {
+    name: 'vote-taken-from-a-slow-member',
+    row: 'C4',
+    file: 'server/paxos/taking-in.ts',
+    find: 'const isDue = state.now - silentSince >= state.settings.learnerLevel',
+    replace: 'const isDue = true',
+    by: { file: 'test/paxos/members.test.ts', test: 'may only be slow' },
+  },
+  {
+    name: 'copy-does-not-rest-for-its-taker',
+    row: 'H6',
+    file: `${HANDOFF}/give.ts`,
+    find: 'if (result.hasClients === true) this.rest.onTakerAsked(micros)',
+    replace: '',
+    by: rests('for the clients of its taker'),
+  },
+  {
+    name: 'large-steps-beside-clients',
+    row: 'H6',
+    file: `${HANDOFF}/rest.ts`,
+    find: 'this.isIdle(micros) ? IDLE_STRIDE : 1',
+    replace: 'IDLE_STRIDE',
+    by: rests('deleted in larger steps'),
+  },
+  {
+    name: 'range-ends-with-a-page-of-large-values',
+    row: 'S9',
+    file: `${LMDB}/tree-scan.ts`,
+    find: ' && bytes < PAGE_BYTES',
+    replace: '',
+    by: scans('is read once'),
+  },
+  {
+    name: 'values-of-deleted-keys-are-read',
+    row: 'S9',
+    file: `${LMDB}/base.ts`,
+    find: ' && (change.done === true || change.value[1] !== null))',
+    replace: ')',
+    by: scans('that a run deletes'),
+  },
+]
