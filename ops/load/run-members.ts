@@ -94,11 +94,12 @@ async function measure(cluster: ChaosCluster, folder: string): Promise<void> {
   await masters.join(GROUPS, cluster.urls(GROUPS))
   const endMoves = keepMoving(masters)
   await load.during(QUIET_MS, 'group 2 joins')
-  rows.push(await load.during(QUIET_MS, 'shards move'))
+  rows.push(await load.during(2 * QUIET_MS, 'shards move'))
   for (const gid of [0, 1, GROUPS]) {
     for (const member of cluster.group(gid)) await replace(cluster, member)
-    rows.push(load.row(gid === 0 ? 'and shardmasters replaced' : `… group ${gid}, too`))
   }
+  rows.push(load.row('and every machine is replaced'))
+  rows.push(await load.during(2 * QUIET_MS, 'shards move, afterwards'))
   await endMoves()
   load.stop()
   console.log(columns([putsHead, ...rows]))
