@@ -25,7 +25,7 @@ export const MEMBER_FAULTS: readonly Fault[] = [
 ]
 
 const VOTES = ['leader', 'follower', 'candidate']
-/** It learns, and gets its vote 10 s after it has caught up. */
+/** It learns, and gets its vote once it has caught up and its former life has been silent for 10 s. */
 const CHANGED_MS_MAX = 60_000
 const CALL_MS = 5_000
 const MORE = 2
