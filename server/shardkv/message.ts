@@ -37,6 +37,8 @@ export type Pace = {
   readonly bytesPerSecond: number
   /** For how long nobody served the shard, µs. */
   readonly pauseMicros: number
+  /** These were moves that rested for clients, and the group has some now. */
+  readonly hasClients?: boolean
 }
 
 export type ShardTotal = {
@@ -86,7 +88,7 @@ const LIFE_LENGTH_MAX = 100
 const DELETED_MAX = 100_000
 
 const size = object<ShardSize>({ shard: uint, keys: uint, bytes: uint, load: optional(uint) })
-const pace = object<Pace>({ bytesPerSecond: uint, pauseMicros: uint })
+const pace = object<Pace>({ bytesPerSecond: uint, pauseMicros: uint, hasClients: optional(flag) })
 const total = object<ShardTotal>({
   keys: uint,
   bytes: uint,

@@ -69,6 +69,14 @@ export const BULK_MUTANTS: readonly Mutant[] = [
     by: rests('deleted in larger steps'),
   },
   {
+    name: 'forecast-ignores-the-clients-of-the-taker',
+    row: 'H6',
+    file: 'server/shardmaster/forecast.ts',
+    find: 'sizes.paceOf(to))',
+    replace: 'null)',
+    by: { file: 'test/shardmaster/forecast.test.ts', test: 'of its taker' },
+  },
+  {
     name: 'range-ends-with-a-page-of-large-values',
     row: 'S9',
     file: `${LMDB}/tree-scan.ts`,

@@ -18,7 +18,8 @@ export class Paces {
   /** Of a shard that would begin to move now. */
   at(micros: number): Pace {
     const mood = this.moodAt(micros)
-    return this.means.get(mood) ?? USUAL_PACES[mood]
+    const pace = this.means.get(mood) ?? USUAL_PACES[mood]
+    return mood === 'idle' ? pace : { ...pace, hasClients: true }
   }
 
   /** A shard has arrived. It counts for a third; null: for nothing. */

@@ -15,11 +15,11 @@ test('moves beside clients and moves without are forecast each by their own kind
   assert.equal(paces.at(0), USUAL_PACES.idle)
   paces.note(0, { bytesPerSecond: 90_000_000, pauseMicros: 3_000 })
   rest.onRequest(SECOND)
-  assert.equal(paces.at(SECOND), USUAL_PACES.busy)
+  assert.equal(paces.at(SECOND), { ...USUAL_PACES.busy, hasClients: true })
   paces.note(SECOND, { bytesPerSecond: 3_000, pauseMicros: 9_000 })
   paces.note(SECOND, null)
   paces.note(SECOND, { bytesPerSecond: 6_000, pauseMicros: 6_000 })
-  assert.equal(paces.at(SECOND), { bytesPerSecond: 4_000, pauseMicros: 8_000 })
+  assert.equal(paces.at(SECOND), { bytesPerSecond: 4_000, pauseMicros: 8_000, hasClients: true })
   assert.equal(paces.at(5 * SECOND), { bytesPerSecond: 90_000_000, pauseMicros: 3_000 })
 })
 
