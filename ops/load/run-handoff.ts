@@ -11,6 +11,7 @@ import { columns } from '../cluster-view.ts'
 import { memoryOf } from './memory.ts'
 import { GIVE_UP_MS, onCluster } from './on-cluster.ts'
 import { OpenPuts, putsHead, putsOptions } from './open-puts.ts'
+import { diskPace, idleFromNow } from './room.ts'
 import { areSettled } from './settled.ts'
 
 const WARM_UP_MS = 10_000
@@ -20,7 +21,10 @@ const SETTLE_MS = 3_600_000
 /** Each look costs all nodes a connection and their status. */
 const LOOK_MS = 1_000
 const HOT_SHARD = 0
-const HEAD = [...putsHead, 'largest node, MB', 'one grows, MB', 'MB/s', 'forecast s', 'pause ms']
+/** More than a disk's cache takes at once. */
+const DISK_MB = 2_000
+const MACHINE_HEAD = ['cores idle, %', 'largest node, MB', 'one grows, MB']
+const HEAD = [...putsHead, ...MACHINE_HEAD, 'MB/s', 'forecast s', 'pause ms']
 
 const options = putsOptions('npm run handoff')
 
@@ -31,13 +35,14 @@ type Bench = {
   readonly load: OpenPuts
 }
 
-/** Until it is over: what clients feel, the most that a node holds, and the most by which one has grown. */
+/** Until it is over: what clients feel, what the cores have left, the most that a node holds, and the most by which one has grown. */
 async function rowUntil(
   { cluster, load }: Bench,
   name: string,
   isOver: () => Promise<boolean>,
 ): Promise<Row> {
   const before = cluster.members.map(({ pid }) => ({ pid, megabytes: memoryOf(pid) }))
+  const idle = idleFromNow()
   let largest = 0
   let grown = 0
   const look = (): Promise<boolean> => {
@@ -49,7 +54,7 @@ async function rowUntil(
     return isOver()
   }
   if (!(await eventually(look, SETTLE_MS, LOOK_MS))) throw new Error('the shards do not arrive')
-  return [...load.row(name), largest.toFixed(0), grown.toFixed(0)]
+  return [...load.row(name), (100 * idle()).toFixed(0), largest.toFixed(0), grown.toFixed(0)]
 }
 
 function quietRow(bench: Bench, name: string): Promise<Row> {
@@ -89,7 +94,7 @@ async function hotRows(bench: Bench): Promise<readonly Row[]> {
   return rows
 }
 
-await onCluster(async cluster => {
+await onCluster(async (cluster, folder) => {
   const load = await OpenPuts.begin(cluster.clerk(GIVE_UP_MS), options)
   console.log(`${options.keys / 1_000} MB, ${load.rate} puts a second`)
   const bench = { cluster, masters: cluster.shardmasters(GIVE_UP_MS), load }
@@ -108,4 +113,5 @@ await onCluster(async cluster => {
   load.stop()
   console.log(columns([HEAD, ...rows]))
   for (const [reason, count] of load.reasons) console.log(`${count} failed: ${reason}`)
+  console.log(`the disk writes ${(await diskPace(folder, DISK_MB)).toFixed(0)} MB/s`)
 })
