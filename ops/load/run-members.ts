@@ -1,5 +1,5 @@
-// npm run members -- [--megabytes 200] [--rate 1000] [--one]: what clients feel while machines are replaced. First one
-// replica of a group that holds all data, then every machine of the cluster, one after the other, while shards
+// npm run members -- [--megabytes 200] [--rate 1000] [--one]: what clients feel while machines are replaced. First a
+// follower in a group that holds all data, then every machine of the cluster, one after the other, while shards
 // move; puts of random keys go on all the time.
 
 import { join } from 'node:path'
@@ -42,6 +42,14 @@ async function replace(cluster: ChaosCluster, gone: Member): Promise<number> {
   return (performance.now() - startedAt) / 1_000
 }
 
+async function followerIn(cluster: ChaosCluster): Promise<Member> {
+  const group = cluster.group(1)
+  const views = await cluster.views(group)
+  const follower = group.find((_, index) => views[index]?.status?.role === 'follower')
+  if (follower === undefined) throw new Error('no replica follows')
+  return follower
+}
+
 /** Seconds that a plain copy of its data takes, until it is on the disk. */
 async function copyingSeconds({ fields }: Member, folder: string): Promise<number> {
   const startedAt = performance.now()
@@ -77,10 +85,9 @@ async function measure(cluster: ChaosCluster, folder: string): Promise<void> {
   console.log(`${options.keys / 1_000} MB, ${load.rate} puts a second`)
   await load.during(QUIET_MS / 2, 'warm up')
   const rows = [await load.during(QUIET_MS, 'one group')]
-  const [first] = cluster.group(1)
-  if (first === undefined) throw new Error('no replica')
+  const first = await followerIn(cluster)
   const voted = await replace(cluster, first)
-  rows.push(load.row('one replica replaced'))
+  rows.push(load.row('a follower is replaced'))
   rows.push(await load.during(QUIET_MS, 'afterwards'))
   // Last: it keeps the disk from all others for longer than it lasts.
   const copied = await copyingSeconds(first, folder)
