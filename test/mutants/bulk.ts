@@ -69,6 +69,14 @@ export const BULK_MUTANTS: readonly Mutant[] = [
     by: rests('deleted in larger steps'),
   },
   {
+    name: 'large-sums-beside-clients',
+    row: 'H6',
+    file: `${HANDOFF}/departures.ts`,
+    find: 'const steps = this.rest.stride(micros)',
+    replace: 'const steps = 4',
+    by: rests('summed up in small steps'),
+  },
+  {
     name: 'forecast-ignores-the-clients-of-the-taker',
     row: 'H6',
     file: 'server/shardmaster/forecast.ts',

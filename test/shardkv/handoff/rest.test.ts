@@ -80,6 +80,17 @@ test('what was given away is deleted in larger steps only where there are no cli
   assert.equal([mostAtOnce(1), mostAtOnce(0)], [1, IDLE_STRIDE])
 })
 
+test('beside clients, what was given away is summed up in small steps', () => {
+  const world = toMove(300, VALUE_BYTES)
+  let ms = 0
+  for (let all = 0; !world.events.some(({ event }) => event.type === 'shardCompared'); all++) {
+    assert.ok(all < 5_000, 'it is compared')
+    turn(world, 1)
+    if (world.phases(1)[0] === 'releasing') ms += 1
+  }
+  assert.ok(ms > 800, `6 MB in ${ms} ms`)
+})
+
 test('that a taker has clients is not passed on, and forgotten when it stops saying so', () => {
   const rest = new Rest()
   rest.onTakerAsked(0)
