@@ -8,10 +8,10 @@ import type { Change, Plan } from '../../server/shardmaster/operation.ts'
 import type { ChaosCluster } from '../chaos/cluster.ts'
 import { eventually } from '../chaos/command.ts'
 import { columns } from '../cluster-view.ts'
+import { diskPace, idleFromNow } from './headroom.ts'
 import { memoryOf } from './memory.ts'
 import { GIVE_UP_MS, onCluster } from './on-cluster.ts'
 import { OpenPuts, putsHead, putsOptions } from './open-puts.ts'
-import { diskPace, idleFromNow } from './room.ts'
 import { areSettled } from './settled.ts'
 
 const WARM_UP_MS = 10_000

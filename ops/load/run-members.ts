@@ -85,12 +85,12 @@ async function measure(cluster: ChaosCluster, folder: string): Promise<void> {
   console.log(`${options.keys / 1_000} MB, ${load.rate} puts a second`)
   await load.during(QUIET_MS / 2, 'warm up')
   const rows = [await load.during(QUIET_MS, 'one group')]
-  const first = await followerIn(cluster)
-  const voted = await replace(cluster, first)
+  const follower = await followerIn(cluster)
+  const voted = await replace(cluster, follower)
   rows.push(load.row('a follower is replaced'))
   rows.push(await load.during(QUIET_MS, 'afterwards'))
   // Last: it keeps the disk from all others for longer than it lasts.
-  const copied = await copyingSeconds(first, folder)
+  const copied = await copyingSeconds(follower, folder)
   rows.push(load.row('beside cp of its data'))
   console.log(columns([putsHead, ...rows.splice(0)]))
   console.log(

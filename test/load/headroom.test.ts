@@ -5,9 +5,9 @@ import os from 'node:os'
 import path from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { diskPace, idleFromNow } from '../../ops/load/room.ts'
+import { diskPace, idleFromNow } from '../../ops/load/headroom.ts'
 
-const test = suite('room on the machine')
+const test = suite('headroom of the machine')
 
 test('a core that this process keeps busy is not idle', () => {
   const idle = idleFromNow()
