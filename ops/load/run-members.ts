@@ -3,6 +3,7 @@
 // move; puts of random keys go on all the time.
 
 import { join } from 'node:path'
+import { assert } from '../../server/base/assert.ts'
 import { ShardglassError, type ShardmasterClient } from '../../server/client/clerk.ts'
 import type { ChaosCluster } from '../chaos/cluster.ts'
 import { command, eventually, pause } from '../chaos/command.ts'
@@ -42,12 +43,12 @@ async function replace(cluster: ChaosCluster, gone: Member): Promise<number> {
   return (performance.now() - startedAt) / 1_000
 }
 
-async function followerIn(cluster: ChaosCluster): Promise<Member> {
-  const group = cluster.group(1)
+/** The order in which an operator replaces a group: its leader last, so that it changes leaders once. */
+async function followersFirst(cluster: ChaosCluster, gid: number): Promise<readonly Member[]> {
+  const group = cluster.group(gid)
   const views = await cluster.views(group)
-  const follower = group.find((_, index) => views[index]?.status?.role === 'follower')
-  if (follower === undefined) throw new Error('no replica follows')
-  return follower
+  const leaders = group.filter((_, index) => views[index]?.status?.role === 'leader')
+  return [...group.filter(member => !leaders.includes(member)), ...leaders]
 }
 
 /** Seconds that a plain copy of its data takes, until it is on the disk. */
@@ -85,7 +86,8 @@ async function measure(cluster: ChaosCluster, folder: string): Promise<void> {
   console.log(`${options.keys / 1_000} MB, ${load.rate} puts a second`)
   await load.during(QUIET_MS / 2, 'warm up')
   const rows = [await load.during(QUIET_MS, 'one group')]
-  const follower = await followerIn(cluster)
+  const [follower] = await followersFirst(cluster, 1)
+  assert(follower !== undefined, 'a group has replicas')
   const voted = await replace(cluster, follower)
   rows.push(load.row('a follower is replaced'))
   rows.push(await load.during(QUIET_MS, 'afterwards'))
@@ -103,7 +105,7 @@ async function measure(cluster: ChaosCluster, folder: string): Promise<void> {
   await load.during(QUIET_MS, 'group 2 joins')
   rows.push(await load.during(2 * QUIET_MS, 'shards move'))
   for (const gid of [0, 1, GROUPS]) {
-    for (const member of cluster.group(gid)) await replace(cluster, member)
+    for (const member of await followersFirst(cluster, gid)) await replace(cluster, member)
   }
   rows.push(load.row('and every machine is replaced'))
   rows.push(await load.during(2 * QUIET_MS, 'shards move, afterwards'))
