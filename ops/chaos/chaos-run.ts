@@ -15,7 +15,7 @@ import { Editors } from './editors.ts'
 import type { Fault } from './faults.ts'
 import type { Room } from './isolation.ts'
 import { countMoves, moveShards } from './moves.ts'
-import type { RunResult } from './results.ts'
+import { isGood, type RunResult } from './results.ts'
 import { compareReplicas, judgeHistory, readBack, settle } from './verdict.ts'
 import { Workload } from './workload.ts'
 
@@ -43,12 +43,20 @@ export async function chaosRun(options: RunOptions): Promise<RunResult> {
   let cluster: ChaosCluster | null = null
   try {
     cluster = await ChaosCluster.start({ room, layout, sizes, joining: [1] })
-    return await runOn(cluster, options)
+    const result = await runOn(cluster, options)
+    return isGood(result) ? result : withLogs(result, cluster)
   } catch (error) {
     return { ...emptyResult(options), verdict: 'broken', detail: String(error) }
   } finally {
     await cluster?.stop()
   }
+}
+
+/** A seed does not repeat the timing of real processes: what they said is all that is left of a bad run. */
+function withLogs(result: RunResult, { members }: ChaosCluster): RunResult {
+  const file = join(tmpdir(), `chaos-logs-${result.fault}-${result.seed}.txt`)
+  writeFileSync(file, members.map(({ name, output }) => `== ${name}\n${output}`).join('\n'))
+  return { ...result, detail: `${result.detail}; ${file}` }
 }
 
 async function runOn(cluster: ChaosCluster, options: RunOptions): Promise<RunResult> {

@@ -124,8 +124,8 @@ export class ChaosCluster {
   async grow(gid: number): Promise<Member> {
     const [sibling] = this.group(gid)
     if (sibling === undefined) throw new Error(`no group ${gid}`)
+    const name = `${nameOf(gid, 0)}-more${this.newcomers + 1}`
     const place = await this.placeBeside(sibling)
-    const name = `${nameOf(gid, 0)}-more${this.newcomers}`
     const member = new Member(newcomerBeside(sibling.fields, name, place), this.noteEnding)
     this.members.push(member)
     return member
