@@ -7,6 +7,8 @@ import type { Member } from './member.ts'
 
 /** A process whose sync failed is gone by then. */
 const STOP_MS_MAX = 5_000
+/** Twenty of the slowest syncs. */
+const ELECTED_MS_MAX = 30_000
 
 const ON_DISKS = { needs: ['room', 'ext4'], layout: { disks: true } } as const
 
@@ -42,6 +44,12 @@ export const DISK_FAULTS: readonly Fault[] = [
     },
   },
   {
+    name: 'slow-disks',
+    summary: 'all disks of a group take 300 ms to 1.5 s for each sync, and its leader is paused',
+    needs: ['strace'],
+    round: slowDisks,
+  },
+  {
     name: 'sync-error',
     summary: 'a sync fails: the process must stop by itself',
     needs: ['strace'],
@@ -63,6 +71,26 @@ export const DISK_FAULTS: readonly Fault[] = [
     },
   },
 ]
+
+/** The others have to elect a leader, and to decide with it, while their disks stay as slow. */
+async function slowDisks(arena: Arena): Promise<void> {
+  const gid = arena.gid()
+  const leader = await arena.leader(gid)
+  const others = arena.cluster.group(gid).filter(member => member !== leader)
+  const delay = `fdatasync:delay_enter=${arena.random.between(300, 1_500) * 1_000}`
+  const injections = await Promise.all([leader, ...others].map(one => arena.inject(one, delay)))
+  await arena.hold(1_000, 3_000)
+  leader.signal('SIGSTOP')
+  const isServed = await eventually(async () => {
+    const views = await arena.cluster.views(others)
+    return views.some(({ status }) => status?.role === 'leader' && status.isReady)
+  }, ELECTED_MS_MAX)
+  leader.signal('SIGCONT')
+  if (!isServed) throw new ChaosViolation(`group ${gid} has no leader for ${ELECTED_MS_MAX} ms`)
+  await arena.hold(1_000, 3_000)
+  await Promise.all(injections.map(injection => injection.end()))
+  await arena.hold(2_000, 4_000)
+}
 
 async function syncError(arena: Arena): Promise<void> {
   const member = await arena.leader()

@@ -142,8 +142,12 @@ export const ASK_ALL_MS = 100
 /** A candidate asks the silent again, at first after this: several times while a network is whole
  * for 100 ms; then ever more rarely, for messages may be slow and not lost. */
 export const ELECTION_ASK_MS = 25
-/** Own records without a durable write for so long: the leader's disk is sick, it steps down. */
+/** Own records without a durable write for so long: the leader's disk is sick, it steps down. … */
 export const OWN_DISK_TIMEOUT_MS = 1_000
+/** … To that come so many times what the quickest follower took: a write may wait behind another, … */
+export const OWN_DISK_SLOWER = 3
+/** … up to so many timeouts in all. */
+export const OWN_DISK_TIMEOUTS_MAX = 10
 /** A gap in the log is fetched only when it has lasted: accepts may overtake each other. */
 export const FETCH_DELAY_MS = 30
 /** A catch-up request without an answer is repeated, at another replica: soon at first, then … */

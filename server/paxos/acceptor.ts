@@ -56,7 +56,8 @@ function setPromised(state: PeerState, ballot: Ballot): void {
   if (state.leadership !== null && compareBallots(ballot, state.leadership.ballot) > 0) {
     stepDown(state, 'ballot')
   }
-  if (state.candidate !== null && compareBallots(ballot, state.candidate.ballot) > 0) {
+  // Also where it asks about a higher ballot: it would outdo the one that it has just promised to.
+  if (state.candidate !== null && compareBallots(ballot, state.candidate.ballot) !== 0) {
     loseElection(state, 'ballot')
   }
 }

@@ -2,7 +2,12 @@
 // leader), then phase 1 once for all later slots. Every value that a quorum's promises carry is
 // proposed again under the new ballot before anything new: a value of an older ballot is not safe
 // until a quorum accepted it under one ballot. Holes are filled with noops.
+//
+// Phase 1 waits for two disks in a row, which may take longer than any timeout, and each new ballot would give
+// them more to write. So whoever is still writing a promise neither stands nor supports another candidate, and
+// promises count however late they come.
 
+import { assert } from '../base/assert.ts'
 import type { Sender } from '../base/contract.ts'
 import { raisePromise } from './acceptor.ts'
 import { type Ballot, compareBallots } from './ballot.ts'
@@ -14,6 +19,7 @@ import {
   awaitCandidate,
   delayElection,
   isMember,
+  isPromising,
   loseElection,
   noteDecided,
   type PeerState,
@@ -29,8 +35,8 @@ export type Candidate = {
   readonly startedAt: number
   phase: 'preVote' | 'persisting' | 'prepare'
   readonly preVotes: Set<number>
-  /** Number of the record with its own promise. */
-  promiseRecord: number
+  /** Its last attempt that came as far as prepares, and had no quorum in time. */
+  earlier: Candidate | null
   /** By replica, with the life that gave it. */
   readonly promises: Map<number, Promise1b & { readonly incarnation: string }>
   /** When the prepares left (0: not yet), and when which promise came. */
@@ -48,12 +54,14 @@ type Promise1b = Extract<PaxosMessage, { type: 'promise' }>
 /** The leader is missed: asks whether a ballot above all seen so far would be promised. */
 export function startPreVote(state: PeerState): void {
   delayElection(state)
+  if (isPromising(state)) return
   if (state.leader !== null && state.candidate === null) {
     const { leader, leaderHeardAt: heardAt } = state
     state.effects.event({ type: 'suspected', leader, heardAt })
   }
+  const last = state.candidate
   loseElection(state, 'timeout')
-  const candidate = stand(state)
+  const candidate = stand(state, last?.phase === 'prepare' ? last : (last?.earlier ?? null))
   const { ballot } = candidate
   state.effects.broadcast(state.others, { type: 'preVote', ballot, decided: state.log.decided })
   if (quorumOf(state) === 1) startPrepare(state, candidate)
@@ -62,17 +70,17 @@ export function startPreVote(state: PeerState): void {
 /** The members have changed, and their leader is well: nobody needs to be asked whether it is missed. */
 export function standAgain(state: PeerState): void {
   delayElection(state)
-  startPrepare(state, stand(state))
+  startPrepare(state, stand(state, null))
 }
 
-function stand(state: PeerState): Candidate {
+function stand(state: PeerState, earlier: Candidate | null): Candidate {
   const candidate: Candidate = {
     ballot: nextBallot(state),
     from: state.log.decided + 1,
     startedAt: state.now,
     phase: 'preVote',
     preVotes: new Set([state.self.replica]),
-    promiseRecord: 0,
+    earlier,
     promises: new Map(),
     preparedAt: 0,
     timings: [],
@@ -117,7 +125,8 @@ export function onPreVote(state: PeerState, from: Sender, message: PreVote): voi
   const { min } = patience(state)
   const isLeaderless = state.leadership === null && state.now - state.leaderHeardAt >= min
   // Two candidates that outdo each other for ever elect nobody.
-  const isPromised = state.now - state.promisedAt < min && state.promised.replica !== from.replica
+  const isOthers = state.now - state.promisedAt < min && state.promised.replica !== from.replica
+  const isPromised = isOthers || isPromising(state)
   const isFresh =
     message.decided + 1 >= log.first && log.decided - message.decided < settings.candidateLag
   const isHigher = compareBallots(message.ballot, state.promised) > 0
@@ -184,18 +193,18 @@ function outdo(state: PeerState, candidate: Candidate): void {
 function startPrepare(state: PeerState, candidate: Candidate): void {
   if (compareBallots(candidate.ballot, state.promised) <= 0) return abandon(state, 'ballot')
   candidate.phase = 'persisting'
-  awaitCandidate(state)
+  candidate.earlier = null
   const { ballot, startedAt } = candidate
   state.effects.event({ type: 'electionStarted', ballot, startedAt })
   raisePromise(state, ballot)
-  candidate.promiseRecord = state.effects.recordCount
+  awaitCandidate(state)
 }
 
 /** Called when more records are durable. */
 export function onPromiseDurable(state: PeerState): void {
   const { candidate } = state
   if (candidate === null || candidate.phase !== 'persisting') return
-  if (state.durable < candidate.promiseRecord) return
+  if (isPromising(state)) return
   candidate.phase = 'prepare'
   candidate.preparedAt = state.now
   candidate.askedAt = state.now
@@ -214,10 +223,12 @@ export function onPromiseDurable(state: PeerState): void {
 }
 
 export function onPromise(state: PeerState, from: Sender, message: Promise1b): void {
-  const { candidate } = state
+  const candidate = state.candidate?.earlier ?? state.candidate
   if (candidate === null || candidate.phase !== 'prepare') return
   if (compareBallots(message.ballot, candidate.ballot) !== 0) return
   if (message.from !== candidate.from) return
+  assert(compareBallots(candidate.ballot, state.promised) === 0, 'a candidate has promised no more')
+  state.candidate = candidate
   addPromise(state, candidate, from, message)
 }
 

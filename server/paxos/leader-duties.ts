@@ -1,8 +1,9 @@
 // What a leader does as time passes: heartbeats, resending, telling decisions, and stepping down when
 // it gets no quorum of answers (a cut-off leader must not look alive), when no quorum can reach it
-// (requests that are passed on to it would be lost for ever), or when its own disk stands still.
+// (requests that are passed on to it would be lost for ever), or when its own disk is sick.
 
 import type { Sender } from '../base/contract.ts'
+import { OWN_DISK_SLOWER, OWN_DISK_TIMEOUTS_MAX } from '../base/limits.ts'
 import { compareBallots } from './ballot.ts'
 import { callAlong } from './forming.ts'
 import { type Leadership, noteAnswer, stepDown } from './leadership.ts'
@@ -75,15 +76,20 @@ export function tickLeader(state: PeerState, leadership: Leadership): void {
   if (!isQuorumAt(state, leadership, 'calledAt', state.now - settings.leaderUncalled)) {
     return stepDown(state, 'unreachable')
   }
-  const oldestOwn = leadership.ownVotes[0]
-  if (oldestOwn !== undefined && state.now - oldestOwn.at > settings.ownDisk) {
-    return stepDown(state, 'slowDisk')
-  }
+  if (isDiskSick(state, leadership)) return stepDown(state, 'slowDisk')
   proposeInherited(state, leadership)
   if (tickSpread(state, leadership)) sendHeartbeat(state, leadership)
   resend(state, leadership)
   const isBeatDue = state.now >= beatAt(state, leadership)
   if (isBeatDue || isNoticeDue(state, leadership)) sendHeartbeat(state, leadership)
+}
+
+/** Much slower than a follower's, or standing still. Where all are slow, another leader would be no better. */
+function isDiskSick({ now, settings }: PeerState, { ownVotes }: Leadership): boolean {
+  const oldest = ownVotes[0]
+  if (oldest === undefined) return false
+  const allowed = settings.ownDisk + OWN_DISK_SLOWER * (oldest.othersAt - oldest.at)
+  return now - oldest.at > Math.min(allowed, OWN_DISK_TIMEOUTS_MAX * settings.ownDisk)
 }
 
 /** Followers that are used to hear it often miss it soon. */

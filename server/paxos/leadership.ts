@@ -47,6 +47,8 @@ type OwnVote = {
   readonly slot: Slot
   readonly bytes: number
   readonly at: number
+  /** When the first follower had it on its disk; Infinity: none has. */
+  othersAt: number
 }
 
 /** One without a vote, which gets it when it has caught up (taking-in.ts). */

@@ -40,7 +40,9 @@ import {
   Effects,
   isIn,
   isMember,
+  isPromising,
   noteDecided,
+  noteDurable,
   type PeerState,
 } from './state.ts'
 import { onLearnerHeard, onLearnerRefused } from './taking-in.ts'
@@ -121,6 +123,7 @@ function unbegun() {
     wanted: null,
     leaving: [],
     promisedAt: Number.NEGATIVE_INFINITY,
+    promiseRecord: 0,
     missedSince: Number.NEGATIVE_INFINITY,
     leader: null,
     leaderHeardAt: Number.NEGATIVE_INFINITY,
@@ -259,8 +262,7 @@ function onReject(
 
 /** Records up to `upTo` are durable since `at`: what was claimed on them may be said. */
 export function onDurable(state: PeerState, upTo: number, at: number): void {
-  state.durable = Math.max(state.durable, upTo)
-  state.durableAt = at
+  noteDurable(state, upTo, at)
   tellDurable(state)
   onPromiseDurable(state)
   onOwnRecordsDurable(state)
@@ -268,8 +270,8 @@ export function onDurable(state: PeerState, upTo: number, at: number): void {
 
 /** Whether anything follows from more records being durable. */
 export function isDurableAwaited(state: PeerState): boolean {
-  const { claims, candidate, leadership, mark, durable } = state
-  if (claims.length > 0 || candidate?.phase === 'persisting') return true
+  const { claims, leadership, mark, durable } = state
+  if (claims.length > 0 || isPromising(state)) return true
   if (mark.record > durable) return true
   if (leadership === null) return false
   return isOwnVoteAwaited(state, leadership) || isDiskBehind(state.settings, leadership)

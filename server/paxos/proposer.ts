@@ -101,7 +101,13 @@ export function proposeAt(state: PeerState, slot: Slot, proposal: Proposal): voi
     decided: log.decided,
   })
   const bytes = proposal.value.length
-  leadership.ownVotes.push({ record, slot, bytes, at: state.now })
+  leadership.ownVotes.push({
+    record,
+    slot,
+    bytes,
+    at: state.now,
+    othersAt: Number.POSITIVE_INFINITY,
+  })
   leadership.ownBytes += bytes
   spreadAccept(state, leadership, slot, proposal.value)
   leadership.lastBroadcastAt = state.now
@@ -170,6 +176,7 @@ export function onAccepted(state: PeerState, from: Sender, message: Accepted): v
   if (follower === undefined || !isMember(state, from)) return
   noteAnswer(state, follower, message)
   noteAnswerTime(leadership.answerTime, state.now - message.sentAt)
+  noteQuicker(leadership, message.slot, state.now)
   vote(state, leadership, message.slot, {
     replica: from.replica,
     askedAt: message.sentAt,
@@ -177,6 +184,13 @@ export function onAccepted(state: PeerState, from: Sender, message: Accepted): v
     durableMicros: message.durableMicros,
     answeredMicros: message.answeredMicros,
   })
+}
+
+/** A follower has written a slot that the leader's own disk may still lack. Slots are proposed one after the other. */
+function noteQuicker({ ownVotes }: Leadership, slot: Slot, now: number): void {
+  const first = ownVotes[0]
+  const own = first === undefined || slot < first.slot ? undefined : ownVotes[slot - first.slot]
+  if (own !== undefined) own.othersAt = Math.min(own.othersAt, now)
 }
 
 /** A set of members, so that a doubled answer counts once. */

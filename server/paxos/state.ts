@@ -75,6 +75,8 @@ export type PeerState = {
   mark: Mark
   /** Time of the last promise to a candidate, perhaps this replica, that has not won yet, µs. */
   promisedAt: number
+  /** Number of the record that this promise waits for. */
+  promiseRecord: number
   /** At that promise: time when the silent leader had been heard last, µs. */
   missedSince: number
   /** Ballot of the leader that was heard last; null: there is none, or it gave up. */
@@ -204,10 +206,27 @@ export function loseElection(state: PeerState, reason: ElectionLoss): void {
   if (state.role === 'candidate') state.role = 'follower'
 }
 
-/** A candidate, perhaps this replica, has this promise: it gets one election timeout to win. */
+/** A candidate, perhaps this replica, has this promise: it gets one election timeout to win, once that is written. */
 export function awaitCandidate(state: PeerState): void {
   state.promisedAt = state.now
+  state.promiseRecord = state.effects.recordCount
   state.missedSince = state.leaderHeardAt
+  delayElection(state)
+}
+
+/** Its last promise to a candidate is not durable yet. */
+export function isPromising({ durable, promiseRecord }: PeerState): boolean {
+  return durable < promiseRecord
+}
+
+/** Records up to `upTo` are durable since `at`. */
+export function noteDurable(state: PeerState, upTo: number, at: number): void {
+  const wasPromising = isPromising(state)
+  state.durable = Math.max(state.durable, upTo)
+  state.durableAt = at
+  const isAwaited = state.promisedAt !== Number.NEGATIVE_INFINITY
+  if (!isAwaited || !wasPromising || isPromising(state)) return
+  state.promisedAt = state.now
   delayElection(state)
 }
 

@@ -5,7 +5,7 @@ import { shortChaos } from '../support/chaos-program.ts'
 
 const test = suite('chaos, disks')
 
-for (const fault of ['full-disk', 'slow-disk', 'sync-error']) {
+for (const fault of ['full-disk', 'slow-disk', 'slow-disks', 'sync-error']) {
   test(`nothing is lost or told wrong: ${fault}`, () => shortChaos(fault))
 }
 

@@ -25,6 +25,7 @@ import { RELEASE_MUTANTS } from './releases.ts'
 import { RULES_MUTANTS } from './rules.ts'
 import { SHARD_MUTANTS } from './shards.ts'
 import { SHELL_MUTANTS } from './shell-and-storage.ts'
+import { SLOW_DISK_MUTANTS } from './slow-disks.ts'
 import { SOCKET_MUTANTS } from './sockets.ts'
 import { SPREAD_MUTANTS } from './spread.ts'
 import { STORE_MUTANTS } from './store.ts'
@@ -33,6 +34,7 @@ import { WIRE_MUTANTS } from './wire.ts'
 
 export const ALL_MUTANTS: readonly Mutant[] = [
   ...PAXOS_MUTANTS,
+  ...SLOW_DISK_MUTANTS,
   ...SPREAD_MUTANTS,
   ...QUEUE_MUTANTS,
   ...READ_MUTANTS,

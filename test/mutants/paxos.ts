@@ -108,8 +108,8 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
     name: 'prepare-before-durable',
     row: 'P4',
     file: 'server/paxos/election.ts',
-    find: 'if (state.durable < candidate.promiseRecord) return',
-    replace: '',
+    find: "'persisting') return\n  if (isPromising(state)) return",
+    replace: "'persisting') return",
     by: { file: PITFALLS, test: 'P4' },
   },
   {

@@ -1,0 +1,91 @@
+// Planted bugs that only show where disks take longer than an election.
+
+import type { Mutant } from './mutant.ts'
+
+const ELECTION = 'server/paxos/election.ts'
+const DUTIES = 'server/paxos/leader-duties.ts'
+
+const slow = (test: string) => ({ file: 'test/paxos/slow-disks.test.ts', test })
+
+export const SLOW_DISK_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'stands-while-promising',
+    row: 'P10',
+    file: ELECTION,
+    find: 'delayElection(state)\n  if (isPromising(state)) return',
+    replace: 'delayElection(state)',
+    by: slow('nobody stands twice'),
+  },
+  {
+    name: 'supports-while-promising',
+    row: 'P10',
+    file: ELECTION,
+    find: 'isOthers || isPromising(state)',
+    replace: 'isOthers',
+    by: slow('nobody stands twice'),
+  },
+  {
+    name: 'late-promise-ignored',
+    row: 'P10',
+    file: ELECTION,
+    find: 'state.candidate?.earlier ?? state.candidate',
+    replace: 'state.candidate',
+    by: slow('nobody stands twice'),
+  },
+  {
+    name: 'late-promise-forgotten',
+    row: 'P10',
+    file: ELECTION,
+    find: '(last?.earlier ?? null)',
+    replace: 'null',
+    by: slow('nobody stands twice'),
+  },
+  {
+    name: 'outdoes-whom-it-has-promised',
+    row: 'P10',
+    file: 'server/paxos/acceptor.ts',
+    find: 'compareBallots(ballot, state.candidate.ballot) !== 0',
+    replace: 'compareBallots(ballot, state.candidate.ballot) > 0',
+    by: slow('a late promise does not count'),
+  },
+  {
+    name: 'timeout-runs-while-promising',
+    row: 'P10',
+    file: 'server/paxos/state.ts',
+    find: 'if (!isAwaited || !wasPromising || isPromising(state)) return',
+    replace: 'return',
+    by: slow('a whole timeout to win'),
+  },
+  {
+    name: 'written-promise-not-awaited',
+    row: 'P10',
+    file: 'server/paxos/peer.ts',
+    find: 'claims.length > 0 || isPromising(state)',
+    replace: 'claims.length > 0 || state.candidate !== null',
+    by: slow('a candidate that has lost'),
+  },
+  {
+    name: 'leader-gives-way-to-as-slow-ones',
+    row: 'G1',
+    file: DUTIES,
+    find: 'OWN_DISK_SLOWER * (oldest.othersAt - oldest.at)',
+    replace: '0',
+    by: slow('all disks get slow at once'),
+  },
+  {
+    name: 'quicker-follower-not-noticed',
+    row: 'G1',
+    file: 'server/paxos/proposer.ts',
+    find: '  noteQuicker(leadership, message.slot, state.now)',
+    replace: '',
+    by: slow('gives way the sooner'),
+  },
+  {
+    name: 'dead-disk-leads-for-ever',
+    row: 'G1',
+    file: DUTIES,
+    find: 'Math.min(allowed, OWN_DISK_TIMEOUTS_MAX * settings.ownDisk)',
+    replace: 'allowed',
+    by: slow('gives way the sooner'),
+  },
+]
