@@ -140,7 +140,7 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
     name: 'own-disk-told-to-nobody',
     row: 'P1',
     file: 'server/paxos/peer.ts',
-    find: "if (claims.length > 0 || isPromising(state)) return true",
+    find: 'if (claims.length > 0 || isPromising(state)) return true',
     replace: '',
     by: { file: 'test/paxos/own-disk.test.ts', test: 'a follower owes its leader an answer' },
   },
