@@ -18,6 +18,8 @@ export class Healing {
   private readonly random: Random
   /** Nodes that all others reach. */
   private reachable: readonly AnyNode[] = []
+  /** Those left down: a start that a fault has put off may still come. */
+  private readonly down: AnyNode[] = []
   /** Those left with a slow disk, where members change. */
   private readonly slow = new Set<AnyNode>()
 
@@ -46,6 +48,7 @@ export class Healing {
       cluster.world.trace?.(`${cluster.world.now} ${node.name} ails: ${ailment}`)
       this.ail(node, ailment)
       if (ailment === 'slow' && cluster.options.spares) this.slow.add(node)
+      if (ailment === 'down') this.down.push(node)
       this.hasDeaf ||= ailment === 'deaf'
       if (ailment === 'none' || ailment === 'slow') reachable.push(node)
     }
@@ -86,7 +89,7 @@ export class Healing {
 
   /** A leader of the group that clients and followers can reach. */
   leader(gid: number): AnyNode | null {
-    for (const node of this.reachable) {
+    for (const node of [...this.reachable, ...this.down]) {
       if (node.address.gid !== gid) continue
       const status = node.status()
       if (status?.role === 'leader' && status.isReady) return node
