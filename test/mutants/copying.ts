@@ -9,6 +9,7 @@ const MOVES = 'server/shardkv/handoff/moves.ts'
 const RECEIVE = 'server/shardkv/handoff/take.ts'
 
 const directly = (test: string) => ({ file: 'test/shardkv/handoff/copying.test.ts', test })
+const deposed = (test: string) => ({ file: 'test/shardkv/handoff/deposed-giver.test.ts', test })
 const byChance = {
   file: 'test/pitfalls/handoff-chance.test.ts',
   test: 'whatever happens to moves, each write',
@@ -247,5 +248,21 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
     find: ' && this.misses === 0',
     replace: '',
     by: { file: 'test/shardkv/handoff/cleared-taker.test.ts', test: 'that of the copy' },
+  },
+  {
+    name: 'copy-taken-from-a-deposed-giver',
+    row: 'H6',
+    file: RECEIVE,
+    find: 'if (part.next.upTo < part.at.upTo) return',
+    replace: '',
+    by: deposed('its part is refused'),
+  },
+  {
+    name: 'deposed-giver-goes-on',
+    row: 'H6',
+    file: HANDOFF,
+    find: ' || count < transfer.place.upTo',
+    replace: '',
+    by: deposed('it sends nothing'),
   },
 ]

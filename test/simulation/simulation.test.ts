@@ -78,6 +78,16 @@ const FOUND: readonly { readonly shape: RunShape; readonly seed: number; readonl
       seed: 29_758,
       why: 'who had lost an election was removed, and refused the leader that was to take it in again',
     },
+    {
+      shape: CLUSTER,
+      seed: 83_509,
+      why: 'a deposed giver sent an entry whose change its successor had dropped from its list',
+    },
+    {
+      shape: CLUSTER,
+      seed: 84_566,
+      why: 'a replica that was left down started late and led, and nobody looked for a leader there',
+    },
   ]
 
 /** What so few seeds are sure to meet. */

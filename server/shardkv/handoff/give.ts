@@ -136,7 +136,8 @@ export class Giver {
       return this.propose(transfer, 'give', { type: 'give', config, shard, copy: 0 }, context)
     }
     const count = this.changes.countOf(shard, copy)
-    if (phase === 'serving' || count === null) {
+    // A copy that is ahead of this log has it from a later leader, or from before a recovery.
+    if (phase === 'serving' || count === null || count < transfer.place.upTo) {
       return this.propose(transfer, 'copy', { type: 'copy', config, shard }, context)
     }
     if (phase === 'leaving') return false

@@ -91,6 +91,8 @@ export class Taker {
       return this.log(from, part, { type: 'clear', config, shard, copy }, context)
     }
     if (!isAt(state, part.at)) return answer(from, part, this.resultOf(state, context), context)
+    // A deposed leader's: it lacks changes that the copy counts already, and that nobody would send again.
+    if (part.next.upTo < part.at.upTo) return
     const total = this.timed(part.total, context)
     this.log(from, part, { ...part, type: 'take', total }, context)
   }
