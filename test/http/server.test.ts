@@ -1,5 +1,7 @@
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
+import { once } from 'node:events'
 import { request as httpRequest } from 'node:http'
-import { connect } from 'node:net'
+import { connect, type Socket } from 'node:net'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { KvNode, rawExchange, TOKENS, withServer } from '../support/kv-node.ts'
@@ -300,7 +302,7 @@ test('an answer that is not read ends its connection', async () => {
   await withServer(node.app, async ({ port }) => {
     const socket = connect(port, '127.0.0.1', () => socket.write(`GET /large ${HEAD}\r\n`))
     socket.pause()
-    await new Promise(resolve => setTimeout(resolve, 400))
+    await once(await nextAccepted(), 'close', { signal: AbortSignal.timeout(20_000) })
     let received = 0
     socket.on('data', chunk => {
       received += chunk.length
@@ -313,6 +315,17 @@ test('an answer that is not read ends its connection', async () => {
     await isAlive(node, port)
   })
 })
+
+/** The server's end of the next connection: a client that does not read cannot tell when it is closed. */
+function nextAccepted(): Promise<Socket> {
+  return new Promise(resolve => {
+    const onAccepted = (message: unknown): void => {
+      unsubscribe('net.server.socket', onAccepted)
+      resolve((message as { socket: Socket }).socket)
+    }
+    subscribe('net.server.socket', onAccepted)
+  })
+}
 
 const SIZE = 64 * 1024 * 1024
 const LARGE = {
