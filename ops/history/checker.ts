@@ -153,7 +153,7 @@ class Search {
 
   private place(entry: Entry): boolean {
     const next = runOn(this.state, entry.operation)
-    if (next === null) return false
+    if (next === null || this.leavesBehind(next)) return false
     const key = stateKey(next)
     const last = this.placed.at(-1)
     if (!this.isNeeded(entry, key, last)) return false
@@ -173,6 +173,19 @@ class Search {
     if (entry.match !== null) unlink(entry.match)
     this.count(entry, -1)
     return true
+  }
+
+  /**
+   * Versions only grow, so an operation under way that was told a lower one could never follow. The search would find
+   * that out at its return only, after all orders of what lies between.
+   */
+  private leavesBehind({ floor }: KeyState): boolean {
+    if (floor === this.state.floor) return false
+    for (let entry = this.known.next; entry?.isCall; entry = entry.next) {
+      const { outcome } = entry.operation
+      if (outcome?.type === 'ok' && outcome.version > 0 && outcome.version < floor) return true
+    }
+    return false
   }
 
   /** False where the same order without the last, or this, unknown operation is as good. */

@@ -88,6 +88,11 @@ const FOUND: readonly { readonly shape: RunShape; readonly seed: number; readonl
       seed: 84_566,
       why: 'a replica that was left down started late and led, and nobody looked for a leader there',
     },
+    {
+      shape: CLUSTER,
+      seed: 85_723,
+      why: 'the checker put a write before one with a lower version, and did not find its way back',
+    },
   ]
 
 /** What so few seeds are sure to meet. */
