@@ -125,8 +125,9 @@ export function onPreVote(state: PeerState, from: Sender, message: PreVote): voi
   const { min } = patience(state)
   const isLeaderless = state.leadership === null && state.now - state.leaderHeardAt >= min
   // Two candidates that outdo each other for ever elect nobody.
-  const isOthers = state.now - state.promisedAt < min && state.promised.replica !== from.replica
-  const isPromised = isOthers || isPromising(state)
+  const awaitsAnother =
+    state.now - state.promisedAt < min && state.promised.replica !== from.replica
+  const isPromised = awaitsAnother || isPromising(state)
   const isFresh =
     message.decided + 1 >= log.first && log.decided - message.decided < settings.candidateLag
   const isHigher = compareBallots(message.ballot, state.promised) > 0

@@ -20,8 +20,8 @@ export const SLOW_DISK_MUTANTS: readonly Mutant[] = [
     name: 'supports-while-promising',
     row: 'P10',
     file: ELECTION,
-    find: 'isOthers || isPromising(state)',
-    replace: 'isOthers',
+    find: 'awaitsAnother || isPromising(state)',
+    replace: 'awaitsAnother',
     by: slow('nobody stands twice'),
   },
   {

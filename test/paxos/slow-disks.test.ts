@@ -99,6 +99,16 @@ function standing(diskMs: readonly number[]): SlowGroup {
   return slow
 }
 
+/** Replica 0 stands, and replica 1 is writing its promise to it. */
+function promising(): DirectedGroup {
+  const group = new DirectedGroup(3)
+  group.campaign(0)
+  for (const type of ['preVote', 'preVoteReply'] as const) group.deliver(ofType(type))
+  group.sync(0)
+  group.deliver(item => ofType('prepare')(item) && item.to === 1)
+  return group
+}
+
 for (const ms of [400, 1_000, 4_000]) {
   const kinds = {
     'all disks': [ms, ms, ms],
@@ -142,7 +152,7 @@ test('a leader goes on when all disks get slow at once', () => {
 })
 
 test('a leader gives way the sooner, the quicker the disks of others are', () => {
-  const givesWayMs = (othersMs: number): number => {
+  const givesWaySeconds = (othersMs: number): number => {
     const slow = standing([0, 0, 0])
     slow.until(() => slow.leader >= 0, 100)
     slow.write(1, 100)
@@ -150,7 +160,7 @@ test('a leader gives way the sooner, the quicker the disks of others are', () =>
     slow.group.request(0, 'x')
     return Math.round(slow.until(() => slow.leader !== 0, 11_000) / 1_000)
   }
-  assert.equal([0, 1_000, NEVER].map(givesWayMs), [1, 4, 10])
+  assert.equal([0, 1_000, NEVER].map(givesWaySeconds), [1, 4, 10])
 })
 
 test('a candidate whose disk stands still does not keep the others from electing', () => {
@@ -160,11 +170,7 @@ test('a candidate whose disk stands still does not keep the others from electing
 })
 
 test('a candidate has a whole timeout to win from when a promise to it is written', () => {
-  const group = new DirectedGroup(3)
-  group.campaign(0)
-  for (const type of ['preVote', 'preVoteReply'] as const) group.deliver(ofType(type))
-  group.sync(0)
-  group.deliver(item => ofType('prepare')(item) && item.to === 1)
+  const group = promising()
   group.drop(() => true)
   group.campaign(2)
   group.life(1).micros += 30_000_000
@@ -193,11 +199,7 @@ test('a candidate that has lost still waits for its promise to be written', () =
 })
 
 test('a late promise does not count once the candidate has promised more to another one', () => {
-  const group = new DirectedGroup(3)
-  group.campaign(0)
-  for (const type of ['preVote', 'preVoteReply'] as const) group.deliver(ofType(type))
-  group.sync(0)
-  group.deliver(item => ofType('prepare')(item) && item.to === 1)
+  const group = promising()
   group.sync(1)
   const late = group.drop(ofType('promise'))
   assert.is(late.length, 1)
