@@ -88,4 +88,20 @@ export const SLOW_DISK_MUTANTS: readonly Mutant[] = [
     replace: 'allowed',
     by: slow('gives way the sooner'),
   },
+  {
+    name: 'answer-counted-for-the-oldest-slot',
+    row: 'G1',
+    file: 'server/paxos/proposer.ts',
+    find: 'ownVotes[slot - first.slot]',
+    replace: 'first',
+    by: slow('slot by slot'),
+  },
+  {
+    name: 'leader-judged-by-its-slowest-follower',
+    row: 'G1',
+    file: 'server/paxos/proposer.ts',
+    find: 'Math.min(own.othersAt, now)',
+    replace: 'now',
+    by: slow('slot by slot'),
+  },
 ]

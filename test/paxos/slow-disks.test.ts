@@ -163,6 +163,21 @@ test('a leader gives way the sooner, the quicker the disks of others are', () =>
   assert.equal([0, 1_000, NEVER].map(givesWaySeconds), [1, 4, 10])
 })
 
+test('a leader is judged by its quickest follower, slot by slot', () => {
+  const slow = standing([0, 0, 0])
+  slow.until(() => slow.leader >= 0, 100)
+  slow.write(1, 100)
+  slow.diskMs = [400, 0, 200]
+  const life = slow.group.life(0)
+  const { durable } = life
+  // The second slot is answered while the first is being written, and its own write never ends.
+  slow.write(2, 20)
+  slow.until(() => life.durable > durable, 500)
+  assert.ok(life.durable < life.records.length)
+  slow.diskMs = [NEVER, 0, 200]
+  slow.until(() => slow.leader !== 0, 1_500)
+})
+
 test('a candidate whose disk stands still does not keep the others from electing', () => {
   const slow = standing([NEVER, 0, 0])
   slow.until(() => slow.leader > 0, 2_000)
