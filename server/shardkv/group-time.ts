@@ -30,7 +30,7 @@ export class GroupTime {
     this.isWritten = true
   }
 
-  /** What a leader writes now. */
+  /** What a leader writes now; never less than the latest. */
   at(micros: number): number {
     this.seenAt ??= micros
     return this.seen + Math.floor((micros - this.seenAt) / 1000)
@@ -48,7 +48,7 @@ export class GroupTime {
       this.isWritten = false
     }
     // A leader has written it itself, and measured on since.
-    if (isLeader && this.seenAt !== null) return
+    if (isLeader && this.seenAt !== null && this.at(now.micros) >= this.latest) return
     this.seen = this.latest
     this.seenAt = now.micros
   }

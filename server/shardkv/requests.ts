@@ -7,7 +7,7 @@ import { GETS_BYTES_MAX } from '../base/limits.ts'
 import type { GroupReply, MachineContext, Taken } from '../base/machine.ts'
 import type { HeldKeys } from './atomic/held-keys.ts'
 import type { Transactions } from './atomic/transactions.ts'
-import { encodeCommand } from './command.ts'
+import { type Command, encodeCommand } from './command.ts'
 import type { Feeds } from './feeds.ts'
 import type { Follow } from './follow.ts'
 import type { Giver } from './handoff/give.ts'
@@ -24,6 +24,7 @@ import {
   type ManyRequest,
   type ShardkvRequest,
   singly,
+  ttlOf,
 } from './operation.ts'
 import type { KeyReply, RefusedReply, ShardkvReply } from './reply.ts'
 import { isGiven } from './shard.ts'
@@ -32,6 +33,7 @@ import { replyOfRun } from './write.ts'
 
 type Context = MachineContext<ShardkvReply>
 type Get = Extract<KeyRequest, { type: 'get' }>
+type Writing = Extract<ShardkvRequest, { type: 'write' | 'writes' }>
 
 type Parts = {
   readonly state: GroupState
@@ -75,9 +77,7 @@ export class Requests {
       return context.reply(id, { ...this.readKey(request, context), staleMicros })
     }
     const taken =
-      request.type === 'get'
-        ? context.read(id, request)
-        : context.propose(encodeCommand({ type: 'write', request, time: this.timeAt(context) }), id)
+      request.type === 'get' ? context.read(id, request) : this.takeWrite(id, request, context)
     if (taken === 'taken') return
     if (taken === 'overloaded') context.reply(id, { type: taken })
     else context.reply(id, this.replyOfRun(request, context) ?? notLeader(context))
@@ -100,8 +100,15 @@ export class Requests {
     context.reply(id, isLeadersWord ? notLeader(context) : refusal)
   }
 
-  private timeAt({ now }: Context): number {
-    return this.parts.state.time.at(now.micros)
+  private takeWrite(id: number, request: Writing, context: Context): Taken {
+    // Until all slots of earlier leaders are applied, what is measured here may count from a time that they have passed.
+    if (!context.isLeader && isTimed(request)) return 'notLeader'
+    const time = this.parts.state.time.at(context.now.micros)
+    const command: Command =
+      request.type === 'write'
+        ? { type: 'write', request, time }
+        : { type: 'writes', request, time }
+    return context.propose(encodeCommand(command), id)
   }
 
   /** With one of them served here, all go on together: each is looked at again when it is run. */
@@ -131,8 +138,7 @@ export class Requests {
 
   private takeMany(id: number, many: ManyRequest, context: Context): Taken {
     if (many.type === 'gets') return context.read(id, many, many.keys.length)
-    const command = { type: 'writes', request: many, time: this.timeAt(context) } as const
-    return context.propose(encodeCommand(command), id)
+    return this.takeWrite(id, many, context)
   }
 
   private isServed(key: ByteString, context: Context): boolean {
@@ -224,6 +230,11 @@ export class Requests {
     if (dueAt === 0) return reply
     return { ...reply, ttlMs: Math.max(0, dueAt - state.timeAt(shard, context.now.micros)) }
   }
+}
+
+function isTimed(request: Writing): boolean {
+  const writes = request.type === 'write' ? [request] : request.writes
+  return writes.some(({ write }) => ttlOf(write) > 0)
 }
 
 function notLeader({ leader }: Context): GroupReply {

@@ -4,6 +4,7 @@ import type { Mutant } from './mutant.ts'
 
 const due = (test: string) => ({ file: 'test/shardkv/due-keys.test.ts', test })
 const DUE_KEYS = 'server/shardkv/due-keys.ts'
+const REQUESTS = 'server/shardkv/requests.ts'
 
 export const EXPIRY_MUTANTS: readonly Mutant[] = [
   {
@@ -29,6 +30,30 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
     find: 'this.state.time.pass(now, context)',
     replace: '',
     by: due('a shard takes the time'),
+  },
+  {
+    name: 'expiry-by-a-leader-that-has-not-caught-up',
+    row: 'T3',
+    file: REQUESTS,
+    find: "if (!context.isLeader && isTimed(request)) return 'notLeader'",
+    replace: '',
+    by: due('a new leader writes no time'),
+  },
+  {
+    name: 'expiry-by-a-batch-that-comes-too-soon',
+    row: 'T3',
+    file: REQUESTS,
+    find: '[request] : request.writes',
+    replace: '[request] : []',
+    by: due('a new leader writes no time'),
+  },
+  {
+    name: 'expiry-leader-behind-its-log',
+    row: 'T3',
+    file: 'server/shardkv/group-time.ts',
+    find: ' && this.at(now.micros) >= this.latest',
+    replace: '',
+    by: { file: 'test/shardkv/group-time.test.ts', test: 'a leader measures on' },
   },
   {
     name: 'expiry-of-a-value-that-was-replaced',

@@ -3,7 +3,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { RULES } from '../../server/base/rules.ts'
-import type { Write } from '../../server/shardkv/operation.ts'
+import type { ShardkvRequest, Write } from '../../server/shardkv/operation.ts'
 import { DirectedShards, ofKind } from '../support/directed-shards.ts'
 import { config, LoneLeader } from '../support/lone-leader.ts'
 
@@ -203,5 +203,45 @@ test('a key that ends behind the cursor of a copy does not come back', () => {
   assert.is(world.read(2, 'd'), 'noSuchKey')
   assert.is(world.events.filter(({ event }) => event.type === 'copyDiffers').length, 0)
 })
+
+/** Group 1 has measured an hour, and is elected; a put of `d` for 20 s, with the time before that hour, is still open. */
+function justElected(): DirectedShards {
+  const world = apart()
+  world.write(1, 'e', put(7_200_000))
+  world.pass(1_000)
+  world.write(1, 'd', put(20_000))
+  const life = world.life(1)
+  life.durable = life.records.length
+  world.startAgain(1)
+  world.skip(3_600_000)
+  const role = () => world.life(1).core.status({ micros: world.micros, wallMs: 0 }).role
+  for (let turn = 0; turn < 3 && role() !== 'leader'; turn++) world.sync(1)
+  assert.is(role(), 'leader')
+  return world
+}
+
+const session = { client: 'late', number: 1, acked: 0 }
+const timed = { key: 'e2', write: put(1_000), condition: { type: 'none' } } as const
+const TIMED: readonly ShardkvRequest[] = [
+  { type: 'write', ...timed, session },
+  { type: 'writes', client: session.client, acked: 0, writes: [{ ...timed, number: 1 }] },
+]
+
+for (const request of TIMED) {
+  test(`a new leader writes no time before it has applied those of earlier ones (${request.type})`, () => {
+    const world = justElected()
+    world.request(1, request)
+    const plain = world.put(1, 'e3', 'v')
+    world.settle()
+    assert.is(world.said(plain), 'ok()', 'writes without a time do not wait')
+    world.request(1, request)
+    world.pass(900)
+    assert.equal([world.read(1, 'd'), world.read(1, 'e2')], ['ok(v)', 'ok(v)'])
+    world.pass(19_000)
+    assert.equal([world.read(1, 'd'), world.read(1, 'e2')], ['ok(v)', 'noSuchKey'])
+    world.pass(1_000)
+    assert.is(world.read(1, 'd'), 'noSuchKey')
+  })
+}
 
 test.run()

@@ -22,4 +22,14 @@ test('a time that is older than the latest sets nothing back', () => {
   assert.equal([time.latest, time.at(SECOND)], [5_000, 5_000])
 })
 
+test('a leader measures on from its own times, and is never behind the log', () => {
+  const leading = (micros: number) => ({ ...following(micros), isLeader: true })
+  const time = new GroupTime()
+  time.pass(5_000, following(0))
+  time.pass(6_000, leading(2 * SECOND))
+  assert.is(time.at(2 * SECOND), 7_000)
+  time.pass(60_000, leading(3 * SECOND))
+  assert.is(time.at(4 * SECOND), 61_000, 'or a shard would take a time along that is past')
+})
+
 test.run()

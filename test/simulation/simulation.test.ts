@@ -45,6 +45,11 @@ const FOUND: readonly { readonly shape: RunShape; readonly seed: number; readonl
     },
     {
       shape: CLUSTER,
+      seed: 97_248,
+      why: 'a new leader wrote a time before it had applied older ones, and then measured behind its log',
+    },
+    {
+      shape: CLUSTER,
       seed: 294,
       why: 'two replicas asked each other for a slot that neither had, without a pause',
     },

@@ -129,11 +129,16 @@ export class DirectedShards {
 
   /** A power cut and a new start; it leads again at once. */
   restart(gid: number): void {
+    this.startAgain(gid)
+    this.lead(gid)
+  }
+
+  /** The same, but it has not taken a step yet. */
+  startAgain(gid: number): void {
     const life = this.life(gid)
     const kept = life.records.slice(0, life.durable)
     this.lives.set(gid, this.start(gid, kept, life.store.crash()))
     this.polls.delete(gid)
-    this.lead(gid)
   }
 
   private lead(gid: number): void {
