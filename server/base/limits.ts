@@ -221,7 +221,7 @@ export const IDLE_STRIDE = 4
 /** What is forecast of a group that has not given a shard yet: as it goes on two cores, beside 1,000 puts a second. */
 export const USUAL_PACES = {
   idle: { bytesPerSecond: 15_000_000, pauseMicros: 30_000 },
-  busy: { bytesPerSecond: 1_300_000, pauseMicros: 30_000 },
+  busy: { bytesPerSecond: 1_000_000, pauseMicros: 30_000 },
 } as const
 /** Parts under way from one group to another: bounds memory on both sides. */
 export const HANDOFFS_PARALLEL = 8
