@@ -81,6 +81,14 @@ export const LOG_MUTANTS: readonly Mutant[] = [
     by: { file: DAMAGE, test: 'a bit flipped anywhere in a record that others follow' },
   },
   {
+    name: 'second-record-passes-for-first',
+    row: 'S6',
+    file: 'server/storage/log/recovery.ts',
+    find: 'most: first.sequence,',
+    replace: 'most: first.sequence - 1,',
+    by: { file: DAMAGE, test: 'nor does the second of two' },
+  },
+  {
     name: 'checksum-at-each-byte',
     row: 'S4',
     file: 'server/storage/log/recovery.ts',

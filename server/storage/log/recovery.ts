@@ -160,20 +160,20 @@ function linkBehind(records: readonly WalRecord[]): Link | null {
 /**
  * Where older segments are gone, nothing says which record comes first: one of this segment's last,
  * written there by mistake, would even be followed by the next segment. But then earlier ones, which
- * it hides, stand behind it.
+ * it hides, stand behind it, and so does the record itself.
  */
 function refuseMisplacedFirst(segment: LoadedSegment | undefined, found: Walked | undefined): void {
   const first = found?.records[0]
   if (segment === undefined || found === undefined || first === undefined) return
   const earlier = {
     least: Math.max(1, first.sequence - recordsMost([segment])),
-    most: first.sequence - 1,
+    most: first.sequence,
   }
   const [hidden] = scan(segment, found.end, earlier)
   if (hidden === undefined) return
   throw new WalDamageError(
     `${at([segment], 0)}: it begins with record ${first.sequence}, but record ${hidden.sequence} ` +
-      'is there too: its first record is damaged. Restore the data directory, or start this ' +
+      'stands behind it: its first record is damaged. Restore the data directory, or start this ' +
       'replica with an empty one.',
   )
 }

@@ -366,4 +366,18 @@ test('the last record of the oldest segment does not pass for its first', async 
   assert.ok((await recovered(disk)).length > 10)
 })
 
+test('nor does the second of two, which leaves no earlier one to be found', () => {
+  const seed = 7
+  const payloads = ['first', 'other'].map(text => Buffer.from(text))
+  const records = payloads.map(payload => ({ payload, tail: null, slot: 1 }))
+  const size = RECORD_HEADER_BYTES + 'first'.length
+  const bytes = Buffer.concat([encodeSegmentHeader(2, seed), Buffer.alloc(2 * size)])
+  const body = bytes.subarray(SEGMENT_HEADER_BYTES)
+  encodeRecords(body, records, { seed, link: { sequence: 3, previous: 1 } })
+  const segments = [{ number: 2, bytes, checking: readSegmentHeader(bytes, 2) }]
+  assert.is(examine(segments).walked[0]?.records.length, 2)
+  body.copyWithin(0, size)
+  assert.throws(() => examine(segments), /first record is damaged/)
+})
+
 test.run()
