@@ -69,11 +69,13 @@ export function startPreVote(state: PeerState): void {
 
 /** The members have changed, and their leader is well: nobody needs to be asked whether it is missed. */
 export function standAgain(state: PeerState): void {
+  if (state.role === 'stranger') return
   delayElection(state)
   startPrepare(state, stand(state, null))
 }
 
 function stand(state: PeerState, earlier: Candidate | null): Candidate {
+  assert(isMember(state, state.self), 'only a member stands: it counts its own vote')
   const candidate: Candidate = {
     ballot: nextBallot(state),
     from: state.log.decided + 1,

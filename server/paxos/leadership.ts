@@ -9,7 +9,7 @@ import type { AnswerTime } from './resend.ts'
 import type { Settings } from './settings.ts'
 import type { SlotMap } from './slot-map.ts'
 import type { Spread } from './spread.ts'
-import { delayElection, type PeerState } from './state.ts'
+import { delayElection, isMember, type PeerState } from './state.ts'
 
 /** A value in its slot, proposed and not yet known to be decided in order. */
 export type InFlight = {
@@ -185,7 +185,8 @@ export function stepDown(state: PeerState, reason: StepDownReason): void {
     tellLeft(state, leadership.ballot, slot, inFlight, reason)
   }
   state.leadership = null
-  state.role = 'follower'
+  // The slot that it decided or learned last may have ended its own vote.
+  state.role = isMember(state, state.self) ? 'follower' : 'stranger'
   state.leader = null
   state.effects.event({ type: 'steppedDown', ballot: leadership.ballot, reason })
   delayElection(state)

@@ -309,10 +309,8 @@ function tellAccepted(
 
 /** Others vote from the next slot on: the leader is theirs when they have promised. */
 function renew(state: PeerState): void {
-  const { formation } = state
   stepDown(state, 'members')
-  if (formation !== null && isIn(formation, state)) standAgain(state)
-  else state.role = 'stranger'
+  standAgain(state)
 }
 
 /** All that is due by now. */

@@ -28,6 +28,22 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     by: byChance,
   },
   {
+    name: 'members-deposed-and-removed-votes',
+    row: 'C4',
+    file: 'server/paxos/leadership.ts',
+    find: "isMember(state, state.self) ? 'follower' : 'stranger'",
+    replace: "'follower'",
+    by: directly('who is elected late'),
+  },
+  {
+    name: 'members-removed-stands-again',
+    row: 'C4',
+    file: 'server/paxos/election.ts',
+    find: "if (state.role === 'stranger') return",
+    replace: '',
+    by: directly('who loses its vote by a slot'),
+  },
+  {
     name: 'members-proposed-beyond-the-window',
     row: 'C4',
     file: MEMBERS,

@@ -6,7 +6,7 @@ import { RULES } from '../../server/base/rules.ts'
 import { encodeNewMembers, newMembersIn } from '../../server/paxos/batch.ts'
 import { applyMembers, readChange } from '../../server/paxos/members.ts'
 import type { Settings } from '../../server/paxos/settings.ts'
-import { DirectedGroup, type OnWire, ofType, passLosing } from '../support/directed-group.ts'
+import { DirectedGroup, elect, type OnWire, ofType, passLosing } from '../support/directed-group.ts'
 import { TinyStore } from '../support/tiny-store.ts'
 
 const test = suite('members of a group')
@@ -299,6 +299,26 @@ test('who loses its vote by a slot that it decides itself tells the others of it
     events.some(event => event.type === 'steppedDown' && event.reason === 'members') ? replica : [],
   )
   assert.equal(ended, [1 - last])
+})
+
+test('who is elected late and then learns that it was removed stands no more', () => {
+  const group = led({ membersWindow: 4 })
+  const leader = leaderOf(group)
+  const [gone = 0, other = 0] = [0, 1, 2].filter(replica => replica !== leader)
+  group.wanted = [leader, other]
+  group.request(leader, '.')
+  // The other one votes in every slot, but does not hear that the last ones before the change are decided.
+  passLosing(group, 300, ({ to, message }) => to === gone || message.type === 'fetch')
+  assert.equal([voters(group).length, group.status(other).members.length], [2, 3])
+  elect(group, gone, [other])
+  group.drop(() => true)
+  const from = { gid: 1, replica: gone, incarnation: group.life(gone).incarnation }
+  const message = { type: 'fetch', from: group.status(gone).slots.decided + 1 } as const
+  group.inject({ from, to: leader, message })
+  group.deliver(ofType('entries'))
+  assert.is(group.status(gone).role, 'stranger')
+  group.campaign(gone)
+  assert.equal(group.drop(ofType('preVote', 'prepare')), [])
 })
 
 test('by the first rules nobody gets a vote back', () => {

@@ -50,6 +50,16 @@ const FOUND: readonly { readonly shape: RunShape; readonly seed: number; readonl
     },
     {
       shape: CLUSTER,
+      seed: 110_578,
+      why: "the oldest segment's second and last record, written over its first, passed for that",
+    },
+    {
+      shape: CLUSTER,
+      seed: 110_908,
+      why: 'a leader learned of its removal as it was deposed, stood again and counted its own vote',
+    },
+    {
+      shape: CLUSTER,
       seed: 294,
       why: 'two replicas asked each other for a slot that neither had, without a pause',
     },
