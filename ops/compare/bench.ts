@@ -24,6 +24,7 @@ export class Bench {
   private readonly otherRoot: string | null
   private readonly running = new Map<SystemName, System>()
   private starting = Promise.resolve()
+  private readonly stops: Promise<unknown>[] = []
 
   /** `otherRoot`: a built checkout, for `shardglass-other`. */
   constructor(parent = tmpdir(), filledKeys = FILLED_KEYS, otherRoot: string | null = null) {
@@ -37,7 +38,9 @@ export class Bench {
     for (const [name, system] of this.running) {
       if (names.includes(name)) continue
       this.running.delete(name)
-      await system.stop()
+      const stop = system.stop()
+      this.stops.push(stop)
+      await stop
     }
     for (const name of names) {
       if (!this.running.has(name)) await this.run(name, () => this.start(name))
@@ -69,6 +72,8 @@ export class Bench {
     this.isClosed = true
     await this.starting.catch(() => undefined) // told to whoever wanted it
     await this.have([])
+    // Ctrl-C closes it while others stop systems, which write to the folder until they have ended.
+    await Promise.allSettled(this.stops)
     rmSync(this.folder, { recursive: true, force: true })
   }
 

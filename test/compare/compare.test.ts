@@ -13,10 +13,12 @@ import {
 import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
+import { text as textOf } from 'node:stream/consumers'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { eventually, hasProgram } from '../../ops/chaos/command.ts'
 import { BareLeader, startBareFollower } from '../../ops/compare/bare-log.ts'
+import { Bench } from '../../ops/compare/bench.ts'
 import { type Figures, httpGenerator } from '../../ops/compare/drive.ts'
 import { spreadOf } from '../../ops/compare/pairs.ts'
 import { growthText, markdownText, writeSection } from '../../ops/compare/report.ts'
@@ -133,16 +135,28 @@ test('interrupted, even more than once, it leaves neither a process nor a folder
   await interrupted('run-scaling', ['--of', 'replicas'])
 })
 
+test('closed twice at once, it removes its folder only when nothing runs there', async () => {
+  const bench = new Bench()
+  await bench.have(['bare'])
+  const { pids } = bench.system('bare')
+  const first = bench.close()
+  await bench.close()
+  const left = pids.filter(pid => existsSync(`/proc/${pid}`))
+  await first
+  assert.equal(left, [])
+})
+
 async function interrupted(name: string, terms: readonly string[]): Promise<void> {
   const folder = mkdtempSync(join(tmpdir(), 'interrupted-test-'))
   const args = [...terms, '--folder', folder]
   const child = spawn(process.execPath, [resolve(PROGRAMS, `${name}.js`), ...args])
+  const complaint = textOf(child.stderr)
   const gone = new Promise(done => child.once('close', done)) // its children hold its output, too
   const isLoaded = (): boolean =>
     readdirSync(folder, { recursive: true }).some(name => String(name).endsWith('.wal'))
   assert.ok(await eventually(isLoaded, 30_000))
   const again = setInterval(() => child.kill('SIGINT'), 20) // as npm passes on what all were sent
-  assert.is(await gone.finally(() => clearInterval(again)), 130)
+  assert.is(await gone.finally(() => clearInterval(again)), 130, await complaint)
   assert.equal(readdirSync(folder), [])
   rmSync(folder, { recursive: true })
 }
