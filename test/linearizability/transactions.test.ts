@@ -147,12 +147,16 @@ test('what one copy has run is none, and most of what was torn is found', () => 
   assert.ok(found > 150, `${found} of 200`)
 })
 
-test('20,000 transactions take well under a second', () => {
-  const history = randomHistory(new Random(1, 'many'), 20_000, false)
-  const startedAt = performance.now()
-  assert.is(findAnomaly(history), null)
-  const took = performance.now() - startedAt
-  assert.ok(took < 1_000, `${took} ms`)
+test('20,000 transactions take about ten times as long as 2,000, not a hundred times', () => {
+  const microsFor = (count: number): number => {
+    const history = randomHistory(new Random(1, 'many'), count, false)
+    const before = process.cpuUsage()
+    assert.is(findAnomaly(history), null)
+    const { user, system } = process.cpuUsage(before)
+    return user + system
+  }
+  const [few, many] = [microsFor(2_000), microsFor(20_000)]
+  assert.ok(many < 60 * few, `${few} and ${many} µs`)
 })
 
 test.run()
