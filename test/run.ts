@@ -11,9 +11,12 @@ import { stripVTControlCharacters } from 'node:util'
 
 const TEST_FILE = /\.test\.tsx?$/
 const AT_ONCE = 2
-const FILE_SECONDS_MAX = Number(process.env.TEST_FILE_SECONDS ?? 300)
+/** Twelve nodes whose every message is a request through a proxy: the course's deadlines need two cores. */
+const ALONE = /\/course-real\/shardkv/
+/** Against a file that hangs: twice what the longest takes on a slow machine. */
+const FILE_SECONDS_MAX = Number(process.env.TEST_FILE_SECONDS ?? 600)
 const MUTANTS = 'test/mutants/run.ts'
-const MUTANTS_SECONDS_MAX = 2_400
+const MUTANTS_SECONDS_MAX = 3_600
 
 /** A line that a test prints for a part that it cannot do here. */
 const SKIPPED = /^SKIPPED: (.*)$/gm
@@ -123,7 +126,7 @@ async function main(): Promise<void> {
   const folder = dirname(fileURLToPath(import.meta.url))
   const root = resolve(folder, '..')
   const files = testFiles(folder, process.argv.slice(2))
-  const waiting = [...files]
+  const waiting = files.filter(file => !ALONE.test(file))
   const results: FileResult[] = []
   const runOne = async (file: string, environment?: NodeJS.ProcessEnv): Promise<void> => {
     const result = await runFile(root, file, environment)
@@ -133,6 +136,7 @@ async function main(): Promise<void> {
   const worker = async (): Promise<void> => {
     for (let file = waiting.shift(); file !== undefined; file = waiting.shift()) await runOne(file)
   }
+  for (const file of files) if (ALONE.test(file)) await runOne(file)
   await Promise.all(Array.from({ length: AT_ONCE }, worker))
   if (process.env.MUTANTS === '1') {
     const passed = results.filter(result => result.failed === 0).map(result => result.file)

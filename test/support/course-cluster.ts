@@ -5,7 +5,7 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { constants, setPriority, tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { freePorts } from '../../ops/ports.ts'
@@ -249,6 +249,8 @@ export class CourseCluster {
       env: { ...process.env, SHARDGLASS_SUPERVISOR: String(process.pid) },
       stdio: ['ignore', 'pipe', 'pipe'],
     })
+    // This process is their network: with one node's share of busy cores it would be slower than their timeouts.
+    if (child.pid !== undefined) setPriority(child.pid, constants.priority.PRIORITY_BELOW_NORMAL)
     member.child = child
     for (const stream of [child.stdout, child.stderr]) {
       stream.on('data', (chunk: Buffer) => {
