@@ -165,11 +165,11 @@ function linkBehind(records: readonly WalRecord[]): Link | null {
 function refuseMisplacedFirst(segment: LoadedSegment | undefined, found: Walked | undefined): void {
   const first = found?.records[0]
   if (segment === undefined || found === undefined || first === undefined) return
-  const earlier = {
+  const upToFirst = {
     least: Math.max(1, first.sequence - recordsMost([segment])),
     most: first.sequence,
   }
-  const [hidden] = scan(segment, found.end, earlier)
+  const [hidden] = scan(segment, found.end, upToFirst)
   if (hidden === undefined) return
   throw new WalDamageError(
     `${at([segment], 0)}: it begins with record ${first.sequence}, but record ${hidden.sequence} ` +
