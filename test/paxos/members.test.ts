@@ -301,7 +301,8 @@ test('who loses its vote by a slot that it decides itself tells the others of it
   assert.equal(ended, [1 - last])
 })
 
-test('who is elected late and then learns that it was removed stands no more', () => {
+/** One that was removed leads all the same; what would tell it so is on the wire. */
+function electedLate(): { readonly group: DirectedGroup; readonly gone: number } {
   const group = led({ membersWindow: 4 })
   const leader = leaderOf(group)
   const [gone = 0, other = 0] = [0, 1, 2].filter(replica => replica !== leader)
@@ -315,10 +316,27 @@ test('who is elected late and then learns that it was removed stands no more', (
   const from = { gid: 1, replica: gone, incarnation: group.life(gone).incarnation }
   const message = { type: 'fetch', from: group.status(gone).slots.decided + 1 } as const
   group.inject({ from, to: leader, message })
+  return { group, gone }
+}
+
+test('who is elected late and then learns that it was removed stands no more', () => {
+  const { group, gone } = electedLate()
   group.deliver(ofType('entries'))
   assert.is(group.status(gone).role, 'stranger')
   group.campaign(gone)
   assert.equal(group.drop(ofType('preVote', 'prepare')), [])
+})
+
+test('who hands over in the step that ends its vote has none', () => {
+  const { group, gone } = electedLate()
+  const [answer] = group.drop(ofType('entries'))
+  assert.ok(answer?.message.type === 'entries')
+  // Without the last slot, which is a later leader's and would depose it.
+  const message = { ...answer.message, entries: answer.message.entries.slice(0, -1) }
+  const learned = { type: 'message', from: answer.from, message } as const
+  const { events } = group.step(gone, learned, { type: 'handOver' })
+  assert.ok(events.some(event => event.type === 'steppedDown' && event.reason === 'handedOver'))
+  assert.is(group.status(gone).role, 'stranger')
 })
 
 test('by the first rules nobody gets a vote back', () => {
