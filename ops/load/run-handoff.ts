@@ -1,6 +1,6 @@
 // npm run handoff -- [--megabytes 200] [--rate 1000|half] [--one]: what clients feel while half of the shards move. A
 // group holds all data, another one joins, and leaves again; puts of random keys go on all the time. In between
-// all puts go to one shard, which moves there and back.
+// some shards move there and back while both groups serve, and then one that gets all puts.
 
 import type { ShardmasterClient } from '../../server/client/clerk.ts'
 import { shardOf } from '../../server/shardmaster/config.ts'
@@ -21,6 +21,7 @@ const SETTLE_MS = 3_600_000
 /** Each look costs all nodes a connection and their status. */
 const LOOK_MS = 1_000
 const HOT_SHARD = 0
+const SOME_SHARDS = 8
 /** More than a disk's cache takes at once. */
 const DISK_MB = 2_000
 const MACHINE_HEAD = ['cores idle, %', 'largest node, MB', 'one grows, MB']
@@ -76,6 +77,18 @@ async function rowOf(bench: Bench, name: string, change: Change): Promise<Row> {
   return [...row, pace.toFixed(1), ...told]
 }
 
+/** A join and a leave also change how many replicas share the cores; these moves do not. */
+async function someRows(bench: Bench): Promise<readonly Row[]> {
+  const { shards } = await bench.masters.query()
+  const some = [...shards.keys()].filter(shard => shards[shard] === 1).slice(0, SOME_SHARDS)
+  const rows: Row[] = []
+  for (const gid of [2, 1]) {
+    const change = { op: 'moves', moves: some.map(shard => ({ shard, gid })), pin: null } as const
+    rows.push(await rowOf(bench, `${some.length} shards move to group ${gid}`, change))
+  }
+  return [...rows, await quietRow(bench, 'two groups again')]
+}
+
 /** The longest wait of these puts is the pause of their shard. */
 async function hotRows(bench: Bench): Promise<readonly Row[]> {
   const { masters, load } = bench
@@ -106,6 +119,7 @@ await onCluster(async (cluster, folder) => {
   ]
   if (!options.isOne) {
     rows.push(
+      ...(await someRows(bench)),
       ...(await hotRows(bench)),
       await rowOf(bench, 'group 2 leaves', { op: 'leave', gid: 2 }),
     )

@@ -1,6 +1,7 @@
 // npm run members -- [--megabytes 200] [--rate 1000] [--one]: what clients feel while machines are replaced. First a
 // follower in a group that holds all data, then every machine of the cluster, one after the other, while shards
-// move; puts of random keys go on all the time.
+// move; puts of random keys go on all the time. As a control every node is then restarted at the same pace: new
+// processes are slow and take the cores from the others, whether members change or not.
 
 import { join } from 'node:path'
 import { assert } from '../../server/base/assert.ts'
@@ -9,6 +10,7 @@ import type { ChaosCluster } from '../chaos/cluster.ts'
 import { command, eventually, pause } from '../chaos/command.ts'
 import type { Member } from '../chaos/member.ts'
 import { columns } from '../cluster-view.ts'
+import { idleFromNow } from './headroom.ts'
 import { GIVE_UP_MS, onCluster } from './on-cluster.ts'
 import { OpenPuts, putsHead, putsOptions } from './open-puts.ts'
 
@@ -17,6 +19,7 @@ const CHANGE_MS = 1_800_000
 const LOOK_MS = 500
 const MOVE_EVERY_MS = 2_000
 const GROUPS = 2
+const HEAD = [...putsHead, 'cores idle, %']
 
 const options = putsOptions('npm run members')
 
@@ -41,6 +44,14 @@ async function replace(cluster: ChaosCluster, gone: Member): Promise<number> {
   )
   if (!doesVote) throw new Error(`${successor.name} got no vote: ${successor.output.slice(-500)}`)
   return (performance.now() - startedAt) / 1_000
+}
+
+/** Takes so many seconds at least. */
+async function restart(cluster: ChaosCluster, member: Member, seconds: number): Promise<void> {
+  await member.kill('SIGTERM')
+  member.start()
+  await pause(1_000 * seconds)
+  if (!(await cluster.ready(CHANGE_MS))) throw new Error(`${member.name} does not get ready`)
 }
 
 /** The order in which an operator replaces a group: its leader last, so that it changes leaders once. */
@@ -80,11 +91,16 @@ function keepMoving(masters: ShardmasterClient): () => Promise<void> {
   }
 }
 
-async function measure(cluster: ChaosCluster, folder: string): Promise<void> {
-  const masters = cluster.shardmasters(GIVE_UP_MS)
-  const load = await OpenPuts.begin(cluster.clerk(GIVE_UP_MS), options)
-  console.log(`${options.keys / 1_000} MB, ${load.rate} puts a second`)
-  await load.during(QUIET_MS / 2, 'warm up')
+async function oneByOne(
+  cluster: ChaosCluster,
+  change: (member: Member) => Promise<unknown>,
+): Promise<void> {
+  for (const gid of [0, 1, GROUPS]) {
+    for (const member of await followersFirst(cluster, gid)) await change(member)
+  }
+}
+
+async function measureOne(cluster: ChaosCluster, load: OpenPuts, folder: string): Promise<void> {
   const rows = [await load.during(QUIET_MS, 'one group')]
   const [follower] = await followersFirst(cluster, 1)
   assert(follower !== undefined, 'a group has replicas')
@@ -94,25 +110,44 @@ async function measure(cluster: ChaosCluster, folder: string): Promise<void> {
   // Last: it keeps the disk from all others for longer than it lasts.
   const copied = await copyingSeconds(follower, folder)
   rows.push(load.row('beside cp of its data'))
-  console.log(columns([putsHead, ...rows.splice(0)]))
+  console.log(columns([putsHead, ...rows]))
   console.log(
     `the replica voted after ${voted.toFixed(1)} s; cp of its data: ${copied.toFixed(1)} s`,
   )
-  if (options.isOne) return load.stop()
+}
+
+async function measureAll(cluster: ChaosCluster, load: OpenPuts): Promise<void> {
+  const rowOf = async (name: string, work: () => Promise<void>): Promise<readonly string[]> => {
+    const idle = idleFromNow()
+    await work()
+    return [...load.row(name), (100 * idle()).toFixed(0)]
+  }
+  const masters = cluster.shardmasters(GIVE_UP_MS)
   await load.during(QUIET_MS / 2, 'what is left of the copy')
   await masters.join(GROUPS, cluster.urls(GROUPS))
   const endMoves = keepMoving(masters)
   await load.during(QUIET_MS, 'group 2 joins')
-  rows.push(await load.during(2 * QUIET_MS, 'shards move'))
-  for (const gid of [0, 1, GROUPS]) {
-    for (const member of await followersFirst(cluster, gid)) await replace(cluster, member)
-  }
-  rows.push(load.row('and every machine is replaced'))
-  rows.push(await load.during(2 * QUIET_MS, 'shards move, afterwards'))
+  const seconds: number[] = []
+  const rows = [
+    await rowOf('shards move', () => pause(2 * QUIET_MS)),
+    await rowOf('and every machine is replaced', () =>
+      oneByOne(cluster, async member => seconds.push(await replace(cluster, member))),
+    ),
+    await rowOf('shards move, afterwards', () => pause(2 * QUIET_MS)),
+    await rowOf('and every node is restarted', () =>
+      oneByOne(cluster, member => restart(cluster, member, seconds.shift() ?? 0)),
+    ),
+  ]
   await endMoves()
-  load.stop()
-  console.log(columns([putsHead, ...rows]))
-  for (const [reason, count] of load.reasons) console.log(`${count} failed: ${reason}`)
+  console.log(columns([HEAD, ...rows]))
 }
 
-await onCluster(measure)
+await onCluster(async (cluster, folder) => {
+  const load = await OpenPuts.begin(cluster.clerk(GIVE_UP_MS), options)
+  console.log(`${options.keys / 1_000} MB, ${load.rate} puts a second`)
+  await load.during(QUIET_MS / 2, 'warm up')
+  await measureOne(cluster, load, folder)
+  if (!options.isOne) await measureAll(cluster, load)
+  load.stop()
+  for (const [reason, count] of load.reasons) console.log(`${count} failed: ${reason}`)
+})
