@@ -8,7 +8,7 @@ import { type Ballot, compareBallots } from './ballot.ts'
 import { stepDown } from './leadership.ts'
 import { heardLeader, learnWatermark } from './learner.ts'
 import { recordValue } from './mark.ts'
-import type { PaxosMessage } from './message.ts'
+import type { PaxosMessage, Slot } from './message.ts'
 import { awaitCandidate, claim, loseElection, type PeerState, refuse } from './state.ts'
 
 type Prepare = Extract<PaxosMessage, { type: 'prepare' }>
@@ -70,9 +70,7 @@ export function onAccept(state: PeerState, from: Sender, message: Accept): void 
     return refuse(state, from, { phase: 'accept', ballot, slot, reason: 'ballot' })
   }
   heardLeader(state, ballot)
-  if (slot > log.decided + state.settings.retainedSlots) {
-    return learnWatermark(state, from, ballot, message.decided)
-  }
+  if (isTooFarAhead(state, slot)) return learnWatermark(state, from, ballot, message.decided)
   if (slot <= log.decided) acceptDecided(state, message)
   else acceptOpen(state, ballot, slot, value)
   learnWatermark(state, from, ballot, message.decided)
@@ -85,6 +83,12 @@ export function onAccept(state: PeerState, from: Sender, message: Accept): void 
     sentAt: message.sentAt,
     receivedAt: state.now,
   })
+}
+
+/** What is accepted behind a gap stays in memory until that is closed: by a snapshot, this may take hours. */
+function isTooFarAhead({ log, catchUp, settings }: PeerState, slot: Slot): boolean {
+  if (slot > log.decided + settings.retainedSlots) return true
+  return catchUp.snapshot !== null && log.bytes >= settings.snapshotLogBytes
 }
 
 /**

@@ -276,8 +276,8 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
     name: 'accepts-far-ahead-kept',
     row: 'G8',
     file: 'server/paxos/acceptor.ts',
-    find: 'if (slot > log.decided + state.settings.retainedSlots) {',
-    replace: 'if (slot < 0) {',
+    find: 'if (slot > log.decided + settings.retainedSlots) return true',
+    replace: '',
     by: { file: NETWORK, test: 'G8: an accept' },
   },
   {

@@ -7,6 +7,7 @@ import { DirectedGroup, type OnWire, ofType } from '../support/directed-group.ts
 
 const test = suite('the log behind a snapshot')
 const RETAINED = 10
+const BY_BYTES = { retainedSlots: 10_000, retainedBytes: 1_000 }
 
 function write(group: DirectedGroup, count: number): void {
   for (let done = 0; done < count; done++) {
@@ -93,6 +94,27 @@ test('the log that is kept for a snapshot has a bound, past which a newer one is
   group.inject(chunk)
   group.pass(1_000)
   assertLevelAfter(group, 2)
+})
+
+test('what a replica accepts while it waits for a snapshot has a bound in bytes', () => {
+  const { group, chunk } = overtaken({ ...BY_BYTES, snapshotLogBytes: 20_000 })
+  for (let done = 0; done < 40; done++) {
+    group.request(0, 'y'.repeat(1_000))
+    group.deliver(ofType('accept'))
+    group.settle([0, 1])
+  }
+  const { bytes } = group.status(2).log
+  assert.ok(bytes >= 20_000 && bytes < 21_200, `${bytes} bytes`)
+  group.inject(chunk)
+  group.pass(1_000)
+  assert.is(group.life(2).machine.log, group.life(0).machine.log)
+})
+
+test('a replica that has reached that bound and is needed for a quorum votes once it has a snapshot', () => {
+  const { group } = overtaken({ ...BY_BYTES, snapshotLogBytes: 1 })
+  const id = group.request(0, 'y')
+  group.pass(3_000, [0, 2])
+  assert.is(group.replies.get(id)?.type, 'ok')
 })
 
 test('a replica says how much of a snapshot it has, until it has all', () => {

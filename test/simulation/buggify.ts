@@ -17,7 +17,6 @@ export function drawSettings(seed: number): Settings {
   const draw = drawFrom(seed)
   const times = DEFAULT_SETTINGS
   const scale = draw('times', [1, 1, 1, 0.5, 0.2])
-  const retainedSlots = draw('retainedSlots', [2, 10, 100, times.retainedSlots])
   const scaled = (value: number) => Math.floor(value * scale)
   return {
     ...times,
@@ -48,12 +47,8 @@ export function drawSettings(seed: number): Settings {
     pipelineSlots: draw('pipelineSlots', [1, 3, times.pipelineSlots]),
     queueOps: draw('queueOps', [3, times.queueOps, times.queueOps]),
     reads: draw('reads', [2, times.reads, times.reads]),
-    retainedSlots,
-    snapshotLogSlots: retainedSlots * draw('snapshotLog', [1, 3, 20]),
+    ...drawRetention(draw),
     candidateLag: draw('candidateLag', [8, times.candidateLag]),
-    snapshotChunkBytes: draw('snapshotChunk', [100, 2_000, times.snapshotChunkBytes]),
-    snapshotIdle: draw('snapshotIdle', [300_000, times.snapshotIdle]),
-    fetchBytes: draw('fetchBytes', [200, times.fetchBytes]),
     compare: draw('compare', [times.compare, 10_000]),
     compareQuiet: draw('compareQuiet', [times.compareQuiet, 10_000]),
     compareRest: 0,
@@ -61,6 +56,19 @@ export function drawSettings(seed: number): Settings {
     membersWindow: draw('membersWindow', [2, 8, times.membersWindow]),
     learnerLevel: draw('learnerLevel', [0, 100_000, 1_000_000]),
     readPath: draw<Settings['readPath']>('readPath', ['quorum', 'quorum', 'lease']),
+  }
+}
+
+function drawRetention(draw: Draw): Partial<Settings> {
+  const usual = DEFAULT_SETTINGS
+  const retainedSlots = draw('retainedSlots', [2, 10, 100, usual.retainedSlots])
+  return {
+    retainedSlots,
+    snapshotLogSlots: retainedSlots * draw('snapshotLog', [1, 3, 20]),
+    snapshotLogBytes: draw('snapshotLogBytes', [2_000, usual.snapshotLogBytes]),
+    snapshotChunkBytes: draw('snapshotChunk', [100, 2_000, usual.snapshotChunkBytes]),
+    snapshotIdle: draw('snapshotIdle', [300_000, usual.snapshotIdle]),
+    fetchBytes: draw('fetchBytes', [200, usual.fetchBytes]),
   }
 }
 
