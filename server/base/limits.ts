@@ -169,7 +169,7 @@ export const LEADER_UNCALLED_MS = 2_000
 /** Decided slots kept for lagging peers; further behind, a snapshot is cheaper. */
 export const LOG_RETAINED_SLOTS = 10_000
 export const LOG_RETAINED_BYTES = 16 * 1024 * 1024
-/** … and behind a snapshot that somebody fetches, which is of no use without all that was decided meanwhile. */
+/** … and behind a snapshot, by its source and by who fetches it: it is of no use without all that was decided meanwhile. */
 export const SNAPSHOT_LOG_SLOTS = 1_000_000
 export const SNAPSHOT_LOG_BYTES = 512 * 1024 * 1024
 /** Read and sent at one go, between requests. Four times as much doubles the time that clients wait meanwhile. */
@@ -216,7 +216,9 @@ export const REST_SHARE = 6
 export const REST_MS_MAX = 120
 /** … and not at all where no client has asked giver or taker for so long. */
 export const IDLE_MS = 1_000
-/** Then each step is so many times as large: a slot costs as much as a hundred keys in it. */
+/** They rest for a follower that is far behind, too, until it has been silent for so long: its store may hold it up. */
+export const STRAGGLER_SILENT_MS = 10_000
+/** Without either, each step is so many times as large: a slot costs as much as a hundred keys in it. */
 export const IDLE_STRIDE = 4
 /** What is forecast of a group that has not given a shard yet: as it goes on two cores, beside 1,000 puts a second. */
 export const USUAL_PACES = {

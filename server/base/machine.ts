@@ -51,6 +51,8 @@ export interface MachineContext<Reply> {
   readonly leader: number | null
   /** µs since a leader was last heard, 0 on the leader. */
   readonly leaderSilentMicros: number
+  /** It leads, and a follower is so far behind that it may soon need a snapshot. */
+  readonly hasStraggler: boolean
   readonly store: Store
   readonly rules: RulesView
   /** Of the group's data: another one once all its disks were emptied. Null while it forms. */

@@ -41,6 +41,7 @@ import type { LogRecord } from '../paxos/record.ts'
 import type { PeerState } from '../paxos/state.ts'
 import { CommandQueue } from './command-queue.ts'
 import { Comparison } from './compare.ts'
+import { contextOf } from './context.ts'
 import { GroupRules } from './group-rules.ts'
 import { type LogTime, logTimeOf } from './log-time.ts'
 import { isCompareMessage, isRulesMessage } from './message.ts'
@@ -61,7 +62,7 @@ export function createReplica<Request, Reply>(
 export class GroupReplica<Request, Reply> implements Replica<Request, Reply | GroupReply> {
   private readonly peer: PeerState
   private readonly machine: Machine<Request, Reply>
-  private readonly address: Address
+  private readonly context: MachineContext<Reply>
   private readonly rules: GroupRules
   private readonly queue = new CommandQueue()
   /** The turn brought commands, so the next may, too. */
@@ -78,11 +79,11 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
 
   constructor(options: ReplicaOptions<Request, Reply>) {
     this.machine = options.machine
-    this.address = { gid: options.gid, replica: options.self.replica }
     this.now = { micros: options.nowMicros, wallMs: 0 }
     this.peer = createPeer({ ...options, applied: readApplied(options.store) })
     this.comparison = new Comparison(this.peer, this.machine)
     this.rules = new GroupRules(this.peer, options.rules ?? RULES)
+    this.context = this.makeContext({ gid: options.gid, replica: options.self.replica })
     options.store.completeBy(transaction => this.complete(transaction))
     this.load()
     this.logTime = logTimeOf(this.peer)
@@ -315,47 +316,16 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
     return output
   }
 
-  private readonly context: MachineContext<Reply> = this.makeContext()
-
-  private makeContext(): MachineContext<Reply> {
-    const replica = this
-    return {
-      get now() {
-        return replica.now
-      },
-      get self() {
-        return replica.address
-      },
-      get isLeader() {
-        const { leadership, applied } = replica.peer
-        return leadership !== null && applied >= leadership.barrier
-      },
-      get leader() {
-        return leaderOf(replica.peer)
-      },
-      get leaderSilentMicros() {
-        const { leadership, now, leaderHeardAt } = replica.peer
-        return leadership === null ? now - leaderHeardAt : 0
-      },
-      get store() {
-        return replica.peer.store
-      },
-      get rules() {
-        return replica.rules
-      },
-      get life() {
-        return replica.peer.formed?.id ?? null
-      },
-      propose: (command, waiter) => replica.enqueue(command, waiter),
-      read: (id, request, count) => replica.enqueueRead(id, request, count),
-      reply: (id, reply) => {
-        replica.replies.push({ id, reply })
-      },
-      send: (to, message) => {
-        replica.sends.push({ to, message })
-      },
-      event: event => replica.peer.effects.event(event),
-    }
+  private makeContext(self: Address): MachineContext<Reply> {
+    return contextOf(this.peer, {
+      self,
+      rules: this.rules,
+      now: () => this.now,
+      propose: (command, waiter) => this.enqueue(command, waiter),
+      read: (id, request, count) => this.enqueueRead(id, request, count),
+      reply: (id, reply) => this.replies.push({ id, reply }),
+      send: (to, message) => this.sends.push({ to, message }),
+    })
   }
 
   private enqueue(command: Uint8Array, waiter: number | null): Taken {

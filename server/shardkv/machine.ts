@@ -216,6 +216,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
     this.requests.answerHeld(context)
     this.feeds.tick(context)
     if (!context.isLeader) return
+    this.giver.rest.onApplied(context)
     this.taker.onApplied(context)
     this.giver.tick(context)
     this.follow.tick(context)

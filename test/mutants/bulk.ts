@@ -4,11 +4,13 @@ import type { Mutant } from './mutant.ts'
 
 const CHUNK = 'server/paxos/chunk.ts'
 const SNAPSHOT = 'server/paxos/snapshot.ts'
+const STRAGGLERS = 'server/paxos/stragglers.ts'
 const HANDOFF = 'server/shardkv/handoff'
 const LMDB = 'server/storage/lmdb'
 
 const chunks = (test: string) => ({ file: 'test/paxos/snapshot-chunks.test.ts', test })
 const rests = (test: string) => ({ file: 'test/shardkv/handoff/rest.test.ts', test })
+const straggles = (test: string) => ({ file: 'test/paxos/stragglers.test.ts', test })
 const scans = (test: string) => ({ file: 'test/storage/lmdb/tree-scan.test.ts', test })
 
 export const BULK_MUTANTS: readonly Mutant[] = [
@@ -59,6 +61,54 @@ export const BULK_MUTANTS: readonly Mutant[] = [
     find: 'if (result.hasClients === true) this.rest.onTakerAsked(micros)',
     replace: '',
     by: rests('for the clients of its taker'),
+  },
+  {
+    name: 'copy-outruns-a-follower',
+    row: 'H6',
+    file: 'server/shardkv/machine.ts',
+    find: 'this.giver.rest.onApplied(context)',
+    replace: '',
+    by: rests('beside a straggler'),
+  },
+  {
+    name: 'straggler-by-slots-alone',
+    row: 'H6',
+    file: STRAGGLERS,
+    find: 'bytes > settings.retainedBytes / 2',
+    replace: 'false',
+    by: straggles('half of the bytes'),
+  },
+  {
+    name: 'straggler-by-bytes-alone',
+    row: 'H6',
+    file: STRAGGLERS,
+    find: ' || log.decided - applied > settings.retainedSlots / 2',
+    replace: '',
+    by: straggles('half of the slots'),
+  },
+  {
+    name: 'straggler-behind-the-log-overlooked',
+    row: 'H6',
+    file: STRAGGLERS,
+    find: 'applied + 1 < log.first || ',
+    replace: '',
+    by: straggles('has forgotten'),
+  },
+  {
+    name: 'dead-follower-slows-moves-for-ever',
+    row: 'H6',
+    file: STRAGGLERS,
+    find: 'state.now - heardAt < STRAGGLER_SILENT_MS * 1_000',
+    replace: 'true',
+    by: straggles('stays silent'),
+  },
+  {
+    name: 'accepts-pile-up-behind-a-snapshot',
+    row: 'G8',
+    file: 'server/paxos/acceptor.ts',
+    find: 'log.bytes >= settings.snapshotLogBytes',
+    replace: 'false',
+    by: { file: 'test/paxos/snapshot-log.test.ts', test: 'a bound in bytes' },
   },
   {
     name: 'large-steps-beside-clients',

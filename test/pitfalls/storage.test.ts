@@ -24,6 +24,7 @@ const FOLLOWER: Omit<MachineContext<ShardkvReply>, 'store' | 'reply'> = {
   leader: 0,
   life: null,
   leaderSilentMicros: 0,
+  hasStraggler: false,
   rules: fixedRules(),
   propose: () => 'notLeader',
   read: () => 'notLeader',

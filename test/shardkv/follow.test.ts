@@ -49,6 +49,7 @@ class Leader {
       leader: 0,
       life: null,
       leaderSilentMicros: 0,
+      hasStraggler: false,
       rules: fixedRules(),
       store,
       propose: () => {

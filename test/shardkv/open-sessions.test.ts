@@ -62,6 +62,7 @@ const CONTEXT: Omit<MachineContext<ShardkvReply>, 'store'> = {
   leader: 0,
   life: null,
   leaderSilentMicros: 0,
+  hasStraggler: false,
   rules: fixedRules(),
   propose: () => 'notLeader',
   read: () => 'notLeader',

@@ -198,6 +198,7 @@ export class Member {
       leader: group.leader,
       life: null,
       leaderSilentMicros: 0,
+      hasStraggler: false,
       rules: group.rules,
       store: this.store,
       propose: (command, waiter) => {

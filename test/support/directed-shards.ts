@@ -32,6 +32,12 @@ type Reply = ShardkvReply | GroupReply
 /** Puts what a test wants into the log, as an earlier leader may have done. */
 class ToldMachine extends ShardkvMachine {
   readonly told: Command[] = []
+  /** As if its group had another replica, far behind. */
+  hasStraggler = false
+
+  override onApplied(context: MachineContext<ShardkvReply>): void {
+    super.onApplied(this.hasStraggler ? { ...context, hasStraggler: true } : context)
+  }
 
   override onTick(context: MachineContext<ShardkvReply>): void {
     for (const command of this.told.splice(0)) context.propose(encodeCommand(command), null)

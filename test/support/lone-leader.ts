@@ -114,6 +114,7 @@ export class LoneLeader {
       leader: 0,
       life: null,
       leaderSilentMicros: 0,
+      hasStraggler: false,
       rules: fixedRules(this.rules),
       store: this.store,
       propose: command => {

@@ -178,6 +178,7 @@ export class TwinGroup<Request, Reply> {
         return isLeader()
       },
       ...{ self, store, rules: fixedRules(rules), leader: 0, leaderSilentMicros: 0, life: null },
+      hasStraggler: false,
       propose: command => {
         if (!isLeader()) return 'notLeader'
         this.queue.push(command)

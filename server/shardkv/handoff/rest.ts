@@ -1,6 +1,8 @@
 // How long work that nobody waits for leaves the processors to clients: not at all where there are none.
+// A follower that does not keep up counts as a client: it is slowed down for, and never waited for.
 
 import { IDLE_MS, IDLE_STRIDE, REST_MS_MAX, REST_SHARE } from '../../base/limits.ts'
+import type { MachineContext } from '../../base/machine.ts'
 
 export class Rest {
   /** When a client asked the group for something last, µs. */
@@ -10,6 +12,11 @@ export class Rest {
 
   onRequest(micros: number): void {
     this.askedAt = micros
+  }
+
+  onApplied(context: Pick<MachineContext<unknown>, 'now' | 'hasStraggler'>): void {
+    const { micros } = context.now
+    if (!this.hasClients(micros) && context.hasStraggler) this.askedAt = micros
   }
 
   onTakerAsked(micros: number): void {

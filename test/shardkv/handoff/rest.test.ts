@@ -36,8 +36,10 @@ function turn(world: DirectedShards, asked: number): void {
 }
 
 /** How long the copy of 6 MB takes, and the bytes of its largest part. */
-function copyBeside(asked: number): { readonly ms: number; readonly largest: number } {
-  const world = toMove(300, VALUE_BYTES)
+function copyBeside(
+  asked: number,
+  world = toMove(300, VALUE_BYTES),
+): { readonly ms: number; readonly largest: number } {
   let largest = 0
   let ms = 0
   for (; world.phases(2)[0] !== 'serving'; ms++) {
@@ -64,9 +66,16 @@ test('parts are larger than clients bear only where there are none', () => {
   assert.ok(copyBeside(2).largest <= most)
 })
 
-test('what was given away is deleted in larger steps only where there are no clients', () => {
-  const mostAtOnce = (asked: number): number => {
+test('a copy goes on beside a straggler of its taker, as slowly as beside clients', () => {
+  const world = toMove(300, VALUE_BYTES)
+  world.life(2).machine.hasStraggler = true
+  assert.equal(copyBeside(0, world), copyBeside(2))
+})
+
+test('what was given away is deleted in larger steps only without clients and stragglers', () => {
+  const mostAtOnce = (asked: number, hasStraggler = false): number => {
     const world = toMove(2_000, 1)
+    world.life(1).machine.hasStraggler = hasStraggler
     let most = 0
     for (let ms = 0; world.phases(1)[0] !== 'absent'; ms++) {
       assert.ok(ms < 5_000, 'all is deleted')
@@ -77,7 +86,7 @@ test('what was given away is deleted in larger steps only where there are no cli
     assert.is(world.held(1, 0), 0)
     return most / (RULES[NEWEST]?.sweepKeys ?? 0)
   }
-  assert.equal([mostAtOnce(1), mostAtOnce(0)], [1, IDLE_STRIDE])
+  assert.equal([mostAtOnce(1), mostAtOnce(0, true), mostAtOnce(0)], [1, 1, IDLE_STRIDE])
 })
 
 test('beside clients, what was given away is summed up in small steps', () => {

@@ -1,0 +1,48 @@
+// What a state machine sees of its replica. It is made once, and always tells the present.
+
+import type { Now } from '../base/contract.ts'
+import type { MachineContext } from '../base/machine.ts'
+import { leaderOf } from '../paxos/peer-status.ts'
+import type { PeerState } from '../paxos/state.ts'
+import { hasStraggler } from '../paxos/stragglers.ts'
+
+type Given = 'self' | 'rules' | 'propose' | 'read' | 'reply' | 'send'
+
+/** What the Paxos peer does not have. */
+type OfReplica<Reply> = Pick<MachineContext<Reply>, Given> & { readonly now: () => Now }
+
+export function contextOf<Reply>(
+  peer: PeerState,
+  { now, self, rules, propose, read, reply, send }: OfReplica<Reply>,
+): MachineContext<Reply> {
+  return {
+    self,
+    rules,
+    propose,
+    read,
+    reply,
+    send,
+    event: event => peer.effects.event(event),
+    get now() {
+      return now()
+    },
+    get isLeader() {
+      return peer.leadership !== null && peer.applied >= peer.leadership.barrier
+    },
+    get leader() {
+      return leaderOf(peer)
+    },
+    get leaderSilentMicros() {
+      return peer.leadership === null ? peer.now - peer.leaderHeardAt : 0
+    },
+    get hasStraggler() {
+      return hasStraggler(peer)
+    },
+    get store() {
+      return peer.store
+    },
+    get life() {
+      return peer.formed?.id ?? null
+    },
+  }
+}
