@@ -169,8 +169,9 @@ export const LEADER_UNCALLED_MS = 2_000
 /** Decided slots kept for lagging peers; further behind, a snapshot is cheaper. */
 export const LOG_RETAINED_SLOTS = 10_000
 export const LOG_RETAINED_BYTES = 16 * 1024 * 1024
-/** … and behind a snapshot, by its source and by who fetches it: it is of no use without all that was decided meanwhile. */
+/** … and behind a snapshot that somebody fetches, which is of no use without all that was decided meanwhile. */
 export const SNAPSHOT_LOG_SLOTS = 1_000_000
+/** Who fetches it accepts no more than this meanwhile, either. */
 export const SNAPSHOT_LOG_BYTES = 512 * 1024 * 1024
 /** Read and sent at one go, between requests. Four times as much doubles the time that clients wait meanwhile. */
 export const SNAPSHOT_CHUNK_BYTES = 64 * 1024

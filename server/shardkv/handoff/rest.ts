@@ -5,7 +5,7 @@ import { IDLE_MS, IDLE_STRIDE, REST_MS_MAX, REST_SHARE } from '../../base/limits
 import type { MachineContext } from '../../base/machine.ts'
 
 export class Rest {
-  /** When a client asked the group for something last, µs. */
+  /** When a client asked the group for something last, or a follower straggled, µs. */
   private askedAt = Number.NEGATIVE_INFINITY
   /** When a taker said last that it has clients. Not passed on: two that give to each other would never be idle. */
   private toldAt = Number.NEGATIVE_INFINITY
