@@ -8,8 +8,8 @@ import { DirectedGroup } from '../support/directed-group.ts'
 
 const test = suite('stragglers')
 
-/** Replica 0 leads. `write` decides slots without replica 2, and returns what the machine was told at the last one. */
-function led(settings: Partial<Settings>) {
+/** Replica 0 leads. `write` decides slots without the straggler, and returns what the machine was told at the last one. */
+function led(settings: Partial<Settings>, straggler = 2) {
   const group = new DirectedGroup(3, settings)
   group.campaign(0)
   group.settle()
@@ -23,7 +23,7 @@ function led(settings: Partial<Settings>) {
   const write = (count: number, bytes = 1): boolean | null => {
     for (let done = 0; done < count; done++) {
       group.request(0, 'x'.repeat(bytes))
-      group.settle([0, 1])
+      group.settle([0, 1, 2].filter(replica => replica !== straggler))
     }
     return hasStraggler
   }
@@ -35,6 +35,11 @@ test('a follower straggles from half of the slots that a log keeps, until it has
   assert.equal([write(10), write(1)], [false, true])
   group.pass(1_000)
   assert.is(write(1), false)
+})
+
+test('the first follower may straggle as well as the last', () => {
+  const { write } = led({ retainedSlots: 20 }, 1)
+  assert.equal([write(10), write(1)], [false, true])
 })
 
 test('a follower straggles from half of the bytes that a log keeps', () => {
