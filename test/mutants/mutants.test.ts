@@ -1,3 +1,4 @@
+import { spawnSync } from 'node:child_process'
 import { existsSync, readFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { suite } from 'uvu'
@@ -61,6 +62,23 @@ test('only the named test catches; crashes, hangs and other failures do not', ()
     verdictOf(seeds, '20 seeds, 0 failed\n', { code: 0, isTimedOut: false }).type,
     'survived',
   )
+})
+
+test('a catcher ends with the failure of its test, not of another one, and cleans up', () => {
+  const script = `
+    import { suite } from './test/mutants/hasty-uvu.ts'
+    const test = suite('example')
+    test.after(() => console.log('<after>'))
+    for (const name of ['first', 'it adds', 'last']) {
+      test(name, () => { console.log('<' + name + '>'); throw new Error('no') })
+    }
+    test.run()`
+  const args = ['--import', 'tsx', '--input-type=module', '--eval', script]
+  const env = { ...process.env, FORCE_COLOR: '0', CATCHING_TEST: 'adds' }
+  const { stdout, status } = spawnSync(process.execPath, args, { cwd: ROOT, env, encoding: 'utf8' })
+  assert.equal(stdout.match(/<[a-z ]+>(?=\n)/g), ['<first>', '<it adds>', '<after>'])
+  const verdict = verdictOf(MUTANT.by, stdout, { code: status, isTimedOut: false })
+  assert.equal(verdict, { type: 'caught', by: ['first', 'it adds'] })
 })
 
 test.run()

@@ -32,7 +32,7 @@ import {
 } from './mutant.ts'
 
 const ROOT = resolve(import.meta.dirname, '../..')
-const COPIED = ['server', 'ops', 'dashboard', 'test', 'package.json', 'tsconfig.json', 'Procfile']
+const COPIED = ['server', 'ops', 'dashboard', 'test', 'package.json', 'Procfile']
 /** Catchers side by side. Some wait for most of their time: two left a third of two cores idle. */
 const AT_ONCE = 3
 const CATCHER_MS_MAX = 60_000
@@ -47,6 +47,9 @@ function copySources(): string {
   chmodSync(tree, 0o755) // some tests start processes of other users
   for (const part of COPIED) cpSync(join(ROOT, part), join(tree, part), { recursive: true })
   symlinkSync(join(ROOT, 'node_modules'), join(tree, 'node_modules'))
+  const config = JSON.parse(readFileSync(join(ROOT, 'tsconfig.json'), 'utf8'))
+  config.compilerOptions.paths = { uvu: ['./test/mutants/hasty-uvu.ts'] }
+  writeFileSync(join(tree, 'tsconfig.json'), JSON.stringify(config))
   return tree
 }
 
@@ -61,6 +64,7 @@ function run(tree: string, by: Catcher, isEnough: (output: string) => boolean): 
       ...process.env,
       ...{ NODE_ENV: 'test', FORCE_COLOR: '0', TMPDIR: tree },
       READY_MS_MAX: String(READY_MS_MAX),
+      ...('test' in by ? { CATCHING_TEST: by.test } : {}),
     },
     stdio: ['ignore', 'pipe', 'pipe'],
     detached: true, // a group of its own, so that what it started ends with it
