@@ -5,7 +5,13 @@
 import type { Sender } from '../base/contract.ts'
 import { learnValue } from './learner.ts'
 import type { PaxosMessage, Slot } from './message.ts'
-import { beginSnapshot, onLogFetched, requestSnapshot, type SnapshotTarget } from './snapshot.ts'
+import {
+  beginSnapshot,
+  endFetching,
+  onLogFetched,
+  requestSnapshot,
+  type SnapshotTarget,
+} from './snapshot.ts'
 import { noteDecided, otherThan, type PeerState } from './state.ts'
 
 export type CatchUp = {
@@ -35,8 +41,7 @@ export function tickCatchUp(state: PeerState): void {
   const { catchUp, settings } = state
   if (state.log.decided >= catchUp.known) {
     catchUp.behindSince = null
-    catchUp.fetch = null
-    catchUp.keeper = null
+    endFetching(state)
     return wonder(state)
   }
   if (catchUp.snapshot !== null) return requestSnapshot(state, catchUp.snapshot)

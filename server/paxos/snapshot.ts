@@ -178,7 +178,7 @@ export function requestSnapshot(state: PeerState, target: SnapshotTarget): void 
   if (state.now - target.askedAt < state.settings.fetchTimeout) return
   target.tries += 1
   if (target.tries > TRIES_MAX) {
-    abandon(state, target)
+    endFetching(state)
     state.catchUp.source = otherThan(state, target.source)
     return
   }
@@ -192,11 +192,12 @@ function ask(state: PeerState, target: SnapshotTarget): void {
   state.effects.send(target.source, isSourceLater ? { ...fetch, takesPacked: true } : fetch)
 }
 
-function abandon(state: PeerState, target: SnapshotTarget): void {
-  target.replacement?.abort()
-  state.catchUp.keeper = null
-  state.catchUp.snapshot = null
-  state.catchUp.fetch = null
+/** Gives up whatever is asked for. A snapshot that stayed would hold its files, and bound what is accepted, for ever. */
+export function endFetching({ catchUp }: PeerState): void {
+  catchUp.snapshot?.replacement?.abort()
+  catchUp.keeper = null
+  catchUp.snapshot = null
+  catchUp.fetch = null
 }
 
 /** Returns whether the store was replaced: the state machine must then load anew. */
@@ -207,7 +208,7 @@ export function onSnapshotChunk(state: PeerState, from: Sender, chunk: Chunk): b
   if (entries === null) return false
   if (state.log.decided >= chunk.slot) {
     // The log has got there on its own: no step back.
-    abandon(state, target)
+    endFetching(state)
     return false
   }
   if (!mayTake(state, entries)) return false // it is asked for again

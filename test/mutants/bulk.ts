@@ -111,6 +111,14 @@ export const BULK_MUTANTS: readonly Mutant[] = [
     by: { file: 'test/paxos/snapshot-log.test.ts', test: 'a bound in bytes' },
   },
   {
+    name: 'a-snapshot-outlives-its-gap',
+    row: 'G8',
+    file: 'server/paxos/catch-up.ts',
+    find: '    endFetching(state)\n',
+    replace: '    catchUp.fetch = catchUp.keeper = null\n',
+    by: { file: 'test/paxos/snapshot-log.test.ts', test: 'gives its snapshot up' },
+  },
+  {
     name: 'large-steps-beside-clients',
     row: 'H6',
     file: `${HANDOFF}/rest.ts`,

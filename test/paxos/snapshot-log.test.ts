@@ -117,6 +117,34 @@ test('a replica that has reached that bound and is needed for a quorum votes onc
   assert.is(group.replies.get(id)?.type, 'ok')
 })
 
+test('a replica that gets level by the log meanwhile gives its snapshot up, and votes', () => {
+  const group = new DirectedGroup(3, { retainedSlots: RETAINED, snapshotLogBytes: 1 })
+  group.campaign(0)
+  group.settle()
+  const missed: OnWire[] = []
+  const isForLast = ({ to }: OnWire): boolean => to === 2
+  for (let done = 0; done < 3 * RETAINED; done++) {
+    group.request(0, 'x')
+    missed.push(...group.drop(isForLast))
+    group.settle([0, 1])
+  }
+  for (let turn = 0; turn < 100 && group.status(2).snapshot === undefined; turn++) hop(group)
+  assert.ok(group.status(2).snapshot)
+  group.drop(ofType('snapshotFetch'))
+  const entries = missed.flatMap(({ message }) => {
+    return message.type === 'accept' ? [{ slot: message.slot, value: message.value }] : []
+  })
+  const { decided } = group.status(0).slots
+  const late = { type: 'entries', from: 1, entries, first: 1, decided } as const
+  group.inject({ ...(missed[0] as OnWire), message: late })
+  group.settle([0, 2])
+  assert.is(group.status(2).slots.decided, decided)
+  const id = group.request(0, 'y')
+  group.pass(3_000, [0, 2])
+  assert.is(group.replies.get(id)?.type, 'ok')
+  assert.is(group.status(2).snapshot, undefined)
+})
+
 test('a replica says how much of a snapshot it has, until it has all', () => {
   const { group, chunk } = overtaken({ snapshotChunkBytes: 1 })
   assert.equal(group.status(2).snapshot, { from: 0, bytes: 0 })

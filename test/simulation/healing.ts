@@ -97,11 +97,12 @@ export class Healing {
     return null
   }
 
-  /** All replicas of a group that are well have applied the same log, and hold the same state. */
+  /** All replicas of a group that are well have applied the same log, hold the same state, and wait for no other. */
   areEqual(): boolean {
     const groups = new Map<number, AnyNode>()
     for (const node of this.reachable) {
       if (this.cluster.membership.isIdle(node)) continue
+      if (node.status()?.snapshot !== undefined) return false
       const other = groups.get(node.address.gid)
       groups.set(node.address.gid, node)
       if (other === undefined) continue

@@ -108,6 +108,11 @@ const FOUND: readonly { readonly shape: RunShape; readonly seed: number; readonl
       seed: 85_723,
       why: 'the checker put a write before one with a lower version, and did not find its way back',
     },
+    {
+      shape: CLUSTER,
+      seed: 143_622,
+      why: 'a follower that had got level by the log still waited for a snapshot, and accepted nothing',
+    },
   ]
 
 /** What so few seeds are sure to meet. */
