@@ -53,6 +53,9 @@ type Entry = {
   readonly isCall: boolean
   /** The return of a call whose outcome is known. */
   match: Entry | null
+  /** Of a call of unknown outcome: the last one before it that does the same. */
+  twin: Entry | null
+  isPlaced: boolean
   previous: Entry | null
   next: Entry | null
 }
@@ -109,7 +112,7 @@ class Search {
       this.count(call, 1)
     }
     this.known = linked(known.sort(inTime), firstOf(operations))
-    this.unknown = linked(unknown.sort(inTime), firstOf(operations))
+    this.unknown = linked(withTwins(unknown.sort(inTime)), firstOf(operations))
   }
 
   run(): 'linearizable' | 'illegal' | 'undecided' {
@@ -152,6 +155,7 @@ class Search {
   }
 
   private place(entry: Entry): boolean {
+    if (entry.twin?.isPlaced === false) return false
     const next = runOn(this.state, entry.operation)
     if (next === null || this.leavesBehind(next)) return false
     const key = stateKey(next)
@@ -169,6 +173,7 @@ class Search {
     this.state = next
     this.high = high
     this.low = low
+    entry.isPlaced = true
     unlink(entry)
     if (entry.match !== null) unlink(entry.match)
     this.count(entry, -1)
@@ -225,6 +230,7 @@ class Search {
     if (entry.match !== null) relink(entry.match)
     this.count(entry, 1)
     relink(entry)
+    entry.isPlaced = false
     return entry
   }
 
@@ -248,7 +254,27 @@ function firstOf(operations: readonly Operation[]): Operation {
 }
 
 function newEntry(id: number, operation: Operation, isCall: boolean): Entry {
-  return { id, operation, isCall, match: null, previous: null, next: null }
+  return {
+    id,
+    operation,
+    isCall,
+    match: null,
+    twin: null,
+    isPlaced: false,
+    previous: null,
+    next: null,
+  }
+}
+
+/** Of unknown operations that do the same, the earliest fits wherever a later one does: they are placed in turn. */
+function withTwins(unknown: readonly Entry[]): readonly Entry[] {
+  const last = new Map<string, Entry>()
+  for (const entry of unknown) {
+    const action = JSON.stringify(entry.operation.action)
+    entry.twin = last.get(action) ?? null
+    last.set(action, entry)
+  }
+  return unknown
 }
 
 /** The head of a list of `entries`. */

@@ -3,6 +3,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { checkHistory } from '../../ops/history/checker.ts'
+import type { Operation } from '../../ops/history/history.ts'
 import { Random } from '../support/random.ts'
 import { isLinearizableByForce } from './brute-force.ts'
 import { randomHistory, spoiled } from './random-history.ts'
@@ -72,6 +73,28 @@ test('a read of an overwritten value is illegal once the newer one was read', ()
   assert.is(told(['', '', '1', '2']), 'linearizable')
   assert.is(told(['', '', '1', '1']), 'linearizable')
   assert.is(told(['', '', '2', '1']), 'illegal')
+})
+
+test('deletes of unknown outcome are not tried in every order, and each counts once', () => {
+  const none = { type: 'none' } as const
+  const at = (time: number) => ({ client: 'a', key: 'k', calledAt: time, returnedAt: time + 1 })
+  const vanishing = Array.from({ length: 20 }, (_, turn): Operation[] => [
+    {
+      ...at(4 * turn),
+      action: { op: 'put', value: `${turn}`, condition: none },
+      outcome: { type: 'ok', value: '', version: turn + 1 },
+    },
+    { ...at(4 * turn + 2), action: { op: 'get' }, outcome: { type: 'noSuchKey' } },
+  ]).flat()
+  const unknown = { ...at(0), returnedAt: Number.POSITIVE_INFINITY, outcome: null }
+  const verdict = (length: number): string => {
+    const deletes = Array.from({ length }, (): Operation => {
+      return { ...unknown, action: { op: 'delete', condition: none } }
+    })
+    return checkHistory([...deletes, ...vanishing], 100_000).type
+  }
+  assert.is(verdict(20), 'linearizable')
+  assert.is(verdict(19), 'illegal')
 })
 
 test('a search that is cut short is undecided, not legal', () => {
