@@ -59,7 +59,7 @@ groups:
           runbook_url: "http://127.0.0.1:4400/runbook#shardglasstwoleaders"
       - alert: ShardglassLeaderFlapping
         expr: |
-          max by (cluster, role, group) (increase(shardglass_paxos_leader_changes_total[15m])) >= 4
+          max by (cluster, role, group) (increase(shardglass_paxos_leader_changes_total[15m])) >= 4 unless on (cluster, role, group) group:shardglass_left:max
         for: 60s
         labels:
           severity: warning

@@ -56,7 +56,7 @@ export const QUORUM_ALERTS: readonly Alert[] = [
   },
   {
     name: 'ShardglassLeaderFlapping',
-    expr: `max by (${GROUP_LABELS}) (increase(shardglass_paxos_leader_changes_total[15m])) >= 4`,
+    expr: `max by (${GROUP_LABELS}) (increase(shardglass_paxos_leader_changes_total[15m])) >= 4 ${BUT_LEFT}`,
     forSeconds: 60,
     severity: 'warning',
     summary:

@@ -104,6 +104,14 @@ export const QUORUM_CASES: readonly AlertCase[] = [
       series: { [of('paxos_leader_changes_total')]: '0x60 1x60 2x60' },
       at: '15m',
     },
+    sparesToo: {
+      what: LEFT,
+      series: afterItLeft({
+        [of('up', gone)]: '1x200',
+        [of('paxos_leader_changes_total', gone)]: '0x23 2x23 4x23 6x128',
+      }),
+      at: '15m',
+    },
   },
   {
     alert: 'ShardglassReplicaNotReady',
