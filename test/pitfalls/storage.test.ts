@@ -192,6 +192,26 @@ test('S10: a snapshot that comes when the log has got there on its own is no ste
   isCaughtUp(group)
 })
 
+test('S10: nor is one that the log has passed while it still lacks later slots', () => {
+  const group = behind(10_000)
+  const chunk = nextChunk(group)
+  for (let count = 0; count < 5; count++) {
+    group.request(0, 'y')
+    group.settle([0, 1])
+  }
+  const all = group
+    .life(0)
+    .records.flatMap(one => (one.type === 'accept' ? [{ slot: one.slot, value: one.value }] : []))
+  const from = { gid: 1, replica: 1, incarnation: 'a1' }
+  const part = { from: 1, entries: all.slice(0, -1), first: 1, decided: all.length }
+  group.inject({ from, to: 2, message: { type: 'entries', ...part } })
+  assert.is(group.status(2).slots.applied, all.length - 1)
+  assert.ok(group.status(2).snapshot, 'it still waits for the snapshot')
+  group.inject(chunk)
+  assert.is(group.status(2).slots.applied, all.length - 1)
+  isCaughtUp(group)
+})
+
 test('S10: what the state machine holds in memory follows a snapshot', () => {
   const group = behind(10_000)
   group.inject(nextChunk(group))
