@@ -49,7 +49,7 @@ export async function add(
     replica = await freeIdIn(servers, session.token)
     return withReplica(servers, replica, url)
   })
-  const isOver = (views: readonly NodeView[]) => votersOf(gid, views)?.includes(replica) === true
+  const isOver = forGood(gid, voters => voters.includes(replica))
   const todo = `start it with --join: ${gid}/${replica} votes once it has learned`
   return (await awaited(session, flags, { todo, isOver })) ? code : CODE.unavailable
 }

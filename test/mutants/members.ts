@@ -228,6 +228,14 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     by: { file: 'test/ops/shardctl-members.test.ts', test: 'is needed until' },
   },
   {
+    name: 'added-when-the-leader-alone-knows',
+    row: 'C1',
+    file: 'ops/shardctl/members.ts',
+    find: 'forGood(gid, voters => voters.includes(replica))',
+    replace: '(views: readonly NodeView[]) => votersOf(gid, views)?.includes(replica) === true',
+    by: { file: 'test/ops/shardctl-members.test.ts', test: 'an added replica is waited for' },
+  },
+  {
     name: 'preview-counts-on-the-dead',
     row: 'C1',
     file: 'ops/survival.ts',

@@ -99,6 +99,39 @@ test('a removed replica is needed until most of the others have on their disks w
   }
 })
 
+test('an added replica is waited for until not the leader alone knows that it votes', async () => {
+  const durable = [40, 39]
+  const members = [0, 1]
+  const nodes = await Promise.all(
+    ['leader', 'follower'].map((role, replica) => {
+      return scriptedNode(() => {
+        const slots = { decided: 40, durable: durable[replica] }
+        const voters = members.map(id => ({ replica: id }))
+        const status = { gid: 1, replica, role, members: voters, slots }
+        const body = JSON.stringify({ ...status, machine: { config: 6, shards: [] } })
+        return { status: 200, body }
+      })
+    }),
+  )
+  const added = () => {
+    const servers = nodes.map(node => node.url)
+    const { session } = clusterWith([], servers)
+    members.length = 2
+    session.shardmasters.members = async () => {
+      members[2] = 2
+      return { 1: servers }
+    }
+    return add(session, '1', url(9), { wait: true, waitSeconds: '0.2' })
+  }
+  try {
+    assert.is(await added(), CODE.unavailable)
+    durable[1] = 40
+    assert.is(await added(), CODE.ok)
+  } finally {
+    await Promise.all(nodes.map(node => node.close()))
+  }
+})
+
 test('a group that writes all the time is not waited for until its disks have caught up', async () => {
   let decided = 40
   const node = await scriptedNode(() => {

@@ -75,11 +75,16 @@ export class Membership {
       .group(gid)
       .filter(other => other !== node && !atlas.isDestroyed(other))
     const voters = whole.filter(one => lives.includes(lifeOf(one)))
-    const keepers = lives.includes(lifeOf(node)) ? voters : voters.filter(one => this.hasPast(one))
-    return keepers.length * 2 > lives.length
+    const keepers = voters.filter(one => this.hasPast(one))
+    if (!lives.includes(lifeOf(node))) return keepers.length * 2 > lives.length
+    // Who does not know how the former members ended goes by them still, and needs their majority.
+    const { formerLives } = this.cluster.oracle.voters(gid)
+    const former = whole.filter(one => formerLives.includes(lifeOf(one)))
+    const goesOn = keepers.length > 0 || former.length * 2 > formerLives.length
+    return goesOn && voters.length * 2 > lives.length
   }
 
-  /** It has all that earlier members decided, also on its disk: `shardctl members remove --wait` waits for that. */
+  /** It has all that earlier members decided, also on its disk: `shardctl members … --wait` waits for that. */
   private hasPast(node: AnyNode): boolean {
     const { from } = this.cluster.oracle.voters(node.address.gid)
     const known = node.status()?.slots.decided ?? from

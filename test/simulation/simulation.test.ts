@@ -60,6 +60,11 @@ const FOUND: readonly { readonly shape: RunShape; readonly seed: number; readonl
     },
     {
       shape: CLUSTER,
+      seed: 167_912,
+      why: 'the leader of two lost its disk when it alone knew that they had become three',
+    },
+    {
+      shape: CLUSTER,
       seed: 294,
       why: 'two replicas asked each other for a slot that neither had, without a pause',
     },

@@ -27,6 +27,11 @@ export class Voters {
     return this.electorates.at(-1)?.lives ?? []
   }
 
+  /** Of those before the newest. */
+  get formerLives(): readonly string[] {
+    return this.electorates.at(-2)?.lives ?? []
+  }
+
   /** The first slot of the newest. */
   get from(): number {
     return (this.electorates.at(-1) ?? NOBODY).from
