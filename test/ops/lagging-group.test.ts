@@ -3,6 +3,7 @@
 import { renameSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { areSettled } from '../../ops/load/settled.ts'
 import { placesOf, shardOf } from '../../server/shardmaster/config.ts'
 import { TestCluster, TOKEN, until } from '../support/cluster.ts'
 import { GENEROUS_MS } from '../support/replaced.ts'
@@ -19,7 +20,14 @@ test('it soon finds a replica of another group at its new address', async () => 
       'all have joined',
       async () => Object.keys((await masters.query()).groups).length === 3,
     )
-    const { shards, partitioner } = await masters.query()
+    const { num, shards, partitioner } = await masters.query()
+    // A giver serves a shard while it is copied: one that died with it would keep it from group 2.
+    const viewOf = async (name: string) => {
+      return { url: cluster.node(name).url, status: await cluster.status(name), error: null }
+    }
+    await until('all shards have arrived', async () => {
+      return areSettled(await Promise.all(['kv1-0', 'kv2-0', 'kv3-0'].map(viewOf)), num)
+    })
     const keys = Array.from({ length: 100 }, (_, index) => `key-${index}`)
     const key = keys.find(one => shards[shardOf(one, partitioner, shards.length)] === 2) ?? ''
     const clerk = cluster.clerk(GENEROUS_MS)
