@@ -68,9 +68,11 @@ test('a move is waited for while its one shard comes in for ten minutes', async 
 test('a new replica is waited for while its snapshot comes in for ten minutes', async () => {
   let looks = 0
   const node = await scriptedNode(() => {
-    const members = looks < 5 ? [{ replica: 0 }] : [{ replica: 0 }, { replica: 1 }]
+    // One node speaks for the group: in the end as the new replica, which has all on its disk.
+    const replica = looks < 5 ? 0 : 1
+    const voter = { replica, members: [{ replica }], slots: { decided: 9, durable: 9 } }
     const machine = { config: 6, shards: [] }
-    const status = { gid: 1, role: 'leader', machine, members, snapshot: { bytes: looks } }
+    const status = { gid: 1, role: 'leader', machine, ...voter, snapshot: { bytes: looks } }
     return { status: 200, body: JSON.stringify(status) }
   })
   const groups = { 1: [node.url] }
