@@ -36,6 +36,20 @@ function clusterWith(others: number[], servers = [url(1), url(2)]) {
   return { servers, session: { shardmasters, isJson: true, token: '' } as unknown as Session }
 }
 
+/** They have decided slot 40, and read both lists anew for each answer. */
+function leaderAndFollower(durable: readonly number[], voters: readonly number[]) {
+  return Promise.all(
+    ['leader', 'follower'].map((role, replica) => {
+      return scriptedNode(() => {
+        const slots = { decided: 40, durable: durable[replica] }
+        const members = voters.map(id => ({ replica: id }))
+        const status = { gid: 1, replica, role, members, slots, machine: { config: 6, shards: [] } }
+        return { status: 200, body: JSON.stringify(status) }
+      })
+    }),
+  )
+}
+
 test('who is outdone by another change makes its own of what is there then', async () => {
   const { servers, session } = clusterWith([3, 4])
   assert.is(await add(session, '1', url(9), {}), 0)
@@ -76,16 +90,7 @@ test('a shardmaster that lags does not have the last change undone', async () =>
 
 test('a removed replica is needed until most of the others have on their disks what it voted for', async () => {
   const durable = [40, 39]
-  const nodes = await Promise.all(
-    ['leader', 'follower'].map((role, replica) => {
-      return scriptedNode(() => {
-        const slots = { decided: 40, durable: durable[replica] }
-        const members = [{ replica: 0 }, { replica: 1 }]
-        const status = { gid: 1, replica, role, members, slots, machine: { config: 6, shards: [] } }
-        return { status: 200, body: JSON.stringify(status) }
-      })
-    }),
-  )
+  const nodes = await leaderAndFollower(durable, [0, 1])
   const removed = () => {
     const { session } = clusterWith([], [...nodes.map(node => node.url), url(9)])
     return remove(session, '1/2', { wait: true, waitSeconds: '0.2' })
@@ -102,17 +107,7 @@ test('a removed replica is needed until most of the others have on their disks w
 test('an added replica is waited for until not the leader alone knows that it votes', async () => {
   const durable = [40, 39]
   const members = [0, 1]
-  const nodes = await Promise.all(
-    ['leader', 'follower'].map((role, replica) => {
-      return scriptedNode(() => {
-        const slots = { decided: 40, durable: durable[replica] }
-        const voters = members.map(id => ({ replica: id }))
-        const status = { gid: 1, replica, role, members: voters, slots }
-        const body = JSON.stringify({ ...status, machine: { config: 6, shards: [] } })
-        return { status: 200, body }
-      })
-    }),
-  )
+  const nodes = await leaderAndFollower(durable, members)
   const added = () => {
     const servers = nodes.map(node => node.url)
     const { session } = clusterWith([], servers)
