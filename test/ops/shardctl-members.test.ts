@@ -127,6 +127,17 @@ test('an added replica is waited for until not the leader alone knows that it vo
   }
 })
 
+test('an added replica that has no vote yet is waited for, whatever the disks have', async () => {
+  const nodes = await leaderAndFollower([40, 40], [0, 1])
+  const servers = nodes.map(node => node.url)
+  const { session } = clusterWith([], servers)
+  try {
+    assert.is(await add(session, '1', url(9), { wait: true, waitSeconds: '0.2' }), CODE.unavailable)
+  } finally {
+    await Promise.all(nodes.map(node => node.close()))
+  }
+})
+
 test('a group that writes all the time is not waited for until its disks have caught up', async () => {
   let decided = 40
   const node = await scriptedNode(() => {
