@@ -3,6 +3,7 @@
 import { existsSync, readdirSync, renameSync, rmSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { isRecord } from '../../server/base/json.ts'
 import { type ClusterNode, TestCluster, until } from '../support/cluster.ts'
 import { joined } from '../support/joined.ts'
 import { prepare } from '../support/prepare.ts'
@@ -21,6 +22,11 @@ const textOf = ({ out, err }: Said) => `${out}${err}`
 const recover = (...flags: readonly string[]) =>
   runShardctl(['recover', '1', ...flags], cluster.shardctlEnv)
 
+async function decidedAt({ name }: ClusterNode): Promise<number> {
+  const slots = (await cluster.status(name))?.slots
+  return isRecord(slots) ? Number(slots.decided) : Number.NaN
+}
+
 test('nothing is given up while a majority is there', async () => {
   const said = await recover('--yes')
   assert.match(textOf(said), '3 of 3 replicas answer: nothing is lost')
@@ -31,6 +37,9 @@ test('what is left serves again, and new disks get their votes', async () => {
   const [one, two, three] = cluster.group(1) as [ClusterNode, ClusterNode, ClusterNode]
   const clerk = cluster.clerk(30_000)
   for (let key = 0; key < 20; key++) await clerk.put(`key${key}`, `value ${key}`)
+  // A follower whose vote is not needed is told later, and what it lacks then is lost with the others.
+  const decided = Math.max(...(await Promise.all([one, two, three].map(decidedAt))))
+  await until('the one that is left has them all', async () => (await decidedAt(three)) >= decided)
   for (const { name } of [one, two]) await cluster.kill(name)
   rmSync(one.folder, { recursive: true })
   renameSync(two.folder, `${two.folder}.lost`)
@@ -48,7 +57,7 @@ test('what is left serves again, and new disks get their votes', async () => {
   cluster.restart(three.name)
   const said = await recovering
   assert.is(said.code, 0, textOf(said))
-  assert.is((await clerk.get('key7'))?.value.toString(), 'value 7')
+  assert.is((await clerk.get('key19'))?.value.toString(), 'value 19')
   assert.ok(performance.now() - startedAt < 10_000, 'it serves again within 10 s')
   for (const { name } of [one, two]) cluster.restart(name)
   await cluster.ready()
@@ -69,7 +78,7 @@ test('a disk that comes back after all is set aside, and its replica learns', as
   assert.not.ok(existsSync(`${two.folder}/identity.json`))
   cluster.restart(two.name)
   await cluster.ready()
-  assert.is((await cluster.clerk().get('key7'))?.value.toString(), 'value 7')
+  assert.is((await cluster.clerk().get('key19'))?.value.toString(), 'value 19')
 })
 
 test.run()
