@@ -17,8 +17,9 @@ import {
 } from './file.ts'
 import { type PackedChanges, unpacked } from './piece.ts'
 import { statsOf } from './room.ts'
-import { changesOfRuns } from './run-scan.ts'
-import type { Run } from './runs.ts'
+import { changesOfRuns, type Marks } from './run-scan.ts'
+import type { Run, RunList } from './runs.ts'
+import { splitOffStretches } from './stretches.ts'
 
 /** Changes to one tree of the file. */
 export type TreeChanges = { readonly tree: Tree; readonly changes: Changes }
@@ -43,7 +44,7 @@ const END = '\xff'.repeat(2_000)
 /** One step of merging, to be written in one transaction. */
 export type Step = { readonly parts: readonly TreeChanges[]; readonly onWritten: () => void }
 
-type Merging = { readonly runs: readonly Run[]; from: ByteString }
+type Merging = { readonly runs: readonly Run[]; readonly marks: Marks; from: ByteString }
 
 /** Of one state. */
 export class Merger {
@@ -73,10 +74,19 @@ export class Merger {
   placed(changes: PackedChanges, isCleared: boolean): readonly TreeChanges[] {
     const { file, state } = this
     const { runs, next } = readRuns(file, state)
-    const before = isCleared ? [] : runs
-    if (isCleared ? !this.options.isAlways : this.isForTree(changes, runs)) {
-      return [{ tree: file.states[state], changes: unpacked(changes) }]
-    }
+    if (this.options.isAlways) return this.asRun(changes, { runs: isCleared ? [] : runs, next })
+    const tree = file.states[state]
+    if (isCleared || this.isForTree(changes, runs)) return [{ tree, changes: unpacked(changes) }]
+    if (this.isLookedInto) return this.asRun(changes, { runs, next })
+    const { stretches, others } = splitOffStretches(changes, { tree, runs, read: this.read })
+    if (stretches.keys.length === 0) return this.asRun(changes, { runs, next })
+    const isAll = others.keys.length === 0 || this.isForTree(others, runs)
+    if (isAll) return [{ tree, changes: unpacked(changes) }]
+    return [{ tree, changes: unpacked(stretches) }, ...this.asRun(others, { runs, next })]
+  }
+
+  private asRun(changes: PackedChanges, { runs, next }: RunList): readonly TreeChanges[] {
+    const { file, state } = this
     this.keysInGaps += keysInGapsOf(changes)
     const blocks = Array.from(
       packBlocks(changes),
@@ -84,7 +94,7 @@ export class Merger {
     )
     const end = next + blocks.length
     const run = { first: next, end, changes: changes.places.length }
-    const entry = runsEntry(state, { runs: [...before, run], next: end })
+    const entry = runsEntry(state, { runs: [...runs, run], next: end })
     return [
       { tree: file.runs[state], changes: listed(blocks) },
       { tree: file.meta, changes: listed([entry]) },
@@ -104,13 +114,12 @@ export class Merger {
     const merging = this.merging ?? this.begin()
     if (merging === null) return null
     this.merging = merging
-    const { file, state } = this
-    const blocks = file.runs[state]
-    const read = (number: number): Buffer => foundBlock(blocks.getBinary(blockKey(number)))
+    const { file, state, read } = this
     const changes: Change[] = []
     const most = this.isBehind ? LARGE_STEP : STEP
     let bytes = 0
-    for (const change of changesOfRuns(merging.runs, { read }, { from: merging.from, to: END })) {
+    const blocks = { read, marks: merging.marks }
+    for (const change of changesOfRuns(merging.runs, blocks, { from: merging.from, to: END })) {
       const [key, value] = change
       changes.push(change)
       bytes += value?.length ?? 0
@@ -153,6 +162,9 @@ export class Merger {
     return [...this.file.runs[this.state].getKeys({ start: blockKey(0), end, limit })]
   }
 
+  private readonly read = (number: number): Buffer =>
+    foundBlock(this.file.runs[this.state].getBinaryFast(blockKey(number)))
+
   private begin(): Merging | null {
     if (this.isLookedInto) return null
     const { runs } = readRuns(this.file, this.state)
@@ -163,12 +175,12 @@ export class Merger {
     const isDue = runs.length >= most || isWorth || this.keysInGaps >= GAPS_KEYS_MAX
     if (!isDue || runs.length === 0) return null
     this.keysInGaps = 0
-    return { runs, from: '\0' }
+    return { runs, marks: new Map(), from: '\0' }
   }
 
   /** Whether the changes share the tree's pages well enough to go there at once. */
   private isForTree({ keys }: PackedChanges, runs: readonly Run[]): boolean {
-    if (this.options.isAlways || runs.length > 0 || this.isLookedInto) return false
+    if (runs.length > 0 || this.isLookedInto) return false
     if (keys.length < RUN_CHANGES_MIN) return true
     const tree = this.file.states[this.state]
     const { entries, leafPages } = statsOf(tree)

@@ -15,7 +15,7 @@ export type Blocks = {
   readonly marks?: Marks
 }
 
-/** Where a search ended: from `from` on, the run's next key is `key`, at this place. Runs never change. */
+/** From `from` on, the run's next key is `key`, at this place. Runs never change. */
 type Mark = {
   readonly from: ByteString
   readonly key: ByteString | null
@@ -24,10 +24,13 @@ type Mark = {
 }
 
 /**
- * Of a range that is read page by page: first block of a run → its last search. A page takes keys from few runs, and
- * finds all others where it left them.
+ * Where the last page began in a run, and how far it has read. A list uses a part of what it reads, and goes on at the
+ * first in most runs; a copy or a sweep uses all, and goes on at the second.
  */
-export type Marks = Map<number, Mark>
+type Visit = { readonly begun: Mark; reached: Mark }
+
+/** Of a range that is read page by page, by the first block of each run. */
+export type Marks = Map<number, Visit>
 
 /** Of each key the newest change; the oldest run comes first. The blocks must stay as they are meanwhile. */
 export function* changesOfRuns(
@@ -64,6 +67,7 @@ class Place {
   private number = 0
   private opened: Buffer | null = null
   private index = 0
+  private visit: Visit | null = null
 
   constructor(run: Run, age: number, blocks: Blocks) {
     this.run = run
@@ -79,16 +83,29 @@ class Place {
   /** To the first change whose key is not below. */
   goTo(from: ByteString): this {
     const { marks } = this.blocks
-    const mark = marks?.get(this.run.first)
-    if (mark !== undefined && mark.from <= from && (mark.key === null || from <= mark.key)) {
-      this.key = mark.key
-      this.number = mark.number
-      this.index = mark.index
-      return this
-    }
-    this.search(from)
-    marks?.set(this.run.first, { from, key: this.key, number: this.number, index: this.index })
+    const last = marks?.get(this.run.first) ?? null
+    this.visit = last
+    if (last !== null && this.goesTo(last.begun, from)) return this
+    if (last === null || !this.goesTo(last.reached, from)) this.search(from)
+    if (marks === undefined) return this
+    const begun = this.markFrom(from)
+    this.visit = { begun, reached: begun }
+    marks.set(this.run.first, this.visit)
     return this
+  }
+
+  /** False: the mark says nothing of this key. */
+  private goesTo(mark: Mark, from: ByteString): boolean {
+    const isKnown = mark.from <= from && (mark.key === null || from <= mark.key)
+    if (!isKnown) return false
+    this.key = mark.key
+    this.number = mark.number
+    this.index = mark.index
+    return true
+  }
+
+  private markFrom(from: ByteString): Mark {
+    return { from, key: this.key, number: this.number, index: this.index }
   }
 
   private search(key: ByteString): void {
@@ -102,8 +119,10 @@ class Place {
   }
 
   goOn(): void {
+    const passed = this.key
     this.index += 1
     this.look()
+    if (this.visit !== null) this.visit.reached = this.markFrom(`${passed}\0`)
   }
 
   private look(): void {

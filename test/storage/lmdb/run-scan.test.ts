@@ -140,4 +140,32 @@ test('the next page reads no run that it takes nothing from', () => {
   assert.ok(runs.reads <= 5, `${runs.reads} blocks`)
 })
 
+/** All runs have keys everywhere, as random puts leave them. */
+function interleaved(): Runs {
+  const layers = Array.from({ length: 10 }, (_, age) => {
+    const keys = Array.from({ length: 2_000 }, (_, at) => `key ${10_000 + 9 * at + age}`)
+    return new Layer(keys.map(key => [key, Buffer.from(`${age}`.repeat(50))]))
+  })
+  return new Runs(layers)
+}
+
+test('a page that goes on where the last one ended searches no run', () => {
+  const runs = interleaved()
+  const marks: Marks = new Map()
+  pageOf(runs, 'key 20100', marks)
+  runs.reads = 0
+  assert.match(pageOf(runs, 'key 20119', marks).at(-1) ?? '', 'key 20138=')
+  assert.ok(runs.reads <= 2 * runs.list.length, `${runs.reads} blocks`)
+})
+
+test('a page may begin anywhere in or near the last one', () => {
+  const random = new Random(4, 'marks')
+  const runs = interleaved()
+  const marks: Marks = new Map()
+  for (let at = 22_000; at < 28_100; at += random.between(0, 30) - 5) {
+    const from = `key ${at}${random.pick(['', '\0'])}`
+    assert.equal(pageOf(runs, from, marks), pageOf(runs, from, new Map()), from)
+  }
+})
+
 test.run()
