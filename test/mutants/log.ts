@@ -160,4 +160,20 @@ export const LOG_MUTANTS: readonly Mutant[] = [
     replace: '1 + 0 * randomInt(1, 2)',
     by: { file: DAMAGE, test: 'each use of a file' },
   },
+  {
+    name: 'record-waits-while-its-file-rests',
+    row: 'S9',
+    file: 'server/storage/log/pool.ts',
+    find: ' || isAwaited',
+    replace: '',
+    by: { file: 'test/storage/log/pool.test.ts', test: 'the rest of a file is made at once' },
+  },
+  {
+    name: 'next-file-made-at-one-go',
+    row: 'S9',
+    file: 'server/storage/log/pool.ts',
+    find: 'HASTE_SHARE = 0.25',
+    replace: 'HASTE_SHARE = 0',
+    by: { file: 'test/storage/log/pool.test.ts', test: 'far from needed' },
+  },
 ]

@@ -4,6 +4,7 @@
 // removal is durable before the next, so a power cut finds the segments without a gap.
 
 import { randomInt } from 'node:crypto'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { isOutOfRoom, type WalFiles, writeFully } from './files.ts'
 import type { SealedSegment } from './recovery.ts'
 import { encodeSegmentHeader, SEGMENT_HEADER_BYTES, segmentName } from './segment.ts'
@@ -30,6 +31,13 @@ export type PoolOptions = {
 /** Zero-filled at once. A busy event loop has its turn between two pieces, and sixty of them took long. */
 const FILL_BYTES = 4 * 1024 * 1024
 /**
+ * … and while the file is far from needed, with a sync and a rest after each piece. The replicas of a group begin a
+ * segment in the same moment: at one go they would all keep their disks from their records for a tenth of a second.
+ */
+const LEISURE = { bytes: 256 * 1024, restMs: 40 }
+/** Of the active segment: once so much is used, the next one is made in haste. */
+const HASTE_SHARE = 0.25
+/**
  * Kept beside the ready one; further recycled files are deleted. As many as a round of the store lets go
  * of under large values: filling a new one writes as much again as the log does, and a leader's records
  * waited for that until it stepped down.
@@ -48,6 +56,8 @@ export class SegmentPool {
   private trimSlot = 0
   /** Renamed to be the ready one, but the folder's sync has not returned. */
   private renamed: OpenSegment | null = null
+  /** A record waits for the next segment. */
+  private isAwaited = false
   private isFolderDirty = false
   private isWorking = false
   private working: Promise<void> = Promise.resolve()
@@ -77,6 +87,7 @@ export class SegmentPool {
   /** Makes the ready segment the active one; false when there is none yet (`onReady` will come). */
   rotate(): boolean {
     const next = this.ready
+    this.isAwaited = next === null
     if (next === null) return false
     const before = this.active
     if (before !== null) {
@@ -227,14 +238,10 @@ export class SegmentPool {
 
   /** On failure the half-made file is removed: it would keep the last free bytes of the disk. */
   private async makeSpare(name: string): Promise<void> {
-    const { files, segmentBytes } = this.options
+    const { files } = this.options
     const fd = files.open(name, 'create')
     try {
-      const zeros = Buffer.alloc(Math.min(FILL_BYTES, segmentBytes))
-      for (let done = 0; done < segmentBytes; done += zeros.length) {
-        const piece = zeros.subarray(0, Math.min(zeros.length, segmentBytes - done))
-        await writeFully(files, fd, piece, done)
-      }
+      await this.fill(fd)
       await files.sync(fd)
       files.close(fd)
     } catch (error) {
@@ -243,6 +250,26 @@ export class SegmentPool {
       throw error
     }
     this.spares.push(name)
+  }
+
+  private async fill(fd: number): Promise<void> {
+    const { files, segmentBytes } = this.options
+    const zeros = Buffer.alloc(Math.min(FILL_BYTES, segmentBytes))
+    for (let done = 0; done < segmentBytes; ) {
+      const most = this.hasTime() ? LEISURE.bytes : FILL_BYTES
+      const piece = zeros.subarray(0, Math.min(most, segmentBytes - done))
+      await writeFully(files, fd, piece, done)
+      done += piece.length
+      if (done === segmentBytes || !this.hasTime()) continue
+      await files.sync(fd)
+      await sleep(LEISURE.restMs)
+    }
+  }
+
+  private hasTime(): boolean {
+    const { active, isAwaited, isClosed, isFull, options } = this
+    if (active === null || isAwaited || isClosed || isFull) return false
+    return active.position < HASTE_SHARE * options.segmentBytes
   }
 }
 
