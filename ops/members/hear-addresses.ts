@@ -1,10 +1,11 @@
 // Every node asks others where all replicas are, now and then, and often while its group does not lead it: it may
 // look for the others where they are no more, and they for it. Often, too, while its shards move: a group may adopt no
-// configuration for minutes then, and so miss those that say where the other end of a move is now.
+// configuration for minutes then, and so miss those that say where the other end of a move is now. That question goes
+// to one shardmaster: each costs both ends a new connection, and clients would wait behind dozens of them.
 
 import type { ReplicaStatus } from '../../server/base/contract.ts'
 import type { Duty } from '../life.ts'
-import type { Addresses } from './addresses.ts'
+import type { Addresses, Places } from './addresses.ts'
 import { type Asker, askMembers } from './ask-members.ts'
 
 export type HearingOptions = {
@@ -16,27 +17,66 @@ export type HearingOptions = {
 
 const LOOK_MS = 2_000
 const ASK_MS = 30_000
+/** Either way: nodes that were started together would ask together for ever. */
+const SPREAD = 0.2
 
 export function startHearingAddresses(options: HearingOptions): Duty {
-  const { asker, addresses, status, hasMoves = () => false } = options
-  let timer: NodeJS.Timeout | null = null
+  const hearing = new Hearing(options, performance.now())
   let isStopped = false
-  let askedAt = performance.now()
   const look = async (): Promise<void> => {
-    if (!status().isReady || hasMoves() || performance.now() - askedAt >= ASK_MS) {
-      askedAt = performance.now()
-      const places = await askMembers(whoMayKnow(addresses), asker).catch(() => null)
-      if (places !== null) addresses.hear(places)
-    }
-    if (!isStopped) timer = setTimeout(() => void look(), LOOK_MS)
+    await hearing.look(performance.now())
+    if (!isStopped) timer = setTimeout(() => void look(), about(LOOK_MS))
   }
-  timer = setTimeout(() => void look(), LOOK_MS)
+  let timer = setTimeout(() => void look(), about(LOOK_MS))
   return {
     stop: () => {
       isStopped = true
-      if (timer !== null) clearTimeout(timer)
+      clearTimeout(timer)
     },
   }
+}
+
+/** Whom a node asks, and when. */
+export class Hearing {
+  private readonly options: HearingOptions
+  private askManyAt: number
+  private turn = 0
+
+  constructor(options: HearingOptions, nowMs: number) {
+    this.options = options
+    this.askManyAt = nowMs + about(ASK_MS)
+  }
+
+  /** Asks whoever is due. Never rejects. */
+  async look(nowMs: number): Promise<void> {
+    const places = await this.ask(nowMs).catch(() => null)
+    if (places !== null) this.options.addresses.hear(places)
+  }
+
+  private async ask(nowMs: number): Promise<Places | null> {
+    const { status, hasMoves } = this.options
+    if (!status().isReady || nowMs >= this.askManyAt) return await this.askMany(nowMs)
+    if (hasMoves?.() !== true) return null
+    return (await this.askOne()) ?? (await this.askMany(nowMs))
+  }
+
+  /** Each in its turn: one that is cut off from the others answers, and knows nothing new. */
+  private askOne(): Promise<Places | null> {
+    const { addresses, asker } = this.options
+    const masters = (addresses.of(0) ?? []).filter(url => url !== '')
+    const next = this.turn++ % masters.length
+    return askMembers(masters.slice(next, next + 1), asker)
+  }
+
+  private askMany(nowMs: number): Promise<Places | null> {
+    const { addresses, asker } = this.options
+    this.askManyAt = nowMs + about(ASK_MS)
+    return askMembers(whoMayKnow(addresses), asker)
+  }
+}
+
+function about(ms: number): number {
+  return ms * (1 + SPREAD * (2 * Math.random() - 1))
 }
 
 /** The shardmasters, and then all others, each time from another one on. */
