@@ -31,6 +31,7 @@ import { errorOf, notUnderstood, readProblem } from './problem.ts'
 import { type Attempt, type CallOptions, CallTime, untilDone } from './retry.ts'
 import { decodeUpgrade, type UpgradeState } from './upgrade-state.ts'
 import { watchConfigs } from './watch.ts'
+import { Whereabouts } from './whereabouts.ts'
 
 export type ShardmasterClientOptions = {
   /** Base URLs of all shardmasters, or of some. */
@@ -68,12 +69,7 @@ export class ShardmasterClient {
   private readonly headers: Readonly<Record<string, string>>
   private readonly connections = new Connections({ perNode: 4 })
   private readonly numbering = new Numbering()
-  /** Those that were given, and where they have moved to since. */
-  private shardmasters: readonly string[]
-  /** The newest configuration that told where they are: older ones name where they were. */
-  private toldBy = -1
-  /** Position of the shardmaster that answered last. */
-  private preferred = 0
+  private readonly places: Whereabouts
 
   constructor(options: ShardmasterClientOptions) {
     checkOptions(options, CLIENT_OPTIONS)
@@ -81,7 +77,7 @@ export class ShardmasterClient {
     if (shardmasters.length === 0) throw new ArgumentError('no shardmaster was given')
     if (token === undefined) throw new ArgumentError('no token was given')
     this.options = { ...options, shardmasters: [...shardmasters] }
-    this.shardmasters = this.options.shardmasters
+    this.places = new Whereabouts(this.options.shardmasters)
     const trace = traceParent === undefined ? {} : { traceparent: traceParent }
     this.headers = { ...trace, authorization: `Bearer ${token.trim()}` }
   }
@@ -188,7 +184,7 @@ export class ShardmasterClient {
     checkArgument('after', after, isWhole)
     checkArgument('signal', signal, isSignal)
     const { connections, headers } = this
-    const shardmasters = () => this.shardmasters
+    const shardmasters = () => this.places.shardmasters
     for await (const config of watchConfigs({
       connections,
       shardmasters,
@@ -203,38 +199,31 @@ export class ShardmasterClient {
   /** Base URLs of all replicas, by gid and replica id; 0: the shardmasters. */
   async members(options: CallOptions = NO_OPTIONS): Promise<ConfigView['groups']> {
     checkOptions(options, CALL_OPTIONS)
-    return this.call({ method: 'GET', path: MEMBERS_PATH, headers: {} }, options, decodeMembers)
+    const request = { method: 'GET', path: MEMBERS_PATH, headers: {} } as const
+    const groups = await this.call(request, options, decodeMembers)
+    this.places.onMembers(groups)
+    return groups
   }
 
   /** All have moved while nobody asked them: some of these nodes may know where to. */
   async findBy(nodes: readonly string[]): Promise<boolean> {
     const request = { method: 'GET', path: MEMBERS_PATH, headers: this.headers } as const
     const limits = { timeoutMs: FIND_TIMEOUT_MS }
-    const before = this.shardmasters
+    const before = this.places.shardmasters
     await Promise.all(
       nodes.slice(0, FIND_NODES_MAX).map(async node => {
         const answer = await this.connections.exchange(node, request, limits)
         const isKnown = answer.type !== 'failed' && answer.status === 200
         const found = isKnown ? decodeMembers(parsed(answer.body)) : null
-        if (found !== null) this.goTo(found['0'] ?? [])
+        if (found !== null) this.places.goTo(found['0'] ?? [])
       }),
     )
-    return this.shardmasters.some(url => !before.includes(url))
+    return this.places.shardmasters.some(url => !before.includes(url))
   }
 
   private followed(config: ConfigView): ConfigView {
-    if (config.num <= this.toldBy) return config
-    this.toldBy = config.num
-    this.goTo(config.addresses?.['0'] ?? [])
+    this.places.onConfig(config)
     return config
-  }
-
-  private goTo(places: readonly string[]): void {
-    const urls = places.filter(Boolean)
-    if (urls.length === 0) return
-    const present = this.shardmasters[this.preferred % this.shardmasters.length] ?? ''
-    this.shardmasters = [...new Set([...urls, ...this.options.shardmasters])]
-    this.preferred = Math.max(0, this.shardmasters.indexOf(present))
   }
 
   async close(): Promise<void> {
@@ -252,13 +241,14 @@ export class ShardmasterClient {
     const attemptMs = this.options.attemptTimeoutMs ?? ATTEMPT_TIMEOUT_MS
     const time = new CallTime(timeoutMs, options.signal)
     return untilDone(time, async () => {
-      const { shardmasters } = this
-      const base = shardmasters[this.preferred % shardmasters.length] ?? ''
+      const { places } = this
+      const base = places.present
       const limits = { timeoutMs: Math.min(time.leftMs(), attemptMs), signal: options.signal }
       const answer = await this.connections.exchange(base, { ...request, headers }, limits)
       const isNew = NEW_PATHS.some(path => request.path.startsWith(path))
       const step = judge(answer, { isWrite, isNew, base, decode })
-      if (step.type === 'again') this.preferred = (this.preferred + 1) % shardmasters.length
+      if (step.type !== 'again') places.onAnswered()
+      else if (places.onMissed(performance.now())) void this.findBy(places.nodes)
       return step
     })
   }

@@ -1,6 +1,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ShardglassError, ShardmasterClient } from '../../server/client/clerk.ts'
+import { Whereabouts } from '../../server/client/whereabouts.ts'
 import { configOf, refusal, type ScriptedNode, scriptedNode } from './scripted-node.ts'
 
 const test = suite('shardmaster client')
@@ -114,6 +115,28 @@ test('where all have moved unseen, the groups know them', async () => {
   assert.not(await client.findBy([other.url]))
   assert.ok(await client.findBy([other.url, replica.url]))
   assert.is((await client.query()).num, 5)
+})
+
+for (const call of ['query', 'members'] as const) {
+  test(`when all shardmasters are gone, a client asks the nodes that it knows by ${call}`, async () => {
+    const moved = await node(() => configOf(6, [0], {}))
+    const body = JSON.stringify({ groups: { 0: [moved.url] } })
+    const replica = await node(() => ({ status: 200, body }))
+    const gone = await node(() => configOf(5, [1], { 1: [replica.url] }))
+    const client = clientOf(gone)
+    await client[call]()
+    assert.is(replica.got.length, 0)
+    gone.answer = () => 'reset'
+    assert.is((await client.query(-1, { timeoutMs: 8_000 })).num, 6)
+  })
+}
+
+test('nodes are asked for shardmasters after a second without one, and once a second', () => {
+  const places = new Whereabouts(['http://m'])
+  const asksAt = (times: readonly number[]) => times.filter(ms => places.onMissed(ms))
+  assert.equal(asksAt([0, 900, 1_000, 1_900, 2_100]), [1_000, 2_100])
+  places.onAnswered()
+  assert.equal(asksAt([9_000, 9_900]), [])
 })
 
 test('queries name their configuration, plans change nothing', async () => {

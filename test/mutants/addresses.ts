@@ -29,7 +29,7 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
   {
     name: 'address-of-shardmasters-ignored',
     row: 'C4',
-    file: CLIENT,
+    file: 'server/client/whereabouts.ts',
     find: "this.goTo(config.addresses?.['0'] ?? [])",
     replace: "this.goTo(config.addresses?.['1'] ?? [])",
     by: asked('shardmasters that have moved'),
@@ -89,5 +89,29 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
     find: 'return isLearner && now - silentSince >= settings.learnerLevel',
     replace: 'return isLearner && now >= silentSince',
     by: ruled('a member that lost its disk'),
+  },
+  {
+    name: 'always-the-same-shardmaster-asked',
+    row: 'C4',
+    file: 'ops/members/hear-addresses.ts',
+    find: 'this.turn++',
+    replace: 'this.turn',
+    by: { file: 'test/ops/hearing.test.ts', test: 'all have their turn' },
+  },
+  {
+    name: 'nobody-asked-for-a-gone-shardmaster',
+    row: 'C4',
+    file: 'ops/members/hear-addresses.ts',
+    find: ' ?? (await this.askMany(nowMs))',
+    replace: '',
+    by: { file: 'test/ops/hearing.test.ts', test: 'where that one is gone' },
+  },
+  {
+    name: 'nodes-of-a-configuration-forgotten',
+    row: 'C4',
+    file: 'server/client/whereabouts.ts',
+    find: 'this.nodes = nodesOf(config)',
+    replace: '',
+    by: { file: 'test/client/shardmaster-client.test.ts', test: 'when all shardmasters are gone' },
   },
 ]
