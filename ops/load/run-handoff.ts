@@ -8,7 +8,7 @@ import type { Change, Plan } from '../../server/shardmaster/operation.ts'
 import type { ChaosCluster } from '../chaos/cluster.ts'
 import { eventually } from '../chaos/command.ts'
 import { columns } from '../cluster-view.ts'
-import { diskPace, idleFromNow } from './headroom.ts'
+import { coresFromNow, coresHead, diskPace } from './headroom.ts'
 import { memoryOf } from './memory.ts'
 import { GIVE_UP_MS, onCluster } from './on-cluster.ts'
 import { OpenPuts, putsHead, putsOptions } from './open-puts.ts'
@@ -18,13 +18,13 @@ const WARM_UP_MS = 10_000
 /** Long enough to hold some of the store's rounds and collections of garbage, as a move does. */
 const QUIET_MS = 30_000
 const SETTLE_MS = 3_600_000
-/** Each look costs all nodes a connection and their status. */
+/** Each look costs a node a connection and its status, which clients feel: rows without a move look as often. */
 const LOOK_MS = 1_000
 const HOT_SHARD = 0
 const SOME_SHARDS = 8
 /** More than a disk's cache takes at once. */
 const DISK_MB = 2_000
-const MACHINE_HEAD = ['cores idle, %', 'largest node, MB', 'one grows, MB']
+const MACHINE_HEAD = [...coresHead, 'largest node, MB', 'one grows, MB']
 const HEAD = [...putsHead, ...MACHINE_HEAD, 'MB/s', 'forecast s', 'pause ms']
 
 const options = putsOptions('npm run handoff')
@@ -43,7 +43,7 @@ async function rowUntil(
   isOver: () => Promise<boolean>,
 ): Promise<Row> {
   const before = cluster.members.map(({ pid }) => ({ pid, megabytes: memoryOf(pid) }))
-  const idle = idleFromNow()
+  const cores = coresFromNow()
   let largest = 0
   let grown = 0
   const look = (): Promise<boolean> => {
@@ -55,22 +55,31 @@ async function rowUntil(
     return isOver()
   }
   if (!(await eventually(look, SETTLE_MS, LOOK_MS))) throw new Error('the shards do not arrive')
-  return [...load.row(name), (100 * idle()).toFixed(0), largest.toFixed(0), grown.toFixed(0)]
+  return [...load.row(name), ...cores(), largest.toFixed(0), grown.toFixed(0)]
+}
+
+/** No further than to the first that is not: to ask all at once would take the cores for longer than a put lasts. */
+async function haveSettled({ cluster }: Bench, config: number): Promise<boolean> {
+  for (const member of cluster.members.filter(({ gid }) => gid > 0)) {
+    if (!areSettled(await cluster.views([member]), config)) return false
+  }
+  return true
 }
 
 function quietRow(bench: Bench, name: string): Promise<Row> {
   const endsAt = performance.now() + QUIET_MS
-  return rowUntil(bench, name, async () => performance.now() >= endsAt)
+  return rowUntil(bench, name, async () => {
+    await bench.cluster.views(bench.cluster.group(1).slice(0, 1))
+    return performance.now() >= endsAt
+  })
 }
 
 async function rowOf(bench: Bench, name: string, change: Change): Promise<Row> {
-  const { cluster, masters } = bench
+  const { masters } = bench
   const { moves = [], forecast }: Partial<Plan> = await masters.plan(change)
   const startedAt = performance.now()
   const { num } = await masters.change(change)
-  const row = await rowUntil(bench, name, async () =>
-    areSettled(await cluster.views(cluster.members.filter(({ gid }) => gid > 0)), num),
-  )
+  const row = await rowUntil(bench, name, () => haveSettled(bench, num))
   const bytes = moves.reduce((sum, move) => sum + (move.bytes ?? 0), 0)
   const pace = bytes / 1_000 / (performance.now() - startedAt)
   const told = [forecast?.seconds, forecast?.pauseMs].map(figure => String(figure ?? ''))
@@ -118,11 +127,8 @@ await onCluster(async (cluster, folder) => {
     await quietRow(bench, 'two groups'),
   ]
   if (!options.isOne) {
-    rows.push(
-      ...(await someRows(bench)),
-      ...(await hotRows(bench)),
-      await rowOf(bench, 'group 2 leaves', { op: 'leave', gid: 2 }),
-    )
+    if (load.rate > 0) rows.push(...(await someRows(bench)), ...(await hotRows(bench)))
+    rows.push(await rowOf(bench, 'group 2 leaves', { op: 'leave', gid: 2 }))
   }
   load.stop()
   console.log(columns([HEAD, ...rows]))

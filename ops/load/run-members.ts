@@ -10,7 +10,7 @@ import type { ChaosCluster } from '../chaos/cluster.ts'
 import { command, eventually, pause } from '../chaos/command.ts'
 import type { Member } from '../chaos/member.ts'
 import { columns } from '../cluster-view.ts'
-import { idleFromNow } from './headroom.ts'
+import { coresFromNow, coresHead } from './headroom.ts'
 import { GIVE_UP_MS, onCluster } from './on-cluster.ts'
 import { OpenPuts, putsHead, putsOptions } from './open-puts.ts'
 
@@ -19,7 +19,7 @@ const CHANGE_MS = 1_800_000
 const LOOK_MS = 500
 const MOVE_EVERY_MS = 2_000
 const GROUPS = 2
-const HEAD = [...putsHead, 'cores idle, %']
+const HEAD = [...putsHead, ...coresHead]
 
 const options = putsOptions('npm run members')
 
@@ -118,9 +118,9 @@ async function measureOne(cluster: ChaosCluster, load: OpenPuts, folder: string)
 
 async function measureAll(cluster: ChaosCluster, load: OpenPuts): Promise<void> {
   const rowOf = async (name: string, work: () => Promise<void>): Promise<readonly string[]> => {
-    const idle = idleFromNow()
+    const cores = coresFromNow()
     await work()
-    return [...load.row(name), (100 * idle()).toFixed(0)]
+    return [...load.row(name), ...cores()]
   }
   const masters = cluster.shardmasters(GIVE_UP_MS)
   await load.during(QUIET_MS / 2, 'what is left of the copy')

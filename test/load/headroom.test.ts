@@ -5,7 +5,7 @@ import os from 'node:os'
 import path from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { diskPace, idleFromNow } from '../../ops/load/headroom.ts'
+import { diskPace, idleFromNow, stolenMsIn } from '../../ops/load/headroom.ts'
 
 const test = suite('headroom of the machine')
 
@@ -26,6 +26,11 @@ test('the pace of a disk is no less than it took from outside, and leaves no fil
   } finally {
     fs.rmSync(folder, { recursive: true })
   }
+})
+
+test('stolen time is the eighth figure of all cores together', () => {
+  assert.is(stolenMsIn('cpu  1 2 3 4 5 6 7 80 9 10\ncpu0 1 1 1 1 1 1 1 40 1 1\n'), 800)
+  assert.is(stolenMsIn('cpu  1 2 3 4\n'), 0)
 })
 
 test.run()
