@@ -221,7 +221,7 @@ export const IDLE_MS = 1_000
 export const STRAGGLER_SILENT_MS = 10_000
 /** Without either, each step is so many times as large: a slot costs as much as a hundred keys in it. */
 export const IDLE_STRIDE = 4
-/** What is forecast of a group that has not given a shard yet: as it goes on two cores, beside 1,000 puts a second. */
+/** What is forecast where nothing was measured yet: as it goes on two cores, beside 1,000 puts a second. */
 export const USUAL_PACES = {
   idle: { bytesPerSecond: 15_000_000, pauseMicros: 30_000 },
   busy: { bytesPerSecond: 1_000_000, pauseMicros: 30_000 },

@@ -53,6 +53,8 @@ export interface MachineContext<Reply> {
   readonly leaderSilentMicros: number
   /** It leads, and a follower is so far behind that it may soon need a snapshot. */
   readonly hasStraggler: boolean
+  /** For how long followers have of late taken to accept a slot, µs; 0: it does not lead, or none has yet. */
+  readonly answerMicros: number
   readonly store: Store
   readonly rules: RulesView
   /** Of the group's data: another one once all its disks were emptied. Null while it forms. */

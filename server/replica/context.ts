@@ -38,6 +38,9 @@ export function contextOf<Reply>(
     get hasStraggler() {
       return hasStraggler(peer)
     },
+    get answerMicros() {
+      return peer.leadership?.answerTime.mean ?? 0
+    },
     get store() {
       return peer.store
     },

@@ -26,7 +26,7 @@ const QUIET_POLLS = 8
 const LOST_MICROS = 2 * CONFIG_POLL_TIMEOUT_MS * MS
 
 /** What the shardmasters are told beside the sizes of shards. */
-type Told = { readonly loads: Loads; readonly giver: { readonly paces: Pick<Paces, 'at'> } }
+type Told = { readonly loads: Loads; readonly giver: { readonly paces: Paces } }
 
 export class Follow {
   private readonly state: GroupState
@@ -129,9 +129,11 @@ export class Follow {
     context.send(asked, { type: 'configPoll', after, sizes, ...more })
   }
 
-  private more(after: number, { life, now }: MachineContext<ShardkvReply>): object {
+  private more(after: number, { life, now, answerMicros }: MachineContext<ShardkvReply>): object {
+    const { paces } = this.told.giver
+    paces.noteAnswers(answerMicros)
     return {
-      pace: this.told.giver.paces.at(now.micros),
+      pace: paces.at(now.micros),
       ...(life === null ? {} : { life }),
       ...(after < 0 && this.mayBeginEmpty ? { isNew: true } : {}),
     }

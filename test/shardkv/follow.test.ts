@@ -50,6 +50,7 @@ class Leader {
       life: null,
       leaderSilentMicros: 0,
       hasStraggler: false,
+      answerMicros: 0,
       rules: fixedRules(),
       store,
       propose: () => {

@@ -199,6 +199,7 @@ export class Member {
       life: null,
       leaderSilentMicros: 0,
       hasStraggler: false,
+      answerMicros: 0,
       rules: group.rules,
       store: this.store,
       propose: (command, waiter) => {

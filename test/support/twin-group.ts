@@ -179,6 +179,7 @@ export class TwinGroup<Request, Reply> {
       },
       ...{ self, store, rules: fixedRules(rules), leader: 0, leaderSilentMicros: 0, life: null },
       hasStraggler: false,
+      answerMicros: 0,
       propose: command => {
         if (!isLeader()) return 'notLeader'
         this.queue.push(command)

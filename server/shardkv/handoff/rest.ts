@@ -40,6 +40,11 @@ export class Rest {
   /** When the next step is due, after one that has ended at `micros`. */
   endsAt(micros: number, tookMicros: number): number {
     if (this.isIdle(micros)) return micros
-    return micros + Math.min(REST_SHARE * tookMicros, REST_MS_MAX * 1_000)
+    return micros + restAfter(tookMicros)
   }
+}
+
+/** Beside clients, µs. */
+export function restAfter(tookMicros: number): number {
+  return Math.min(REST_SHARE * tookMicros, REST_MS_MAX * 1_000)
 }

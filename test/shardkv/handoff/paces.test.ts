@@ -23,4 +23,26 @@ test('moves beside clients and moves without are forecast each by their own kind
   assert.equal(paces.at(5 * SECOND), { bytesPerSecond: 90_000_000, pauseMicros: 3_000 })
 })
 
+function busyAfter(answers: readonly number[]): Paces {
+  const rest = new Rest()
+  rest.onRequest(0)
+  const paces = new Paces(rest)
+  for (const micros of answers) paces.noteAnswers(micros)
+  return paces
+}
+
+test('a first move beside clients is forecast by how quickly followers answer', () => {
+  const [quick, slow] = [busyAfter([0, 1_000, 0]).at(0), busyAfter([3_000]).at(0)]
+  assert.is(Math.round(quick.bytesPerSecond / slow.bytesPerSecond), 3)
+  assert.is(slow.pauseMicros, 3 * quick.pauseMicros)
+  assert.equal(busyAfter([1_000]).at(5 * SECOND), USUAL_PACES.idle)
+})
+
+test('one stall changes a forecast little, and a move that was measured counts before all answers', () => {
+  const paces = busyAfter([1_000, 200_000])
+  assert.ok(paces.at(0).pauseMicros < 2 * busyAfter([1_000]).at(0).pauseMicros)
+  paces.note(0, { bytesPerSecond: 3_000, pauseMicros: 9_000 })
+  assert.is(paces.at(0).bytesPerSecond, 3_000)
+})
+
 test.run()
