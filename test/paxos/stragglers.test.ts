@@ -1,4 +1,4 @@
-// A leader tells its state machine of a follower that may soon need a snapshot.
+// A leader tells its state machine of a follower that may soon need a snapshot, and how long followers take.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -59,6 +59,22 @@ test('a follower that stays silent is given up', () => {
   assert.is(write(1), true)
   group.pass(1_000, [0, 1])
   assert.is(write(1), false)
+})
+
+test('a leader tells how long its followers take for a slot', () => {
+  const { group } = led({})
+  let micros = 0
+  Object.assign(group.life(0).machine, {
+    onApplied: (context: { answerMicros: number }) => {
+      micros = context.answerMicros
+    },
+  })
+  for (let slot = 0; slot < 40; slot++) {
+    group.request(0, 'x')
+    group.life(0).micros += 1_000
+    group.settle()
+  }
+  assert.ok(micros > 500 && micros <= 1_000, `${micros} µs`)
 })
 
 test.run()

@@ -9,6 +9,7 @@ import {
   CONFIG_POLL_TIMEOUT_MS,
 } from '../../server/base/limits.ts'
 import type { MachineContext } from '../../server/base/machine.ts'
+import { RULES } from '../../server/base/rules.ts'
 import { Follow } from '../../server/shardkv/follow.ts'
 import { Paces } from '../../server/shardkv/handoff/paces.ts'
 import { Rest } from '../../server/shardkv/handoff/rest.ts'
@@ -28,16 +29,20 @@ class Leader {
   micros = 0
   readonly polls: { replica: number; after: number }[] = []
   proposals = 0
+  /** As the last poll has told it. */
+  pauseMicros = 0
   readonly follow: Follow
   private readonly context: MachineContext<ShardkvReply>
 
-  constructor(config: Config) {
+  constructor(config: Config, more: Partial<MachineContext<ShardkvReply>> = {}) {
+    const rest = new Rest()
+    rest.onRequest(0)
     const state = new GroupState(1)
     const store = new TinyStore()
     store.transact(transaction => state.setConfig(config, transaction))
     this.follow = new Follow(state, 3, {
       loads: new Loads(),
-      giver: { paces: new Paces(new Rest()) },
+      giver: { paces: new Paces(rest) },
     })
     const leader = this
     this.context = {
@@ -63,12 +68,15 @@ class Leader {
         for (const { replica } of to) leader.note(replica, message)
       },
       event: () => {},
+      ...more,
     }
     this.follow.tick(this.context)
   }
 
   private note(replica: number, message: Message): void {
-    if (message.type === 'configPoll') this.polls.push({ replica, after: message.after })
+    if (message.type !== 'configPoll') return
+    this.polls.push({ replica, after: message.after })
+    this.pauseMicros = message.pace?.pauseMicros ?? 0
   }
 
   /** Wakes it when it wants to be woken, until the time is over. */
@@ -136,6 +144,12 @@ test('where the shardmasters that it knows are silent, it asks those that were, 
   assert.equal([2, 8].map(wasAsked), [true, true])
   leader.answer(8, 0, [{ ...EMPTY, num: 1 }])
   assert.is(leader.proposals, 1)
+})
+
+test('a poll tells a longer pause where followers answer more slowly', () => {
+  const told = (answerMicros: number) =>
+    new Leader(EMPTY, { answerMicros, rules: fixedRules(RULES[1]) }).pauseMicros
+  assert.is(told(3_000) / told(1_000), 3)
 })
 
 test.run()
