@@ -16,6 +16,14 @@ export const STORE_MUTANTS: readonly Mutant[] = [
     by: { file: FULL, test: 'any number of pages left' },
   },
   {
+    name: 'stretch-waits-for-room',
+    row: 'S7',
+    file: 'server/storage/lmdb/merge.ts',
+    find: ' || isRoomShort',
+    replace: '',
+    by: { file: FULL, test: 'no room to copy its pages' },
+  },
+  {
     name: 'btrfs-left-to-write-elsewhere',
     row: 'S7',
     file: 'server/storage/lmdb/lmdb-store.ts',

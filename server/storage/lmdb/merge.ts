@@ -70,14 +70,17 @@ export class Merger {
     this.onMerged = parts.onMerged
   }
 
-  /** Where a round's changes go; `isCleared`: after all else was cleared. */
-  placed(changes: PackedChanges, isCleared: boolean): readonly TreeChanges[] {
+  /**
+   * Where a round's changes go; `isCleared`: after all else was cleared. `isRoomShort`: stretches stay in the run, where
+   * a deletion needs room for its key and not for two pages. Shards are given away just when a disk is nearly full.
+   */
+  placed(changes: PackedChanges, isCleared: boolean, isRoomShort = false): readonly TreeChanges[] {
     const { file, state } = this
     const { runs, next } = readRuns(file, state)
     if (this.options.isAlways) return this.asRun(changes, { runs: isCleared ? [] : runs, next })
     const tree = file.states[state]
     if (isCleared || this.isForTree(changes, runs)) return [{ tree, changes: unpacked(changes) }]
-    if (this.isLookedInto) return this.asRun(changes, { runs, next })
+    if (this.isLookedInto || isRoomShort) return this.asRun(changes, { runs, next })
     const { stretches, others } = splitOffStretches(changes, { tree, runs, read: this.read })
     if (stretches.keys.length === 0) return this.asRun(changes, { runs, next })
     const isAll = others.keys.length === 0 || this.isForTree(others, runs)

@@ -129,7 +129,7 @@ class Writer {
     const round = [this.gathered[0].take(), this.gathered[1].take()] as const
     if (this.clearing !== null && message.clear.includes(this.clearing)) this.clearing = null
     try {
-      if (!this.put(message, round)) {
+      if (!this.put(message, round) && !this.put(message, round, { isRoomShort: true })) {
         this.onFailed(message, { message: 'the disk is full', isFull: true })
         return
       }
@@ -147,7 +147,11 @@ class Writer {
     report({ type: 'failed', round, ...how })
   }
 
-  private put({ clear, state }: Commit, round: readonly [Buffer, Buffer]): boolean {
+  private put(
+    { clear, state }: Commit,
+    round: readonly [Buffer, Buffer],
+    { isRoomShort = false } = {},
+  ): boolean {
     const parts: TreeChanges[] = []
     for (const of of [0, 1] as const) {
       const isCleared = clear.includes(of)
@@ -155,7 +159,8 @@ class Writer {
       if (dropped !== null) parts.push(dropped)
       const own = round[of]
       // LMDB is filled faster in the order of its pages; sorting here keeps the main thread free.
-      if (own.length > 0) parts.push(...this.mergers[of].placed(packedChanges(own), isCleared))
+      if (own.length === 0) continue
+      parts.push(...this.mergers[of].placed(packedChanges(own), isCleared, isRoomShort))
     }
     const entry: Change = [STATE_KEY, Buffer.from(String(state), 'latin1')]
     if (state !== null) parts.push({ tree: this.file.meta, changes: listed([entry]) })

@@ -97,7 +97,7 @@ test('with btrfs beneath it, a full disk is waited for', () => {
   const mount = `mount -o loop ${image} ${folder} || exit 77`
   // Whether btrfs finds room elsewhere depends on when it has cleaned up: so its flag is looked at, too.
   const flags = `lsattr -l ${folder}/store/data.mdb >&2`
-  const ran = made.status === 0 ? runOnSmallDisk(folder, mount, '6 tree', flags) : null
+  const ran = made.status === 0 ? runOnSmallDisk(folder, mount, 'full-disk 6 tree', flags) : null
   fs.rmSync(image)
   fs.rmSync(folder, { recursive: true })
   if (ran === null || ran.status === 77) {
@@ -109,8 +109,8 @@ test('with btrfs beneath it, a full disk is waited for', () => {
 })
 
 function runOnSmallDisk(folder: string, mount: string, script: string, after = 'true') {
-  const file = path.join(import.meta.dirname, '../../support/full-disk-script.ts')
-  const [steps = '', kind = ''] = script.split(' ')
+  const [name, steps = '', kind = ''] = script.split(' ')
+  const file = path.join(import.meta.dirname, `../../support/${name}-script.ts`)
   const run = `timeout 55 ${process.execPath} --import tsx ${file} ${folder} ${steps} ${kind}`
   return spawnSync('unshare', ['--mount', 'sh', '-c', `${mount}; ${run} && ${after}`], {
     encoding: 'utf8',
@@ -124,7 +124,7 @@ for (const kind of ['tree', 'runs']) {
       return console.log('\nSKIPPED: full disk, page by page: needs root')
     const folder = makeFolder()
     const mount = `mount -t tmpfs -o size=24m tmpfs ${folder} || exit 77`
-    const ran = runOnSmallDisk(folder, mount, `120 ${kind}`)
+    const ran = runOnSmallDisk(folder, mount, `full-disk 120 ${kind}`)
     fs.rmSync(folder, { recursive: true })
     if (ran.error !== undefined || ran.status === 77) {
       return console.log('\nSKIPPED: full disk, page by page: needs unshare and mount')
@@ -137,5 +137,16 @@ for (const kind of ['tree', 'runs']) {
     assert.ok(refused > 0 && refused < 120, said)
   })
 }
+
+test('a shard is deleted where the disk has no room to copy its pages', () => {
+  const folder = makeFolder()
+  const mount = `mount -t tmpfs -o size=24m tmpfs ${folder} || exit 77`
+  const ran = process.getuid?.() === 0 ? runOnSmallDisk(folder, mount, 'short-room') : null
+  fs.rmSync(folder, { recursive: true })
+  if (ran === null || ran.error !== undefined || ran.status === 77) {
+    return console.log('\nSKIPPED: nearly full disk: needs root, unshare and mount')
+  }
+  assert.is(ran.stdout, 'entries 1\n', `${ran.stdout}${ran.stderr}`)
+})
 
 test.run()
