@@ -1,6 +1,6 @@
 // Every node asks others where all replicas are, now and then, and often while its group does not lead it: it may
 // look for the others where they are no more, and they for it. Often, too, while its shards move: a group may adopt no
-// configuration for minutes then, and so miss those that say where the other end of a move is now. That question goes
+// configuration for minutes then, and so miss those that say where the other end of a move is. That question goes
 // to one shardmaster: each costs both ends a new connection, and clients would wait behind dozens of them.
 
 import type { ReplicaStatus } from '../../server/base/contract.ts'

@@ -51,7 +51,7 @@ export class Whereabouts {
   }
 
   onMembers(groups: ConfigView['groups']): void {
-    this.nodes = Object.values(groups).flat().filter(Boolean)
+    this.nodes = nodesOf({ groups })
   }
 
   goTo(places: readonly string[]): void {

@@ -85,8 +85,8 @@ class Place {
     const { marks } = this.blocks
     const last = marks?.get(this.run.first) ?? null
     this.visit = last
-    if (last !== null && this.goesTo(last.begun, from)) return this
-    if (last === null || !this.goesTo(last.reached, from)) this.search(from)
+    if (last !== null && this.resumeAt(last.begun, from)) return this
+    if (last === null || !this.resumeAt(last.reached, from)) this.search(from)
     if (marks === undefined) return this
     const begun = this.markFrom(from)
     this.visit = { begun, reached: begun }
@@ -95,7 +95,7 @@ class Place {
   }
 
   /** False: the mark says nothing of this key. */
-  private goesTo(mark: Mark, from: ByteString): boolean {
+  private resumeAt(mark: Mark, from: ByteString): boolean {
     const isKnown = mark.from <= from && (mark.key === null || from <= mark.key)
     if (!isKnown) return false
     this.key = mark.key

@@ -158,8 +158,8 @@ class Writer {
       const dropped = isCleared ? this.mergers[of].drop() : null
       if (dropped !== null) parts.push(dropped)
       const own = round[of]
-      // LMDB is filled faster in the order of its pages; sorting here keeps the main thread free.
       if (own.length === 0) continue
+      // LMDB is filled faster in the order of its pages; sorting here keeps the main thread free.
       parts.push(...this.mergers[of].placed(packedChanges(own), isCleared, isRoomShort))
     }
     const entry: Change = [STATE_KEY, Buffer.from(String(state), 'latin1')]
