@@ -139,6 +139,23 @@ test('nodes are asked for shardmasters after a second without one, and once a se
   assert.equal(asksAt([9_000, 9_900]), [])
 })
 
+test('a miss long after one that was answered in the end asks no nodes', async () => {
+  const master = await node((_, count) =>
+    count % 2 === 1 ? refusal(503, 'overloaded') : configOf(5, [0], {}),
+  )
+  const client = clientOf(master)
+  let searches = 0
+  client.findBy = async () => {
+    searches += 1
+    return false
+  }
+  await client.query()
+  const { now } = performance
+  performance.now = () => now.call(performance) + 5_000
+  await client.query().finally(() => Object.assign(performance, { now }))
+  assert.equal([master.got.length, searches], [4, 0])
+})
+
 test('queries name their configuration, plans change nothing', async () => {
   const master = await node(request =>
     request.method === 'POST'

@@ -45,4 +45,9 @@ test('one stall changes a forecast little, and a move that was measured counts b
   assert.is(paces.at(0).bytesPerSecond, 3_000)
 })
 
+test('a forecast follows answers that stay slower', () => {
+  const slowed = busyAfter([1_000, ...Array(40).fill(3_000)])
+  assert.ok(slowed.at(0).pauseMicros > 0.9 * busyAfter([3_000]).at(0).pauseMicros)
+})
+
 test.run()
