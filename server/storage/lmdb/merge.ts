@@ -88,6 +88,13 @@ export class Merger {
     return [{ tree, changes: unpacked(stretches) }, ...this.asRun(others, { runs, next })]
   }
 
+  /** The same for a portion of a snapshot. One that is tried again takes its own place, where a run would take another. */
+  filled(portion: PackedChanges): readonly TreeChanges[] {
+    const list = readRuns(this.file, this.state)
+    if (this.options.isAlways || list.runs.length > 0) return this.asRun(portion, list)
+    return [{ tree: this.file.states[this.state], changes: unpacked(portion) }]
+  }
+
   private asRun(changes: PackedChanges, { runs, next }: RunList): readonly TreeChanges[] {
     const { file, state } = this
     this.keysInGaps += keysInGapsOf(changes)

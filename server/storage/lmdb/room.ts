@@ -36,6 +36,11 @@ const PAGE_HEAD_BYTES = 32
 /** From a tree's root to a leaf. */
 const DEPTH_MAX = 32
 const ZEROS = Buffer.alloc(1024 * 1024)
+/**
+ * The first large round of a file needs a dozen times its size. Left to its commit, these zeros would stand before
+ * the log's next sync all at once. More than a portion of a snapshot needs, whose zeros never reach the disk.
+ */
+const UNSYNCED_BYTES = 3 * 1024 * 1024
 
 function extentOf(round: readonly Changes[], pageBytes: number): Extent {
   let count = 0
@@ -121,7 +126,11 @@ export class FileRoom {
   private lengthenTo(bytes: number): boolean {
     const { size } = fs.fstatSync(this.fd)
     try {
-      for (let at = size; at < bytes; ) {
+      for (let at = size, synced = size; at < bytes; ) {
+        if (at - synced >= UNSYNCED_BYTES) {
+          fs.fdatasyncSync(this.fd)
+          synced = at
+        }
         at += fs.writeSync(this.fd, ZEROS, 0, Math.min(ZEROS.length, bytes - at), at)
       }
       return true

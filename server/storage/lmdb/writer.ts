@@ -22,6 +22,7 @@ import {
 } from './file.ts'
 import { Merger, type TreeChanges } from './merge.ts'
 import { Gathered, packedChanges } from './piece.ts'
+import { portionsOf } from './portions.ts'
 import { FileRoom } from './room.ts'
 import { RunIndex } from './run-index.ts'
 
@@ -99,7 +100,7 @@ class Writer {
       return
     }
     if (format !== FORMAT) meta.transactionSync(() => putNumber(meta, FORMAT_KEY, FORMAT))
-    const state = numberAt(meta, STATE_KEY) === 1 ? 1 : 0
+    const state = stateIn(meta)
     this.clear(state === 1 ? 0 : 1)
     this.workLater(0)
     const { parts } = this.indexOf(state)
@@ -152,23 +153,39 @@ class Writer {
     round: readonly [Buffer, Buffer],
     { isRoomShort = false } = {},
   ): boolean {
-    const parts: TreeChanges[] = []
-    for (const of of [0, 1] as const) {
-      const isCleared = clear.includes(of)
-      const dropped = isCleared ? this.mergers[of].drop() : null
-      if (dropped !== null) parts.push(dropped)
-      const own = round[of]
-      if (own.length === 0) continue
-      // LMDB is filled faster in the order of its pages; sorting here keeps the main thread free.
-      parts.push(...this.mergers[of].placed(packedChanges(own), isCleared, isRoomShort))
-    }
+    const { meta } = this.file
+    const durable = stateIn(meta)
+    const spare = durable === 0 ? 1 : 0
+    if (!this.fill(spare, round[spare], clear.includes(spare))) return false
+    const isCleared = clear.includes(durable)
+    const merger = this.mergers[durable]
+    const dropped = isCleared ? merger.drop() : null
+    const parts = dropped === null ? [] : [dropped]
+    const own = round[durable]
+    // LMDB is filled faster in the order of its pages; sorting here keeps the main thread free.
+    if (own.length > 0) parts.push(...merger.placed(packedChanges(own), isCleared, isRoomShort))
     const entry: Change = [STATE_KEY, Buffer.from(String(state), 'latin1')]
-    if (state !== null) parts.push({ tree: this.file.meta, changes: listed([entry]) })
-    const [only] = parts.length === 1 && clear.length === 0 ? parts : []
-    if (only === undefined || !areBehindAll(only.tree, only.changes))
-      return this.write(parts, clear)
-    if (!this.room.hasBehindAll(only.changes)) return false
-    this.file.root.transactionSync(() => append(only.tree, only.changes))
+    if (state !== null) parts.push({ tree: meta, changes: listed([entry]) })
+    return isCleared ? this.write(parts, [durable]) : this.appendOrWrite(parts)
+  }
+
+  /** The tree that is not the state. A round that finds no room comes again whole, and is written over its part. */
+  private fill(spare: StateNumber, own: Buffer, isCleared: boolean): boolean {
+    const merger = this.mergers[spare]
+    const dropped = isCleared ? merger.drop() : null
+    if (isCleared && !this.write(dropped === null ? [] : [dropped], [spare])) return false
+    for (const portion of portionsOf(packedChanges(own))) {
+      if (!this.appendOrWrite(merger.filled(portion))) return false
+    }
+    return true
+  }
+
+  private appendOrWrite(parts: readonly TreeChanges[]): boolean {
+    const [first] = parts
+    if (first === undefined) return true
+    if (parts.length > 1 || !areBehindAll(first.tree, first.changes)) return this.write(parts)
+    if (!this.room.hasBehindAll(first.changes)) return false
+    this.file.root.transactionSync(() => append(first.tree, first.changes))
     return true
   }
 
@@ -250,6 +267,11 @@ class Writer {
     report({ type: 'closed' })
     parentPort?.close()
   }
+}
+
+/** The tree that a start would find as the state. */
+function stateIn(meta: Tree): StateNumber {
+  return numberAt(meta, STATE_KEY) === 1 ? 1 : 0
 }
 
 function numberAt(tree: Tree, key: ByteString): number | null {

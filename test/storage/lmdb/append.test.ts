@@ -99,4 +99,41 @@ test('a snapshot fills its pages, and the file is hardly longer than they are', 
     assert.ok(size < 30e6, `${size} bytes for 21 MB`)
   }))
 
+test('a snapshot that outruns the disk, and is changed at once, takes hardly more room', () =>
+  inFolder(async dir => {
+    const onFailure = (error: Error) => assert.unreachable(error.message)
+    const store = await openLmdbStore(dir, { onFailure, mapBytes: 2 ** 32 })
+    const keys = Array.from({ length: 100_000 }, (_, index) => `key ${1e6 + index}`)
+    const value = Buffer.alloc(200, 'v')
+    const replacement = store.beginReplacement()
+    for (let from = 0; from < keys.length; from += 5_000) {
+      replacement.put(keys.slice(from, from + 5_000).map(key => [key, value]))
+    }
+    replacement.commit()
+    store.transact(transaction => transaction.delete('key 1000000'))
+    await store.flush()
+    const { size } = fs.statSync(path.join(dir, 'data.mdb'))
+    const found = Array.from(store.range({ from: 'k', to: 'l' }), ([key]) => key)
+    await store.close()
+    assert.ok(found.join() === keys.slice(1).join(), `${found.length} keys`)
+    assert.ok(size < 30e6, `${size} bytes for 21 MB`)
+  }))
+
+test('the zeros for a large round reach the disk a few MB at a time', () =>
+  onFile(4_096, (file, data) => {
+    const room = new FileRoom(file, data)
+    const sizes = [fs.statSync(data).size]
+    const { fdatasyncSync } = fs
+    fs.fdatasyncSync = fd => void sizes.push(fs.fstatSync(fd).size)
+    try {
+      assert.ok(room.has([listed([['key', Buffer.alloc(20e6)]])]))
+    } finally {
+      fs.fdatasyncSync = fdatasyncSync
+      room.close()
+    }
+    sizes.push(fs.statSync(data).size)
+    const steps = sizes.slice(1).map((size, index) => size - sizes[index]!)
+    assert.ok(Math.max(...steps) < 4e6 && steps.length < 10, steps.join())
+  }))
+
 test.run()

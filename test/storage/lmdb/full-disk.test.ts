@@ -149,4 +149,15 @@ test('a shard is deleted where the disk has no room to copy its pages', () => {
   assert.is(ran.stdout, 'entries 1\n', `${ran.stdout}${ran.stderr}`)
 })
 
+test('a snapshot of which a part finds room is not the state, and lands whole with room', () => {
+  const folder = makeFolder()
+  const mount = `mount -t tmpfs -o size=64m tmpfs ${folder} || exit 77`
+  const ran = process.getuid?.() === 0 ? runOnSmallDisk(folder, mount, 'half-snapshot') : null
+  fs.rmSync(folder, { recursive: true })
+  if (ran === null || ran.error !== undefined || ran.status === 77) {
+    return console.log('\nSKIPPED: half a snapshot: needs root, unshare and mount')
+  }
+  assert.is(ran.stdout, 'entries 1, then 10000\n', `${ran.stdout}${ran.stderr}`)
+})
+
 test.run()
