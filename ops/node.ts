@@ -223,6 +223,7 @@ class Assembly<Request, Reply> {
       transport,
       clock: systemClock,
       overloaded,
+      notLeader: leader => ({ type: 'notLeader', leader }),
       node: { kind, cluster, version },
       appliedSlot: () => core.applied,
       encodeHead,

@@ -115,6 +115,7 @@ async function start(): Promise<Host<ShardmasterRequest, Reply>> {
     transport: { send: () => undefined, flush: () => undefined },
     clock: { now: clockNow },
     overloaded: { type: 'overloaded' },
+    notLeader: leader => ({ type: 'notLeader', leader }),
     node: { kind: 'shardmaster', cluster: 'crash', version: '0' },
     appliedSlot: () => readApplied(store),
     encodeHead,

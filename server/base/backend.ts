@@ -10,6 +10,8 @@ export interface Backend<Request, Reply> {
    * own timer and ignores what comes later: the outcome is then unknown.
    */
   submit(request: Request, done: (reply: Reply) => void): void
+  /** Ends soon, when the replica knows who leads after it. Null: it expects nobody. */
+  readonly nextLeader?: Promise<void> | null
   status(): NodeStatus
 }
 

@@ -292,6 +292,8 @@ export const STORE_FLUSH_MS = 5_000
 export const STORE_FLUSH_LOG_BYTES = 8 * 1024 * 1024
 /** How long a stopping process waits for its requests, once the leadership is gone. */
 export const STOP_FINISH_MS = 500
+/** How long requests wait for the successor of a leader that went of its own accord: half of a Clerk's patience. */
+export const SUCCESSION_MS = 250
 
 // Peers.
 /** Frames waiting for one peer: two of the largest, or a pipeline's worth of slots for catch-up. */

@@ -164,13 +164,13 @@ export class Router {
       this.lagging.set(target.base, performance.now() + LAG_MS)
       return 'wait'
     }
-    if (isOtherGroup || (problem.config ?? -1) > known) return 'config'
-    if (problem.leader === null) {
-      if (!NOT_ITS_FAULT.has(problem.code)) this.suspect(target)
-      return 'wait'
-    }
-    this.leaders.set(target.gid, problem.leader)
-    return 'elsewhere'
+    if (isOtherGroup) return 'config'
+    // Also with a newer configuration: who names the leader may be stopping, and cannot be asked again.
+    if (problem.leader !== null) this.leaders.set(target.gid, problem.leader)
+    if ((problem.config ?? -1) > known) return 'config'
+    if (problem.leader !== null) return 'elsewhere'
+    if (!NOT_ITS_FAULT.has(problem.code)) this.suspect(target)
+    return 'wait'
   }
 
   /** The group has given the shard away: which one is asked from now on. */

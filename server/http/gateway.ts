@@ -14,32 +14,9 @@ import {
   OWN_CHECK_MS,
   VISITS_MAX,
 } from './gate/bounds.ts'
+import { isEnd, type Judgement } from './judgement.ts'
 import type { Attempt } from './request-trace.ts'
 import { type Groups, Trail } from './trail.ts'
-
-/** What a reply asks of the gateway. */
-export type Judgement =
-  | { readonly type: 'final' }
-  /** Of many requests some have their answer, and the others must go their own ways. */
-  | { readonly type: 'partly' }
-  /** Definite; another replica of the same group leads. */
-  | { readonly type: 'leader'; readonly leader: number | null }
-  /** Definite; another group serves it, in this configuration. */
-  | {
-      readonly type: 'group'
-      readonly config: number
-      readonly gid: number
-      readonly servers: readonly string[]
-      /** It serves for the own group, which is to: also who asks this group alone is served there. */
-      readonly isComing: boolean
-    }
-  /** Definite; no group serves it in this configuration. Final unless the configuration is new. */
-  | { readonly type: 'nowhere'; readonly config: number }
-  | { readonly type: 'again'; readonly isDefinite: boolean }
-
-export const FINAL: Judgement = { type: 'final' }
-export const AGAIN: Judgement = { type: 'again', isDefinite: true }
-export const PERHAPS_RUN: Judgement = { type: 'again', isDefinite: false }
 
 /** What differs between the kinds of node. */
 export type GatewayRules<Request, Reply> = {
@@ -67,7 +44,7 @@ export type GatewayOptions<Request, Reply> = {
 export type ExecuteOptions = {
   /** Counted from now. */
   readonly deadlineMs: number
-  /** Only the local replica, once: its refusals are the answer. */
+  /** Only the local replica: its refusals are the answer. */
   readonly isDirect: boolean
   /** It was tried before, and that may have had an effect. */
   readonly mayHaveRun?: boolean
@@ -204,9 +181,9 @@ class Errand<Request, Reply extends { readonly type: string }> implements Timed 
     this.finish(null)
   }
 
-  /** Whom a refusal of the own replica names, a pause, and the own replica again. */
+  /** Others, and the own replica again; that alone where it is about to know a leader. */
   private async goOn(refusal: Reply): Promise<void> {
-    const { self, nowMs, backend, rules, groups, random } = this.context
+    const { self, nowMs, backend, rules } = this.context
     let reply = refusal
     let askedAt = this.startedAt
     for (let pauses = 0; ; pauses++) {
@@ -214,12 +191,8 @@ class Errand<Request, Reply extends { readonly type: string }> implements Timed 
       if (isEnd(judgement)) return this.finish(reply)
       this.noteAttempt(self, reply.type, askedAt)
       this.note(reply, judgement)
-      const isOwn = !this.isDirect || (judgement.type === 'group' && judgement.isComing)
-      const trail = new Trail(self.gid, groups, random)
-      const visit = isOwn ? this.visitAfter(judgement, trail) : 'nowhere'
-      if (visit === 'nowhere') return this.finish(reply)
-      if (visit !== null) await this.visit(visit, trail)
-      if (!this.isOver) await pause(this.pauseMs(pauses))
+      const nextLeader = judgement.type === 'group' ? null : backend.nextLeader
+      await (nextLeader ?? this.askOthers(reply, judgement, pauses))
       if (this.isOver) return
       askedAt = nowMs()
       this.isTrying = true
@@ -228,6 +201,17 @@ class Errand<Request, Reply extends { readonly type: string }> implements Timed 
       if (this.isOver) return
       this.isTrying = false
     }
+  }
+
+  /** Whom a refusal of the own replica names, and then a pause. */
+  private async askOthers(refusal: Reply, judgement: Judgement, pauses: number): Promise<void> {
+    const { self, groups, random } = this.context
+    const isOwn = !this.isDirect || (judgement.type === 'group' && judgement.isComing)
+    const trail = new Trail(self.gid, groups, random)
+    const visit = isOwn ? this.visitAfter(judgement, trail) : 'nowhere'
+    if (visit === 'nowhere') return this.finish(refusal)
+    if (visit !== null) await this.visit(visit, trail)
+    if (!this.isOver) await pause(this.pauseMs(pauses))
   }
 
   /** Doubling, with jitter. */
@@ -379,10 +363,6 @@ class Errand<Request, Reply extends { readonly type: string }> implements Timed 
     const isAnswer = reply !== null && this.context.rules.judge(reply).type === 'final'
     this.onOutcome(reply, isAnswer || !this.mayHaveRun, this.attempts, this.tries)
   }
-}
-
-function isEnd({ type }: Judgement): boolean {
-  return type === 'final' || type === 'partly'
 }
 
 function isUnreachable(reply: { readonly type: string }): reply is Unreachable {

@@ -5,57 +5,19 @@
 // behind the messages that waited in the sockets, so the core itself sees how late it is.
 
 import type { Backend, NodeStatus } from '../base/backend.ts'
-import type { Event, Input, Message, Now, Output, Replica, Sender } from '../base/contract.ts'
+import type { Input, Message, Now, Output, Sender } from '../base/contract.ts'
 import {
   STOP_FINISH_MS,
   STORE_FLUSH_LOG_BYTES,
   STORE_FLUSH_MS,
   WAITERS_MAX,
 } from '../base/limits.ts'
-import type { Transport } from '../network/transport.ts'
 import type { Slot } from '../paxos/message.ts'
 import type { LogRecord } from '../paxos/record.ts'
-import { Alarm, type Clock } from './clock.ts'
+import { Alarm } from './clock.ts'
+import type { HostOptions } from './host-options.ts'
+import { Succession } from './succession.ts'
 import { Waiters } from './waiters.ts'
-
-/** The write-ahead log, as far as the host uses it (log-writer.ts). */
-export type HostLog = {
-  append(payload: Uint8Array, slot: Slot, tail: Uint8Array | null): number
-  /** `isAwaited` false: others are ahead, and large records may become durable beside other work. */
-  flush(isAwaited: boolean): void
-  trimBelow(slot: Slot): void
-  close(): Promise<void> | void
-}
-
-/** The store's durability; the core itself reads and writes it. */
-export type HostStore = {
-  /** Ends when all that was applied before the call is durable. */
-  flush(): Promise<void> | void
-  close?(): Promise<void> | void
-}
-
-export type HostOptions<Request, Reply> = {
-  readonly replica: Replica<Request, Reply>
-  /** Null: nothing is kept (`--storage memory`), and everything counts as durable. */
-  readonly log: HostLog | null
-  readonly store: HostStore
-  readonly transport: Pick<Transport<Request, Reply>, 'send' | 'flush'>
-  readonly clock: Clock
-  /** What a request is told that is not even shown to the core. */
-  readonly overloaded: Reply
-  /** The process's part of `/v1/status`. */
-  readonly node: Pick<NodeStatus, 'kind' | 'cluster' | 'version'>
-  /** The last slot in the store. Asked once a step at most. */
-  appliedSlot(): Slot
-  encodeHead(record: LogRecord): Uint8Array
-  /** What stands behind the head in the log. */
-  tailOf(record: LogRecord): Uint8Array | null
-  /** The slot that a record belongs to, 0 for none. */
-  slotOf(record: LogRecord): Slot
-  onEvents(events: readonly Event[], now: Now): void
-  /** The process must stop now. Called once; the core is not stepped any more. */
-  onFatal(error: unknown): void
-}
 
 /** What the host has done, in plain numbers that are read when metrics are scraped. */
 export type HostCounters = {
@@ -84,6 +46,9 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
   private readonly options: HostOptions<Request, Reply>
   private readonly startedAt: number
   private readonly waiters = new Waiters<Reply>()
+  private readonly succession = new Succession()
+  /** What all requests are told once it has stopped. */
+  private farewell: Reply | null = null
   private inputs: Input<Request>[] = []
   private life: Life = 'running'
   private turn: NodeJS.Immediate | null = null
@@ -120,9 +85,13 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
     return this.waiters.size
   }
 
+  get nextLeader(): Promise<void> | null {
+    return this.succession.awaited
+  }
+
   submit(request: Request, done: (reply: Reply) => void): void {
     if (this.life === 'stopped' || this.waiters.size >= WAITERS_MAX) {
-      queueMicrotask(() => done(this.options.overloaded))
+      queueMicrotask(() => done(this.farewell ?? this.options.overloaded))
       return
     }
     this.feed({ type: 'request', id: this.waiters.add(done), request })
@@ -166,16 +135,18 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
   }
 
   /**
-   * Gives the leadership away and finishes requests, for up to `graceMs` in all, then makes store
-   * and log durable and closes them. The transport must still run; it is closed by the caller afterwards.
+   * Gives the leadership away and finishes requests, for up to `graceMs` in all, helps to elect its successor, then
+   * makes store and log durable and closes them. The transport must still run; the caller closes it afterwards.
    */
   async stop({ graceMs }: { readonly graceMs: number }): Promise<void> {
     if (this.life !== 'running') return
     this.life = 'stopping'
     this.feed({ type: 'handOver' })
     await this.quiet(graceMs)
+    await this.nextLeader
     if (this.isOver) return
     this.life = 'stopped'
+    this.sendAway()
     this.halt()
     try {
       await this.flushing
@@ -184,6 +155,16 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
       await this.options.store.close?.()
     } catch (error) {
       this.fail(error)
+    }
+  }
+
+  /** The store may take seconds to close. Clients would stay that long with a node that is merely overloaded. */
+  private sendAway(): void {
+    const { role, leader } = this.status()
+    const farewell = this.options.notLeader(role === 'leader' ? null : leader)
+    this.farewell = farewell
+    for (const input of this.inputs) {
+      if (input.type === 'request') this.waiters.take(input.id)?.(farewell)
     }
   }
 
@@ -274,6 +255,7 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
     for (const { to, message } of output.sends) transport.send(to, message)
     transport.flush()
     if (output.isAwaited) this.writeLog(true)
+    this.succession.onEvents(output.events) // before those who are refused look at it
     if (output.replies.length > 0) this.answer(output.replies)
     if (output.events.length > 0) onEvents(output.events, now)
     if (output.trimBelow > 0) log?.trimBelow(output.trimBelow)

@@ -32,6 +32,21 @@ test('two replicas that are cut off, of which one names the other, are not asked
   assert.is(asked.size, servers.length)
 })
 
+test('a leader that is named with a newer configuration is asked next, at its new address', async () => {
+  let config = configOf(1, [1, 1], { 1: ['http://a:1', 'http://b:1', 'http://c:1'] })
+  const master = await scriptedNode(() => config)
+  const shardmasters = new ShardmasterClient({ shardmasters: [master.url], token: 't' })
+  const router = new Router(shardmasters)
+  await router.refresh()
+  config = configOf(2, [1, 1], { 1: ['http://a:1', 'http://b:1', 'http://new:1'] })
+  const refusal = problemOf(421, { ...NAMES_ZERO, config: 2, leader: 2 })
+  const lesson = router.learn(router.target('k')!, refusal)
+  await router.refresh()
+  await shardmasters.close()
+  await master.close()
+  assert.equal([lesson, router.target('k')?.base], ['config', 'http://new:1'])
+})
+
 const GIVEN_AWAY = problemOf(421, { type: 'urn:shardglass:wrong-group', config: 2, gid: 2 })
 
 /** Group 1 had both shards and has left. It served so long ago, and has refused the shard of key `a` since. */

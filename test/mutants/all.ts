@@ -22,6 +22,7 @@ import { PLAIN_MUTANTS } from './plain.ts'
 import { QUEUE_MUTANTS } from './queue.ts'
 import { READ_MUTANTS } from './reads-and-snapshots.ts'
 import { RELEASE_MUTANTS } from './releases.ts'
+import { REPLACING_MUTANTS } from './replacing.ts'
 import { RULES_MUTANTS } from './rules.ts'
 import { SHARD_MUTANTS } from './shards.ts'
 import { SHELL_MUTANTS } from './shell-and-storage.ts'
@@ -49,6 +50,7 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...MOVE_MUTANTS,
   ...LIFE_MUTANTS,
   ...ADDRESS_MUTANTS,
+  ...REPLACING_MUTANTS,
   ...LIST_MUTANTS,
   ...EXPIRY_MUTANTS,
   ...ATOMIC_MUTANTS,

@@ -231,7 +231,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   {
     name: 'lost-leader-called-definite',
     row: 'R8',
-    file: 'server/http/gateway.ts',
+    file: 'server/http/judgement.ts',
     find: "const PERHAPS_RUN: Judgement = { type: 'again', isDefinite: false }",
     replace: "const PERHAPS_RUN: Judgement = { type: 'again', isDefinite: true }",
     by: { file: GATEWAY, test: 'after one lost attempt' },

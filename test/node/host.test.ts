@@ -344,7 +344,7 @@ test('a stopping replica hands over, finishes requests, then closes log and stor
   const late = await new Promise(resolve => rig.host.submit('late', resolve))
   rig.host.deliver(PEER, BEAT)
   await turns()
-  assert.is(late, OVERLOADED)
+  assert.equal(late, { type: 'notLeader', leader: null })
   assert.is(rig.steps.length, count)
   assert.equal(rig.fatal, [])
 })

@@ -3,7 +3,8 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { Input, Message, Now, Output, Replica, Sender } from '../../server/base/contract.ts'
 import { systemClock } from '../../server/node/clock.ts'
-import { Host, type HostLog, type HostStore } from '../../server/node/host.ts'
+import { Host } from '../../server/node/host.ts'
+import type { HostLog, HostOptions, HostStore } from '../../server/node/host-options.ts'
 import type { LogRecord } from '../../server/paxos/record.ts'
 
 export type Reply = { readonly type: string }
@@ -31,6 +32,7 @@ export type Rig = {
   readonly fatal: unknown[]
   answer: Answer
   role: 'leader' | 'follower'
+  leader: number | null
   appliedSlot: number
   flushStore: () => Promise<void>
   log: HostLog | null
@@ -52,7 +54,7 @@ export function createRig(options: RigOptions = {}): Rig {
       steps.push({ now, inputs })
       return { ...EMPTY, ...rig.answer(inputs, now) }
     },
-    status: () => ({ ...STATUS, role: rig.role }),
+    status: () => ({ ...STATUS, role: rig.role, leader: rig.leader }),
     marked: 0,
     durableState: () => [],
     urlOf: () => null,
@@ -64,12 +66,10 @@ export function createRig(options: RigOptions = {}): Rig {
     replica,
     log,
     store: createStore(effects, () => rig.flushStore()),
-    transport: {
-      send: (to, message) => void effects.push(`send ${message.type} to ${to.length}`),
-      flush: () => void effects.push('flush sends'),
-    },
+    transport: createTransport(effects),
     clock: systemClock,
     overloaded: OVERLOADED,
+    notLeader: leader => ({ type: 'notLeader', leader }),
     node: { kind: 'shardkv', cluster: 'c', version: '1' },
     appliedSlot: () => rig.appliedSlot,
     encodeHead: () => record,
@@ -85,11 +85,19 @@ export function createRig(options: RigOptions = {}): Rig {
     fatal,
     answer: () => ({}),
     role: 'follower',
+    leader: null,
     appliedSlot: 0,
     flushStore: async () => {},
     log,
   }
   return rig
+}
+
+function createTransport(effects: string[]): HostOptions<string, Reply>['transport'] {
+  return {
+    send: (to, message) => void effects.push(`send ${message.type} to ${to.length}`),
+    flush: () => void effects.push('flush sends'),
+  }
 }
 
 function createStore(effects: string[], flush: () => Promise<void>): HostStore {

@@ -17,15 +17,8 @@ import {
   type RefusalWords,
   refusalProblem,
 } from '../gate/problem.ts'
-import {
-  AGAIN,
-  createForwarder,
-  FINAL,
-  type Gateway,
-  type GatewayOptions,
-  type Judgement,
-  PERHAPS_RUN,
-} from '../gateway.ts'
+import { createForwarder, type Gateway, type GatewayOptions } from '../gateway.ts'
+import { AGAIN, FINAL, type Judgement, PERHAPS_RUN } from '../judgement.ts'
 import type { Traffic } from '../traffic.ts'
 
 export type ShardkvGateway = Gateway<ShardkvRequest, ShardkvReply>

@@ -33,15 +33,8 @@ import {
   type RefusalWords,
   refusalProblem,
 } from '../gate/problem.ts'
-import {
-  AGAIN,
-  createForwarder,
-  FINAL,
-  type Gateway,
-  type GatewayOptions,
-  type Judgement,
-  PERHAPS_RUN,
-} from '../gateway.ts'
+import { createForwarder, type Gateway, type GatewayOptions } from '../gateway.ts'
+import { AGAIN, FINAL, type Judgement, PERHAPS_RUN } from '../judgement.ts'
 import { PLACELESS } from '../request-trace.ts'
 import { jsonAnswer, type Route } from '../route.ts'
 import { type ConfigWatchOptions, configView, configWatch } from './config-watch.ts'

@@ -1,0 +1,28 @@
+// What a reply asks of the gateway (gateway.ts), whatever kind of node has given it.
+
+export type Judgement =
+  | { readonly type: 'final' }
+  /** Of many requests some have their answer, and the others must go their own ways. */
+  | { readonly type: 'partly' }
+  /** Definite; another replica of the same group leads. */
+  | { readonly type: 'leader'; readonly leader: number | null }
+  /** Definite; another group serves it, in this configuration. */
+  | {
+      readonly type: 'group'
+      readonly config: number
+      readonly gid: number
+      readonly servers: readonly string[]
+      /** It serves for the own group, which is to: also who asks this group alone is served there. */
+      readonly isComing: boolean
+    }
+  /** Definite; no group serves it in this configuration. Final unless the configuration is new. */
+  | { readonly type: 'nowhere'; readonly config: number }
+  | { readonly type: 'again'; readonly isDefinite: boolean }
+
+export const FINAL: Judgement = { type: 'final' }
+export const AGAIN: Judgement = { type: 'again', isDefinite: true }
+export const PERHAPS_RUN: Judgement = { type: 'again', isDefinite: false }
+
+export function isEnd({ type }: Judgement): boolean {
+  return type === 'final' || type === 'partly'
+}

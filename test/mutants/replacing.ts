@@ -1,0 +1,89 @@
+// Planted bugs that clients would meet while machines are replaced: leaders that go, and snapshots that are written.
+
+import type { Mutant } from './mutant.ts'
+
+const SUCCESSION = 'test/node/succession.test.ts'
+const APPEND = 'test/storage/lmdb/append.test.ts'
+
+export const REPLACING_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'refused-while-members-change',
+    row: 'C4',
+    file: 'server/node/succession.ts',
+    find: " || event.reason === 'members'",
+    replace: '',
+    by: { file: SUCCESSION, test: 'nobody is refused' },
+  },
+  {
+    name: 'cut-off-leader-keeps-requests',
+    row: 'C4',
+    file: 'server/node/succession.ts',
+    find: "event.reason === 'handedOver'",
+    replace: "event.reason !== 'ballot'",
+    by: { file: SUCCESSION, test: 'keeps nobody waiting' },
+  },
+  {
+    name: 'successor-goes-unnoticed',
+    row: 'C4',
+    file: 'server/node/succession.ts',
+    find: "if (event.type === 'leaderChanged') this.end?.()",
+    replace: '',
+    by: { file: SUCCESSION, test: 'nobody is refused' },
+  },
+  {
+    name: 'stopped-node-says-overloaded',
+    row: 'C4',
+    file: 'server/node/host.ts',
+    find: 'this.farewell ?? ',
+    replace: '',
+    by: { file: SUCCESSION, test: 'names its successor' },
+  },
+  {
+    name: 'leader-stops-before-the-election',
+    row: 'C4',
+    file: 'server/node/host.ts',
+    find: 'await this.nextLeader',
+    replace: '',
+    by: { file: SUCCESSION, test: 'names its successor' },
+  },
+  {
+    name: 'last-requests-left-unanswered',
+    row: 'C4',
+    file: 'server/node/host.ts',
+    find: 'this.waiters.take(input.id)?.(farewell)',
+    replace: 'continue',
+    by: { file: SUCCESSION, test: 'names its successor' },
+  },
+  {
+    name: 'named-leader-lost-with-new-config',
+    row: 'C4',
+    file: 'server/client/router.ts',
+    find: 'if (problem.leader !== null) this.leaders',
+    replace: 'if (problem.leader !== null && problem.config === known) this.leaders',
+    by: { file: 'test/client/router.test.ts', test: 'at its new address' },
+  },
+  {
+    name: 'snapshot-round-at-one-go',
+    row: 'C4',
+    file: 'server/storage/lmdb/writer.ts',
+    find: 'portionsOf(packedChanges(own))',
+    replace: '[packedChanges(own)]',
+    by: { file: APPEND, test: 'outruns the disk' },
+  },
+  {
+    name: 'half-a-snapshot-is-the-state',
+    row: 'S9',
+    file: 'server/storage/lmdb/writer.ts',
+    find: 'merger.filled(portion))) return false',
+    replace: 'merger.filled(portion))) break',
+    by: { file: 'test/storage/lmdb/full-disk.test.ts', test: 'a part finds room' },
+  },
+  {
+    name: 'zeros-left-to-the-commit',
+    row: 'C4',
+    file: 'server/storage/lmdb/room.ts',
+    find: 'fs.fdatasyncSync(this.fd)',
+    replace: '',
+    by: { file: APPEND, test: 'a few MB at a time' },
+  },
+]
