@@ -44,6 +44,6 @@ export type HostOptions<Request, Reply> = {
   /** The slot that a record belongs to, 0 for none. */
   slotOf(record: LogRecord): Slot
   onEvents(events: readonly Event[], now: Now): void
-  /** The process must stop now. Called once; the core is not stepped any more. */
+  /** The process must stop at once. Called once; no step of the core follows. */
   onFatal(error: unknown): void
 }

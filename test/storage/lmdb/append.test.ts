@@ -78,13 +78,19 @@ for (const pageBytes of [4_096, 16_384]) {
     }))
 }
 
+/** An empty store, and 21 MB that are to replace it. */
+async function beginSnapshot(dir: string) {
+  const onFailure = (error: Error) => assert.unreachable(error.message)
+  const store = await openLmdbStore(dir, { onFailure, mapBytes: 2 ** 32 })
+  const keys = Array.from({ length: 100_000 }, (_, index) => `key ${1e6 + index}`)
+  const value = Buffer.alloc(200, 'v')
+  const replacement = store.beginReplacement()
+  return { store, replacement, keys, value }
+}
+
 test('a snapshot fills its pages, and the file is hardly longer than they are', () =>
   inFolder(async dir => {
-    const onFailure = (error: Error) => assert.unreachable(error.message)
-    const store = await openLmdbStore(dir, { onFailure, mapBytes: 2 ** 32 })
-    const keys = Array.from({ length: 100_000 }, (_, index) => `key ${1e6 + index}`)
-    const value = Buffer.alloc(200, 'v')
-    const replacement = store.beginReplacement()
+    const { store, replacement, keys, value } = await beginSnapshot(dir)
     replacement.put([['first', value]])
     for (let from = 0; from < keys.length; from += 5_000) {
       replacement.put(keys.slice(from, from + 5_000).map(key => [key, value]))
@@ -101,11 +107,7 @@ test('a snapshot fills its pages, and the file is hardly longer than they are', 
 
 test('a snapshot that outruns the disk, and is changed at once, takes hardly more room', () =>
   inFolder(async dir => {
-    const onFailure = (error: Error) => assert.unreachable(error.message)
-    const store = await openLmdbStore(dir, { onFailure, mapBytes: 2 ** 32 })
-    const keys = Array.from({ length: 100_000 }, (_, index) => `key ${1e6 + index}`)
-    const value = Buffer.alloc(200, 'v')
-    const replacement = store.beginReplacement()
+    const { store, replacement, keys, value } = await beginSnapshot(dir)
     for (let from = 0; from < keys.length; from += 5_000) {
       replacement.put(keys.slice(from, from + 5_000).map(key => [key, value]))
     }
