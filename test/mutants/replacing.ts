@@ -23,6 +23,14 @@ export const REPLACING_MUTANTS: readonly Mutant[] = [
     by: { file: SUCCESSION, test: 'keeps nobody waiting' },
   },
   {
+    name: 'other-groups-keys-wait-too',
+    row: 'C4',
+    file: 'server/http/gateway.ts',
+    find: "judgement.type === 'group' ? null : ",
+    replace: '',
+    by: { file: SUCCESSION, test: 'a key of another group' },
+  },
+  {
     name: 'successor-goes-unnoticed',
     row: 'C4',
     file: 'server/node/succession.ts',

@@ -16,6 +16,8 @@ const OK = { type: 'ok' }
 const notLeader = (leader: number | null) => ({ type: 'notLeader', leader })
 
 function judge({ type, leader = null }: Reply & { readonly leader?: number | null }): Judgement {
+  if (type === 'wrongGroup')
+    return { type: 'group', config: 1, gid: 2, servers: [], isComing: false }
   if (type === 'unknown') return PERHAPS_RUN
   return type === 'notLeader' ? { type: 'leader', leader } : FINAL
 }
@@ -90,6 +92,13 @@ test('a leader that is cut off, sick or outdone keeps nobody waiting', async () 
     await leader.stepsDown(reason)
     assert.is((await asked).tries, 1, reason)
   }
+})
+
+test('a key of another group waits for no leader of this one', async () => {
+  const leader = new Leader()
+  const asked = leader.ask()
+  await leader.stepsDown('handedOver', { type: 'wrongGroup' })
+  assert.is((await asked).tries, 1)
 })
 
 test('a successor that does not come is waited for once', async () => {
