@@ -54,6 +54,8 @@ export type WriterMessage =
   | { readonly type: 'clear'; readonly state: StateNumber }
   /** What was `merged` is looked for in the tree now. */
   | { readonly type: 'forget'; readonly state: StateNumber }
+  /** Answered by `head`, between two commits. */
+  | { readonly type: 'head' }
   | { readonly type: 'close' }
 
 export type WriterReport =
@@ -70,7 +72,16 @@ export type WriterReport =
     }
   /** All of some runs is in the tree. Their blocks stay until the answer, `forget`. */
   | { readonly type: 'merged'; readonly state: StateNumber }
+  | ({ readonly type: 'head' } & FileHead)
   | { readonly type: 'closed' }
+
+/** The pages that say where the last commit begins, and how many bytes of the file belong to that. */
+export type FileHead = { readonly head: Uint8Array; readonly bytes: number }
+
+/** 2 may have runs; a file of 1 has none, and is one of 2. */
+export const FORMAT = 2
+/** As LMDB calls it. */
+export const DATA_FILE = 'data.mdb'
 
 const READERS_MAX = 512
 const BLOCK_KEY_BYTES = 6

@@ -9,10 +9,21 @@ import type { StoreTransaction } from '../../base/store.ts'
 import { DurableStore } from '../durable-store.ts'
 import { writeInPlace } from '../in-place.ts'
 import { LmdbBase } from './base.ts'
-import { type LmdbFile, openLmdbFile, type RunOptions, type StateNumber } from './file.ts'
+import {
+  DATA_FILE,
+  type LmdbFile,
+  openLmdbFile,
+  type RunOptions,
+  type StateNumber,
+} from './file.ts'
+import { FileImage } from './image.ts'
 import { Layers } from './layers.ts'
+import { pagesOf } from './room.ts'
 import { type Round, RoundWriter } from './rounds.ts'
 import { RunIndex } from './run-index.ts'
+
+export { DATA_FILE } from './file.ts'
+export { FILE_FORM, type FileImage } from './image.ts'
 
 export type LmdbStoreOptions = {
   /** Nothing becomes durable any more: the process must stop. Called once. */
@@ -73,7 +84,7 @@ export async function openLmdbStore(dir: string, options: LmdbStoreOptions): Pro
   })
   const file = openLmdbFile({ dir, mapBytes })
   const layers = new Layers(state, new LmdbBase(file, state, new RunIndex(index)))
-  store = new LmdbStore(layers, { options, writer, file, path: path.join(dir, 'data.mdb') })
+  store = new LmdbStore(layers, { options, writer, file, path: path.join(dir, DATA_FILE) })
   return store
 }
 
@@ -134,6 +145,25 @@ export class LmdbStore extends DurableStore<Layers> {
       await writer.close()
       await file.root.close()
     }
+  }
+
+  /** Its file with all transactions so far, and perhaps later ones. */
+  async image(): Promise<FileImage> {
+    await this.flush()
+    const { file, writer, path } = this.parts
+    const reader = file.root.useReadTransaction()
+    try {
+      return new FileImage(path, await writer.head(), () => reader.done())
+    } catch (error) {
+      reader.done()
+      throw error
+    }
+  }
+
+  /** How much of its file was ever used, and how much is now. */
+  usage(): { readonly fileBytes: number; readonly usedBytes: number } {
+    const { lastPage, treePages, ownPages, pageBytes } = pagesOf(this.parts.file)
+    return { fileBytes: (lastPage + 1) * pageBytes, usedBytes: (treePages + ownPages) * pageBytes }
   }
 
   get sizeBytes(): number {

@@ -4,9 +4,10 @@
 // pages beyond its last one whatever is in them.
 
 import fs from 'node:fs'
+import { assert } from '../../base/assert.ts'
 import { isOutOfRoom } from '../log/files.ts'
 import type { Changes } from './change.ts'
-import type { LmdbFile, Tree } from './file.ts'
+import type { FileHead, LmdbFile, Tree } from './file.ts'
 
 /** What changes, as far as it takes room. */
 type Extent = {
@@ -32,6 +33,7 @@ const ENTRY_BYTES = 24
 /** Page numbers in one page of LMDB's list of free pages, fewer than there can be in the smallest. */
 const FREED_PER_PAGE = 400
 const SPARE_PAGES = 16
+const HEAD_PAGES = 2
 const PAGE_HEAD_BYTES = 32
 /** From a tree's root to a leaf. */
 const DEPTH_MAX = 32
@@ -101,7 +103,7 @@ export class FileRoom {
 
   /** Whether these changes, as one transaction, find room; if not, nothing is taken. */
   has(round: readonly Changes[]): boolean {
-    const { lastPage, treePages, pageBytes } = this.pages()
+    const { lastPage, treePages, pageBytes } = pagesOf(this.file)
     const changes = extentOf(round, pageBytes)
     // A page is copied when an entry in it changes, and may be split in two halves.
     const split = Math.ceil((2 * changes.sharedBytes) / pageBytes)
@@ -113,10 +115,19 @@ export class FileRoom {
 
   /** The same for changes that are appended. Zeros that they leave over reach the disk, to be written once more. */
   hasBehindAll(changes: Changes): boolean {
-    const { lastPage, treePages, ownPages, pageBytes } = this.pages()
+    const { lastPage, treePages, ownPages, pageBytes } = pagesOf(this.file)
     const free = (lastPage - treePages - ownPages) / FREED_PER_PAGE
     const pages = appendedPages(changes, pageBytes) + DEPTH_MAX + Math.ceil(free) + SPARE_PAGES
     return this.lengthenTo((lastPage + 1 + pages) * pageBytes)
+  }
+
+  /** For image.ts. */
+  head(): FileHead {
+    const { lastPage, pageBytes } = pagesOf(this.file)
+    const head = new Uint8Array(HEAD_PAGES * pageBytes)
+    const read = fs.readSync(this.fd, head, 0, head.length, 0)
+    assert(read === head.length, 'a file has its head')
+    return { head, bytes: Math.min((lastPage + 1) * pageBytes, fs.fstatSync(this.fd).size) }
   }
 
   close(): void {
@@ -140,24 +151,23 @@ export class FileRoom {
       return false
     }
   }
+}
 
-  /**
-   * The last page of the file that was ever used, and how many pages trees have, and their values. They are
-   * as large as those of the machine that made the file.
-   */
-  private pages(): {
-    readonly lastPage: number
-    readonly treePages: number
-    readonly ownPages: number
-    readonly pageBytes: number
-  } {
-    const { root, meta, states, runs } = this.file
-    const stats = [root, meta, ...states, ...runs].map(statsOf)
-    const treePages = stats.reduce((sum, tree) => sum + tree.branchPages + tree.leafPages, 0)
-    const ownPages = stats.reduce((sum, tree) => sum + tree.ownPages, 0)
-    const { lastPage = 0, pageBytes = 0 } = stats[0] ?? {}
-    return { lastPage, treePages, ownPages, pageBytes }
-  }
+/**
+ * The last page of the file that was ever used, and how many pages trees have, and their values. They are
+ * as large as those of the machine that made the file.
+ */
+export function pagesOf({ root, meta, states, runs }: LmdbFile): {
+  readonly lastPage: number
+  readonly treePages: number
+  readonly ownPages: number
+  readonly pageBytes: number
+} {
+  const stats = [root, meta, ...states, ...runs].map(statsOf)
+  const treePages = stats.reduce((sum, tree) => sum + tree.branchPages + tree.leafPages, 0)
+  const ownPages = stats.reduce((sum, tree) => sum + tree.ownPages, 0)
+  const { lastPage = 0, pageBytes = 0 } = stats[0] ?? {}
+  return { lastPage, treePages, ownPages, pageBytes }
 }
 
 /** Of one tree of the file; `lastPage` is the file's. */

@@ -4,7 +4,14 @@
 
 import { Worker } from 'node:worker_threads'
 import { assert } from '../../base/assert.ts'
-import type { RunOptions, StateNumber, WriterMessage, WriterOptions, WriterReport } from './file.ts'
+import type {
+  FileHead,
+  RunOptions,
+  StateNumber,
+  WriterMessage,
+  WriterOptions,
+  WriterReport,
+} from './file.ts'
 import type { Layer } from './layer.ts'
 import { packPieces } from './piece.ts'
 import type { IndexParts } from './run-index.ts'
@@ -46,6 +53,8 @@ export class RoundWriter {
   private rounds = 0
   private retry: NodeJS.Timeout | null = null
   private isOver = false
+  /** Who waits for the file's head, in the order of asking. */
+  private readonly asking: ((head: FileHead) => void)[] = []
 
   private constructor(options: RoundWriterOptions) {
     this.options = options
@@ -88,6 +97,12 @@ export class RoundWriter {
   /** Merged runs are not looked into any more. */
   forget(state: StateNumber): void {
     this.post({ type: 'forget', state })
+  }
+
+  /** Of the last commit. Never settles once the store has failed or is closed. */
+  head(): Promise<FileHead> {
+    this.post({ type: 'head' })
+    return new Promise(resolve => this.asking.push(resolve))
   }
 
   /** Blocks until the round under way has landed; false: it has not, within `ms` or at all. */
@@ -155,6 +170,7 @@ export class RoundWriter {
   private onReport(report: WriterReport): void {
     if (report.type === 'landed') this.onLanded(report.round, report.ms)
     if (report.type === 'merged') this.options.onMerged(report.state)
+    if (report.type === 'head') this.asking.shift()?.(report)
     if (report.type !== 'failed' || this.sending === null) return
     if (!report.isFull) {
       this.fail(new Error(report.message))

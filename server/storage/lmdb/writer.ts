@@ -10,6 +10,8 @@ import { append, areBehindAll } from './append.ts'
 import { type Change, listed } from './change.ts'
 import {
   blockKey,
+  DATA_FILE,
+  FORMAT,
   foundBlock,
   type LmdbFile,
   openLmdbFile,
@@ -31,8 +33,6 @@ type Commit = Extract<WriterMessage, { readonly type: 'commit' }>
 type Did = 'cleared' | 'merged' | 'full'
 type Failed = Extract<WriterReport, { readonly type: 'failed' }>
 
-/** 2 may have runs; a file of 1 has none, and is one of 2. */
-const FORMAT = 2
 const FORMAT_KEY = 'format'
 const STATE_KEY = 'state'
 /** Keys deleted by one transaction while clearing: a round may come in between. */
@@ -59,7 +59,7 @@ class Writer {
   constructor({ dir, mapBytes, progress, runs }: WriterOptions) {
     this.file = openLmdbFile({ dir, mapBytes })
     this.progress = progress
-    this.room = new FileRoom(this.file, join(dir, 'data.mdb'))
+    this.room = new FileRoom(this.file, join(dir, DATA_FILE))
     const merger = (state: StateNumber): Merger => {
       const onMerged = (): void => report({ type: 'merged', state })
       return new Merger({ file: this.file, state, options: runs, onMerged })
@@ -82,6 +82,9 @@ class Writer {
       case 'forget':
         this.mergers[message.state].forget()
         break
+      case 'head':
+        report({ type: 'head', ...this.room.head() })
+        return
       case 'close':
         void this.close()
         return

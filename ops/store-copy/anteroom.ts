@@ -1,0 +1,99 @@
+// What answers at a node's address while it copies a store, and has no replica yet: that it lives, and how far it
+// is. All else is told to go elsewhere; a 404 would be taken for a key that is not there.
+
+import type { NodeStatus } from '../../server/base/backend.ts'
+import { RULES } from '../../server/base/rules.ts'
+import { createApp, type GateOptions } from '../../server/http/app.ts'
+import { problem } from '../../server/http/gate/problem.ts'
+import { jsonAnswer, type Route } from '../../server/http/route.ts'
+import { healthRoutes } from '../../server/http/routes/status-routes.ts'
+import type { Identity } from '../../server/node/identity.ts'
+import { formatBallot, ZERO_BALLOT } from '../../server/paxos/ballot.ts'
+import type { Running } from '../life.ts'
+import { listen } from '../listen.ts'
+import type { Log } from '../log.ts'
+import type { ShardkvOptions, ShardmasterOptions } from '../options.ts'
+import { registryOfSome } from '../telemetry/metric-registry.ts'
+import { metricsRoute } from '../telemetry/metrics-route.ts'
+import { watchProcess } from '../telemetry/process-metrics.ts'
+import { openScrapes } from '../telemetry/scrape-listener.ts'
+import { version } from '../version.ts'
+import type { Progress } from './copier.ts'
+
+export type AnteroomOptions = Pick<GateOptions, 'auth' | 'onFault'> & {
+  readonly options: Pick<ShardmasterOptions | ShardkvOptions, 'listen' | 'metricsListen'>
+  readonly identity: Identity
+  readonly log: Log
+}
+
+const WHY = 'this node copies the data of its group: ask another one'
+
+/** It listens from when there is something to show. */
+export class Anteroom {
+  private readonly options: AnteroomOptions
+  private progress: Progress = { from: 0, bytes: 0, total: 0 }
+  private running: Running | null = null
+
+  constructor(options: AnteroomOptions) {
+    this.options = options
+  }
+
+  /** Rejects with Refusal. */
+  async show(progress: Progress): Promise<void> {
+    this.progress = progress
+    this.running ??= await open(this.options, () => this.progress)
+  }
+
+  async close(): Promise<void> {
+    await this.running?.stop()
+  }
+}
+
+async function open(anteroom: AnteroomOptions, progress: () => Progress): Promise<Running> {
+  const { auth, onFault, options, identity, log } = anteroom
+  const watched = watchProcess(version)
+  const registry = registryOfSome(identity.kind, watched.sources)
+  const status = () => jsonAnswer(statusOf(identity, progress()))
+  const routes: readonly Route[] = [
+    ...healthRoutes({ summary: 'It is not', unready: () => WHY }),
+    metricsRoute(registry),
+    { method: 'GET', path: '/v1/status', role: 'reader', doc: docOf('status'), handle: status },
+    ...(['GET', 'PUT', 'POST', 'DELETE'] as const).map(elsewhere),
+  ]
+  const server = await listen({
+    app: createApp({ auth, onFault }, routes),
+    ...options.listen,
+    onPeerPost: async () => ({ status: 503, body: JSON.stringify({ detail: WHY }) }),
+    onUpgrade: (_, socket) => socket.destroy(),
+  })
+  const scrapes = await openScrapes(registry, options.metricsListen, log)
+  return {
+    stop: async () => {
+      watched.stop()
+      await Promise.all([server.close({ graceMs: 100 }), scrapes?.close()])
+    },
+  }
+}
+
+function elsewhere(method: Route['method']): Route {
+  const handle = () => problem('not-ready', WHY)
+  return { method, path: '/{key}', role: 'public', doc: docOf('elsewhere'), handle }
+}
+
+function docOf(operationId: string): Route['doc'] {
+  return { operationId, summary: WHY }
+}
+
+/** As a replica has it that knows nothing yet. */
+function statusOf(identity: Identity, snapshot: Progress): NodeStatus {
+  return {
+    ...{ ...identity, version, uptimeSeconds: process.uptime(), storage: 'disk' },
+    ...{ role: 'stranger', isReady: false, snapshot },
+    ...{ leader: null, leaderSilentMicros: null, ballot: formatBallot(ZERO_BALLOT) },
+    ...{ formation: null, members: [], machine: {} },
+    rules: { current: 0, newest: Math.max(...RULES.map(({ number }) => number)) },
+    slots: { first: 1, decided: 0, applied: 0, durable: 0 },
+    log: { entries: 0, bytes: 0, inFlight: 0 },
+    waiting: { commands: 0, reads: 0 },
+  }
+}

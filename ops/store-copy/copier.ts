@@ -1,0 +1,104 @@
+// The new replica's side of a copy (terms.ts): before anything is opened in its directory, it fetches the file of
+// its leader's store. Whatever goes wrong, it starts without.
+
+import { statfsSync } from 'node:fs'
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { CopiedFrom } from '../../server/base/contract.ts'
+import { COPY_REST, COPY_TRIES } from '../../server/base/limits.ts'
+import { RULES } from '../../server/base/rules.ts'
+import type { PeerTokens } from '../../server/network/transport.ts'
+import { systemClock } from '../../server/node/clock.ts'
+import { FILE_FORM } from '../../server/storage/lmdb/lmdb-store.ts'
+import { describe, Refusal } from '../life.ts'
+import type { Log } from '../log.ts'
+import { type Folders, isUnused, PartFile } from './part-file.ts'
+import { type Leader, Source, SourceError } from './source.ts'
+import type { Loan, Wish } from './terms.ts'
+
+export type CopierOptions = Pick<Wish, 'cluster' | 'gid' | 'replica'> & {
+  readonly folders: Folders
+  /** Of its group, by replica. */
+  readonly urls: readonly string[]
+  readonly peerTokens: PeerTokens
+  readonly log: Log
+  /** Told before the first piece, and after each. */
+  readonly onProgress: (progress: Progress) => Promise<void> | void
+}
+
+/** `total`: bytes of the whole file. */
+export type Progress = { readonly from: number; readonly bytes: number; readonly total: number }
+
+/** For a leader to be elected, where the last one went in the middle of a copy. */
+const ELECTION_MS = 1_000
+const WITHOUT = 'cannot copy the store of its leader: it learns by a snapshot'
+
+/** Null: the store is as it was. */
+export async function copyStore(options: CopierOptions): Promise<CopiedFrom | null> {
+  const { cluster, gid, replica, folders, log } = options
+  if (!isUnused(folders)) return null
+  const rules = Math.max(...RULES.map(({ number }) => number))
+  const source = new Source({ cluster, gid, replica, form: FILE_FORM, rules }, options.peerTokens)
+  try {
+    return await copyFromLeader(source, options)
+  } catch (error) {
+    if (error instanceof Refusal) throw error
+    log('warn', WITHOUT, { reason: describe(error) })
+    return null
+  } finally {
+    await source.close()
+  }
+}
+
+async function copyFromLeader(source: Source, options: CopierOptions): Promise<CopiedFrom | null> {
+  for (let tries = 1; ; tries++) {
+    const leader = await source.leaderAmong(options.urls)
+    if (leader === null ? tries === 1 : !leader.offer.isLarge) return null
+    if (leader?.offer.unfit) throw new SourceError(leader.offer.unfit)
+    try {
+      if (leader === null) throw new SourceError('its group has no leader')
+      return await copyFrom(source, leader, options)
+    } catch (error) {
+      if (!(error instanceof SourceError) || tries === COPY_TRIES) throw error
+      options.log('warn', 'the copy of a store broke off: it begins anew', {
+        reason: error.message,
+      })
+      await sleep(ELECTION_MS)
+    }
+  }
+}
+
+async function copyFrom(
+  source: Source,
+  leader: Leader,
+  { folders, log, onProgress }: CopierOptions,
+): Promise<CopiedFrom> {
+  const startedAt = systemClock.now().micros
+  const { replica: from } = leader
+  const loan = await source.begin(leader)
+  refuseWithoutRoom(folders, loan)
+  log('info', 'copies the store of its leader', { from, bytes: loan.bytes })
+  const part = await PartFile.create(folders)
+  try {
+    const tell = () => onProgress({ from, bytes: part.bytes, total: loan.bytes })
+    let chunks = 0
+    for (await tell(); part.bytes < loan.bytes; await tell()) {
+      const askedAt = performance.now()
+      const { bytes, isBusy } = await source.piece(leader, loan, part.bytes)
+      await part.append(bytes)
+      chunks += 1
+      if (isBusy && REST > 0) await sleep(REST * (performance.now() - askedAt))
+    }
+    await part.install(loan.records.map(record => Buffer.from(record, 'base64')))
+    const decided = await source.finish(leader, loan)
+    return { from, decided, startedAt, chunks, bytes: loan.bytes }
+  } finally {
+    await part.close()
+  }
+}
+const REST = Number(process.env.X_REST ?? COPY_REST)
+
+/** A snapshot has no free pages, and may fit. */
+function refuseWithoutRoom({ storeDir }: Folders, { bytes }: Loan): void {
+  const { bavail, bsize } = statfsSync(storeDir)
+  if (bavail * bsize < bytes) throw new Error(`its disk has no room for ${bytes} bytes`)
+}

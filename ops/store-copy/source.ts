@@ -1,0 +1,132 @@
+// The leader of a group, as a new replica asks it for its store (terms.ts).
+
+import { setTimeout as sleep } from 'node:timers/promises'
+import { isRecord } from '../../server/base/json.ts'
+import { COPY_IDLE_MS, COPY_PIECE_BYTES } from '../../server/base/limits.ts'
+import { type Answer, Connections, type ExchangeLimits } from '../../server/client/connections.ts'
+import { PEER_PREFIX } from '../../server/http/peer-door.ts'
+import type { PeerTokens } from '../../server/network/transport.ts'
+import {
+  BEGIN,
+  BUSY_HEADER,
+  END,
+  endSchema,
+  type Loan,
+  loanSchema,
+  OFFER,
+  type Offer,
+  offerSchema,
+  PIECE,
+  parsed,
+  SUM_HEADER,
+  sumOf,
+  type Wish,
+} from './terms.ts'
+
+export type Leader = { readonly replica: number; readonly url: string; readonly offer: Offer }
+export type Piece = { readonly bytes: Buffer; readonly isBusy: boolean }
+
+/** The copy does not go on; the message says why. */
+export class SourceError extends Error {
+  override readonly name = 'SourceError'
+}
+
+const OFFER_MS = 2_000
+/** A piece that is not begun to be answered within this is asked for again, … */
+const SILENCE_MS = 10_000
+/** … so often, with this pause. */
+const PIECE_TRIES = 3
+const PAUSE_MS = 200
+const PIECE_LIMITS = { timeoutMs: COPY_IDLE_MS, silenceMs: SILENCE_MS }
+/** Another release may send larger pieces. */
+const ANSWER_BYTES_MAX = 16 * COPY_PIECE_BYTES
+
+export class Source {
+  private readonly connections = new Connections({ perNode: 1 })
+  private readonly wish: Wish
+  private readonly peerTokens: PeerTokens
+
+  constructor(wish: Wish, peerTokens: PeerTokens) {
+    this.wish = wish
+    this.peerTokens = peerTokens
+  }
+
+  /** `urls`: by replica; the asker's own, and empty ones, are left out. Null: none of them leads. */
+  async leaderAmong(urls: readonly string[]): Promise<Leader | null> {
+    const asked = [...urls.entries()].filter(([id, url]) => url !== '' && id !== this.wish.replica)
+    const offers = asked.map(async ([replica, url]) => {
+      const offer = parsed(
+        offerSchema,
+        bodyOf(await this.ask(url, OFFER, {}, { timeoutMs: OFFER_MS })),
+      )
+      if (offer === null) throw new SourceError('its offer is not understood')
+      return { replica, url, offer }
+    })
+    return await Promise.any(offers).catch(() => null)
+  }
+
+  /** Rejects with SourceError. */
+  async begin({ url }: Leader): Promise<Loan> {
+    const loan = parsed(
+      loanSchema,
+      bodyOf(await this.ask(url, BEGIN, {}, { timeoutMs: COPY_IDLE_MS })),
+    )
+    if (loan === null) throw new SourceError('its answer is not understood')
+    return loan
+  }
+
+  /** At least one byte, and none beyond the end. Rejects with SourceError. */
+  async piece({ url }: Leader, { loan, bytes }: Loan, at: number): Promise<Piece> {
+    for (let tries = 1; ; tries++) {
+      const answer = await this.ask(url, PIECE, { loan, at }, PIECE_LIMITS)
+      if (answer.type === 'answer' && answer.status === 200) {
+        const { body, headers } = answer
+        const fits = body.length > 0 && at + body.length <= bytes
+        const isWhole = fits && headers[SUM_HEADER] === sumOf(body, at)
+        if (isWhole) return { bytes: body, isBusy: BUSY_HEADER in headers }
+      }
+      if (tries === PIECE_TRIES) throw new SourceError(faultOf(answer) ?? 'a piece comes damaged')
+      await sleep(PAUSE_MS)
+    }
+  }
+
+  /** It need not keep the file any more. Gives the slot up to which it has the log, 0 where it does not say. */
+  async finish({ url }: Leader, { loan }: Loan): Promise<number> {
+    const answer = await this.ask(url, END, { loan }, { timeoutMs: SILENCE_MS })
+    return (answer.type === 'answer' ? parsed(endSchema, answer.body)?.decided : null) ?? 0
+  }
+
+  close(): Promise<void> {
+    return this.connections.close()
+  }
+
+  private ask(
+    url: string,
+    type: string,
+    more: Pick<Wish, 'loan' | 'at'>,
+    limits: ExchangeLimits,
+  ): Promise<Answer> {
+    const headers = { authorization: `Bearer ${this.peerTokens()[0]}` }
+    const body = JSON.stringify({ ...this.wish, ...more })
+    const request = { method: 'POST', path: PEER_PREFIX + type, headers, body } as const
+    return this.connections.exchange(url, request, { ...limits, answerBytesMax: ANSWER_BYTES_MAX })
+  }
+}
+
+function bodyOf(answer: Answer): Buffer {
+  if (answer.type === 'answer' && answer.status === 200) return answer.body
+  throw new SourceError(faultOf(answer) ?? '')
+}
+
+/** Null: it was answered well. */
+function faultOf(answer: Answer): string | null {
+  if (answer.type === 'failed') return `it does not answer: ${answer.cause.message}`
+  if (answer.status === 200) return null
+  try {
+    const value: unknown = JSON.parse(answer.body.toString())
+    if (isRecord(value) && typeof value.detail === 'string') return value.detail
+  } catch {
+    // a proxy's page
+  }
+  return `it answers with status ${answer.status}`
+}
