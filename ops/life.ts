@@ -28,6 +28,8 @@ export type Life = {
   readonly onFatal: (error: unknown) => void
   /** For whoever holds what a file says: at SIGHUP it reads that again, and says so. */
   readonly onReread: (read: () => void) => void
+  /** For a part of the start that takes long, and may be cut anywhere: who is told to stop meanwhile ends at once. */
+  readonly unlessStopped: <T>(work: Promise<T>) => Promise<T>
 }
 
 export type Running = {
@@ -70,9 +72,16 @@ export async function live(name: string, start: (life: Life) => Promise<Running>
   const stopping = onceTold(always, () => {
     for (const read of readers) read()
   })
+  const unlessStopped = async <T>(work: Promise<T>): Promise<T> => {
+    const first = await Promise.race([work.then(value => ({ value })), stopping])
+    if (typeof first !== 'string') return first.value
+    always('info', 'stopping', { reason: first })
+    always('info', 'stopped')
+    process.exit(EXIT.stopped)
+  }
   let running: Running
   try {
-    running = await start({ log, onFatal, onReread })
+    running = await start({ log, onFatal, onReread, unlessStopped })
   } catch (error) {
     always('error', 'refuses to start', { reason: describe(error) })
     process.exit(EXIT.refused)

@@ -1,89 +1,26 @@
-// Puts one node together: storage, the replica's core, transport, host, gateway and HTTP server, and
-// takes it apart again in the right order. What differs between the kinds of node is passed in.
+// The start of one node, step by step: its directory, perhaps a copy of its group's store, storage and tracing,
+// then its parts (assembly.ts), and last what lets others in.
 
-import { InvariantError } from '../server/base/assert.ts'
-import type { Backend, PeerCaller } from '../server/base/backend.ts'
-import type { Address, Replica, ReplicaStatus } from '../server/base/contract.ts'
-import type { GroupReply, Machine } from '../server/base/machine.ts'
-import type { CallSchema } from '../server/base/schema.ts'
-import { DeadlineList } from '../server/client/deadline-list.ts'
-import type { AppOptions, HttpApp } from '../server/http/app.ts'
+import type { CopiedFrom } from '../server/base/contract.ts'
+import type { GroupReply } from '../server/base/machine.ts'
+import type { AppOptions } from '../server/http/app.ts'
 import { createAuth } from '../server/http/gate/auth.ts'
-import type { GatewayOptions } from '../server/http/gateway.ts'
-import type { RequestTrace } from '../server/http/request-trace.ts'
-import type { Route } from '../server/http/route.ts'
-import { leaderRoutes } from '../server/http/routes/leader-routes.ts'
-import type { StatusRoutesOptions } from '../server/http/routes/status-routes.ts'
-import { type HttpServer, startHttpServer } from '../server/http/server.ts'
-import { type PeerTokens, refusedNote, Transport } from '../server/network/transport.ts'
-import { systemClock } from '../server/node/clock.ts'
-import { Host } from '../server/node/host.ts'
-import { encodeHead, encodeRecord, slotOf, tailOf } from '../server/paxos/record.ts'
-import { DEFAULT_SETTINGS } from '../server/paxos/settings.ts'
-import { createReplica } from '../server/replica/replica.ts'
+import type { PeerTokens } from '../server/network/transport.ts'
+import type { DataDirectory } from '../server/node/identity.ts'
 import { trySockets } from '../server/sockets/trial.ts'
-import { describe, type Life, Refusal, type Running } from './life.ts'
-import { eventLines } from './lines/event-lines.ts'
-import { type PeerLines, peerLines } from './lines/peer-lines.ts'
+import { Assembly, type NodeParts, type StartedNode } from './assembly.ts'
+import { type Life, Refusal } from './life.ts'
 import { StorageLines } from './lines/storage-lines.ts'
-import { type Addresses, idsIn } from './members/addresses.ts'
-import type { ShardkvOptions, ShardmasterOptions } from './options.ts'
 import { followPeerTokens } from './peer-tokens.ts'
-import { hasGoneOn, recoveryRoute } from './recovery.ts'
-import { openDirectory, openStorage, type Storage } from './storage.ts'
-import type { MetricRegistry } from './telemetry/metric-registry.ts'
-import { metricsRoute } from './telemetry/metrics-route.ts'
-import type { OwnSources } from './telemetry/node-metrics.ts'
-import { type Counted, NodeTelemetry } from './telemetry/node-telemetry.ts'
+import { openDirectory, openStorage } from './storage.ts'
+import { Anteroom } from './store-copy/anteroom.ts'
+import { copyStore } from './store-copy/copier.ts'
+import { dropPart } from './store-copy/part-file.ts'
+import { NodeTelemetry } from './telemetry/node-telemetry.ts'
 import { openScrapes } from './telemetry/scrape-listener.ts'
-import { type EventSink, fanOut } from './telemetry/telemetry.ts'
 import { startTracing, type Tracing } from './telemetry/tracing.ts'
 import { followTokens, readTokens } from './tokens-file.ts'
 import { version } from './version.ts'
-
-/** What the routes of a node stand on. */
-export type AppParts<Request, Reply> = AppOptions &
-  StatusRoutesOptions & {
-    readonly gatewayOptions: GatewayOptions<Request, Reply>
-    readonly backend: Backend<Request, Reply>
-    readonly trace: RequestTrace | undefined
-  }
-
-export type NodeParts<Request, Reply> = {
-  readonly kind: 'shardmaster' | 'shardkv'
-  readonly gid: number
-  readonly options: ShardmasterOptions | ShardkvOptions
-  readonly machine: Machine<Request, Reply>
-  readonly calls: CallSchema<Request, Reply | GroupReply>
-  readonly overloaded: Reply
-  readonly addresses: Addresses
-  readonly createApp: (parts: AppParts<Request, Reply | GroupReply>) => HttpApp
-  /** The metrics that this kind of node alone has. */
-  readonly ownMetrics: (counted: Counted) => OwnSources
-  /** Routes of this kind of node beside its API. */
-  readonly moreRoutes?: readonly Route[]
-  /** Once its data is read: why it must not run like this; null when it may. */
-  readonly misfit?: () => string | null
-  /** Who else is told what happens. */
-  readonly onEvents?: EventSink
-}
-
-export type StartedNode<Request, Reply> = Running & {
-  readonly host: Host<Request, Reply>
-  readonly peers: PeerCaller<Request, Reply>
-  readonly incarnation: string
-  readonly status: () => ReplicaStatus
-  readonly peerTokens: PeerTokens
-  /** Says what is to be said of peers, for all who speak to some. */
-  readonly peerLines: PeerLines
-  readonly port: number
-}
-
-/** Time for handing the leadership over, and then for requests under way, in ms. */
-const HAND_OVER_MS = 1_500
-const REQUESTS_MS = 500
-/** For the last spans, ms. */
-const SPANS_MS = 600
 
 export async function startNode<Request, Reply>(
   parts: NodeParts<Request, Reply>,
@@ -95,6 +32,9 @@ export async function startNode<Request, Reply>(
   const telemetry = new NodeTelemetry(gid)
   const node = new Assembly(parts, life, telemetry)
   const directory = await openDirectory({ node: options, kind, gid })
+  const auth = createAuth({ tokens, peerTokens })
+  const following = followTokens(options.tokensFile, auth, life)
+  const copied = await life.unlessStopped(copyIfNew(parts, { directory, auth, peerTokens }, life))
   // Beside each other: a large store and the tracing take half a second each, in two threads.
   const [storage, tracing, sockets] = await Promise.all([
     openStorage(directory, {
@@ -115,14 +55,12 @@ export async function startNode<Request, Reply>(
       reason,
     )
   }
-  node.assemble(storage, tracing, peerTokens)
+  node.assemble(storage, { tracing, peerTokens, copied })
   const misfit = parts.misfit?.() ?? null
   if (misfit !== null) throw new Refusal(misfit)
-  const auth = createAuth({ tokens, peerTokens })
   const registry = node.registry(storage)
   const server = await node.serve(auth, registry)
   const scrapes = await openScrapes(registry, options.metricsListen, life.log)
-  const following = followTokens(options.tokensFile, auth, life)
   const started = node.started(storage, server, peerTokens)
   return {
     ...started,
@@ -155,237 +93,27 @@ async function tracingOf<Request, Reply>(
   })
 }
 
-/** The parts know each other through it while they are made. */
-class Assembly<Request, Reply> {
-  host: Host<Request, Reply | GroupReply> | null = null
-  private replica: Replica<Request, Reply | GroupReply> | null = null
-  private transport: Transport<Request, Reply | GroupReply> | null = null
-  private readonly parts: NodeParts<Request, Reply>
-  private readonly life: Life
-  private readonly telemetry: NodeTelemetry
-  private readonly peerLines: PeerLines
-  private tracing: Tracing | null = null
-  private readonly deadlines = new DeadlineList()
-  private isOld = false
+/** A node that joins with an empty directory takes a large store as a file. Null: it has not. */
+async function copyIfNew<Request, Reply>(
+  { options, addresses, isJoining }: NodeParts<Request, Reply>,
+  { directory, auth, peerTokens }: Opened,
+  { log, onFatal }: Life,
+): Promise<CopiedFrom | null> {
+  if (directory === null) return null
+  dropPart(directory)
+  if (!isJoining) return null
+  const { identity } = directory
+  const anteroom = new Anteroom({ auth, onFault: onFatal, options, identity, log })
+  const copied = await copyStore({
+    ...{ ...identity, folders: directory, urls: addresses.of(identity.gid) ?? [], peerTokens, log },
+    onProgress: progress => anteroom.show(progress),
+  })
+  await anteroom.close()
+  return copied
+}
 
-  constructor(parts: NodeParts<Request, Reply>, life: Life, telemetry: NodeTelemetry) {
-    this.parts = parts
-    this.life = life
-    this.telemetry = telemetry
-    this.peerLines = peerLines(life.log)
-  }
-
-  header(): readonly Uint8Array[] {
-    return this.replica?.durableState().map(encodeRecord) ?? []
-  }
-
-  fail(error: unknown): void {
-    if (this.host === null) this.life.onFatal(error)
-    else this.host.fail(error)
-  }
-
-  assemble(storage: Storage, tracing: Tracing | null, peerTokens: PeerTokens): void {
-    this.tracing = tracing
-    const { kind, gid, options, machine, calls, overloaded } = this.parts
-    const { store, wal, records, incarnation, isAlone } = storage
-    const { replica, cluster } = options
-    const core = createReplica<Request, Reply>({
-      gid,
-      self: { replica, incarnation },
-      peers: idsIn(options.peers),
-      settings: { ...DEFAULT_SETTINGS, readPath: options.reads },
-      random: Math.random,
-      nowMicros: systemClock.now().micros,
-      ...{ store, records, machine, isAlone },
-    })
-    this.replica = core
-    const transport = new Transport<Request, Reply | GroupReply>({
-      self: { gid, replica, incarnation },
-      cluster,
-      peerTokens,
-      leastRules: () => core.marked,
-      mode: options.peerTransport,
-      calls,
-      resolve: address => this.resolve(address),
-      onMessage: (from, message) => this.host?.deliver(from, message),
-      onCall: (request, done) => this.host?.submit(request, done),
-      onRoundTrip: (_, micros) => this.telemetry.onRoundTrip(micros),
-      ...this.notes(storage),
-    })
-    this.transport = transport
-    this.host = new Host<Request, Reply | GroupReply>({
-      replica: core,
-      log: wal,
-      store: {
-        flush: () => this.telemetry.storage.timed(() => store.flush()),
-        close: () => store.close(),
-      },
-      transport,
-      clock: systemClock,
-      overloaded,
-      notLeader: leader => ({ type: 'notLeader', leader }),
-      node: { kind, cluster, version },
-      appliedSlot: () => core.applied,
-      encodeHead,
-      tailOf,
-      slotOf,
-      onEvents: fanOut([...this.sinks(incarnation), this.endIfWrong(storage)]),
-      onFatal: this.life.onFatal,
-    })
-  }
-
-  registry({ store, wal }: Storage): MetricRegistry {
-    const { host, transport } = this
-    if (host === null || transport === null) throw new Error('the node is not assembled')
-    const parts = {
-      name: this.parts.options.name,
-      status: () => host.status(),
-      waiting: () => host.waiting,
-      counters: host.counters,
-      transport,
-      store,
-      wal,
-      traces: () => this.tracing?.counters() ?? null,
-    }
-    return this.telemetry.registry(parts, this.parts.ownMetrics(this.telemetry))
-  }
-
-  async serve(auth: AppOptions['auth'], registry: MetricRegistry): Promise<HttpServer> {
-    const { host, transport } = this
-    if (host === null || transport === null) throw new Error('the node is not assembled')
-    const { gid, options } = this.parts
-    const onFault = (error: unknown): void => this.onFault(error)
-    const app = this.parts.createApp({
-      auth,
-      onFault,
-      ownHosts: [new URL(options.advertise).host],
-      ...(options.corsOrigin && { corsOrigins: options.corsOrigin }),
-      status: () => ({ ...host.status(), peers: transport.peers() }),
-      version,
-      backend: host,
-      traffic: this.telemetry.traffic,
-      trace: this.tracing?.requests,
-      moreRoutes: [
-        ...leaderRoutes({ status: () => host.status(), handOver: () => host.handOver() }),
-        ...(this.tracing?.routes ?? []),
-        metricsRoute(registry),
-        this.parts.addresses.route(),
-        this.recoveryRoute(host, transport),
-        ...(this.parts.moreRoutes ?? []),
-      ],
-      gatewayOptions: {
-        backend: host,
-        peers: transport,
-        self: { gid, replica: options.replica },
-        replicas: () => idsIn(this.parts.addresses.of(gid)),
-        deadlines: this.deadlines,
-        onFault,
-      },
-    })
-    try {
-      return await startHttpServer({
-        app,
-        ...options.listen,
-        onPeerRefused: ({ headers, socket }, { detail }) => {
-          const refused = { status: 401, detail }
-          this.peerLines.onNote(refusedNote(refused, headers, socket.remoteAddress ?? null))
-        },
-        onPeerPost: (type, headers, body) => transport.handlePost(type, headers, body),
-        onUpgrade: (request, socket, head) => transport.handleUpgrade(request, socket, head),
-      })
-    } catch (cause) {
-      const { host: name, port } = options.listen
-      throw new Refusal(`cannot listen on ${name}:${port}`, { cause })
-    }
-  }
-
-  started(
-    storage: Storage,
-    server: HttpServer,
-    peerTokens: PeerTokens,
-  ): StartedNode<Request, Reply | GroupReply> {
-    const { host, transport } = this
-    if (host === null || transport === null) throw new Error('the node is not assembled')
-    const stop = async (): Promise<void> => {
-      await host.stop({ graceMs: HAND_OVER_MS })
-      await server.close({ graceMs: REQUESTS_MS })
-      await this.tracing?.stop(SPANS_MS)
-      transport.close()
-      this.deadlines.close()
-      this.telemetry.stop()
-      await storage.release()
-    }
-    const { incarnation } = storage
-    const { peerLines: lines } = this
-    const { port } = server
-    const { gid, addresses } = this.parts
-    transport.meet(idsIn(addresses.of(gid)).map(replica => ({ gid, replica })))
-    const status = () => host.status()
-    const parts = { host, peers: transport, incarnation, status, peerTokens, peerLines: lines }
-    return { ...parts, port, stop }
-  }
-
-  private recoveryRoute(
-    host: Pick<StatusRoutesOptions, 'status'>,
-    transport: Transport<Request, Reply | GroupReply>,
-  ): Route {
-    const { gid, options } = this.parts
-    const { storage, data } = options
-    const end = (why: string): void => this.fail(new Error(why))
-    return recoveryRoute({
-      reached: () => {
-        const own = transport.peers().filter(peer => peer.gid === gid && peer.isConnected)
-        return own.map(({ replica }) => replica)
-      },
-      dir: storage === 'disk' ? data : undefined,
-      status: () => host.status(),
-      end,
-    })
-  }
-
-  private sinks(incarnation: string): readonly EventSink[] {
-    const { gid, options, onEvents } = this.parts
-    const lines = eventLines({ log: this.life.log, gid, replica: options.replica, incarnation })
-    const sinks = [this.telemetry.events.sink, onEvents, this.tracing?.onEvents, lines]
-    return sinks.filter(sink => sink !== undefined)
-  }
-
-  /** What others hold is right: nothing of this state may be read, led with or passed on. */
-  private endIfWrong(storage: Storage): EventSink {
-    const { data } = this.parts.options
-    return events => {
-      for (const { type } of events) {
-        if (type === 'electionWon' && storage.isAlone && data !== undefined) hasGoneOn(data)
-        if (type === 'outdated') this.endLife(storage, 'its group goes on by another log')
-        if (type !== 'stateDiffers') continue
-        storage.setStateAside()
-        this.fail(new Error('its state is not that of its group: it starts again, and learns'))
-      }
-    }
-  }
-
-  /** Where others remember what it has promised since, its vote could undo what was decided. */
-  private notes(storage: Storage) {
-    const onOld = (): void => this.endLife(storage, 'its data directory is an old copy')
-    return { ...this.peerLines, pasts: storage.pasts, onOld }
-  }
-
-  private endLife({ setLifeAside }: Storage, why: string): void {
-    if (this.isOld) return
-    this.isOld = true
-    setLifeAside()
-    this.fail(new Error(`${why}: it starts again without, and learns`))
-  }
-
-  private resolve(address: Address): string | null {
-    const known = this.parts.addresses.of(address.gid)
-    if (known !== null) return known[address.replica] || this.parts.addresses.leaverUrl(address)
-    return this.replica?.urlOf(address) ?? null
-  }
-
-  /** A handler failed: a broken invariant ends the process, anything else concerns one request. */
-  private onFault(error: unknown): void {
-    if (error instanceof InvariantError) this.fail(error)
-    else this.life.log('error', 'a request failed unexpectedly', { error: describe(error) })
-  }
+type Opened = {
+  readonly directory: DataDirectory | null
+  readonly auth: AppOptions['auth']
+  readonly peerTokens: PeerTokens
 }

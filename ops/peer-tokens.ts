@@ -10,7 +10,10 @@ import { readSecret } from './secrets.ts'
 const TOKENS = /^[\x21-\x7e]+(?:\s*\n\s*[\x21-\x7e]+)?$/
 
 /** Throws a sentence at first; from then on a file that cannot be used leaves the former tokens. */
-export function followPeerTokens(path: string, { log, onReread }: Life): PeerTokens {
+export function followPeerTokens(
+  path: string,
+  { log, onReread }: Pick<Life, 'log' | 'onReread'>,
+): PeerTokens {
   let tokens = readPeerTokens(path)
   onReread(() => {
     try {

@@ -7,6 +7,7 @@ import { shardkvCalls } from '../server/shardkv/calls.ts'
 import { createShardkvMachine } from '../server/shardkv/machine.ts'
 import type { ShardkvRequest } from '../server/shardkv/operation.ts'
 import type { ShardkvReply } from '../server/shardkv/reply.ts'
+import type { StartedNode } from './assembly.ts'
 import { type Duty, type Life, live, type Running, withDuties } from './life.ts'
 import type { Log } from './log.ts'
 import { Addresses } from './members/addresses.ts'
@@ -15,7 +16,7 @@ import { startAutoJoin } from './members/auto-join.ts'
 import { startHearingAddresses } from './members/hear-addresses.ts'
 import { type Found, findGroup } from './members/join.ts'
 import { startTellingAddress } from './members/tell-address.ts'
-import { type StartedNode, startNode } from './node.ts'
+import { startNode } from './node.ts'
 import { joinOptions, nameOf, type ShardkvOptions, shardkvOptions } from './options.ts'
 import { heldFor } from './telemetry/metric-sources.ts'
 import { READING_MS } from './telemetry/node-telemetry.ts'
@@ -25,7 +26,7 @@ const argv = process.argv.slice(2)
 
 async function start(life: Life): Promise<Running> {
   const joining = joinOptions('shardkv', argv)
-  const found = joining === null ? null : await findGroup(joining.gid, joining, life.log)
+  const found = joining && (await life.unlessStopped(findGroup(joining.gid, joining, life.log)))
   const options = shardkvOptions([...argv, ...(found?.flags ?? [])])
   const { cluster, gid, replica, shardmasters, peers } = options
   const machine = createShardkvMachine({
@@ -33,8 +34,8 @@ async function start(life: Life): Promise<Running> {
     shardmasters: shardmasters.length,
     mayBeginEmpty: options.beginEmpty || options.storage === 'memory',
   })
-  const places = new KeyPlaces(() => machine.config())
   const config = () => machine.config()
+  const places = new KeyPlaces(config)
   const addresses = new Addresses({ cluster, gid, peers, shardmasters, config })
   const node = await startNode<ShardkvRequest, ShardkvReply>(
     {
@@ -53,6 +54,7 @@ async function start(life: Life): Promise<Running> {
           nowMicros,
         }),
       addresses,
+      isJoining: found !== null,
       createApp: parts =>
         createShardkvApp({
           ...parts,
@@ -69,9 +71,8 @@ async function start(life: Life): Promise<Running> {
   )
   life.log('info', 'serving', { url: options.advertise, gid, replica })
   const hasJoined = Object.hasOwn(machine.config()?.groups ?? {}, String(gid))
-  const hasMoves = () => machine.hasMoves()
-  const duties = dutiesOf({ node, options, addresses, found, hasJoined, hasMoves, log: life.log })
-  return withDuties(node, duties)
+  const known = { node, options, addresses, found, hasJoined, log: life.log }
+  return withDuties(node, dutiesOf({ ...known, hasMoves: () => machine.hasMoves() }))
 }
 
 /** What it tells the shardmasters by itself, until they know it. */

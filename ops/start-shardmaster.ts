@@ -24,7 +24,7 @@ const SHARDS = 64
 
 async function start(life: Life): Promise<Running> {
   const joining = joinOptions('shardmaster', argv)
-  const found = joining === null ? null : await findGroup(0, joining, life.log)
+  const found = joining && (await life.unlessStopped(findGroup(0, joining, life.log)))
   const options = shardmasterOptions([...argv, ...(found?.flags ?? [])])
   const { cluster, peers, joinHosts, holdUpgrade: isUpgradeHeld } = options
   const machine = createShardmasterMachine({
@@ -55,6 +55,7 @@ async function start(life: Life): Promise<Running> {
         if (reason !== null) life.log('error', 'will not start like this again', { reason })
       }),
       addresses,
+      isJoining: found !== null,
       createApp: parts =>
         createShardmasterApp({
           ...parts,

@@ -7,7 +7,7 @@ import { NO_PASTS, type Pasts } from '../server/network/transport.ts'
 import { type DataDirectory, openDataDirectory } from '../server/node/identity.ts'
 import { decodeRecord, type LogRecord } from '../server/paxos/record.ts'
 import type { DurableStore } from '../server/storage/durable-store.ts'
-import { openLmdbStore } from '../server/storage/lmdb/lmdb-store.ts'
+import { type LmdbStore, openLmdbStore } from '../server/storage/lmdb/lmdb-store.ts'
 import { openWal, type Wal } from '../server/storage/log/log-writer.ts'
 import { MemoryStore } from '../server/storage/memory.ts'
 import type { StorageLines } from './lines/storage-lines.ts'
@@ -19,7 +19,8 @@ import type { StorageMetrics } from './telemetry/storage-metrics.ts'
 export type Storage = {
   readonly incarnation: string
   readonly store: DurableStore
-  /** Null with storage in memory. */
+  /** The same; null with storage in memory, as is the log. */
+  readonly onDisk: LmdbStore | null
   readonly wal: Wal | null
   /** What the log held, oldest first. */
   readonly records: readonly LogRecord[]
@@ -102,7 +103,7 @@ export async function openStorage(
     }),
   ])
   return {
-    ...{ incarnation: identity.incarnation, store, wal, pasts },
+    ...{ incarnation: identity.incarnation, store, onDisk: store, wal, pasts },
     records: recovered.map(decodeRecord),
     isAlone: isToGoOnAlone(dir),
     setStateAside: () => setAside(storeDir),
@@ -116,7 +117,7 @@ function inMemory(): Storage {
   const nothing = (): void => undefined
   return {
     ...{ incarnation: randomBytes(8).toString('hex'), store: new MemoryStore(), wal: null },
-    ...{ records: [], pasts: NO_PASTS, isAlone: false },
+    ...{ onDisk: null, records: [], pasts: NO_PASTS, isAlone: false },
     ...{ setStateAside: nothing, setLifeAside: nothing, release: nothing },
   }
 }

@@ -101,6 +101,7 @@ export class PaxosLines {
     const { replica, incarnation } = this.self
     const known = formation.members.find(member => member.replica === replica)
     if (known?.incarnation === incarnation) return info('took up its data', { applied, decided })
+    if (known === undefined) return info('is no member of its group: it learns, without a vote')
     return warn('has no vote: its group knows it with other data, which was lost')
   }
 
@@ -145,5 +146,5 @@ function onCaughtUp(event: Of<'caughtUp'>, now: number): Line | null {
 
 function sizeOf(event: Of<'snapshotSent' | 'snapshotInstalled'>, now: number) {
   const { slot, keys, bytes, startedAt } = event
-  return { slot, keys, bytes, ms: ms(now - startedAt) }
+  return { slot, ...(keys !== undefined && { keys }), bytes, ms: ms(now - startedAt) }
 }

@@ -40,16 +40,18 @@ function stateOf(view: NodeView | undefined, leader: NodeView | undefined): stri
   const role = String(view?.status?.role)
   if (role !== 'stranger') return STATES[role] ?? `silent (${view?.error ?? 'unknown'})`
   const snapshot = view?.status?.snapshot
-  if (isRecord(snapshot)) return `learns, without a vote: ${copied(Number(snapshot.bytes), leader)}`
+  if (isRecord(snapshot)) return `learns, without a vote: ${copied(snapshot, leader)}`
   const behind = slotOf(leader, 'decided') - slotOf(view, 'decided')
   return `learns, without a vote${behind > 0 ? `: ${behind} slots to go` : ''}`
 }
 
-/** A group counts keys and values, and a snapshot holds a little more. */
-function copied(bytes: number, leader: NodeView | undefined): string {
+/** A group counts keys and values, and a snapshot holds a little more. Of a file the size is known. */
+function copied(snapshot: Readonly<Record<string, unknown>>, leader: NodeView | undefined): string {
+  const bytes = Number(snapshot.bytes)
   const machine = leader?.status?.machine
   const shards = isRecord(machine) && Array.isArray(machine.shards) ? machine.shards : []
-  const all = shards.filter(isRecord).reduce((sum, shard) => sum + Number(shard.bytes), 0)
+  const counted = shards.filter(isRecord).reduce((sum, shard) => sum + Number(shard.bytes), 0)
+  const all = typeof snapshot.total === 'number' ? snapshot.total : counted
   const of = all > bytes ? ` of about ${Math.ceil(all / 1e6)}` : ''
   return `${Math.floor(bytes / 1e6)}${of} MB copied`
 }

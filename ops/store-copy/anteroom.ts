@@ -3,8 +3,10 @@
 
 import type { NodeStatus } from '../../server/base/backend.ts'
 import { RULES } from '../../server/base/rules.ts'
-import { createApp, type GateOptions } from '../../server/http/app.ts'
+import { createApp, type GateOptions, type HttpApp } from '../../server/http/app.ts'
 import { problem } from '../../server/http/gate/problem.ts'
+import { splitTarget } from '../../server/http/gate/target.ts'
+import { NodeExchange } from '../../server/http/node-exchange.ts'
 import { jsonAnswer, type Route } from '../../server/http/route.ts'
 import { healthRoutes } from '../../server/http/routes/status-routes.ts'
 import type { Identity } from '../../server/node/identity.ts'
@@ -27,6 +29,7 @@ export type AnteroomOptions = Pick<GateOptions, 'auth' | 'onFault'> & {
 }
 
 const WHY = 'this node copies the data of its group: ask another one'
+const STATUS_DOC = { operationId: 'status', summary: 'How far the copy is' }
 
 /** It listens from when there is something to show. */
 export class Anteroom {
@@ -57,11 +60,10 @@ async function open(anteroom: AnteroomOptions, progress: () => Progress): Promis
   const routes: readonly Route[] = [
     ...healthRoutes({ summary: 'It is not', unready: () => WHY }),
     metricsRoute(registry),
-    { method: 'GET', path: '/v1/status', role: 'reader', doc: docOf('status'), handle: status },
-    ...(['GET', 'PUT', 'POST', 'DELETE'] as const).map(elsewhere),
+    { method: 'GET', path: '/v1/status', role: 'reader', doc: STATUS_DOC, handle: status },
   ]
   const server = await listen({
-    app: createApp({ auth, onFault }, routes),
+    app: orElsewhere(createApp({ auth, onFault }, routes)),
     ...options.listen,
     onPeerPost: async () => ({ status: 503, body: JSON.stringify({ detail: WHY }) }),
     onUpgrade: (_, socket) => socket.destroy(),
@@ -75,13 +77,16 @@ async function open(anteroom: AnteroomOptions, progress: () => Progress): Promis
   }
 }
 
-function elsewhere(method: Route['method']): Route {
-  const handle = () => problem('not-ready', WHY)
-  return { method, path: '/{key}', role: 'public', doc: docOf('elsewhere'), handle }
-}
-
-function docOf(operationId: string): Route['doc'] {
-  return { operationId, summary: WHY }
+/** Before its gate, which would refuse what it does not know as the client's mistake. */
+function orElsewhere(app: HttpApp): HttpApp {
+  const listener: HttpApp['listener'] = (incoming, outgoing) => {
+    const { path } = splitTarget(incoming.url ?? '')
+    if (app.routes.some(route => route.path === path)) return app.listener(incoming, outgoing)
+    const exchange = new NodeExchange({ incoming, outgoing }, app.shared)
+    exchange.begin(null)
+    exchange.answer(problem('not-ready', WHY))
+  }
+  return { ...app, listener, router: null }
 }
 
 /** As a replica has it that knows nothing yet. */

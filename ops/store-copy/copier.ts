@@ -28,8 +28,6 @@ export type CopierOptions = Pick<Wish, 'cluster' | 'gid' | 'replica'> & {
 /** `total`: bytes of the whole file. */
 export type Progress = { readonly from: number; readonly bytes: number; readonly total: number }
 
-/** For a leader to be elected, where the last one went in the middle of a copy. */
-const ELECTION_MS = 1_000
 const WITHOUT = 'cannot copy the store of its leader: it learns by a snapshot'
 
 /** Null: the store is as it was. */
@@ -42,7 +40,7 @@ export async function copyStore(options: CopierOptions): Promise<CopiedFrom | nu
     return await copyFromLeader(source, options)
   } catch (error) {
     if (error instanceof Refusal) throw error
-    log('warn', WITHOUT, { reason: describe(error) })
+    log('warn', WITHOUT, { event: 'copyFailed', reason: describe(error) })
     return null
   } finally {
     await source.close()
@@ -52,17 +50,15 @@ export async function copyStore(options: CopierOptions): Promise<CopiedFrom | nu
 async function copyFromLeader(source: Source, options: CopierOptions): Promise<CopiedFrom | null> {
   for (let tries = 1; ; tries++) {
     const leader = await source.leaderAmong(options.urls)
-    if (leader === null ? tries === 1 : !leader.offer.isLarge) return null
-    if (leader?.offer.unfit) throw new SourceError(leader.offer.unfit)
+    if (leader === null && tries > 1) throw new SourceError('no leader answers')
+    if (leader === null || !leader.offer.isLarge) return null
+    if (leader.offer.unfit !== null) throw new SourceError(leader.offer.unfit)
     try {
-      if (leader === null) throw new SourceError('its group has no leader')
       return await copyFrom(source, leader, options)
     } catch (error) {
       if (!(error instanceof SourceError) || tries === COPY_TRIES) throw error
-      options.log('warn', 'the copy of a store broke off: it begins anew', {
-        reason: error.message,
-      })
-      await sleep(ELECTION_MS)
+      const fields = { event: 'copyBroken', reason: error.message }
+      options.log('warn', 'the copy of a store broke off: it begins anew', fields)
     }
   }
 }
@@ -76,7 +72,7 @@ async function copyFrom(
   const { replica: from } = leader
   const loan = await source.begin(leader)
   refuseWithoutRoom(folders, loan)
-  log('info', 'copies the store of its leader', { from, bytes: loan.bytes })
+  log('info', 'copies the store of its leader', { event: 'copyBegun', from, bytes: loan.bytes })
   const part = await PartFile.create(folders)
   try {
     const tell = () => onProgress({ from, bytes: part.bytes, total: loan.bytes })
@@ -86,7 +82,7 @@ async function copyFrom(
       const { bytes, isBusy } = await source.piece(leader, loan, part.bytes)
       await part.append(bytes)
       chunks += 1
-      if (isBusy && REST > 0) await sleep(REST * (performance.now() - askedAt))
+      if (isBusy) await sleep(COPY_REST * (performance.now() - askedAt))
     }
     await part.install(loan.records.map(record => Buffer.from(record, 'base64')))
     const decided = await source.finish(leader, loan)
@@ -95,7 +91,6 @@ async function copyFrom(
     await part.close()
   }
 }
-const REST = Number(process.env.X_REST ?? COPY_REST)
 
 /** A snapshot has no free pages, and may fit. */
 function refuseWithoutRoom({ storeDir }: Folders, { bytes }: Loan): void {

@@ -97,8 +97,11 @@ export class Lender {
     if (wish.cluster !== this.options.cluster || wish.gid !== gid) {
       return refusal(421, 'it belongs to another group')
     }
-    if (role !== 'leader' || !isReady || this.isClosed) return refusal(409, 'it does not lead')
-    return type === OFFER ? json(this.offer(wish)) : await this.begin(wish)
+    if (!isReady || this.isClosed) return refusal(409, 'it does not serve')
+    const offer = this.offer(wish)
+    if (role !== 'leader' && offer.isLarge) return refusal(409, 'it does not lead')
+    if (type === OFFER) return json(offer)
+    return offer.unfit === null ? await this.begin(wish) : refusal(409, offer.unfit)
   }
 
   private offer({ form, rules }: Wish): Offer {
@@ -121,7 +124,7 @@ export class Lender {
       lent.image = await store.image()
       return lent.image
     })
-    // Only now: the mark is behind all rules that the file may have.
+    // Once more: newer rules may have begun meanwhile, and be in the file.
     const { unfit } = this.isClosed ? { unfit: 'it stops' } : this.offer(wish)
     if (unfit !== null) {
       if (this.loans.get(replica) === lent) this.end(replica)

@@ -32,6 +32,8 @@ export class SourceError extends Error {
 }
 
 const OFFER_MS = 2_000
+/** The machine that is replaced may have led until a moment ago. */
+const ELECTION_MS = 2_000
 /** A piece that is not begun to be answered within this is asked for again, … */
 const SILENCE_MS = 10_000
 /** … so often, with this pause. */
@@ -53,6 +55,15 @@ export class Source {
 
   /** `urls`: by replica; the asker's own, and empty ones, are left out. Null: none of them leads. */
   async leaderAmong(urls: readonly string[]): Promise<Leader | null> {
+    const giveUpAt = performance.now() + ELECTION_MS
+    for (;;) {
+      const leader = await this.firstOffer(urls)
+      if (leader !== null || performance.now() >= giveUpAt) return leader
+      await sleep(PAUSE_MS)
+    }
+  }
+
+  private async firstOffer(urls: readonly string[]): Promise<Leader | null> {
     const asked = [...urls.entries()].filter(([id, url]) => url !== '' && id !== this.wish.replica)
     const offers = asked.map(async ([replica, url]) => {
       const offer = parsed(

@@ -7,7 +7,7 @@ import { crc32 } from 'node:zlib'
 import * as z from 'zod'
 import { GROUP_SERVERS_MAX } from '../../server/base/limits.ts'
 
-/** Would it help? Only a leader says, with an `Offer`. */
+/** Would it help? An `Offer` comes from the leader, and from all who serve with a small store. */
 export const OFFER = 'storeOffer'
 /** The file as it is now is kept for the asker, and the log behind it. Answered with a `Loan`. */
 export const BEGIN = 'storeBegin'

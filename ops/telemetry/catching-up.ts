@@ -146,8 +146,9 @@ export class CatchingUp {
 
 function sizes(size: {
   readonly chunks: number
-  readonly keys: number
+  readonly keys: number | undefined
   readonly bytes: number
 }): Attributes {
-  return { [ATTR.chunks]: size.chunks, [ATTR.keys]: size.keys, [ATTR.bytes]: size.bytes }
+  const keys = size.keys === undefined ? {} : { [ATTR.keys]: size.keys }
+  return { [ATTR.chunks]: size.chunks, ...keys, [ATTR.bytes]: size.bytes }
 }

@@ -43,15 +43,35 @@ export function createRegistry<Kind extends ProcessKind>(
   sources: Sources<Kind>,
   options: { readonly isBare?: boolean } = {},
 ): MetricRegistry {
-  const given = new Map<string, AnySource>(Object.entries(sources))
+  const families = Object.entries<Family>(FAMILIES).filter(([, { on }]) => on.includes(kind))
+  return registryOf({ kind, families, given: new Map(Object.entries(sources)) }, options)
+}
+
+/** Of a process that has no more than these yet. */
+export function registryOfSome(
+  kind: ProcessKind,
+  sources: Readonly<Record<string, AnySource>>,
+): MetricRegistry {
+  const families = Object.entries<Family>(FAMILIES).filter(([key]) => key in sources)
+  return registryOf({ kind, families, given: new Map(Object.entries(sources)) }, { isBare: true })
+}
+
+type Chosen = {
+  readonly kind: ProcessKind
+  readonly families: readonly (readonly [string, Family])[]
+  readonly given: ReadonlyMap<string, AnySource>
+}
+
+function registryOf(
+  { kind, families, given }: Chosen,
+  options: { readonly isBare?: boolean },
+): MetricRegistry {
   const printersOf = (format: Format): readonly FamilyPrinter[] =>
-    Object.entries<Family>(FAMILIES)
-      .filter(([, family]) => family.on.includes(kind))
-      .map(([key, family]) => {
-        const source = given.get(key)
-        if (source === undefined) throw new Error(`no source for the metric ${key}`)
-        return new FamilyPrinter(key, { ...family, kind }, source, format)
-      })
+    families.map(([key, family]) => {
+      const source = given.get(key)
+      if (source === undefined) throw new Error(`no source for the metric ${key}`)
+      return new FamilyPrinter(key, { ...family, kind }, source, format)
+    })
   const printers = { text: printersOf('text'), openMetrics: printersOf('openMetrics') }
   const defaults = options.isBare === true ? NO_DEFAULTS : processRegistries()
   const underWay = new Map<Format, Promise<string>>()

@@ -51,6 +51,13 @@ export type Input<Request> =
   | { readonly type: 'tick' }
   /** The process is about to stop: give the leadership away. */
   | { readonly type: 'handOver' }
+  /** That replica copies the store's file, or has: the log from here on is kept, as behind a snapshot. */
+  | { readonly type: 'lent'; readonly replica: number; readonly copied?: Copied }
+
+/** How a store's file went from one replica to another; `startedAt` in µs. */
+export type Copied = { readonly startedAt: number; readonly chunks: number; readonly bytes: number }
+/** `decided`: how far the log went there in the end. */
+export type CopiedFrom = Copied & { readonly from: number; readonly decided: Slot }
 
 export type Send = { readonly to: readonly Address[]; readonly message: Message }
 
@@ -118,8 +125,8 @@ export type ReplicaStatus = {
   /** It was led, and had all that is decided, within the last election's time. */
   readonly isReady: boolean
   readonly log: { readonly entries: number; readonly bytes: number; readonly inFlight: number }
-  /** While it fetches the whole state of another replica: what has come of that. */
-  readonly snapshot?: { readonly from: number; readonly bytes: number }
+  /** While it fetches the whole state of another replica: what has come of that, and of how much if known. */
+  readonly snapshot?: { readonly from: number; readonly bytes: number; readonly total?: number }
   /** What waits on the leader: commands for a slot, reads for a confirmation. */
   readonly waiting: { readonly commands: number; readonly reads: number }
   /** The state machine's part. */

@@ -189,6 +189,19 @@ export const RULES_ASK_MS = 10_000
 export const UPGRADE_WAIT_MS = 3_600_000
 /** A snapshot that nobody reads from any more is let go: it holds pages of the store. */
 export const SNAPSHOT_IDLE_MS = 10_000
+/** A new replica copies its leader's store as a file from this size on; a smaller one is a snapshot of a second. */
+export const COPY_BYTES_MIN = 32 * 1024 * 1024
+/** … unless less of the file is in use: its free pages are copied too, and stay. */
+export const COPY_USED_SHARE_MIN = 0.25
+export const COPY_PIECE_BYTES = 1024 * 1024
+/** Synced at once. Logs on the same disk wait behind it. */
+export const COPY_SYNC_BYTES = 2 * 1024 * 1024
+/** While the leader has clients, the copy rests for so many times as long as it worked. */
+export const COPY_REST = 0.3
+/** A file that nobody asks for any more is let go: it holds pages of the store. */
+export const COPY_IDLE_MS = 60_000
+/** Beginnings, until a snapshot is fetched instead. */
+export const COPY_TRIES = 3
 
 // Shards.
 /** Shards of a cluster (fixed when it is created); 4 bytes in store keys. */

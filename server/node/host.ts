@@ -4,8 +4,9 @@
 // A stall of this process needs no detector: `now` is taken right before each step, and a tick goes
 // behind the messages that waited in the sockets, so the core itself sees how late it is.
 
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { Backend, NodeStatus } from '../base/backend.ts'
-import type { Input, Message, Now, Output, Sender } from '../base/contract.ts'
+import type { Copied, Input, Message, Now, Output, Sender } from '../base/contract.ts'
 import {
   STOP_FINISH_MS,
   STORE_FLUSH_LOG_BYTES,
@@ -23,6 +24,7 @@ import { Waiters } from './waiters.ts'
 export type HostCounters = {
   steps: number
   inputs: number
+  requests: number
   records: number
   recordBytes: number
   storeFlushes: number
@@ -38,6 +40,7 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
   readonly counters: HostCounters = {
     steps: 0,
     inputs: 0,
+    requests: 0,
     records: 0,
     recordBytes: 0,
     storeFlushes: 0,
@@ -94,6 +97,7 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
       queueMicrotask(() => done(this.farewell ?? this.options.overloaded))
       return
     }
+    this.counters.requests += 1
     this.feed({ type: 'request', id: this.waiters.add(done), request })
   }
 
@@ -123,6 +127,12 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
   /** Gives the leadership to another replica, if this one has it; it goes on as a follower. */
   handOver(): void {
     if (this.life === 'running') this.feed({ type: 'handOver' })
+  }
+
+  /** Another replica copies the store's file, or has. Resolves when the core knows: its step is due before. */
+  async lend(replica: number, copied?: Copied): Promise<void> {
+    this.feed({ type: 'lent', replica, ...(copied && { copied }) })
+    await nextTurn()
   }
 
   /** For the log's `onFailure`, and all else without which the replica cannot go on. */

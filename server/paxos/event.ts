@@ -182,7 +182,8 @@ export type PaxosEvent =
       readonly to: number
       readonly startedAt: number
       readonly chunks: number
-      readonly keys: number
+      /** Not of a store that was copied as a file. */
+      readonly keys?: number
       readonly bytes: number
     }
   | {
@@ -191,7 +192,8 @@ export type PaxosEvent =
       readonly replica: number
       readonly startedAt: number
       readonly chunks: number
-      readonly keys: number
+      /** Not of a store that was copied as a file. */
+      readonly keys?: number
       readonly bytes: number
     }
   | {

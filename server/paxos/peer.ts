@@ -3,7 +3,7 @@
 // formation names, and leaders only under their own ballots.
 
 import { unreachable } from '../base/assert.ts'
-import type { Sender } from '../base/contract.ts'
+import type { CopiedFrom, Sender } from '../base/contract.ts'
 import { APPLY_BEHIND_SLOTS } from '../base/limits.ts'
 import type { Store } from '../base/store.ts'
 import { onAccept, onPrepare } from './acceptor.ts'
@@ -33,7 +33,13 @@ import type { LogRecord } from './record.ts'
 import { recover } from './recovery.ts'
 import type { Settings } from './settings.ts'
 import { SlotMap } from './slot-map.ts'
-import { closeIdleSnapshot, neededAfter, onSnapshotChunk, onSnapshotFetch } from './snapshot.ts'
+import {
+  closeIdleSnapshot,
+  neededAfter,
+  onCopied,
+  onSnapshotChunk,
+  onSnapshotFetch,
+} from './snapshot.ts'
 import {
   type ClaimBuild,
   delayElection,
@@ -61,6 +67,8 @@ export type PeerOptions = {
   readonly nowMicros: number
   /** Its group's majority is lost for good: see alone.ts. */
   readonly isAlone?: boolean
+  /** The store was copied from another replica just now. */
+  readonly copied?: CopiedFrom | null
 }
 
 export function createPeer(options: PeerOptions): PeerState {
@@ -101,15 +109,9 @@ export function createPeer(options: PeerOptions): PeerState {
   recallMembers(state)
   delayElection(state)
   if (options.isAlone === true) goOnAlone(state)
-  const { decided, size: entries } = log
-  state.effects.event({
-    type: 'recovered',
-    formation: state.formation,
-    promised,
-    applied,
-    decided,
-    entries,
-  })
+  const found = { promised, applied, decided: log.decided, entries: log.size }
+  state.effects.event({ type: 'recovered', formation: state.formation, ...found })
+  if (options.copied) onCopied(state, options.copied)
   return state
 }
 

@@ -5,7 +5,7 @@
 // until the receiver has that too: else a large store under steady writes would be sent again and again.
 
 import type { ByteString } from '../base/bytes.ts'
-import type { Sender } from '../base/contract.ts'
+import type { Copied, CopiedFrom, Sender } from '../base/contract.ts'
 import type { StoreEntry, StoreReplacement, StoreSnapshot } from '../base/store.ts'
 import { contentOf, entriesIn } from './chunk.ts'
 import { stepDown } from './leadership.ts'
@@ -13,7 +13,7 @@ import { mayTake, rulesAmong } from './mark.ts'
 import { readChange, settleMembers } from './members.ts'
 import type { PaxosMessage, Slot } from './message.ts'
 import type { PeerState } from './state.ts'
-import { otherThan } from './state.ts'
+import { noteDecided, otherThan } from './state.ts'
 
 /** The view that is being read from; one at a time, shared by all that ask. */
 export type SnapshotSource = {
@@ -118,6 +118,23 @@ export function neededAfter({ snapshotSource: held, log }: PeerState): Slot | nu
 export function onLogFetched(state: PeerState, replica: number): void {
   const held = state.snapshotSource
   if (held?.sent.has(replica) === true && neededAfter(state) !== null) held.usedAt = state.now
+}
+
+/** The replica takes the store as a file, which the shell gives it: the view only stands for the log that is kept. */
+export function onLent(state: PeerState, replica: number, copied?: Copied): void {
+  const source = viewFor(state, 0)
+  if (source === null) return
+  source.usedAt = state.now
+  if (!source.sent.has(replica)) sentUpTo(source, replica, { after: '', now: state.now })
+  if (copied === undefined) return
+  state.effects.event({ type: 'snapshotSent', slot: source.slot, to: replica, ...copied })
+}
+
+/** It starts on such a file. */
+export function onCopied(state: PeerState, { from, decided, ...copied }: CopiedFrom): void {
+  noteDecided(state, from, decided)
+  state.catchUp.keeper = from
+  state.effects.event({ type: 'snapshotInstalled', slot: state.applied, replica: from, ...copied })
 }
 
 /** The view asked for; a new one when that is gone, or when its slot's log is gone already. */

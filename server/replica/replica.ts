@@ -38,6 +38,7 @@ import { leaderOf, noteReady, peerStatus } from '../paxos/peer-status.ts'
 import { proposeAt } from '../paxos/proposer.ts'
 import { noReads, type Reads, readAhead, readsReady } from '../paxos/reads.ts'
 import type { LogRecord } from '../paxos/record.ts'
+import { onLent } from '../paxos/snapshot.ts'
 import type { PeerState } from '../paxos/state.ts'
 import { CommandQueue } from './command-queue.ts'
 import { Comparison } from './compare.ts'
@@ -135,6 +136,8 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
         return
       case 'handOver':
         return handOver(this.peer)
+      case 'lent':
+        return onLent(this.peer, input.replica, input.copied)
       case 'tick':
         return
     }

@@ -30,6 +30,7 @@ import { SLOW_DISK_MUTANTS } from './slow-disks.ts'
 import { SOCKET_MUTANTS } from './sockets.ts'
 import { SPREAD_MUTANTS } from './spread.ts'
 import { STORE_MUTANTS } from './store.ts'
+import { STORE_COPY_MUTANTS } from './store-copy.ts'
 import { TRACE_MUTANTS } from './traces.ts'
 import { WIRE_MUTANTS } from './wire.ts'
 
@@ -51,6 +52,7 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...LIFE_MUTANTS,
   ...ADDRESS_MUTANTS,
   ...REPLACING_MUTANTS,
+  ...STORE_COPY_MUTANTS,
   ...LIST_MUTANTS,
   ...EXPIRY_MUTANTS,
   ...ATOMIC_MUTANTS,

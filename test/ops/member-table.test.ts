@@ -20,6 +20,7 @@ test('a learner is said to be so far in its snapshot, and then in the log', () =
     'b learns, without a vote: 250 of about 1000 MB copied',
   )
   assert.is(saidOf({ snapshot: { bytes: 1010e6 } }), 'b learns, without a vote: 1010 MB copied')
+  assert.match(saidOf({ snapshot: { bytes: 1010e6, total: 2e9 } }), '1010 of about 2000 MB copied')
   assert.is(saidOf({ slots: { decided: 50 } }), 'b learns, without a vote: 40 slots to go')
 })
 

@@ -60,7 +60,6 @@ test('a file that cannot be used leaves the former tokens, and one line', () => 
   write(OLD, NEW)
   const tokens = followPeerTokens(path, {
     log: (level, text, fields) => void lines.push(`${level} ${text}: ${fields?.error ?? ''}`),
-    onFatal: () => assert.unreachable(),
     onReread: read => readers.push(read),
   })
   assert.equal(tokens(), [OLD, NEW])

@@ -55,7 +55,7 @@ const ROOT = resolve(fileURLToPath(import.meta.url), '../../..')
 /** On a slow machine; what a planted bug keeps from coming true is not waited for so long. */
 const READY_MS_MAX = Number(process.env.READY_MS_MAX ?? 60_000)
 export const TOKEN = 'test-token-0123456789abcdef0123456789abcdef'
-const PEER_TOKEN = 'peer-token-0123456789abcdef0123456789abcdef'
+export const PEER_TOKEN = 'peer-token-0123456789abcdef0123456789abcdef'
 
 export class TestCluster {
   readonly folder: string

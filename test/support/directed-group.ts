@@ -3,6 +3,7 @@
 
 import type { ByteReader } from '../../server/base/bytes.ts'
 import type {
+  CopiedFrom,
   Event,
   Input,
   Message,
@@ -165,7 +166,7 @@ export class DirectedGroup {
     incarnation: string,
     records: LogRecord[],
     store: TinyStore,
-    isAlone = false,
+    how: { readonly isAlone?: boolean; readonly copied?: CopiedFrom } = {},
   ): Life {
     const machine = new AppendMachine(() => this.wanted)
     const micros = (this.lives[replica]?.micros ?? 0) + 1_000_000
@@ -180,7 +181,7 @@ export class DirectedGroup {
       nowMicros: micros,
       machine,
       rules: this.older.has(replica) ? [RULES[0]] : this.rules,
-      isAlone,
+      ...how,
     })
     const { length } = records
     const log = { records, durable: length, base: length }
@@ -199,7 +200,15 @@ export class DirectedGroup {
   leaveAlone(replica: number): void {
     const { incarnation, records, durable } = this.life(replica)
     const kept = records.slice(0, durable)
-    this.lives[replica] = this.start(replica, `${incarnation}b`, kept, new TinyStore(), true)
+    this.lives[replica] = this.start(replica, `${incarnation}b`, kept, new TinyStore(), {
+      isAlone: true,
+    })
+  }
+
+  /** It begins another life, on a copy of the store of `copied.from`. */
+  startOnCopy(replica: number, store: TinyStore, copied: CopiedFrom): void {
+    const records = this.life(copied.from).records.filter(({ type }) => type === 'formed')
+    this.lives[replica] = this.start(replica, `c${replica}`, records, store, { copied })
   }
 
   /** A new one with the next id; it votes once the group wants it. */

@@ -118,8 +118,8 @@ const STATUS_MEMBERS = {
   isReady: { type: 'boolean' },
   log: object({ entries: whole, bytes: whole, inFlight: whole }),
   snapshot: {
-    ...object({ from: whole, bytes: whole }),
-    description: 'while it fetches the whole state of another replica: what has come',
+    ...object({ from: whole, bytes: whole, total: whole }, ['total']),
+    description: 'while it fetches the whole state of another replica: what has come, of how much',
   },
   waiting: object({ commands: whole, reads: whole }),
   machine: { type: 'object', additionalProperties: true, description: 'of this kind of node' },

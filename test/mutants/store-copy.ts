@@ -1,0 +1,78 @@
+// Planted bugs in the copy of a store's file to a new replica.
+
+import type { Mutant } from './mutant.ts'
+
+const image = { file: 'test/storage/lmdb/image.test.ts', test: 'nothing of what is written over' }
+const lent = (test: string) => ({ file: 'test/paxos/lent.test.ts', test })
+const copier = (test: string) => ({ file: 'test/ops/store-copy/copier.test.ts', test })
+const STORE = 'server/storage/lmdb/lmdb-store.ts'
+const SNAPSHOT = 'server/paxos/snapshot.ts'
+const LENDER = 'ops/store-copy/lender.ts'
+
+const PLANTED: readonly Omit<Mutant, 'row'>[] = [
+  {
+    name: 'image-with-a-later-head',
+    file: 'server/storage/lmdb/image.ts',
+    find: 'piece.set(this.head.subarray(at, at + piece.length))',
+    replace: '',
+    by: image,
+  },
+  {
+    name: 'image-of-pages-that-are-used-again',
+    file: STORE,
+    find: 'const reader = file.root.useReadTransaction()',
+    replace: 'const reader = { done() {} }',
+    by: image,
+  },
+  {
+    name: 'image-before-the-flush',
+    file: STORE,
+    find: 'Promise<FileImage> {\n    await this.flush()',
+    replace: 'Promise<FileImage> {',
+    by: image,
+  },
+  {
+    name: 'log-behind-a-copy-is-let-go',
+    file: SNAPSHOT,
+    find: 'source.usedAt = state.now\n  if (!source.sent',
+    replace: 'if (!source.sent',
+    by: lent('the log is kept'),
+  },
+  {
+    name: 'log-behind-a-copy-sought-elsewhere',
+    file: SNAPSHOT,
+    find: '  noteDecided(state, from, decided)\n',
+    replace: '',
+    by: lent('from who lent'),
+  },
+  {
+    name: 'copy-brings-a-promise',
+    file: LENDER,
+    find: ".filter(({ type }) => type !== 'promise')",
+    replace: '',
+    by: copier('the members and the mark alone'),
+  },
+  {
+    name: 'copy-of-two-loans',
+    file: LENDER,
+    find: ' || lent.id !== wish.loan',
+    replace: '',
+    by: copier('the last loan alone'),
+  },
+  {
+    name: 'piece-of-another-place',
+    file: 'ops/store-copy/terms.ts',
+    find: 'crc32(piece, crc32(String(at)))',
+    replace: 'crc32(piece)',
+    by: copier('of another place'),
+  },
+  {
+    name: 'copy-over-a-log',
+    file: 'ops/store-copy/part-file.ts',
+    find: 'fs.readdirSync(logDir).length === 0 && ',
+    replace: '',
+    by: copier('is left as it is'),
+  },
+]
+
+export const STORE_COPY_MUTANTS: readonly Mutant[] = PLANTED.map(one => ({ ...one, row: 'C4' }))
