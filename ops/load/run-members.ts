@@ -24,8 +24,8 @@ const HEAD = [...putsHead, ...coresHead]
 const options = putsOptions('npm run members')
 
 /**
- * It is stopped as an operator does it, and another machine takes its place. Gives the seconds until that votes, and
- * others look for it there: until then no other one may go.
+ * It is stopped as an operator does it, if it still runs, and another machine takes its place. Gives the seconds until
+ * that votes, and others look for it there: until then no other one may go.
  */
 async function replace(cluster: ChaosCluster, gone: Member): Promise<number> {
   const masters = cluster.shardmasters(GIVE_UP_MS)
@@ -104,8 +104,12 @@ async function measureOne(cluster: ChaosCluster, load: OpenPuts, folder: string)
   const rows = [await load.during(QUIET_MS, 'one group')]
   const [follower] = await followersFirst(cluster, 1)
   assert(follower !== undefined, 'a group has replicas')
+  // A row of its own: here the memory of the lost machine is that of all others, and a host may stall them all
+  // while it takes gigabytes back.
+  await follower.kill('SIGTERM')
+  rows.push(await load.during(2 * QUIET_MS, 'a follower is stopped'))
   const voted = await replace(cluster, follower)
-  rows.push(load.row('a follower is replaced'))
+  rows.push(load.row('it is replaced'))
   rows.push(await load.during(QUIET_MS, 'afterwards'))
   // Last: it keeps the disk from all others for longer than it lasts.
   const copied = await copyingSeconds(follower, folder)
