@@ -14,6 +14,7 @@ import type { Log } from '../log.ts'
 import { type Folders, isUnused, PartFile } from './part-file.ts'
 import { type Leader, Source, SourceError } from './source.ts'
 import type { Loan, Wish } from './terms.ts'
+import { youngCollector } from './young-garbage.ts'
 
 export type CopierOptions = Pick<Wish, 'cluster' | 'gid' | 'replica'> & {
   readonly folders: Folders
@@ -28,6 +29,7 @@ export type CopierOptions = Pick<Wish, 'cluster' | 'gid' | 'replica'> & {
 /** `total`: bytes of the whole file. */
 export type Progress = { readonly from: number; readonly bytes: number; readonly total: number }
 
+const COLLECT_PIECES = 4
 const WITHOUT = 'cannot copy the store of its leader: it learns by a snapshot'
 
 /** Null: the store is as it was. */
@@ -76,12 +78,14 @@ async function copyFrom(
   const part = await PartFile.create(folders)
   try {
     const tell = () => onProgress({ from, bytes: part.bytes, total: loan.bytes })
+    const collect = youngCollector()
     let chunks = 0
     for (await tell(); part.bytes < loan.bytes; await tell()) {
       const askedAt = performance.now()
       const { bytes, isBusy } = await source.piece(leader, loan, part.bytes)
       await part.append(bytes)
       chunks += 1
+      if (chunks % COLLECT_PIECES === 0) collect()
       if (isBusy) await sleep(COPY_REST * (performance.now() - askedAt))
     }
     await part.install(loan.records.map(record => Buffer.from(record, 'base64')))

@@ -4,7 +4,6 @@
 import fs from 'node:fs'
 import { type FileHandle, open } from 'node:fs/promises'
 import { join } from 'node:path'
-import { COPY_SYNC_BYTES } from '../../server/base/limits.ts'
 import type { DataDirectory } from '../../server/node/identity.ts'
 import { writeInPlace } from '../../server/storage/in-place.ts'
 import { DATA_FILE } from '../../server/storage/lmdb/lmdb-store.ts'
@@ -29,7 +28,6 @@ export function isUnused({ logDir, storeDir }: Folders): boolean {
 
 export class PartFile {
   bytes = 0
-  private synced = 0
   private readonly folders: Folders
   private readonly file: FileHandle
 
@@ -43,21 +41,19 @@ export class PartFile {
     return new PartFile(folders, await open(join(folders.storeDir, PART), 'w', 0o600))
   }
 
+  /** Synced at once: logs on the same disk wait behind all that is not. */
   async append(piece: Buffer): Promise<void> {
     for (let done = 0; done < piece.length; ) {
       const { bytesWritten } = await this.file.write(piece, done, null, this.bytes + done)
       done += bytesWritten
     }
-    this.bytes += piece.length
-    if (this.bytes - this.synced < COPY_SYNC_BYTES) return
     await this.file.datasync()
-    this.synced = this.bytes
+    this.bytes += piece.length
   }
 
   /** The records first: a release that does not know the rules of the store is kept out by them (paxos/mark.ts). */
   async install(records: readonly Uint8Array[]): Promise<void> {
     const { logDir, storeDir } = this.folders
-    await this.file.datasync()
     await this.file.close()
     await beginLog(logDir, records)
     fs.renameSync(join(storeDir, PART), join(storeDir, DATA_FILE))

@@ -193,9 +193,8 @@ export const SNAPSHOT_IDLE_MS = 10_000
 export const COPY_BYTES_MIN = 32 * 1024 * 1024
 /** … unless less of the file is in use: its free pages are copied too, and stay. */
 export const COPY_USED_SHARE_MIN = 0.25
+/** Asked for, written and synced at one go. */
 export const COPY_PIECE_BYTES = 1024 * 1024
-/** Synced at once. Logs on the same disk wait behind it. */
-export const COPY_SYNC_BYTES = 2 * 1024 * 1024
 /** While the leader has clients, the copy rests for so many times as long as it worked. */
 export const COPY_REST = 0.3
 /** A file that nobody asks for any more is let go: it holds pages of the store. */
