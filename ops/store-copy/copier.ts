@@ -1,5 +1,5 @@
 // The new replica's side of a copy (terms.ts): before anything is opened in its directory, it fetches the file of
-// its leader's store. Whatever goes wrong, it starts without.
+// another replica's store. Whatever goes wrong, it starts without.
 
 import { statfsSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -12,7 +12,7 @@ import { FILE_FORM } from '../../server/storage/lmdb/lmdb-store.ts'
 import { describe, Refusal } from '../life.ts'
 import type { Log } from '../log.ts'
 import { type Folders, isUnused, PartFile } from './part-file.ts'
-import { type Leader, Source, SourceError } from './source.ts'
+import { type Giver, Source, SourceError } from './source.ts'
 import type { Loan, Wish } from './terms.ts'
 import { youngCollector } from './young-garbage.ts'
 
@@ -30,7 +30,7 @@ export type CopierOptions = Pick<Wish, 'cluster' | 'gid' | 'replica'> & {
 export type Progress = { readonly from: number; readonly bytes: number; readonly total: number }
 
 const COLLECT_PIECES = 4
-const WITHOUT = 'cannot copy the store of its leader: it learns by a snapshot'
+const WITHOUT = 'cannot copy the store of another replica: it learns by a snapshot'
 
 /** Null: the store is as it was. */
 export async function copyStore(options: CopierOptions): Promise<CopiedFrom | null> {
@@ -39,7 +39,7 @@ export async function copyStore(options: CopierOptions): Promise<CopiedFrom | nu
   const rules = Math.max(...RULES.map(({ number }) => number))
   const source = new Source({ cluster, gid, replica, form: FILE_FORM, rules }, options.peerTokens)
   try {
-    return await copyFromLeader(source, options)
+    return await copyFromGroup(source, options)
   } catch (error) {
     if (error instanceof Refusal) throw error
     log('warn', WITHOUT, { event: 'copyFailed', reason: describe(error) })
@@ -49,14 +49,14 @@ export async function copyStore(options: CopierOptions): Promise<CopiedFrom | nu
   }
 }
 
-async function copyFromLeader(source: Source, options: CopierOptions): Promise<CopiedFrom | null> {
+async function copyFromGroup(source: Source, options: CopierOptions): Promise<CopiedFrom | null> {
   for (let tries = 1; ; tries++) {
-    const leader = await source.leaderAmong(options.urls)
-    if (leader === null && tries > 1) throw new SourceError('no leader answers')
-    if (leader === null || !leader.offer.isLarge) return null
-    if (leader.offer.unfit !== null) throw new SourceError(leader.offer.unfit)
+    const giver = await source.giverAmong(options.urls)
+    if (giver === null && tries > 1) throw new SourceError('no replica is ready')
+    if (giver === null || !giver.offer.isLarge) return null
+    if (giver.offer.unfit !== null) throw new SourceError(giver.offer.unfit)
     try {
-      return await copyFrom(source, leader, options)
+      return await copyFrom(source, giver, options)
     } catch (error) {
       if (!(error instanceof SourceError) || tries === COPY_TRIES) throw error
       const fields = { event: 'copyBroken', reason: error.message }
@@ -67,14 +67,18 @@ async function copyFromLeader(source: Source, options: CopierOptions): Promise<C
 
 async function copyFrom(
   source: Source,
-  leader: Leader,
+  giver: Giver,
   { folders, log, onProgress }: CopierOptions,
 ): Promise<CopiedFrom> {
   const startedAt = systemClock.now().micros
-  const { replica: from } = leader
-  const loan = await source.begin(leader)
+  const { replica: from } = giver
+  const loan = await source.begin(giver)
   refuseWithoutRoom(folders, loan)
-  log('info', 'copies the store of its leader', { event: 'copyBegun', from, bytes: loan.bytes })
+  log('info', 'copies the store of another replica', {
+    event: 'copyBegun',
+    from,
+    bytes: loan.bytes,
+  })
   const part = await PartFile.create(folders)
   try {
     const tell = () => onProgress({ from, bytes: part.bytes, total: loan.bytes })
@@ -82,14 +86,14 @@ async function copyFrom(
     let chunks = 0
     for (await tell(); part.bytes < loan.bytes; await tell()) {
       const askedAt = performance.now()
-      const { bytes, isBusy } = await source.piece(leader, loan, part.bytes)
+      const { bytes, isBusy } = await source.piece(giver, loan, part.bytes)
       await part.append(bytes)
       chunks += 1
       if (chunks % COLLECT_PIECES === 0) collect()
       if (isBusy) await sleep(COPY_REST * (performance.now() - askedAt))
     }
     await part.install(loan.records.map(record => Buffer.from(record, 'base64')))
-    const decided = await source.finish(leader, loan)
+    const decided = await source.finish(giver, loan)
     return { from, decided, startedAt, chunks, bytes: loan.bytes }
   } finally {
     await part.close()

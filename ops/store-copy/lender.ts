@@ -1,4 +1,4 @@
-// The leader's side of a copy (terms.ts): keeps its file as of one commit for each replica that copies it, and has
+// The giver's side of a copy (terms.ts): keeps its file as of one commit for each replica that copies it, and has
 // the core keep the log from there on, until all is sent or nobody asks any more.
 
 import { randomUUID } from 'node:crypto'
@@ -12,6 +12,7 @@ import {
 } from '../../server/base/limits.ts'
 import type { PeerAnswer } from '../../server/http/peer-door.ts'
 import { systemClock } from '../../server/node/clock.ts'
+import type { HostCounters } from '../../server/node/host.ts'
 import { encodeRecord } from '../../server/paxos/record.ts'
 import { FILE_FORM, type FileImage, type LmdbStore } from '../../server/storage/lmdb/lmdb-store.ts'
 import {
@@ -38,7 +39,7 @@ export type LenderOptions = {
     status(): Pick<ReplicaStatus, 'gid' | 'role' | 'isReady' | 'slots'>
     /** Resolves when the core keeps its log. */
     lend(replica: number, copied?: Copied): Promise<void>
-    readonly counters: { readonly requests: number }
+    readonly counters: Pick<HostCounters, 'requests' | 'records'>
   }
   /** Another one than COPY_IDLE_MS, for tests. */
   readonly idleMs?: number
@@ -56,8 +57,8 @@ type Lent = {
   /** What is being done with the image; never rejects. */
   work: Promise<unknown> | null
   chunks: number
-  /** Of the host, at the last piece. */
-  requests: number
+  /** `served` at the last piece. */
+  served: number
 }
 
 export class Lender {
@@ -89,8 +90,7 @@ export class Lender {
     if (wish === null) return refusal(400, 'the question is not understood')
     if (type === PIECE || type === END) {
       const lent = this.loans.get(wish.replica)
-      if (lent === undefined || lent.id !== wish.loan)
-        return refusal(410, 'it has let that file go')
+      if (lent === undefined || lent.id !== wish.loan) return refusal(410, 'the loan is over')
       return type === END ? json(this.finish(wish.replica, lent)) : await this.piece(lent, wish)
     }
     const { gid, role, isReady } = this.options.host.status()
@@ -99,14 +99,13 @@ export class Lender {
     }
     if (!isReady || this.isClosed) return refusal(409, 'it does not serve')
     const offer = this.offer(wish)
-    if (role !== 'leader' && offer.isLarge) return refusal(409, 'it does not lead')
-    if (type === OFFER) return json(offer)
+    if (type === OFFER) return json({ ...offer, isLeader: role === 'leader' })
     return offer.unfit === null ? await this.begin(wish) : refusal(409, offer.unfit)
   }
 
-  private offer({ form, rules }: Wish): Offer {
+  private offer({ form, rules }: Wish): Omit<Offer, 'isLeader'> {
     const { fileBytes, usedBytes } = this.options.store.usage()
-    const offer = (unfit: string | null): Offer => ({ unfit, isLarge: usedBytes >= COPY_BYTES_MIN })
+    const offer = (unfit: string | null) => ({ unfit, isLarge: usedBytes >= COPY_BYTES_MIN })
     if (usedBytes < COPY_BYTES_MIN) return offer('it is small')
     if (usedBytes < COPY_USED_SHARE_MIN * fileBytes) return offer('most of its file is free')
     if (form !== FILE_FORM) return offer(`its file has the form ${FILE_FORM}, not ${form}`)
@@ -145,7 +144,7 @@ export class Lender {
       buffer: Buffer.allocUnsafeSlow(COPY_PIECE_BYTES),
       keeping: setInterval(() => void host.lend(replica), SNAPSHOT_IDLE_MS / 4),
       idle: setTimeout(() => this.end(replica), idleMs),
-      ...{ image: null, work: null, chunks: 0, requests: host.counters.requests },
+      ...{ image: null, work: null, chunks: 0, served: this.served },
     }
     this.loans.set(replica, lent)
     return lent
@@ -155,11 +154,10 @@ export class Lender {
     const { image, buffer } = lent
     if (image === null || lent.work !== null) return refusal(409, 'it reads another piece')
     if (at >= image.bytes) return refusal(400, 'the file is not that long')
-    const { host } = this.options
     lent.idle.refresh()
     const body = await this.working(lent, () => image.read(at, buffer))
-    const isBusy = host.counters.requests > lent.requests
-    lent.requests = host.counters.requests
+    const isBusy = this.served > lent.served
+    lent.served = this.served
     lent.chunks += 1
     const sum = { 'content-type': 'application/octet-stream', [SUM_HEADER]: sumOf(body, at) }
     return { status: 200, headers: isBusy ? { ...sum, [BUSY_HEADER]: '1' } : sum, body }
@@ -170,6 +168,12 @@ export class Lender {
     void host.lend(replica, { startedAt, chunks, bytes: image?.bytes ?? 0 })
     this.end(replica)
     return { decided: host.status().slots.decided }
+  }
+
+  /** Grows while there are clients: a follower knows of them by its records. */
+  private get served(): number {
+    const { requests, records } = this.options.host.counters
+    return requests + records
   }
 
   private async working<T>(lent: Lent, work: () => Promise<T>): Promise<T> {

@@ -1,4 +1,4 @@
-// The leader of a group, as a new replica asks it for its store (terms.ts).
+// The others of its group, as a new replica asks them for a store (terms.ts).
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isRecord } from '../../server/base/json.ts'
@@ -23,7 +23,7 @@ import {
   type Wish,
 } from './terms.ts'
 
-export type Leader = { readonly replica: number; readonly url: string; readonly offer: Offer }
+export type Giver = { readonly replica: number; readonly url: string; readonly offer: Offer }
 export type Piece = { readonly bytes: Buffer; readonly isBusy: boolean }
 
 /** The copy does not go on; the message says why. */
@@ -53,17 +53,18 @@ export class Source {
     this.peerTokens = peerTokens
   }
 
-  /** `urls`: by replica; the asker's own, and empty ones, are left out. Null: none of them leads. */
-  async leaderAmong(urls: readonly string[]): Promise<Leader | null> {
+  /** `urls`: by replica; the asker's own, and empty ones, are left out. Null: none of them is ready. */
+  async giverAmong(urls: readonly string[]): Promise<Giver | null> {
     const giveUpAt = performance.now() + ELECTION_MS
     for (;;) {
-      const leader = await this.firstOffer(urls)
-      if (leader !== null || performance.now() >= giveUpAt) return leader
+      const giver = await this.bestOffer(urls)
+      if (giver !== null || performance.now() >= giveUpAt) return giver
       await sleep(PAUSE_MS)
     }
   }
 
-  private async firstOffer(urls: readonly string[]): Promise<Leader | null> {
+  /** The leader, which the log comes from anyway. But one that is to go is not among these any longer. */
+  private async bestOffer(urls: readonly string[]): Promise<Giver | null> {
     const asked = [...urls.entries()].filter(([id, url]) => url !== '' && id !== this.wish.replica)
     const offers = asked.map(async ([replica, url]) => {
       const offer = parsed(
@@ -73,11 +74,18 @@ export class Source {
       if (offer === null) throw new SourceError('its offer is not understood')
       return { replica, url, offer }
     })
-    return await Promise.any(offers).catch(() => null)
+    const final = offers.map(async offered => {
+      const giver = await offered
+      if (giver.offer.isLarge && !giver.offer.isLeader) throw new SourceError('it does not lead')
+      return giver
+    })
+    return await Promise.any(final)
+      .catch(() => Promise.any(offers))
+      .catch(() => null)
   }
 
   /** Rejects with SourceError. */
-  async begin({ url }: Leader): Promise<Loan> {
+  async begin({ url }: Giver): Promise<Loan> {
     const loan = parsed(
       loanSchema,
       bodyOf(await this.ask(url, BEGIN, {}, { timeoutMs: COPY_IDLE_MS })),
@@ -87,7 +95,7 @@ export class Source {
   }
 
   /** At least one byte, and none beyond the end. Rejects with SourceError. */
-  async piece({ url }: Leader, { loan, bytes }: Loan, at: number): Promise<Piece> {
+  async piece({ url }: Giver, { loan, bytes }: Loan, at: number): Promise<Piece> {
     for (let tries = 1; ; tries++) {
       const answer = await this.ask(url, PIECE, { loan, at }, PIECE_LIMITS)
       if (answer.type === 'answer' && answer.status === 200) {
@@ -102,7 +110,7 @@ export class Source {
   }
 
   /** It need not keep the file any more. Gives the slot up to which it has the log, 0 where it does not say. */
-  async finish({ url }: Leader, { loan }: Loan): Promise<number> {
+  async finish({ url }: Giver, { loan }: Loan): Promise<number> {
     const answer = await this.ask(url, END, { loan }, { timeoutMs: SILENCE_MS })
     return (answer.type === 'answer' ? parsed(endSchema, answer.body)?.decided : null) ?? 0
   }

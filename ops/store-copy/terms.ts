@@ -1,4 +1,4 @@
-// What a new replica and the leader of its group say to each other to copy the leader's store as a file. A snapshot
+// What a new replica and another one of its group say to each other to copy that one's store as a file. A snapshot
 // (server/paxos/snapshot.ts) reads, sends and writes each key by itself, and takes the cores from clients for ten
 // times as long. The copy is only a short cut: whatever goes wrong with it, the replica learns by a snapshot.
 // All four are POSTs at the peers' door, with a `Wish`.
@@ -7,7 +7,7 @@ import { crc32 } from 'node:zlib'
 import * as z from 'zod'
 import { GROUP_SERVERS_MAX } from '../../server/base/limits.ts'
 
-/** Would it help? An `Offer` comes from the leader, and from all who serve with a small store. */
+/** Would it help? Answered with an `Offer`, by each replica that is ready. */
 export const OFFER = 'storeOffer'
 /** The file as it is now is kept for the asker, and the log behind it. Answered with a `Loan`. */
 export const BEGIN = 'storeBegin'
@@ -18,7 +18,7 @@ export const END = 'storeEnd'
 
 /** Headers of a piece. */
 export const SUM_HEADER = 'shardglass-sum'
-/** There: clients have asked the leader something since the last piece. */
+/** There: the giver has worked for clients since the last piece. */
 export const BUSY_HEADER = 'shardglass-busy'
 
 const count = z.int().nonnegative()
@@ -36,7 +36,11 @@ export const wishSchema = z.object({
 })
 
 /** `unfit`: why a snapshot is better; null: it is not. */
-export const offerSchema = z.object({ unfit: z.string().nullable(), isLarge: z.boolean() })
+export const offerSchema = z.object({
+  unfit: z.string().nullable(),
+  isLarge: z.boolean(),
+  isLeader: z.boolean(),
+})
 
 /** `records`: what the log of the new replica begins with, in base64. */
 export const loanSchema = z.object({ loan: z.string(), bytes: count, records: z.array(z.string()) })

@@ -189,13 +189,13 @@ export const RULES_ASK_MS = 10_000
 export const UPGRADE_WAIT_MS = 3_600_000
 /** A snapshot that nobody reads from any more is let go: it holds pages of the store. */
 export const SNAPSHOT_IDLE_MS = 10_000
-/** A new replica copies its leader's store as a file from this size on; a smaller one is a snapshot of a second. */
+/** A new replica copies a store as a file from this size on; a smaller one is a snapshot of a second. */
 export const COPY_BYTES_MIN = 32 * 1024 * 1024
 /** … unless less of the file is in use: its free pages are copied too, and stay. */
 export const COPY_USED_SHARE_MIN = 0.25
 /** Asked for, written and synced at one go. */
 export const COPY_PIECE_BYTES = 1024 * 1024
-/** While the leader has clients, the copy rests for so many times as long as it worked. */
+/** While the giver has clients, the copy rests for so many times as long as it worked. */
 export const COPY_REST = 0.3
 /** A file that nobody asks for any more is let go: it holds pages of the store. */
 export const COPY_IDLE_MS = 60_000

@@ -41,13 +41,14 @@ type Tamper = (
 
 export class LendingLeader {
   role: ReplicaStatus['role'] = 'leader'
+  isReady = true
   marked = 1
   tamper: Tamper = answer => answer
   /** For other paths than those of a copy. */
   other: () => unknown = () => ({})
   /** What the core was told, and what the store was asked. */
   readonly calls: ('lend' | 'image' | 'close' | Copied)[] = []
-  readonly counters = { requests: 0 }
+  readonly counters = { requests: 0, records: 0 }
   readonly lender: Lender
   private readonly server: Server
 
@@ -64,7 +65,7 @@ export class LendingLeader {
         durableState: () => [FORMED, PROMISE, { type: 'marked', rules: this.marked }],
       },
       host: {
-        status: () => ({ gid: 1, role: this.role, isReady: true, slots }),
+        status: () => ({ gid: 1, role: this.role, isReady: this.isReady, slots }),
         lend: async (_, copied) => void this.calls.push(copied ?? 'lend'),
         counters: this.counters,
       },

@@ -22,6 +22,7 @@ const test = suite('a node that copies a store')
 const folder = fs.mkdtempSync(join(tmpdir(), 'shardglass-anteroom-'))
 const storeDir = join(folder, 'data/store')
 const headers = { authorization: `Bearer ${TOKEN}`, connection: 'close' }
+const SMALL = { unfit: 'it is small', isLarge: false, isLeader: true }
 let store: LmdbStore
 let leader: LendingLeader
 let url = ''
@@ -76,7 +77,7 @@ test('it lives, is not ready, and tells shardctl, the dashboard and Prometheus o
   const statusOf = async (path: string) => (await fetch(url + path, { headers })).status
   assert.equal([await statusOf('/healthz'), await statusOf('/readyz')], [200, 503])
   const views = await nodeViews([url], TOKEN)
-  assert.match(learnerLines(views).join(), /learns, without a vote: 3 of about 3\d MB copied/)
+  assert.match(learnerLines(views).join(), /learns, without a vote: 3 of about \d\d MB copied/)
   assert.is(decodeStatus(views[0]?.status)?.role, 'stranger')
   assert.match(await (await fetch(`${url}/metrics`, { headers })).text(), 'shardglass_build_info')
   assert.is((await nodeViews([url], 'another token'))[0]?.error, 'http-401')
@@ -94,7 +95,7 @@ test('it ends when it is told to, and its next start drops what it had got', asy
   node.child.kill('SIGTERM')
   await until('it has ended', () => node.child.exitCode !== null, 8_000)
   assert.equal([node.child.exitCode, fs.readdirSync(storeDir)], [0, ['copy.part']])
-  leader.tamper = () => ({ status: 200, body: '{"unfit":"it is small","isLarge":false}' })
+  leader.tamper = () => ({ status: 200, body: JSON.stringify(SMALL) })
   node = start()
   await until('it serves', () => node.output.includes('serving'))
   assert.equal(fs.readdirSync(storeDir).sort(), ['data.mdb', 'lock.mdb'])

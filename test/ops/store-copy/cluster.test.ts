@@ -36,12 +36,11 @@ test("a client's token gets no file", async () => {
 
 test('the new machine copies the file once, votes, and serves all of it after a restart', async () => {
   const writers = new Writers(cluster.clerk(GENEROUS_MS), 2)
-  const gone = await cluster.leader(1)
-  const name = await replaced(cluster, gone.name, cluster.shardmasterUrls).finally(() =>
-    writers.stop(),
-  )
+  const leader = await cluster.leader(1)
+  const gone = cluster.group(1).find(node => node !== leader)?.name ?? ''
+  const name = await replaced(cluster, gone, cluster.shardmasterUrls).finally(() => writers.stop())
   const { output, url } = cluster.node(name)
-  assert.match(output, 'copies the store of its leader')
+  assert.match(output, 'copies the store of another replica')
   const installed = output.split('\n').filter(line => line.includes('installed a snapshot'))
   assert.ok(installed.length === 1 && !installed.join().includes('keys='), output)
   const metrics = await (await fetch(`${url}/metrics`, { headers })).text()

@@ -102,12 +102,19 @@ test('it gets the store of the one that leads, and a log with the members and th
 
 test('a leader that is just being elected is waited for', async () => {
   const leader = await leaderWith()
-  leader.role = 'candidate'
+  leader.isReady = false
   leader.tamper = answer => {
-    leader.role = 'leader'
+    leader.isReady = true
     return answer
   }
   assert.is((await newcomer().copy())?.from, 0)
+})
+
+test('where the leader is not among those it knows, a follower that is ready gives its store', async () => {
+  const [behind, follower] = [await leaderWith(), await leaderWith()]
+  for (const one of [behind, follower]) one.role = 'follower'
+  behind.isReady = false
+  assert.is((await newcomer().copy())?.from, 1)
 })
 
 test('a piece that is damaged, lost, or of another place is asked for again', async () => {
@@ -221,6 +228,8 @@ test('pieces are of the last loan alone, one at a time, and say whether there ar
   leader.counters.requests += 1
   const isBusy = async () => BUSY_HEADER in ((await piece({})).headers ?? {})
   assert.equal([await isBusy(), await isBusy()], [true, false])
+  leader.counters.records += 1
+  assert.ok(await isBusy())
   assert.equal(leader.calls.filter(call => call === 'close').length, 1)
 })
 
