@@ -1,6 +1,6 @@
 // What a new replica and another one of its group say to each other to copy that one's store as a file. A snapshot
-// (server/paxos/snapshot.ts) reads, sends and writes each key by itself, and takes the cores from clients for ten
-// times as long. The copy is only a short cut: whatever goes wrong with it, the replica learns by a snapshot.
+// (server/paxos/snapshot.ts) reads, sends and writes each key by itself, which takes the cores from
+// clients. The copy is only a short cut: whatever goes wrong with it, the replica learns by a snapshot.
 // All four are POSTs at the peers' door, with a `Wish`.
 
 import { crc32 } from 'node:zlib'

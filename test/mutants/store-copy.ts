@@ -67,6 +67,20 @@ const PLANTED: readonly Omit<Mutant, 'row'>[] = [
     by: copier('of another place'),
   },
   {
+    name: 'copy-is-never-synced',
+    file: 'ops/store-copy/part-file.ts',
+    find: 'await this.file.datasync()',
+    replace: '',
+    by: copier('is synced before'),
+  },
+  {
+    name: 'image-before-the-log-is-kept',
+    file: 'server/node/host.ts',
+    find: 'await nextTurn()',
+    replace: '',
+    by: { file: 'test/node/host-order.test.ts', test: 'knows of a loan' },
+  },
+  {
     name: 'copy-over-a-log',
     file: 'ops/store-copy/part-file.ts',
     find: 'fs.readdirSync(logDir).length === 0 && ',

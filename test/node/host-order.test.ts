@@ -124,4 +124,11 @@ test('a durable record from which nothing follows is told with the next input', 
   assert.equal(typesOf(rig.steps), ['tick', 'durable message'])
 })
 
+test('the core knows of a loan before the store is asked for its file', async () => {
+  const rig = createRig()
+  await turns()
+  await rig.host.lend(2)
+  assert.equal(rig.steps.at(-1)?.inputs, [{ type: 'lent', replica: 2 }])
+})
+
 test.run()

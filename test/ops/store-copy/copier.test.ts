@@ -100,6 +100,25 @@ test('it gets the store of the one that leads, and a log with the members and th
   assert.equal(told, [copied?.bytes])
 })
 
+test('all of the file is synced before it gets the name of a store', async () => {
+  await leaderWith()
+  const node = newcomer()
+  const handle = await fs.promises.open(folder)
+  const handles = Object.getPrototypeOf(handle)
+  await handle.close()
+  const { datasync } = handles
+  let synced = 0
+  handles.datasync = function (this: fs.promises.FileHandle) {
+    if (!node.files().includes('data.mdb')) synced = fs.fstatSync(this.fd).size
+    return datasync.call(this)
+  }
+  try {
+    assert.is((await node.copy())?.bytes, synced)
+  } finally {
+    handles.datasync = datasync
+  }
+})
+
 test('a leader that is just being elected is waited for', async () => {
   const leader = await leaderWith()
   leader.isReady = false
