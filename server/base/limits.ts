@@ -157,8 +157,10 @@ export const FETCH_TIMEOUT_MS = 500
 export const FETCH_BYTES_MAX = 1024 * 1024
 /** Slots between a change of members and the first in which it holds. Never changes: logs are read by it. */
 export const MEMBERS_WINDOW_SLOTS = 32
-/** A new replica has caught up for so long when it gets a vote; a former life has been silent when it loses its own. */
-export const LEARNER_LEVEL_MS = 10_000
+/** A new replica has kept up for so long when it gets a vote: until then its group may lack one. */
+export const LEARNER_LEVEL_MS = 1_000
+/** A former life has been silent for so long when it loses its vote to the next: longer than a restart takes. */
+export const FORMER_SILENCE_MS = 10_000
 /** How far a candidate may lag: it must be given all that its voters know in one promise. */
 export const CANDIDATE_LAG_SLOTS_MAX = 256
 export const HELLO_MS = 200

@@ -78,8 +78,10 @@ export type Settings = {
   readonly rulesAsk: number
   /** Slots from a change of members to the first in which it holds: part of the log's format. */
   readonly membersWindow: number
-  /** For so long a new member must have been level before it gets a vote, and a former life silent before it loses its. */
+  /** For so long a new member must have been level before it gets a vote, … */
   readonly learnerLevel: number
+  /** … and a former life silent before it loses its own. */
+  readonly formerSilence: number
   readonly readPath: 'quorum' | 'lease'
 }
 
@@ -139,5 +141,6 @@ export const DEFAULT_SETTINGS: Settings = {
   rulesAsk: limits.RULES_ASK_MS * MS,
   membersWindow: limits.MEMBERS_WINDOW_SLOTS,
   learnerLevel: limits.LEARNER_LEVEL_MS * MS,
+  formerSilence: limits.FORMER_SILENCE_MS * MS,
   readPath: 'quorum',
 }

@@ -117,10 +117,10 @@ export function isHeir(
 ): boolean {
   const silentSince = leadership?.followers.get(replica)?.heardAt ?? now
   const isLearner = leadership?.learners.get(replica)?.incarnation === incarnation
-  return isLearner && now - silentSince >= settings.learnerLevel
+  return isLearner && now - silentSince >= settings.formerSilence
 }
 
-/** Its vote is one that nobody casts, so the group can only gain: it need not prove for long that it keeps up. */
+/** Its vote is one that nobody casts, so the group can only gain: it need not prove for longer than an election that it keeps up. */
 function successorOf(
   state: PeerState,
   { learners, followers }: Leadership,
@@ -128,7 +128,7 @@ function successorOf(
 ): Member | null {
   const learner = learners.get(replica)
   const silentSince = followers.get(replica)?.heardAt ?? state.now
-  const isDue = state.now - silentSince >= state.settings.learnerLevel
+  const isDue = state.now - silentSince >= state.settings.formerSilence
   const proof = Math.min(state.settings.learnerLevel, state.settings.electionMax)
   return learner !== undefined && isDue && isLevel(state, learner, proof)
     ? { replica, incarnation: learner.incarnation }

@@ -86,7 +86,7 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
     name: 'lost-disk-speaks-for-a-living-member',
     row: 'C1',
     file: 'server/paxos/taking-in.ts',
-    find: 'return isLearner && now - silentSince >= settings.learnerLevel',
+    find: 'return isLearner && now - silentSince >= settings.formerSilence',
     replace: 'return isLearner && now >= silentSince',
     by: ruled('a member that lost its disk'),
   },

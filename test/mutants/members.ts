@@ -220,6 +220,22 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     by: { file: 'test/paxos/members.test.ts', test: 'died a moment before' },
   },
   {
+    name: 'newcomer-votes-at-first-sight',
+    row: 'C1',
+    file: 'server/paxos/taking-in.ts',
+    find: 'isLevel(state, learner, state.settings.learnerLevel)',
+    replace: 'isLevel(state, learner, 0)',
+    by: { file: 'test/paxos/members.test.ts', test: 'wanted as one more' },
+  },
+  {
+    name: 'newcomer-waits-like-a-successor',
+    row: 'C1',
+    file: 'server/paxos/taking-in.ts',
+    find: 'isLevel(state, learner, state.settings.learnerLevel)',
+    replace: 'isLevel(state, learner, state.settings.formerSilence)',
+    by: { file: 'test/paxos/members.test.ts', test: 'wanted as one more' },
+  },
+  {
     name: 'removed-before-others-have-its-past',
     row: 'C1',
     file: 'ops/cluster-view.ts',

@@ -11,7 +11,8 @@ const CHANGING = RULES.map(row => ({ ...row, changesMembers: true }))
 
 /** Replica 2 is behind by one command, which it has accepted, when the others are lost. */
 function bereft(): DirectedGroup {
-  const group = new DirectedGroup(3, { electionMax: 900_000, learnerLevel: 0 }, CHANGING)
+  const quick = { electionMax: 900_000, learnerLevel: 0, formerSilence: 0 }
+  const group = new DirectedGroup(3, quick, CHANGING)
   group.pass(3_000)
   const leader = group.lives.findIndex((_, replica) => group.status(replica).role === 'leader')
   for (const letter of 'abc') group.request(leader, letter)

@@ -5,14 +5,16 @@ import * as assert from 'uvu/assert'
 import { RULES } from '../../server/base/rules.ts'
 import { encodeNewMembers, newMembersIn } from '../../server/paxos/batch.ts'
 import { applyMembers, readChange } from '../../server/paxos/members.ts'
-import type { Settings } from '../../server/paxos/settings.ts'
+import { DEFAULT_SETTINGS, type Settings } from '../../server/paxos/settings.ts'
 import { DirectedGroup, elect, type OnWire, ofType, passLosing } from '../support/directed-group.ts'
 import { TinyStore } from '../support/tiny-store.ts'
 
 const test = suite('members of a group')
 const CHANGING = RULES.map(row => ({ ...row, changesMembers: true }))
 
-const QUICK = { electionMax: 900_000, learnerLevel: 0 }
+const QUICK = { electionMax: 900_000, learnerLevel: 0, formerSilence: 0 }
+const { learnerLevel, formerSilence } = DEFAULT_SETTINGS
+const USUAL_WAITS = { learnerLevel, formerSilence }
 
 function led(settings: Partial<Settings> = {}): DirectedGroup {
   const group = new DirectedGroup(3, { ...QUICK, ...settings }, CHANGING)
@@ -59,7 +61,7 @@ test('a replica that lost its disk gets its vote back, and then another one may 
 })
 
 test('the vote of a life that is long silent goes to the next one a second after that has caught up', () => {
-  const group = led({ learnerLevel: 10_000_000 })
+  const group = led(USUAL_WAITS)
   const lost = (leaderOf(group) + 1) % 3
   group.pass(11_000, [0, 1, 2].toSpliced(lost, 1))
   group.restart(lost, true)
@@ -70,13 +72,27 @@ test('the vote of a life that is long silent goes to the next one a second after
 })
 
 test('it does not go to the next one while the former life may only be slow', () => {
-  const group = led({ learnerLevel: 10_000_000 })
+  const group = led(USUAL_WAITS)
   const lost = (leaderOf(group) + 1) % 3
   group.restart(lost, true)
   group.pass(9_000)
   assert.is(group.status(lost).role, 'stranger')
   group.pass(3_000)
   assert.is(group.status(lost).role, 'follower')
+})
+
+test('one that is wanted as one more votes when it has kept up for a second', () => {
+  const group = led(USUAL_WAITS)
+  const leader = leaderOf(group)
+  const comer = (leader + 1) % 3
+  want(group, ...[0, 1, 2].filter(replica => replica !== comer))
+  group.restart(comer, true)
+  group.wanted = [0, 1, 2]
+  group.request(leader, '.')
+  group.pass(900)
+  assert.is(voters(group).length, 2)
+  group.pass(1_500)
+  assert.equal([group.status(comer).role, voters(group)], ['follower', [0, 1, 2]])
 })
 
 test('it gets no vote before it has all that its former life may have voted for', () => {
@@ -340,7 +356,7 @@ test('who hands over in the step that ends its vote has none', () => {
 })
 
 test('by the first rules nobody gets a vote back', () => {
-  const group = new DirectedGroup(3, { electionMax: 900_000, learnerLevel: 0 }, [RULES[0]])
+  const group = new DirectedGroup(3, QUICK, [RULES[0]])
   group.pass(3_000)
   const lost = (leaderOf(group) + 1) % 3
   group.restart(lost, true)

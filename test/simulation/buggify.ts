@@ -18,6 +18,7 @@ export function drawSettings(seed: number): Settings {
   const times = DEFAULT_SETTINGS
   const scale = draw('times', [1, 1, 1, 0.5, 0.2])
   const scaled = (value: number) => Math.floor(value * scale)
+  const learnerLevel = draw('learnerLevel', [0, 100_000, 1_000_000])
   return {
     ...times,
     heartbeat: scaled(times.heartbeat),
@@ -54,7 +55,8 @@ export function drawSettings(seed: number): Settings {
     compareRest: 0,
     rulesAsk: draw('rulesAsk', [200_000, 1_000_000]),
     membersWindow: draw('membersWindow', [2, 8, times.membersWindow]),
-    learnerLevel: draw('learnerLevel', [0, 100_000, 1_000_000]),
+    learnerLevel,
+    formerSilence: learnerLevel,
     readPath: draw<Settings['readPath']>('readPath', ['quorum', 'quorum', 'lease']),
   }
 }
