@@ -96,7 +96,10 @@ function dutiesOf(of: {
   const urlOf = (master: number) => addresses.of(0)?.[master] || null
   const masters = openMasters({ ...node, options, urlOf })
   const duties: Duty[] = [hearing, { stop: () => masters.close() }]
-  if (options.autoJoin) duties.push(startAutoJoin({ masters, options, log, hasJoined }))
+  if (options.autoJoin) {
+    // A group that was found is in the configuration, whatever this replica has on its disk.
+    duties.push(startAutoJoin({ masters, options, log, hasJoined: hasJoined || found !== null }))
+  }
   if (found !== null) {
     const { gid } = options
     duties.push(startTellingAddress({ gid, options, node, addresses, masters, found, log }))
