@@ -1,6 +1,7 @@
 // How each replica stands and what its group survives, in words.
 
 import { isRecord } from '../../server/base/json.ts'
+import { ELECTION_TIMEOUT_MAX_MS } from '../../server/base/limits.ts'
 import type { ConfigView } from '../../server/client/clerk.ts'
 import { columns, leaderOf, type NodeView, slotOf, votersOf } from '../cluster-view.ts'
 import { isVoting, spareOf } from '../survival.ts'
@@ -8,7 +9,7 @@ import { isVoting, spareOf } from '../survival.ts'
 export function memberTable(groups: ConfigView['groups'], views: readonly NodeView[]): string {
   const head = ['GROUP', 'REPLICA', 'ADDRESS', 'STATE']
   const rows = Object.entries(groups).flatMap(([gid, servers]) => rowsOf(gid, servers, views))
-  const lines = Object.keys(groups).map(gid => survivalOf(gid, views))
+  const lines = Object.entries(groups).map(([gid, servers]) => survivalOf(gid, servers, views))
   return [columns([head, ...rows]), ...lines].join('\n')
 }
 
@@ -56,13 +57,22 @@ function copied(snapshot: Readonly<Record<string, unknown>>, leader: NodeView | 
   return `${Math.floor(bytes / 1e6)}${of} MB copied`
 }
 
-function survivalOf(gid: string, views: readonly NodeView[]): string {
+/** One that is to go has no address any more at which it could be asked: its leader knows. */
+function isHeard(id: number, leader: NodeView | undefined): boolean {
+  const members = Array.isArray(leader?.status?.members) ? leader.status.members : []
+  const silent = members.filter(isRecord).find(({ replica }) => replica === id)?.silentMicros
+  return typeof silent === 'number' && silent <= ELECTION_TIMEOUT_MAX_MS * 1_000
+}
+
+function survivalOf(gid: string, servers: readonly string[], views: readonly NodeView[]): string {
   const name = gid === '0' ? 'the shardmasters' : `group ${gid}`
   const voters = votersOf(gid, views)
   if (voters === null) return `${name}: no leader, it serves nothing`
-  const well = views.filter(({ status }) => {
-    const isOne = String(status?.gid) === gid && voters.includes(Number(status?.replica))
-    return isOne && isVoting(status?.role)
+  const well = voters.filter(id => {
+    if (!servers[id]) return isHeard(id, leaderOf(gid, views))
+    return views.some(({ status }) => {
+      return String(status?.gid) === gid && status?.replica === id && isVoting(status.role)
+    })
   })
   const spare = spareOf(well.length, voters.length)
   const head = `${name}: ${well.length} of ${voters.length} vote`

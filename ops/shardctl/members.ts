@@ -192,7 +192,7 @@ async function awaited(
   if (!session.isJson) say(todo)
   if (wait !== true) return true
   const patience = new Patience(waitSeconds)
-  for (let polls = 1; !patience.isOver(); polls++) {
+  for (let polls = 0; !patience.isOver(); polls++) {
     const groups = await session.shardmasters.members()
     const urls = Object.values(groups).flat().filter(Boolean)
     const views = await nodeViews(urls, session.token)

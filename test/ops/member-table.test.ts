@@ -1,8 +1,8 @@
-// What shardctl says of a replica that has no vote yet.
+// What shardctl says of a replica that has no vote yet, and of one that is to lose it.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { learnerLines } from '../../ops/shardctl/member-table.ts'
+import { learnerLines, memberTable } from '../../ops/shardctl/member-table.ts'
 
 const test = suite('the table of members')
 
@@ -22,6 +22,18 @@ test('a learner is said to be so far in its snapshot, and then in the log', () =
   assert.is(saidOf({ snapshot: { bytes: 1010e6 } }), 'b learns, without a vote: 1010 MB copied')
   assert.match(saidOf({ snapshot: { bytes: 1010e6, total: 2e9 } }), '1010 of about 2000 MB copied')
   assert.is(saidOf({ slots: { decided: 50 } }), 'b learns, without a vote: 40 slots to go')
+})
+
+test('one that is to go counts for as long as its leader hears it', () => {
+  const said = (silentMicros: number): string => {
+    const members = [0, 1, 2].map(replica => ({ replica, silentMicros }))
+    const views = ['leader', 'follower'].map((role, replica) => {
+      return { url: `at ${replica}`, error: null, status: { gid: 1, replica, role, members } }
+    })
+    return memberTable({ 1: ['at 0', 'at 1', ''] }, views)
+  }
+  assert.match(said(50_000), 'group 1: 3 of 3 vote: 1 more may fail')
+  assert.match(said(2_000_000), 'group 1: 2 of 3 vote: the next failure stops it')
 })
 
 test.run()

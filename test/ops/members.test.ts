@@ -2,7 +2,7 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { TestCluster } from '../support/cluster.ts'
+import { TestCluster, until } from '../support/cluster.ts'
 import { joined } from '../support/joined.ts'
 import { prepare } from '../support/prepare.ts'
 import { runShardctl } from '../support/shardctl.ts'
@@ -41,11 +41,11 @@ test('a new replica comes, an old one goes, shardmasters too, and no request fai
   try {
     await exchangeFirst(1)
     await exchangeFirst(0)
+    await until('1,000 requests', () => writers.acknowledged > 1_000)
   } finally {
     await writers.stop()
   }
   assert.equal([writers.unknown, writers.refused], [0, 0])
-  assert.ok(writers.acknowledged > 1_000, `${writers.acknowledged} requests`)
   const said = await shardctl('members')
   assert.match(said, 'the shardmasters: 3 of 3 vote: 1 more may fail')
   assert.match(said, 'group 1: 3 of 3 vote: 1 more may fail')
@@ -77,18 +77,20 @@ test('the last replica, and one that is not there, are not removed', async () =>
   assert.match(await refused('7/0'), 'there is no group 7')
 })
 
-test('one command replaces the leader by a new replica, and says how far that is', async () => {
+test('one command replaces the leader by a new replica', async () => {
   const leader = await cluster.leader(1)
   const place = `1/${cluster.group(1).findIndex(({ url }) => url === leader.url)}`
   const same = await runShardctl(['members', 'replace', place, leader.url], cluster.shardctlEnv)
   assert.match(same.err, 'start it there with an empty directory')
   const writers = new Writers(cluster.clerk(GENEROUS_MS), 2)
   try {
-    const { url } = await cluster.grow(1, leader.url)
-    const said = await shardctl('members', 'replace', place, url, '--wait')
-    assert.match(said, `${url} learns, without a vote`)
+    const newcomer = await cluster.grow(1, leader.url)
+    const said = await shardctl('members', 'replace', place, newcomer.url, '--wait')
     assert.match(said, `${place} may be switched off`)
     await cluster.kill(leader.name)
+    const autoJoined = /is in the configuration|join by itself.*/
+    await until('the end of --auto-join', () => autoJoined.test(newcomer.output))
+    assert.is(autoJoined.exec(newcomer.output)?.[0], 'is in the configuration')
   } finally {
     await writers.stop()
   }

@@ -2,7 +2,7 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { add, remove } from '../../ops/shardctl/members.ts'
+import { add, remove, replace } from '../../ops/shardctl/members.ts'
 import { CODE, type Session } from '../../ops/shardctl/session.ts'
 import { ShardglassError } from '../../server/client/clerk.ts'
 import { scriptedNode } from '../client/scripted-node.ts'
@@ -150,6 +150,28 @@ test('a group that writes all the time is not waited for until its disks have ca
   const { session } = clusterWith([], [node.url, url(9)])
   const flags = { wait: true, waitSeconds: '10' }
   assert.is(await remove(session, '1/1', flags).finally(() => node.close()), CODE.ok)
+})
+
+test('who waits for a replacement is told how far the new replica is', async () => {
+  const status = { gid: 1, replica: 2, role: 'stranger', snapshot: { bytes: 5e6, total: 9e6 } }
+  const learner = await scriptedNode(() => ({ status: 200, body: JSON.stringify(status) }))
+  const nodes = await leaderAndFollower([40, 40], [0, 1])
+  const servers = nodes.map(node => node.url)
+  const { session } = clusterWith([], servers)
+  const { write } = process.stderr
+  let said = ''
+  process.stderr.write = text => {
+    said += String(text)
+    return true
+  }
+  try {
+    const flags = { wait: true, waitSeconds: '0.2' }
+    await replace({ ...session, isJson: false }, '1/1', learner.url, flags)
+  } finally {
+    process.stderr.write = write
+    await Promise.all([learner, ...nodes].map(node => node.close()))
+  }
+  assert.match(said, `${learner.url} learns, without a vote: 5 of about 9 MB copied`)
 })
 
 test.run()
