@@ -19,17 +19,26 @@ const FLAGS = `  --megabytes N    of values that are there, 1 kB each (200)
 /** So many values of 1 kB are there, and so many puts a second come. */
 export type PutsOptions = { readonly keys: number; readonly rate: number | 'half' }
 
-/** Those of this program's command line. */
-export function putsOptions(program: string): PutsOptions & { readonly isOne: boolean } {
-  const { values } = flagsOf(`${program} -- [flags]\n\n${FLAGS}`, {
+type Switches = { readonly isOne: boolean; readonly has: (name: string) => boolean }
+
+/** Those of this program's command line. `switches`: name → meaning, of flags that it alone has. */
+export function putsOptions(
+  program: string,
+  switches: Readonly<Record<string, string>> = {},
+): PutsOptions & Switches {
+  const own = Object.entries(switches)
+  const lines = own.map(([name, meaning]) => `\n  --${name.padEnd(14)} ${meaning}`)
+  const { values } = flagsOf(`${program} -- [flags]\n\n${FLAGS}${lines.join('')}`, {
     options: {
+      ...Object.fromEntries(own.map(([name]) => [name, { type: 'boolean' } as const])),
       megabytes: { type: 'string', default: '200' },
       rate: { type: 'string', default: '1000' },
       one: { type: 'boolean', default: false },
     },
   })
   const rate = values.rate === 'half' ? 'half' : Number(values.rate)
-  return { keys: Number(values.megabytes) * 1_000, rate, isOne: values.one }
+  const has = (name: string): boolean => Object.hasOwn(values, name)
+  return { keys: Number(values.megabytes) * 1_000, rate, isOne: values.one, has }
 }
 
 function keyAmong(keys: number): string {

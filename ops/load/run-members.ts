@@ -1,43 +1,63 @@
-// npm run members -- [--megabytes 200] [--rate 1000] [--one]: what clients feel while machines are replaced. First a
-// follower in a group that holds all data, then every machine of the cluster, one after the other, while shards
-// move; puts of random keys go on all the time. As a control every node is then restarted at the same pace: new
-// processes are slow and take the cores from the others, whether members change or not.
+// npm run members -- [--help]: what clients feel while machines are replaced. First a follower in a group that holds
+// all data, then every machine of the cluster, one after the other, while shards move; puts of random keys go on all
+// the time. Restarts are a control: new processes are slow and take the cores from the others, whether members change
+// or not.
 
 import { join } from 'node:path'
 import { assert } from '../../server/base/assert.ts'
-import { ShardglassError, type ShardmasterClient } from '../../server/client/clerk.ts'
 import type { ChaosCluster } from '../chaos/cluster.ts'
 import { command, eventually, pause } from '../chaos/command.ts'
 import type { Member } from '../chaos/member.ts'
-import { columns } from '../cluster-view.ts'
+import { columns, type NodeView } from '../cluster-view.ts'
+import { commandOf } from '../launcher.ts'
 import { coresFromNow, coresHead } from './headroom.ts'
 import { GIVE_UP_MS, onCluster } from './on-cluster.ts'
 import { OpenPuts, putsHead, putsOptions } from './open-puts.ts'
+import { SteadyMoves } from './steady-moves.ts'
 
 const QUIET_MS = 20_000
+/** About as long as all replacements take: rare delays then count alike. */
+const CONTROL_MS = 100_000
 const CHANGE_MS = 1_800_000
 const LOOK_MS = 500
-const MOVE_EVERY_MS = 2_000
 const GROUPS = 2
-const HEAD = [...putsHead, ...coresHead]
+const HEAD = [...putsHead, 'moves', ...coresHead]
 
-const options = putsOptions('npm run members')
+const options = putsOptions('npm run members', {
+  'new-id': 'the first change alone, by shardctl members replace',
+  restarts: 'at last every node is only restarted, at the same pace',
+})
+const isNewId = options.has('new-id')
 
-/**
- * It is stopped as an operator does it, if it still runs, and another machine takes its place. Gives the seconds until
- * that votes, and others look for it there: until then no other one may go.
- */
+/** It is stopped as an operator does it, if it still runs, and another machine takes its place and its id. */
 async function replace(cluster: ChaosCluster, gone: Member): Promise<number> {
-  const masters = cluster.shardmasters(GIVE_UP_MS)
   await gone.kill('SIGTERM')
-  const successor = await cluster.replace(gone)
+  return await secondsToVote(cluster, await cluster.replace(gone))
+}
+
+/** By `shardctl members replace`, which gives the successor another id. */
+async function replaceByCommand(cluster: ChaosCluster, gone: Member): Promise<number> {
+  const successor = await cluster.grow(gone.gid)
+  cluster.forget(gone)
+  const [program, ...shardctl] = commandOf('ops/shardctl.js')
+  const access = ['--shardmasters', cluster.urls(0).join(','), '--token', cluster.token]
+  const change = ['members', 'replace', `${gone.gid}/${gone.fields.replica}`, successor.url]
+  const startedAt = performance.now()
+  await command(program, [...shardctl, ...access, ...change])
+  await secondsToVote(cluster, successor)
+  return (performance.now() - startedAt) / 1_000
+}
+
+/** Starts it. Until it votes, and others look for it there, no other one may go. */
+async function secondsToVote(cluster: ChaosCluster, successor: Member): Promise<number> {
+  const masters = cluster.shardmasters(GIVE_UP_MS)
   const startedAt = performance.now()
   successor.start()
   const doesVote = await eventually(
     async () => {
       const [view] = await cluster.views([successor])
       if (!['leader', 'follower'].includes(String(view?.status?.role))) return false
-      return (await masters.members())[String(gone.gid)]?.includes(successor.url) === true
+      return (await masters.members())[String(successor.gid)]?.includes(successor.url) === true
     },
     CHANGE_MS,
     LOOK_MS,
@@ -70,25 +90,13 @@ async function copyingSeconds({ fields }: Member, folder: string): Promise<numbe
   return (performance.now() - startedAt) / 1_000
 }
 
-/** One shard after the other goes to another group, until the returned function is called. */
-function keepMoving(masters: ShardmasterClient): () => Promise<void> {
-  let isOver = false
-  const moving = (async () => {
-    for (let shard = 0; !isOver; shard++) {
-      await pause(MOVE_EVERY_MS)
-      try {
-        const { shards } = await masters.query()
-        const at = shard % shards.length
-        await masters.move(at, (shards[at] ?? 0) === 1 ? GROUPS : 1)
-      } catch (error) {
-        if (!(error instanceof ShardglassError)) throw error
-      }
-    }
-  })()
-  return () => {
-    isOver = true
-    return moving
+/** One after the other: to ask all at once would take the cores for longer than a put lasts. */
+async function readyView(cluster: ChaosCluster, gid: number): Promise<NodeView | null> {
+  for (const member of cluster.group(gid).filter(({ isRunning }) => isRunning)) {
+    const [view] = await cluster.views([member])
+    if (view?.status?.isReady === true) return view
   }
+  return null
 }
 
 async function oneByOne(
@@ -108,7 +116,7 @@ async function measureOne(cluster: ChaosCluster, load: OpenPuts, folder: string)
   // while it takes gigabytes back.
   await follower.kill('SIGTERM')
   rows.push(await load.during(2 * QUIET_MS, 'a follower is stopped'))
-  const voted = await replace(cluster, follower)
+  const voted = await (isNewId ? replaceByCommand : replace)(cluster, follower)
   rows.push(load.row('it is replaced'))
   rows.push(await load.during(QUIET_MS, 'afterwards'))
   // Last: it keeps the disk from all others for longer than it lasts.
@@ -121,28 +129,32 @@ async function measureOne(cluster: ChaosCluster, load: OpenPuts, folder: string)
 }
 
 async function measureAll(cluster: ChaosCluster, load: OpenPuts): Promise<void> {
-  const rowOf = async (name: string, work: () => Promise<void>): Promise<readonly string[]> => {
-    const cores = coresFromNow()
-    await work()
-    return [...load.row(name), ...cores()]
-  }
   const masters = cluster.shardmasters(GIVE_UP_MS)
   await load.during(QUIET_MS / 2, 'what is left of the copy')
   await masters.join(GROUPS, cluster.urls(GROUPS))
-  const endMoves = keepMoving(masters)
-  await load.during(QUIET_MS, 'group 2 joins')
+  const viewOf = (gid: number) => readyView(cluster, gid)
+  const moves = new SteadyMoves({ masters, gids: [1, GROUPS], viewOf, lookMs: LOOK_MS })
+  if (!(await eventually(() => moves.count > 0, CHANGE_MS))) throw new Error('no shard moves')
+  load.row('group 2 joins')
+  const rowOf = async (name: string, work: () => Promise<void>): Promise<readonly string[]> => {
+    const [cores, before] = [coresFromNow(), moves.count]
+    await work()
+    return [...load.row(name), String(moves.count - before), ...cores()]
+  }
   const seconds: number[] = []
   const rows = [
-    await rowOf('shards move', () => pause(2 * QUIET_MS)),
+    await rowOf('shards move', () => pause(CONTROL_MS)),
     await rowOf('and every machine is replaced', () =>
       oneByOne(cluster, async member => seconds.push(await replace(cluster, member))),
     ),
-    await rowOf('shards move, afterwards', () => pause(2 * QUIET_MS)),
-    await rowOf('and every node is restarted', () =>
-      oneByOne(cluster, member => restart(cluster, member, seconds.shift() ?? 0)),
-    ),
+    await rowOf('the new nodes warm up', () => pause(QUIET_MS)),
+    await rowOf('shards move, afterwards', () => pause(CONTROL_MS)),
   ]
-  await endMoves()
+  if (options.has('restarts')) {
+    const restartOne = (member: Member) => restart(cluster, member, seconds.shift() ?? 0)
+    rows.push(await rowOf('and every node is restarted', () => oneByOne(cluster, restartOne)))
+  }
+  await moves.end()
   console.log(columns([HEAD, ...rows]))
 }
 
@@ -151,7 +163,7 @@ await onCluster(async (cluster, folder) => {
   console.log(`${options.keys / 1_000} MB, ${load.rate} puts a second`)
   await load.during(QUIET_MS / 2, 'warm up')
   await measureOne(cluster, load, folder)
-  if (!options.isOne) await measureAll(cluster, load)
+  if (!options.isOne && !isNewId) await measureAll(cluster, load)
   load.stop()
   for (const [reason, count] of load.reasons) console.log(`${count} failed: ${reason}`)
 })
