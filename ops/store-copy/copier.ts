@@ -84,10 +84,14 @@ async function copyFrom(
     const tell = () => onProgress({ from, bytes: part.bytes, total: loan.bytes })
     const collect = youngCollector()
     let chunks = 0
-    for (await tell(); part.bytes < loan.bytes; await tell()) {
+    const pieceAt = (at: number) => (at < loan.bytes ? source.piece(giver, loan, at) : null)
+    await tell()
+    for (let piece = await pieceAt(0); piece !== null; await tell()) {
       const askedAt = performance.now()
-      const { bytes, isBusy } = await source.piece(giver, loan, part.bytes)
-      await part.append(bytes)
+      const { bytes, isBusy } = piece
+      // The next one comes while this one is written.
+      const [next] = await Promise.all([pieceAt(part.bytes + bytes.length), part.append(bytes)])
+      piece = next
       chunks += 1
       if (chunks % COLLECT_PIECES === 0) collect()
       if (isBusy) await sleep(COPY_REST * (performance.now() - askedAt))

@@ -198,7 +198,7 @@ export const COPY_USED_SHARE_MIN = 0.25
 /** Asked for, written and synced at one go. */
 export const COPY_PIECE_BYTES = 1024 * 1024
 /** While the giver has clients, the copy rests for so many times as long as it worked. */
-export const COPY_REST = 0.3
+export const COPY_REST = 0.1
 /** A file that nobody asks for any more is let go: it holds pages of the store. */
 export const COPY_IDLE_MS = 60_000
 /** Beginnings, until a snapshot is fetched instead. */

@@ -44,7 +44,7 @@ function start() {
   return started
 }
 
-/** The leader gives three pieces, and then keeps it waiting. */
+/** The leader gives three pieces, and then keeps it waiting: the last of them is told of with the next. */
 prepare(test, async () => {
   const hash = createHash('sha256').update(TOKEN).digest('hex')
   const tokens = JSON.stringify([{ name: 'test', role: 'admin', hash }])
@@ -77,7 +77,7 @@ test('it lives, is not ready, and tells shardctl, the dashboard and Prometheus o
   const statusOf = async (path: string) => (await fetch(url + path, { headers })).status
   assert.equal([await statusOf('/healthz'), await statusOf('/readyz')], [200, 503])
   const views = await nodeViews([url], TOKEN)
-  assert.match(learnerLines(views).join(), /learns, without a vote: 3 of about \d\d MB copied/)
+  assert.match(learnerLines(views).join(), /learns, without a vote: 2 of about \d\d MB copied/)
   assert.is(decodeStatus(views[0]?.status)?.role, 'stranger')
   assert.match(await (await fetch(`${url}/metrics`, { headers })).text(), 'shardglass_build_info')
   assert.is((await nodeViews([url], 'another token'))[0]?.error, 'http-401')

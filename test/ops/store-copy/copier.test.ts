@@ -119,6 +119,20 @@ test('all of the file is synced before it gets the name of a store', async () =>
   }
 })
 
+test('the next piece is asked for before the last one is told as written', async () => {
+  const leader = await leaderWith()
+  const { lender } = leader
+  const answer = lender.answer.bind(lender)
+  let asked = 0
+  lender.answer = (type, body) => {
+    if (type === PIECE) asked += 1
+    return answer(type, body)
+  }
+  const askedAtProgress: number[] = []
+  await newcomer({ onProgress: () => void askedAtProgress.push(asked) }).copy()
+  assert.equal(askedAtProgress.slice(0, 3), [0, 2, 3])
+})
+
 test('a leader that is just being elected is waited for', async () => {
   const leader = await leaderWith()
   leader.isReady = false
