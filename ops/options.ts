@@ -50,6 +50,13 @@ const peers = z.string().transform((text, context) => {
   return Array.from(urls, url => url ?? '')
 })
 
+/** Like `peers`, or without the ids where these are 0, 1, 2 … */
+const urlsById = z.string().transform((text, context) => {
+  const urls = (/^\d+=/.test(text) ? peers : baseUrls).safeParse(text)
+  for (const { message } of urls.error?.issues ?? []) context.addIssue(message)
+  return urls.data ?? z.NEVER
+})
+
 /** Pages of these may ask: `https://HOST`, with a port where it has one, or `*`. */
 export const corsOrigin = z
   .string()
@@ -110,7 +117,7 @@ const shardmasterSchema = z.object({
 const shardkvSchema = z.object({
   ...common,
   gid: z.coerce.number().int().min(1).max(GID_MAX),
-  shardmasters: baseUrls,
+  shardmasters: urlsById,
   autoJoin: z.boolean().default(false),
   beginEmpty: z.boolean().default(false),
 })
@@ -168,7 +175,10 @@ const SHARDMASTER_FLAGS: readonly Flag[] = [
 
 const SHARDKV_FLAGS: readonly Flag[] = [
   ['--gid <n>', 'id of the group, 1 or more'],
-  ['--shardmasters <list>', 'base URLs of the shardmasters in order of replica id'],
+  [
+    '--shardmasters <list>',
+    'base URLs of the shardmasters in order of replica id, or with their ids: 1=http://…,3=http://…',
+  ],
   ['--auto-join', 'the group joins by itself unless it ever was in a configuration'],
   ['--begin-empty', "the group's data is lost: it begins without"],
 ]

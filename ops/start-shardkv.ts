@@ -98,7 +98,8 @@ function dutiesOf(of: {
   const duties: Duty[] = [hearing, { stop: () => masters.close() }]
   if (options.autoJoin) {
     // A group that was found is in the configuration, whatever this replica has on its disk.
-    duties.push(startAutoJoin({ masters, options, log, hasJoined: hasJoined || found !== null }))
+    const isIn = hasJoined || found !== null
+    duties.push(startAutoJoin({ masters, addresses, options, log, hasJoined: isIn }))
   }
   if (found !== null) {
     const { gid } = options

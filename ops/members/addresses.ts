@@ -106,6 +106,11 @@ export class Addresses {
     }
   }
 
+  /** False: it has nothing but its flags, which may be older than the shardmasters of today. */
+  get isInformed(): boolean {
+    return Math.max(this.config, this.heard?.config ?? -1) >= 0
+  }
+
   private get config(): number {
     return this.sources.config()?.num ?? -1
   }

@@ -4,10 +4,12 @@
 import type { ShardmasterRequest } from '../../server/shardmaster/operation.ts'
 import type { Log } from '../log.ts'
 import type { ShardkvOptions } from '../options.ts'
+import { type Addresses, idsIn } from './addresses.ts'
 import type { Masters } from './ask-shardmasters.ts'
 
 export type AutoJoinOptions = {
-  readonly options: ShardkvOptions
+  readonly options: Pick<ShardkvOptions, 'gid' | 'peers' | 'name'>
+  readonly addresses: Addresses
   readonly masters: Pick<Masters, 'call'>
   readonly log: Log
   /** It is in a configuration: it only looks whether these are its shardmasters. Where these have lost their
@@ -20,7 +22,7 @@ const ATTEMPT_MS = 2_000
 
 /** Asks until it is answered for good. */
 export function startAutoJoin(join: AutoJoinOptions): { stop(): void } {
-  const { gid, replica, shardmasters, peers, name } = join.options
+  const { gid, peers, name } = join.options
   const change: ShardmasterRequest = {
     type: 'change',
     change: { op: 'join', gid, servers: peers },
@@ -36,6 +38,9 @@ export function startAutoJoin(join: AutoJoinOptions): { stop(): void } {
     isStopped = true
     if (timer !== null) clearTimeout(timer)
   }
+  // Anew each time: shardmasters come and go, and their ids have gaps then.
+  const ids = () => idsIn(join.addresses.of(0))
+  const askFirst = (): void => void ask(ids()[0] ?? 0)
   const ask = async (master: number): Promise<void> => {
     const reply = await join.masters.call({ gid: 0, replica: master }, request, ATTEMPT_MS)
     if (isStopped) return
@@ -45,10 +50,11 @@ export function startAutoJoin(join: AutoJoinOptions): { stop(): void } {
       stop()
       return
     }
-    const next = (master + 1) % shardmasters.length
-    timer = setTimeout(() => void ask(next), next === 0 ? RETRY_MS : 0)
+    const next = ids().find(id => id > master)
+    if (next === undefined) timer = setTimeout(askFirst, RETRY_MS)
+    else await ask(next)
   }
-  void ask(replica % shardmasters.length)
+  askFirst()
   return { stop }
 }
 

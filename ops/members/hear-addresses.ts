@@ -54,8 +54,9 @@ export class Hearing {
   }
 
   private async ask(nowMs: number): Promise<Places | null> {
-    const { status, hasMoves } = this.options
-    if (!status().isReady || nowMs >= this.askManyAt) return await this.askMany(nowMs)
+    const { status, hasMoves, addresses } = this.options
+    const mayBeLost = !status().isReady || !addresses.isInformed
+    if (mayBeLost || nowMs >= this.askManyAt) return await this.askMany(nowMs)
     if (hasMoves?.() !== true) return null
     return (await this.askOne()) ?? (await this.askMany(nowMs))
   }

@@ -65,13 +65,18 @@ export async function findGroup(gid: number, options: JoinOptions, log: Log): Pr
       `--join: group ${gid} has no replica ${who}: shardctl members add ${gid} ${url}`,
     )
   }
-  const peers = idsIn(servers).map(id => `${id}=${id === replica ? url : servers[id]}`)
-  const masters = (found['0'] ?? []).filter(Boolean).join(',')
-  const flags = ['--replica', String(replica), '--peers', peers.join(',')]
+  const flags = ['--replica', String(replica), '--peers', withIds(servers.with(replica, url))]
   return {
-    flags: gid === 0 ? flags : [...flags, '--shardmasters', masters],
+    flags: gid === 0 ? flags : [...flags, '--shardmasters', withIds(found['0'] ?? [])],
     groups: found,
   }
+}
+
+/** As flags have it. By their order alone, those behind one that was removed would be taken for others. */
+function withIds(urls: readonly string[]): string {
+  return idsIn(urls)
+    .map(id => `${id}=${urls[id]}`)
+    .join(',')
 }
 
 function isSamePlace(one: string, other: string): boolean {

@@ -4,6 +4,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { TestCluster, until } from '../support/cluster.ts'
 import { joined } from '../support/joined.ts'
+import { makeLeader } from '../support/make-leader.ts'
 import { prepare } from '../support/prepare.ts'
 import { runShardctl } from '../support/shardctl.ts'
 import { Writers } from '../support/writers.ts'
@@ -11,6 +12,8 @@ import { Writers } from '../support/writers.ts'
 const test = suite('growing and shrinking')
 let cluster: TestCluster
 const GENEROUS_MS = 30_000
+/** Of the ids 1, 2 and 3 it has the one that is missed by who counts three shardmasters from 0. */
+const NEWEST_MASTER = 'more0-3'
 
 prepare(test, async () => {
   cluster = await TestCluster.start({ groups: [3] })
@@ -78,6 +81,7 @@ test('the last replica, and one that is not there, are not removed', async () =>
 })
 
 test('one command replaces the leader by a new replica', async () => {
+  await makeLeader(cluster, NEWEST_MASTER)
   const leader = await cluster.leader(1)
   const place = `1/${cluster.group(1).findIndex(({ url }) => url === leader.url)}`
   const same = await runShardctl(['members', 'replace', place, leader.url], cluster.shardctlEnv)
@@ -96,6 +100,15 @@ test('one command replaces the leader by a new replica', async () => {
   }
   assert.equal([writers.unknown, writers.refused], [0, 0])
   assert.equal(await writers.check(cluster.clerk()), [])
+})
+
+test('a new group joins shardmasters whose ids it is not told', async () => {
+  await makeLeader(cluster, NEWEST_MASTER)
+  const node = await cluster.addGroup(2, cluster.shardmasterUrls.slice(1))
+  await until('it has joined', () => /joined/.test(node.output))
+  assert.equal((await cluster.shardmasters().query()).groups[2], [node.url])
+  await shardctl('leave', '1', '--wait')
+  await cluster.clerk(GENEROUS_MS).put('served', 'by group 2')
 })
 
 test.run()

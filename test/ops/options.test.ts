@@ -88,6 +88,7 @@ test('every mistake has its sentence', () => {
     ['--peers', '0=ftp://a', /--peers/],
     ['--peers', '0=http://a:1', /--peers does not name replica 1/],
     ['--shardmasters', 'm:1', /--shardmasters/],
+    ['--shardmasters', '1=http://m:1,http://m:2', /--shardmasters: is to be 0=http/],
     ['--cluster', 'a b', /--cluster/],
   ]
   for (const [flag, value, sentence] of bad) {

@@ -149,6 +149,19 @@ export class TestCluster {
     return member
   }
 
+  /** One more group, of one replica, with the flags of group 1 but for these shardmasters. */
+  async addGroup(gid: number, shardmasters: readonly string[]): Promise<ClusterNode> {
+    const { fields } = this.member('kv1-0')
+    const host = `127.0.0.1:${(await freePorts(1))[0]}`
+    const [name, url] = [`kv${gid}-0`, `http://${host}`]
+    const own = { '--name': name, '--gid': String(gid), '--listen': host, '--peers': `0=${url}` }
+    const args = withFlags(fields.args, { ...own, '--shardmasters': shardmasters.join(',') })
+    const member = new Member({ ...fields, name, gid, url, args })
+    this.members.push(member)
+    member.start()
+    return member
+  }
+
   /** Starts a node that has ended with further flags, and waits until it ends again. */
   startWith(name: string, flags: readonly string[]): Promise<{ code: number; output: string }> {
     return this.member(name).runToEnd(flags)

@@ -2,7 +2,8 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { TestCluster, TOKEN, until } from '../../support/cluster.ts'
+import { TestCluster, TOKEN } from '../../support/cluster.ts'
+import { makeLeader } from '../../support/make-leader.ts'
 import { prepare } from '../../support/prepare.ts'
 import { GENEROUS_MS, replaced } from '../../support/replaced.ts'
 import { Writers } from '../../support/writers.ts'
@@ -19,15 +20,6 @@ prepare(test, async () => {
   for (const key of KEYS) await clerk.put(key, textOf(key))
 })
 test.after(() => cluster?.stop())
-
-async function makeLeader(name: string): Promise<void> {
-  await until(`${name} leads`, async () => {
-    const leader = await cluster.leader(1)
-    if (leader.name === name) return true
-    await fetch(`${leader.url}/v1/leader/step-down`, { method: 'POST', headers })
-    return false
-  })
-}
 
 test("a client's token gets no file", async () => {
   const { url } = await cluster.leader(1)
@@ -50,7 +42,7 @@ test('the new machine copies the file once, votes, and serves all of it after a 
   await cluster.ready([name])
   const other = cluster.group(1).find(node => node.name !== name)
   await cluster.kill(other?.name ?? '')
-  await makeLeader(name)
+  await makeLeader(cluster, name)
   const clerk = cluster.clerk(GENEROUS_MS)
   for (const key of KEYS) assert.ok(String((await clerk.get(key))?.value) === textOf(key), key)
   assert.equal([writers.unknown, writers.refused, await writers.check(clerk)], [0, 0, []])
