@@ -13,6 +13,7 @@ import {
 import { Connections } from '../server/client/connections.ts'
 import { hostOf } from './format.ts'
 import { HandoffTracker } from './handoff-tracker.ts'
+import { leaversIn } from './leavers.ts'
 import { MetricsReader } from './metrics-reader.ts'
 import { decodeStatus, type NodeStatus, type NodeView } from './node-status.ts'
 import { Observations } from './observations.ts'
@@ -159,7 +160,7 @@ export class ClusterReader {
     const token = this.options.token()
     if (token === null || this.isClosed) return
     const before = this.view
-    const departed = [...departedOf(before), ...giversOf(before)]
+    const departed = [...departedOf(before), ...giversOf(before), ...leaversIn(before)]
     const [found, views] = await Promise.all([
       this.configOrError(token),
       this.statuses([...new Set([...urlsOf(this.options, before.config), ...departed])], token),
@@ -168,7 +169,8 @@ export class ClusterReader {
     const known = new Set(views.map(({ url }) => url))
     const others = urlsOf(this.options, config).filter(url => !known.has(url))
     const late = others.length === 0 ? [] : await this.statuses(others, token)
-    const wanted = new Set([...urlsOf(this.options, config), ...departed])
+    const leavers = leaversIn({ ...before, config, nodes: views })
+    const wanted = new Set([...urlsOf(this.options, config), ...departed, ...leavers])
     const nodes = [...views, ...late].filter(({ url }) => wanted.has(url)).sort(byPlace)
     const recent = await this.recent(before, config, token)
     const at = this.options.nowMs()

@@ -4,6 +4,7 @@
 import { isVoting } from '../ops/survival.ts'
 import { type ConfigView, placesOf } from '../server/client/clerk.ts'
 import type { ClusterView } from './cluster-reader.ts'
+import { leaversOf } from './leavers.ts'
 import { answers, type HeldShard, type NodeView, type Transfer } from './node-status.ts'
 
 export type GroupView = {
@@ -16,8 +17,10 @@ export type GroupView = {
   readonly isMember: boolean
   /** It was in a recent configuration, and is in the latest no more. */
   readonly hasLeft: boolean
-  /** Base URLs that the configuration names, or the nodes known to be of it. */
+  /** Base URLs that the configuration names and `leavers`, or the nodes known to be of it. */
   readonly replicas: readonly NodeView[]
+  /** Base URLs of those that are to go, and vote yet. */
+  readonly leavers: readonly string[]
   /** Base URLs by replica id, '' where there is none. */
   readonly places: readonly string[]
   readonly leader: NodeView | null
@@ -62,8 +65,10 @@ export function groupsOf(view: ClusterView): readonly GroupView[] {
     .map(gid => {
       const urls = view.config === null ? undefined : urlsOf(view.config, gid)
       const known = byGid.get(gid) ?? []
-      const named = urls?.map(url => byUrl.get(url) ?? unknownNode(url))
+      const leavers = leaversOf(gid, { ...view, nodes: known })
+      const named = urls?.concat(leavers).map(url => byUrl.get(url) ?? unknownNode(url))
       return groupOf(gid, named ?? mastersOf(gid, view, known), {
+        leavers,
         places: placesFrom(view.config, gid, known),
         isPlaced: gid === 0 || view.config !== null,
         isMember: gid === 0 || urls !== undefined,
@@ -122,7 +127,7 @@ function unknownNode(url: string): NodeView {
 function groupOf(
   gid: number,
   replicas: readonly NodeView[],
-  facts: Pick<GroupView, 'places' | 'isPlaced' | 'isMember' | 'hasLeft' | 'assigned'>,
+  facts: Pick<GroupView, 'leavers' | 'places' | 'isPlaced' | 'isMember' | 'hasLeft' | 'assigned'>,
 ): GroupView {
   const live = replicas.filter(answers)
   const leaders = live.filter(({ status }) => status?.role === 'leader')

@@ -1,7 +1,7 @@
 // What a change would do, before it is made: the shardmasters' own plan, with what the dashboard
 // knows beside it (who answers), and the reasons not to.
 
-import { isOfAddresses, survivalOf, survivalText } from '../ops/survival.ts'
+import { isOfAddresses, isVoting, survivalOf, survivalText } from '../ops/survival.ts'
 import type { ShardmasterClient } from '../server/client/clerk.ts'
 import { type Asked, changeOf, type Wish } from './change-form.ts'
 import type { ClusterView } from './cluster-reader.ts'
@@ -97,7 +97,10 @@ function survival({ gid, places, replicas, leader }: GroupView, after: readonly 
   const voters = leader?.status?.members.map(({ replica }) => replica) ?? null
   const roleAt = (url: string): string | null =>
     replicas.find(node => node.url === url && answers(node))?.status?.role ?? null
-  return survivalText(gid, survivalOf({ before: places, after, voters, roleAt }))
+  const leavers = replicas.flatMap(({ url, status }) => {
+    return status !== null && !places.includes(url) && isVoting(roleAt(url)) ? [status.replica] : []
+  })
+  return survivalText(gid, survivalOf({ before: places, after, voters, leavers, roleAt }))
 }
 
 /** A group without a majority can neither take nor give: its shards would be out of use. */

@@ -82,7 +82,10 @@ function ReplicaRow({
         <span class={`dot ${toneOf(node)}`} /> {node.name}{' '}
         <span class="dim mono">{hostOf(node.url)}</span>
       </th>
-      <td class={answers(node) ? '' : 'bad'}>{visible(stateText(node, at))}</td>
+      <td class={answers(node) ? '' : 'bad'}>
+        {visible(stateText(node, at))}
+        {group.leavers.includes(node.url) ? '; is to go' : ''}
+      </td>
       <td class="mono">{status?.ballot ?? '–'}</td>
       <td class="num">{whole(status?.slots.first)}</td>
       <td class="num">{whole(status?.slots.decided)}</td>

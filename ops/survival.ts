@@ -8,6 +8,8 @@ export type Regrouping = {
   readonly after: readonly string[]
   /** Ids of those who vote, as the leader says; null: none answers. */
   readonly voters: readonly number[] | null
+  /** Those of them that are well, and have no address any more. */
+  readonly leavers?: readonly number[]
   /** Of the replica at a base URL; null: it does not answer. */
   readonly roleAt: (url: string) => string | null
 }
@@ -36,10 +38,10 @@ export function spareOf(well: number, voters: number): number {
  * A leader takes the silent out first and the well last (paxos/taking-in.ts), so no step is worse than the first or the
  * last. One that is looked for at another address is away meanwhile.
  */
-export function survivalOf({ before, after, voters, roleAt }: Regrouping): Survival {
+export function survivalOf({ before, after, voters, leavers = [], roleAt }: Regrouping): Survival {
   const present = voters ?? idsIn(before)
   const wanted = idsIn(after)
-  const well = present.filter(id => isVoting(roleAt(before[id] ?? '')))
+  const well = present.filter(id => leavers.includes(id) || isVoting(roleAt(before[id] ?? '')))
   const staying = well.filter(id => !after[id] || after[id] === before[id])
   const silent = wanted.filter(id => after[id] === before[id] && roleAt(after[id] ?? '') === null)
   const last = spareOf(wanted.length - silent.length, wanted.length)

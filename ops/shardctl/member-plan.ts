@@ -1,9 +1,10 @@
 // What a change of a group's replicas would do, as the group stands now.
 
 import type { Change } from '../../server/shardmaster/operation.ts'
-import { nodeViews, votersOf } from '../cluster-view.ts'
+import { nodeViews } from '../cluster-view.ts'
 import { isOfAddresses, type Survival, survivalOf, survivalText } from '../survival.ts'
 import { CODE, type Session, show } from './session.ts'
+import { standingOf } from './standing.ts'
 
 type Wanted = Extract<Change, { readonly op: 'address' }>
 
@@ -18,7 +19,7 @@ export async function survivalIn(
     const status = views.find(view => view.url === url)?.status
     return status ? String(status.role) : null
   }
-  return survivalOf({ before, after, voters: votersOf(String(gid), views), roleAt })
+  return survivalOf({ before, after, ...standingOf(String(gid), before, views), roleAt })
 }
 
 export async function planMembers(

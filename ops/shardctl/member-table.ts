@@ -1,10 +1,10 @@
 // How each replica stands and what its group survives, in words.
 
 import { isRecord } from '../../server/base/json.ts'
-import { ELECTION_TIMEOUT_MAX_MS } from '../../server/base/limits.ts'
 import type { ConfigView } from '../../server/client/clerk.ts'
-import { columns, leaderOf, type NodeView, slotOf, votersOf } from '../cluster-view.ts'
+import { columns, leaderOf, type NodeView, slotOf } from '../cluster-view.ts'
 import { isVoting, spareOf } from '../survival.ts'
+import { standingOf } from './standing.ts'
 
 export function memberTable(groups: ConfigView['groups'], views: readonly NodeView[]): string {
   const head = ['GROUP', 'REPLICA', 'ADDRESS', 'STATE']
@@ -26,7 +26,7 @@ function rowsOf(gid: string, servers: readonly string[], views: readonly NodeVie
     const view = views.find(one => one.url === url)
     return url === '' ? [] : [[nameOf(gid), String(id), url, stateOf(view, leader)]]
   })
-  const leaving = (votersOf(gid, views) ?? []).filter(id => !servers[id])
+  const leaving = (standingOf(gid, servers, views).voters ?? []).filter(id => !servers[id])
   return [...rows, ...leaving.map(id => [nameOf(gid), String(id), '-', 'is to go, and votes yet'])]
 }
 
@@ -57,19 +57,12 @@ function copied(snapshot: Readonly<Record<string, unknown>>, leader: NodeView | 
   return `${Math.floor(bytes / 1e6)}${of} MB copied`
 }
 
-/** One that is to go has no address any more at which it could be asked: its leader knows. */
-function isHeard(id: number, leader: NodeView | undefined): boolean {
-  const members = Array.isArray(leader?.status?.members) ? leader.status.members : []
-  const silent = members.filter(isRecord).find(({ replica }) => replica === id)?.silentMicros
-  return typeof silent === 'number' && silent <= ELECTION_TIMEOUT_MAX_MS * 1_000
-}
-
 function survivalOf(gid: string, servers: readonly string[], views: readonly NodeView[]): string {
   const name = gid === '0' ? 'the shardmasters' : `group ${gid}`
-  const voters = votersOf(gid, views)
+  const { voters, leavers } = standingOf(gid, servers, views)
   if (voters === null) return `${name}: no leader, it serves nothing`
   const well = voters.filter(id => {
-    if (!servers[id]) return isHeard(id, leaderOf(gid, views))
+    if (!servers[id]) return leavers.includes(id)
     return views.some(({ status }) => {
       return String(status?.gid) === gid && status?.replica === id && isVoting(status.role)
     })

@@ -7,6 +7,7 @@ import { Connections } from '../../server/client/connections.ts'
 import { readProblem } from '../../server/client/problem.ts'
 import { columns, type NodeView, nodeViews } from '../cluster-view.ts'
 import { CODE, type Session, say, show, UsageError } from './session.ts'
+import { standingOf } from './standing.ts'
 
 export type RecoverFlags = { readonly from?: string; readonly yes?: boolean }
 
@@ -30,9 +31,10 @@ export async function recover(session: Session, gid: string, flags: RecoverFlags
   const left = survivorsIn(views)
   const chosen = choose(left, flags.from?.replace(`${gid}/`, ''))
   const missing = chosen.voters - left.length
-  if (left.length * 2 > chosen.voters) {
+  const well = left.length + standingOf(gid, places, views).leavers.length
+  if (well * 2 > chosen.voters) {
     throw new UsageError(
-      `${left.length} of ${chosen.voters} replicas answer: nothing is lost, they elect a leader`,
+      `${well} of ${chosen.voters} replicas answer: nothing is lost, they elect a leader`,
     )
   }
   const how = flags.yes === true ? '' : '\nTo do so: the same command with --yes'

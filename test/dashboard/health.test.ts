@@ -7,7 +7,7 @@ import type { NodeView } from '../../dashboard/node-status.ts'
 import { scrapeOf } from '../../dashboard/scrape.ts'
 import { until } from '../support/cluster.ts'
 import { DashboardRig, TOKEN } from '../support/dashboard-rig.ts'
-import { simulated, statusOf, urlsOf } from '../support/simulated-asker.ts'
+import { MASTERS, simulated, statusOf, urlsOf } from '../support/simulated-asker.ts'
 
 const test = suite('health on the dashboard')
 let rig: DashboardRig
@@ -169,6 +169,42 @@ test('a majority, and what can be lost, is counted among those who vote', async 
   for (const added of urlsOf(1).slice(1)) statuses.delete(added)
   await later()
   assert.match(await told(), /^ Warning Group 1: \S+ \S+ do not answer, and has no margin/)
+})
+
+/** Its leader is to make way for a replica that does not run yet. */
+function replaceLeader(gid: number, urls: readonly string[]): void {
+  const { config } = rig.cluster
+  const places = ['', ...urls.slice(1), 'http://127.0.0.1:9']
+  const groups = gid === 0 ? config.groups : { ...config.groups, [gid]: places.slice(1) }
+  rig.cluster.earlier = [config]
+  rig.cluster.config = { ...config, num: config.num + 1, groups, addresses: { [gid]: places } }
+}
+
+for (const [gid, urls] of [MASTERS, urlsOf(1)].entries()) {
+  test(`a replica of group ${gid} that is to go is shown and counted until its vote ends`, async () => {
+    await later()
+    replaceLeader(gid, urls)
+    for (let looks = 0; looks < 2; looks++) {
+      await later()
+      assert.match(await textOf(`/groups/${gid}`), /3 of 4 answer; 2 are needed.*; is to go/)
+      assert.not.match(await told(), /no margin|no leader/)
+    }
+    const next = statusOf(gid, 1, [])
+    const newer = { members: next.members.slice(1), slots: { ...next.slots, applied: 600 } }
+    rig.cluster.statuses.set(urls[1]!, { ...next, ...newer })
+    await later()
+    assert.match(await textOf(`/groups/${gid}`), '2 of 3 answer')
+  })
+}
+
+test('one that was to go before anybody looked is found by an earlier configuration', async () => {
+  await rig.stop()
+  rig = new DashboardRig(simulated(16, 2), null)
+  replaceLeader(1, urlsOf(1))
+  cookie = (await rig.login(TOKEN.admin)).cookie
+  await later()
+  await later()
+  assert.match(await textOf('/groups/1'), /3 of 4 answer.*; is to go/)
 })
 
 test('a replica that stands still again and again is told, also while it answers', async () => {

@@ -43,6 +43,22 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
     by: { file: 'test/ops/hearing.test.ts', test: 'nothing but its flags' },
   },
   {
+    name: 'leaver-missed-by-recover',
+    row: 'C1',
+    file: 'ops/shardctl/recover.ts',
+    find: 'if (well * 2 >',
+    replace: 'if (left.length * 2 >',
+    by: { file: 'test/ops/shardctl-members.test.ts', test: 'not taken for lost' },
+  },
+  {
+    name: 'leaver-missed-by-the-dashboard',
+    row: 'C1',
+    file: 'dashboard/groups.ts',
+    find: 'concat(leavers)',
+    replace: 'concat()',
+    by: { file: 'test/dashboard/health.test.ts', test: 'until its vote ends' },
+  },
+  {
     name: 'address-outlives-its-group',
     row: 'C4',
     file: CHANGE,

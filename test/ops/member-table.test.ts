@@ -36,4 +36,18 @@ test('one that is to go counts for as long as its leader hears it', () => {
   assert.match(said(2_000_000), 'group 1: 2 of 3 vote: the next failure stops it')
 })
 
+test('one that is to go and leads counts for as long as its followers are ready', () => {
+  const said = (isReady: boolean, third = ''): string => {
+    const members = [0, 1, 2].map(replica => ({ replica, silentMicros: null }))
+    const views = [0, 1].map(replica => {
+      const status = { gid: 1, replica, role: 'follower', leader: 2, isReady, members }
+      return { url: `at ${replica}`, error: null, status }
+    })
+    return memberTable({ 1: ['at 0', 'at 1', third] }, views)
+  }
+  assert.match(said(true), /2 +- +is to go.*\ngroup 1: 3 of 3 vote: 1 more may fail/)
+  assert.match(said(false), 'group 1: no leader')
+  assert.match(said(true, 'at 2'), 'group 1: no leader')
+})
+
 test.run()

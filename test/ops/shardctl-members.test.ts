@@ -2,7 +2,9 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { survivalIn } from '../../ops/shardctl/member-plan.ts'
 import { add, remove, replace } from '../../ops/shardctl/members.ts'
+import { recover } from '../../ops/shardctl/recover.ts'
 import { CODE, type Session } from '../../ops/shardctl/session.ts'
 import { ShardglassError } from '../../server/client/clerk.ts'
 import { scriptedNode } from '../client/scripted-node.ts'
@@ -172,6 +174,29 @@ test('who waits for a replacement is told how far the new replica is', async () 
     await Promise.all([learner, ...nodes].map(node => node.close()))
   }
   assert.match(said, `${learner.url} learns, without a vote: 5 of about 9 MB copied`)
+})
+
+test('a group that has its majority with one that is to go is not taken for lost', async () => {
+  const members = [0, 1, 2].map(replica => ({ replica, incarnation: `i${replica}` }))
+  const own = {
+    gid: 1,
+    replica: 0,
+    incarnation: 'i0',
+    slots: { first: 1, decided: 9 },
+    log: { entries: 9 },
+  }
+  const status = { ...own, role: 'follower', leader: 2, isReady: true, members }
+  const node = await scriptedNode(() => ({ status: 200, body: JSON.stringify(status) }))
+  const dead = await scriptedNode(() => 'reset')
+  const servers = [node.url, dead.url, '']
+  const { session } = clusterWith([], servers)
+  try {
+    assert.is((await survivalIn(session, servers, { op: 'address', gid: 1, servers })).now, 0)
+    const said = await recover(session, '1', {}).then(String, String)
+    assert.match(said, '2 of 3 replicas answer: nothing is lost')
+  } finally {
+    await Promise.all([node.close(), dead.close()])
+  }
 })
 
 test.run()

@@ -54,7 +54,12 @@ export function statusOf(gid: number, replica: number, shards: readonly HeldShar
     ...{ role: replica === 0 ? 'leader' : 'follower', leader: 0, ballot: '1.0', isReady: true },
     rules: { current: 1, newest: 1 },
     slots: { first: 1, decided: 500, applied: 500, durable: 400 },
-    members: [0, 1, 2].map(id => ({ replica: id, incarnation: '', lagSlots: 0, silentMicros: 9 })),
+    members: [0, 1, 2].map(id => ({
+      replica: id,
+      incarnation: `i${gid}-${id}`,
+      lagSlots: 0,
+      silentMicros: 9,
+    })),
     log: { entries: 100, bytes: 4_000, inFlight: 0 },
     machine: {
       config: 1,
