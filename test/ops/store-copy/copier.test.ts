@@ -3,11 +3,12 @@
 import fs from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { type CopierOptions, copyStore } from '../../../ops/store-copy/copier.ts'
 import { BEGIN, BUSY_HEADER, OFFER, PIECE } from '../../../ops/store-copy/terms.ts'
-import { COPY_PIECE_BYTES } from '../../../server/base/limits.ts'
+import { COPY_PIECE_BYTES, COPY_REST } from '../../../server/base/limits.ts'
 import type { PeerAnswer } from '../../../server/http/peer-door.ts'
 import { decodeRecord } from '../../../server/paxos/record.ts'
 import { FILE_FORM, type LmdbStore } from '../../../server/storage/lmdb/lmdb-store.ts'
@@ -131,6 +132,23 @@ test('the next piece is asked for before the last one is told as written', async
   const askedAtProgress: number[] = []
   await newcomer({ onProgress: () => void askedAtProgress.push(asked) }).copy()
   assert.equal(askedAtProgress.slice(0, 3), [0, 2, 3])
+})
+
+test('while its leader has clients, it rests for a share of the time that a piece took', async () => {
+  const slowMs = 3_000
+  const { lender, counters } = await leaderWith()
+  const answer = lender.answer.bind(lender)
+  const answeredAt: number[] = []
+  lender.answer = async (type, body) => {
+    if (type === PIECE && answeredAt.length === 1) await sleep(slowMs)
+    counters.requests += 1
+    const answered = await answer(type, body)!
+    if (type === PIECE) answeredAt.push(performance.now())
+    return answered
+  }
+  await newcomer().copy()
+  const restMs = answeredAt[2]! - answeredAt[1]!
+  assert.ok(restMs > 0.9 * COPY_REST * slowMs, `${restMs} ms`)
 })
 
 test('a leader that is just being elected is waited for', async () => {
