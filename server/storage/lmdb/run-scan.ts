@@ -115,7 +115,10 @@ class Place {
     const view = blocks.read(this.number)
     this.index = indexIn(view, key)
     if (this.index < countOf(view)) this.key = keyIn(view, this.index)
-    else this.look()
+    else if (this.number + 1 < run.end) {
+      this.open(this.number + 1)
+      this.key = keyIn(blocks.read(this.number), 0)
+    }
   }
 
   goOn(): void {

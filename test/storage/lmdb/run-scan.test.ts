@@ -3,6 +3,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { ByteString } from '../../../server/base/bytes.ts'
+import { dataKey, dueRange } from '../../../server/shardkv/keyspace.ts'
 import { packBlocks } from '../../../server/storage/lmdb/block.ts'
 import type { Change } from '../../../server/storage/lmdb/change.ts'
 import { Layer } from '../../../server/storage/lmdb/layer.ts'
@@ -101,6 +102,48 @@ test('a range begins with few blocks of each run, also where older runs were mer
   assert.is(first('z'), undefined)
   index.forgetBefore(runs.list[10]?.first ?? 0)
   assert.is(first(key(77_777)), key(77_777), 'who holds a state reads all of its runs')
+})
+
+/** As the main thread gets it from the writer. */
+function nearIn(runs: Runs): RunIndex['near'] {
+  const written = new RunIndex()
+  written.follow({ runs: runs.list, next: runs.blocks.length }, runs.read)
+  const index = new RunIndex(structuredClone(written.parts))
+  return index.near.bind(index)
+}
+
+test('that a shard has no keys that end is told by one or two blocks of each run', () => {
+  const entries = Array.from(
+    { length: 800 },
+    (_, at) => [dataKey(at % 8, `key ${at}`), Buffer.alloc(1_000)] as const,
+  )
+  const runs = new Runs(Array.from({ length: 5 }, () => new Layer(entries)))
+  const blocks = { read: runs.read, near: nearIn(runs) }
+  for (let shard = 0; shard < 8; shard++) {
+    runs.reads = 0
+    assert.equal([...changesOfRuns(runs.list, blocks, dueRange(shard))], [])
+    assert.ok(runs.reads <= 2 * runs.list.length, `${runs.reads} blocks`)
+  }
+})
+
+test('a range misses no key, however short, and however many begin alike', () => {
+  const random = new Random(5, 'heads')
+  const draw = () => {
+    const rest = Array.from({ length: random.between(1, 7) }, () => random.pick([...'\0a\xff']))
+    return random.pick(['', 'aaaa', 'aaaaaa']) + rest.join('')
+  }
+  const drawn = Array.from({ length: 3 }, () => Array.from({ length: 200 }, draw))
+  const entryOf = (key: string) => [key, Buffer.alloc(random.between(500, 3_000))] as const
+  const runs = new Runs(drawn.map(keys => new Layer(keys.map(entryOf))))
+  const blocks = { read: runs.read, near: nearIn(runs) }
+  const all = [...new Set(drawn.flat())].sort()
+  for (const from of ['', ...all, ...Array.from({ length: 200 }, draw)]) {
+    const found = changesOfRuns(runs.list, blocks, { from, to: '\xff'.repeat(8) })
+    assert.equal(
+      Array.from(found, ([key]) => key),
+      all.filter(key => key >= from),
+    )
+  }
 })
 
 /** Each run has a stretch of keys of its own, as an import leaves them. */
