@@ -208,7 +208,7 @@ export const STORE_MUTANTS: readonly Mutant[] = [
     file: 'server/storage/lmdb/run-index.ts',
     find: 'if (fence <= key) {',
     replace: "if (fence <= key + '~') {",
-    by: { file: 'test/storage/lmdb/run-scan.test.ts', test: 'a range begins with few blocks' },
+    by: { file: 'test/storage/lmdb/run-scan.test.ts', test: 'a range misses no key' },
   },
   {
     name: 'blocks-deleted-while-looked-into',
