@@ -77,9 +77,12 @@ const SECOND = {
   sumsOutcomes: true,
 } as const
 
-/** Row 0 is the first release's. The last one may still change until a release has it. */
-export const RULES = [
-  FIRST,
-  SECOND,
-  { ...SECOND, number: 2, keysExpire: true },
-] as const satisfies readonly Rules[]
+const THIRD = { ...SECOND, number: 2, keysExpire: true } as const
+
+const FOURTH = {
+  ...THIRD,
+  number: 3,
+} as const
+
+/** Row 0 was released with 5bd4582, rows 1 and 2 with fa4d86b. Row 3 may change until it is released. */
+export const RULES = [FIRST, SECOND, THIRD, FOURTH] as const satisfies readonly Rules[]
