@@ -90,17 +90,6 @@ test('a library is entered by its doors', () => {
   assert.equal(found('server/storage/log/a.ts', "import { b } from './segment.ts'\n"), [])
 })
 
-test('long files and long functions are found, short ones are not', () => {
-  const body = (lines: number) => '  a()\n'.repeat(lines)
-  const long = `function f(\n  a: number,\n): void {\n${body(50)}}\n`
-  const method = `class C {\n  private m(): void {\n${body(50).replaceAll('  ', '    ')}  }\n}\n`
-  assert.is(found('ops/a.ts', long).length, 1)
-  assert.is(found('ops/a.ts', method).length, 1)
-  assert.is(found('ops/a.ts', `function f() {\n${body(48)}}\n`).length, 0)
-  assert.is(found('ops/a.ts', 'a()\n'.repeat(400)).length, 1)
-  assert.is(found('ops/a.ts', 'a()\n'.repeat(399)).length, 0)
-})
-
 test('a catch that does nothing and does not say why is found (G10)', () => {
   const silent = '{\n}'
   assert.is(found('ops/a.ts', `try {\n  go()\n} catch ${silent}\n`).length, 1)

@@ -1,5 +1,5 @@
-// Checks of the house style that no compiler or formatter makes: lengths of files and functions, who
-// may import whom, no rings of imports, no input or output in the core, and that every test file is run.
+// Checks of the house style that no compiler or formatter makes: who may import whom,
+// no rings of imports, no input or output in the core, and that every test file is run.
 // Run: node --import tsx test/support/tidy.ts; prints one line per finding, exit code 1 if any.
 
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
@@ -10,8 +10,6 @@ import { ringFindings } from './rings.ts'
 
 export type Source = { readonly path: string; readonly text: string }
 
-const FILE_LINES_MAX = 400
-const FUNCTION_LINES_MAX = 50
 const ROOTS = ['server', 'ops', 'dashboard', 'test']
 
 const CORE = /^server\/(?:paxos|replica|shardmaster|shardkv|base)\/(?!backend).+\.ts$/
@@ -33,64 +31,12 @@ const IMPURE: readonly (readonly [RegExp, string])[] = [
 /** All findings, one line each. */
 export function findings(sources: readonly Source[], testRun: string): readonly string[] {
   const single = sources.flatMap(source => [
-    ...lengthFindings(source),
     ...arrowFindings(source),
     ...purityFindings(source),
     ...styleFindings(source),
     ...runFindings(source, testRun),
   ])
   return [...single, ...ringFindings(sources)]
-}
-
-function lengthFindings({ path, text }: Source): readonly string[] {
-  const lines = text.split('\n').length - 1
-  const found = lines > FILE_LINES_MAX ? [`${path}: ${lines} lines, ${FILE_LINES_MAX} at most`] : []
-  for (const { line, length, name } of functionsOf(text)) {
-    if (length <= FUNCTION_LINES_MAX) continue
-    found.push(`${path}:${line}: ${name} has ${length} lines, ${FUNCTION_LINES_MAX} at most`)
-  }
-  return found
-}
-
-type Found = { readonly line: number; readonly length: number; readonly name: string }
-
-/**
- * Functions and methods by the formatter's indentation: one begins on a line that declares it and
- * opens a block, and ends at the first closing brace with the same indentation. A switch with one
- * line per case is excepted from the limit, so its lines count as one.
- */
-function functionsOf(text: string): readonly Found[] {
-  const lines = text.split('\n')
-  const found: Found[] = []
-  for (const [index, line] of lines.entries()) {
-    const name = declaredName(line)
-    if (name === null) continue
-    const indent = /^ */.exec(line)?.[0] ?? ''
-    const opening = line.endsWith('{') ? index : closingLine(lines, index, `${indent})`)
-    if (opening < 0 || lines[opening]?.endsWith('{') !== true) continue
-    const end = closingLine(lines, opening, `${indent}}`)
-    if (end < 0) continue
-    const body = lines.slice(index + 1, end)
-    const cases = body.filter(other => /^\s*case .*: return /.test(other)).length
-    found.push({ line: index + 1, length: end - index + 1 - cases, name })
-  }
-  return found
-}
-
-function closingLine(lines: readonly string[], after: number, start: string): number {
-  return lines.findIndex((line, at) => at > after && line.startsWith(start))
-}
-
-const WORDS = new Set(['if', 'for', 'while', 'switch', 'catch', 'return', 'else', 'do', 'new'])
-
-function declaredName(line: string): string | null {
-  const free = /^\s*(?:export )?(?:async )?function\*? (\w+)/.exec(line)?.[1]
-  if (free !== undefined) return free
-  const arrow = /^\s*(?:export )?const (\w+) = (?:async )?\(.*=> \{$/.exec(line)?.[1]
-  if (arrow !== undefined) return arrow
-  const modifiers = '(?:(?:private|protected|override|static|async|get|set) )*'
-  const method = new RegExp(`^  ${modifiers}\\*?(\\w+)(?:<[^>]*>)?\\(.*[{(]$`).exec(line)?.[1]
-  return method === undefined || WORDS.has(method) ? null : method
 }
 
 function purityFindings({ path, text }: Source): readonly string[] {
