@@ -16,7 +16,6 @@ import { wireOf } from '../../server/network/messages.ts'
 import { Transport } from '../../server/network/transport.ts'
 import { shardkvCalls } from '../../server/shardkv/calls.ts'
 import { shardmasterCalls } from '../../server/shardmaster/calls.ts'
-import { firstRelease } from '../support/first-release.ts'
 import { encodeFrame } from '../support/message-frames.ts'
 import {
   KV_REPLIES,
@@ -27,6 +26,7 @@ import {
 } from '../support/message-samples.ts'
 import { introduce, type PeerNode, startPeer, until } from '../support/peer-node.ts'
 import { dialRaw, rawFrame, startRaw } from '../support/raw-peer.ts'
+import { releaseRoot } from '../support/releases.ts'
 
 const test = suite('versions of the messages')
 
@@ -60,7 +60,7 @@ test('the first release, which says no version, is not sent what it does not kno
 })
 
 test('the first release understands what it is sent', async () => {
-  const from = (file: string) => import(join(firstRelease(), 'dist/server/host', file))
+  const from = (file: string) => import(join(releaseRoot('5bd4582'), 'dist/server/host', file))
   const [frames, calls] = [await from('frame.js'), await from('call-schema.js')]
   const old = MESSAGES.filter(({ type }) => wireOf(type) === 3)
   assert.ok(old.length > 20)
@@ -272,7 +272,7 @@ test('whoever dials or posts learns the rules of who answers, and tells its own'
 })
 
 test('no message outgrows what the first release takes', async () => {
-  const first = await import(join(firstRelease(), 'dist/server/limits.js'))
+  const first = await import(join(releaseRoot('5bd4582'), 'dist/server/limits.js'))
   const schemas = [
     'paxos/message.ts',
     'replica/message.ts',

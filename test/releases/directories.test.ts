@@ -6,11 +6,11 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { firstRelease } from '../support/first-release.ts'
 import { KEPT_FILE, KeptCluster } from '../support/kept-cluster.ts'
 import { type Facts, factsOf } from '../support/kept-facts.ts'
 import { unpack } from '../support/packed.ts'
 import { prepare } from '../support/prepare.ts'
+import { releaseRoot } from '../support/releases.ts'
 
 const test = suite('directories of the first release')
 const MORE = Array.from({ length: 40 }, (_, at) => `more/${at}`)
@@ -56,7 +56,7 @@ test('the first release goes on with what was written since', async () => {
   for (const shard of [0, 1]) await shardmasters.move(shard, shards[shard] === 1 ? 2 : 1)
   keys = [...keys, ...MORE]
   const then = await factsNow()
-  await kept.changeBuild(firstRelease())
+  await kept.changeBuild(releaseRoot('5bd4582'))
   includes(await factsNow(), then)
 })
 

@@ -9,7 +9,7 @@ import type { ShardkvReply } from '../../server/shardkv/reply.ts'
 import * as todaysMaster from '../../server/shardmaster/machine.ts'
 import type { ShardmasterReply, ShardmasterRequest } from '../../server/shardmaster/operation.ts'
 import * as todaysStore from '../../server/storage/memory.ts'
-import { firstRelease } from './first-release.ts'
+import { releaseRoot } from './releases.ts'
 
 export type CoreBuild = {
   readonly name: string
@@ -44,7 +44,7 @@ export const today = buildOf('today', {
 })
 
 export async function firstReleaseCore(): Promise<CoreBuild> {
-  const from = (file: string) => import(join(firstRelease(), 'dist/server', file))
+  const from = (file: string) => import(join(releaseRoot('5bd4582'), 'dist/server', file))
   return buildOf('the first release', {
     kv: await from('shardkv/machine.js'),
     master: await from('shardmaster/machine.js'),

@@ -9,7 +9,7 @@ import { reservePort } from '../../ops/ports.ts'
 import { TestCluster, TOKEN, until } from './cluster.ts'
 
 const ROOT = resolve(import.meta.dirname, '../..')
-export const KEPT_FILE = join(ROOT, 'test/releases/first-release-data.tar.br')
+export const KEPT_FILE = join(ROOT, 'test/releases/5bd4582/data.tar.br')
 const HOST = '127.77.0.1'
 const NODES_PORT = 4200
 const ARCHIVE = `${HOST}:4210`

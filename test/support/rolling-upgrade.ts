@@ -9,8 +9,8 @@ import * as assert from 'uvu/assert'
 import { RULES } from '../../server/base/rules.ts'
 import type { Clerk, ShardmasterClient } from '../../server/client/clerk.ts'
 import { TestCluster, TOKEN, until } from './cluster.ts'
-import { firstRelease } from './first-release.ts'
 import { Random } from './random.ts'
+import { releaseRoot } from './releases.ts'
 import { compareStores } from './stored-states.ts'
 import { Writers } from './writers.ts'
 
@@ -40,7 +40,7 @@ export type Upgrade = {
 
 /** Throws where anything acknowledged is missing, or replicas of a group differ. */
 export async function upgradeUnderLoad(seed: number): Promise<Upgrade> {
-  const root = firstRelease()
+  const root = releaseRoot('5bd4582')
   const random = new Random(seed, 'upgrade')
   const shardmasterFlags = ['--shards', String(SHARDS)]
   const cluster = await TestCluster.start({ groups: [3, 3], root, shardmasterFlags })
@@ -116,7 +116,9 @@ async function refusesToStart(cluster: TestCluster, name: string, root: string):
 }
 
 async function firstClerk({ shardmasterUrls }: TestCluster): Promise<Clerk> {
-  const { Clerk: FirstClerk } = await import(join(firstRelease(), 'dist/server/client/clerk.js'))
+  const { Clerk: FirstClerk } = await import(
+    join(releaseRoot('5bd4582'), 'dist/server/client/clerk.js')
+  )
   return new FirstClerk({ shardmasters: shardmasterUrls, token: TOKEN, timeoutMs: GENEROUS_MS })
 }
 

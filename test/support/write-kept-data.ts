@@ -7,10 +7,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Clerk } from '../../server/client/clerk.ts'
 import { until } from './cluster.ts'
-import { firstRelease } from './first-release.ts'
 import { KEPT_FILE, KeptCluster } from './kept-cluster.ts'
 import { factsOf } from './kept-facts.ts'
 import { pack } from './packed.ts'
+import { releaseRoot } from './releases.ts'
 
 const MB = 1024 * 1024
 /** More than a leader's log keeps for others: who was away gets a snapshot. */
@@ -29,7 +29,7 @@ const SPECIAL = [
 ]
 
 const folder = mkdtempSync(join(tmpdir(), 'kept-'))
-const kept = await KeptCluster.start(folder, firstRelease())
+const kept = await KeptCluster.start(folder, releaseRoot('5bd4582'))
 try {
   const { cluster } = kept
   const [clerk, shardmasters] = [cluster.clerk(60_000), cluster.shardmasters(60_000)]

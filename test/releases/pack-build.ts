@@ -1,0 +1,52 @@
+// Writes test/releases/COMMIT/build.tar.br: compiles that commit, and packs what its programs and its
+// client library load. Needs the git history.
+// Run: node --import tsx test/releases/pack-build.ts COMMIT
+
+import { execFileSync } from 'node:child_process'
+import { mkdtempSync, readdirSync, rmSync, statSync, symlinkSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join, resolve } from 'node:path'
+import { build } from 'esbuild'
+import { pack } from '../support/packed.ts'
+import { RELEASES, releaseFile } from '../support/releases.ts'
+
+const ROOT = resolve(import.meta.dirname, '../..')
+/** Programs, threads, the client library and the bundler, below `dist/`. */
+const ENTRY_POINT =
+  /(\/start[^/]*|-thread|lmdb.writer|^ops\/(shardctl|reset|bundle)|client\/clerk)\.js$/
+const BENCHMARK = /^ops\/(load|compare)\//
+/** What the programs read beside their code. */
+const BESIDE = ['package.json', 'ops/node.sh', 'ops/RUNBOOK.md', 'dashboard/assets']
+
+const release = RELEASES.find(commit => commit === process.argv[2])
+if (release === undefined) throw new Error(`name a release: ${RELEASES.join(' or ')}`)
+const file = releaseFile(release, 'build')
+const folder = mkdtempSync(join(tmpdir(), 'release-'))
+try {
+  const tar = join(folder, 'sources.tar')
+  execFileSync('git', ['archive', '-o', tar, release], { cwd: ROOT })
+  execFileSync('tar', ['-xf', tar, '-C', folder])
+  symlinkSync(join(ROOT, 'node_modules'), join(folder, 'node_modules'))
+  const compiler = join(ROOT, 'node_modules/.bin/tsc')
+  execFileSync(compiler, ['-p', 'tsconfig.build.json'], { cwd: folder, stdio: 'inherit' })
+  pack(file, folder, [...BESIDE, ...(await loadedFiles(folder))])
+  console.log(`${file}: ${statSync(file).size} bytes`)
+} finally {
+  rmSync(folder, { recursive: true, force: true })
+}
+
+/** The programs, and all that they import of the release itself. */
+async function loadedFiles(absWorkingDir: string): Promise<readonly string[]> {
+  const entryPoints = readdirSync(join(absWorkingDir, 'dist'), {
+    recursive: true,
+    encoding: 'utf8',
+  })
+    .filter(name => ENTRY_POINT.test(name) && !BENCHMARK.test(name))
+    .map(name => `dist/${name}`)
+  const { metafile } = await build({
+    ...{ absWorkingDir, entryPoints },
+    ...{ bundle: true, platform: 'node', format: 'esm', packages: 'external' },
+    ...{ outdir: 'unused', write: false, metafile: true },
+  })
+  return Object.keys(metafile.inputs)
+}
