@@ -4,9 +4,12 @@
 import { Hono } from 'hono'
 import { ShardglassError } from '../server/client/clerk.ts'
 import type { Auth } from '../server/http/gate/auth.ts'
-import { Answers, type Env, type Request } from './answers.tsx'
 import type { Assets } from './assets.ts'
-import { type CookieTerms, endCookie, setCookie } from './cookie.ts'
+import { type CookieTerms, endCookie, setCookie } from './auth/cookie.ts'
+import { accessProblem, csrfProblem, hostProblem, originProblem, sessionIdOf } from './auth/gate.ts'
+import type { LoginLink } from './auth/login-link.ts'
+import { LoginForm, Refused } from './auth/login-page.tsx'
+import type { Session, Sessions } from './auth/session.ts'
 import {
   formOf,
   htmlAnswer,
@@ -18,10 +21,7 @@ import {
   targetOf,
   urlOf,
 } from './exchange.ts'
-import { accessProblem, csrfProblem, hostProblem, originProblem, sessionIdOf } from './gate.ts'
 import { LiveStreams } from './live.ts'
-import type { LoginLink } from './login-link.ts'
-import { LoginForm, Refused } from './login-page.tsx'
 import {
   type Action,
   type AnyPage,
@@ -33,9 +33,9 @@ import {
   type PageContext,
   sentenceOf,
 } from './page.ts'
-import { partOf, splitUrl, streamUrl, twinUrl } from './part.tsx'
 import type { Services } from './services.ts'
-import type { Session, Sessions } from './session.ts'
+import { partOf, splitUrl, streamUrl, twinUrl } from './views/part.tsx'
+import { Answers, type Env, type Request } from './views/responses.tsx'
 
 export type DashboardOptions = {
   readonly auth: Auth

@@ -1,11 +1,11 @@
 // One stream of server-sent events per open page: after every look at the cluster each part of the
 // page that has changed is sent whole. What two people see alike is rendered once for both.
 
-import type { ClusterReader } from './cluster-reader.ts'
-import { placed, rendered } from './html.ts'
+import type { Sessions } from './auth/session.ts'
+import type { ClusterReader } from './model/cluster-reader.ts'
 import { type AnyPage, loaded, Missing, type PageContext } from './page.ts'
-import { partOf } from './part.tsx'
-import type { Sessions } from './session.ts'
+import { placed, rendered } from './views/html.ts'
+import { partOf } from './views/part.tsx'
 
 const STREAMS_MAX = 300
 /** So that the page knows that the stream is alive, and that it ends also where nobody looks. */

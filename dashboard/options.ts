@@ -2,11 +2,11 @@
 // (`--tokens-file`: SHARDGLASS_TOKENS_FILE), and a flag wins.
 
 import { join } from 'node:path'
-import { type Flag, parseFlags } from '../ops/flags.ts'
-import { Refusal } from '../ops/life.ts'
-import { localCluster } from '../ops/local.ts'
-import { ensureSecrets } from '../ops/secrets.ts'
-import type { KnownNode } from './cluster-reader.ts'
+import { localCluster } from '../ops/local/defaults.ts'
+import { ensureSecrets } from '../ops/local/setup.ts'
+import { type Flag, parseFlags } from '../server/process/flags.ts'
+import { Refusal } from '../server/process/lifecycle.ts'
+import type { KnownNode } from './model/cluster-reader.ts'
 
 export type Options = {
   readonly listen: { readonly host: string; readonly port: number }

@@ -3,9 +3,9 @@
 
 import { ShardglassError } from '../server/client/clerk.ts'
 import type { Role } from '../server/http/gate/auth.ts'
-import type { Html } from './html.ts'
+import type { Session } from './auth/session.ts'
 import type { Services } from './services.ts'
-import type { Session } from './session.ts'
+import type { Html } from './views/html.ts'
 
 export type PageContext = {
   readonly services: Services

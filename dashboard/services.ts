@@ -5,11 +5,11 @@ import { ArchiveClient } from '../ops/archive/client.ts'
 import { Silence } from '../ops/archive/silence.ts'
 import { ShardmasterClient } from '../server/client/clerk.ts'
 import type { Connections } from '../server/client/connections.ts'
-import type { ArchiveWatch } from './archive-watch.ts'
-import type { Audit } from './audit.ts'
-import type { ClusterReader } from './cluster-reader.ts'
-import { ConfigCache } from './config-cache.ts'
-import type { WrittenSlots } from './written-slots.ts'
+import type { Audit } from './auth/audit.ts'
+import type { ArchiveWatch } from './model/archive-watch.ts'
+import type { ClusterReader } from './model/cluster-reader.ts'
+import { ConfigCache } from './model/config-cache.ts'
+import type { WrittenSlots } from './model/written-slots.ts'
 
 export type Services = {
   readonly reader: ClusterReader

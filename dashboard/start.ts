@@ -1,12 +1,12 @@
 // The process `dashboard`: the admin pages over HTTP. Everything is configured by flags or
 // environment variables: see --help.
 
-import { describe, type Life, live, Refusal, type Running } from '../ops/life.ts'
-import { followTokens, readTokens } from '../ops/tokens-file.ts'
+import { followTokens, readTokens } from '../server/credentials/tokens-file.ts'
 import { createAuth } from '../server/http/gate/auth.ts'
 import { startHttpServer } from '../server/http/server.ts'
+import { describe, type Life, live, Refusal, type Running } from '../server/process/lifecycle.ts'
 import { createDashboard } from './assembly.ts'
-import { LoginLink } from './login-link.ts'
+import { LoginLink } from './auth/login-link.ts'
 import { dashboardOptions } from './options.ts'
 
 const argv = process.argv.slice(2)

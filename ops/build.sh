@@ -25,7 +25,7 @@ next=dist.$$
 trap 'rm -rf "$next" "$next.old"' EXIT
 trap 'exit 1' HUP INT TERM
 $compiler -p tsconfig.build.json --outDir "$next" || exit 1
-node "$next/ops/bundle.js" "$next" || exit 1
+node "$next/ops/build/bundle.js" "$next" || exit 1
 chmod +x "$next/ops/shardctl.js"
 echo "$made_of" >"$next/.sources"
 [ ! -e dist ] || mv dist "$next.old"

@@ -2,10 +2,10 @@
 
 import { existsSync, readdirSync, rmdirSync, rmSync } from 'node:fs'
 import { basename, join } from 'node:path'
-import { parseFlags } from './flags.ts'
-import { describe } from './life.ts'
-import { DATA_FLAG, localCluster } from './local.ts'
-import { answeringNodes } from './ports.ts'
+import { parseFlags } from '../server/process/flags.ts'
+import { describe } from '../server/process/lifecycle.ts'
+import { DATA_FLAG, localCluster } from './local/defaults.ts'
+import { answeringNodes } from './local/ports.ts'
 
 async function main(): Promise<void> {
   const { data } = parseFlags('reset', [DATA_FLAG], process.argv.slice(2))

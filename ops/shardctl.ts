@@ -4,11 +4,11 @@
 
 import { Command, CommanderError, Option } from 'commander'
 import { SHARDS_MAX } from '../server/base/limits.ts'
+import { isCode } from '../server/credentials/secrets.ts'
+import { brokenArgument } from '../server/process/arguments.ts'
+import { escaped } from '../server/process/log.ts'
+import { version } from '../server/process/version.ts'
 import type { Change } from '../server/shardmaster/operation.ts'
-import { brokenArgument } from './arguments.ts'
-import { escaped } from './log.ts'
-import { isCode } from './secrets.ts'
-import { shardsIn } from './shard-list.ts'
 import * as configs from './shardctl/config.ts'
 import { addKeyCommands } from './shardctl/key-commands.ts'
 import * as memberships from './shardctl/members.ts'
@@ -25,7 +25,7 @@ import {
 } from './shardctl/session.ts'
 import { addTraceCommands } from './shardctl/trace-commands.ts'
 import * as upgrades from './shardctl/upgrade.ts'
-import { version } from './version.ts'
+import { shardsIn } from './views/shard-list.ts'
 
 const HELP = `
 Without flags it speaks to the local cluster of the current folder (data/admin.token).

@@ -1,18 +1,19 @@
 // The archive of traces. Everything is configured by flags or environment variables: see --help.
 
 import { constants, setPriority } from 'node:os'
+import { followPeerTokens } from '../server/credentials/peer-tokens.ts'
+import { followTokens, readTokens } from '../server/credentials/tokens-file.ts'
 import { createAuth } from '../server/http/gate/auth.ts'
 import { startHttpServer } from '../server/http/server.ts'
+import { describe, type Life, live, Refusal, type Running } from '../server/process/lifecycle.ts'
+import { version } from '../server/process/version.ts'
+import { nameOf } from '../server/runtime/options.ts'
+import { metricsRoute } from '../server/telemetry/metrics/metrics-route.ts'
 import { Archive } from './archive/archive.ts'
 import { createArchiveApp } from './archive/archive-app.ts'
 import { ArchiveMetrics } from './archive/archive-metrics.ts'
 import { archiveOptions } from './archive/archive-options.ts'
-import { describe, type Life, live, Refusal, type Running } from './life.ts'
-import { nameOf } from './options.ts'
-import { followPeerTokens } from './peer-tokens.ts'
-import { metricsRoute } from './telemetry/metrics-route.ts'
-import { followTokens, readTokens } from './tokens-file.ts'
-import { version } from './version.ts'
+import { expandLocal } from './local/setup.ts'
 
 const argv = process.argv.slice(2)
 const DAY_MS = 86_400_000
@@ -40,7 +41,7 @@ function explained(error: unknown): never {
 
 async function start(life: Life): Promise<Running> {
   standBack(life) // before there are threads: they take it from this one
-  const options = archiveOptions(argv)
+  const options = archiveOptions(expandLocal(argv))
   const tokens = readTokens(options.tokensFile)
   const { peerTokenFile, keepBytes, keepDays, sync, data, listen, bodyBytes } = options
   const peerTokens = peerTokenFile === undefined ? () => [] : followPeerTokens(peerTokenFile, life)

@@ -3,31 +3,44 @@
 
 import { createShardkvApp } from '../server/http/app.ts'
 import { createGateway, KeyPlaces } from '../server/http/routes/kv-replies.ts'
+import {
+  type Duty,
+  type Life,
+  live,
+  type Running,
+  withDuties,
+} from '../server/process/lifecycle.ts'
+import type { Log } from '../server/process/log.ts'
+import type { StartedNode } from '../server/runtime/assembly.ts'
+import { Addresses } from '../server/runtime/discovery/addresses.ts'
+import { openMasters } from '../server/runtime/discovery/ask-shardmasters.ts'
+import { startAutoJoin } from '../server/runtime/discovery/auto-join.ts'
+import { startHearingAddresses } from '../server/runtime/discovery/hear-addresses.ts'
+import { type Found, findGroup } from '../server/runtime/discovery/join.ts'
+import { startTellingAddress } from '../server/runtime/discovery/tell-address.ts'
+import { startNode } from '../server/runtime/node.ts'
+import {
+  joinOptions,
+  nameOf,
+  type ShardkvOptions,
+  shardkvOptions,
+} from '../server/runtime/options.ts'
 import { shardkvCalls } from '../server/shardkv/calls.ts'
 import { createShardkvMachine } from '../server/shardkv/machine.ts'
 import type { ShardkvRequest } from '../server/shardkv/operation.ts'
 import type { ShardkvReply } from '../server/shardkv/reply.ts'
-import type { StartedNode } from './assembly.ts'
-import { type Duty, type Life, live, type Running, withDuties } from './life.ts'
-import type { Log } from './log.ts'
-import { Addresses } from './members/addresses.ts'
-import { openMasters } from './members/ask-shardmasters.ts'
-import { startAutoJoin } from './members/auto-join.ts'
-import { startHearingAddresses } from './members/hear-addresses.ts'
-import { type Found, findGroup } from './members/join.ts'
-import { startTellingAddress } from './members/tell-address.ts'
-import { startNode } from './node.ts'
-import { joinOptions, nameOf, type ShardkvOptions, shardkvOptions } from './options.ts'
-import { heldFor } from './telemetry/metric-sources.ts'
-import { READING_MS } from './telemetry/node-telemetry.ts'
-import { shardkvSources } from './telemetry/shardkv-metrics.ts'
+import { heldFor } from '../server/telemetry/metrics/metric-sources.ts'
+import { shardkvSources } from '../server/telemetry/metrics/shardkv-metrics.ts'
+import { READING_MS } from '../server/telemetry/node-telemetry.ts'
+import { expandLocal } from './local/setup.ts'
 
 const argv = process.argv.slice(2)
 
 async function start(life: Life): Promise<Running> {
-  const joining = joinOptions('shardkv', argv)
+  const flags = expandLocal(argv)
+  const joining = joinOptions('shardkv', flags)
   const found = joining && (await life.unlessStopped(findGroup(joining.gid, joining, life.log)))
-  const options = shardkvOptions([...argv, ...(found?.flags ?? [])])
+  const options = shardkvOptions([...flags, ...(found?.flags ?? [])])
   const { cluster, gid, replica, shardmasters, peers } = options
   const machine = createShardkvMachine({
     gid,

@@ -2,20 +2,26 @@
 
 import { createShardmasterApp } from '../server/http/app.ts'
 import { createShardmasterGateway } from '../server/http/routes/shardmaster-routes.ts'
+import { type Life, live, type Running, withDuties } from '../server/process/lifecycle.ts'
+import { Addresses } from '../server/runtime/discovery/addresses.ts'
+import { startHearingAddresses } from '../server/runtime/discovery/hear-addresses.ts'
+import { findGroup } from '../server/runtime/discovery/join.ts'
+import { followHosts } from '../server/runtime/discovery/join-hosts.ts'
+import { targetsRoute } from '../server/runtime/discovery/targets-route.ts'
+import { startTellingAddress } from '../server/runtime/discovery/tell-address.ts'
+import { startNode } from '../server/runtime/node.ts'
+import {
+  joinOptions,
+  nameOf,
+  type ShardmasterOptions,
+  shardmasterOptions,
+} from '../server/runtime/options.ts'
 import { shardmasterCalls } from '../server/shardmaster/calls.ts'
 import type { Config } from '../server/shardmaster/config.ts'
 import { createShardmasterMachine } from '../server/shardmaster/machine.ts'
 import type { ShardmasterReply, ShardmasterRequest } from '../server/shardmaster/operation.ts'
-import { type Life, live, type Running, withDuties } from './life.ts'
-import { Addresses } from './members/addresses.ts'
-import { startHearingAddresses } from './members/hear-addresses.ts'
-import { findGroup } from './members/join.ts'
-import { followHosts } from './members/join-hosts.ts'
-import { startTellingAddress } from './members/tell-address.ts'
-import { startNode } from './node.ts'
-import { joinOptions, nameOf, type ShardmasterOptions, shardmasterOptions } from './options.ts'
-import { shardmasterSources } from './telemetry/shardmaster-metrics.ts'
-import { targetsRoute } from './telemetry/targets-route.ts'
+import { shardmasterSources } from '../server/telemetry/metrics/shardmaster-metrics.ts'
+import { expandLocal } from './local/setup.ts'
 
 const argv = process.argv.slice(2)
 
@@ -23,9 +29,10 @@ const argv = process.argv.slice(2)
 const SHARDS = 64
 
 async function start(life: Life): Promise<Running> {
-  const joining = joinOptions('shardmaster', argv)
+  const flags = expandLocal(argv)
+  const joining = joinOptions('shardmaster', flags)
   const found = joining && (await life.unlessStopped(findGroup(0, joining, life.log)))
-  const options = shardmasterOptions([...argv, ...(found?.flags ?? [])])
+  const options = shardmasterOptions([...flags, ...(found?.flags ?? [])])
   const { cluster, peers, joinHosts, holdUpgrade: isUpgradeHeld } = options
   const machine = createShardmasterMachine({
     shardCount: options.shards ?? SHARDS,

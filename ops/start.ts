@@ -7,12 +7,12 @@ import { createRequire } from 'node:module'
 import { dirname, join, resolve } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
-import { parseFlags } from './flags.ts'
-import { describe } from './life.ts'
-import { DATA_FLAG, JOINING, type LocalCluster, localCluster } from './local.ts'
-import { refuseIfTaken } from './neighbours.ts'
-import { unreadyNodes } from './ports.ts'
-import { ensureSecrets } from './secrets.ts'
+import { parseFlags } from '../server/process/flags.ts'
+import { describe } from '../server/process/lifecycle.ts'
+import { DATA_FLAG, JOINING, type LocalCluster, localCluster } from './local/defaults.ts'
+import { refuseIfTaken } from './local/neighbours.ts'
+import { unreadyNodes } from './local/ports.ts'
+import { ensureSecrets } from './local/setup.ts'
 
 const POLL_MS = 500
 /** The supervisors give their processes 4 s; after this nothing is waited for. */
@@ -42,7 +42,7 @@ async function main(): Promise<void> {
   await firstServe(cluster, isOver)
   rmSync(cluster.loading, { force: true })
   // Only now: it takes as long to load as a node.
-  const { announce } = await import('./announce.ts')
+  const { announce } = await import('./local/announce.ts')
   await Promise.race([stopped, announce(cluster, { isOver, command: COMMAND })])
   process.exitCode = await stopped
 }

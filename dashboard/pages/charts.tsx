@@ -1,12 +1,12 @@
 // The few charts that matter, drawn here; Grafana has the others.
 
-import { bytes, clock, micros, short } from '../format.ts'
-import { groupName } from '../groups.ts'
-import { HeatMap } from '../heat-map.tsx'
-import { colourOf, Empty, Notice, Panel } from '../layout.tsx'
-import type { Heat, Point } from '../metrics-reader.ts'
+import { groupName } from '../model/groups.ts'
+import type { Heat, Point } from '../model/metrics-reader.ts'
 import { page } from '../page.ts'
-import { chart, type Series } from '../svg.ts'
+import { bytes, clock, micros, short } from '../views/format.ts'
+import { HeatMap } from '../views/heat-map.tsx'
+import { colourOf, Empty, Notice, Panel } from '../views/layout.tsx'
+import { chart, type Series } from '../views/svg.ts'
 
 type ChartsModel = {
   readonly series: readonly { readonly gid: number; readonly points: readonly Point[] }[]

@@ -2,16 +2,16 @@
 // two side by side.
 
 import type { ConfigView } from '../../server/client/clerk.ts'
-import { type ConfigDiff, diffOf } from '../config-diff.ts'
-import { DiffTable, MapAt, Slider } from '../config-views.tsx'
-import { plural, time, whole } from '../format.ts'
-import { groupsOf } from '../groups.ts'
-import { HandoffList } from '../handoff-list.tsx'
-import type { Moving } from '../handoff-tracker.ts'
-import { visible } from '../html.ts'
-import { GroupTag, Notice, Panel, Table, Time } from '../layout.tsx'
-import { causeText } from '../observations.ts'
+import { type ConfigDiff, diffOf } from '../model/config-diff.ts'
+import { groupsOf } from '../model/groups.ts'
+import type { Moving } from '../model/handoff-tracker.ts'
+import { causeText } from '../model/observations.ts'
 import { Missing, type PageContext, page, wholeParam } from '../page.ts'
+import { DiffTable, MapAt, Slider } from '../views/config-views.tsx'
+import { plural, time, whole } from '../views/format.ts'
+import { HandoffList } from '../views/handoff-list.tsx'
+import { visible } from '../views/html.ts'
+import { GroupTag, Notice, Panel, Table, Time } from '../views/layout.tsx'
 
 const PAGE = 25
 /** Configurations of very many shards are large, and each line needs the one before as well. */

@@ -1,19 +1,23 @@
 // Handoffs: those under way, those that were, and one of them across both of its groups.
 
-import type { ArchivedSpan, HandoffLine, HandoffsAnswer } from '../../ops/archive/answers.ts'
-import { pauseOf } from '../../ops/trace/pause.ts'
-import { ATTR } from '../../ops/trace/span-model.ts'
-import { ArchiveNote } from '../archive-note.tsx'
-import { type ArchiveSaid, said } from '../archive-said.ts'
-import { bytes, clock, micros, plural, time, whole } from '../format.ts'
-import { HandoffList } from '../handoff-list.tsx'
-import type { Moving } from '../handoff-tracker.ts'
-import { visible } from '../html.ts'
-import { Empty, GroupTag, Notice, Panel, Table, Time } from '../layout.tsx'
+import { pauseOf } from '../../ops/archive/pause.ts'
+import type {
+  ArchivedSpan,
+  HandoffLine,
+  HandoffsAnswer,
+} from '../../server/telemetry/otlp/archive-responses.ts'
+import { ATTR } from '../../server/telemetry/otlp/span-model.ts'
+import { type ArchiveSaid, said } from '../model/archive-result.ts'
+import type { Moving } from '../model/handoff-tracker.ts'
+import { ignoredOf, pageLink, type SearchFields, searchOf } from '../model/search.ts'
 import { Missing, page, wholeParam } from '../page.ts'
-import { ignoredOf, pageLink, type SearchFields, searchOf } from '../search.ts'
-import { Ignored } from '../search-fields.tsx'
-import { SpanFigure } from '../span-figure.tsx'
+import { ArchiveNote } from '../views/archive-note.tsx'
+import { bytes, clock, micros, plural, time, whole } from '../views/format.ts'
+import { HandoffList } from '../views/handoff-list.tsx'
+import { visible } from '../views/html.ts'
+import { Empty, GroupTag, Notice, Panel, Table, Time } from '../views/layout.tsx'
+import { Ignored } from '../views/search-fields.tsx'
+import { SpanFigure } from '../views/span-figure.tsx'
 
 type HandoffsModel = {
   readonly fields: SearchFields

@@ -1,21 +1,24 @@
 // Paxos instances: searching them, and one of them replayed step by step.
 
-import type { ArchivedSpan, InstancesAnswer } from '../../ops/archive/answers.ts'
-import { ATTR, SPAN } from '../../ops/trace/span-model.ts'
-import { ArchiveNote } from '../archive-note.tsx'
-import { type ArchiveSaid, said } from '../archive-said.ts'
-import { bytes, clock, micros, time, whole } from '../format.ts'
-import { groupName, groupsOf } from '../groups.ts'
-import { type Html, visible } from '../html.ts'
-import { InstanceTable } from '../instance-table.tsx'
-import { instanceFromNodes } from '../instances-of.ts'
-import { lanes } from '../lanes.ts'
-import { Empty, Panel, Table } from '../layout.tsx'
-import { type LiveSearch, searchLive } from '../live-search.ts'
+import type {
+  ArchivedSpan,
+  InstancesAnswer,
+} from '../../server/telemetry/otlp/archive-responses.ts'
+import { ATTR, SPAN } from '../../server/telemetry/otlp/span-model.ts'
+import { type ArchiveSaid, said } from '../model/archive-result.ts'
+import { groupName, groupsOf } from '../model/groups.ts'
+import { instanceFromNodes } from '../model/instances-of.ts'
+import { type LiveSearch, searchLive } from '../model/live-search.ts'
+import { type Replay, replayOf } from '../model/replay.ts'
+import { ignoredOf, pageLink, type SearchFields, searchOf } from '../model/search.ts'
 import { Missing, type PageContext, page, wholeParam } from '../page.ts'
-import { type Replay, replayOf } from '../replay.ts'
-import { ignoredOf, pageLink, type SearchFields, searchOf } from '../search.ts'
-import { Ignored, LeastField, SearchEnd } from '../search-fields.tsx'
+import { ArchiveNote } from '../views/archive-note.tsx'
+import { bytes, clock, micros, time, whole } from '../views/format.ts'
+import { type Html, visible } from '../views/html.ts'
+import { InstanceTable } from '../views/instance-table.tsx'
+import { lanes } from '../views/lanes.ts'
+import { Empty, Panel, Table } from '../views/layout.tsx'
+import { Ignored, LeastField, SearchEnd } from '../views/search-fields.tsx'
 
 type SearchModel = {
   readonly fields: SearchFields

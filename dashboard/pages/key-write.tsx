@@ -1,8 +1,6 @@
 // Writing and deleting a key from its page.
 
-import { bytes } from '../format.ts'
-import { cut, visible } from '../html.ts'
-import { type KeyAnswer, type KeyOperation, runKey } from '../key-client.ts'
+import { type KeyAnswer, type KeyOperation, runKey } from '../model/key-client.ts'
 import {
   type FieldValue,
   keyFields,
@@ -11,9 +9,11 @@ import {
   operationOf,
   sizeOf,
   typedValue,
-} from '../key-form.ts'
+} from '../model/key-form.ts'
 import type { Action, Outcome, PageContext } from '../page.ts'
-import { isSure, Question } from '../question.tsx'
+import { isSure, Question } from '../views/confirmation.tsx'
+import { bytes } from '../views/format.ts'
+import { cut, visible } from '../views/html.ts'
 import { askerOf, Keys, lookedUp, NOTHING, opened } from './keys.tsx'
 
 /** A value of a mebibyte, three characters a byte. */

@@ -1,9 +1,8 @@
 // Keys: what one holds, where it lives, and changing it, with a condition where one wants to be sure.
 
-import { bytes, seconds } from '../format.ts'
-import { hasRole } from '../gate.ts'
-import { cut, visible } from '../html.ts'
-import { type KeyAnswer, type KeyAsker, type KeyPlace, runKey } from '../key-client.ts'
+import { hasRole } from '../auth/gate.ts'
+import type { Session } from '../auth/session.ts'
+import { type KeyAnswer, type KeyAsker, type KeyPlace, runKey } from '../model/key-client.ts'
 import {
   type FieldValue,
   isPlain,
@@ -13,12 +12,13 @@ import {
   keyOf,
   markOf,
   valueInField,
-} from '../key-form.ts'
-import { KeyBrowser, type KeyList, listed } from '../key-list.tsx'
-import { Csrf, Notice, Panel } from '../layout.tsx'
+} from '../model/key-form.ts'
 import { type PageContext, page } from '../page.ts'
-import type { Session } from '../session.ts'
-import { isUtf8, type ValueForm, ValueView } from '../value-view.tsx'
+import { bytes, seconds } from '../views/format.ts'
+import { cut, visible } from '../views/html.ts'
+import { KeyBrowser, type KeyList, listed } from '../views/key-list.tsx'
+import { Csrf, Notice, Panel } from '../views/layout.tsx'
+import { isUtf8, type ValueForm, ValueView } from '../views/value-view.tsx'
 
 type KeysModel = {
   readonly key: string | null

@@ -2,18 +2,25 @@
 // not shown: a plan is applied to the configuration that it was made on, or not at all.
 
 import { ShardglassError } from '../../server/client/clerk.ts'
-import { type Asked, changeOf, MOVES_MAX, type Wish, wishOf, wishText } from '../change-form.ts'
-import { bytes, plural, whole } from '../format.ts'
-import { type GroupView, groupsOf } from '../groups.ts'
-import type { Html } from '../html.ts'
-import { visible } from '../html.ts'
-import { colourOf, Notice, Panel } from '../layout.tsx'
+import type { Session } from '../auth/session.ts'
+import {
+  type Asked,
+  changeOf,
+  MOVES_MAX,
+  type Wish,
+  wishOf,
+  wishText,
+} from '../model/change-form.ts'
+import { type GroupView, groupsOf } from '../model/groups.ts'
+import { type Preview, previewOf } from '../model/preview.ts'
+import { probe } from '../model/probe.ts'
 import { type Action, type Outcome, type PageContext, page, sentenceOf } from '../page.ts'
-import { type Preview, previewOf } from '../preview.ts'
-import { PreviewView } from '../preview-view.tsx'
-import { probe } from '../probe.ts'
-import type { Session } from '../session.ts'
-import { cellsOf } from '../shard-map.ts'
+import { bytes, plural, whole } from '../views/format.ts'
+import type { Html } from '../views/html.ts'
+import { visible } from '../views/html.ts'
+import { colourOf, Notice, Panel } from '../views/layout.tsx'
+import { PreviewView } from '../views/preview-view.tsx'
+import { cellsOf } from '../views/shard-map.ts'
 
 type ReconfigureModel = {
   readonly config: number | null

@@ -1,15 +1,15 @@
 // Tokens: who may do what. And the log of what was changed, by whom, with which result.
 
-import { changeTokens, readTokens } from '../../ops/tokens-file.ts'
+import { changeTokens, readTokens } from '../../server/credentials/tokens-file.ts'
 import { hashToken, newToken, type TokenRecord } from '../../server/http/gate/auth.ts'
-import type { AuditEntry } from '../audit.ts'
-import { time } from '../format.ts'
-import { visible } from '../html.ts'
-import { Csrf, Empty, Notice, Panel, Table, Time } from '../layout.tsx'
-import { causeText } from '../observations.ts'
+import type { AuditEntry } from '../auth/audit.ts'
+import type { Session } from '../auth/session.ts'
+import { causeText } from '../model/observations.ts'
 import { type Action, type Outcome, type PageContext, page } from '../page.ts'
-import { isSure, Question } from '../question.tsx'
-import type { Session } from '../session.ts'
+import { isSure, Question } from '../views/confirmation.tsx'
+import { time } from '../views/format.ts'
+import { visible } from '../views/html.ts'
+import { Csrf, Empty, Notice, Panel, Table, Time } from '../views/layout.tsx'
 
 type SettingsModel = {
   readonly tokens: readonly Omit<TokenRecord, 'hash'>[]

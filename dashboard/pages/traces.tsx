@@ -1,16 +1,16 @@
 // Traces: searching the archive for spans, and one trace with everything that is linked to it.
 
-import type { ArchivedSpan, SpansAnswer } from '../../ops/archive/answers.ts'
-import { ATTR, SPAN } from '../../ops/trace/span-model.ts'
-import { ArchiveNote } from '../archive-note.tsx'
-import { type ArchiveSaid, said } from '../archive-said.ts'
-import { clock, micros, plural, time, whole } from '../format.ts'
-import { cut, visible } from '../html.ts'
-import { Empty, Panel, Table, Time } from '../layout.tsx'
+import type { ArchivedSpan, SpansAnswer } from '../../server/telemetry/otlp/archive-responses.ts'
+import { ATTR, SPAN } from '../../server/telemetry/otlp/span-model.ts'
+import { type ArchiveSaid, said } from '../model/archive-result.ts'
+import { ignoredOf, pageLink, type SearchFields, searchOf } from '../model/search.ts'
 import { Missing, page } from '../page.ts'
-import { ignoredOf, pageLink, type SearchFields, searchOf } from '../search.ts'
-import { Ignored, LeastField, SearchEnd } from '../search-fields.tsx'
-import { labelOf, SpanFigure } from '../span-figure.tsx'
+import { ArchiveNote } from '../views/archive-note.tsx'
+import { clock, micros, plural, time, whole } from '../views/format.ts'
+import { cut, visible } from '../views/html.ts'
+import { Empty, Panel, Table, Time } from '../views/layout.tsx'
+import { Ignored, LeastField, SearchEnd } from '../views/search-fields.tsx'
+import { labelOf, SpanFigure } from '../views/span-figure.tsx'
 
 type TracesModel = {
   readonly fields: SearchFields

@@ -3,16 +3,16 @@
 
 import { ShardglassError } from '../../server/client/clerk.ts'
 import { isFinished, type UpgradeState } from '../../server/client/upgrade-state.ts'
-import type { ClusterView } from '../cluster-reader.ts'
-import { plural } from '../format.ts'
-import { hasRole } from '../gate.ts'
-import type { Html } from '../html.ts'
-import { visible } from '../html.ts'
-import { Csrf, GroupTag, Notice, Panel, Table } from '../layout.tsx'
-import type { NodeView } from '../node-status.ts'
+import { hasRole } from '../auth/gate.ts'
+import type { Session } from '../auth/session.ts'
+import type { ClusterView } from '../model/cluster-reader.ts'
+import type { NodeView } from '../model/node-status.ts'
+import { firstReleaseLeader, knownBy } from '../model/upgrade.ts'
 import { type Action, type Outcome, type PageContext, page, sentenceOf } from '../page.ts'
-import type { Session } from '../session.ts'
-import { firstReleaseLeader, knownBy } from '../upgrade.ts'
+import { plural } from '../views/format.ts'
+import type { Html } from '../views/html.ts'
+import { visible } from '../views/html.ts'
+import { Csrf, GroupTag, Notice, Panel, Table } from '../views/layout.tsx'
 
 type Stand = { readonly state: UpgradeState | null; readonly problem: string | null }
 type UpgradeModel = Stand & { readonly nodes: readonly NodeView[] }

@@ -2,9 +2,9 @@
 
 import * as z from 'zod'
 import type { OperationDoc } from '../../server/http/route.ts'
-import { TIME_FORMS } from '../trace/times.ts'
-import * as shape from './answers.ts'
+import * as shape from '../../server/telemetry/otlp/archive-responses.ts'
 import { LIMIT_MAX } from './archive-query.ts'
+import { TIME_FORMS } from './times.ts'
 
 const SCHEMAS = {
   Trace: shape.traceAnswer,

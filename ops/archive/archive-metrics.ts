@@ -1,10 +1,13 @@
 // The archive's metrics: sources for each family that the catalog gives to it.
 
 import { LATENCY_SECONDS, Tally } from '../../server/base/tally.ts'
-import { createRegistry, type MetricRegistry } from '../telemetry/metric-registry.ts'
-import { by } from '../telemetry/metric-sources.ts'
-import { watchProcess } from '../telemetry/process-metrics.ts'
-import type { ArchiveStatus } from './answers.ts'
+import {
+  createRegistry,
+  type MetricRegistry,
+} from '../../server/telemetry/metrics/metric-registry.ts'
+import { by } from '../../server/telemetry/metrics/metric-sources.ts'
+import { watchProcess } from '../../server/telemetry/metrics/process-metrics.ts'
+import type { ArchiveStatus } from '../../server/telemetry/otlp/archive-responses.ts'
 
 export class ArchiveMetrics {
   readonly registry: MetricRegistry

@@ -1,9 +1,9 @@
 // Flags of the archive: like those of the nodes, each with its environment variable.
 
 import * as z from 'zod'
-import type { Flag } from '../flags.ts'
-import { address, CORS_FLAG, corsOrigin, optionsOf } from '../options.ts'
-import { BODY_BYTES_MAX } from './otlp-span.ts'
+import type { Flag } from '../../server/process/flags.ts'
+import { address, CORS_FLAG, corsOrigin, optionsOf } from '../../server/runtime/options.ts'
+import { BODY_BYTES_MAX } from '../../server/telemetry/otlp/otlp-span.ts'
 
 const GB = 1024 ** 3
 const UNITS: Readonly<Record<string, number>> = { KB: 1024, MB: 1024 ** 2, GB, TB: 1024 * GB }

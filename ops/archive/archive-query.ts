@@ -3,10 +3,10 @@
 import type { ByteString } from '../../server/base/bytes.ts'
 import { isProblem, type Problem, problem } from '../../server/http/gate/problem.ts'
 import type { Query } from '../../server/http/gate/target.ts'
-import { endOf, TIME_FORMS, timeOf } from '../trace/times.ts'
 import { cursorPlace } from './question.ts'
 import type { Page } from './search.ts'
 import type { Filter } from './segment-reader.ts'
+import { endOf, TIME_FORMS, timeOf } from './times.ts'
 
 const LIMIT = 100
 /** Lines of one answer. */

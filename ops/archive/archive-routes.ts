@@ -3,11 +3,11 @@
 import type { Answer, Exchange } from '../../server/http/exchange.ts'
 import { isProblem, type Problem, problem, statusOf } from '../../server/http/gate/problem.ts'
 import { jsonAnswer, type Route } from '../../server/http/route.ts'
+import { BODY_BYTES_MAX } from '../../server/telemetry/otlp/otlp-span.ts'
 import type { Archive, StoreResult } from './archive.ts'
 import { EXPORT_DOC, listDoc, NUMBER, oneDoc, STATUS_DOC, TRACE_ID } from './archive-docs.ts'
 import { listingOf, traceIdOf, twoNumbers } from './archive-query.ts'
 import { exportAnswer, statusAnswer } from './otlp-answer.ts'
-import { BODY_BYTES_MAX } from './otlp-span.ts'
 import type { Question } from './question.ts'
 
 export type ArchiveRoutesOptions = {

@@ -1,10 +1,10 @@
 // The archive as its routes see it: batches go to the writing thread, questions to the reading one.
 
 import type { Worker } from 'node:worker_threads'
-import type { ArchiveStatus } from './answers.ts'
+import type { ArchiveStatus } from '../../server/telemetry/otlp/archive-responses.ts'
 import type { Question } from './question.ts'
 import { SCHEMA_VERSION } from './segment-schema.ts'
-import { extentOf, type SegmentView } from './shelf.ts'
+import { extentOf, type SegmentView } from './segment-store.ts'
 import {
   type Delivery,
   type DeliveryResult,

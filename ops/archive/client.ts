@@ -4,7 +4,7 @@
 import type { z } from 'zod'
 import { Connections } from '../../server/client/connections.ts'
 import { readProblem } from '../../server/client/problem.ts'
-import * as shape from './answers.ts'
+import * as shape from '../../server/telemetry/otlp/archive-responses.ts'
 import type { Silence } from './silence.ts'
 
 /** Longer than the archive spends on any search. */

@@ -1,7 +1,5 @@
 // From stored spans to what the archive answers: whole spans, and the lines of its lists.
 
-import { pauseOf } from '../trace/pause.ts'
-import { ATTR, EVENT, SPAN } from '../trace/span-model.ts'
 import type {
   ArchivedSpan,
   Attributes,
@@ -11,8 +9,10 @@ import type {
   InstanceLine,
   SpanLine,
   TimelineLine,
-} from './answers.ts'
-import type { AttributeList, OtlpSpan } from './otlp-span.ts'
+} from '../../server/telemetry/otlp/archive-responses.ts'
+import type { AttributeList, OtlpSpan } from '../../server/telemetry/otlp/otlp-span.ts'
+import { ATTR, EVENT, SPAN } from '../../server/telemetry/otlp/span-model.ts'
+import { pauseOf } from './pause.ts'
 import { eventsOf } from './thinned.ts'
 import { timelineText } from './timeline-text.ts'
 

@@ -3,7 +3,7 @@
 // shape than it should counts as absent.
 
 import { isRecord } from '../../server/base/json.ts'
-import type { AttributeValue } from './answers.ts'
+import type { AttributeValue } from '../../server/telemetry/otlp/archive-responses.ts'
 import {
   ATTRIBUTES_MAX,
   type AttributeList,
@@ -29,8 +29,8 @@ import {
   SPANS_MAX,
   TEXT_LENGTH_MAX,
   VALUE_DEPTH_MAX,
-} from './otlp-span.ts'
-import { exact } from './protobuf.ts'
+} from '../../server/telemetry/otlp/otlp-span.ts'
+import { exact } from '../../server/telemetry/otlp/protobuf.ts'
 
 type Json = Readonly<Record<string, unknown>>
 

@@ -2,8 +2,8 @@
 // proto (collector/trace/v1/trace_service.proto, trace/v1/trace.proto, common/v1/common.proto,
 // resource/v1/resource.proto); fields that the archive has no use for are passed over.
 
-import { SPAN_FIELDS } from '../trace/otlp-fields.ts'
-import type { AttributeValue } from './answers.ts'
+import type { AttributeValue } from '../../server/telemetry/otlp/archive-responses.ts'
+import { SPAN_FIELDS } from '../../server/telemetry/otlp/otlp-fields.ts'
 import {
   ATTRIBUTES_MAX,
   type Author,
@@ -27,8 +27,8 @@ import {
   SPANS_MAX,
   TEXT_LENGTH_MAX,
   VALUE_DEPTH_MAX,
-} from './otlp-span.ts'
-import { newTextTable, ProtobufReader } from './protobuf.ts'
+} from '../../server/telemetry/otlp/otlp-span.ts'
+import { newTextTable, ProtobufReader } from '../../server/telemetry/otlp/protobuf.ts'
 
 const REQUEST = { resourceSpans: 1 } as const
 const RESOURCE_SPANS = { resource: 1, scopeSpans: 2 } as const

@@ -1,6 +1,5 @@
 // What can be asked of the archive, and how each question is answered from its segments.
 
-import { ATTR, SPAN } from '../trace/span-model.ts'
 import type {
   HandoffAnswer,
   HandoffLine,
@@ -11,7 +10,9 @@ import type {
   SpansAnswer,
   TimelineAnswer,
   TraceAnswer,
-} from './answers.ts'
+} from '../../server/telemetry/otlp/archive-responses.ts'
+import type { OtlpSpan } from '../../server/telemetry/otlp/otlp-span.ts'
+import { ATTR, SPAN } from '../../server/telemetry/otlp/span-model.ts'
 import {
   archivedSpan,
   handoffLine,
@@ -22,7 +23,6 @@ import {
   textAt,
   timelineLine,
 } from './lines.ts'
-import type { OtlpSpan } from './otlp-span.ts'
 import { type FoundPage, type IsOver, overAfter, type Page, type Search } from './search.ts'
 import type { Filter, Place } from './segment-reader.ts'
 

@@ -2,7 +2,7 @@
 // are never opened.
 
 import { existsSync } from 'node:fs'
-import type { OtlpSpan } from './otlp-span.ts'
+import type { OtlpSpan } from '../../server/telemetry/otlp/otlp-span.ts'
 import {
   type Filter,
   newerFirst,

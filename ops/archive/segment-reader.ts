@@ -1,7 +1,7 @@
 // Finds spans in one segment. Reads only; the segment may be the one that is being written.
 
 import type Database from 'better-sqlite3'
-import type { OtlpSpan } from './otlp-span.ts'
+import type { OtlpSpan } from '../../server/telemetry/otlp/otlp-span.ts'
 import { COMMON_NAMES, type Db, openForReading } from './segment-schema.ts'
 import { traceKey } from './segment-writer.ts'
 import { Block } from './span-block.ts'

@@ -3,7 +3,7 @@
 // one of a newer version is left alone.
 
 import Database from 'better-sqlite3'
-import { SPAN } from '../trace/span-model.ts'
+import { SPAN } from '../../server/telemetry/otlp/span-model.ts'
 
 export type Db = Database.Database
 

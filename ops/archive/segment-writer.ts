@@ -1,8 +1,8 @@
 // Writes spans into one segment: their contents in blocks, and a small row for each by which it is found.
 
 import type Database from 'better-sqlite3'
-import { ATTR, SPAN } from '../trace/span-model.ts'
-import type { OtlpSpan } from './otlp-span.ts'
+import type { OtlpSpan } from '../../server/telemetry/otlp/otlp-span.ts'
+import { ATTR, SPAN } from '../../server/telemetry/otlp/span-model.ts'
 import { bytesOf, type Db, type OpenOptions, openSegment } from './segment-schema.ts'
 import { BLOCK_SPANS_MAX, Block, BlockEncoder } from './span-block.ts'
 

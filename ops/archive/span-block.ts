@@ -7,9 +7,15 @@
 //   numbers = 7 bits per byte, lowest first, the high bit on all but the last
 
 import { deflateRawSync, inflateRawSync } from 'node:zlib'
-import type { AttributeValue } from './answers.ts'
+import type { AttributeValue } from '../../server/telemetry/otlp/archive-responses.ts'
+import type {
+  AttributeList,
+  Author,
+  OtlpEvent,
+  OtlpLink,
+  OtlpSpan,
+} from '../../server/telemetry/otlp/otlp-span.ts'
 import { ByteReader, ByteWriter } from './byte-stream.ts'
-import type { AttributeList, Author, OtlpEvent, OtlpLink, OtlpSpan } from './otlp-span.ts'
 
 export const BLOCK_SPANS_MAX = 256
 const ID_BYTES = 24

@@ -2,14 +2,14 @@
 // their gist is in attributes (span-model.ts). Those who read them get the events back, so that one
 // shape is enough for all.
 
-import { ATTR, EVENT, SPAN } from '../trace/span-model.ts'
-import type { AttributeValue } from './answers.ts'
+import type { AttributeValue } from '../../server/telemetry/otlp/archive-responses.ts'
 import {
   type AttributeList,
   DURATION_MICROS_MAX,
   type OtlpEvent,
   type OtlpSpan,
-} from './otlp-span.ts'
+} from '../../server/telemetry/otlp/otlp-span.ts'
+import { ATTR, EVENT, SPAN } from '../../server/telemetry/otlp/span-model.ts'
 
 /** The span's own, or those that it stands for. */
 export function eventsOf(span: OtlpSpan): readonly OtlpEvent[] {

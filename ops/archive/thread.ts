@@ -4,7 +4,7 @@
 import { Worker } from 'node:worker_threads'
 import type { Question } from './question.ts'
 import type { Readable } from './search.ts'
-import type { Bounds, SegmentView, Stored } from './shelf.ts'
+import type { Bounds, SegmentView, Stored } from './segment-store.ts'
 
 /**
  * Decoded spans that are held before they are written: what is sent is small, what comes out of it need not

@@ -1,7 +1,7 @@
 // One entry of the timeline in a few words. What a span does not say is left out.
 
-import { ATTR, EVENT, SPAN } from '../trace/span-model.ts'
-import type { ArchivedSpan } from './answers.ts'
+import type { ArchivedSpan } from '../../server/telemetry/otlp/archive-responses.ts'
+import { ATTR, EVENT, SPAN } from '../../server/telemetry/otlp/span-model.ts'
 
 export function timelineText(span: ArchivedSpan): string {
   const { attributes: of } = span

@@ -3,10 +3,10 @@
 
 import { parentPort, workerData } from 'node:worker_threads'
 import { gunzipSync } from 'node:zlib'
+import { BadBody, BODY_BYTES_MAX, type Received } from '../../server/telemetry/otlp/otlp-span.ts'
 import { decodeJsonSpans } from './otlp-json.ts'
 import { ProtobufDecoder } from './otlp-protobuf.ts'
-import { BadBody, BODY_BYTES_MAX, type Received } from './otlp-span.ts'
-import { NoRoom, Shelf, type Stored } from './shelf.ts'
+import { NoRoom, Shelf, type Stored } from './segment-store.ts'
 import {
   type Delivery,
   type DeliveryResult,

@@ -1,7 +1,7 @@
 // All files that are made from the descriptions in this folder. They are committed, so that Grafana
 // and Prometheus can be given them as they are; a test makes them again and compares.
 
-import { localCluster } from '../local.ts'
+import { localCluster } from '../local/defaults.ts'
 import { ALERT_GROUPS } from './alert-rules.ts'
 import { alertmanagerConfig } from './alertmanager-config.ts'
 import { BOARDS } from './boards/all.ts'

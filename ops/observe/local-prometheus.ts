@@ -1,7 +1,7 @@
 // What Prometheus is to scrape of the local cluster. It may run before, during and after the cluster.
 
 import { join, resolve } from 'node:path'
-import type { LocalCluster } from '../local.ts'
+import type { LocalCluster } from '../local/defaults.ts'
 import type { ScrapePlan, ScrapeTarget } from './prometheus-config.ts'
 
 /** In ops/, beside prometheus.yml. */

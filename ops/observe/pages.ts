@@ -1,6 +1,6 @@
 // Where people reach the cluster's own dashboard: links of alerts and of Grafana's panels lead there.
 
-import { Refusal } from '../life.ts'
+import { Refusal } from '../../server/process/lifecycle.ts'
 
 /** Of `npm start` with its usual ports. */
 export const PAGES = 'http://127.0.0.1:4400'

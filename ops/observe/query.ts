@@ -2,8 +2,8 @@
 // `cluster`, `role`, `group` and `replica` are labels of the scraped process (see
 // prometheus-config.ts), so they are there on every metric.
 
-import type { FamilyName } from '../telemetry/metric-catalog.ts'
-import { PREFIX } from '../telemetry/metric-family.ts'
+import type { FamilyName } from '../../server/telemetry/metrics/metric-catalog.ts'
+import { PREFIX } from '../../server/telemetry/metrics/metric-family.ts'
 import type { RecordedName } from './recording-rules.ts'
 
 /** A series of ours, prefix left out, or one that prom-client or Prometheus itself makes. */

@@ -1,7 +1,7 @@
 // What Prometheus computes once and keeps, since several alerts and panels ask for it, or since it
 // looks far back. Names say level:metric:operation, as is the custom.
 
-import { FAILURE_CODES } from '../telemetry/families-requests.ts'
+import { FAILURE_CODES } from '../../server/telemetry/metrics/families-requests.ts'
 
 export type Recording = {
   readonly record: RecordedName

@@ -3,7 +3,7 @@
 // keeps the last list of a shardmaster that is down, and logs an error at each try.
 
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
-import { CONFIG_HEADER, type TargetGroup } from '../telemetry/targets-route.ts'
+import { CONFIG_HEADER, type TargetGroup } from '../../server/runtime/discovery/targets-route.ts'
 
 export type TargetFile = {
   readonly path: string

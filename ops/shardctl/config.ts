@@ -4,8 +4,10 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isRecord } from '../../server/base/json.ts'
 import type { ConfigView, PlanView } from '../../server/client/clerk.ts'
+import { escaped } from '../../server/process/log.ts'
 import { nodesOf, placesOf, type ShardMove } from '../../server/shardmaster/config.ts'
 import type { Change } from '../../server/shardmaster/operation.ts'
+import { ranges } from '../../server/telemetry/logs/move-lines.ts'
 import {
   bytesComing,
   columns,
@@ -13,11 +15,9 @@ import {
   nodeViews,
   progressOf,
   statusTable,
-} from '../cluster-view.ts'
-import { ranges } from '../lines/move-lines.ts'
-import { escaped } from '../log.ts'
-import { movesUnderWay } from '../trace/under-way.ts'
-import { upgradeLine } from '../upgrade-text.ts'
+} from '../views/cluster-view.ts'
+import { movesUnderWay } from '../views/under-way.ts'
+import { upgradeLine } from '../views/upgrade-text.ts'
 import { Patience } from './patience.ts'
 import { CODE, type Session, say, show, UsageError, wholeNumber } from './session.ts'
 

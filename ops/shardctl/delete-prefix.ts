@@ -7,7 +7,7 @@ import {
   type ListOptions,
   ShardglassError,
 } from '../../server/client/clerk.ts'
-import { escaped } from '../log.ts'
+import { escaped } from '../../server/process/log.ts'
 import { Batches } from './batches.ts'
 import { CODE, codeOf, type Session, sayFailure, show, UsageError } from './session.ts'
 

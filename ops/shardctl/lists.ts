@@ -10,7 +10,7 @@ import {
   ShardglassError,
 } from '../../server/client/clerk.ts'
 import { keyBytes } from '../../server/client/operation.ts'
-import { escaped } from '../log.ts'
+import { escaped } from '../../server/process/log.ts'
 import { Batches } from './batches.ts'
 import { type FileOptions, pairsIn } from './import-files.ts'
 import type { Pair } from './import-json.ts'

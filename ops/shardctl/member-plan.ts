@@ -1,8 +1,8 @@
 // What a change of a group's replicas would do, as the group stands now.
 
 import type { Change } from '../../server/shardmaster/operation.ts'
-import { nodeViews } from '../cluster-view.ts'
-import { isOfAddresses, type Survival, survivalOf, survivalText } from '../survival.ts'
+import { nodeViews } from '../views/cluster-view.ts'
+import { isOfAddresses, type Survival, survivalOf, survivalText } from '../views/survival.ts'
 import { CODE, type Session, show } from './session.ts'
 import { standingOf } from './standing.ts'
 

@@ -13,8 +13,8 @@ import {
   nodeViews,
   slotOf,
   votersOf,
-} from '../cluster-view.ts'
-import { survivalText } from '../survival.ts'
+} from '../views/cluster-view.ts'
+import { survivalText } from '../views/survival.ts'
 import { type ChangeFlags, change } from './config.ts'
 import { planMembers, survivalIn } from './member-plan.ts'
 import { learnerLines, memberTable } from './member-table.ts'

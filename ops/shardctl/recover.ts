@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { isRecord } from '../../server/base/json.ts'
 import { Connections } from '../../server/client/connections.ts'
 import { readProblem } from '../../server/client/problem.ts'
-import { columns, type NodeView, nodeViews } from '../cluster-view.ts'
+import { columns, type NodeView, nodeViews } from '../views/cluster-view.ts'
 import { CODE, type Session, say, show, UsageError } from './session.ts'
 import { standingOf } from './standing.ts'
 

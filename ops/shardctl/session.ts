@@ -3,9 +3,9 @@
 
 import { microsIn, SECOND } from '../../server/base/duration.ts'
 import { Clerk, ShardglassError, ShardmasterClient } from '../../server/client/clerk.ts'
-import { type LocalCluster, localCluster } from '../local.ts'
-import { escaped } from '../log.ts'
-import { isCode, readSecret } from '../secrets.ts'
+import { isCode, readSecret } from '../../server/credentials/secrets.ts'
+import { escaped } from '../../server/process/log.ts'
+import { type LocalCluster, localCluster } from '../local/defaults.ts'
 
 /** Exit codes, as `--help` tells them. */
 export const CODE = {

@@ -3,7 +3,7 @@
 
 import { isRecord } from '../../server/base/json.ts'
 import { ELECTION_TIMEOUT_MAX_MS } from '../../server/base/limits.ts'
-import { leaderOf, membersOf, type NodeView } from '../cluster-view.ts'
+import { leaderOf, membersOf, type NodeView } from '../views/cluster-view.ts'
 
 export type Standing = {
   /** Ids of those who vote; null: nobody leads. */

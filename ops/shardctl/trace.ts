@@ -2,15 +2,15 @@
 // cluster's history. All of it from the archive, which is asked and never written.
 
 import { nodesOf } from '../../server/client/clerk.ts'
-import type { HandoffLine, InstanceLine } from '../archive/answers.ts'
+import { escaped } from '../../server/process/log.ts'
+import type { HandoffLine, InstanceLine } from '../../server/telemetry/otlp/archive-responses.ts'
 import { ArchiveClient, type Found } from '../archive/client.ts'
-import { columns, nodeViews } from '../cluster-view.ts'
-import { escaped } from '../log.ts'
-import { absentInstance } from '../trace/absence.ts'
-import { bytesText, durationText, timeText } from '../trace/figures.ts'
-import { TIME_FORMS, timeOf } from '../trace/times.ts'
-import { handoffText, instanceText, requestText, slowestPart } from '../trace/trace-text.ts'
-import { movesUnderWay, type UnderWay, underWayText } from '../trace/under-way.ts'
+import { bytesText, durationText, timeText } from '../archive/figures.ts'
+import { TIME_FORMS, timeOf } from '../archive/times.ts'
+import { absentInstance } from '../views/absence.ts'
+import { columns, nodeViews } from '../views/cluster-view.ts'
+import { handoffText, instanceText, requestText, slowestPart } from '../views/trace-text.ts'
+import { movesUnderWay, type UnderWay, underWayText } from '../views/under-way.ts'
 import { CODE, microsOf, type Session, say, show, UsageError, wholeNumber } from './session.ts'
 
 /** For the shardmasters: what is on its way is said beside what the archive has. */

@@ -3,7 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ShardglassError } from '../../server/client/clerk.ts'
 import { isFinished, type UpgradeState } from '../../server/client/upgrade-state.ts'
-import type { NodeView } from '../cluster-view.ts'
+import type { NodeView } from '../views/cluster-view.ts'
 import {
   NO_WAY_BACK,
   nextLines,
@@ -11,7 +11,7 @@ import {
   progressText,
   upgradeText,
   waitingLines,
-} from '../upgrade-text.ts'
+} from '../views/upgrade-text.ts'
 import { allNodes } from './config.ts'
 import { CODE, microsOf, type Session, say, sayFailure, show, UsageError } from './session.ts'
 

@@ -1,7 +1,7 @@
 // `shardctl watch`: a line for each change, until it is ended.
 
 import type { KeyEvent } from '../../server/client/clerk.ts'
-import { escaped } from '../log.ts'
+import { escaped } from '../../server/process/log.ts'
 import { jsonValue } from './keys.ts'
 import { CODE, type Session } from './session.ts'
 

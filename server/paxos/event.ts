@@ -9,7 +9,7 @@ export type Origin = 'own' | 'inherited' | 'noop'
 
 export type AcceptorTiming = {
   readonly replica: number
-  /** When it was asked; those whose vote is not needed are asked later (spread.ts). */
+  /** When it was asked; those whose vote is not needed are asked later (thrifty.ts). */
   readonly askedAt: number
   /** When its answer came back (for the leader itself: when its own record was durable). */
   readonly at: number
@@ -74,7 +74,7 @@ export type PaxosEvent =
   /** For the first time in this life it has a leader and everything that is decided. */
   | { readonly type: 'ready' }
   | { readonly type: 'formed'; readonly formation: Formation }
-  /** The group goes on by another log than this replica's: see alone.ts. */
+  /** The group goes on by another log than this replica's: see forced-recovery.ts. */
   | { readonly type: 'outdated' }
   /** Others vote from this slot on, as far as this replica is. */
   | {

@@ -5,14 +5,14 @@
 import type { Sender } from '../base/contract.ts'
 import { OWN_DISK_SLOWER, OWN_DISK_TIMEOUTS_MAX } from '../base/limits.ts'
 import { compareBallots } from './ballot.ts'
-import { callAlong } from './forming.ts'
+import { callAlong } from './bootstrap.ts'
 import { type Leadership, noteAnswer, stepDown } from './leadership.ts'
 import { heardLeader, learnWatermark } from './learner.ts'
 import type { PaxosMessage } from './message.ts'
 import { proposeInherited } from './proposer.ts'
 import { resend, resendWakeAt } from './resend.ts'
-import { spreadWakeAt, tellSpare, tickSpread, votersOf } from './spread.ts'
 import { isMember, type PeerState, quorumOf, refuse } from './state.ts'
+import { spreadWakeAt, tellSpare, tickSpread, votersOf } from './thrifty.ts'
 
 type Heartbeat = Extract<PaxosMessage, { type: 'heartbeat' }>
 type HeartbeatReply = Extract<PaxosMessage, { type: 'heartbeatReply' }>

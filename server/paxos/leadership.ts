@@ -8,8 +8,8 @@ import type { AcceptedEntry, Formation, PaxosMessage, Slot } from './message.ts'
 import type { AnswerTime } from './resend.ts'
 import type { Settings } from './settings.ts'
 import type { SlotMap } from './slot-map.ts'
-import type { Spread } from './spread.ts'
 import { delayElection, isMember, type PeerState } from './state.ts'
+import type { Spread } from './thrifty.ts'
 
 /** A value in its slot, proposed and not yet known to be decided in order. */
 export type InFlight = {
@@ -51,7 +51,7 @@ type OwnVote = {
   othersAt: number
 }
 
-/** One without a vote, which gets it when it has caught up (taking-in.ts). */
+/** One without a vote, which gets it when it has caught up (promotion.ts). */
 export type Learner = {
   readonly incarnation: string
   /** What a former life of it may have voted for ends here. */

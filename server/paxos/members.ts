@@ -88,7 +88,7 @@ export function recallMembers(state: PeerState): void {
   effects.events = []
 }
 
-/** Who is to vote, as the group's configuration says; the leader brings it about (taking-in.ts). */
+/** Who is to vote, as the group's configuration says; the leader brings it about (promotion.ts). */
 export function wantReplicas(state: PeerState, wanted: readonly number[] | null): void {
   if (wanted === state.wanted || wanted?.join() === state.wanted?.join()) return
   state.wanted = wanted

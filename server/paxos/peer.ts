@@ -7,8 +7,8 @@ import type { CopiedFrom, Sender } from '../base/contract.ts'
 import { APPLY_BEHIND_SLOTS } from '../base/limits.ts'
 import type { Store } from '../base/store.ts'
 import { onAccept, onPrepare } from './acceptor.ts'
-import { goOnAlone } from './alone.ts'
 import { type Ballot, compareBallots } from './ballot.ts'
+import { callLeader, isCalling, onHello, tickForming } from './bootstrap.ts'
 import { catchUpWakeAt, noCatchUp, onEntries, onFetch, tickCatchUp } from './catch-up.ts'
 import {
   askAgain,
@@ -22,12 +22,13 @@ import {
   standAgain,
   startPreVote,
 } from './election.ts'
-import { callLeader, isCalling, onHello, tickForming } from './forming.ts'
+import { goOnAlone } from './forced-recovery.ts'
 import { onHandOver } from './hand-over.ts'
 import { leaderWakeAt, onHeartbeat, onHeartbeatReply, tickLeader } from './leader-duties.ts'
 import { isDiskBehind, stepDown } from './leadership.ts'
 import { isKin, recallMembers } from './members.ts'
 import type { Member, PaxosMessage, Slot } from './message.ts'
+import { onLearnerHeard, onLearnerRefused } from './promotion.ts'
 import { isOwnVoteAwaited, onAccepted, onOwnRecordsDurable } from './proposer.ts'
 import type { LogRecord } from './record.ts'
 import { recover } from './recovery.ts'
@@ -51,7 +52,6 @@ import {
   noteDurable,
   type PeerState,
 } from './state.ts'
-import { onLearnerHeard, onLearnerRefused } from './taking-in.ts'
 
 export type PeerOptions = {
   readonly gid: number
@@ -65,7 +65,7 @@ export type PeerOptions = {
   readonly records: readonly LogRecord[]
   readonly applied: Slot
   readonly nowMicros: number
-  /** Its group's majority is lost for good: see alone.ts. */
+  /** Its group's majority is lost for good: see forced-recovery.ts. */
   readonly isAlone?: boolean
   /** The store was copied from another replica just now. */
   readonly copied?: CopiedFrom | null

@@ -19,8 +19,8 @@ import { decideNext, isWithinMembers } from './members.ts'
 import type { PaxosMessage, Slot } from './message.ts'
 import { delayResend, noteAnswerTime, unknownAnswerTime } from './resend.ts'
 import { SlotMap } from './slot-map.ts'
-import { newSpread, spreadAccept } from './spread.ts'
 import { isMember, type PeerState, quorumOf } from './state.ts'
+import { newSpread, spreadAccept } from './thrifty.ts'
 
 type Accepted = Extract<PaxosMessage, { type: 'accepted' }>
 

@@ -4,7 +4,7 @@
 // were waiting when it left, and costs as much as several of them: so it waits for company. With leases
 // a quorum's kept votes stand for the confirmation.
 
-import { Company } from './company.ts'
+import { Company } from './batching.ts'
 import { askToConfirm, isQuorumAt, leaseUntil } from './leader-duties.ts'
 import type { Leadership } from './leadership.ts'
 import type { PeerState } from './state.ts'

@@ -265,7 +265,7 @@ export function refuse(
   const { promised } = state
   if (refused.phase !== 'prepare') noteOutdone(state)
   state.effects.event({ type: 'refused', ...refused, to: to.replica, promised })
-  // One without a vote is asked for none, but a leader that it cannot hear has to know (taking-in.ts).
+  // One without a vote is asked for none, but a leader that it cannot hear has to know (promotion.ts).
   if (state.role === 'stranger' && refused.phase !== 'heartbeat') return
   state.effects.send(to.replica, {
     type: 'reject',

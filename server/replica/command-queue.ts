@@ -2,9 +2,9 @@
 // soon as it could, clients would part into groups that take turns for ever, each with slots of its own;
 // and a slot costs its replicas as much as dozens of commands in it. So a batch waits for those who are
 // about to ask: while clients of a slot under way are not answered yet, and after that for as long as
-// each turn of the event loop brings more (paxos/company.ts).
+// each turn of the event loop brings more (paxos/batching.ts).
 
-import { Company } from '../paxos/company.ts'
+import { Company } from '../paxos/batching.ts'
 import type { Settings } from '../paxos/settings.ts'
 
 export type Queued = {

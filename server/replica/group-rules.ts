@@ -19,9 +19,9 @@ import {
 import { hasRoom, type Leadership } from '../paxos/leadership.ts'
 import { isMarked, mark, RULES_KEY } from '../paxos/mark.ts'
 import { applyMembers } from '../paxos/members.ts'
+import { isHeir, tickMembers } from '../paxos/promotion.ts'
 import { proposeAt } from '../paxos/proposer.ts'
 import { claim, isMember, type PeerState } from '../paxos/state.ts'
-import { isHeir, tickMembers } from '../paxos/taking-in.ts'
 import type { RulesMessage } from './message.ts'
 
 const NONE: NewRules = { rules: 0, without: [] }

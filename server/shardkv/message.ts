@@ -82,7 +82,7 @@ export type ReceiveResult =
   | { readonly type: 'notReady'; readonly config: number }
   | { readonly type: 'notLeader'; readonly leader: number | null }
 
-/** Nine members' incarnations, eight characters of each: see paxos/forming.ts. */
+/** Nine members' incarnations, eight characters of each: see paxos/bootstrap.ts. */
 const LIFE_LENGTH_MAX = 100
 /** A part names no more: see copy.ts. */
 const DELETED_MAX = 100_000

@@ -1,4 +1,4 @@
-// A sample of the crash points of ops/chaos/crash-points.ts; npm run crashpoints visits all.
+// A sample of the crash points of test/lab/chaos/crash-points.ts; npm run crashpoints visits all.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

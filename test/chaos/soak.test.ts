@@ -2,7 +2,7 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { growthOf, type Sample, summaryOf } from '../../ops/chaos/soak.ts'
+import { growthOf, type Sample, summaryOf } from '../lab/chaos/soak.ts'
 
 const test = suite('soak')
 

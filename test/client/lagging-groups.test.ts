@@ -6,10 +6,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { ChaosCluster } from '../../ops/chaos/cluster.ts'
-import { eventually } from '../../ops/chaos/command.ts'
 import type { ShardkvStatus } from '../../server/shardkv/status.ts'
 import { shardOf } from '../../server/shardmaster/config.ts'
+import { ChaosCluster } from '../lab/chaos/cluster.ts'
+import { eventually } from '../lab/chaos/command.ts'
 
 const test = suite('a shard whose next owner lags')
 const folder = mkdtempSync(join(tmpdir(), 'shardglass-'))

@@ -16,18 +16,18 @@ import { join, resolve } from 'node:path'
 import { text as textOf } from 'node:stream/consumers'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { eventually, hasProgram } from '../../ops/chaos/command.ts'
-import { BareLeader, startBareFollower } from '../../ops/compare/bare-log.ts'
-import { Bench } from '../../ops/compare/bench.ts'
-import { type Figures, httpGenerator } from '../../ops/compare/drive.ts'
-import { spreadOf } from '../../ops/compare/pairs.ts'
-import { growthText, markdownText, writeSection } from '../../ops/compare/report.ts'
-import { againstOther, ROWS, rowsNamed } from '../../ops/compare/rows.ts'
-import { linesOf, pageTable, textTable } from '../../ops/compare/table.ts'
-import { freePorts } from '../../ops/ports.ts'
+import { freePorts } from '../../ops/local/ports.ts'
+import { eventually, hasProgram } from '../lab/chaos/command.ts'
+import { BareLeader, startBareFollower } from '../lab/compare/bare-log.ts'
+import { Bench } from '../lab/compare/bench.ts'
+import { type Figures, httpGenerator } from '../lab/compare/drive.ts'
+import { spreadOf } from '../lab/compare/pairs.ts'
+import { growthText, markdownText, writeSection } from '../lab/compare/report.ts'
+import { againstOther, ROWS, rowsNamed } from '../lab/compare/rows.ts'
+import { linesOf, pageTable, textTable } from '../lab/compare/table.ts'
+import { labProgram } from '../lab/launcher.ts'
 
 const test = suite('comparison')
-const PROGRAMS = resolve(import.meta.dirname, '../../dist/ops/compare')
 
 function figures(perSecond: number): Figures {
   return { perSecond, failed: 0, p50: 1, p99: 1000 / perSecond, systemMicros: 10, clientMicros: 1 }
@@ -109,7 +109,7 @@ function ran(
   args: readonly string[],
   name = 'run-compare',
 ): Promise<{ readonly output: string; readonly code: number }> {
-  const child = spawn(process.execPath, [resolve(PROGRAMS, `${name}.js`), ...args])
+  const child = spawn(process.execPath, [...labProgram(`compare/${name}.ts`), ...args])
   let output = ''
   for (const stream of [child.stdout, child.stderr]) stream.on('data', chunk => (output += chunk))
   return new Promise(done => child.on('close', code => done({ output, code: code ?? -1 })))
@@ -149,7 +149,7 @@ test('closed twice at once, it removes its folder only when nothing runs there',
 async function interrupted(name: string, terms: readonly string[]): Promise<void> {
   const folder = mkdtempSync(join(tmpdir(), 'interrupted-test-'))
   const args = [...terms, '--folder', folder]
-  const child = spawn(process.execPath, [resolve(PROGRAMS, `${name}.js`), ...args])
+  const child = spawn(process.execPath, [...labProgram(`compare/${name}.ts`), ...args])
   const complaint = textOf(child.stderr)
   const gone = new Promise(done => child.once('close', done)) // its children hold its output, too
   const isLoaded = (): boolean =>

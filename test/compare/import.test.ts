@@ -5,9 +5,9 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { drive } from '../../ops/compare/drive.ts'
-import { Shardglass } from '../../ops/compare/shardglass.ts'
 import { Clerk } from '../../server/client/clerk.ts'
+import { drive } from '../lab/compare/drive.ts'
+import { Shardglass } from '../lab/compare/shardglass.ts'
 
 const test = suite('an import as a load')
 const LOAD = { target: 'clerk', op: 'put', clients: 1, count: 2_500, isImport: true } as const

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { Shardglass } from '../../ops/compare/shardglass.ts'
+import { Shardglass } from '../lab/compare/shardglass.ts'
 
 const test = suite('another build')
 

@@ -5,8 +5,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { instancesAnswer } from '../../ops/archive/answers.ts'
-import { Shardglass } from '../../ops/compare/shardglass.ts'
+import { instancesAnswer } from '../../server/telemetry/otlp/archive-responses.ts'
+import { Shardglass } from '../lab/compare/shardglass.ts'
 
 const test = suite('a cluster, seen and unseen')
 

@@ -9,10 +9,10 @@ import { join } from 'node:path'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { drive, type Figures } from '../../ops/compare/drive.ts'
-import { Shardglass } from '../../ops/compare/shardglass.ts'
-import type { System } from '../../ops/compare/system.ts'
-import { crowd, probe } from '../../ops/compare/watchers.ts'
+import { drive, type Figures } from '../lab/compare/drive.ts'
+import { Shardglass } from '../lab/compare/shardglass.ts'
+import type { System } from '../lab/compare/system.ts'
+import { crowd, probe } from '../lab/compare/watchers.ts'
 
 const test = suite('watchers beside a load')
 const LOAD = { target: 'shardglass', op: 'put', clients: 8, count: 3_000 } as const

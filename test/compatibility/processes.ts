@@ -8,7 +8,7 @@ import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { freePorts } from '../../ops/ports.ts'
+import { freePorts } from '../../ops/local/ports.ts'
 import { until } from '../support/cluster.ts'
 import { asked } from './http-requests.ts'
 

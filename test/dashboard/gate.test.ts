@@ -1,9 +1,9 @@
 import { readFileSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { SESSION_BOUNDS } from '../../dashboard/auth/session.ts'
 import { ACTIONS, PAGES } from '../../dashboard/pages.ts'
-import { SESSION_BOUNDS } from '../../dashboard/session.ts'
-import { readTokens } from '../../ops/tokens-file.ts'
+import { readTokens } from '../../server/credentials/tokens-file.ts'
 import { DashboardRig, TOKEN } from '../support/dashboard-rig.ts'
 
 const test = suite('gate of the dashboard')

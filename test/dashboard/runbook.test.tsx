@@ -2,11 +2,11 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { rendered } from '../../dashboard/html.ts'
 import { Missing, type PageContext } from '../../dashboard/page.ts'
 import { runbook } from '../../dashboard/pages/runbook.tsx'
 import { PAGES } from '../../dashboard/pages.ts'
 import { blocksOf } from '../../dashboard/runbook-text.ts'
+import { rendered } from '../../dashboard/views/html.ts'
 import { anchorOf } from '../../ops/observe/alert.ts'
 import { ALERTS } from '../../ops/observe/alert-rules.ts'
 

@@ -2,12 +2,12 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { lead } from '../../docs/examples/leader.ts'
+import { add, jobs } from '../../docs/examples/queue.ts'
+import { begin, end, find } from '../../docs/examples/sessions.ts'
+import { settings } from '../../docs/examples/settings.ts'
 import { TestCluster, until } from '../support/cluster.ts'
 import { prepare } from '../support/prepare.ts'
-import { lead } from './leader.ts'
-import { add, jobs } from './queue.ts'
-import { begin, end, find } from './sessions.ts'
-import { settings } from './settings.ts'
 
 const test = suite('examples')
 let cluster: TestCluster

@@ -2,8 +2,8 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { checkHistory } from '../../ops/history/checker.ts'
-import type { Operation } from '../../ops/history/history.ts'
+import { checkHistory } from '../lab/history/checker.ts'
+import type { Operation } from '../lab/history/history.ts'
 import { Random } from '../support/random.ts'
 import { isLinearizableByForce } from './brute-force.ts'
 import { randomHistory, spoiled } from './random-history.ts'

@@ -1,8 +1,8 @@
 // Histories for testing the checker: what concurrent clients of one honest copy would see, and the
 // same with one answer changed.
 
-import type { Action, Condition, Operation, Outcome } from '../../ops/history/history.ts'
 import { fnv1a } from '../../server/base/bytes.ts'
+import type { Action, Condition, Operation, Outcome } from '../lab/history/history.ts'
 import type { Random } from '../support/random.ts'
 
 export type HistoryShape = {

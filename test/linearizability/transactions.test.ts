@@ -2,7 +2,7 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { findAnomaly, type TransactionRecord } from '../../ops/history/transactions.ts'
+import { findAnomaly, type TransactionRecord } from '../lab/history/transactions.ts'
 import { Random } from '../support/random.ts'
 
 const test = suite('checker of transactions')

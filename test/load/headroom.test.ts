@@ -5,7 +5,7 @@ import os from 'node:os'
 import path from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { diskPace, idleFromNow, stolenMsIn } from '../../ops/load/headroom.ts'
+import { diskPace, idleFromNow, stolenMsIn } from '../lab/load/headroom.ts'
 
 const test = suite('headroom of the machine')
 

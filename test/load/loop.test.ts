@@ -1,9 +1,9 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { startLoop } from '../../ops/load/loop.ts'
-import { type LoadPlan, readPlan } from '../../ops/load/plan.ts'
-import { Recorder } from '../../ops/load/recorder.ts'
-import type { Caller } from '../../ops/load/target.ts'
+import { startLoop } from '../lab/load/loop.ts'
+import { type LoadPlan, readPlan } from '../lab/load/plan.ts'
+import { Recorder } from '../lab/load/recorder.ts'
+import type { Caller } from '../lab/load/target.ts'
 
 const test = suite('loops of the load generator')
 

@@ -2,8 +2,8 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { eventually } from '../../ops/chaos/command.ts'
-import { type MovesOptions, SteadyMoves } from '../../ops/load/steady-moves.ts'
+import { eventually } from '../lab/chaos/command.ts'
+import { type MovesOptions, SteadyMoves } from '../lab/load/steady-moves.ts'
 
 const test = suite('steady moves')
 const PATIENCE_MS = 10_000

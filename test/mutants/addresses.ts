@@ -6,7 +6,7 @@ const CHANGE = 'server/shardmaster/change.ts'
 const CLIENT = 'server/client/shardmaster-client.ts'
 const moved = (test: string) => ({ file: 'test/shardmaster/addresses.test.ts', test })
 const asked = (test: string) => ({ file: 'test/client/shardmaster-client.test.ts', test })
-const known = (test: string) => ({ file: 'test/ops/addresses.test.ts', test })
+const known = (test: string) => ({ file: 'test/runtime/addresses.test.ts', test })
 const ruled = (test: string) => ({ file: 'test/replica/group-rules.test.ts', test })
 
 export const ADDRESS_MUTANTS: readonly Mutant[] = [
@@ -21,26 +21,26 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
   {
     name: 'shardmasters-counted-by-auto-join',
     row: 'C4',
-    file: 'ops/members/auto-join.ts',
+    file: 'server/runtime/discovery/auto-join.ts',
     find: 'idsIn(join.addresses.of(0))',
     replace: '[...idsIn(join.addresses.of(0)).keys()]',
-    by: { file: 'test/ops/auto-join.test.ts', test: 'the ids that there are' },
+    by: { file: 'test/runtime/auto-join.test.ts', test: 'the ids that there are' },
   },
   {
     name: 'shardmasters-renumbered-by-join',
     row: 'C4',
-    file: 'ops/members/join.ts',
+    file: 'server/runtime/discovery/join.ts',
     find: "withIds(found['0'] ?? [])",
     replace: "withIds(found['0'].filter(Boolean))",
-    by: { file: 'test/ops/hearing.test.ts', test: 'under its own id' },
+    by: { file: 'test/runtime/discovery.test.ts', test: 'under its own id' },
   },
   {
     name: 'shardmasters-of-the-flags-trusted',
     row: 'C4',
-    file: 'ops/members/hear-addresses.ts',
+    file: 'server/runtime/discovery/hear-addresses.ts',
     find: ' || !addresses.isInformed',
     replace: '',
-    by: { file: 'test/ops/hearing.test.ts', test: 'nothing but its flags' },
+    by: { file: 'test/runtime/discovery.test.ts', test: 'nothing but its flags' },
   },
   {
     name: 'leaver-missed-by-recover',
@@ -53,7 +53,7 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
   {
     name: 'leaver-missed-by-the-dashboard',
     row: 'C1',
-    file: 'dashboard/groups.ts',
+    file: 'dashboard/model/groups.ts',
     find: 'concat(leavers)',
     replace: 'concat()',
     by: { file: 'test/dashboard/health.test.ts', test: 'until its vote ends' },
@@ -85,7 +85,7 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
   {
     name: 'address-waits-for-its-group',
     row: 'C4',
-    file: 'ops/members/addresses.ts',
+    file: 'server/runtime/discovery/addresses.ts',
     find: 'heard !== null && heard.config > config',
     replace: 'heard !== null && config < 0',
     by: known('what others know is right while this group has not adopted it'),
@@ -109,7 +109,7 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
   {
     name: 'address-of-another-cluster',
     row: 'C4',
-    file: 'ops/members/ask-members.ts',
+    file: 'server/runtime/discovery/ask-members.ts',
     find: 'if (other !== cluster)',
     replace: 'if (other === undefined)',
     by: known('the newest counts, and another cluster does not'),
@@ -125,7 +125,7 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
   {
     name: 'lost-disk-speaks-for-a-living-member',
     row: 'C1',
-    file: 'server/paxos/taking-in.ts',
+    file: 'server/paxos/promotion.ts',
     find: 'return isLearner && now - silentSince >= settings.formerSilence',
     replace: 'return isLearner && now >= silentSince',
     by: ruled('a member that lost its disk'),
@@ -133,18 +133,18 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
   {
     name: 'always-the-same-shardmaster-asked',
     row: 'C4',
-    file: 'ops/members/hear-addresses.ts',
+    file: 'server/runtime/discovery/hear-addresses.ts',
     find: 'this.turn++',
     replace: 'this.turn',
-    by: { file: 'test/ops/hearing.test.ts', test: 'all have their turn' },
+    by: { file: 'test/runtime/discovery.test.ts', test: 'all have their turn' },
   },
   {
     name: 'nobody-asked-for-a-gone-shardmaster',
     row: 'C4',
-    file: 'ops/members/hear-addresses.ts',
+    file: 'server/runtime/discovery/hear-addresses.ts',
     find: ' ?? (await this.askMany(nowMs))',
     replace: '',
-    by: { file: 'test/ops/hearing.test.ts', test: 'where that one is gone' },
+    by: { file: 'test/runtime/discovery.test.ts', test: 'where that one is gone' },
   },
   {
     name: 'nodes-of-a-configuration-forgotten',

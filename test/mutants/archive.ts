@@ -2,7 +2,7 @@
 
 import type { Mutant } from './mutant.ts'
 
-const SHELF = 'test/ops/archive/shelf.test.ts'
+const SHELF = 'test/ops/archive/segment-store.test.ts'
 const SEARCH = 'test/ops/archive/search.test.ts'
 const OTLP = 'test/ops/archive/otlp.test.ts'
 const HOSTILE = 'test/ops/archive/otlp-hostile.test.ts'
@@ -22,7 +22,7 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
   {
     name: 'span-stored-twice',
     row: 'archive',
-    file: 'ops/archive/shelf.ts',
+    file: 'ops/archive/segment-store.ts',
     find: 'if (this.seen.has(spanId) && this.activeHas(span)) return true',
     replace: '',
     by: { file: SHELF, test: 'adds nothing' },
@@ -30,7 +30,7 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
   {
     name: 'closed-segments-not-asked',
     row: 'archive',
-    file: 'ops/archive/shelf.ts',
+    file: 'ops/archive/segment-store.ts',
     find: 'return this.probe(segment).has(traceId, spanId)',
     replace: 'return spanId === traceId',
     by: { file: SHELF, test: 'although its segment is full' },
@@ -38,7 +38,7 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
   {
     name: 'bytes-without-bound',
     row: 'archive',
-    file: 'ops/archive/shelf.ts',
+    file: 'ops/archive/segment-store.ts',
     find: 'if (!isOld && bytes <= bytesMax) break',
     replace: 'if (!isOld) break',
     by: { file: SHELF, test: 'too many bytes' },
@@ -46,7 +46,7 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
   {
     name: 'old-spans-stay',
     row: 'archive',
-    file: 'ops/archive/shelf.ts',
+    file: 'ops/archive/segment-store.ts',
     find: 'const isOld = nowMs - segment.sealedMs > ageMsMax',
     replace: 'const isOld = nowMs - segment.sealedMs > 100 * ageMsMax',
     by: { file: SHELF, test: 'old enough' },
@@ -70,7 +70,7 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
   {
     name: 'nanoseconds-lose-digits',
     row: 'archive',
-    file: 'ops/archive/protobuf.ts',
+    file: 'server/telemetry/otlp/protobuf.ts',
     find: 'Math.floor((high * 296 + low) / 1000)',
     replace: 'Math.floor(low / 1000)',
     by: { file: OTLP, test: 'nanoseconds become' },

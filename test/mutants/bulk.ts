@@ -49,7 +49,7 @@ export const BULK_MUTANTS: readonly Mutant[] = [
   {
     name: 'vote-taken-from-a-slow-member',
     row: 'C4',
-    file: 'server/paxos/taking-in.ts',
+    file: 'server/paxos/promotion.ts',
     find: 'const isDue = state.now - silentSince >= state.settings.formerSilence',
     replace: 'const isDue = true',
     by: { file: 'test/paxos/members.test.ts', test: 'may only be slow' },

@@ -7,14 +7,14 @@ const KEYS = 'test/dashboard/keys.test.ts'
 const PAGES = 'test/dashboard/pages.test.ts'
 const LIVE = 'test/dashboard/live.test.ts'
 const PARTS = 'test/dashboard/parts.test.ts'
-const TOKENS = 'test/ops/tokens-file.test.ts'
+const TOKENS = 'test/credentials/tokens-file.test.ts'
 const LEADER = 'test/http/routes/leader-routes.test.ts'
 
 export const DASHBOARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'dashboard-takes-forms-of-other-sites',
     row: 'dashboard',
-    file: 'dashboard/gate.ts',
+    file: 'dashboard/auth/gate.ts',
     find: "if (site !== null && site !== 'same-origin' && site !== 'none') return FOREIGN",
     replace: "if (site === 'cross-site') return FOREIGN",
     by: { file: GATE, test: 'requests of other sites' },
@@ -22,7 +22,7 @@ export const DASHBOARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'dashboard-takes-forms-of-other-sessions',
     row: 'dashboard',
-    file: 'dashboard/gate.ts',
+    file: 'dashboard/auth/gate.ts',
     find: "if (isSame(form.get('csrf') ?? '', session.csrf)) return null",
     replace: "if (form.has('csrf')) return null",
     by: { file: GATE, test: 'forms of other sessions' },
@@ -30,7 +30,7 @@ export const DASHBOARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'dashboard-serves-under-any-name',
     row: 'dashboard',
-    file: 'dashboard/gate.ts',
+    file: 'dashboard/auth/gate.ts',
     find: 'if (own.has(name) || isLoopback',
     replace: 'if (own.size > 0 || isLoopback',
     by: { file: GATE, test: 'DNS rebinding' },
@@ -38,7 +38,7 @@ export const DASHBOARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'dashboard-sends-keys-as-they-are',
     row: 'dashboard',
-    file: 'dashboard/key-form.ts',
+    file: 'dashboard/model/key-form.ts',
     find: "['key', encodeURIComponent(key)],",
     replace: "['key', key],",
     by: { file: KEYS, test: 'the key that was opened' },
@@ -46,7 +46,7 @@ export const DASHBOARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'prefix-token-sees-the-cluster',
     row: 'dashboard',
-    file: 'dashboard/gate.ts',
+    file: 'dashboard/auth/gate.ts',
     find: "if (grant.keyPrefix !== '' && wanted.scope !== 'key') {",
     replace: "if (grant.keyPrefix !== '' && wanted.scope === 'node') {",
     by: { file: GATE, test: 'a token of one prefix' },
@@ -54,7 +54,7 @@ export const DASHBOARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'session-outlives-its-token',
     row: 'dashboard',
-    file: 'dashboard/session.ts',
+    file: 'dashboard/auth/session.ts',
     find: "if (!('role' in grant)) return false",
     replace: "if (!('role' in grant)) return true",
     by: { file: GATE, test: 'and with its token' },
@@ -62,7 +62,7 @@ export const DASHBOARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'login-link-works-twice',
     row: 'dashboard',
-    file: 'dashboard/login-link.ts',
+    file: 'dashboard/auth/login-link.ts',
     find: 'if (!isSame(code, this.code)) return null\n    this.renew()',
     replace: 'if (!isSame(code, this.code)) return null',
     by: { file: GATE, test: 'logs in once' },
@@ -86,7 +86,7 @@ export const DASHBOARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'hidden-signs-reorder-a-page',
     row: 'dashboard',
-    file: 'dashboard/html.ts',
+    file: 'dashboard/views/html.ts',
     find: "if (isMultiline && (sign === '\\n' || sign === '\\t')) return sign",
     replace: "if (sign !== '\\0') return sign",
     by: { file: PAGES, test: 'what others wrote' },
@@ -94,7 +94,7 @@ export const DASHBOARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'progress-goes-back',
     row: 'dashboard',
-    file: 'dashboard/handoff-tracker.ts',
+    file: 'dashboard/model/handoff-tracker.ts',
     find: 'const sentBytes = Math.max(found.sentBytes, known?.sentBytes ?? 0)',
     replace: 'const sentBytes = found.sentBytes',
     by: { file: PAGES, test: 'a shard on its way' },
@@ -118,7 +118,7 @@ export const DASHBOARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'quorum-told-too-early',
     row: 'dashboard',
-    file: 'dashboard/replay.ts',
+    file: 'dashboard/model/replay.ts',
     find: 'const told = [...found].sort((one, other) => one.at - other.at)',
     replace: 'const told = found',
     by: { file: PARTS, test: 'a span becomes steps' },
@@ -126,7 +126,7 @@ export const DASHBOARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'tokens-file-not-followed',
     row: 'dashboard',
-    file: 'ops/tokens-file.ts',
+    file: 'server/credentials/tokens-file.ts',
     find: 'auth.replaceTokens(tokens)',
     replace: '',
     by: { file: TOKENS, test: 'takes effect on connections' },
@@ -142,7 +142,7 @@ export const DASHBOARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'dashboard-knows-only-frozen-shards',
     row: 'dashboard',
-    file: 'dashboard/handoff-tracker.ts',
+    file: 'dashboard/model/handoff-tracker.ts',
     find: "(phase === 'serving' || phase === 'leaving')",
     replace: "phase === 'leaving'",
     by: { file: 'test/dashboard/health.test.ts', test: 'a long move shows' },
@@ -150,7 +150,7 @@ export const DASHBOARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'dashboard-takes-repeats-for-progress',
     row: 'dashboard',
-    file: 'dashboard/handoff-tracker.ts',
+    file: 'dashboard/model/handoff-tracker.ts',
     find: 'Math.max(found.takenBytes,',
     replace: 'Math.max(found.sentBytes,',
     by: { file: 'test/dashboard/health.test.ts', test: 'a long move shows' },
@@ -158,7 +158,7 @@ export const DASHBOARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'dashboard-counts-learners',
     row: 'dashboard',
-    file: 'dashboard/groups.ts',
+    file: 'dashboard/model/groups.ts',
     find: 'Math.min(members, replicas.length)',
     replace: 'replicas.length',
     by: { file: 'test/dashboard/health.test.ts', test: 'among those who vote' },

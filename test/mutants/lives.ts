@@ -5,7 +5,7 @@ import type { Mutant } from './mutant.ts'
 const LIVES = 'server/shardmaster/lives.ts'
 const there = (test: string) => ({ file: 'test/shardmaster/lives.test.ts', test })
 
-const alone = (test: string) => ({ file: 'test/paxos/alone.test.ts', test })
+const alone = (test: string) => ({ file: 'test/paxos/forced-recovery.test.ts', test })
 
 export const LIFE_MUTANTS: readonly Mutant[] = [
   {
@@ -75,7 +75,7 @@ export const LIFE_MUTANTS: readonly Mutant[] = [
   {
     name: 'alone-without-what-it-accepted',
     row: 'C4',
-    file: 'server/paxos/alone.ts',
+    file: 'server/paxos/forced-recovery.ts',
     find: 'value ?? log.get(log.decided + 1)?.value ?? NOOP.value',
     replace: 'value ?? NOOP.value',
     by: alone('it has all that it accepted'),
@@ -83,7 +83,7 @@ export const LIFE_MUTANTS: readonly Mutant[] = [
   {
     name: 'alone-under-the-former-name',
     row: 'C4',
-    file: 'server/paxos/alone.ts',
+    file: 'server/paxos/forced-recovery.ts',
     find: 'const id = renamed(formed.id, self.incarnation)',
     replace: 'const { id } = formed',
     by: alone('who comes back with the former log'),

@@ -3,7 +3,7 @@
 import type { Mutant } from './mutant.ts'
 
 const MEMBERS = 'server/paxos/members.ts'
-const TAKING_IN = 'server/paxos/taking-in.ts'
+const TAKING_IN = 'server/paxos/promotion.ts'
 const directly = (test: string) => ({ file: 'test/paxos/members.test.ts', test })
 const byChance = {
   file: 'test/pitfalls/agreement-chance.test.ts',
@@ -214,7 +214,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   {
     name: 'removal-counts-on-the-dead',
     row: 'C1',
-    file: 'server/paxos/taking-in.ts',
+    file: 'server/paxos/promotion.ts',
     find: 'at > rollCallAt',
     replace: 'at >= now - settings.electionMax',
     by: { file: 'test/paxos/members.test.ts', test: 'died a moment before' },
@@ -222,7 +222,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   {
     name: 'newcomer-votes-at-first-sight',
     row: 'C1',
-    file: 'server/paxos/taking-in.ts',
+    file: 'server/paxos/promotion.ts',
     find: 'isLevel(state, learner, state.settings.learnerLevel)',
     replace: 'isLevel(state, learner, 0)',
     by: { file: 'test/paxos/members.test.ts', test: 'wanted as one more' },
@@ -230,7 +230,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   {
     name: 'newcomer-waits-like-a-successor',
     row: 'C1',
-    file: 'server/paxos/taking-in.ts',
+    file: 'server/paxos/promotion.ts',
     find: 'isLevel(state, learner, state.settings.learnerLevel)',
     replace: 'isLevel(state, learner, state.settings.formerSilence)',
     by: { file: 'test/paxos/members.test.ts', test: 'wanted as one more' },
@@ -238,7 +238,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   {
     name: 'removed-before-others-have-its-past',
     row: 'C1',
-    file: 'ops/cluster-view.ts',
+    file: 'ops/views/cluster-view.ts',
     find: "slotOf(view, 'durable') >= slot",
     replace: "slotOf(view, 'decided') >= slot",
     by: { file: 'test/ops/shardctl-members.test.ts', test: 'is needed until' },
@@ -254,9 +254,9 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   {
     name: 'preview-counts-on-the-dead',
     row: 'C1',
-    file: 'ops/survival.ts',
+    file: 'ops/views/survival.ts',
     find: 'wanted.length - silent.length',
     replace: 'wanted.length',
-    by: { file: 'test/ops/survival.test.ts', test: 'the wrong one is removed' },
+    by: { file: 'test/ops/views/survival.test.ts', test: 'the wrong one is removed' },
   },
 ]

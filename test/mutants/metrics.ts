@@ -2,8 +2,8 @@
 
 import type { Mutant } from './mutant.ts'
 
-const EVENTS = 'test/ops/telemetry/event-metrics.test.ts'
-const REGISTRY = 'test/ops/telemetry/metric-registry.test.ts'
+const EVENTS = 'test/telemetry/metrics/event-metrics.test.ts'
+const REGISTRY = 'test/telemetry/metrics/metric-registry.test.ts'
 const TRAFFIC = 'test/http/traffic.test.ts'
 const SESSIONS = 'test/shardkv/session-counts.test.ts'
 
@@ -27,7 +27,7 @@ export const METRIC_MUTANTS: readonly Mutant[] = [
   {
     name: 'intervals-that-do-not-add-up',
     row: 'metrics',
-    file: 'ops/telemetry/family-printer.ts',
+    file: 'server/telemetry/metrics/family-printer.ts',
     find: 'count += tally.counts[place] ?? 0',
     replace: 'count = tally.counts[place] ?? 0',
     by: { file: REGISTRY, test: 'buckets add up' },
@@ -35,7 +35,7 @@ export const METRIC_MUTANTS: readonly Mutant[] = [
   {
     name: 'counter-comes-up-with-its-first-value',
     row: 'metrics',
-    file: 'ops/telemetry/family-printer.ts',
+    file: 'server/telemetry/metrics/family-printer.ts',
     find: 'named === undefined && combinations.length > ZEROS_MAX',
     replace: 'true',
     by: { file: REGISTRY, test: 'before they have a value' },
@@ -43,7 +43,7 @@ export const METRIC_MUTANTS: readonly Mutant[] = [
   {
     name: 'finished-handoff-ages-for-ever',
     row: 'metrics',
-    file: 'ops/telemetry/shard-metrics.ts',
+    file: 'server/telemetry/metrics/shard-metrics.ts',
     find: 'if (!onTheWay.has(shard)) this.moving.delete(shard)',
     replace: 'onTheWay.add(shard)',
     by: { file: EVENTS, test: 'by whatever way it ends' },
@@ -51,7 +51,7 @@ export const METRIC_MUTANTS: readonly Mutant[] = [
   {
     name: 'own-data-back-counts-as-handoff',
     row: 'metrics',
-    file: 'ops/telemetry/shard-metrics.ts',
+    file: 'server/telemetry/metrics/shard-metrics.ts',
     find: 'if (from === 0 || from === this.gid) return',
     replace: '',
     by: { file: EVENTS, test: 'took nothing over' },
@@ -59,7 +59,7 @@ export const METRIC_MUTANTS: readonly Mutant[] = [
   {
     name: 'answers-counted-from-the-start',
     row: 'metrics',
-    file: 'ops/telemetry/paxos-metrics.ts',
+    file: 'server/telemetry/metrics/paxos-metrics.ts',
     find: '(at - askedAt)',
     replace: 'at',
     by: { file: EVENTS, test: 'answers late' },

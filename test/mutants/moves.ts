@@ -151,10 +151,10 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
   {
     name: 'move-told-shard-by-shard',
     row: 'observe',
-    file: 'ops/lines/move-lines.ts',
+    file: 'server/telemetry/logs/move-lines.ts',
     find: "return this.begin(this.moveOf(event, 'away', event.to, now), event.shard)\n",
     replace: 'return null\n',
-    by: { file: 'test/ops/lines/event-lines.test.ts', test: 'copied one after the other' },
+    by: { file: 'test/telemetry/logs/event-lines.test.ts', test: 'copied one after the other' },
   },
   {
     name: 'wait-gives-up-on-a-long-move',

@@ -33,7 +33,7 @@ export const OBSERVE_MUTANTS: readonly Mutant[] = [
   {
     name: 'timeouts-no-errors',
     row: 'observe',
-    file: 'ops/telemetry/families-requests.ts',
+    file: 'server/telemetry/metrics/families-requests.ts',
     find: "  'timeout',\n  'disk-full',",
     replace: "  'disk-full',",
     by: CASES,
@@ -65,7 +65,7 @@ export const OBSERVE_MUTANTS: readonly Mutant[] = [
   {
     name: 'leaving-group-not-scraped',
     row: 'observe',
-    file: 'ops/telemetry/targets-route.ts',
+    file: 'server/runtime/discovery/targets-route.ts',
     find: '...leavers(), ',
     replace: '',
     by: { file: 'test/shardmaster/leavers.test.ts', test: 'is scraped for as long' },

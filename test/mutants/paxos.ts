@@ -243,7 +243,7 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
   {
     name: 'formed-before-all-met',
     row: 'C1',
-    file: 'server/paxos/forming.ts',
+    file: 'server/paxos/bootstrap.ts',
     find: 'if (incarnation === undefined) return\n',
     replace: 'if (incarnation === undefined) continue\n',
     by: { file: PITFALLS, test: 'C1' },

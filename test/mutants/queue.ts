@@ -4,7 +4,7 @@ import type { Mutant } from './mutant.ts'
 
 const PITFALLS = 'test/pitfalls/clients.test.ts'
 const QUEUE = 'test/replica/command-queue.test.ts'
-const READS = 'test/paxos/reads-company.test.ts'
+const READS = 'test/paxos/read-batching.test.ts'
 const LOG_TIME = 'test/replica/log-time.test.ts'
 
 export const QUEUE_MUTANTS: readonly Mutant[] = [
@@ -51,7 +51,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
   {
     name: 'batch-waits-for-clients-long-gone',
     row: 'G8',
-    file: 'server/paxos/company.ts',
+    file: 'server/paxos/batching.ts',
     find: 'this.most -= FADING * this.most',
     replace: '',
     by: { file: QUEUE, test: 'gone are forgotten' },

@@ -32,7 +32,7 @@ import {
 } from './mutant.ts'
 
 const ROOT = resolve(import.meta.dirname, '../..')
-const COPIED = ['server', 'ops', 'dashboard', 'test', 'package.json', 'Procfile']
+const COPIED = ['server', 'ops', 'dashboard', 'docs', 'test', 'package.json', 'Procfile']
 /** Catchers side by side. Some wait for most of their time: two left a third of two cores idle. */
 const AT_ONCE = 3
 const CATCHER_MS_MAX = 60_000

@@ -3,13 +3,13 @@
 
 import type { Mutant } from './mutant.ts'
 
-const SPREAD = 'test/paxos/spread.test.ts'
+const SPREAD = 'test/paxos/thrifty.test.ts'
 
 export const SPREAD_MUTANTS: readonly Mutant[] = [
   {
     name: 'spare-never-told',
     row: 'C6',
-    file: 'server/paxos/spread.ts',
+    file: 'server/paxos/thrifty.ts',
     find: 'if (entry === undefined) continue',
     replace: 'if (entry !== undefined) continue',
     by: { file: SPREAD, test: 'told of all slots since together' },
@@ -25,7 +25,7 @@ export const SPREAD_MUTANTS: readonly Mutant[] = [
   {
     name: 'too-few-asked',
     row: 'P11',
-    file: 'server/paxos/spread.ts',
+    file: 'server/paxos/thrifty.ts',
     find: '.slice(0, quorumOf(state) - 1)',
     replace: '.slice(0, 1)',
     by: { file: SPREAD, test: 'as many followers as are needed' },
@@ -33,7 +33,7 @@ export const SPREAD_MUTANTS: readonly Mutant[] = [
   {
     name: 'late-voters-waited-for',
     row: 'G4',
-    file: 'server/paxos/spread.ts',
+    file: 'server/paxos/thrifty.ts',
     find: 'since = Math.min(since, proposedAt)',
     replace: '',
     by: { file: SPREAD, test: 'everybody is, for a while' },
@@ -41,7 +41,7 @@ export const SPREAD_MUTANTS: readonly Mutant[] = [
   {
     name: 'late-voter-asked-again',
     row: 'G4',
-    file: 'server/paxos/spread.ts',
+    file: 'server/paxos/thrifty.ts',
     find: '.sort(([, one], [, other]) => other.heardAt - one.heardAt)',
     replace: '.sort(([, one], [, other]) => one.heardAt - other.heardAt)',
     by: { file: SPREAD, test: 'everybody is, for a while' },
@@ -57,7 +57,7 @@ export const SPREAD_MUTANTS: readonly Mutant[] = [
   {
     name: 'late-voter-asked-by-the-next-read',
     row: 'R3',
-    file: 'server/paxos/spread.ts',
+    file: 'server/paxos/thrifty.ts',
     find: 'spread.voters = [] // chosen anew',
     replace: '// chosen anew',
     by: { file: SPREAD, test: 'who is late with reads' },
@@ -73,7 +73,7 @@ export const SPREAD_MUTANTS: readonly Mutant[] = [
   {
     name: 'voters-waited-for-as-long-as-allowed',
     row: 'G4',
-    file: 'server/paxos/spread.ts',
+    file: 'server/paxos/thrifty.ts',
     find: 'usualMost(answerTime, settings.votersPatienceMin, settings.votersPatience)',
     replace: 'settings.votersPatience',
     by: { file: SPREAD, test: 'everybody is, for a while' },
@@ -81,7 +81,7 @@ export const SPREAD_MUTANTS: readonly Mutant[] = [
   {
     name: 'late-voters-never-given-up',
     row: 'G4',
-    file: 'server/paxos/spread.ts',
+    file: 'server/paxos/thrifty.ts',
     find: 'isAgain ? Math.min(2 * spread.allFor, settings.askAll) : ',
     replace: '',
     by: { file: SPREAD, test: 'late again soon' },
@@ -89,7 +89,7 @@ export const SPREAD_MUTANTS: readonly Mutant[] = [
   {
     name: 'late-voters-never-trusted-again',
     row: 'G4',
-    file: 'server/paxos/spread.ts',
+    file: 'server/paxos/thrifty.ts',
     find: 'now < spread.allUntil + 2 * spread.allFor',
     replace: 'spread.allFor > 0',
     by: { file: SPREAD, test: 'late again soon' },

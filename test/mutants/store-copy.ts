@@ -4,10 +4,10 @@ import type { Mutant } from './mutant.ts'
 
 const image = { file: 'test/storage/lmdb/image.test.ts', test: 'nothing of what is written over' }
 const lent = (test: string) => ({ file: 'test/paxos/lent.test.ts', test })
-const copier = (test: string) => ({ file: 'test/ops/store-copy/copier.test.ts', test })
+const copier = (test: string) => ({ file: 'test/runtime/store-copy/copier.test.ts', test })
 const STORE = 'server/storage/lmdb/lmdb-store.ts'
 const SNAPSHOT = 'server/paxos/snapshot.ts'
-const LENDER = 'ops/store-copy/lender.ts'
+const LENDER = 'server/runtime/store-copy/donor.ts'
 
 const PLANTED: readonly Omit<Mutant, 'row'>[] = [
   {
@@ -61,14 +61,14 @@ const PLANTED: readonly Omit<Mutant, 'row'>[] = [
   },
   {
     name: 'piece-of-another-place',
-    file: 'ops/store-copy/terms.ts',
+    file: 'server/runtime/store-copy/protocol.ts',
     find: 'crc32(piece, crc32(String(at)))',
     replace: 'crc32(piece)',
     by: copier('of another place'),
   },
   {
     name: 'copy-is-never-synced',
-    file: 'ops/store-copy/part-file.ts',
+    file: 'server/runtime/store-copy/part-file.ts',
     find: 'await this.file.datasync()',
     replace: '',
     by: copier('is synced before'),
@@ -82,7 +82,7 @@ const PLANTED: readonly Omit<Mutant, 'row'>[] = [
   },
   {
     name: 'copy-over-a-log',
-    file: 'ops/store-copy/part-file.ts',
+    file: 'server/runtime/store-copy/part-file.ts',
     find: 'fs.readdirSync(logDir).length === 0 && ',
     replace: '',
     by: copier('is left as it is'),

@@ -5,7 +5,7 @@ import type { Mutant } from './mutant.ts'
 const TOLD = 'test/paxos/events.test.ts'
 const EXPORT = 'test/telemetry/export.test.ts'
 const INSTANCES = 'test/telemetry/instances.test.ts'
-const REQUESTS = 'ops/telemetry/request-spans.ts'
+const REQUESTS = 'server/telemetry/traces/request-spans.ts'
 const DRAWING = 'test/telemetry/requests.test.ts'
 const HANDOFFS = 'test/telemetry/handoffs.test.ts'
 
@@ -13,7 +13,7 @@ export const TRACE_MUTANTS: readonly Mutant[] = [
   {
     name: 'nothing-known-after-a-pause',
     row: 'observe',
-    file: 'ops/telemetry/event-spans.ts',
+    file: 'server/telemetry/traces/event-spans.ts',
     find: "      case 'rejected':\n        return\n      default:\n        return this.onRare(event)",
     replace: "      case 'rejected':\n      default:\n        return",
     by: { file: INSTANCES, test: 'a pause leaves out instances' },
@@ -21,7 +21,7 @@ export const TRACE_MUTANTS: readonly Mutant[] = [
   {
     name: 'paused-instances-not-counted',
     row: 'observe',
-    file: 'ops/telemetry/tracing.ts',
+    file: 'server/telemetry/traces/tracing.ts',
     find: 'dropped = missed',
     replace: 'dropped = 0',
     by: { file: 'test/telemetry/pause.test.ts', test: 'what a pause leaves out' },
@@ -45,7 +45,7 @@ export const TRACE_MUTANTS: readonly Mutant[] = [
   {
     name: 'newest-held-span-dropped',
     row: 'G10',
-    file: 'ops/telemetry/held-spans.ts',
+    file: 'server/telemetry/traces/held-spans.ts',
     find: '    if (this.held.length >= HELD_MAX) this.held.shift()',
     replace: '    if (this.held.length >= HELD_MAX) return',
     by: { file: 'test/telemetry/held-spans.test.ts', test: 'the newest are kept' },
@@ -77,7 +77,7 @@ export const TRACE_MUTANTS: readonly Mutant[] = [
   {
     name: 'dropped-span-uncounted',
     row: 'G10',
-    file: 'ops/telemetry/span-queue.ts',
+    file: 'server/telemetry/traces/span-queue.ts',
     find: '      this.counters[source.name].dropped += 1\n',
     replace: '',
     by: { file: EXPORT, test: 'a full queue' },
@@ -85,7 +85,7 @@ export const TRACE_MUTANTS: readonly Mutant[] = [
   {
     name: 'batch-under-way-lost-at-the-stop',
     row: 'G10',
-    file: 'ops/telemetry/span-export.ts',
+    file: 'server/telemetry/traces/span-export.ts',
     find: "      if (sent === 'hurry') continue",
     replace: "      if (sent === 'hurry') return",
     by: { file: EXPORT, test: 'an attempt that hangs' },
@@ -93,7 +93,7 @@ export const TRACE_MUTANTS: readonly Mutant[] = [
   {
     name: 'time-of-a-span-loses-its-carry',
     row: 'G10',
-    file: 'ops/telemetry/otlp-writer.ts',
+    file: 'server/telemetry/otlp/otlp-writer.ts',
     find: 'steps * 125 + high',
     replace: 'steps * 125',
     by: { file: EXPORT, test: 'and the archive the same' },
@@ -101,7 +101,7 @@ export const TRACE_MUTANTS: readonly Mutant[] = [
   {
     name: 'repeated-answer-counted-for-another',
     row: 'P6',
-    file: 'ops/telemetry/instance-record.ts',
+    file: 'server/telemetry/traces/instance-record.ts',
     find: '    if (this.late?.some(({ replica }) => replica === timing.replica)) return false\n',
     replace: '',
     by: { file: INSTANCES, test: 'an acceptor that was away' },
@@ -109,7 +109,7 @@ export const TRACE_MUTANTS: readonly Mutant[] = [
   {
     name: 'span-of-a-dead-leader-lost',
     row: 'G10',
-    file: 'ops/telemetry/event-spans.ts',
+    file: 'server/telemetry/traces/event-spans.ts',
     find: '        this.held.release()\n',
     replace: '',
     by: { file: HANDOFFS, test: 'a follower keeps silent' },
@@ -117,7 +117,7 @@ export const TRACE_MUTANTS: readonly Mutant[] = [
   {
     name: 'atomic-change-without-its-others',
     row: 'G10',
-    file: 'ops/telemetry/atomic-changes.ts',
+    file: 'server/telemetry/traces/transactions.ts',
     find: 'keep(this.holding, partOf(event), this.moment(EVENT.held, event))',
     replace: 'keep(this.holding, partOf(event), this.moment(EVENT.finished, event))',
     by: {
@@ -128,7 +128,7 @@ export const TRACE_MUTANTS: readonly Mutant[] = [
   {
     name: 'request-without-its-atomic-change',
     row: 'G10',
-    file: 'ops/telemetry/request-spans.ts',
+    file: 'server/telemetry/traces/request-spans.ts',
     find: 'if (atomic !== undefined) return [atomicIds(context.cluster, atomic)]',
     replace: 'if (atomic !== undefined) return []',
     by: { file: 'test/telemetry/requests.test.ts', test: 'what it decided is linked' },
@@ -136,7 +136,7 @@ export const TRACE_MUTANTS: readonly Mutant[] = [
   {
     name: 'old-news-told-as-new',
     row: 'G10',
-    file: 'ops/telemetry/span-context.ts',
+    file: 'server/telemetry/traces/span-context.ts',
     find: '    return this.isReplay || Math.abs(this.wallMs - loggedMs) > OLD_MS',
     replace: '    return Math.abs(this.wallMs - loggedMs) > OLD_MS',
     by: { file: HANDOFFS, test: 'old news' },
@@ -144,7 +144,7 @@ export const TRACE_MUTANTS: readonly Mutant[] = [
   {
     name: 'copy-missing-in-the-trace',
     row: 'observe',
-    file: 'ops/telemetry/handoffs.ts',
+    file: 'server/telemetry/traces/handoffs.ts',
     find: 'planned ?? this.begin',
     replace: 'this.begin',
     by: { file: HANDOFFS, test: 'the giver tells of the copy' },

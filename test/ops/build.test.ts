@@ -23,7 +23,7 @@ const ROOT = resolve(fileURLToPath(import.meta.url), '../../..')
 const COMPILER = `#!/bin/sh
 echo called >>calls
 while [ "$1" != --outDir ]; do shift; done
-mkdir -p "$2/ops" && touch "$2/ops/shardctl.js" "$2/ops/bundle.js" && cp -R server "$2/server"
+mkdir -p "$2/ops/build" && touch "$2/ops/shardctl.js" "$2/ops/build/bundle.js" && cp -R server "$2/server"
 ! grep -rq broken server
 `
 let folder = ''

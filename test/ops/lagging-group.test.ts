@@ -3,8 +3,8 @@
 import { renameSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { areSettled } from '../../ops/load/settled.ts'
 import { placesOf, shardOf } from '../../server/shardmaster/config.ts'
+import { areSettled } from '../lab/load/settled.ts'
 import { TestCluster, TOKEN, until } from '../support/cluster.ts'
 import { GENEROUS_MS } from '../support/replaced.ts'
 

@@ -5,8 +5,8 @@ import { join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { localCluster } from '../../ops/local.ts'
-import { unreadyNodes } from '../../ops/ports.ts'
+import { localCluster } from '../../ops/local/defaults.ts'
+import { unreadyNodes } from '../../ops/local/ports.ts'
 import { freeBase, until } from '../support/cluster.ts'
 
 const test = suite('local cluster')

@@ -2,7 +2,7 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { freePorts, reservePort } from '../../ops/ports.ts'
+import { freePorts, reservePort } from '../../ops/local/ports.ts'
 
 const test = suite('ports')
 

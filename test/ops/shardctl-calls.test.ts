@@ -10,8 +10,8 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { brokenArgument } from '../../ops/arguments.ts'
 import { microsOf } from '../../ops/shardctl/session.ts'
+import { brokenArgument } from '../../server/process/arguments.ts'
 import { prepare } from '../support/prepare.ts'
 
 const test = suite('calls of shardctl')

@@ -2,11 +2,11 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { bytesComing } from '../../ops/cluster-view.ts'
 import { change } from '../../ops/shardctl/config.ts'
 import { add } from '../../ops/shardctl/members.ts'
 import { Patience } from '../../ops/shardctl/patience.ts'
 import { CODE, type Session } from '../../ops/shardctl/session.ts'
+import { bytesComing } from '../../ops/views/cluster-view.ts'
 import { scriptedNode } from '../client/scripted-node.ts'
 
 const test = suite('shardctl --wait')

@@ -3,7 +3,7 @@
 import { execFileSync } from 'node:child_process'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { withStableShapes } from '../../ops/stable-shapes.ts'
+import { withStableShapes } from '../../ops/build/stable-shapes.ts'
 
 const test = suite('stable shapes')
 

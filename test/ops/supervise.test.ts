@@ -5,7 +5,7 @@ import { join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { isAlive } from '../../ops/life.ts'
+import { isAlive } from '../../server/process/lifecycle.ts'
 import { until } from '../support/cluster.ts'
 
 const test = suite('supervisor')

@@ -26,9 +26,9 @@ test('every row is there, once, and shown by something or said to be open', () =
   }
 })
 
-const FAULTS = readdirSync(join(ROOT, 'ops/chaos'))
+const FAULTS = readdirSync(join(ROOT, 'test/lab/chaos'))
   .filter(name => name.startsWith('faults'))
-  .map(name => readFileSync(join(ROOT, 'ops/chaos', name), 'utf8'))
+  .map(name => readFileSync(join(ROOT, 'test/lab/chaos', name), 'utf8'))
   .join('\n')
 
 function exists(shown: Shown): boolean {

@@ -1,5 +1,5 @@
 // An upgrade is no outage, and neither is the way back, until the operator ends it. More of them:
-// npm run upgrades.
+// npm run lab -- upgrades.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

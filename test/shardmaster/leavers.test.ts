@@ -2,8 +2,8 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { targetsOf } from '../../ops/telemetry/targets-route.ts'
 import { GROUP_SILENT_MS } from '../../server/base/limits.ts'
+import { targetsOf } from '../../server/runtime/discovery/targets-route.ts'
 import { Group } from './group.ts'
 
 const test = suite('groups that have left')

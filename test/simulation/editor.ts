@@ -1,8 +1,8 @@
 // A client that reads some keys in several shards, and changes some of them if none has changed meanwhile. What all
-// editors have seen and done must fit one order (ops/history/transactions.ts).
+// editors have seen and done must fit one order (test/lab/history/transactions.ts).
 
-import type { TransactionRecord } from '../../ops/history/transactions.ts'
 import type { Item } from '../../server/shardkv/operation.ts'
+import type { TransactionRecord } from '../lab/history/transactions.ts'
 import type { Random } from '../support/random.ts'
 import type { Clerk, Ended } from './clerk.ts'
 import type { World } from './world.ts'

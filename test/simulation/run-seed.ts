@@ -1,9 +1,9 @@
 // One simulated run, from warm-up over chaos and healing to the final comparison. Everything follows
 // from the options; a run ends with what was counted, or with what was violated.
 
-import { checkHistory } from '../../ops/history/checker.ts'
-import type { Operation } from '../../ops/history/history.ts'
-import { findAnomaly, type TransactionRecord } from '../../ops/history/transactions.ts'
+import { checkHistory } from '../lab/history/checker.ts'
+import type { Operation } from '../lab/history/history.ts'
+import { findAnomaly, type TransactionRecord } from '../lab/history/transactions.ts'
 import { Random } from '../support/random.ts'
 import { Admin } from './admin.ts'
 import { Bank } from './bank.ts'

@@ -3,7 +3,7 @@
 // seeds or more, anything that must happen sometimes and never did.
 
 import { execFileSync } from 'node:child_process'
-import { flagsOf } from '../../ops/usage.ts'
+import { flagsOf } from '../lab/usage.ts'
 import { runElsewhere, runSeeds } from './jobs.ts'
 import { runPiece } from './long-run.ts'
 import { drawOptions } from './options.ts'

@@ -1,9 +1,9 @@
 // Batches of instances as a group's leader sends them, made by the nodes' own encoder.
 
-import { InstanceRecord } from '../../ops/telemetry/instance-record.ts'
-import { resourceAttributes, SCOPE } from '../../ops/telemetry/resource.ts'
-import { SpanEncoder } from '../../ops/telemetry/span-encoder.ts'
 import type { AcceptorTiming, ProposalFacts } from '../../server/paxos/event.ts'
+import { InstanceRecord } from '../../server/telemetry/traces/instance-record.ts'
+import { resourceAttributes, SCOPE } from '../../server/telemetry/traces/resource.ts'
+import { SpanEncoder } from '../../server/telemetry/traces/span-encoder.ts'
 
 /** µs from one slot to the next. */
 const SLOT_MICROS = 400

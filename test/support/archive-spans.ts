@@ -12,7 +12,7 @@ import {
   instanceIds,
   SPAN,
   spanIdOf,
-} from '../../ops/trace/span-model.ts'
+} from '../../server/telemetry/otlp/span-model.ts'
 
 export const CLUSTER = 'test-cluster'
 

@@ -12,6 +12,13 @@ const SERVED = ['exchange', 'gate/auth', 'gate/problem', 'listener', 'server'].m
   name => `server/http/${name}.ts`,
 )
 
+/** What every process uses, node or not. */
+const PROCESS = ['server/process/', 'server/credentials/', 'server/telemetry/']
+
+const LOCAL_DEFAULTS = ['ops/local/defaults.ts', 'ops/local/setup.ts']
+/** All that a node loads from `ops/`. */
+const NODE_FILES = ['ops/start-shardkv.ts', 'ops/start-shardmaster.ts', ...LOCAL_DEFAULTS]
+
 /** What every part may stand on. */
 const GROUND = ['server/base/', 'server/replica/']
 
@@ -26,9 +33,11 @@ const ARROWS: readonly (readonly [string, readonly string[]])[] = [
   ['server/http/', ['server/']],
   ['server/client/', ['server/client/', 'server/shardmaster/', 'server/shardkv/', ...GROUND]],
   ['server/', ['server/']],
+  ...NODE_FILES.map(file => [file, ['server/', ...LOCAL_DEFAULTS]] as const),
   ['ops/', ['ops/', 'server/']],
-  ['dashboard/', ['dashboard/', 'ops/', 'server/client/', ...SERVED, ...GROUND]],
-  ['test/', ['test/', 'dashboard/', 'ops/', 'server/']],
+  ['docs/examples/', ['docs/examples/', 'server/client/clerk.ts']],
+  ['dashboard/', ['dashboard/', 'ops/', 'server/client/', ...SERVED, ...PROCESS, ...GROUND]],
+  ['test/', ['test/', 'docs/examples/', 'dashboard/', 'ops/', 'server/']],
 ]
 
 /** Library → the files by which all others but tests come in. */

@@ -1,16 +1,13 @@
-// Runs one of the programs of ops/chaos as people do, and judges it by its exit code. What cannot be
+// Runs one of the programs of test/lab/chaos as people do, and judges it by its exit code. What cannot be
 // done on this machine is named by the program, and by the test that asked for it.
 
 import { spawn } from 'node:child_process'
-import { join, resolve } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import * as assert from 'uvu/assert'
-
-const FOLDER = resolve(fileURLToPath(import.meta.url), '../../../dist/ops/chaos')
+import { labProgram } from '../lab/launcher.ts'
 
 /** What it printed, null when it was skipped. Throws when it ends badly. */
 export async function chaosProgram(name: string, args: readonly string[]): Promise<string | null> {
-  const child = spawn(process.execPath, [join(FOLDER, `${name}.js`), ...args], {
+  const child = spawn(process.execPath, [...labProgram(`chaos/${name}.ts`), ...args], {
     env: { ...process.env, REQUIRE_ALL: '' }, // test/run.ts counts what is skipped
     stdio: ['ignore', 'pipe', 'pipe'],
   })

@@ -5,7 +5,7 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { ArchiveClient } from '../../ops/archive/client.ts'
-import { freePorts } from '../../ops/ports.ts'
+import { freePorts } from '../../ops/local/ports.ts'
 import { TOKEN } from './cluster.ts'
 
 const ROOT = resolve(fileURLToPath(import.meta.url), '../../..')

@@ -7,11 +7,11 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { withFlags } from '../../ops/chaos/newcomer.ts'
-import { localCluster } from '../../ops/local.ts'
-import { freePorts, reservePort } from '../../ops/ports.ts'
+import { localCluster } from '../../ops/local/defaults.ts'
+import { freePorts, reservePort } from '../../ops/local/ports.ts'
 import { Clerk, ShardmasterClient } from '../../server/client/clerk.ts'
 import { Connections } from '../../server/client/connections.ts'
+import { withFlags } from '../lab/chaos/newcomer.ts'
 
 export type ClusterOptions = {
   /** Replicas per group, by gid from 1; default one group of 3. */

@@ -4,7 +4,7 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { freePorts } from '../../ops/ports.ts'
+import { freePorts } from '../../ops/local/ports.ts'
 import { Connections } from '../../server/client/connections.ts'
 import { TestCluster, TOKEN, until } from './cluster.ts'
 

@@ -2,7 +2,7 @@
 // the same port.
 
 import { WebSocket } from 'undici'
-import { eventually } from '../../ops/chaos/command.ts'
+import { eventually } from '../lab/chaos/command.ts'
 
 /** Where a process listens that was told by SIGUSR1 to be inspected. */
 const INSPECTOR = 'http://127.0.0.1:9229/json'

@@ -5,7 +5,7 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import { reservePort } from '../../ops/ports.ts'
+import { reservePort } from '../../ops/local/ports.ts'
 import { TestCluster, TOKEN, until } from './cluster.ts'
 
 const ROOT = resolve(import.meta.dirname, '../..')

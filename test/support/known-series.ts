@@ -2,7 +2,7 @@
 // prom-client make by themselves, and what the recording rules make of them.
 
 import { RECORDINGS } from '../../ops/observe/recording-rules.ts'
-import { CATALOG } from '../../ops/telemetry/metric-catalog.ts'
+import { CATALOG } from '../../server/telemetry/metrics/metric-catalog.ts'
 import { type Expression, parsed } from './promql.ts'
 
 const TARGET_LABELS = ['cluster', 'role', 'group', 'replica', 'job', 'instance']

@@ -3,10 +3,10 @@
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { buffer } from 'node:stream/consumers'
-import { Lender } from '../../ops/store-copy/lender.ts'
 import type { Copied, ReplicaStatus } from '../../server/base/contract.ts'
 import type { PeerAnswer } from '../../server/http/peer-door.ts'
 import type { LogRecord } from '../../server/paxos/record.ts'
+import { Lender } from '../../server/runtime/store-copy/donor.ts'
 import { type LmdbStore, openLmdbStore } from '../../server/storage/lmdb/lmdb-store.ts'
 import { numbered, put } from './both-stores.ts'
 

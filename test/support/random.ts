@@ -1,3 +1,3 @@
 // Chance for tests: the one that the chaos runner uses too.
 
-export { Random } from '../../ops/history/random.ts'
+export { Random } from '../lab/history/random.ts'

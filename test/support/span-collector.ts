@@ -1,10 +1,10 @@
 // The spans that the switch makes of events, in the hands of a test, with a clock that it sets.
 
-import { EventSpans } from '../../ops/telemetry/event-spans.ts'
-import type { Span } from '../../ops/telemetry/span.ts'
-import { SpanContext } from '../../ops/telemetry/span-context.ts'
-import type { SpanName } from '../../ops/trace/span-model.ts'
 import type { Event } from '../../server/base/contract.ts'
+import type { SpanName } from '../../server/telemetry/otlp/span-model.ts'
+import { EventSpans } from '../../server/telemetry/traces/event-spans.ts'
+import type { Span } from '../../server/telemetry/traces/span.ts'
+import { SpanContext } from '../../server/telemetry/traces/span-context.ts'
 
 export const CLUSTER = 'test'
 export const WALL_MS = 1_790_000_000_000

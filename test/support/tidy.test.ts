@@ -63,6 +63,10 @@ test('arrows between folders hold', () => {
     ['server/http/a.ts', '../../ops/b.ts', 1],
     ['ops/a.ts', '../server/http/b.ts', 0],
     ['ops/a.ts', '../test/b.ts', 1],
+    ['docs/examples/a.ts', '../../test/b.ts', 1],
+    ['ops/start-shardkv.ts', './views/b.ts', 1],
+    ['ops/start-shardkv.ts', './local/setup.ts', 0],
+    ['ops/local/setup.ts', './ports.ts', 1],
     ['test/ops/a.ts', '../../ops/b.ts', 0],
   ]
   for (const [path, target, count] of cases) {

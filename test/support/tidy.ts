@@ -10,7 +10,7 @@ import { ringFindings } from './rings.ts'
 
 export type Source = { readonly path: string; readonly text: string }
 
-const ROOTS = ['server', 'ops', 'dashboard', 'test']
+const ROOTS = ['server', 'ops', 'dashboard', 'docs', 'test']
 
 const CORE = /^server\/(?:paxos|replica|shardmaster|shardkv|base)\/(?!backend).+\.ts$/
 

@@ -2,9 +2,9 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { Span } from '../../ops/telemetry/span.ts'
-import { atomicIds } from '../../ops/trace/span-model.ts'
 import { RULES } from '../../server/base/rules.ts'
+import { atomicIds } from '../../server/telemetry/otlp/span-model.ts'
+import type { Span } from '../../server/telemetry/traces/span.ts'
 import { DirectedShards, KEYS } from '../support/directed-shards.ts'
 import { SpanCollector, steps } from '../support/span-collector.ts'
 

@@ -2,8 +2,8 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { ATTR, SPAN } from '../../ops/trace/span-model.ts'
 import { RULES } from '../../server/base/rules.ts'
+import { ATTR, SPAN } from '../../server/telemetry/otlp/span-model.ts'
 import { DirectedGroup } from '../support/directed-group.ts'
 import { SpanCollector } from '../support/span-collector.ts'
 

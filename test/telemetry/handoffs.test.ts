@@ -3,9 +3,9 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { configTraceId, handoffTraceId } from '../../ops/trace/span-model.ts'
 import type { Event } from '../../server/base/contract.ts'
 import { RULES } from '../../server/base/rules.ts'
+import { configTraceId, handoffTraceId } from '../../server/telemetry/otlp/span-model.ts'
 import { DirectedShards, KEYS } from '../support/directed-shards.ts'
 import { SpanCollector, steps, WALL_MS } from '../support/span-collector.ts'
 

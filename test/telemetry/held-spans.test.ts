@@ -1,9 +1,9 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { HELD_MAX, HELD_MICROS, HeldSpans } from '../../ops/telemetry/held-spans.ts'
-import { made, type Span, type SpanSource } from '../../ops/telemetry/span.ts'
-import { SpanContext } from '../../ops/telemetry/span-context.ts'
-import { SPAN } from '../../ops/trace/span-model.ts'
+import { SPAN } from '../../server/telemetry/otlp/span-model.ts'
+import { HELD_MAX, HELD_MICROS, HeldSpans } from '../../server/telemetry/traces/held-spans.ts'
+import { made, type Span, type SpanSource } from '../../server/telemetry/traces/span.ts'
+import { SpanContext } from '../../server/telemetry/traces/span-context.ts'
 
 const test = suite('spans held by followers')
 

@@ -2,8 +2,8 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { instanceIds, instanceTraceId } from '../../ops/trace/span-model.ts'
 import type { Event } from '../../server/base/contract.ts'
+import { instanceIds, instanceTraceId } from '../../server/telemetry/otlp/span-model.ts'
 import { DirectedGroup, elect, ofType } from '../support/directed-group.ts'
 import { SpanCollector, steps, wall } from '../support/span-collector.ts'
 

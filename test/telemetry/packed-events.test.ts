@@ -4,11 +4,11 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { archivedSpan } from '../../ops/archive/lines.ts'
 import { ProtobufDecoder } from '../../ops/archive/otlp-protobuf.ts'
-import { archivedForm } from '../../ops/telemetry/archived-form.ts'
-import { type GroupFacts, InstanceRecord } from '../../ops/telemetry/instance-record.ts'
-import { SpanEncoder } from '../../ops/telemetry/span-encoder.ts'
-import { ATTR } from '../../ops/trace/span-model.ts'
 import type { ProposalFacts } from '../../server/paxos/event.ts'
+import { ATTR } from '../../server/telemetry/otlp/span-model.ts'
+import { archivedForm } from '../../server/telemetry/traces/archived-form.ts'
+import { type GroupFacts, InstanceRecord } from '../../server/telemetry/traces/instance-record.ts'
+import { SpanEncoder } from '../../server/telemetry/traces/span-encoder.ts'
 
 const test = suite('packed events')
 

@@ -2,10 +2,10 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { instancesAnswer } from '../../ops/archive/answers.ts'
-import { startTracing, type Tracing } from '../../ops/telemetry/tracing.ts'
 import type { Event } from '../../server/base/contract.ts'
 import { monotonicMicros } from '../../server/node/clock.ts'
+import { instancesAnswer } from '../../server/telemetry/otlp/archive-responses.ts'
+import { startTracing, type Tracing } from '../../server/telemetry/traces/tracing.ts'
 import { KvNode, TOKENS } from '../support/kv-node.ts'
 
 const test = suite('a pause of tracing')

@@ -2,9 +2,9 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { keySecretOf, RequestSpans } from '../../ops/telemetry/request-spans.ts'
-import { atomicIds, instanceIds } from '../../ops/trace/span-model.ts'
 import type { AnsweredRequest } from '../../server/http/request-trace.ts'
+import { atomicIds, instanceIds } from '../../server/telemetry/otlp/span-model.ts'
+import { keySecretOf, RequestSpans } from '../../server/telemetry/traces/request-spans.ts'
 import { SpanCollector } from '../support/span-collector.ts'
 
 const test = suite('spans of requests')

@@ -2,16 +2,16 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import type { Event } from '../../server/base/contract.ts'
 import {
   archivedSpan,
   instanceAnswer,
   instanceLine,
   instancesAnswer,
-} from '../../ops/archive/answers.ts'
-import { RequestSpans } from '../../ops/telemetry/request-spans.ts'
-import { traceRoutes } from '../../ops/telemetry/trace-routes.ts'
-import { instanceIds } from '../../ops/trace/span-model.ts'
-import type { Event } from '../../server/base/contract.ts'
+} from '../../server/telemetry/otlp/archive-responses.ts'
+import { instanceIds } from '../../server/telemetry/otlp/span-model.ts'
+import { RequestSpans } from '../../server/telemetry/traces/request-spans.ts'
+import { traceRoutes } from '../../server/telemetry/traces/trace-routes.ts'
 import { KvNode, TOKENS } from '../support/kv-node.ts'
 import { SpanCollector } from '../support/span-collector.ts'
 

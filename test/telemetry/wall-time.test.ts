@@ -1,6 +1,6 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { WallTime } from '../../ops/telemetry/wall-time.ts'
+import { WallTime } from '../../server/telemetry/traces/wall-time.ts'
 
 const test = suite('wall time of traces')
 

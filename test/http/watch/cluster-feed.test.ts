@@ -3,10 +3,10 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { eventually } from '../../../ops/chaos/command.ts'
 import { ClusterFeed } from '../../../server/http/watch/cluster-feed.ts'
 import type { ShardkvRequest } from '../../../server/shardkv/operation.ts'
 import type { ShardkvReply } from '../../../server/shardkv/reply.ts'
+import { eventually } from '../../lab/chaos/command.ts'
 
 const test = suite('changes of a group that has left')
 const ANSWER_MS = 10

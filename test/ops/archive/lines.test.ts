@@ -2,7 +2,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { archivedSpan, instanceLine, timelineLine } from '../../../ops/archive/lines.ts'
 import { ProtobufDecoder } from '../../../ops/archive/otlp-protobuf.ts'
-import { ATTR, EVENT, SPAN } from '../../../ops/trace/span-model.ts'
+import { ATTR, EVENT, SPAN } from '../../../server/telemetry/otlp/span-model.ts'
 import {
   event,
   instanceSpan,

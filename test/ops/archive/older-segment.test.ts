@@ -9,7 +9,7 @@ import * as assert from 'uvu/assert'
 import { ProtobufDecoder } from '../../../ops/archive/otlp-protobuf.ts'
 import { SegmentReader } from '../../../ops/archive/segment-reader.ts'
 import { SegmentWriter } from '../../../ops/archive/segment-writer.ts'
-import { SPAN } from '../../../ops/trace/span-model.ts'
+import { SPAN } from '../../../server/telemetry/otlp/span-model.ts'
 import { instanceSpan, protobufBody } from '../../support/archive-spans.ts'
 import { prepare } from '../../support/prepare.ts'
 

@@ -3,7 +3,7 @@ import * as assert from 'uvu/assert'
 import { exportAnswer } from '../../../ops/archive/otlp-answer.ts'
 import { decodeJsonSpans } from '../../../ops/archive/otlp-json.ts'
 import { ProtobufDecoder } from '../../../ops/archive/otlp-protobuf.ts'
-import { EVENTS_OF_REQUEST_MAX } from '../../../ops/archive/otlp-span.ts'
+import { EVENTS_OF_REQUEST_MAX } from '../../../server/telemetry/otlp/otlp-span.ts'
 import { handoffSpans, instanceSpan, protobufBody } from '../../support/archive-spans.ts'
 import { decodeRequest, decodeResponse, encodeRequest } from '../../support/otlp-definitions.ts'
 

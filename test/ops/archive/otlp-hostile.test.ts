@@ -12,7 +12,7 @@ import {
   NAME_LENGTH_MAX,
   SPANS_MAX,
   TEXT_LENGTH_MAX,
-} from '../../../ops/archive/otlp-span.ts'
+} from '../../../server/telemetry/otlp/otlp-span.ts'
 import { event, jsonBody, protobufBody, readableSpan } from '../../support/archive-spans.ts'
 
 const test = suite('hostile OTLP')

@@ -5,9 +5,9 @@ import * as assert from 'uvu/assert'
 import { exportAnswer } from '../../../ops/archive/otlp-answer.ts'
 import { decodeJsonSpans } from '../../../ops/archive/otlp-json.ts'
 import { ProtobufDecoder } from '../../../ops/archive/otlp-protobuf.ts'
-import { BadBody } from '../../../ops/archive/otlp-span.ts'
-import { microsOf } from '../../../ops/archive/protobuf.ts'
 import { Block, BlockEncoder } from '../../../ops/archive/span-block.ts'
+import { BadBody } from '../../../server/telemetry/otlp/otlp-span.ts'
+import { microsOf } from '../../../server/telemetry/otlp/protobuf.ts'
 import {
   event,
   handoffSpans,

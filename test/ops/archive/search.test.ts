@@ -4,15 +4,15 @@ import { join } from 'node:path'
 import type { ReadableSpan } from '@opentelemetry/sdk-trace-base'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import * as shape from '../../../ops/archive/answers.ts'
 import { TIMELINE_NAMES } from '../../../ops/archive/lines.ts'
 import { ProtobufDecoder } from '../../../ops/archive/otlp-protobuf.ts'
 import { answer, cursorPlace, type Question } from '../../../ops/archive/question.ts'
 import { Search } from '../../../ops/archive/search.ts'
 import { SegmentReader } from '../../../ops/archive/segment-reader.ts'
+import { Shelf } from '../../../ops/archive/segment-store.ts'
 import { SegmentWriter } from '../../../ops/archive/segment-writer.ts'
-import { Shelf } from '../../../ops/archive/shelf.ts'
-import { ATTR, EVENT, SPAN } from '../../../ops/trace/span-model.ts'
+import * as shape from '../../../server/telemetry/otlp/archive-responses.ts'
+import { ATTR, EVENT, SPAN } from '../../../server/telemetry/otlp/span-model.ts'
 import {
   event,
   handoffSpans,

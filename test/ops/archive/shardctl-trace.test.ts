@@ -5,8 +5,8 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import * as shape from '../../../ops/archive/answers.ts'
-import { ATTR, EVENT, SPAN } from '../../../ops/trace/span-model.ts'
+import * as shape from '../../../server/telemetry/otlp/archive-responses.ts'
+import { ATTR, EVENT, SPAN } from '../../../server/telemetry/otlp/span-model.ts'
 import { ArchiveProcess, READER } from '../../support/archive-process.ts'
 import {
   event,

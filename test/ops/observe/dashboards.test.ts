@@ -10,7 +10,7 @@ import { ALERTS } from '../../../ops/observe/alert-rules.ts'
 import { panelsOf } from '../../../ops/observe/board.ts'
 import { BOARDS } from '../../../ops/observe/boards/all.ts'
 import { generatedFiles } from '../../../ops/observe/generated.ts'
-import { CATALOG } from '../../../ops/telemetry/metric-catalog.ts'
+import { CATALOG } from '../../../server/telemetry/metrics/metric-catalog.ts'
 import { type DashboardJson, expressionsOf, lint } from '../../support/dashboard-lint.ts'
 import { familiesIn, unknownIn } from '../../support/known-series.ts'
 

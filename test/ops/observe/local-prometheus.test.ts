@@ -1,6 +1,6 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { localCluster } from '../../../ops/local.ts'
+import { localCluster } from '../../../ops/local/defaults.ts'
 import { committedPlan, runningPlan } from '../../../ops/observe/local-prometheus.ts'
 import { prometheusConfig } from '../../../ops/observe/prometheus-config.ts'
 

@@ -5,7 +5,7 @@ import { join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { localCluster } from '../../../ops/local.ts'
+import { localCluster } from '../../../ops/local/defaults.ts'
 import { freeBase, until } from '../../support/cluster.ts'
 import { prepare } from '../../support/prepare.ts'
 

@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { followTargets, newestTargets } from '../../../ops/observe/target-file.ts'
-import { CONFIG_HEADER } from '../../../ops/telemetry/targets-route.ts'
+import { CONFIG_HEADER } from '../../../server/runtime/discovery/targets-route.ts'
 import { until } from '../../support/cluster.ts'
 
 const test = suite('one list of targets')

@@ -1,0 +1,105 @@
+// A change as people write it into a form or a URL, and as it is written down again.
+
+import { shardsIn } from '../../ops/views/shard-list.ts'
+import type { ShardmasterClient } from '../../server/client/clerk.ts'
+import { plural, ranges } from '../views/format.ts'
+import { groupName } from './groups.ts'
+
+export type Change = Parameters<ShardmasterClient['change']>[0]
+type Moves = Extract<Change, { readonly op: 'moves' }>
+
+export type Wish = Exclude<Change, { readonly op: 'move' }>
+/** What comes from a form: to even out is a wish whose moves the shardmasters find. */
+export type Asked = Wish | { readonly op: 'balance'; readonly by: 'load' | 'bytes' }
+
+export const MOVES_MAX = 1_000
+
+/** The wish, or a sentence on what is missing. */
+export function wishOf(fields: URLSearchParams): Asked | string {
+  const op = fields.get('op')
+  if (op === 'balance') return { op, by: fields.get('by') === 'bytes' ? 'bytes' : 'load' }
+  if (op === 'moves') return plannedMoves(fields)
+  const text = fields.get('gid') ?? ''
+  const gid = /^\d{1,10}$/.test(text.trim()) ? Number(text) : 0
+  if (op === 'address') return { op, gid, servers: placesIn(fields) }
+  if (gid < 1) return 'Give the number of a group, 1 or more.'
+  if (op === 'leave') return { op, gid }
+  if (op === 'join') {
+    const servers = (fields.get('servers') ?? '').split(/[\s,]+/).filter(Boolean)
+    if (servers.length === 0)
+      return 'Give the address of each replica of the group, in order of replica id.'
+    return { op, gid, servers: servers.map(url => url.replace(/\/+$/, '')) }
+  }
+  if (op !== 'move') return 'Choose what to do: join, leave or move.'
+  // Boxes that were ticked, and numbers or ranges that were typed.
+  const shards = shardsIn([...fields.getAll('shard'), fields.get('shards') ?? ''], MOVES_MAX)
+  if (typeof shards === 'string') return shards
+  return { op: 'moves', moves: shards.map(shard => ({ shard, gid })), pin: pinOf(fields) }
+}
+
+/** Of each replica in order of its id; `-` stands where there is none. */
+function placesIn(fields: URLSearchParams): readonly string[] {
+  const words = (fields.get('servers') ?? '').split(/[\s,]+/).filter(Boolean)
+  return words.map(word => (word === '-' ? '' : word.replace(/\/+$/, '')))
+}
+
+export function placesText(servers: readonly string[]): string {
+  return servers.map(url => url || '-').join('\n')
+}
+
+function pinOf(fields: URLSearchParams): boolean | null {
+  const pin = fields.get('pin')
+  return pin === 'yes' ? true : pin === 'no' ? false : null
+}
+
+/** As `fieldsOf` writes them: `shard:gid`. */
+function plannedMoves(fields: URLSearchParams): Moves | string {
+  const words = (fields.get('moves') ?? '').split(' ')
+  const moves = words.flatMap(word => {
+    const [, shard, gid] = /^(\d{1,7}):(\d{1,10})$/.exec(word) ?? []
+    return shard === undefined || gid === undefined
+      ? []
+      : [{ shard: Number(shard), gid: Number(gid) }]
+  })
+  if (moves.length !== words.length) return 'The plan is not complete.'
+  return { op: 'moves', moves, pin: pinOf(fields) }
+}
+
+/** One shard moves as the first release knows it. */
+export function changeOf(wish: Wish): Change {
+  if (wish.op !== 'moves' || wish.pin !== null) return wish
+  const [first, ...others] = wish.moves
+  return first === undefined || others.length > 0 ? wish : { op: 'move', ...first }
+}
+
+export function wishText(wish: Wish): string {
+  if (wish.op === 'join') return `join group ${wish.gid}`
+  if (wish.op === 'leave') return `let group ${wish.gid} leave`
+  if (wish.op === 'address') return `change the replicas of ${groupName(wish.gid)}`
+  const { moves, pin } = wish
+  const shards = moves.map(({ shard }) => shard)
+  const gids = new Set(moves.map(({ gid }) => gid))
+  const names = `${shards.length === 1 ? 'shard' : 'shards'} ${ranges(shards)}`
+  const where = gids.size === 1 ? `group ${[...gids][0]}` : plural(gids.size, 'group')
+  return `move ${names} to ${where}${pin === true ? ', and pin' : pin === false ? ', and unpin' : ''}`
+}
+
+/** As hidden fields of the form that applies it. */
+export function fieldsOf(wish: Wish): readonly (readonly [string, string])[] {
+  if (wish.op === 'moves') {
+    const moves = wish.moves.map(({ shard, gid }) => `${shard}:${gid}`).join(' ')
+    const pin = wish.pin === null ? '' : wish.pin ? 'yes' : 'no'
+    return [
+      ['op', wish.op],
+      ['moves', moves],
+      ['pin', pin],
+    ]
+  }
+  const fields: [string, string][] = [
+    ['op', wish.op],
+    ['gid', String(wish.gid)],
+  ]
+  if (wish.op === 'join') fields.push(['servers', wish.servers.join(' ')])
+  if (wish.op === 'address') fields.push(['servers', placesText(wish.servers)])
+  return fields
+}

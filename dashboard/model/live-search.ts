@@ -1,0 +1,55 @@
+// A search for instances where the archive is away: through what the leaders themselves remember, with
+// every filter and order of the form, and in words what could not be looked through.
+
+import { endOf, timeOf } from '../../ops/archive/times.ts'
+import type { InstanceLine } from '../../server/telemetry/otlp/archive-responses.ts'
+import type { GroupView } from './groups.ts'
+import { type NodeAsker, recentInstances } from './instances-of.ts'
+import type { SearchFields } from './search.ts'
+
+export type LiveSearch = {
+  readonly rows: readonly InstanceLine[]
+  /** A sentence on how far it reached. */
+  readonly reach: string
+}
+
+const GROUPS = 8
+const PER_GROUP = 500
+
+export async function searchLive(
+  asker: NodeAsker,
+  groups: readonly GroupView[],
+  fields: SearchFields,
+  { limit, nowMs }: { readonly limit: number; readonly nowMs: number },
+): Promise<LiveSearch> {
+  const wanted = groups.filter(({ gid }) => fields.gid === undefined || gid === fields.gid)
+  const asked = wanted.slice(0, GROUPS)
+  const found = await Promise.all(asked.map(group => recentInstances(asker, group, PER_GROUP)))
+  const all = found.flat()
+  const rows = ordered(
+    all.filter(row => fits(row, fields, nowMs)),
+    fields,
+  ).slice(0, limit)
+  const left = wanted.length - asked.length
+  const groupsText = left > 0 ? ` of ${asked.length} groups, and not of ${left} others` : ''
+  const reach = `Only the newest instances that leaders remember were looked through: ${all.length}${groupsText}.`
+  return { rows, reach }
+}
+
+function fits(row: InstanceLine, fields: SearchFields, nowMs: number): boolean {
+  const { origin, minMicros = 0, from, to } = fields
+  const nowMicros = nowMs * 1000
+  const since = from === undefined ? null : timeOf(from, nowMicros)
+  const until = to === undefined ? null : endOf(to, since ?? 0, nowMicros)
+  return (
+    (origin === undefined || row.origin === origin) &&
+    row.durationMicros >= minMicros &&
+    (since === null || row.startMicros >= since) &&
+    (until === null || row.startMicros <= until)
+  )
+}
+
+function ordered(rows: readonly InstanceLine[], { order }: SearchFields): readonly InstanceLine[] {
+  const value = (row: InstanceLine) => (order === 'slowest' ? row.durationMicros : row.startMicros)
+  return [...rows].sort((one, other) => value(other) - value(one))
+}

@@ -1,0 +1,230 @@
+// Series for the charts, read from the nodes' `/metrics` every few seconds and kept in memory for a
+// quarter of an hour: requests, their latency, Paxos instances. One point per group and look.
+
+import type { Connections } from '../../server/client/connections.ts'
+import { GAP_MS } from '../views/svg.ts'
+import { Alarms } from './alarms.ts'
+import { answers, type NodeView } from './node-status.ts'
+import { type Disk, quantile, type Scrape, scrapeOf } from './scrape.ts'
+
+/** What happened in one group between two looks; nulls: it did not answer. */
+export type Point = {
+  /** ms since 1970. */
+  readonly at: number
+  /** Per second. */
+  readonly requests: number | null
+  readonly instances: number | null
+  /** Seconds; null where there were none. */
+  readonly p50: number | null
+  readonly p99: number | null
+  /** Of the group's own disks, p99 in seconds. */
+  readonly sync: number | null
+  readonly keys: number | null
+  readonly bytes: number | null
+  readonly logBytes: number | null
+}
+
+const NOTHING: Omit<Point, 'at'> = {
+  ...{ requests: null, instances: null, p50: null, p99: null, sync: null },
+  ...{ keys: null, bytes: null, logBytes: null },
+}
+
+/** Key operations per second by shard, over all nodes, since the look before. */
+export type Heat = {
+  /** From the look before to this one, ms since 1970. */
+  readonly since: number
+  readonly at: number
+  readonly rates: ReadonlyMap<number, number>
+}
+
+const LOOK_MS = 5_000
+/** A quarter of an hour, however often it was looked. */
+const KEPT_MS = 900_000
+const TIMEOUT_MS = 1_000
+
+type Last = {
+  readonly at: number
+  readonly decided: number
+  readonly scrapes: ReadonlyMap<string, Scrape>
+}
+
+export class MetricsReader {
+  readonly alarms = new Alarms()
+  private readonly connections: Connections
+  private readonly nowMs: () => number
+  private readonly series = new Map<number, Point[]>()
+  private readonly last = new Map<number, Last>()
+  private readonly disks = new Map<string, Disk | null>()
+  private readonly heats: Heat[] = []
+  private heatBefore: {
+    readonly at: number
+    readonly scrapes: ReadonlyMap<string, Scrape>
+  } | null = null
+  private lookedAt = Number.NEGATIVE_INFINITY
+  private isLooking = false
+
+  constructor(options: { readonly connections: Connections; readonly nowMs: () => number }) {
+    this.connections = options.connections
+    this.nowMs = options.nowMs
+  }
+
+  /** Oldest first, up to now: where nobody looked of late, the last one knows nothing. */
+  of(gid: number): readonly Point[] {
+    const now = this.nowMs()
+    const points = (this.series.get(gid) ?? []).filter(({ at }) => now - at < KEPT_MS)
+    const last = points.at(-1)
+    const isOld = last !== undefined && now - last.at > GAP_MS
+    return isOld ? [...points, { at: now, ...NOTHING }] : points
+  }
+
+  /** Oldest first; the same times as the points. */
+  get heat(): readonly Heat[] {
+    const now = this.nowMs()
+    return this.heats.filter(({ at }) => now - at < KEPT_MS)
+  }
+
+  /** A look is under way. */
+  get isBusy(): boolean {
+    return this.isLooking
+  }
+
+  /** Of the node at that URL, when it last told; null: it keeps nothing on one; undefined: not known. */
+  diskOf(url: string): Disk | null | undefined {
+    return this.disks.get(url)
+  }
+
+  get gids(): readonly number[] {
+    return [...this.series.keys()].sort((one, other) => one - other)
+  }
+
+  /** Starts a look if one is due; it goes on by itself. */
+  look(nodes: readonly NodeView[], token: string): void {
+    if (this.isLooking || this.nowMs() - this.lookedAt < LOOK_MS) return
+    this.lookedAt = this.nowMs()
+    this.isLooking = true
+    const known = new Set(nodes.map(({ url }) => url))
+    for (const url of this.disks.keys()) if (!known.has(url)) this.disks.delete(url)
+    this.lookAt(nodes.filter(answers), token).finally(() => {
+      this.isLooking = false
+    })
+  }
+
+  private async lookAt(nodes: readonly NodeView[], token: string): Promise<void> {
+    const scrapes = new Map<string, Scrape>()
+    await Promise.all(
+      nodes.map(async ({ url }) => {
+        const headers = { authorization: `Bearer ${token}`, accept: 'text/plain' }
+        const request = { method: 'GET', path: '/metrics', headers } as const
+        const answer = await this.connections.exchange(url, request, { timeoutMs: TIMEOUT_MS })
+        if (answer.type === 'answer' && answer.status === 200) {
+          const scrape = scrapeOf(answer.body.toString('utf8'))
+          scrapes.set(url, scrape)
+          this.disks.set(url, scrape.disk)
+        }
+      }),
+    )
+    this.add(nodes, scrapes)
+  }
+
+  private addHeat(at: number, scrapes: ReadonlyMap<string, Scrape>): void {
+    const before = this.heatBefore
+    this.heatBefore = { at, scrapes }
+    if (before === null || at <= before.at || at - before.at > GAP_MS) return
+    const rates = shardRates(before.scrapes, scrapes, (at - before.at) / 1000)
+    this.heats.push({ since: before.at, at, rates })
+    dropOld(this.heats, at)
+  }
+
+  private add(nodes: readonly NodeView[], scrapes: ReadonlyMap<string, Scrape>): void {
+    const at = this.nowMs()
+    this.alarms.note(at, scrapes)
+    this.addHeat(at, scrapes)
+    const gids = new Set(nodes.flatMap(({ status }) => (status === null ? [] : [status.gid])))
+    for (const gid of gids) {
+      const members = nodes.filter(({ status }) => status?.gid === gid)
+      const decided = Math.max(...members.map(({ status }) => status?.slots.decided ?? 0))
+      const last = this.last.get(gid)
+      this.last.set(gid, { at, decided, scrapes })
+      // What happened while nobody looked is no rate of now.
+      if (last === undefined || at <= last.at || at - last.at > GAP_MS) continue
+      this.push(gid, pointOf(members, { at, decided, scrapes }, last))
+    }
+    this.addGaps(at, gids)
+  }
+
+  /** The last that a silent group told is not what it does now. */
+  private addGaps(at: number, answering: ReadonlySet<number>): void {
+    for (const [gid, points] of this.series) {
+      if (answering.has(gid)) continue
+      this.push(gid, { at, ...NOTHING })
+      if (points.some(({ instances }) => instances !== null)) continue
+      this.series.delete(gid)
+      this.last.delete(gid)
+    }
+  }
+
+  private push(gid: number, point: Point): void {
+    const points = this.series.get(gid) ?? []
+    points.push(point)
+    dropOld(points, point.at)
+    this.series.set(gid, points)
+  }
+}
+
+function dropOld(entries: { readonly at: number }[], now: number): void {
+  const kept = entries.findIndex(({ at }) => now - at < KEPT_MS)
+  entries.splice(0, Math.max(0, kept))
+}
+
+/** Counted by node; one that began anew since counts from 0. */
+function shardRates(
+  before: ReadonlyMap<string, Scrape>,
+  now: ReadonlyMap<string, Scrape>,
+  seconds: number,
+) {
+  const rates = new Map<number, number>()
+  for (const [url, { shards }] of now) {
+    const known = before.get(url)
+    if (known === undefined) continue
+    for (const [shard, count] of shards) {
+      const since = Math.max(0, count - (known.shards.get(shard) ?? 0)) / seconds
+      if (since > 0) rates.set(shard, (rates.get(shard) ?? 0) + since)
+    }
+  }
+  return rates
+}
+
+function pointOf(members: readonly NodeView[], now: Last, last: Last): Point {
+  const elapsed = (now.at - last.at) / 1000
+  const pairs = members.flatMap(({ url }) => {
+    const [before, after] = [last.scrapes.get(url), now.scrapes.get(url)]
+    return before === undefined || after === undefined ? [] : [{ before, after }]
+  })
+  const requests = pairs.map(({ before, after }) => Math.max(0, after.requests - before.requests))
+  const leader = members.find(({ status }) => status?.role === 'leader') ?? members[0]
+  const shards = leader?.status?.machine.shards ?? []
+  return {
+    at: now.at,
+    requests: pairs.length === 0 ? null : sum(requests) / elapsed,
+    instances: Math.max(0, now.decided - last.decided) / elapsed,
+    p50: quantile(
+      0.5,
+      pairs.map(({ before, after }) => [before.latency, after.latency]),
+    ),
+    p99: quantile(
+      0.99,
+      pairs.map(({ before, after }) => [before.latency, after.latency]),
+    ),
+    sync: quantile(
+      0.99,
+      pairs.map(({ before, after }) => [before.sync, after.sync]),
+    ),
+    keys: sum(shards.map(({ keys }) => keys)),
+    bytes: sum(shards.map(({ bytes }) => bytes)),
+    logBytes: leader?.status?.log.bytes ?? 0,
+  }
+}
+
+function sum(numbers: readonly number[]): number {
+  return numbers.reduce((total, number) => total + number, 0)
+}

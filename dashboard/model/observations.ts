@@ -1,0 +1,119 @@
+// What happened, newest first: the configurations, which the shardmasters keep with their times, and
+// what the dashboard itself saw: changes of leaders, and of who answers. It needs no archive and forgets
+// with the process; the archive's time line has more.
+
+import type { ConfigView } from '../../server/client/clerk.ts'
+import { plural } from '../views/format.ts'
+import type { ClusterView } from './cluster-reader.ts'
+import { groupName } from './groups.ts'
+import type { Finding } from './health.ts'
+import type { NodeView } from './node-status.ts'
+
+export type Observation = {
+  /** ms since 1970. */
+  readonly at: number
+  readonly kind: 'leader' | 'config' | 'node' | 'shard'
+  readonly text: string
+  readonly href: string
+  /** Whose trouble it is, where it is one. */
+  readonly subject?: string
+}
+
+const KEPT = 200
+/** As far back as the alerts of these look. */
+const FLAPPING_MS = 900_000
+const GONE_MS = 300_000
+
+export class Observations {
+  private readonly kept: Observation[] = []
+  /** gid → name of the last leader seen: between two leaders there is a while without one. */
+  private readonly leaders = new Map<number, string>()
+
+  /** Newest first. */
+  newest(count: number, gid: number | null = null): readonly Observation[] {
+    const ofGroup = (entry: Observation) => gid === null || entry.href === `/groups/${gid}`
+    return this.kept.filter(ofGroup).slice(-count).reverse()
+  }
+
+  /** What does not come to rest, though it may look well at this moment. */
+  unrest(nowMs: number): readonly Finding[] {
+    const counts = new Map<string, { readonly last: Observation; readonly count: number }>()
+    for (const entry of this.kept) {
+      const isRecent = nowMs - entry.at < (entry.kind === 'leader' ? FLAPPING_MS : GONE_MS)
+      if (!isRecent || entry.subject === undefined) continue
+      const about = `${entry.kind} ${entry.subject}`
+      counts.set(about, { last: entry, count: (counts.get(about)?.count ?? 0) + 1 })
+    }
+    return [...counts.values()].flatMap(({ last, count }): Finding[] => {
+      const { kind, subject, href } = last
+      if (kind === 'leader' && count >= 4) {
+        const text = `The leader of ${subject} changed ${count} times in a quarter of an hour.`
+        return [{ level: 'warn', text, href }]
+      }
+      if (kind !== 'node' || count < 2) return []
+      const text = `${subject} comes and goes: ${count} times in five minutes it did not answer.`
+      return [{ level: 'warn', text, href }]
+    })
+  }
+
+  note(before: ClusterView, after: ClusterView): void {
+    this.noteConfigs(before.recent[0]?.num ?? 0, after)
+    for (const node of after.nodes) this.noteNode(node, before, after.at)
+    for (const { status, error, name } of after.nodes) {
+      if (error !== null || status?.role !== 'leader') continue
+      const known = this.leaders.get(status.gid)
+      this.leaders.set(status.gid, name)
+      if (known === undefined || known === name) continue
+      const text = `${name} leads ${groupOfText(status.gid)} now, after ${known}`
+      const subject = groupOfText(status.gid)
+      this.add({ at: after.at, kind: 'leader', text, href: `/groups/${status.gid}`, subject })
+    }
+  }
+
+  /** At the first look, those that were made before there was anyone to see them. */
+  private noteConfigs(newest: number, after: ClusterView): void {
+    const news = after.recent.filter(({ num }) => num > newest).reverse()
+    for (const config of news) {
+      const text = `configuration ${config.num}: ${causeText(config)}`
+      this.add({ at: config.at || after.at, kind: 'config', text, href: `/configs/${config.num}` })
+    }
+  }
+
+  private noteNode(node: NodeView, before: ClusterView, at: number): void {
+    const known = before.nodes.find(({ url }) => url === node.url)
+    if (known === undefined || (known.error === null) === (node.error === null)) return
+    const gid = node.status?.gid ?? 0
+    const text =
+      node.error === null
+        ? `${node.name} answers again`
+        : `${node.name} does not answer: ${node.error}`
+    const subject = node.error === null ? {} : { subject: node.name }
+    this.add({ at, kind: 'node', text, href: `/groups/${gid}`, ...subject })
+  }
+
+  private add(entry: Observation): void {
+    this.kept.push(entry)
+    if (this.kept.length > KEPT) this.kept.shift()
+  }
+}
+
+function groupOfText(gid: number): string {
+  return gid === 0 ? 'the shardmasters' : groupName(gid)
+}
+
+/** `join of group 3 by admin: why`. */
+export function causeText(config: ConfigView): string {
+  const { op, actor, reason, gid, shard, moves } = config.cause
+  const subject = Array.isArray(moves)
+    ? `moves of ${plural(moves.length, 'shard')}`
+    : op === 'move'
+      ? `move of shard ${shard} to group ${gid}`
+      : gid === undefined
+        ? 'the beginning'
+        : op === 'address'
+          ? `other replicas of ${groupOfText(Number(gid))}`
+          : `${op} of group ${gid}`
+  const who = typeof actor === 'string' && actor !== '' ? ` by ${actor}` : ''
+  const why = typeof reason === 'string' && reason !== '' ? ` (${reason})` : ''
+  return subject + who + why
+}

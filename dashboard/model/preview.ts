@@ -1,0 +1,172 @@
+// What a change would do, before it is made: the shardmasters' own plan, with what the dashboard
+// knows beside it (who answers), and the reasons not to.
+
+import { isOfAddresses, isVoting, survivalOf, survivalText } from '../../ops/views/survival.ts'
+import type { ShardmasterClient } from '../../server/client/clerk.ts'
+import { type Asked, changeOf, type Wish } from './change-form.ts'
+import type { ClusterView } from './cluster-reader.ts'
+import { type GroupView, groupName, groupsOf } from './groups.ts'
+import { answers, type NodeStatus } from './node-status.ts'
+import { type PlanDetail, planOf } from './plan.ts'
+
+export type Preview = Omit<PlanDetail, 'warnings' | 'movesMin'> & {
+  readonly wish: Wish
+  readonly movesMin: number | null
+  /** Of shards whose size is known. */
+  readonly keys: number
+  readonly bytes: number
+  readonly unknownSizes: number
+  /** It is not made while there is one of these. */
+  readonly obstacles: readonly string[]
+  readonly warnings: readonly string[]
+}
+
+export type PreviewParts = {
+  readonly view: ClusterView
+  readonly shardmasters: ShardmasterClient
+  /** Asks one node; null: no answer. */
+  readonly probe: (url: string) => Promise<NodeStatus | null>
+}
+
+/** Rejects with a ShardglassError where the shardmasters refuse or do not answer. */
+export async function previewOf(asked: Asked, parts: PreviewParts): Promise<Preview> {
+  const { shardmasters } = parts
+  const options = { timeoutMs: PLAN_MS }
+  const plan = planOf(
+    await (asked.op === 'balance'
+      ? shardmasters.planBalance(asked.by, options)
+      : shardmasters.plan(changeOf(asked), options)),
+  )
+  const { moves } = plan
+  const wish = asked.op === 'balance' ? wishFor(plan) : asked
+  const findings = await checks(wish, parts, moves.length)
+  const told = plan.warnings.filter(text => !SIZE_OF_MOVE.test(text) && !isOfAddresses(text))
+  return {
+    ...plan,
+    wish,
+    movesMin: wish.op === 'moves' ? null : plan.movesMin,
+    keys: sum(moves.map(({ keys }) => keys ?? 0)),
+    bytes: sum(moves.map(({ bytes }) => bytes ?? 0)),
+    unknownSizes: moves.filter(({ keys }) => keys === null).length,
+    obstacles: findings.obstacles,
+    warnings: [...new Set([...told, ...findings.warnings])],
+  }
+}
+
+/** What is applied is what was shown, however loads change meanwhile. */
+function wishFor({ moves }: PlanDetail): Wish {
+  return { op: 'moves', moves: moves.map(({ shard, to }) => ({ shard, gid: to })), pin: null }
+}
+
+/** The plan says so too; a preview shows it at greater length. */
+const SIZE_OF_MOVE = /^moves \d+ shards? \(/
+
+/** A page does not wait longer. */
+const PLAN_MS = 2_000
+
+type Findings = { readonly obstacles: readonly string[]; readonly warnings: readonly string[] }
+
+async function checks(wish: Wish, parts: PreviewParts, moved: number): Promise<Findings> {
+  const obstacles: string[] = []
+  const warnings: string[] = []
+  const groups = groupsOf(parts.view)
+  const byGid = new Map(groups.map(group => [group.gid, group]))
+  if (wish.op === 'join') {
+    const found = await joinFindings(wish, parts)
+    obstacles.push(...found.obstacles)
+    warnings.push(...found.warnings)
+  }
+  const regrouped = wish.op === 'address' ? byGid.get(wish.gid) : undefined
+  if (wish.op === 'address' && regrouped !== undefined)
+    warnings.push(survival(regrouped, wish.servers))
+  for (const gid of takersOf(wish, groups))
+    obstacles.push(...weakness(byGid.get(gid), 'takes shards'))
+  for (const gid of giversOf(wish, parts.view, groups)) {
+    if (moved > 0) obstacles.push(...weakness(byGid.get(gid), 'gives shards away'))
+  }
+  const open = groups.flatMap(({ held }) => held.filter(({ phase }) => phase === 'awaited'))
+  if (open.length > 0) {
+    warnings.push(
+      `${open.length} shards of an earlier configuration are still on their way; those that this change moves again wait for it.`,
+    )
+  }
+  return { obstacles, warnings }
+}
+
+function survival({ gid, places, replicas, leader }: GroupView, after: readonly string[]): string {
+  const voters = leader?.status?.members.map(({ replica }) => replica) ?? null
+  const roleAt = (url: string): string | null =>
+    replicas.find(node => node.url === url && answers(node))?.status?.role ?? null
+  const leavers = replicas.flatMap(({ url, status }) => {
+    return status !== null && !places.includes(url) && isVoting(roleAt(url)) ? [status.replica] : []
+  })
+  return survivalText(gid, survivalOf({ before: places, after, voters, leavers, roleAt }))
+}
+
+/** A group without a majority can neither take nor give: its shards would be out of use. */
+function weakness(group: GroupView | undefined, role: string): readonly string[] {
+  if (group === undefined || group.answering >= group.majority) return []
+  const { gid, answering, replicas } = group
+  return [
+    `${groupName(gid)} ${role} and has no majority: ${answering} of ${replicas.length} replicas answer. The shards concerned could not be used until it has one; start its replicas first.`,
+  ]
+}
+
+function takersOf(wish: Wish, groups: readonly GroupView[]): readonly number[] {
+  if (wish.op === 'join' || wish.op === 'address') return []
+  if (wish.op === 'moves') return [...new Set(wish.moves.map(({ gid }) => gid))]
+  return othersThan(wish.gid, groups)
+}
+
+function giversOf(wish: Wish, view: ClusterView, groups: readonly GroupView[]): readonly number[] {
+  if (wish.op === 'address') return []
+  if (wish.op === 'leave') return [wish.gid]
+  if (wish.op === 'join') return othersThan(wish.gid, groups)
+  const owners = wish.moves.map(({ shard }) => view.config?.shards[shard] ?? 0)
+  return [...new Set(owners)].filter(gid => gid > 0)
+}
+
+function othersThan(own: number, groups: readonly GroupView[]): readonly number[] {
+  return groups
+    .filter(({ gid, isMember }) => isMember && gid > 0 && gid !== own)
+    .map(({ gid }) => gid)
+}
+
+/** Whether the servers answer, are of this cluster, and are that group. */
+async function joinFindings(
+  wish: Extract<Wish, { op: 'join' }>,
+  parts: PreviewParts,
+): Promise<Findings> {
+  const obstacles: string[] = []
+  const warnings: string[] = []
+  const cluster = parts.view.nodes.find(({ status }) => status !== null)?.status?.cluster ?? null
+  const found = await Promise.all(wish.servers.map(parts.probe))
+  for (const [replica, status] of found.entries()) {
+    const url = wish.servers[replica] ?? ''
+    if (status === null) continue
+    if (status.kind !== 'shardkv')
+      obstacles.push(`${url} is a shardmaster, not a replica of a group.`)
+    else if (cluster !== null && status.cluster !== cluster)
+      obstacles.push(`${url} is of another cluster (${status.cluster}).`)
+    else if (status.gid !== wish.gid)
+      obstacles.push(`${url} is of group ${status.gid}, not of group ${wish.gid}.`)
+    else if (status.replica !== replica)
+      obstacles.push(`${url} is replica ${status.replica}; its place in the list is ${replica}.`)
+  }
+  const silent = wish.servers.filter((_, replica) => found[replica] === null)
+  const majority = Math.floor(wish.servers.length / 2) + 1
+  if (wish.servers.length - silent.length < majority) {
+    obstacles.push(
+      `Only ${wish.servers.length - silent.length} of ${wish.servers.length} servers answer, and a majority is needed: ${silent.join(', ')} ${silent.length === 1 ? 'does' : 'do'} not.`,
+    )
+  } else if (silent.length > 0) {
+    warnings.push(
+      `${silent.join(', ')} does not answer: the group would begin with fewer replicas to spare.`,
+    )
+  }
+  return { obstacles, warnings }
+}
+
+function sum(values: readonly number[]): number {
+  return values.reduce((total, value) => total + value, 0)
+}

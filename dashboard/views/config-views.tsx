@@ -1,0 +1,111 @@
+// The pieces of the pages about configurations.
+
+import type { ConfigView } from '../../server/client/clerk.ts'
+import type { ConfigDiff } from '../model/config-diff.ts'
+import { ranges, whole } from './format.ts'
+import { Empty, GroupTag, Table } from './layout.tsx'
+import { shardMap } from './shard-map.ts'
+
+/** The map as it was, with the shards set off that a difference names. */
+export function MapAt({
+  config,
+  diff,
+}: {
+  readonly config: ConfigView
+  readonly diff: ConfigDiff | null
+}) {
+  const marked = new Set(diff?.moved.map(({ shard }) => shard) ?? [])
+  const before = new Map(diff?.moved.map(({ shard, from }) => [shard, from]) ?? [])
+  const cells = config.shards.map((gid, shard) => ({
+    shard,
+    gid,
+    phase: 'steady' as const,
+    from: before.get(shard) ?? null,
+    keys: null,
+    bytes: null,
+  }))
+  return shardMap({ cells, href: null, marked })
+}
+
+const LISTED = 400
+
+export function DiffTable({ diff }: { readonly diff: ConfigDiff }) {
+  if (diff.moved.length === 0 && diff.joined.length === 0 && diff.left.length === 0) {
+    return <Empty>Nothing differs.</Empty>
+  }
+  return (
+    <Table
+      label="Difference"
+      head={[
+        'Group',
+        '',
+        ['Before', 'num'],
+        ['After', 'num'],
+        'Shards gained',
+        'Shards given away',
+      ]}
+    >
+      {diff.counts.map(({ gid, before, after }) => (
+        <tr>
+          <th scope="row">
+            <GroupTag gid={gid} />
+          </th>
+          <td>{diff.joined.includes(gid) ? 'joined' : diff.left.includes(gid) ? 'left' : ''}</td>
+          <td class="num">{whole(before)}</td>
+          <td class="num">{whole(after)}</td>
+          <td class="wrap">{listed(diff, 'to', gid)}</td>
+          <td class="wrap">{listed(diff, 'from', gid)}</td>
+        </tr>
+      ))}
+    </Table>
+  )
+}
+
+function listed(diff: ConfigDiff, side: 'from' | 'to', gid: number): string {
+  const shards = diff.moved.filter(move => move[side] === gid).map(({ shard }) => shard)
+  const more = shards.length > LISTED ? ` and ${whole(shards.length - LISTED)} more` : ''
+  return ranges(shards.slice(0, LISTED)) + more
+}
+
+/** From one configuration to the next, by slider or button. */
+export function Slider({ num, latest }: { readonly num: number; readonly latest: number }) {
+  return (
+    <form class="row travel" method="get" action="/configs/at" data-steps="1">
+      <label class="grow">
+        {`Time travel: 0 to ${latest}`}
+        <input
+          id="config-slider"
+          type="range"
+          name="num"
+          min={0}
+          max={latest}
+          value={num}
+          data-submits="1"
+        />
+      </label>
+      <button type="submit">Go</button>
+      {num > 0 ? (
+        <a
+          id="config-back"
+          class="button"
+          href={`/configs/${num - 1}`}
+          rel="prev"
+        >{`← ${num - 1}`}</a>
+      ) : null}
+      {num < latest ? (
+        <a
+          id="config-on"
+          class="button"
+          href={`/configs/${num + 1}`}
+          rel="next"
+        >{`${num + 1} →`}</a>
+      ) : null}
+      {num < latest ? (
+        <a class="button" href={`/configs/${latest}`}>
+          Latest
+        </a>
+      ) : null}
+      {num < latest ? <a href={`/configs/${num}..${latest}`}>Compare with the latest</a> : null}
+    </form>
+  )
+}

@@ -1,0 +1,49 @@
+// Asked before what cannot be taken back: it names what goes, and nothing has happened yet.
+
+import type { Child } from 'hono/jsx'
+import type { Session } from '../auth/session.ts'
+import type { Fields } from '../model/key-form.ts'
+import { Csrf, Panel } from './layout.tsx'
+
+/** The field with which the same form is sent again, and then done. */
+const ANSWER = 'sure'
+
+export function isSure(form: URLSearchParams): boolean {
+  return form.get(ANSWER) === 'yes'
+}
+
+export function Question(props: {
+  readonly title: string
+  readonly action: string
+  readonly fields: Fields
+  /** On the button that does it. */
+  readonly yes: string
+  /** Where one gets without doing it. */
+  readonly back: string
+  readonly session: Session
+  readonly children?: Child
+}) {
+  const { title, action, fields, yes, back, session, children } = props
+  return (
+    <>
+      <h1>{title}</h1>
+      <Panel title="There is no way back" class="danger">
+        {children}
+        <form method="post" action={action}>
+          <Csrf session={session} />
+          {[...fields, [ANSWER, 'yes'] as const].map(([name, value]) => (
+            <input type="hidden" name={name} value={value} />
+          ))}
+          <div class="buttons">
+            <button class="danger" type="submit">
+              {yes}
+            </button>
+            <a class="button" href={back}>
+              No, go back
+            </a>
+          </div>
+        </form>
+      </Panel>
+    </>
+  )
+}

@@ -1,0 +1,80 @@
+// Which keys there are, a page at a time.
+
+import { decodePage, type ListedKey, pagePath } from '../../server/client/list.ts'
+import { readProblem } from '../../server/client/problem.ts'
+import { type KeyAsker, nodesFor, TIMEOUT_MS } from '../model/key-client.ts'
+import { keyUrl } from '../model/key-form.ts'
+import { seconds } from './format.ts'
+import { cut, visible } from './html.ts'
+import { Panel, Table } from './layout.tsx'
+
+export type KeyList = {
+  readonly prefix: string
+  readonly keys: readonly Pick<ListedKey, 'key' | 'version' | 'ttlMs'>[]
+  /** The last key of this page, where there are more. */
+  readonly next: string | null
+  readonly problem: string | null
+}
+
+const PAGE = 50
+
+export async function listed(
+  query: URLSearchParams,
+  asker: KeyAsker,
+  own: string,
+): Promise<KeyList> {
+  const { connections, token } = asker
+  const prefix = query.get('prefix') ?? own
+  const after = query.get('after') ?? ''
+  const none = { prefix, keys: [], next: null }
+  const headers = { authorization: `Bearer ${token}` }
+  const request = {
+    method: 'GET',
+    path: pagePath({ prefix, after, limit: PAGE }),
+    headers,
+  } as const
+  for (const url of nodesFor(asker)) {
+    const answer = await connections.exchange(url, request, { timeoutMs: TIMEOUT_MS })
+    if (answer.type === 'failed') continue
+    const { status, body } = answer
+    if (status !== 200) return { ...none, problem: readProblem(status, body).detail }
+    const found = decodePage(body)
+    if (found === null) return { ...none, problem: 'the answer of the node is not understood' }
+    return { prefix, ...found, problem: null }
+  }
+  return { ...none, problem: 'no node of a group answers' }
+}
+
+export function KeyBrowser({ list }: { readonly list: KeyList }) {
+  const { prefix, keys, next, problem } = list
+  const more = `/keys?prefix=${encodeURIComponent(prefix)}&after=${encodeURIComponent(next ?? '')}`
+  return (
+    <Panel title="All keys" note="in the order of their bytes">
+      <form class="row" method="get" action="/keys">
+        <label class="grow">
+          That begin with
+          <input name="prefix" value={prefix} spellcheck={false} autocomplete="off" />
+        </label>
+        <button type="submit">List</button>
+      </form>
+      {problem === null ? null : <p class="dim">{visible(problem)}</p>}
+      {problem === null && keys.length === 0 ? <p class="dim">There are none.</p> : null}
+      {keys.length === 0 ? null : (
+        <Table label="Keys" head={['Key', ['Version', 'num'], ['Expires in', 'num']]}>
+          {keys.map(({ key, version, ttlMs }) => (
+            <tr>
+              <td class="wrap">
+                <a href={keyUrl(key)}>
+                  <code class="key">{visible(cut(key, 200))}</code>
+                </a>
+              </td>
+              <td class="num">{version}</td>
+              <td class="num">{ttlMs === null ? '' : seconds(ttlMs / 1000)}</td>
+            </tr>
+          ))}
+        </Table>
+      )}
+      {next === null ? null : <a href={more}>Next page</a>}
+    </Panel>
+  )
+}

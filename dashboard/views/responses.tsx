@@ -1,0 +1,103 @@
+// The forms in which the dashboard answers: a page in its frame, a refusal as whatever was asked for, and
+// what every answer carries.
+
+import type { HttpBindings } from '@hono/node-server'
+import type { Context } from 'hono'
+import type { Assets } from '../assets.ts'
+import { SECURITY_HEADERS } from '../auth/gate.ts'
+import { Refused } from '../auth/login-page.tsx'
+import type { Session } from '../auth/session.ts'
+import { htmlAnswer, json } from '../exchange.ts'
+import type { ClusterReader } from '../model/cluster-reader.ts'
+import type { Section } from '../page.ts'
+import { type Html, placed, rendered } from './html.ts'
+import { Frame } from './layout.tsx'
+
+export type Env = { Bindings: Partial<HttpBindings> }
+export type Request = Context<Env>
+
+export class Answers {
+  private readonly options: {
+    readonly assets: Assets
+    readonly reader: ClusterReader
+    /** Where the dashboard is below its host; '' for all of it. */
+    readonly base: string
+  }
+
+  constructor(options: Answers['options']) {
+    this.options = options
+  }
+
+  withHeaders(response: Response): Response {
+    for (const name of ['location', 'hx-redirect']) {
+      const to = response.headers.get(name)
+      if (to !== null) response.headers.set(name, this.options.base + to)
+    }
+    for (const [name, value] of Object.entries(SECURITY_HEADERS)) {
+      if (name !== 'cache-control' || !response.headers.has(name)) response.headers.set(name, value)
+    }
+    return response
+  }
+
+  async rendered(piece: Html): Promise<string> {
+    return placed(await rendered(piece), this.options.base)
+  }
+
+  async notAllowed(request: Request, session: Session | null, allow: string): Promise<Response> {
+    const text = `This takes ${allow.replaceAll(', ', ' or ')} alone.`
+    const response = await this.refusal(request, session, 405, text)
+    response.headers.set('allow', allow)
+    return response
+  }
+
+  async refusal(
+    request: Request,
+    session: Session | null,
+    status: number,
+    text: string,
+    section: Section | null = null,
+  ): Promise<Response> {
+    const { path } = request.req
+    if (path.endsWith('.json')) return json({ error: text }, status)
+    if (path.includes('/-/'))
+      return htmlAnswer(status, await this.rendered(<Refused text={text} />))
+    return this.html(status, { title: titleOf(status), session, section }, <Refused text={text} />)
+  }
+
+  async html(
+    status: number,
+    frame: {
+      readonly title: string
+      readonly session: Session | null
+      readonly section: Section | null
+      readonly live?: string | null
+      readonly isReloading?: boolean
+      readonly twin?: string | null
+    },
+    body: Html,
+  ): Promise<Response> {
+    const { assets, reader } = this.options
+    const { live = null, isReloading = false, twin = null } = frame
+    const cluster =
+      reader.view.nodes.find(({ status: known }) => known !== null)?.status?.cluster ?? null
+    const page = (
+      <Frame
+        {...frame}
+        live={live}
+        isReloading={isReloading}
+        twin={twin}
+        cluster={cluster}
+        assets={assets.urls}
+      >
+        {body}
+      </Frame>
+    )
+    return htmlAnswer(status, `<!doctype html>${await this.rendered(page)}`)
+  }
+}
+
+function titleOf(status: number): string {
+  if (status === 404) return 'Not found'
+  if (status === 403) return 'Not allowed'
+  return status >= 500 ? 'Not available' : 'Not done'
+}

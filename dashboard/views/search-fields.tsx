@@ -1,0 +1,44 @@
+// The fields that end every search in the archive.
+
+import type { SearchFields } from '../model/search.ts'
+import { visible } from './html.ts'
+import { Notice } from './layout.tsx'
+
+export function LeastField({ fields }: { readonly fields: SearchFields }) {
+  return (
+    <label>
+      At least ms
+      <input
+        name="minMs"
+        size={6}
+        inputmode="decimal"
+        value={fields.minMicros === undefined ? '' : fields.minMicros / 1000}
+      />
+    </label>
+  )
+}
+
+export function Ignored({ fields }: { readonly fields: readonly string[] }) {
+  if (fields.length === 0) return null
+  return <Notice level="warn">{visible(`Not searched by: ${fields.join('; ')}.`)}</Notice>
+}
+
+/** The order of what is found, and the button. */
+export function SearchEnd({ fields }: { readonly fields: SearchFields }) {
+  return (
+    <>
+      <label>
+        Order
+        <select name="order">
+          <option value="newest">newest first</option>
+          <option value="slowest" selected={fields.order === 'slowest'}>
+            slowest first
+          </option>
+        </select>
+      </label>
+      <button class="primary" type="submit">
+        Search
+      </button>
+    </>
+  )
+}

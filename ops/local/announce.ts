@@ -1,0 +1,151 @@
+// What `npm start` tells people: what the cluster waits for, as long as it waits, and once it serves,
+// how to use it. Whatever is broken, a cluster that serves is announced.
+
+import { existsSync } from 'node:fs'
+import { relative, resolve } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { type ConfigView, nodesOf, ShardmasterClient } from '../../server/client/clerk.ts'
+import { readSecret } from '../../server/credentials/secrets.ts'
+import { haveAdopted, nodeViews, progressOf } from '../views/cluster-view.ts'
+import type { LocalCluster } from './defaults.ts'
+import { answeringNodes, unreadyNodes } from './ports.ts'
+
+const POLL_MS = 250
+/** What is still missing when the cluster serves is waited for so long, then named. */
+const REST_MS_MAX = 10_000
+/** First word about what is waited for; each next one after twice the time. */
+const FIRST_WORD_MS = 15_000
+const WORDS_MS_MAX = 300_000
+/** Groups 1 and 2 join at the first start, each with a configuration of its own. */
+const FIRST_CONFIG = 2
+
+/** How far a start is. `config`: null until every group in it has a leader that knows it. */
+type Progress = {
+  readonly config: ConfigView | null
+  readonly missing: readonly string[]
+}
+
+/** Says what is waited for, then what is there. */
+export async function announce(
+  cluster: LocalCluster,
+  { isOver, command }: { readonly isOver: () => boolean; readonly command: string },
+): Promise<void> {
+  const { shardmasters, files } = cluster
+  const client = new ShardmasterClient({ shardmasters, token: readSecret(files.adminToken) })
+  let servesSinceMs = Number.POSITIVE_INFINITY
+  let nextWordMs = FIRST_WORD_MS
+  try {
+    while (!isOver()) {
+      await sleep(POLL_MS)
+      const { config, missing } = await progressNow(cluster, client)
+      const nowMs = performance.now() // since this process began, as people count
+      servesSinceMs = config === null ? Number.POSITIVE_INFINITY : Math.min(servesSinceMs, nowMs)
+      if (config !== null && (missing.length === 0 || nowMs - servesSinceMs > REST_MS_MAX)) {
+        console.log(
+          welcome({
+            cluster,
+            config,
+            missing,
+            link: await loginLink(cluster),
+            run: runOf(command),
+          }),
+        )
+        return
+      }
+      if (nowMs < nextWordMs) continue
+      const seconds = Math.round(nowMs / 1000)
+      console.log(`${command} waits for ${missing.join(', ')} (${seconds} s)`)
+      nextWordMs += Math.min(nextWordMs, WORDS_MS_MAX)
+    }
+  } finally {
+    await client.close()
+  }
+}
+
+async function progressNow(cluster: LocalCluster, client: ShardmasterClient): Promise<Progress> {
+  const { nodes, archive, files } = cluster
+  const unready = (await unreadyNodes([...nodes, archive])).map(({ name }) => name)
+  const masters = nodes.filter(({ gid }) => gid === 0)
+  if (masters.every(({ name }) => unready.includes(name))) return { config: null, missing: unready }
+  const config = await client.query(-1, { timeoutMs: 2_000 }).catch(() => null)
+  if (config === null) return { config, missing: [...unready, 'a leader of the shardmasters'] }
+  if (config.num < FIRST_CONFIG) {
+    return { config: null, missing: [...unready, 'groups 1 and 2 to join'] }
+  }
+  const urls = nodesOf(config)
+  const gids = Object.keys(config.groups).map(Number)
+  const views = await nodeViews(urls, readSecret(files.adminToken))
+  const progress = progressOf(views, gids)
+  if (progress === null || progress.config < config.num) {
+    return { config: null, missing: [...unready, `leaders of groups ${gids.join(', ')}`] }
+  }
+  const isCalm = progress.moving === 0 && haveAdopted(views, config.num)
+  return { config, missing: isCalm ? unready : [...unready, 'shards on their way'] }
+}
+
+/** A link that logs in once, from the dashboard itself; null while it does not serve. */
+async function loginLink(cluster: LocalCluster): Promise<string | null> {
+  const deadline = performance.now() + REST_MS_MAX
+  const dashboard = cluster.services.filter(({ name }) => name === 'dashboard')
+  while (performance.now() < deadline) {
+    const isUp = (await answeringNodes(dashboard)).length > 0
+    if (isUp && existsSync(cluster.loginLink)) return readSecret(cluster.loginLink)
+    await sleep(POLL_MS)
+  }
+  return null
+}
+
+type Welcome = {
+  readonly cluster: LocalCluster
+  readonly config: ConfigView
+  readonly missing: readonly string[]
+  readonly link: string | null
+  /** What stands before `observe` and `reset`. */
+  readonly run: string
+}
+
+function runOf(command: string): string {
+  return command === 'npm start' ? 'npm run' : command.replace(/ start$/, '')
+}
+
+function welcome({ cluster, config, missing, link, run }: Welcome): string {
+  const urls = (gid: number): readonly string[] =>
+    cluster.nodes.filter(node => node.gid === gid).map(({ url }) => url)
+  const serving = Object.keys(config.groups).map(Number)
+  const spare = [1, 2, 3].filter(gid => !serving.includes(gid))
+  const [first = '', second = first] = serving.flatMap(gid => urls(gid)[0] ?? [])
+  const file = (path: string): string => relative(process.cwd(), path) || path
+  const token = `-H "Authorization: Bearer $(cat ${file(cluster.files.adminToken)})"`
+  const join = `npx shardctl join 3 ${urls(3).join(' ')} --wait`
+  return `
+Shardglass is up: 3 shardmasters, ${listed(serving)} of 3 replicas each${
+    spare.length === 0 ? '' : `, ${listed(spare)} running as a spare`
+  }.${missing.length === 0 ? '' : `\nStill missing: ${missing.join(', ')}; see the lines above.`}
+  dashboard     ${link ?? `does not answer yet; its link will be in ${file(cluster.loginLink)}`}
+                (this link logs in once; the next one is then in ${file(cluster.loginLink)})
+  keys          ${serving.map(gid => urls(gid).join(' ')).join('\n                ')}
+                (any node answers for any key)
+  shardmasters  ${cluster.shardmasters.join(' ')}
+  admin token   ${file(cluster.files.adminToken)}
+  API           ${first}/docs
+  archive       ${cluster.archive.url}/docs (a trace of every Paxos instance and handoff)
+  metrics       ${run} observe starts Prometheus beside it; dashboards for Grafana are in grafana/
+
+Try, in another terminal, in ${process.cwd()}:
+  curl -X PUT ${token} --data-binary hello ${first}/v1/kv/greeting
+  curl ${token} ${second}/v1/kv/greeting
+  ${settings(cluster)}${spare.includes(3) ? join : 'npx shardctl status'}
+
+Ctrl-C stops the cluster; its data stays in ${file(cluster.folder)}/ (${run} reset removes it).
+`
+}
+
+function listed(gids: readonly number[]): string {
+  return `${gids.length === 1 ? 'group' : 'groups'} ${gids.join(' and ')}`
+}
+
+/** What has to stand before shardctl so that it finds this cluster. */
+function settings({ basePort, folder }: LocalCluster): string {
+  const port = process.env.SHARDGLASS_BASE_PORT ? `SHARDGLASS_BASE_PORT=${basePort} ` : ''
+  return resolve(folder) === resolve('data') ? port : `${port}SHARDGLASS_DATA=${folder} `
+}

@@ -1,0 +1,41 @@
+// Who is in the way of a local cluster: itself, if it runs already, or others on its ports. The way out
+// is named as a command that works as it stands.
+
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
+import { isLocked } from '../../server/node/identity-lock.ts'
+import { Refusal } from '../../server/process/lifecycle.ts'
+import { type LocalCluster, localCluster } from './defaults.ts'
+import { takenPorts } from './ports.ts'
+
+const BASE_PORT_STEP = 1_000
+const BASE_PORT_MAX = 65_000
+const BASE_PORT_MIN = 4_100
+
+/** Throws a sentence while the folder's cluster runs, or while others have its ports. */
+export async function refuseIfTaken(cluster: LocalCluster, command: string): Promise<void> {
+  const { folder, nodes, services } = cluster
+  const runs = await Promise.all(nodes.map(({ name }) => isLocked(join(folder, name))))
+  if (runs.includes(true)) {
+    const another = await elsewhere(cluster, command, true)
+    throw new Refusal(`the cluster in ${folder}/ runs already. Another one beside it: ${another}`)
+  }
+  const taken = await takenPorts([...nodes, ...services])
+  if (taken.length === 0) return
+  const names = taken.map(({ name, port }) => `${name} ${port}`).join(', ')
+  // Data stays with the ports under which its groups know each other.
+  const hasData = nodes.some(({ name }) => existsSync(join(folder, name)))
+  const another = await elsewhere(cluster, command, hasData)
+  throw new Refusal(`other programs have these ports: ${names}. On free ones: ${another}`)
+}
+
+/** The command that starts a cluster on ports that are free, with a folder of its own if wanted. */
+async function elsewhere(cluster: LocalCluster, command: string, isOther: boolean) {
+  for (let base = cluster.basePort + BASE_PORT_STEP; ; base += BASE_PORT_STEP) {
+    if (base > BASE_PORT_MAX) base = BASE_PORT_MIN
+    const { nodes, services } = localCluster({ SHARDGLASS_BASE_PORT: String(base) })
+    if ((await takenPorts([...nodes, ...services])).length > 0) continue
+    const folder = isOther ? `SHARDGLASS_DATA=data-${base} ` : ''
+    return `SHARDGLASS_BASE_PORT=${base} ${folder}${command}`
+  }
+}

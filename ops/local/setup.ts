@@ -1,0 +1,75 @@
+// Prepares a process of the local cluster: creates the folder and secrets at the first start, and expands
+// `--local NAME` into that process's flags.
+
+import { createHash, randomBytes } from 'node:crypto'
+import { mkdirSync, statSync } from 'node:fs'
+import { createOnce } from '../../server/credentials/secrets.ts'
+import {
+  accessProblem,
+  foreignFile,
+  isWritableByOthers,
+  shownMode,
+  whyNotMade,
+} from '../../server/node/access.ts'
+import { Refusal } from '../../server/process/lifecycle.ts'
+import { type LocalCluster, localCluster, localFlags } from './defaults.ts'
+
+/** Replaces `--local NAME` with that process's flags. The other flags follow, so they take precedence. */
+export function expandLocal(argv: readonly string[]): readonly string[] {
+  const local = argv.indexOf('--local')
+  if (local < 0) return argv
+  const name = argv[local + 1] ?? ''
+  const cluster = localCluster()
+  const expanded = localFlags(cluster, name, ensureSecrets(cluster))
+  if (expanded === null) throw new Refusal(`--local: no process "${name}" in the local cluster`)
+  return [...expanded, ...argv.toSpliced(local, 2)]
+}
+
+/** Makes what is missing. Returns the cluster's id. */
+export function ensureSecrets(cluster: LocalCluster): string {
+  const { folder, files } = cluster
+  openFolder(folder)
+  refuseOtherPorts(cluster)
+  const admin = createOnce(files.adminToken, () => `sg_${randomBytes(32).toString('base64url')}`)
+  createOnce(files.peerToken, () => `sgp_${randomBytes(32).toString('base64url')}`)
+  const reader = createOnce(files.readerToken, () => `sg_${randomBytes(32).toString('base64url')}`)
+  createOnce(files.tokens, () => tokenRecords({ admin, reader }))
+  return createOnce(files.cluster, () => `local-${randomBytes(6).toString('hex')}`)
+}
+
+/** Makes the folder, or throws a sentence that says why it, or what is in it, cannot be used. */
+function openFolder(folder: string): void {
+  try {
+    mkdirSync(folder, { recursive: true, mode: 0o700 })
+  } catch (error) {
+    throw new Error(`${folder} cannot be made: ${whyNotMade(folder, error)}`)
+  }
+  const held = statSync(folder)
+  if (isWritableByOthers(held)) {
+    const mode = shownMode(held)
+    throw new Error(
+      `${folder} can be changed by other users (mode ${mode}); run: chmod go-w ${folder}`,
+    )
+  }
+  const problem = accessProblem(folder) ?? foreignFile(folder)
+  if (problem === null) return
+  throw new Error(`${folder} cannot be used: ${problem}; give it to this user (chown -R)`)
+}
+
+/** The groups are known under the ports of the first start: on others they would not find each other. */
+function refuseOtherPorts({ basePort, folder, files }: LocalCluster): void {
+  const first = createOnce(files.basePort, () => String(basePort))
+  if (first === String(basePort)) return
+  throw new Error(
+    `the cluster in ${folder} has its ports from ${first} on, not ${basePort}: ` +
+      `start it with SHARDGLASS_BASE_PORT=${first}, or another with SHARDGLASS_DATA=data-${basePort}`,
+  )
+}
+
+/** Tokens are kept as hashes: who reads this file cannot use them. */
+function tokenRecords(tokens: { readonly admin: string; readonly reader: string }): string {
+  const records = Object.entries(tokens).map(([role, token]) => {
+    return { name: role, role, hash: createHash('sha256').update(token).digest('hex') }
+  })
+  return JSON.stringify(records, null, 2)
+}

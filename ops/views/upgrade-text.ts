@@ -1,0 +1,127 @@
+// How far the cluster is with newer rules, in words for a terminal: who knows what, and what to do next.
+
+import type { Address } from '../../server/base/contract.ts'
+import { isRecord } from '../../server/base/json.ts'
+import { isFinished, type UpgradeState } from '../../server/client/upgrade-state.ts'
+import { columns, type NodeView } from './cluster-view.ts'
+
+export const NO_WAY_BACK =
+  'older releases do not start on this data afterwards, and there is no way back'
+
+/** All of it: `shardctl upgrade`. */
+export function upgradeText(state: UpgradeState, views: readonly NodeView[]): string {
+  const { rules, newest, groups, without } = state
+  const width = Math.max(...groups.map(({ members }) => members.length))
+  const places = Array.from({ length: width }, (_, replica) => `REPLICA ${replica}`)
+  const rows = groups.map(({ gid, rules, members }) => [
+    gid === 0 ? 'masters' : String(gid),
+    String(rules ?? '-'),
+    ...members.map(({ replica, knows }) =>
+      knows === null ? standOf({ gid, replica }, newest, views) : `knows ${knows}`,
+    ),
+  ])
+  const head =
+    rules < newest
+      ? `the cluster goes by rules ${rules}; this release has rules ${newest}`
+      : `the cluster goes by rules ${rules}, the newest of this release`
+  const lost = without.length === 0 ? [] : [`not waited for: ${without.join(', ')}`]
+  const table = columns([['GROUP', 'RULES', ...places], ...rows])
+  return [head, '', table, '', ...lost, ...nextLines(state, views)].join('\n')
+}
+
+/** What it waits for, and what to type next. */
+export function nextLines(state: UpgradeState, views: readonly NodeView[]): readonly string[] {
+  const { rules, newest, waitsFor, isHeld, startsInMs } = state
+  if (isFinished(state)) return ['nothing is to be done']
+  if (rules === newest)
+    return [`${progressText(state)}; the others follow once their leaders answer`]
+  if (waitsFor.length > 0) return waitingLines(waitsFor, newest, views)
+  const start = isHeld ? 'they are held back (--hold-upgrade)' : startText(startsInMs)
+  return [
+    `all replicas know rules ${newest}: ${start}. At once: shardctl upgrade finish`,
+    'until then the former release starts on this data as well',
+  ]
+}
+
+export function progressText({ groups, newest }: UpgradeState): string {
+  const done = groups.filter(({ rules }) => rules !== null && rules >= newest).length
+  return `${done} of ${groups.length} groups (the shardmasters are one) go by rules ${newest}`
+}
+
+const NAMED_MAX = 20
+
+/** Whom the newest rules wait for, and what to do about it. */
+export function waitingLines(
+  waitsFor: readonly string[],
+  newest: number,
+  views: readonly NodeView[],
+): readonly string[] {
+  const shown = waitsFor.slice(0, NAMED_MAX).map(name => {
+    const [gid = 0, replica = 0] = name.split('/').map(Number)
+    const address = { gid, replica }
+    return { name, stand: standOf(address, newest, views), url: viewOf(address, views)?.url }
+  })
+  const lines = shown.map(({ name, stand, url }) => {
+    return `waits for ${name}${url === undefined ? '' : ` (${url})`}: ${STANDS[stand]}`
+  })
+  const more = waitsFor.length - shown.length
+  if (more > 0) lines.push(`waits for ${more} more`)
+  const silent = shown.filter(({ stand }) => stand === 'silent').map(({ name }) => name)
+  if (silent.length === 0) return lines
+  const command = `shardctl upgrade finish --without ${silent.join(' ')}`
+  return [...lines, `if what is silent is lost for good: ${command}`]
+}
+
+/** Of a replica of which its leader knows no rules. */
+const STANDS = {
+  silent: 'it does not answer',
+  older: 'it runs an older release; start this one there',
+  new: 'it has just started this release, which is known within seconds',
+} as const
+
+/** One line for `shardctl status`; null: there is nothing to say. */
+export function upgradeLine(views: readonly NodeView[]): string | null {
+  const known = views.filter(({ status }) => status !== null)
+  const rules = Math.max(0, ...known.map(view => rulesOf(view).current))
+  const newest = Math.max(0, ...known.map(view => rulesOf(view).newest))
+  const old = known.filter(view => rulesOf(view).newest < rules).map(({ url }) => url)
+  if (old.length > 0) {
+    const verb = old.length === 1 ? 'runs a release' : 'run releases'
+    return `${old.join(', ')} ${verb} without rules ${rules}, by which the cluster goes: start a newer one there`
+  }
+  return newest > rules
+    ? `an upgrade to rules ${newest} waits: shardctl upgrade says for what`
+    : null
+}
+
+/** The leading shardmaster, if it is of the first release, which knows nothing of upgrades. */
+export function oldLeader(views: readonly NodeView[]): string | null {
+  const leader = views.find(({ status }) => status?.gid === 0 && status.role === 'leader')
+  return leader === undefined || isRecord(leader.status?.rules) ? null : leader.url
+}
+
+function startText(ms: number | null): string {
+  if (ms === null) return 'the hour after which they begin by themselves starts now'
+  const minutes = Math.ceil(ms / 60_000)
+  return `they begin by themselves in ${minutes} min`
+}
+
+function standOf(
+  address: Address,
+  newest: number,
+  views: readonly NodeView[],
+): keyof typeof STANDS {
+  const view = viewOf(address, views)
+  if (view === undefined) return 'silent'
+  return rulesOf(view).newest < newest ? 'older' : 'new'
+}
+
+function viewOf({ gid, replica }: Address, views: readonly NodeView[]): NodeView | undefined {
+  return views.find(({ status }) => status?.gid === gid && status?.replica === replica)
+}
+
+/** The first release says nothing of rules, and knows the first. */
+function rulesOf({ status }: NodeView): { readonly current: number; readonly newest: number } {
+  const rules = isRecord(status?.rules) ? status.rules : {}
+  return { current: Number(rules.current ?? 0), newest: Number(rules.newest ?? 0) }
+}

@@ -1,0 +1,73 @@
+// Files that hold a secret. Several processes may create one at once, so each writes a temporary file and
+// links it to the name: the first wins and the others read what it wrote.
+
+import { randomBytes } from 'node:crypto'
+import {
+  closeSync,
+  constants,
+  fsyncSync,
+  linkSync,
+  openSync,
+  readFileSync,
+  statSync,
+  unlinkSync,
+  writeSync,
+} from 'node:fs'
+import { accessProblem, isExposed } from '../node/access.ts'
+
+/** What a secret's file holds, without white space around it; throws when others can read it. */
+export function readSecret(path: string): string {
+  refuseIfExposed(path)
+  const problem = accessProblem(path, constants.R_OK)
+  if (problem !== null) throw new Error(problem)
+  const secret = readFileSync(path, 'utf8').trim()
+  if (secret === '') throw new Error(`${path} is empty`)
+  return secret
+}
+
+/** The content of the file, made by `make` if there was none; the same for all who ask. */
+export function createOnce(path: string, make: () => string): string {
+  const known = readIfThere(path)
+  if (known !== null) return known
+  const aside = `${path}.${process.pid}.${randomBytes(4).toString('hex')}`
+  const file = openSync(aside, 'wx', 0o600)
+  try {
+    writeSync(file, `${make()}\n`)
+    fsyncSync(file)
+  } finally {
+    closeSync(file)
+  }
+  try {
+    linkSync(aside, path)
+  } catch (error) {
+    if (!isCode(error, 'EEXIST')) throw error // otherwise another process was first
+  } finally {
+    unlinkSync(aside)
+  }
+  return readSecret(path)
+}
+
+function readIfThere(path: string): string | null {
+  try {
+    return readSecret(path)
+  } catch (error) {
+    if (isCode(error, 'ENOENT')) return null
+    throw error
+  }
+}
+
+function refuseIfExposed(path: string): void {
+  const found = statSync(path)
+  if (found.isDirectory()) throw new Error(`${path} is a folder, not a file`)
+  if (!isExposed(found)) return
+  const isOwn = found.uid === process.getuid?.()
+  const advice = isOwn
+    ? `run: chmod go-rwx ${path}`
+    : 'mount it with mode 0440 and a group of this process'
+  throw new Error(`${path} can be read by other users; ${advice}`)
+}
+
+/** Whether an error of the file system has this code. */
+export function isCode(error: unknown, code: string): boolean {
+  return error instanceof Error && 'code' in error && error.code === code
+}

@@ -1,0 +1,12 @@
+// A node's HTTP server, or the sentence why there is none.
+
+import { type HttpServer, type HttpServerOptions, startHttpServer } from '../http/server.ts'
+import { Refusal } from './lifecycle.ts'
+
+export async function listen(options: HttpServerOptions): Promise<HttpServer> {
+  try {
+    return await startHttpServer(options)
+  } catch (cause) {
+    throw new Refusal(`cannot listen on ${options.host}:${options.port}`, { cause })
+  }
+}

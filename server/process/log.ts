@@ -1,0 +1,100 @@
+// One line per thing that happened: time, name, level, text, fields; as text for people, or as JSON
+// (docs/logs.md). Signs that terminals and editors obey are escaped, so that no value can forge a line
+// or change a terminal. What comes in a burst is left out beyond a bound, and counted.
+
+import { LineBound } from './log-rate-limit.ts'
+
+/** From what must be looked at to what only a search for a fault needs. */
+export const LEVELS = ['error', 'warn', 'info', 'debug'] as const
+export type Level = (typeof LEVELS)[number]
+export const LOG_FORMATS = ['text', 'json'] as const
+export type Fields = Readonly<Record<string, string | number | boolean | null>>
+export type Log = (level: Level, text: string, fields?: Fields) => void
+
+/** Characters of one text or value: errors from outside may quote whole pages. */
+const VALUE_CHARS_MAX = 2_000
+
+export type Logs = {
+  readonly log: Log
+  /** For the few lines on a process's start and end, which no burst may push out. */
+  readonly always: Log
+}
+
+/** A log under the name of a process (`kv1a`), on standard output. */
+export function createLog(name: string, env: NodeJS.ProcessEnv = process.env): Log {
+  return createLogs(name, env).log
+}
+
+/** Flags are read here as well as with all others: the first line may say that those are wrong. */
+export function createLogs(
+  name: string,
+  env: NodeJS.ProcessEnv = process.env,
+  argv: readonly string[] = process.argv.slice(2),
+): Logs {
+  const level = given('level', LEVELS, env, argv) ?? 'info'
+  const isJson = env.SHARDGLASS_LOG === 'json' // its name before there were levels
+  const format = given('format', LOG_FORMATS, env, argv) ?? (isJson ? 'json' : 'text')
+  const toText = format === 'json' ? jsonLine : plainLine
+  const isShown = (wanted: Level) => LEVELS.indexOf(wanted) <= LEVELS.indexOf(level)
+  const always: Log = (of, text, fields = {}) => {
+    const time = new Date().toISOString()
+    if (isShown(of)) process.stdout.write(`${toText({ time, name, level: of, text, fields })}\n`)
+  }
+  const bound = new LineBound<Level>((of, lines, seconds) => {
+    always('warn', 'lines were left out', { event: 'linesLeftOut', lines, of, seconds })
+  })
+  const log: Log = (of, text, fields) => {
+    if (isShown(of) && bound.admits(of)) always(of, text, fields)
+  }
+  return { log, always }
+}
+
+function given<Choice extends string>(
+  what: 'level' | 'format',
+  choices: readonly Choice[],
+  env: NodeJS.ProcessEnv,
+  argv: readonly string[],
+): Choice | undefined {
+  const flag = `--log-${what}`
+  const at = argv.lastIndexOf(flag)
+  const joined = argv.findLast(text => text.startsWith(`${flag}=`))?.slice(flag.length + 1)
+  const text = joined ?? (at < 0 ? env[`SHARDGLASS_LOG_${what.toUpperCase()}`] : argv[at + 1])
+  return choices.find(choice => choice === text)
+}
+
+type Line = {
+  readonly time: string
+  readonly name: string
+  readonly level: Level
+  readonly text: string
+  readonly fields: Fields
+}
+
+/** No field takes the place of what every line has. */
+function jsonLine({ fields, ...head }: Line): string {
+  const cutFields = Object.entries(fields).map(([key, value]) => [
+    key,
+    typeof value === 'string' ? cut(value) : value,
+  ])
+  const line = { ...head, text: cut(head.text) }
+  return escaped(JSON.stringify({ ...line, ...Object.fromEntries(cutFields), ...line }))
+}
+
+/** `event` is for programs: people have the text. */
+function plainLine({ time, name, level, text, fields }: Line): string {
+  const shown = Object.entries(fields).filter(([key]) => key !== 'event')
+  const pairs = shown.map(([key, value]) => ` ${key}=${escaped(cut(String(value)))}`)
+  return `${time} ${name} ${level} ${escaped(cut(text))}${pairs.join('')}`
+}
+
+function cut(text: string): string {
+  return text.length <= VALUE_CHARS_MAX ? text : `${text.slice(0, VALUE_CHARS_MAX)} …`
+}
+
+/** Control and direction characters, which terminals would obey, as escapes that JSON knows, too. */
+export function escaped(text: string): string {
+  return text.replace(/[\p{Cc}\p{Cf}\p{Cs}\u2028\u2029]/gu, bad => {
+    const units = Array.from({ length: bad.length }, (_, at) => bad.charCodeAt(at))
+    return units.map(unit => `\\u${unit.toString(16).padStart(4, '0')}`).join('')
+  })
+}

@@ -1,0 +1,65 @@
+// What other nodes say of where all replicas of the cluster are: `GET /v1/members`, which addresses.ts answers.
+
+import { isRecord } from '../../base/json.ts'
+import { decodeMembers } from '../../client/config-decode.ts'
+import { type Answer, Connections } from '../../client/connections.ts'
+import { readSecret } from '../../credentials/secrets.ts'
+import type { Places } from './addresses.ts'
+
+export type Asker = { readonly cluster: string; readonly peerTokenFile: string }
+
+const ATTEMPT_MS = 2_000
+/** A node may lag behind, so that several are asked; not all of a large cluster. */
+const AT_ONCE = 8
+
+/**
+ * The newest that any of the first few knows, or else any of the next ones. Null: nobody does.
+ * `reasons`: URL → why it was of no help.
+ */
+export async function askMembers(
+  urls: readonly string[],
+  asker: Asker,
+  reasons = new Map<string, string>(),
+): Promise<Places | null> {
+  const connections = new Connections({ perNode: 1 })
+  const authorization = `Bearer ${readSecret(asker.peerTokenFile)}`
+  const request = { method: 'GET', path: '/v1/members', headers: { authorization } } as const
+  const ask = async (url: string): Promise<Places | null> => {
+    const answer = await connections.exchange(url, request, { timeoutMs: ATTEMPT_MS })
+    const places = placesIn(answer, asker.cluster)
+    if (typeof places !== 'string') return places
+    reasons.set(url, places)
+    return null
+  }
+  try {
+    const waiting = [...new Set(urls)]
+    while (waiting.length > 0) {
+      const answers = await Promise.all(waiting.splice(0, AT_ONCE).map(ask))
+      const known = answers.filter(places => places !== null)
+      const newest = Math.max(...known.map(({ config }) => config))
+      if (known.length > 0) return known.find(({ config }) => config === newest) ?? null
+    }
+    return null
+  } finally {
+    await connections.close()
+  }
+}
+
+/** Or why there are none: somebody else may be there by now. */
+function placesIn(answer: Answer, cluster: string): Places | string {
+  if (answer.type === 'failed') return 'does not answer'
+  const { status, body } = answer
+  if (status === 401) return 'has another peer token'
+  if (status !== 200) return `is no node of this release (status ${status})`
+  try {
+    const value: unknown = JSON.parse(body.toString())
+    const groups = decodeMembers(value)
+    if (!isRecord(value) || groups === null) return 'is no node'
+    const { config, cluster: other = cluster } = value
+    if (other !== cluster) return `belongs to the cluster ${String(other)}`
+    const moved = decodeMembers({ groups: value.moved }) ?? {}
+    return { config: typeof config === 'number' ? config : -1, groups, moved }
+  } catch {
+    return 'is no node'
+  }
+}

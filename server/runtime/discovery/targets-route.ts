@@ -1,0 +1,62 @@
+// `GET /v1/targets` on shardmasters: whom Prometheus is to scrape, in the form of its http_sd. It follows
+// joins and leaves by itself. What this replica has applied is told, whoever leads: discovery must
+// not end with a quorum.
+
+import { jsonAnswer, type Route } from '../../http/route.ts'
+import { type Config, placesOf } from '../../shardmaster/config.ts'
+import { idsIn } from './addresses.ts'
+
+export type TargetGroup = {
+  readonly targets: readonly string[]
+  readonly labels: Readonly<Record<string, string>>
+}
+
+/** Number of the configuration from which a list is: of several shardmasters the newest is right. */
+export const CONFIG_HEADER = 'Shardglass-Config'
+
+export type TargetOptions = {
+  readonly cluster: string
+  /** Base URLs by replica id. */
+  readonly shardmasters: () => readonly string[]
+  /** The latest configuration; null before the first. */
+  readonly config: () => Config | null
+  /** Groups that have left it and still hold shards. */
+  readonly leavers: () => Config['groups']
+}
+
+export function targetsRoute(options: TargetOptions): Route {
+  return {
+    method: 'GET',
+    path: '/v1/targets',
+    role: 'reader',
+    doc: {
+      operationId: 'targets',
+      summary: 'All nodes of the cluster, as service discovery for Prometheus (http_sd)',
+      responses: { 200: { description: 'a list of targets with their labels' } },
+    },
+    handle: () => {
+      const config = String(options.config()?.num ?? -1)
+      return jsonAnswer(targetsOf(options), [CONFIG_HEADER, config])
+    },
+  }
+}
+
+/** Shardmasters, and the replicas of all groups that are in the configuration or hold shards. */
+export function targetsOf(options: TargetOptions): readonly TargetGroup[] {
+  const { cluster, shardmasters, config, leavers } = options
+  const known = config()
+  const inGroup = (group: string, role: string, urls: readonly string[]) =>
+    idsIn(urls).map(id => target(urls[id] ?? '', { cluster, role, group, replica: String(id) }))
+  const members = Object.entries({ ...leavers(), ...known?.groups }).flatMap(([group, last]) => {
+    const urls = known === null ? null : placesOf(known, Number(group))
+    return inGroup(group, 'shardkv', urls ?? last)
+  })
+  return [...inGroup('0', 'shardmaster', shardmasters()), ...members]
+}
+
+function target(url: string, labels: Readonly<Record<string, string>>): TargetGroup {
+  const { host, protocol, pathname } = new URL(url)
+  const __metrics_path__ = `${pathname.replace(/\/+$/, '')}/metrics`
+  const scheme = protocol.slice(0, -1)
+  return { targets: [host], labels: { ...labels, __metrics_path__, __scheme__: scheme } }
+}

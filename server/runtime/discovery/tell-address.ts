@@ -1,0 +1,102 @@
+// A replica that was started with `--join` may be where nobody looks for it: it has the shardmasters tell all
+// others. It does so when it votes: what only learns is no help to anybody, and may be a mistake.
+
+import type { PeerCaller } from '../../base/backend.ts'
+import type { ReplicaStatus } from '../../base/contract.ts'
+import type { GroupReply } from '../../base/machine.ts'
+import type { Log } from '../../process/log.ts'
+import { placesOf } from '../../shardmaster/config.ts'
+import type { ShardmasterReply, ShardmasterRequest } from '../../shardmaster/operation.ts'
+import type { StartedNode } from '../assembly.ts'
+import type { ShardkvOptions, ShardmasterOptions } from '../options.ts'
+import type { Addresses } from './addresses.ts'
+import { type Found, keepMembers } from './join.ts'
+
+export type TellingOptions = {
+  readonly gid: number
+  readonly options: Pick<ShardmasterOptions | ShardkvOptions, 'replica' | 'advertise' | 'data'>
+  readonly node: Pick<StartedNode<unknown, unknown>, 'incarnation' | 'status'>
+  readonly addresses: Addresses
+  readonly masters: PeerCaller<ShardmasterRequest, ShardmasterReply | GroupReply>
+  readonly found: Found
+  readonly log: Log
+}
+
+const LOOK_MS = 200
+const REFUSED_MS = 10_000
+const ATTEMPT_MS = 2_000
+
+/** Asks until it is told, or known anyway. */
+export function startTellingAddress(telling: TellingOptions): { stop(): void } {
+  const { gid, log, options, node, found } = telling
+  keepMembers(options.data, found.groups)
+  const { advertise: url } = options
+  let timer: NodeJS.Timeout | null = null
+  let isStopped = false
+  let number = 0
+  let refusal = ''
+  const look = async (): Promise<void> => {
+    if (isStopped) return
+    if (!isVoter(node.status())) {
+      timer = setTimeout(() => void look(), LOOK_MS)
+      return
+    }
+    const reply = await tell(telling, number)
+    if (isStopped) return
+    if (reply?.type === 'known') return
+    if (reply?.type === 'config') return log('info', 'is known at its address', { gid, url })
+    if (reply !== null) number += 1
+    const isRefused = reply?.type === 'refused'
+    if (isRefused && reply.detail !== refusal) {
+      refusal = reply.detail
+      log('warn', 'cannot tell its address', { gid, url, reason: refusal })
+    }
+    timer = setTimeout(() => void look(), isRefused ? REFUSED_MS : LOOK_MS)
+  }
+  void look()
+  return {
+    stop: () => {
+      isStopped = true
+      if (timer !== null) clearTimeout(timer)
+    },
+  }
+}
+
+function isVoter({ role }: Pick<ReplicaStatus, 'role'>): boolean {
+  return role !== 'forming' && role !== 'stranger'
+}
+
+type Told = ShardmasterReply | GroupReply | { readonly type: 'known' }
+
+/** Null: there is no answer yet. */
+async function tell(telling: TellingOptions, asked: number): Promise<Told | null> {
+  const { gid, node, found, options } = telling
+  const { replica, advertise: url } = options
+  const latest = await ask(telling, { type: 'query', num: -1 })
+  if (latest?.type !== 'config') return null
+  const { config } = latest
+  const servers = placesOf(config, gid) ?? found.groups[String(gid)] ?? []
+  // Who was removed does not bring itself back.
+  if (!servers[replica] || servers[replica] === url) return { type: 'known' }
+  return await ask(telling, {
+    type: 'change',
+    change: { op: 'address', gid, servers: servers.with(replica, url) },
+    actor: gid === 0 ? `shardmaster-${replica}` : `group-${gid}-${replica}`,
+    reason: 'started there',
+    ifConfig: config.num,
+    session: { client: `address-${node.incarnation}`, number: asked + 1, acked: asked },
+  })
+}
+
+/** The first shardmaster that leads; null: none did. */
+async function ask(
+  { masters, addresses }: TellingOptions,
+  request: ShardmasterRequest,
+): Promise<ShardmasterReply | GroupReply | null> {
+  for (const replica of (addresses.of(0) ?? []).keys()) {
+    const reply = await masters.call({ gid: 0, replica }, request, ATTEMPT_MS)
+    const isAnswer = reply.type !== 'unreachable' && reply.type !== 'notLeader'
+    if (isAnswer && reply.type !== 'overloaded' && reply.type !== 'unknown') return reply
+  }
+  return null
+}

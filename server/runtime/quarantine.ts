@@ -1,0 +1,57 @@
+// The store of a replica that held another state than most of its group. It is not used any more, and
+// kept for people to look at; the replica starts again without it, and learns.
+
+import { existsSync, mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs'
+import { basename, dirname, join } from 'node:path'
+import { OF_A_LIFE } from '../node/identity.ts'
+import { Refusal } from '../process/lifecycle.ts'
+
+/** More of them would fill the disk. */
+const KEPT = 2
+/** Twice within this time is no accident: a disk, memory or a build is at fault. */
+const AGAIN_MS = 3_600_000
+
+/** Its name is the present one with the time. */
+export function setAside(storeDir: string, nowMs = Date.now()): void {
+  const older = keptAside(storeDir)
+  renameSync(storeDir, `${storeDir}${MARK}${nowMs}`)
+  for (const { path } of older.slice(KEPT - 1)) rmSync(path, { recursive: true, force: true })
+}
+
+/** A whole data directory that is older than its own past: its replica begins another life in it. */
+export function setLifeAside(dir: string, nowMs = Date.now()): void {
+  const kept = join(dir, `${OLD}${nowMs}`)
+  const older = readdirSync(dir).filter(name => name.startsWith(OLD))
+  mkdirSync(kept, { mode: 0o700 })
+  for (const name of OF_A_LIFE) {
+    if (existsSync(join(dir, name))) renameSync(join(dir, name), join(kept, name))
+  }
+  for (const name of older.sort().slice(0, 1 - KEPT)) {
+    rmSync(join(dir, name), { recursive: true, force: true })
+  }
+}
+
+const OLD = 'old-'
+
+/** Whoever differed twice within an hour stays out until somebody has looked. */
+export function refuseIfAgain(storeDir: string, nowMs = Date.now()): void {
+  const [newest, before] = keptAside(storeDir)
+  if (newest === undefined || before === undefined) return
+  if (newest.at - before.at > AGAIN_MS || nowMs - newest.at > AGAIN_MS) return
+  throw new Refusal(
+    'held another state than its group twice within an hour: its disk or memory may be broken. ' +
+      `The two states are ${before.path} and ${newest.path}; remove one of them to try again`,
+  )
+}
+
+const MARK = '-differed-'
+
+/** Newest first. */
+function keptAside(storeDir: string): { readonly path: string; readonly at: number }[] {
+  const folder = dirname(storeDir)
+  const start = basename(storeDir) + MARK
+  return readdirSync(folder)
+    .filter(name => name.startsWith(start))
+    .map(name => ({ path: join(folder, name), at: Number(name.slice(start.length)) }))
+    .sort((a, b) => b.at - a.at)
+}

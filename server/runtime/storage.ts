@@ -1,0 +1,123 @@
+// The durable side of a node: its data directory with identity, log and store; or, with
+// `--storage memory`, nothing that lasts and a new incarnation at each start.
+
+import { randomBytes } from 'node:crypto'
+import { dirname } from 'node:path'
+import { NO_PASTS, type Pasts } from '../network/transport.ts'
+import { type DataDirectory, openDataDirectory } from '../node/identity.ts'
+import { decodeRecord, type LogRecord } from '../paxos/record.ts'
+import type { DurableStore } from '../storage/durable-store.ts'
+import { type LmdbStore, openLmdbStore } from '../storage/lmdb/lmdb-store.ts'
+import { openWal, type Wal } from '../storage/log/log-writer.ts'
+import { MemoryStore } from '../storage/memory.ts'
+import type { StorageLines } from '../telemetry/logs/storage-lines.ts'
+import type { StorageMetrics } from '../telemetry/metrics/storage-metrics.ts'
+import { isToGoOnAlone } from './forced-recovery.ts'
+import type { ShardkvOptions, ShardmasterOptions } from './options.ts'
+import { refuseIfAgain, setAside, setLifeAside } from './quarantine.ts'
+
+export type Storage = {
+  readonly incarnation: string
+  readonly store: DurableStore
+  /** The same; null with storage in memory, as is the log. */
+  readonly onDisk: LmdbStore | null
+  readonly wal: Wal | null
+  /** What the log held, oldest first. */
+  readonly records: readonly LogRecord[]
+  /** The state is wrong: the next start is without it. */
+  setStateAside(): void
+  readonly pasts: Pasts
+  /** The rest of its group is given up: see recovery.ts. */
+  readonly isAlone: boolean
+  /** The directory is an old one: the next start is with an empty one. */
+  setLifeAside(): void
+  /** Lets the directory go; store and log are closed by the host before. */
+  release(): void | Promise<void>
+}
+
+/** Whose storage it is. */
+export type StorageOwner = {
+  readonly node: ShardmasterOptions | ShardkvOptions
+  readonly kind: 'shardmaster' | 'shardkv'
+  readonly gid: number
+}
+
+export type StorageOptions = {
+  /** Payloads with which a new log segment begins. */
+  readonly header: () => readonly Uint8Array[]
+  readonly onDurable: (upTo: number) => void
+  readonly metrics: StorageMetrics
+  readonly lines: StorageLines
+  /** Log or store are dead: the process must stop. */
+  readonly onFailure: (error: Error) => void
+}
+
+/**
+ * Null with storage in memory. Rejects with a sentence where the directory belongs to another node, or
+ * is in use.
+ */
+export async function openDirectory({
+  node,
+  kind,
+  gid,
+}: StorageOwner): Promise<DataDirectory | null> {
+  const { data, cluster, replica } = node
+  if (node.storage === 'memory' || data === undefined) return null
+  const isOtherLife = isToGoOnAlone(data)
+  return await openDataDirectory({ dir: data, cluster, gid, replica, kind, isOtherLife })
+}
+
+/** Rejects with a sentence where the log or the store is damaged. */
+export async function openStorage(
+  directory: DataDirectory | null,
+  { header, onDurable, onFailure, metrics, lines }: StorageOptions,
+): Promise<Storage> {
+  if (directory === null) return inMemory()
+  const { identity, logDir, storeDir, pasts } = directory
+  const dir = dirname(storeDir)
+  metrics.folder = dir
+  refuseIfAgain(storeDir)
+  // The store first: its thread begins at once, and opens it while this one reads the log.
+  const [store, { wal, recovered }] = await Promise.all([
+    openLmdbStore(storeDir, {
+      onFailure,
+      onRound: round => {
+        metrics.onRound(round)
+        lines.onRound()
+      },
+      onFull: () => {
+        metrics.onFull()
+        lines.onFull('store')
+      },
+    }),
+    openWal({
+      dir: logDir,
+      header,
+      onDurable,
+      onFailure,
+      onWrite: write => {
+        metrics.onWrite(write)
+        lines.onWrite(write)
+      },
+      onFull: () => lines.onFull('log'),
+    }),
+  ])
+  return {
+    ...{ incarnation: identity.incarnation, store, onDisk: store, wal, pasts },
+    records: recovered.map(decodeRecord),
+    isAlone: isToGoOnAlone(dir),
+    setStateAside: () => setAside(storeDir),
+    setLifeAside: () => setLifeAside(dir),
+    release: () => directory.release(),
+  }
+}
+
+/** Nothing lasts, and each start is another life. */
+function inMemory(): Storage {
+  const nothing = (): void => undefined
+  return {
+    ...{ incarnation: randomBytes(8).toString('hex'), store: new MemoryStore(), wal: null },
+    ...{ onDisk: null, records: [], pasts: NO_PASTS, isAlone: false },
+    ...{ setStateAside: nothing, setLifeAside: nothing, release: nothing },
+  }
+}

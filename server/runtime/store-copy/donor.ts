@@ -1,0 +1,205 @@
+// The giver's side of a copy (protocol.ts): keeps its file as of one commit for each replica that copies it, and has
+// the core keep the log from there on, until all is sent or nobody asks any more.
+
+import { randomUUID } from 'node:crypto'
+import type { Copied, Replica, ReplicaStatus } from '../../base/contract.ts'
+import {
+  COPY_BYTES_MIN,
+  COPY_IDLE_MS,
+  COPY_PIECE_BYTES,
+  COPY_USED_SHARE_MIN,
+  SNAPSHOT_IDLE_MS,
+} from '../../base/limits.ts'
+import type { PeerAnswer } from '../../http/peer-door.ts'
+import { systemClock } from '../../node/clock.ts'
+import type { HostCounters } from '../../node/host.ts'
+import { encodeRecord } from '../../paxos/record.ts'
+import { FILE_FORM, type FileImage, type LmdbStore } from '../../storage/lmdb/lmdb-store.ts'
+import {
+  BEGIN,
+  BUSY_HEADER,
+  END,
+  type End,
+  type Loan,
+  OFFER,
+  type Offer,
+  PIECE,
+  parsed,
+  SUM_HEADER,
+  sumOf,
+  type Wish,
+  wishSchema,
+} from './protocol.ts'
+
+export type LenderOptions = {
+  readonly cluster: string
+  readonly store: Pick<LmdbStore, 'image' | 'usage'>
+  readonly core: Pick<Replica<never, unknown>, 'marked' | 'durableState'>
+  readonly host: {
+    status(): Pick<ReplicaStatus, 'gid' | 'role' | 'isReady' | 'slots'>
+    /** Resolves when the core keeps its log. */
+    lend(replica: number, copied?: Copied): Promise<void>
+    readonly counters: Pick<HostCounters, 'requests' | 'records'>
+  }
+  /** Another one than COPY_IDLE_MS, for tests. */
+  readonly idleMs?: number
+}
+
+type Lent = {
+  readonly id: string
+  readonly startedAt: number
+  /** For all pieces: one for each would have the whole heap collected twice a second. */
+  readonly buffer: Buffer
+  readonly keeping: NodeJS.Timeout
+  readonly idle: NodeJS.Timeout
+  /** Null until the store has given it. */
+  image: FileImage | null
+  /** What is being done with the image; never rejects. */
+  work: Promise<unknown> | null
+  chunks: number
+  /** `served` at the last piece. */
+  served: number
+}
+
+export class Lender {
+  private readonly options: LenderOptions
+  /** replica → what it copies. */
+  private readonly loans = new Map<number, Lent>()
+  private ending: Promise<unknown> = Promise.resolve()
+  private isClosed = false
+
+  constructor(options: LenderOptions) {
+    this.options = options
+  }
+
+  /** Null: the message is for somebody else. */
+  answer(type: string, body: Buffer): Promise<PeerAnswer> | null {
+    return [OFFER, BEGIN, PIECE, END].includes(type)
+      ? this.serve(type, parsed(wishSchema, body))
+      : null
+  }
+
+  /** Before the store is closed. */
+  async close(): Promise<void> {
+    this.isClosed = true
+    for (const replica of [...this.loans.keys()]) this.end(replica)
+    await this.ending
+  }
+
+  private async serve(type: string, wish: Wish | null): Promise<PeerAnswer> {
+    if (wish === null) return refusal(400, 'the question is not understood')
+    if (type === PIECE || type === END) {
+      const lent = this.loans.get(wish.replica)
+      if (lent === undefined || lent.id !== wish.loan) return refusal(410, 'the loan is over')
+      return type === END ? json(this.finish(wish.replica, lent)) : await this.piece(lent, wish)
+    }
+    const { gid, role, isReady } = this.options.host.status()
+    if (wish.cluster !== this.options.cluster || wish.gid !== gid) {
+      return refusal(421, 'it belongs to another group')
+    }
+    if (!isReady || this.isClosed) return refusal(409, 'it does not serve')
+    const offer = this.offer(wish)
+    if (type === OFFER) return json({ ...offer, isLeader: role === 'leader' })
+    return offer.unfit === null ? await this.begin(wish) : refusal(409, offer.unfit)
+  }
+
+  private offer({ form, rules }: Wish): Omit<Offer, 'isLeader'> {
+    const { fileBytes, usedBytes } = this.options.store.usage()
+    const offer = (unfit: string | null) => ({ unfit, isLarge: usedBytes >= COPY_BYTES_MIN })
+    if (usedBytes < COPY_BYTES_MIN) return offer('it is small')
+    if (usedBytes < COPY_USED_SHARE_MIN * fileBytes) return offer('most of its file is free')
+    if (form !== FILE_FORM) return offer(`its file has the form ${FILE_FORM}, not ${form}`)
+    const { marked } = this.options.core
+    return offer(rules < marked ? `it goes by rules ${marked}: start a newer release` : null)
+  }
+
+  private async begin(wish: Wish): Promise<PeerAnswer> {
+    const { replica } = wish
+    const { store, core, host } = this.options
+    const lent = this.open(replica)
+    const image = await this.working(lent, async () => {
+      // In this order: the file then has all that lies before the log which is kept.
+      await host.lend(replica)
+      lent.image = await store.image()
+      return lent.image
+    })
+    // Once more: newer rules may have begun meanwhile, and be in the file.
+    const { unfit } = this.isClosed ? { unfit: 'it stops' } : this.offer(wish)
+    if (unfit !== null) {
+      if (this.loans.get(replica) === lent) this.end(replica)
+      return refusal(409, unfit)
+    }
+    // What this replica has promised is its own affair.
+    const records = core.durableState().filter(({ type }) => type !== 'promise')
+    const encoded = records.map(record => Buffer.from(encodeRecord(record)).toString('base64'))
+    return json({ loan: lent.id, bytes: image.bytes, records: encoded })
+  }
+
+  private open(replica: number): Lent {
+    const { host, idleMs = COPY_IDLE_MS } = this.options
+    this.end(replica)
+    const lent: Lent = {
+      id: randomUUID(),
+      startedAt: systemClock.now().micros,
+      buffer: Buffer.allocUnsafeSlow(COPY_PIECE_BYTES),
+      keeping: setInterval(() => void host.lend(replica), SNAPSHOT_IDLE_MS / 4),
+      idle: setTimeout(() => this.end(replica), idleMs),
+      ...{ image: null, work: null, chunks: 0, served: this.served },
+    }
+    this.loans.set(replica, lent)
+    return lent
+  }
+
+  private async piece(lent: Lent, { at = 0 }: Wish): Promise<PeerAnswer> {
+    const { image, buffer } = lent
+    if (image === null || lent.work !== null) return refusal(409, 'it reads another piece')
+    if (at >= image.bytes) return refusal(400, 'the file is not that long')
+    lent.idle.refresh()
+    const body = await this.working(lent, () => image.read(at, buffer))
+    const isBusy = this.served > lent.served
+    lent.served = this.served
+    lent.chunks += 1
+    const sum = { 'content-type': 'application/octet-stream', [SUM_HEADER]: sumOf(body, at) }
+    return { status: 200, headers: isBusy ? { ...sum, [BUSY_HEADER]: '1' } : sum, body }
+  }
+
+  private finish(replica: number, { startedAt, chunks, image }: Lent): End {
+    const { host } = this.options
+    void host.lend(replica, { startedAt, chunks, bytes: image?.bytes ?? 0 })
+    this.end(replica)
+    return { decided: host.status().slots.decided }
+  }
+
+  /** Grows while there are clients: a follower knows of them by its records. */
+  private get served(): number {
+    const { requests, records } = this.options.host.counters
+    return requests + records
+  }
+
+  private async working<T>(lent: Lent, work: () => Promise<T>): Promise<T> {
+    const done = work()
+    lent.work = done.catch(() => undefined)
+    try {
+      return await done
+    } finally {
+      lent.work = null
+    }
+  }
+
+  private end(replica: number): void {
+    const lent = this.loans.get(replica)
+    if (lent === undefined) return
+    this.loans.delete(replica)
+    clearInterval(lent.keeping)
+    clearTimeout(lent.idle)
+    this.ending = Promise.all([this.ending, lent.work]).then(() => lent.image?.close())
+  }
+}
+
+function json(value: Offer | Loan | End): PeerAnswer {
+  return { status: 200, body: JSON.stringify(value) }
+}
+
+function refusal(status: number, detail: string): PeerAnswer {
+  return { status, body: JSON.stringify({ detail }) }
+}

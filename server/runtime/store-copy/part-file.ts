@@ -1,0 +1,84 @@
+// A store's file while it is being copied: under another name, until all of it is durable, and the log that belongs
+// to it. What is then in the directory is what a crash leaves right behind a snapshot.
+
+import fs from 'node:fs'
+import { type FileHandle, open } from 'node:fs/promises'
+import { join } from 'node:path'
+import type { DataDirectory } from '../../node/identity.ts'
+import { writeInPlace } from '../../storage/in-place.ts'
+import { DATA_FILE } from '../../storage/lmdb/lmdb-store.ts'
+import { syncDirectory } from '../../storage/log/files.ts'
+import { openWal } from '../../storage/log/log-writer.ts'
+
+export type Folders = Pick<DataDirectory, 'logDir' | 'storeDir'>
+
+const PART = 'copy.part'
+/** For two small records: segments of the usual size take seconds to make. */
+const SEGMENT_BYTES = 64 * 1024
+
+/** What a process left that ended while it copied. */
+export function dropPart({ storeDir }: Folders): void {
+  fs.rmSync(join(storeDir, PART), { force: true })
+}
+
+/** Whether the replica has never kept anything here: it has promised nothing, and accepted nothing. */
+export function isUnused({ logDir, storeDir }: Folders): boolean {
+  return fs.readdirSync(logDir).length === 0 && !fs.existsSync(join(storeDir, DATA_FILE))
+}
+
+export class PartFile {
+  bytes = 0
+  private readonly folders: Folders
+  private readonly file: FileHandle
+
+  private constructor(folders: Folders, file: FileHandle) {
+    this.folders = folders
+    this.file = file
+  }
+
+  static async create(folders: Folders): Promise<PartFile> {
+    writeInPlace(folders.storeDir)
+    return new PartFile(folders, await open(join(folders.storeDir, PART), 'w', 0o600))
+  }
+
+  /** Synced at once: logs on the same disk wait behind all that is not. */
+  async append(piece: Buffer): Promise<void> {
+    for (let done = 0; done < piece.length; ) {
+      const { bytesWritten } = await this.file.write(piece, done, null, this.bytes + done)
+      done += bytesWritten
+    }
+    await this.file.datasync()
+    this.bytes += piece.length
+  }
+
+  /** The records first: a release that does not know the rules of the store is kept out by them (paxos/mark.ts). */
+  async install(records: readonly Uint8Array[]): Promise<void> {
+    const { logDir, storeDir } = this.folders
+    await this.file.close()
+    await beginLog(logDir, records)
+    fs.renameSync(join(storeDir, PART), join(storeDir, DATA_FILE))
+    await syncDirectory(storeDir)
+  }
+
+  /** What is not installed is dropped. */
+  async close(): Promise<void> {
+    await this.file.close()
+    dropPart(this.folders)
+  }
+}
+
+async function beginLog(dir: string, records: readonly Uint8Array[]): Promise<void> {
+  let durable = 0
+  const { wal } = await openWal({
+    dir,
+    segmentBytes: SEGMENT_BYTES,
+    header: () => [],
+    onDurable: upTo => {
+      durable = upTo
+    },
+    onFailure: () => undefined, // nothing becomes durable then
+  })
+  for (const record of records) wal.append(record, 0)
+  await wal.close()
+  if (durable < records.length) throw new Error('the log cannot be written')
+}

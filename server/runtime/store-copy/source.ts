@@ -1,0 +1,151 @@
+// The others of its group, as a new replica asks them for a store (protocol.ts).
+
+import { setTimeout as sleep } from 'node:timers/promises'
+import { isRecord } from '../../base/json.ts'
+import { COPY_IDLE_MS, COPY_PIECE_BYTES } from '../../base/limits.ts'
+import { type Answer, Connections, type ExchangeLimits } from '../../client/connections.ts'
+import { PEER_PREFIX } from '../../http/peer-door.ts'
+import type { PeerTokens } from '../../network/transport.ts'
+import {
+  BEGIN,
+  BUSY_HEADER,
+  END,
+  endSchema,
+  type Loan,
+  loanSchema,
+  OFFER,
+  type Offer,
+  offerSchema,
+  PIECE,
+  parsed,
+  SUM_HEADER,
+  sumOf,
+  type Wish,
+} from './protocol.ts'
+
+export type Giver = { readonly replica: number; readonly url: string; readonly offer: Offer }
+export type Piece = { readonly bytes: Buffer; readonly isBusy: boolean }
+
+/** The copy does not go on; the message says why. */
+export class SourceError extends Error {
+  override readonly name = 'SourceError'
+}
+
+const OFFER_MS = 2_000
+/** The machine that is replaced may have led until a moment ago. */
+const ELECTION_MS = 2_000
+/** A piece that is not begun to be answered within this is asked for again, … */
+const SILENCE_MS = 10_000
+/** … so often, with this pause. */
+const PIECE_TRIES = 3
+const PAUSE_MS = 200
+const PIECE_LIMITS = { timeoutMs: COPY_IDLE_MS, silenceMs: SILENCE_MS }
+/** Another release may send larger pieces. */
+const ANSWER_BYTES_MAX = 16 * COPY_PIECE_BYTES
+
+export class Source {
+  private readonly connections = new Connections({ perNode: 1 })
+  private readonly wish: Wish
+  private readonly peerTokens: PeerTokens
+
+  constructor(wish: Wish, peerTokens: PeerTokens) {
+    this.wish = wish
+    this.peerTokens = peerTokens
+  }
+
+  /** `urls`: by replica; the asker's own, and empty ones, are left out. Null: none of them is ready. */
+  async giverAmong(urls: readonly string[]): Promise<Giver | null> {
+    const giveUpAt = performance.now() + ELECTION_MS
+    for (;;) {
+      const giver = await this.bestOffer(urls)
+      if (giver !== null || performance.now() >= giveUpAt) return giver
+      await sleep(PAUSE_MS)
+    }
+  }
+
+  /** The leader, which the log comes from anyway. But one that is to go is not among these any longer. */
+  private async bestOffer(urls: readonly string[]): Promise<Giver | null> {
+    const asked = [...urls.entries()].filter(([id, url]) => url !== '' && id !== this.wish.replica)
+    const offers = asked.map(async ([replica, url]) => {
+      const offer = parsed(
+        offerSchema,
+        bodyOf(await this.ask(url, OFFER, {}, { timeoutMs: OFFER_MS })),
+      )
+      if (offer === null) throw new SourceError('its offer is not understood')
+      return { replica, url, offer }
+    })
+    const final = offers.map(async offered => {
+      const giver = await offered
+      if (giver.offer.isLarge && !giver.offer.isLeader) throw new SourceError('it does not lead')
+      return giver
+    })
+    return await Promise.any(final)
+      .catch(() => Promise.any(offers))
+      .catch(() => null)
+  }
+
+  /** Rejects with SourceError. */
+  async begin({ url }: Giver): Promise<Loan> {
+    const loan = parsed(
+      loanSchema,
+      bodyOf(await this.ask(url, BEGIN, {}, { timeoutMs: COPY_IDLE_MS })),
+    )
+    if (loan === null) throw new SourceError('its answer is not understood')
+    return loan
+  }
+
+  /** At least one byte, and none beyond the end. Rejects with SourceError. */
+  async piece({ url }: Giver, { loan, bytes }: Loan, at: number): Promise<Piece> {
+    for (let tries = 1; ; tries++) {
+      const answer = await this.ask(url, PIECE, { loan, at }, PIECE_LIMITS)
+      if (answer.type === 'answer' && answer.status === 200) {
+        const { body, headers } = answer
+        const fits = body.length > 0 && at + body.length <= bytes
+        const isWhole = fits && headers[SUM_HEADER] === sumOf(body, at)
+        if (isWhole) return { bytes: body, isBusy: BUSY_HEADER in headers }
+      }
+      if (tries === PIECE_TRIES) throw new SourceError(faultOf(answer) ?? 'a piece comes damaged')
+      await sleep(PAUSE_MS)
+    }
+  }
+
+  /** It need not keep the file any more. Gives the slot up to which it has the log, 0 where it does not say. */
+  async finish({ url }: Giver, { loan }: Loan): Promise<number> {
+    const answer = await this.ask(url, END, { loan }, { timeoutMs: SILENCE_MS })
+    return (answer.type === 'answer' ? parsed(endSchema, answer.body)?.decided : null) ?? 0
+  }
+
+  close(): Promise<void> {
+    return this.connections.close()
+  }
+
+  private ask(
+    url: string,
+    type: string,
+    more: Pick<Wish, 'loan' | 'at'>,
+    limits: ExchangeLimits,
+  ): Promise<Answer> {
+    const headers = { authorization: `Bearer ${this.peerTokens()[0]}` }
+    const body = JSON.stringify({ ...this.wish, ...more })
+    const request = { method: 'POST', path: PEER_PREFIX + type, headers, body } as const
+    return this.connections.exchange(url, request, { ...limits, answerBytesMax: ANSWER_BYTES_MAX })
+  }
+}
+
+function bodyOf(answer: Answer): Buffer {
+  if (answer.type === 'answer' && answer.status === 200) return answer.body
+  throw new SourceError(faultOf(answer) ?? '')
+}
+
+/** Null: it was answered well. */
+function faultOf(answer: Answer): string | null {
+  if (answer.type === 'failed') return `it does not answer: ${answer.cause.message}`
+  if (answer.status === 200) return null
+  try {
+    const value: unknown = JSON.parse(answer.body.toString())
+    if (isRecord(value) && typeof value.detail === 'string') return value.detail
+  } catch {
+    // a proxy's page
+  }
+  return `it answers with status ${answer.status}`
+}

@@ -1,0 +1,104 @@
+// What answers at a node's address while it copies a store, and has no replica yet: that it lives, and how far it
+// is. All else is told to go elsewhere; a 404 would be taken for a key that is not there.
+
+import type { NodeStatus } from '../../base/backend.ts'
+import { RULES } from '../../base/rules.ts'
+import { createApp, type GateOptions, type HttpApp } from '../../http/app.ts'
+import { problem } from '../../http/gate/problem.ts'
+import { splitTarget } from '../../http/gate/target.ts'
+import { NodeExchange } from '../../http/node-exchange.ts'
+import { jsonAnswer, type Route } from '../../http/route.ts'
+import { healthRoutes } from '../../http/routes/status-routes.ts'
+import type { Identity } from '../../node/identity.ts'
+import { formatBallot, ZERO_BALLOT } from '../../paxos/ballot.ts'
+import type { Running } from '../../process/lifecycle.ts'
+import { listen } from '../../process/listen.ts'
+import type { Log } from '../../process/log.ts'
+import { version } from '../../process/version.ts'
+import { registryOfSome } from '../../telemetry/metrics/metric-registry.ts'
+import { metricsRoute } from '../../telemetry/metrics/metrics-route.ts'
+import { watchProcess } from '../../telemetry/metrics/process-metrics.ts'
+import { openScrapes } from '../../telemetry/metrics/scrape-listener.ts'
+import type { ShardkvOptions, ShardmasterOptions } from '../options.ts'
+import type { Progress } from './copier.ts'
+
+export type AnteroomOptions = Pick<GateOptions, 'auth' | 'onFault'> & {
+  readonly options: Pick<ShardmasterOptions | ShardkvOptions, 'listen' | 'metricsListen'>
+  readonly identity: Identity
+  readonly log: Log
+}
+
+const WHY = 'this node copies the data of its group: ask another one'
+const STATUS_DOC = { operationId: 'status', summary: 'How far the copy is' }
+
+/** It listens from when there is something to show. */
+export class Anteroom {
+  private readonly options: AnteroomOptions
+  private progress: Progress = { from: 0, bytes: 0, total: 0 }
+  private running: Running | null = null
+
+  constructor(options: AnteroomOptions) {
+    this.options = options
+  }
+
+  /** Rejects with Refusal. */
+  async show(progress: Progress): Promise<void> {
+    this.progress = progress
+    this.running ??= await open(this.options, () => this.progress)
+  }
+
+  async close(): Promise<void> {
+    await this.running?.stop()
+  }
+}
+
+async function open(anteroom: AnteroomOptions, progress: () => Progress): Promise<Running> {
+  const { auth, onFault, options, identity, log } = anteroom
+  const watched = watchProcess(version)
+  const registry = registryOfSome(identity.kind, watched.sources)
+  const status = () => jsonAnswer(statusOf(identity, progress()))
+  const routes: readonly Route[] = [
+    ...healthRoutes({ summary: 'It is not', unready: () => WHY }),
+    metricsRoute(registry),
+    { method: 'GET', path: '/v1/status', role: 'reader', doc: STATUS_DOC, handle: status },
+  ]
+  const server = await listen({
+    app: orElsewhere(createApp({ auth, onFault }, routes)),
+    ...options.listen,
+    onPeerPost: async () => ({ status: 503, body: JSON.stringify({ detail: WHY }) }),
+    onUpgrade: (_, socket) => socket.destroy(),
+  })
+  const scrapes = await openScrapes(registry, options.metricsListen, log)
+  return {
+    stop: async () => {
+      watched.stop()
+      await Promise.all([server.close({ graceMs: 100 }), scrapes?.close()])
+    },
+  }
+}
+
+/** Before its gate, which would refuse what it does not know as the client's mistake. */
+function orElsewhere(app: HttpApp): HttpApp {
+  const listener: HttpApp['listener'] = (incoming, outgoing) => {
+    const { path } = splitTarget(incoming.url ?? '')
+    if (app.routes.some(route => route.path === path)) return app.listener(incoming, outgoing)
+    const exchange = new NodeExchange({ incoming, outgoing }, app.shared)
+    exchange.begin(null)
+    exchange.answer(problem('not-ready', WHY))
+  }
+  return { ...app, listener, router: null }
+}
+
+/** As a replica has it that knows nothing yet. */
+function statusOf(identity: Identity, snapshot: Progress): NodeStatus {
+  return {
+    ...{ ...identity, version, uptimeSeconds: process.uptime(), storage: 'disk' },
+    ...{ role: 'stranger', isReady: false, snapshot },
+    ...{ leader: null, leaderSilentMicros: null, ballot: formatBallot(ZERO_BALLOT) },
+    ...{ formation: null, members: [], machine: {} },
+    rules: { current: 0, newest: Math.max(...RULES.map(({ number }) => number)) },
+    slots: { first: 1, decided: 0, applied: 0, durable: 0 },
+    log: { entries: 0, bytes: 0, inFlight: 0 },
+    waiting: { commands: 0, reads: 0 },
+  }
+}

@@ -1,0 +1,78 @@
+// The core's events as lines of the log. The switches, here and where the words are, know every event:
+// one that is new must be given a line, or none on purpose, before it compiles.
+
+import type { Event, Now } from '../../base/contract.ts'
+import type { Log } from '../../process/log.ts'
+import type { EventSink } from '../telemetry.ts'
+import { compareLine, rulesLine } from './compare-lines.ts'
+import type { Line } from './line.ts'
+import { MoveLines } from './move-lines.ts'
+import { PaxosLines } from './paxos-lines.ts'
+import { shardkvLine, shardmasterLine } from './shard-lines.ts'
+
+export type EventLinesOptions = {
+  readonly log: Log
+  readonly gid: number
+  readonly replica: number
+  readonly incarnation: string
+}
+
+/** For the host's `onEvents`. */
+export function eventLines(options: EventLinesOptions): EventSink {
+  const { log, gid } = options
+  const makers: Makers = { paxos: new PaxosLines(options), moves: new MoveLines(gid) }
+  const say = (event: string, { level, text, fields }: Line): void => {
+    log(level, text, { event, ...fields })
+  }
+  return (events, now) => {
+    for (const event of events) {
+      const line = lineOf(event, now, makers)
+      if (line !== null) say(event.type, line)
+      // Told once all shards of a configuration are known: it is adopted behind them, in the same step.
+      if (event.type === 'configAdopted') {
+        for (const begun of makers.moves.begun(event.isLeader)) say(event.type, begun)
+      }
+    }
+  }
+}
+
+type Makers = { readonly paxos: PaxosLines; readonly moves: MoveLines }
+
+function lineOf(event: Event, now: Now, { paxos, moves }: Makers): Line | null {
+  switch (event.type) {
+    case 'handoffPlanned':
+    case 'handoffFrozen':
+    case 'handoffAwaited':
+    case 'handoffInstalled':
+    case 'handoffReleased':
+      return moves.on(event, now.micros)
+    case 'configHeard':
+    case 'configAdopted':
+    case 'configSettled':
+    case 'handoffChunk':
+    case 'handoffAcknowledged':
+    case 'shardSwept':
+    case 'copyDiffers':
+    case 'dataMissing':
+    case 'shardCompared':
+    case 'requestRepeated':
+    case 'sessionsRetired':
+    case 'keysExpired':
+    case 'atomicDecided':
+    case 'atomicBegun':
+    case 'atomicHeld':
+    case 'atomicFinished':
+      return shardkvLine(event)
+    case 'configDecided':
+    case 'changeRefused':
+    case 'historyMissing':
+      return shardmasterLine(event)
+    case 'statesCompared':
+    case 'stateDiffers':
+      return compareLine(event)
+    case 'rulesChanged':
+      return rulesLine(event)
+    default:
+      return paxos.of(event, now.micros)
+  }
+}

@@ -1,0 +1,154 @@
+// Shards on their way, told by the move and not by the shard: a configuration may send thousands from
+// one group to another. One line when they begin, one when the last of them is there.
+
+import type { Fields } from '../../process/log.ts'
+import type { ShardkvEvent } from '../../shardkv/event.ts'
+import { debug, info, type Line, ms } from './line.ts'
+
+type Of<Type extends ShardkvEvent['type']> = Extract<ShardkvEvent, { type: Type }>
+export type MoveEvent = Of<
+  'handoffPlanned' | 'handoffFrozen' | 'handoffAwaited' | 'handoffInstalled' | 'handoffReleased'
+>
+
+/** All shards that one configuration sends from one group to another. */
+type Move = {
+  readonly way: 'here' | 'away'
+  readonly peer: number
+  readonly config: number
+  readonly begunAt: number
+  readonly shards: number[]
+  readonly left: Set<number>
+  keys: number
+  bytes: number
+  isTold: boolean
+}
+
+/** Moves that are remembered; more are under way only where much is wrong. */
+const MOVES_MAX = 256
+
+export class MoveLines {
+  private readonly gid: number
+  private readonly moves = new Map<string, Move>()
+
+  /** `gid`: the own group. */
+  constructor(gid: number) {
+    this.gid = gid
+  }
+
+  /** `now` in µs. Beginnings are told by `begun`, when all events of the step are known. */
+  on(event: MoveEvent, now: number): Line | null {
+    switch (event.type) {
+      case 'handoffPlanned':
+        return this.begin(this.moveOf(event, 'away', event.to, now), event.shard)
+      case 'handoffFrozen':
+        return this.begin(this.moveOf(event, 'away', event.to, now), event.shard, event)
+      case 'handoffAwaited':
+        return this.begin(this.moveOf(event, 'here', event.from, now), event.shard)
+      case 'handoffInstalled':
+        return this.onInstalled(event, now)
+      case 'handoffReleased':
+        return this.end(this.moveOf(event, 'away', event.to, now), event, now)
+    }
+  }
+
+  /** Of the moves that began in this step, and of shards that go nowhere. */
+  begun(isLeader: boolean): readonly Line[] {
+    const lines: Line[] = []
+    for (const [key, move] of this.moves) {
+      if (move.isTold) continue
+      move.isTold = true
+      const { way, peer, config } = move
+      const shards = ranges(move.shards)
+      if (peer !== 0 && peer !== this.gid) {
+        const fields = { event: 'moveBegun', ...peerOf(move), config, shards }
+        lines.push(byLeader({ isLeader }, `shards begin to move ${way}`, fields))
+        continue
+      }
+      this.moves.delete(key)
+      const text =
+        peer === 0 ? 'keeps shards that no group owns' : 'serves shards again that it kept'
+      const event = peer === 0 ? 'shardsKept' : 'shardsResumed'
+      lines.push(byLeader({ isLeader }, text, { event, config, shards }))
+    }
+    return lines
+  }
+
+  private onInstalled(event: Of<'handoffInstalled'>, now: number): Line | null {
+    const { isFirst, shard, config, from } = event
+    if (isFirst) return debug('serves a new shard', { shard, config })
+    const move = this.moveOf(event, 'here', from, now)
+    return from === this.gid ? this.begin(move, shard) : this.end(move, event, now)
+  }
+
+  /** A shard that is copied first comes here twice: its size is known when it is frozen. */
+  private begin(move: Move, shard: number, size = { keys: 0, bytes: 0 }): null {
+    if (!move.left.has(shard)) move.shards.push(shard)
+    move.left.add(shard)
+    move.keys += size.keys
+    move.bytes += size.bytes
+    return null
+  }
+
+  private end(
+    move: Move,
+    event: Of<'handoffInstalled' | 'handoffReleased'>,
+    now: number,
+  ): Line | null {
+    move.left.delete(event.shard)
+    if (event.type === 'handoffInstalled') {
+      move.keys += event.keys
+      move.bytes += event.bytes
+    }
+    if (move.left.size > 0) return null
+    this.moves.delete(keyOf(move))
+    const { keys, bytes, begunAt } = move
+    const count = Math.max(1, move.shards.length) // it began before this process
+    const took = { count, keys, bytes, ms: ms(now - begunAt) }
+    const fields = { event: 'moveEnded', ...peerOf(move), config: move.config, ...took }
+    return byLeader(event, `shards have moved ${move.way}`, fields)
+  }
+
+  private moveOf(
+    { config }: { readonly config: number },
+    way: Move['way'],
+    peer: number,
+    now: number,
+  ): Move {
+    const known = this.moves.get(keyOf({ way, peer, config }))
+    if (known !== undefined) return known
+    const move = { way, peer, config, begunAt: now, shards: [], left: new Set<number>() }
+    const made: Move = { ...move, keys: 0, bytes: 0, isTold: false }
+    this.moves.set(keyOf(made), made)
+    const [oldest] = this.moves.keys()
+    if (this.moves.size > MOVES_MAX && oldest !== undefined) this.moves.delete(oldest)
+    return made
+  }
+}
+
+function keyOf({ way, peer, config }: Pick<Move, 'way' | 'peer' | 'config'>): string {
+  return `${way} ${peer} ${config}`
+}
+
+function peerOf({ way, peer }: Move): Fields {
+  return way === 'here' ? { from: peer } : { to: peer }
+}
+
+/** All replicas see it alike, and again after a restart: who leads says it, the others for searches. */
+export function byLeader(
+  { isLeader }: { readonly isLeader: boolean },
+  text: string,
+  fields: Fields,
+): Line {
+  return isLeader ? info(text, fields) : debug(text, fields)
+}
+
+/** 3, 4, 5, 9 → `3-5,9`. */
+export function ranges(shards: readonly number[]): string {
+  const parts: { from: number; to: number }[] = []
+  for (const shard of [...shards].sort((a, b) => a - b)) {
+    const last = parts.at(-1)
+    if (last !== undefined && shard === last.to + 1) last.to = shard
+    else parts.push({ from: shard, to: shard })
+  }
+  return parts.map(({ from, to }) => (from === to ? `${from}` : `${from}-${to}`)).join(',')
+}

@@ -1,0 +1,150 @@
+// From what the Paxos side of a replica tells to lines: who leads, who cannot, who catches up. What
+// happens for each write has no line.
+
+import { unreachable } from '../../base/assert.ts'
+import { PEER_START_MS } from '../../base/limits.ts'
+import { formatBallot } from '../../paxos/ballot.ts'
+import type { PaxosEvent, StepDownReason } from '../../paxos/event.ts'
+import { debug, error, info, type Line, ms, warn } from './line.ts'
+
+type Of<Type extends PaxosEvent['type']> = Extract<PaxosEvent, { type: Type }>
+
+/** Elections in a row that nobody answered, until it is no chance any more. */
+const VAIN_MIN = 3
+const VAIN_AGAIN_MICROS = 60e6
+/** Who lacks a slot for less has only overtaken messages. */
+const BEHIND_MICROS = 1e6
+
+const STEPPED_DOWN: Readonly<Record<StepDownReason, Line>> = {
+  ballot: info('leads no more: another replica was elected'),
+  members: info('the members have changed: it has itself elected by the new ones'),
+  handedOver: info('leads no more: it gave the leadership away'),
+  noQuorum: warn('leads no more: it hears no majority of its group'),
+  unreachable: warn('leads no more: the others answer it, but cannot reach it themselves'),
+  slowDisk: warn('leads no more: its disk has written nothing for too long'),
+}
+
+const OUTDATED = error(
+  'its group went on without this replica and its majority: it is to learn again',
+)
+
+export class PaxosLines {
+  private readonly self: { readonly replica: number; readonly incarnation: string }
+  /** Elections without a majority since there was a leader, and when that was told last, µs. */
+  private vain = 0
+  private vainToldAt = Number.NEGATIVE_INFINITY
+  /** Until then the others may still be starting, µs; there was no leader yet. */
+  private startsUntil = Number.NEGATIVE_INFINITY
+
+  constructor(self: { readonly replica: number; readonly incarnation: string }) {
+    this.self = self
+  }
+
+  /** Null where nothing is to be said; `now` in µs. */
+  of(event: PaxosEvent, now: number): Line | null {
+    switch (event.type) {
+      case 'applied':
+      case 'slotDecided':
+      case 'slotAbandoned':
+      case 'acceptedLate':
+      case 'acceptAnswered':
+      case 'readsConfirmed':
+      case 'refused':
+      case 'rejected':
+      case 'resent':
+      case 'trimmed':
+        return null
+      case 'recovered':
+        this.startsUntil = now + PEER_START_MS * 1_000
+        return this.onRecovered(event)
+      case 'ready':
+        return info('is ready: it has a leader and all that was decided')
+      case 'formed':
+        return info('the group has formed', { members: event.formation.members.length })
+      case 'outdated':
+        return OUTDATED
+      case 'membersChanged':
+        return this.onMembers(event)
+      case 'suspected':
+        return onSuspected(event, now)
+      case 'electionStarted':
+        return debug('asks for the leadership', { ballot: formatBallot(event.ballot) })
+      case 'electionWon':
+        return onWon(event, now)
+      case 'electionLost':
+        return this.onLost(event, now)
+      case 'leaderChanged':
+        return this.onLeader(event)
+      case 'steppedDown': {
+        const { level, text } = STEPPED_DOWN[event.reason]
+        const ballot = formatBallot(event.ballot)
+        return { level, text, fields: { ballot, reason: event.reason } }
+      }
+      case 'caughtUp':
+        return onCaughtUp(event, now)
+      case 'snapshotSent':
+        return info('sent a snapshot', { to: event.to, ...sizeOf(event, now) })
+      case 'snapshotInstalled':
+        return info('installed a snapshot', { from: event.replica, ...sizeOf(event, now) })
+      default:
+        return unreachable(event)
+    }
+  }
+
+  private onMembers({ formation: { members } }: Of<'membersChanged'>): Line {
+    const isMember = members.some(one => one.incarnation === this.self.incarnation)
+    return info('others vote in the group from now on', { members: members.length, isMember })
+  }
+
+  private onRecovered({ formation, applied, decided }: Of<'recovered'>): Line {
+    if (formation === null) return info('is new: its group forms when all its replicas have met')
+    const { replica, incarnation } = this.self
+    const known = formation.members.find(member => member.replica === replica)
+    if (known?.incarnation === incarnation) return info('took up its data', { applied, decided })
+    if (known === undefined) return info('is no member of its group: it learns, without a vote')
+    return warn('has no vote: its group knows it with other data, which was lost')
+  }
+
+  private onLost({ ballot, reason }: Of<'electionLost'>, now: number): Line {
+    const fields = { ballot: formatBallot(ballot), reason }
+    if (reason === 'timeout') this.vain += 1
+    const isEarly = this.vain < VAIN_MIN || now < this.startsUntil
+    if (isEarly || now - this.vainToldAt < VAIN_AGAIN_MICROS) {
+      return debug('was not elected', fields)
+    }
+    this.vainToldAt = now
+    return warn('no leader can be elected: no majority of its group answers', fields)
+  }
+
+  private onLeader({ leader, ballot }: Of<'leaderChanged'>): Line | null {
+    this.vain = 0
+    this.vainToldAt = Number.NEGATIVE_INFINITY
+    this.startsUntil = Number.NEGATIVE_INFINITY
+    if (leader === this.self.replica || leader === null) return null
+    return info('has a new leader', { leader, ballot: formatBallot(ballot) })
+  }
+}
+
+function onSuspected({ leader, heardAt }: Of<'suspected'>, now: number): Line {
+  const fields = { leader: leader.replica }
+  if (heardAt === Number.NEGATIVE_INFINITY) return info('its leader leaves: an election', fields)
+  return info('its leader is silent: an election', { ...fields, silentMs: ms(now - heardAt) })
+}
+
+function onWon({ ballot, startedAt, inherited }: Of<'electionWon'>, now: number): Line {
+  const fields = { ballot: formatBallot(ballot), ms: ms(now - startedAt), inherited }
+  return info('leads its group', fields)
+}
+
+function onCaughtUp(event: Of<'caughtUp'>, now: number): Line | null {
+  const { from, to, replica, behindSince, isLevel } = event
+  const behind = now - behindSince
+  if (!isLevel) return null
+  const fields = { from: replica, slots: to - from + 1, behindMs: ms(behind) }
+  return behind < BEHIND_MICROS ? debug('caught up', fields) : info('caught up', fields)
+}
+
+function sizeOf(event: Of<'snapshotSent' | 'snapshotInstalled'>, now: number) {
+  const { slot, keys, bytes, startedAt } = event
+  return { slot, ...(keys !== undefined && { keys }), bytes, ms: ms(now - startedAt) }
+}

@@ -1,0 +1,125 @@
+// What the transport tells of peers, as lines: who cannot be reached, and which nodes do not fit together,
+// with the flag to look at. Both sides of a wrong setting say it, for perhaps only one of them is read.
+
+import { unreachable } from '../../base/assert.ts'
+import type { Address, Sender } from '../../base/contract.ts'
+import type { PeerNote } from '../../network/transport.ts'
+import type { Log } from '../../process/log.ts'
+import { error, info, type Line, warn } from './line.ts'
+import { Rarely } from './rarely.ts'
+
+type Of<Type extends PeerNote['type']> = Extract<PeerNote, { type: Type }>
+
+export type PeerLines = {
+  readonly onNote: (note: PeerNote) => void
+  /** For `onTwin` of the transport. */
+  readonly onTwin: (peer: Sender | null) => void
+}
+
+export function peerLines(log: Log, rarely = new Rarely()): PeerLines {
+  const say = (event: string, { level, text, fields }: Line): void => {
+    log(level, text, { event, ...fields })
+  }
+  return {
+    onNote: note => {
+      const line = lineOf(note)
+      const key = keyOf(note)
+      if (line !== null && (key === null || rarely.admits(key))) say(note.type, line)
+    },
+    onTwin: peer => {
+      if (rarely.admits(`twin ${peer?.gid}/${peer?.replica}`)) say('twin', twinLine(peer))
+    },
+  }
+}
+
+/** Under which it is repeated rarely. Null: news each time. */
+function keyOf(note: PeerNote): string | null {
+  switch (note.type) {
+    case 'peerLost':
+    case 'peerBack':
+      return null
+    case 'peerRefused':
+      // Without the token, names may be made up: one line for each machine.
+      if (note.status === 401) return `${note.type} ${note.from}`
+      return `${note.type} ${note.status} ${note.says} ${note.wanted}`
+    case 'refusedByPeer':
+      return `${note.type} ${note.status} ${note.url}`
+    default:
+      return unreachable(note)
+  }
+}
+
+/** Null for whoever is no replica and tried the door. */
+function lineOf(note: PeerNote): Line | null {
+  switch (note.type) {
+    case 'peerLost':
+      return warn('cannot reach a peer', { peer: nameOf(note.peer), reason: note.failure })
+    case 'peerBack':
+      return info('reaches a peer again', { peer: nameOf(note.peer), afterMs: note.afterMs })
+    case 'peerRefused':
+      return note.says === '?/?' ? null : refusedLine(note)
+    case 'refusedByPeer':
+      return refusedByLine(note)
+    default:
+      return unreachable(note)
+  }
+}
+
+const SAME_TOKEN = 'all nodes of a cluster need the same --peer-token-file'
+const ADDRESSES = 'look at the addresses in --peers and --shardmasters'
+
+function refusedLine({ status, detail, says, wanted, from }: Of<'peerRefused'>): Line {
+  const fields = { peer: says, ...(from === null ? {} : { from }) }
+  switch (status) {
+    case 401:
+      return error(`turned away a node with another peer token: ${SAME_TOKEN}`, fields)
+    case 403:
+      return error(`turned away a node of another cluster: ${ADDRESSES} there`, fields)
+    case 409:
+      return error('turned away a node that has the --gid and --replica of this one', fields)
+    case 410:
+      return error(
+        'turned away a replica whose data directory is an old copy: it is to learn again',
+        fields,
+      )
+    case 421:
+      return error(`turned away a node that looks for another one here: ${ADDRESSES} there`, {
+        ...fields,
+        wanted,
+      })
+    default:
+      return error('turned away a node', { ...fields, reason: detail })
+  }
+}
+
+function refusedByLine({ status, detail, peer, url }: Of<'refusedByPeer'>): Line | null {
+  const fields = { url, ...(peer === null ? {} : { wanted: nameOf(peer) }) }
+  switch (status) {
+    case 410: // it ends for it, and says why
+    case 503: // it is stopping, or not sure yet
+    case 504:
+      return null
+    case 401:
+    case 429:
+      return error(`its peer token is refused: ${SAME_TOKEN}`, fields)
+    case 403:
+      return error(`a node of another cluster answers: ${ADDRESSES}`, fields)
+    case 409:
+      return error('a node with the same --gid and --replica answers', fields)
+    case 421:
+      return error(`another node answers: ${ADDRESSES}`, { ...fields, answer: detail })
+    default:
+      return error(`no replica answers: ${ADDRESSES}`, { ...fields, status, answer: detail })
+  }
+}
+
+/** Whoever copied a data directory must hear of it. */
+function twinLine(peer: Sender | null): Line {
+  const who = peer === null ? 'this replica' : `replica ${nameOf(peer)}`
+  const text = `${who} runs twice: its data directory was copied and started, stop one of the two`
+  return error(text, peer === null ? {} : { incarnation: peer.incarnation })
+}
+
+function nameOf({ gid, replica }: Address): string {
+  return `${gid}/${replica}`
+}

@@ -1,0 +1,58 @@
+// What the disk does to a node, as lines: no room, room again, and writes that everybody waits for.
+
+import type { Log } from '../../process/log.ts'
+
+/** Puts wait for each write of the log. From a second on the leader gives up on its disk. */
+const SLOW_MS = 500
+const SLOW_AGAIN_MS = 60_000
+
+export class StorageLines {
+  private readonly log: Log
+  private readonly nowMs: () => number
+  /** Log or store → since when the disk refuses it, ms. */
+  private readonly fullSince = new Map<'log' | 'store', number>()
+  private slow = { writes: 0, worstMs: 0, toldAt: Number.NEGATIVE_INFINITY }
+
+  constructor(log: Log, nowMs = () => performance.now()) {
+    this.log = log
+    this.nowMs = nowMs
+  }
+
+  /** Comes with each attempt. */
+  onFull(part: 'log' | 'store'): void {
+    if (this.fullSince.has(part)) return
+    if (this.fullSince.size === 0) {
+      const text = 'the disk is full: writes wait until there is room in its data directory'
+      this.log('error', text, { event: 'diskFull', part })
+    }
+    this.fullSince.set(part, this.nowMs())
+  }
+
+  /** A write of the log, with its sync. */
+  onWrite({ ms }: { readonly ms: number }): void {
+    if (this.fullSince.size > 0) this.onRoom('log')
+    if (ms < SLOW_MS) return
+    const { slow } = this
+    slow.writes += 1
+    slow.worstMs = Math.max(slow.worstMs, ms)
+    if (this.nowMs() - slow.toldAt < SLOW_AGAIN_MS) return
+    const { writes, worstMs } = slow
+    this.slow = { writes: 0, worstMs: 0, toldAt: this.nowMs() }
+    const fields = { event: 'diskSlow', writes, worstMs: Math.round(worstMs) }
+    this.log('warn', 'the disk is slow: requests wait for its writes', fields)
+  }
+
+  /** The store is durable up to some slot. */
+  onRound(): void {
+    if (this.fullSince.size > 0) this.onRoom('store')
+  }
+
+  private onRoom(part: 'log' | 'store'): void {
+    const since = this.fullSince.get(part)
+    if (since === undefined) return
+    this.fullSince.delete(part)
+    if (this.fullSince.size > 0) return
+    const seconds = Math.round((this.nowMs() - since) / 1000)
+    this.log('info', 'the disk has room again', { event: 'diskRoom', seconds })
+  }
+}

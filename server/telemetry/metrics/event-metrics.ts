@@ -1,0 +1,61 @@
+// Events → numbers. The switches, here and where the numbers are, know every event of the core: one that
+// is new must be given a place before it compiles. Numbers are plain, and read when somebody scrapes.
+
+import type { Event, Now } from '../../base/contract.ts'
+import type { EventSink } from '../telemetry.ts'
+import { PaxosMetrics } from './paxos-metrics.ts'
+import { ShardMetrics } from './shard-metrics.ts'
+
+export class EventMetrics {
+  readonly paxos: PaxosMetrics
+  readonly shards: ShardMetrics
+
+  /** `nowMicros`: the clock of the events' times. */
+  constructor(gid: number, nowMicros: () => number) {
+    this.shards = new ShardMetrics(gid)
+    this.paxos = new PaxosMetrics(nowMicros)
+  }
+
+  readonly sink: EventSink = (events, now) => {
+    for (const event of events) this.on(event, now)
+  }
+
+  private on(event: Event, { micros }: Now): void {
+    switch (event.type) {
+      case 'configHeard':
+      case 'configAdopted':
+      case 'configSettled':
+      case 'handoffPlanned':
+      case 'handoffFrozen':
+      case 'handoffAwaited':
+      case 'handoffChunk':
+      case 'handoffInstalled':
+      case 'handoffAcknowledged':
+      case 'handoffReleased':
+      case 'shardSwept':
+      case 'shardCompared':
+      case 'requestRepeated':
+      case 'sessionsRetired':
+      case 'keysExpired':
+      case 'atomicDecided':
+      case 'atomicBegun':
+      case 'atomicHeld':
+      case 'atomicFinished':
+        return this.shards.on(event, micros)
+      case 'configDecided':
+        return this.shards.onDecided(event)
+      case 'changeRefused':
+        return this.shards.onRefused(event)
+      case 'statesCompared':
+      case 'stateDiffers':
+        return this.paxos.onCompared(event)
+      case 'copyDiffers': // a line says it
+      case 'dataMissing':
+      case 'historyMissing':
+      case 'rulesChanged': // a gauge has it, from the status
+        return
+      default:
+        return this.paxos.on(event, micros)
+    }
+  }
+}

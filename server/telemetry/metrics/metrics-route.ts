@@ -1,0 +1,43 @@
+// `GET /metrics` of a node, for readers. scrape-listener.ts has the way without a token.
+
+import type { Route } from '../../http/route.ts'
+import type { Format } from './family-printer.ts'
+import { CONTENT_TYPES, type MetricRegistry } from './metric-registry.ts'
+
+export function metricsRoute(registry: MetricRegistry): Route {
+  return {
+    method: 'GET',
+    path: '/metrics',
+    role: 'reader',
+    isHot: true,
+    doc: {
+      operationId: 'metrics',
+      summary:
+        'Metrics of this node for Prometheus; OpenMetrics with exemplars where it is accepted',
+      responses: { 200: { description: 'a line for each series' } },
+    },
+    handle: async exchange => {
+      const format = formatFor(exchange.header('accept'))
+      return { status: 200, headers: headersOf(format), body: await registry.scrape(format) }
+    },
+  }
+}
+
+/** The plain format, unless OpenMetrics is named and not liked less. */
+export function formatFor(accept: string | undefined): Format {
+  let openMetrics = 0
+  let text = 0
+  for (const range of (accept ?? '').split(',')) {
+    const [type = '', ...parameters] = range.split(';').map(part => part.trim().toLowerCase())
+    const weight = Number(parameters.find(part => part.startsWith('q='))?.slice(2) ?? 1)
+    if (!(weight > 0)) continue
+    if (type === 'application/openmetrics-text') openMetrics = Math.max(openMetrics, weight)
+    if (type === 'text/plain') text = Math.max(text, weight)
+  }
+  return openMetrics > 0 && openMetrics >= text ? 'openMetrics' : 'text'
+}
+
+export function headersOf(format: Format): readonly string[] {
+  const plain = ['Cache-Control', 'no-store', 'X-Content-Type-Options', 'nosniff']
+  return ['Content-Type', CONTENT_TYPES[format], ...plain]
+}

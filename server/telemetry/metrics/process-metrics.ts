@@ -1,0 +1,51 @@
+// Metrics that any process has: how busy its event loop is, how late it runs, and what it is.
+
+import { type EventLoopUtilization, performance } from 'node:perf_hooks'
+import { LATENCY_SECONDS, Tally } from '../../base/tally.ts'
+import type { SourcesOf } from './metric-sources.ts'
+
+export type ProcessFamilyName =
+  | 'build_info'
+  | 'event_loop_lag_seconds'
+  | 'event_loop_utilization_ratio'
+
+/** How often it looks whether a timer comes late. While nearly nothing runs, nothing is late, and each
+ * look would be a wake-up for nothing. */
+const BUSY_LOOK_MS = 250
+const IDLE_LOOK_MS = 2_000
+/** Of the time since the last look. */
+const BUSY_SHARE = 0.05
+
+/** Looks at the event loop until it is stopped. */
+export function watchProcess(version: string): {
+  readonly sources: SourcesOf<ProcessFamilyName>
+  stop(): void
+} {
+  const lag = new Tally(LATENCY_SECONDS)
+  let timer: NodeJS.Timeout
+  let looked: EventLoopUtilization = performance.eventLoopUtilization()
+  const lookIn = (ms: number): void => {
+    const dueAt = performance.now() + ms
+    timer = setTimeout(() => {
+      lag.add(Math.max(0, performance.now() - dueAt) / 1000)
+      const now = performance.eventLoopUtilization()
+      const { utilization } = performance.eventLoopUtilization(now, looked)
+      looked = now
+      lookIn(utilization > BUSY_SHARE ? BUSY_LOOK_MS : IDLE_LOOK_MS)
+    }, ms)
+    timer.unref()
+  }
+  lookIn(BUSY_LOOK_MS)
+  let before: EventLoopUtilization = performance.eventLoopUtilization()
+  const sources: SourcesOf<ProcessFamilyName> = {
+    build_info: () => [{ labels: { version, node_version: process.version }, value: 1 }],
+    event_loop_lag_seconds: () => lag,
+    event_loop_utilization_ratio: () => {
+      const now = performance.eventLoopUtilization()
+      const { utilization } = performance.eventLoopUtilization(now, before)
+      before = now
+      return utilization
+    },
+  }
+  return { sources, stop: () => clearTimeout(timer) }
+}

@@ -1,0 +1,133 @@
+// One request of OTLP/HTTP, and what the answer says about the batch, as the protocol's specification has
+// it: only 429, 502, 503 and 504 are worth another try, when the receiver says so; 200 may be a part.
+
+import { type Agent, request as httpRequest, type IncomingMessage } from 'node:http'
+import { request as httpsRequest } from 'node:https'
+import { gunzipSync } from 'node:zlib'
+import { isRecord } from '../../base/json.ts'
+import type { Sent } from '../traces/span-export.ts'
+import { ProtobufReader } from './protobuf.ts'
+
+export type OtlpRequest = {
+  readonly url: string
+  readonly agent: Agent
+  /** Content-Type among them. */
+  readonly headers: Readonly<Record<string, string>>
+  readonly body: Uint8Array
+  /** For all of it, the answer included. */
+  readonly timeoutMs: number
+}
+
+/** What is read of an answer; a longer one is cut. */
+const ANSWER_BYTES_MAX = 64 * 1024
+/** A receiver that wants more silence than this is asked all the same. */
+const RETRY_AFTER_MS_MAX = 3_600_000
+const REASON_LENGTH_MAX = 300
+
+/** Never rejects. Redirects are not followed: headers with a secret would go along. */
+export function postSpans(options: OtlpRequest): Promise<Sent> {
+  const { url, agent, body, timeoutMs } = options
+  const headers = { ...options.headers, 'Content-Length': String(body.byteLength) }
+  const request = url.startsWith('https:') ? httpsRequest : httpRequest
+  const sent = new Promise<Sent>(resolve => {
+    const outgoing = request(url, { method: 'POST', agent, headers })
+    let answer: Answer | null = null
+    /** Of an answer the status says it all, should the rest not come. */
+    const end = (reason: string): void => {
+      clearTimeout(deadline)
+      const isSilent = outgoing.socket?.connecting === false
+      resolve(answer === null ? { type: 'away', reason, isSilent, retryMs: null } : sentBy(answer))
+      outgoing.destroy()
+    }
+    const deadline = setTimeout(() => end(`no answer in ${timeoutMs / 1000} s`), timeoutMs)
+    outgoing.on('error', (error: NodeJS.ErrnoException) => end(error.code ?? error.message))
+    outgoing.on('response', response => {
+      answer = { response, body: Buffer.alloc(0) }
+      const parts: Buffer[] = []
+      response.on('data', (part: Buffer) => {
+        parts.push(part)
+        answer = { response, body: Buffer.concat(parts) }
+        if (answer.body.length > ANSWER_BYTES_MAX) end('too long')
+      })
+      response.on('error', error => end(error.message))
+      response.on('end', () => {
+        clearTimeout(deadline)
+        if (answer !== null) resolve(sentBy(answer))
+      })
+    })
+    outgoing.end(body)
+  })
+  return sent.catch(error => ({ type: 'refused', reason: `cannot be asked: ${error}` }))
+}
+
+type Answer = { readonly response: IncomingMessage; readonly body: Buffer }
+
+function sentBy(answer: Answer): Sent {
+  const { statusCode: status = 0, statusMessage = '', headers } = answer.response
+  const said = messageOf(answer)
+  if (status >= 200 && status < 300) return said
+  const text = said.reason === '' ? statusMessage : said.reason
+  const to = headers.location === undefined ? '' : `, and names ${headers.location}`
+  const reason = `${status} ${text}${to}`.slice(0, REASON_LENGTH_MAX)
+  if (![429, 502, 503, 504].includes(status)) return { type: 'refused', reason }
+  const retryMs = retryAfterMs(headers['retry-after'], Date.now())
+  return { type: 'away', reason, isSilent: false, retryMs }
+}
+
+/** `Retry-After`: seconds, or a date; null where it says neither. */
+export function retryAfterMs(value: string | undefined, nowMs: number): number | null {
+  if (value === undefined) return null
+  const ms = /^\s*\d+\s*$/.test(value) ? Number(value) * 1000 : Date.parse(value) - nowMs
+  return Number.isNaN(ms) ? null : Math.min(Math.max(ms, 0), RETRY_AFTER_MS_MAX)
+}
+
+type Taken = Extract<Sent, { readonly type: 'sent' }>
+const WHOLE: Taken = { type: 'sent', rejected: 0, reason: '' }
+
+/** Of an ExportTraceServiceResponse or a Status: how many spans were refused, and the words for people. */
+function messageOf({ response, body }: Answer): Taken {
+  const { 'content-type': type = '', 'content-encoding': coding } = response.headers
+  if (body.length === 0) return WHOLE
+  const isGood = (response.statusCode ?? 0) < 300
+  try {
+    const plain = coding === 'gzip' ? gunzipSync(body, { maxOutputLength: ANSWER_BYTES_MAX }) : body
+    if (/^application\/json\b/i.test(type)) return fromJson(JSON.parse(plain.toString()))
+    if (/^application\/x-protobuf\b/i.test(type)) return fromProtobuf(plain, isGood)
+  } catch {
+    // What it is cannot be told: see below.
+  }
+  return isGood ? { ...WHOLE, reason: 'its answer is not one of OTLP: is it a collector?' } : WHOLE
+}
+
+function fromJson(answer: unknown): Taken {
+  const message = isRecord(answer) ? answer : {}
+  const { partialSuccess: part } = message
+  if (!isRecord(part)) return { ...WHOLE, reason: String(message.message ?? '') }
+  const { rejectedSpans = 0, errorMessage = '' } = part
+  return { type: 'sent', rejected: Number(rejectedSpans) || 0, reason: String(errorMessage) }
+}
+
+/** A Status has its text in field 2; a response has the same in a message of its own, field 1. */
+function fromProtobuf(body: Buffer, isGood: boolean): Taken {
+  const reader = new ProtobufReader(body)
+  let taken = WHOLE
+  while (reader.next()) {
+    if (isGood && reader.field === 1) {
+      const outer = reader.enter()
+      taken = partOf(reader)
+      reader.leave(outer)
+    } else if (!isGood && reader.field === 2) taken = { ...WHOLE, reason: reader.text() }
+    else reader.skip()
+  }
+  return taken
+}
+
+function partOf(reader: ProtobufReader): Taken {
+  let [rejected, reason] = [0, '']
+  while (reader.next()) {
+    if (reader.field === 1) rejected = reader.unsigned()
+    else if (reader.field === 2) reason = reader.text()
+    else reader.skip()
+  }
+  return { type: 'sent', rejected, reason }
+}

@@ -1,0 +1,227 @@
+// Writes protobuf, just what a batch of spans needs: forward, into one buffer, without objects for
+// messages. Lengths of messages take four bytes, which protobuf allows: so nothing is measured before
+// it is written. Names of attributes are a few dozen, and kept as the bytes that they become.
+
+import type { AttributeValue } from '../traces/span.ts'
+
+const WIRE = { varint: 0, fixed64: 1, bytes: 2, fixed32: 5 } as const
+const KEY_VALUE = { key: 1, value: 2 } as const
+const ANY = { text: 1, bool: 2, int: 3, double: 4, array: 5 } as const
+const VALUES = { values: 1 } as const
+
+/** The most that a number, a tag and a length take. */
+const ROOM = 32
+/** Texts that are kept as bytes; names of attributes that others chose may be any number. */
+const KEYS_MAX = 256
+const LENGTH_BYTES = 4
+
+export class ProtobufWriter {
+  private bytes: Buffer
+  private at = 0
+  private readonly keys = new Map<string, Buffer>()
+
+  constructor(bytesFirst: number) {
+    this.bytes = Buffer.allocUnsafeSlow(bytesFirst)
+  }
+
+  /** What was written; the next begins in a buffer of its own. */
+  take(): Buffer {
+    const written = this.bytes.subarray(0, this.at)
+    this.bytes = Buffer.allocUnsafeSlow(Math.max(1024, this.at + (this.at >> 2)))
+    this.at = 0
+    return written
+  }
+
+  /** Begins a message; `close` takes what this returns. */
+  open(field: number): number {
+    this.reserve(ROOM)
+    this.tag(field, WIRE.bytes)
+    this.at += LENGTH_BYTES
+    return this.at
+  }
+
+  close(start: number): void {
+    const { bytes } = this
+    const length = this.at - start
+    bytes[start - 4] = (length & 0x7f) | 0x80
+    bytes[start - 3] = ((length >>> 7) & 0x7f) | 0x80
+    bytes[start - 2] = ((length >>> 14) & 0x7f) | 0x80
+    bytes[start - 1] = (length >>> 21) & 0x7f
+  }
+
+  unsigned(field: number, value: number): void {
+    this.reserve(ROOM)
+    this.tag(field, WIRE.varint)
+    this.varint(value)
+  }
+
+  fixed32(field: number, value: number): void {
+    this.reserve(ROOM)
+    this.tag(field, WIRE.fixed32)
+    this.at = this.bytes.writeUInt32LE(value, this.at)
+  }
+
+  /** µs, written as ns: their number needs more bits than a double has. */
+  nanos(field: number, micros: number): void {
+    this.reserve(ROOM)
+    this.tag(field, WIRE.fixed64)
+    // 2^29 µs are 125 × 2^32 ns.
+    const steps = Math.floor(micros / 2 ** 29)
+    const rest = (micros - steps * 2 ** 29) * 1_000
+    const high = Math.floor(rest / 2 ** 32)
+    this.at = this.bytes.writeUInt32LE(rest - high * 2 ** 32, this.at)
+    this.at = this.bytes.writeUInt32LE(steps * 125 + high, this.at)
+  }
+
+  hex(field: number, digits: string): void {
+    this.reserve(ROOM + digits.length)
+    this.tag(field, WIRE.bytes)
+    this.bytes[this.at++] = digits.length / 2
+    this.at += this.bytes.write(digits, this.at, 'hex')
+  }
+
+  text(field: number, value: string): void {
+    const length = lengthOf(value)
+    this.reserve(ROOM + length)
+    this.tag(field, WIRE.bytes)
+    this.varint(length)
+    this.characters(value, length)
+  }
+
+  /** A KeyValue with its lengths, which are known beforehand. */
+  attribute(field: number, name: string, value: AttributeValue): void {
+    const key = this.key(name)
+    const isText = typeof value === 'string'
+    const textLength = isText ? lengthOf(value) : 0
+    const valueLength = isText ? 1 + sizeOf(textLength) + textLength : scalarSize(value)
+    this.reserve(2 * ROOM + key.length + valueLength)
+    this.tag(field, WIRE.bytes)
+    this.varint(key.length + 1 + sizeOf(valueLength) + valueLength)
+    this.bytes.set(key, this.at)
+    this.at += key.length
+    this.tag(KEY_VALUE.value, WIRE.bytes)
+    this.varint(valueLength)
+    if (!isText) return this.scalar(value)
+    this.tag(ANY.text, WIRE.bytes)
+    this.varint(textLength)
+    this.characters(value, textLength)
+  }
+
+  /** A KeyValue whose value is a list of whole numbers from 0 on. */
+  numbers(field: number, name: string, values: readonly number[]): void {
+    const key = this.key(name)
+    const start = this.open(field)
+    this.reserve(4 * ROOM + key.length + values.length * ROOM)
+    this.bytes.set(key, this.at)
+    this.at += key.length
+    const value = this.open(KEY_VALUE.value)
+    const array = this.open(ANY.array)
+    for (const number of values) {
+      this.tag(VALUES.values, WIRE.bytes)
+      this.bytes[this.at++] = 1 + sizeOf(number)
+      this.tag(ANY.int, WIRE.varint)
+      this.varint(number)
+    }
+    this.close(array)
+    this.close(value)
+    this.close(start)
+  }
+
+  private scalar(value: number | boolean): void {
+    if (typeof value === 'boolean') {
+      this.tag(ANY.bool, WIRE.varint)
+      this.bytes[this.at++] = value ? 1 : 0
+    } else if (isNatural(value)) {
+      this.tag(ANY.int, WIRE.varint)
+      this.varint(value)
+    } else if (Number.isSafeInteger(value)) {
+      this.tag(ANY.int, WIRE.varint)
+      this.negative(value)
+    } else {
+      this.tag(ANY.double, WIRE.fixed64)
+      this.at = this.bytes.writeDoubleLE(value, this.at)
+    }
+  }
+
+  private tag(field: number, wire: number): void {
+    this.varint(field * 8 + wire)
+  }
+
+  private varint(value: number): void {
+    const { bytes } = this
+    let rest = value
+    while (rest >= 2 ** 31) {
+      bytes[this.at++] = (rest % 128) | 0x80
+      rest = Math.floor(rest / 128)
+    }
+    while (rest >= 128) {
+      bytes[this.at++] = (rest & 0x7f) | 0x80
+      rest >>>= 7
+    }
+    bytes[this.at++] = rest
+  }
+
+  /** Ten bytes: 2^64 less. */
+  private negative(value: number): void {
+    let rest = BigInt.asUintN(64, BigInt(value))
+    for (; rest >= 128n; rest >>= 7n) this.bytes[this.at++] = Number(rest & 0x7fn) | 0x80
+    this.bytes[this.at++] = Number(rest)
+  }
+
+  /** Short texts of ASCII, as nearly all are, cost less than a call into Node. */
+  private characters(value: string, length: number): void {
+    const { bytes } = this
+    if (length !== value.length || length > SHORT) {
+      this.at += bytes.write(value, this.at, 'utf8')
+      return
+    }
+    for (let place = 0; place < length; place++) bytes[this.at++] = value.charCodeAt(place)
+  }
+
+  /** The name as the field of a KeyValue. */
+  private key(name: string): Buffer {
+    const known = this.keys.get(name)
+    if (known !== undefined) return known
+    const text = Buffer.from(name)
+    const inner = new ProtobufWriter(text.length + ROOM)
+    inner.text(KEY_VALUE.key, name)
+    const key = inner.take()
+    if (this.keys.size < KEYS_MAX) this.keys.set(name, key)
+    return key
+  }
+
+  private reserve(count: number): void {
+    if (this.at + count <= this.bytes.length) return
+    const larger = Buffer.allocUnsafeSlow(2 * this.bytes.length + count)
+    larger.set(this.bytes.subarray(0, this.at))
+    this.bytes = larger
+  }
+}
+
+const SHORT = 32
+
+function lengthOf(text: string): number {
+  if (text.length > SHORT) return Buffer.byteLength(text)
+  for (let place = 0; place < text.length; place++) {
+    if (text.charCodeAt(place) > 0x7f) return Buffer.byteLength(text)
+  }
+  return text.length
+}
+
+function isNatural(value: number): boolean {
+  return value >= 0 && Number.isSafeInteger(value) && !Object.is(value, -0)
+}
+
+/** Of an AnyValue that holds it. */
+function scalarSize(value: number | boolean): number {
+  if (typeof value === 'boolean') return 2
+  if (isNatural(value)) return 1 + sizeOf(value)
+  return Number.isSafeInteger(value) ? 11 : 9
+}
+
+/** Of a number as varint. */
+function sizeOf(value: number): number {
+  let size = 1
+  for (let rest = value; rest >= 128; rest = Math.floor(rest / 128)) size += 1
+  return size
+}

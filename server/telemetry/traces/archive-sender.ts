@@ -1,0 +1,60 @@
+// The way of batches to the archive: one request of OTLP/HTTP in protobuf, with the nodes' own
+// credential. Spans are encoded straight from what the node keeps of them, a few in each turn of the
+// event loop: clients do not wait for a batch.
+
+import { Agent as HttpAgent } from 'node:http'
+import { Agent as HttpsAgent } from 'node:https'
+import { setImmediate as nextTurn } from 'node:timers/promises'
+import type { PeerTokens } from '../../network/transport.ts'
+import { postSpans } from '../otlp/otlp-post.ts'
+import { type Resource, resourceAttributes, SCOPE } from './resource.ts'
+import { SpanEncoder } from './span-encoder.ts'
+import type { Sender, Sent } from './span-export.ts'
+import type { Queued } from './span-queue.ts'
+
+export type ArchiveReceiver = {
+  readonly type: 'archive'
+  readonly url: string
+  readonly peerTokens: PeerTokens
+}
+
+const SEND_MS_MAX = 3_000
+
+/** Encoding so many instances takes 0.3 ms. */
+const SLICE_SPANS = 64
+
+export function archiveSender(receiver: ArchiveReceiver, resource: Resource): Sender {
+  const post = postTo(receiver)
+  const { version } = resource
+  const encoder = new SpanEncoder({ resource: resourceAttributes(resource), scope: SCOPE, version })
+  return batch => {
+    let body: Promise<Uint8Array> | null = null
+    return async () => {
+      body ??= encoded(batch, encoder)
+      return post(await body)
+    }
+  }
+}
+
+/** Messages of protobuf, one after the other, are one that has the fields of all. */
+async function encoded(batch: readonly Queued[], encoder: SpanEncoder): Promise<Uint8Array> {
+  const parts: Uint8Array[] = []
+  for (let from = 0; from < batch.length; from += SLICE_SPANS) {
+    if (from > 0) await nextTurn()
+    parts.push(encoder.encode(batch.slice(from, from + SLICE_SPANS)))
+  }
+  return Buffer.concat(parts)
+}
+
+function postTo({ url, peerTokens }: ArchiveReceiver): (body: Uint8Array) => Promise<Sent> {
+  const Agent = url.startsWith('https:') ? HttpsAgent : HttpAgent
+  const agent = new Agent({ keepAlive: true, maxSockets: 1 })
+  const place = `${url.replace(/\/+$/, '')}/v1/traces`
+  return body => {
+    const headers = {
+      Authorization: `Bearer ${peerTokens()[0]}`,
+      'Content-Type': 'application/x-protobuf',
+    }
+    return postSpans({ url: place, agent, headers, body, timeoutMs: SEND_MS_MAX })
+  }
+}

@@ -1,0 +1,301 @@
+// One proposed slot, from the leader's point of view: kept as the core told it, and made a span of only
+// when it is exported or asked for. Times are µs of the core's clock until then.
+
+import { formatBallot } from '../../paxos/ballot.ts'
+import type { AcceptorTiming, PromiseTiming, ProposalFacts } from '../../paxos/event.ts'
+import { ATTR, EVENT, instanceIds, type LogName, SPAN, type TraceIds } from '../otlp/span-model.ts'
+import {
+  type Attributes,
+  type PackedForm,
+  PlainForm,
+  type Span,
+  type SpanForm,
+  type SpanSource,
+} from './span.ts'
+
+/** Phase 1, for what a new leader inherited. */
+export type Phase1 = {
+  readonly preparedAt: number
+  readonly promises: readonly PromiseTiming[]
+}
+
+/** Why a proposal's outcome was not seen here. */
+export type Abandoned = { readonly reason: string; readonly refusedBy: number | null }
+
+export type GroupFacts = {
+  readonly log: LogName
+  readonly quorum: number
+  readonly members: number
+  /** From the core's µs to µs since 1970. */
+  readonly offset: number
+}
+
+/** What is slower than this is not ordinary, µs. */
+const SLOW_MICROS = 50_000
+
+export class InstanceRecord implements SpanSource {
+  readonly name = SPAN.instance
+  readonly facts: ProposalFacts
+  readonly group: GroupFacts
+  readonly phase1: Phase1 | null
+  readonly abandoned: Abandoned | null
+  /** 0: not decided as far as this replica saw. */
+  readonly decidedAt: number
+  readonly isLearned: boolean
+  /** When this record was made. */
+  readonly toldAt: number
+  appliedAt = 0
+  /** It was handed on: what comes later is not in the span. */
+  isClosed = false
+  private late: AcceptorTiming[] | null = null
+  private knownIds: TraceIds | null = null
+
+  constructor(options: {
+    readonly facts: ProposalFacts
+    readonly group: GroupFacts
+    readonly phase1: Phase1 | null
+    readonly abandoned: Abandoned | null
+    readonly decidedAt: number
+    readonly isLearned: boolean
+    readonly toldAt: number
+  }) {
+    this.facts = options.facts
+    this.group = options.group
+    this.phase1 = options.phase1
+    this.abandoned = options.abandoned
+    this.decidedAt = options.decidedAt
+    this.isLearned = options.isLearned
+    this.toldAt = options.toldAt
+  }
+
+  get slot(): number {
+    return this.facts.slot
+  }
+
+  /** False: a repeated answer, which changes nothing. */
+  addLate(timing: AcceptorTiming): boolean {
+    if (this.facts.acceptors.some(({ replica }) => replica === timing.replica)) return false
+    if (this.late?.some(({ replica }) => replica === timing.replica)) return false
+    this.late ??= []
+    this.late.push(timing)
+    return true
+  }
+
+  /** Nothing more can come: every member answered, and it was applied. */
+  get isComplete(): boolean {
+    const answers = this.facts.acceptors.length + (this.late?.length ?? 0)
+    return this.appliedAt !== 0 && answers >= this.group.members
+  }
+
+  get isOrdinary(): boolean {
+    const { origin, resends, proposedAt } = this.facts
+    if (this.abandoned !== null || this.isLearned) return false
+    if (origin === 'inherited' || resends.length > 0) return false
+    return this.decidedAt - proposedAt < SLOW_MICROS
+  }
+
+  /** Asked for by each kept request that it decided, too. */
+  get ids(): TraceIds {
+    const { slot, ballot } = this.facts
+    this.knownIds ??= instanceIds(this.group.log, slot, formatBallot(ballot))
+    return this.knownIds
+  }
+
+  span(isThin: boolean): Span {
+    const form = new PlainForm()
+    const end = this.tell(form, isThin)
+    const { traceId, spanId } = this.ids
+    return {
+      traceId,
+      spanId,
+      name: this.name,
+      kind: 'internal',
+      parentSpanId: null,
+      start: this.start,
+      end,
+      status: this.status,
+      attributes: form.attributes,
+      events: form.events,
+      links: [],
+    }
+  }
+
+  get status(): Span['status'] {
+    return this.abandoned === null ? 'ok' : 'unset'
+  }
+
+  /** Attributes and events into whatever form is wanted; returns the end, µs since 1970. */
+  tell(form: SpanForm, isThin: boolean): number {
+    const moments = this.moments()
+    this.tellAttributes(form)
+    if (isThin) this.tellGist(form)
+    else for (const moment of moments) this.tellMoment(form, moment)
+    return Math.max(this.start, this.wall(this.endAmong(moments)))
+  }
+
+  /** Whether all its events have a place among the packed ones, as nearly always. */
+  get isPackable(): boolean {
+    return this.phase1 === null && this.abandoned === null && this.facts.resends.length === 0
+  }
+
+  /** As `tell`, with the events as one list of numbers (ATTR.packed): for the archive alone. */
+  tellPacked(form: PackedForm): number {
+    const { facts, start, decidedAt, appliedAt } = this
+    const after = (at: number): number => (at === 0 ? 0 : this.wall(at) - start + 1)
+    const packed = [facts.queuedAt, facts.proposedAt, decidedAt, appliedAt].map(after)
+    let end = Math.max(facts.queuedAt, facts.proposedAt, decidedAt, appliedAt)
+    for (const answer of this.answers()) {
+      const { replica, at, durableMicros, answeredMicros } = answer
+      const asked = Math.max(0, this.askedAfter(answer))
+      if (asked === 0) end = Math.max(end, at)
+      packed.push(replica, this.wall(at) - start, durableMicros, answeredMicros, asked)
+    }
+    this.tellAttributes(form)
+    form.numbers(ATTR.packed, packed)
+    return Math.max(start, this.wall(end))
+  }
+
+  /** Who was asked later held nobody up: its answer may come after the end. */
+  private endAmong(moments: readonly Moment[]): number {
+    for (let index = moments.length - 1; index >= 0; index--) {
+      const moment = moments[index]
+      if (moment === undefined) continue
+      if (moment.answer === null || this.askedAfter(moment.answer) <= 0) return moment.at
+    }
+    return Number.NEGATIVE_INFINITY
+  }
+
+  /** µs since 1970. */
+  get start(): number {
+    const { queuedAt, proposedAt } = this.facts
+    const phase1At = this.phase1?.preparedAt ?? proposedAt
+    const first = Math.min(proposedAt, phase1At, queuedAt === 0 ? proposedAt : queuedAt)
+    return this.wall(first)
+  }
+
+  private tellAttributes(form: SpanForm): void {
+    const { facts, group, abandoned } = this
+    form.attribute(ATTR.slot, facts.slot)
+    form.attribute(ATTR.ballot, formatBallot(facts.ballot))
+    form.attribute(ATTR.origin, facts.origin)
+    form.attribute(ATTR.path, this.phase1 === null ? 'accept_only' : 'full')
+    form.attribute(ATTR.commands, facts.commands)
+    form.attribute(ATTR.bytes, facts.bytes)
+    form.attribute(ATTR.quorum, group.quorum)
+    form.attribute(ATTR.members, group.members)
+    form.attribute(ATTR.outcome, abandoned === null ? 'ok' : abandoned.reason)
+    if (this.isLearned) form.attribute(ATTR.reason, 'learned')
+  }
+
+  private answers(): readonly AcceptorTiming[] {
+    const { acceptors } = this.facts
+    return this.late === null ? acceptors : [...acceptors, ...this.late]
+  }
+
+  /** In order of time; what happened at once, in the order of the protocol. */
+  private moments(): readonly Moment[] {
+    const { facts, phase1 } = this
+    const moments: Moment[] = []
+    if (facts.queuedAt !== 0) moments.push(moment(EVENT.queued, facts.queuedAt))
+    if (phase1 !== null) {
+      moments.push(moment(EVENT.prepare, phase1.preparedAt))
+      for (const { replica, at, accepted } of phase1.promises) {
+        const more = { [ATTR.acceptor]: replica, [ATTR.entries]: accepted }
+        moments.push(moment(EVENT.promise, at, more))
+      }
+    }
+    moments.push(moment(EVENT.proposed, facts.proposedAt))
+    for (const { to, at } of facts.resends) {
+      moments.push(moment(EVENT.resent, at, { [ATTR.acceptor]: to }))
+    }
+    let place = 0
+    for (const answer of this.answers()) {
+      place += 1
+      moments.push({ name: EVENT.accepted, at: answer.at, answer, place, more: NONE })
+    }
+    if (this.decidedAt !== 0) moments.push(moment(EVENT.decided, this.decidedAt))
+    if (this.appliedAt !== 0) moments.push(moment(EVENT.applied, this.appliedAt))
+    if (this.abandoned !== null) moments.push(this.endOf(this.abandoned))
+    return inOrder(moments)
+  }
+
+  private endOf({ reason, refusedBy }: Abandoned): Moment {
+    const why = { [ATTR.reason]: reason }
+    return refusedBy === null
+      ? moment(EVENT.abandoned, this.toldAt, why)
+      : moment(EVENT.refused, this.toldAt, { ...why, [ATTR.acceptor]: refusedBy })
+  }
+
+  private tellMoment(form: SpanForm, { name, at, answer, place, more }: Moment): void {
+    form.event(name, this.wall(at))
+    if (answer !== null) {
+      const asked = this.askedAfter(answer)
+      form.attribute(ATTR.acceptor, answer.replica)
+      if (asked > 0) form.attribute(ATTR.asked, asked)
+      form.attribute(ATTR.durable, answer.durableMicros)
+      form.attribute(ATTR.answered, answer.answeredMicros)
+      form.attribute(ATTR.isQuorum, place === this.group.quorum)
+    } else if (more !== NONE) {
+      for (const [key, value] of Object.entries(more)) form.attribute(key, value)
+    }
+  }
+
+  /** µs after the proposal. */
+  private askedAfter({ askedAt }: AcceptorTiming): number {
+    return askedAt - this.facts.proposedAt
+  }
+
+  /** What the events would have said, in as little as can be. */
+  private tellGist(form: SpanForm): void {
+    const { facts, decidedAt, appliedAt, start } = this
+    const after = (at: number): number => this.wall(at) - start
+    const acceptors = this.answers()
+      .map(answer => {
+        const { replica, at, durableMicros, answeredMicros } = answer
+        const asked = this.askedAfter(answer)
+        const more = asked > 0 ? `/${asked}` : ''
+        return `${replica}:${after(at)}/${durableMicros}/${answeredMicros}${more}`
+      })
+      .join(',')
+    form.attribute(ATTR.acceptors, acceptors)
+    form.attribute(ATTR.proposedAfter, after(facts.proposedAt))
+    if (decidedAt !== 0) form.attribute(ATTR.decidedAfter, after(decidedAt))
+    if (appliedAt !== 0) form.attribute(ATTR.appliedAfter, after(appliedAt))
+  }
+
+  private wall(micros: number): number {
+    return Math.round(micros + this.group.offset)
+  }
+}
+
+const NONE: Attributes = {}
+
+/** Something that becomes an event of the span. */
+type Moment = {
+  readonly name: string
+  /** µs of the core's clock. */
+  readonly at: number
+  /** Of an acceptor, the `place`-th that came. */
+  readonly answer: AcceptorTiming | null
+  readonly place: number
+  readonly more: Attributes
+}
+
+function moment(name: string, at: number, more: Attributes = NONE): Moment {
+  return { name, at, answer: null, place: 0, more }
+}
+
+/** Sorted in place: nearly in order already, which Array.sort makes no use of for so few. */
+function inOrder(moments: Moment[]): readonly Moment[] {
+  for (let from = 1; from < moments.length; from++) {
+    const one = moments[from]
+    let to = from
+    for (; one !== undefined && to > 0; to--) {
+      const before = moments[to - 1]
+      if (before === undefined || before.at <= one.at) break
+      moments[to] = before
+    }
+    if (one !== undefined) moments[to] = one
+  }
+  return moments
+}

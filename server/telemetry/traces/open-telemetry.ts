@@ -1,0 +1,200 @@
+// The OpenTelemetry side: the only file that knows the SDK. A span of ours becomes one of the SDK's,
+// with the ids and times that it has already, and its serializers make the request. Loaded where a
+// collector is named, for it costs each start time and the process memory; the archive gets the same
+// spans in bytes of our own making (span-encoder.ts).
+
+import { X509Certificate } from 'node:crypto'
+import type { Agent } from 'node:http'
+import { Agent as HttpsAgent } from 'node:https'
+import { createSecureContext, type SecureContextOptions } from 'node:tls'
+import { promisify } from 'node:util'
+import { gzip } from 'node:zlib'
+import {
+  type Context,
+  DiagLogLevel,
+  diag,
+  ROOT_CONTEXT,
+  SpanKind,
+  SpanStatusCode,
+  TraceFlags,
+  type Tracer,
+  trace,
+} from '@opentelemetry/api'
+import { convertLegacyHttpOptions } from '@opentelemetry/otlp-exporter-base/node-http'
+import { JsonTraceSerializer, ProtobufTraceSerializer } from '@opentelemetry/otlp-transformer'
+import { resources, tracing } from '@opentelemetry/sdk-node'
+import type { ReadableSpan } from '@opentelemetry/sdk-trace-base'
+import { describe, type Life } from '../../process/lifecycle.ts'
+import type { Log } from '../../process/log.ts'
+import { postSpans } from '../otlp/otlp-post.ts'
+import { allowedHeaders, checkHeaders, type Encoding } from './otel-environment.ts'
+import { type Resource, resourceAttributes, SCOPE } from './resource.ts'
+import type { Span } from './span.ts'
+import type { Sender } from './span-export.ts'
+import type { Queued } from './span-queue.ts'
+
+const SERIALIZERS = { json: JsonTraceSerializer, protobuf: ProtobufTraceSerializer } as const
+const TYPES = { json: 'application/json', protobuf: 'application/x-protobuf' } as const
+
+export type CollectorOptions = {
+  readonly resource: Resource
+  readonly encoding: Encoding
+  readonly log: Log
+  readonly onReread: Life['onReread']
+}
+
+/** The way to whatever collector OTEL_EXPORTER_OTLP_* names. */
+export async function collectorSender(options: CollectorOptions): Promise<Sender> {
+  const { resource, encoding, log, onReread } = options
+  const warn = (text: string): void => log('warn', text)
+  checkHeaders(process.env, warn)
+  const found = optionsNow(warn, { 'Content-Type': TYPES[encoding] })
+  const { url, timeoutMillis: timeoutMs, compression } = found
+  const { protocol } = new URL(url)
+  let agent = await found.agentFactory(protocol)
+  if (protocol === 'https:') {
+    onReread(async () => {
+      agent = (await agentAgain(protocol, log)) ?? agent
+    })
+  }
+  const coding = compression === 'gzip' ? { 'Content-Encoding': 'gzip' } : {}
+  const agentName = { 'User-Agent': `Shardglass-OTLP-Exporter-JavaScript/${resource.version}` }
+  const headers = { ...agentName, ...allowedHeaders(await found.headers(), warn), ...coding }
+  const maker = spanMaker(resource)
+  return batch => {
+    const plain = SERIALIZERS[encoding].serializeRequest(maker.makeAll(batch)) ?? new Uint8Array()
+    const body = compression === 'gzip' ? inGzip(plain) : Promise.resolve(plain)
+    return async () => postSpans({ url, agent, headers, body: await body, timeoutMs })
+  }
+}
+
+/** From the environment, and from the files with certificates that it names. */
+function optionsNow(warn: (text: string) => void, headers: Readonly<Record<string, string>> = {}) {
+  // What its packages find wrong there.
+  const logger = { error: warn, warn, info() {}, debug() {}, verbose() {} }
+  diag.setLogger(logger, { logLevel: DiagLogLevel.WARN, suppressOverrideMessage: true })
+  return convertLegacyHttpOptions({}, 'TRACES', 'v1/traces', headers)
+}
+
+/** With the certificates that the files hold now; null where they cannot be used. */
+async function agentAgain(protocol: string, log: Log): Promise<Agent | null> {
+  const problems: string[] = []
+  const agent = await optionsNow(text => problems.push(text)).agentFactory(protocol)
+  try {
+    if (agent instanceof HttpsAgent) refuseWrong(agent.options)
+  } catch (error) {
+    problems.push(describe(error))
+  }
+  if (problems.length === 0) {
+    log('info', "the collector's certificates read again", { event: 'certificatesRead' })
+    return agent
+  }
+  log('error', "the collector's certificates cannot be used: the former ones stay", {
+    event: 'certificatesUnreadable',
+    error: problems.join('; '),
+  })
+  return null
+}
+
+/** Throws for certificates or a key that are none. Whom to trust is not looked at by TLS itself. */
+function refuseWrong(options: SecureContextOptions): void {
+  createSecureContext(options)
+  for (const trusted of [options.ca ?? []].flat()) new X509Certificate(trusted)
+}
+
+const inGzip = promisify(gzip)
+
+function spanMaker(resource: Resource): SpanMaker {
+  const maker = new SpanMaker()
+  const provider = new tracing.BasicTracerProvider({
+    resource: resources
+      .resourceFromAttributes(resourceAttributes(resource))
+      .merge(resources.detectResources({ detectors: [resources.envDetector] })),
+    idGenerator: maker,
+    // What comes here was chosen already.
+    sampler: new tracing.AlwaysOnSampler(),
+    spanLimits: { eventCountLimit: 512, linkCountLimit: 1_024 },
+    spanProcessors: [maker],
+  })
+  maker.tracer = provider.getTracer(SCOPE, resource.version)
+  return maker
+}
+
+const KINDS = {
+  internal: SpanKind.INTERNAL,
+  server: SpanKind.SERVER,
+  client: SpanKind.CLIENT,
+} as const
+
+const STATUS = {
+  unset: SpanStatusCode.UNSET,
+  ok: SpanStatusCode.OK,
+  error: SpanStatusCode.ERROR,
+} as const
+
+/** Makes SDK spans with given ids: it is the generator that the SDK asks, and the one told of the end. */
+class SpanMaker {
+  tracer: Tracer | null = null
+  private next: Span | null = null
+  private made: ReadableSpan[] = []
+
+  makeAll(batch: readonly Queued[]): ReadableSpan[] {
+    for (const { source, isThin } of batch) this.make(source.span(isThin))
+    const { made } = this
+    this.made = []
+    return made
+  }
+
+  generateTraceId(): string {
+    return this.next?.traceId ?? ''
+  }
+
+  generateSpanId(): string {
+    return this.next?.spanId ?? ''
+  }
+
+  onStart(): void {}
+
+  onEnd(span: ReadableSpan): void {
+    this.made.push(span)
+  }
+
+  forceFlush(): Promise<void> {
+    return Promise.resolve()
+  }
+
+  shutdown(): Promise<void> {
+    return Promise.resolve()
+  }
+
+  private make(span: Span): void {
+    this.next = span
+    const links = span.links.map(ids => ({ context: { ...ids, traceFlags: TraceFlags.SAMPLED } }))
+    const started = this.tracer?.startSpan(
+      span.name,
+      {
+        kind: KINDS[span.kind],
+        startTime: hrTime(span.start),
+        attributes: span.attributes,
+        links,
+      },
+      parentOf(span),
+    )
+    if (started === undefined) return
+    for (const { name, attributes, at } of span.events)
+      started.addEvent(name, attributes, hrTime(at))
+    if (span.status !== 'unset') started.setStatus({ code: STATUS[span.status] })
+    started.end(hrTime(span.end))
+  }
+}
+
+function parentOf({ traceId, parentSpanId }: Span): Context {
+  if (parentSpanId === null) return ROOT_CONTEXT
+  const parent = { traceId, spanId: parentSpanId, traceFlags: TraceFlags.SAMPLED, isRemote: true }
+  return trace.setSpanContext(ROOT_CONTEXT, parent)
+}
+
+function hrTime(micros: number): [number, number] {
+  const seconds = Math.floor(micros / 1_000_000)
+  return [seconds, (micros - seconds * 1_000_000) * 1_000]
+}

@@ -1,0 +1,86 @@
+// Who gets a node's spans: the archive, and whatever collector the environment names. Each has a queue of
+// its own, so that one that is away or refuses holds up no other.
+
+import type { PeerTokens } from '../../network/transport.ts'
+import type { Life } from '../../process/lifecycle.ts'
+import type { Log } from '../../process/log.ts'
+import { type ArchiveReceiver, archiveSender } from './archive-sender.ts'
+import { collectorIn, type Encoding, isDisabled } from './otel-environment.ts'
+import type { Resource } from './resource.ts'
+import { type ExportOptions, type Sender, SpanExport } from './span-export.ts'
+
+export type Receiver =
+  | ArchiveReceiver
+  /** Whatever OTEL_EXPORTER_OTLP_* says. */
+  | { readonly type: 'environment'; readonly encoding: Encoding }
+
+export type ReceiverOptions = {
+  /** Base URL of the archive; null: none. */
+  readonly archive: string | null
+  readonly peerTokens: PeerTokens
+  readonly log: Log
+  readonly onReread?: Life['onReread']
+  readonly env?: NodeJS.ProcessEnv
+  /** For tests: shorter waits. */
+  readonly waits?: Pick<ExportOptions, 'delayMs' | 'retryMsMin' | 'quietMs'>
+}
+
+export function receiversOf(options: ReceiverOptions): readonly Receiver[] {
+  const { archive, peerTokens, log, env = process.env } = options
+  const warn = (text: string): void => log('warn', text)
+  if (isDisabled(env, warn)) return []
+  const encoding = collectorIn(env, warn)
+  return [
+    ...(archive === null ? [] : [{ type: 'archive', url: archive, peerTokens } as const]),
+    ...(encoding === null ? [] : [{ type: 'environment', encoding } as const]),
+  ]
+}
+
+/** Making a request takes 5 ms for so many, for which all else has to wait. */
+const COLLECTOR_BATCH_SPANS = 128
+/** At its usual timeout of 10 s: a minute and a half of one batch, then the next one has its turn. */
+const COLLECTOR_SILENCES_MAX = 8
+
+export function openExports(
+  options: ReceiverOptions & { readonly resource: Resource },
+): Promise<readonly SpanExport[]> {
+  const { resource, log, waits } = options
+  const exports = receiversOf(options).map(async receiver => {
+    const to = receiver.type === 'archive' ? receiver.url : 'the collector of OTEL_EXPORTER_OTLP_*'
+    const send = await senderTo(receiver, resource, options)
+    const told = { ...notesOn(log, to), ...waits }
+    if (receiver.type === 'archive') return new SpanExport({ send, ...told })
+    const bounds = { batchSpans: COLLECTOR_BATCH_SPANS, silencesMax: COLLECTOR_SILENCES_MAX }
+    return new SpanExport({ send, ...told, ...bounds })
+  })
+  return Promise.all(exports)
+}
+
+async function senderTo(
+  receiver: Receiver,
+  resource: Resource,
+  { log, onReread = () => undefined }: ReceiverOptions,
+): Promise<Sender> {
+  if (receiver.type === 'archive') return archiveSender(receiver, resource)
+  const { collectorSender } = await import('./open-telemetry.ts')
+  return collectorSender({ resource, encoding: receiver.encoding, log, onReread })
+}
+
+/** Who refuses one batch refuses most: of each kind one line an hour; metrics count them all. */
+const REFUSED_AGAIN_MS = 3_600_000
+
+function notesOn(log: Log, to: string): Pick<ExportOptions, 'onAway' | 'onRefused'> {
+  const quietUntil = new Map<string, number>()
+  return {
+    onAway: reason => {
+      if (reason === null) log('info', 'traces are taken again', { by: to })
+      else log('warn', 'traces wait: they cannot be sent', { to, reason })
+    },
+    onRefused: (reason, spans) => {
+      const text = spans > 0 ? 'traces are refused, and lost' : 'who takes traces has a remark'
+      if (performance.now() < (quietUntil.get(text) ?? 0)) return
+      quietUntil.set(text, performance.now() + REFUSED_AGAIN_MS)
+      log('warn', text, { by: to, reason, spans })
+    },
+  }
+}

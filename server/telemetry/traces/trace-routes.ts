@@ -1,0 +1,105 @@
+// What a node shows of its own traces, archive or not: the last instances that it led, and switches for
+// a deeper look and for none at all.
+
+import type { Exchange } from '../../http/exchange.ts'
+import { problem } from '../../http/gate/problem.ts'
+import { jsonAnswer, type Route } from '../../http/route.ts'
+import { archivedForm, lineOf } from './archived-form.ts'
+import type { EventSpans } from './event-spans.ts'
+import type { Resource } from './resource.ts'
+
+const LIMIT_MAX = 1_000
+const SECONDS_MAX = 3_600
+
+export type TraceRoutesOptions = {
+  readonly events: EventSpans
+  readonly resource: Resource
+  /** Every acceptance is told for so long. */
+  readonly lookDeep: (seconds: number) => void
+  /** No instance and no request is told for so long; 0 ends it. */
+  readonly pause: (seconds: number) => void
+}
+
+export function traceRoutes(options: TraceRoutesOptions): readonly Route[] {
+  const reader = { method: 'GET', role: 'reader' } as const
+  const switched = {
+    ...({ method: 'POST', role: 'admin' } as const),
+    query: ['seconds'],
+  }
+  return [
+    {
+      ...reader,
+      path: '/v1/instances',
+      query: ['limit'],
+      doc: described('instances', 'The last Paxos instances that this node led', 'newest first'),
+      handle: exchange => instances(options, exchange),
+    },
+    {
+      ...reader,
+      path: '/v1/instances/{slot}',
+      doc: described('instance', 'One of them, as its span', 'the span'),
+      handle: exchange => instance(options, exchange),
+    },
+    {
+      ...switched,
+      path: '/v1/deep-trace',
+      doc: described(
+        'deepTrace',
+        "Spans of this acceptor's every answer, for a while",
+        'until when',
+      ),
+      handle: exchange => forSeconds(exchange, 1, options.lookDeep),
+    },
+    {
+      ...switched,
+      path: '/v1/trace-pause',
+      doc: described(
+        'pauseTraces',
+        'No traces of instances and requests, for a while; 0 seconds end it',
+        'until when',
+      ),
+      handle: exchange => forSeconds(exchange, 0, options.pause),
+    },
+  ]
+}
+
+function instances({ events, resource }: TraceRoutesOptions, exchange: Exchange) {
+  const limit = wholeNumber(exchange.query.get('limit') ?? '50', LIMIT_MAX)
+  if (limit === null) return problem('bad-request', `limit must be 1 to ${LIMIT_MAX}`)
+  const found = events.instances.newestFirst(limit)
+  return jsonAnswer({
+    instances: found.map(record => lineOf(record, resource)),
+    next: null,
+    isPartial: false,
+  })
+}
+
+function instance({ events, resource }: TraceRoutesOptions, exchange: Exchange) {
+  const slot = wholeNumber(exchange.path.slice('/v1/instances/'.length), Number.MAX_SAFE_INTEGER)
+  if (slot === null) return problem('bad-request', 'a slot is a number from 1 on')
+  const record = events.instances.of(slot)
+  if (record === null) {
+    return problem('not-found', 'this node did not lead that instance of late: ask the archive')
+  }
+  const span = archivedForm(record.span(false), resource)
+  return jsonAnswer({ gid: resource.gid, slot, spans: [span] })
+}
+
+function forSeconds(exchange: Exchange, least: 0 | 1, begin: (seconds: number) => void) {
+  const text = exchange.query.get('seconds') ?? '60'
+  const seconds = text === '0' ? 0 : wholeNumber(text, SECONDS_MAX)
+  if (seconds === null || seconds < least) {
+    return problem('bad-request', `seconds must be ${least} to ${SECONDS_MAX}`)
+  }
+  begin(seconds)
+  return jsonAnswer({ until: new Date(Date.now() + seconds * 1000).toISOString() })
+}
+
+function wholeNumber(text: string, max: number): number | null {
+  const number = /^[1-9]\d{0,15}$/.test(text) ? Number(text) : 0
+  return number >= 1 && number <= max ? number : null
+}
+
+function described(operationId: string, summary: string, description: string) {
+  return { operationId, summary, responses: { 200: { description } } }
+}

@@ -1,0 +1,127 @@
+// A change of keys in several groups, as each shard sees it: home from the request until it has decided, each other
+// one while it holds its keys. All write into one computed trace.
+
+import type { ShardkvEvent } from '../../shardkv/event.ts'
+import { ATTR, atomicIds, EVENT, SPAN, spanIdOf } from '../otlp/span-model.ts'
+import { HeldSpans } from './held-spans.ts'
+import type { Instances } from './instances.ts'
+import type { Span, SpanEvent } from './span.ts'
+import type { SpanContext } from './span-context.ts'
+
+type Of<T extends ShardkvEvent['type']> = Extract<ShardkvEvent, { type: T }>
+type Step = Of<'atomicHeld' | 'atomicDecided' | 'atomicFinished'>
+/** `at`: µs since 1970. */
+type Moment = { readonly name: string; readonly at: number; readonly slot: number }
+
+/** Under way here at once, and those whose end was never seen. */
+const OPEN_MAX = 4_096
+
+export class AtomicChanges {
+  private readonly context: SpanContext
+  private readonly instances: Instances
+  /** There may be very many: they are not to crowd out what is told of configurations. */
+  private readonly spans: HeldSpans
+  /** When home's leader took it up, µs since 1970. */
+  private readonly begun = new Map<string, number>()
+  private readonly holding = new Map<string, Moment>()
+
+  constructor(context: SpanContext, instances: Instances) {
+    this.context = context
+    this.instances = instances
+    this.spans = new HeldSpans(context)
+  }
+
+  /** This replica leads now. */
+  release(): void {
+    this.spans.release()
+  }
+
+  onBegun({ client, number }: Of<'atomicBegun'>): void {
+    keep(this.begun, `${client}/${number}`, this.context.time.of(this.context.now))
+  }
+
+  onHeld(event: Of<'atomicHeld'>): void {
+    keep(this.holding, partOf(event), this.moment(EVENT.held, event))
+  }
+
+  onDecided(event: Of<'atomicDecided'>): void {
+    const name = `${event.client}/${event.number}`
+    const begunAt = this.begun.get(name)
+    this.begun.delete(name)
+    if (event.others === 0) return
+    const decided = this.moment(EVENT.decided, event)
+    this.tell(event, { start: begunAt ?? decided.at, moments: [decided], outcome: event.outcome })
+  }
+
+  onFinished(event: Of<'atomicFinished'>): void {
+    const held = this.holding.get(partOf(event))
+    this.holding.delete(partOf(event))
+    const finished = this.moment(EVENT.finished, event)
+    const moments = held === undefined ? [finished] : [held, finished]
+    const outcome = event.isDone ? 'done' : 'undone'
+    this.tell(event, { start: (held ?? finished).at, moments, outcome })
+  }
+
+  private moment(name: string, { slot, loggedMs }: Step): Moment {
+    return { name, slot, at: this.context.timeOf(loggedMs) }
+  }
+
+  private tell(
+    step: Step,
+    of: { readonly start: number; readonly moments: readonly Moment[]; readonly outcome: string },
+  ): void {
+    if (this.context.isOld(step.loggedMs)) return
+    const links = of.moments.flatMap(({ slot }) => this.instances.of(slot)?.ids ?? [])
+    const span = (): Span => this.span(step, { ...of, links })
+    this.spans.tell({ name: SPAN.atomic, isOrdinary: false, span })
+  }
+
+  private span(
+    step: Step,
+    of: {
+      readonly start: number
+      readonly moments: readonly Moment[]
+      readonly outcome: string
+      readonly links: Span['links']
+    },
+  ): Span {
+    const { context } = this
+    const { start, moments, outcome, links } = of
+    const { type, shard, slot, isLeader } = step
+    const { traceId, spanId: homeId } = atomicIds(context.cluster, step)
+    const isHome = type === 'atomicDecided'
+    return {
+      name: SPAN.atomic,
+      kind: isHome ? 'client' : 'server',
+      traceId,
+      spanId: isHome ? homeId : spanIdOf(`atomic/${traceId}/${shard}/${context.author}`),
+      parentSpanId: isHome ? null : homeId,
+      start,
+      end: Math.max(start, moments.at(-1)?.at ?? start),
+      status: 'ok',
+      attributes: {
+        [ATTR.shard]: shard,
+        [ATTR.side]: isHome ? 'home' : 'other',
+        [ATTR.slot]: slot,
+        [ATTR.isLeader]: isLeader,
+        [ATTR.outcome]: outcome,
+      },
+      events: moments.map(eventOf),
+      links,
+    }
+  }
+}
+
+function eventOf({ name, at, slot }: Moment): SpanEvent {
+  return { name, at, attributes: { [ATTR.slot]: slot } }
+}
+
+function partOf({ client, number, shard }: Step): string {
+  return `${client}/${number} ${shard}`
+}
+
+function keep<Value>(map: Map<string, Value>, name: string, value: Value): void {
+  map.set(name, value)
+  const [oldest] = map.keys()
+  if (map.size > OPEN_MAX && oldest !== undefined) map.delete(oldest)
+}

@@ -1,0 +1,111 @@
+// The tools of `npm run lab`, by name.
+
+/** The program below `test/lab`, a summary, and its arguments unless it prints its own `--help`. */
+type Tool = readonly [file: string, summary: string, usage?: string]
+
+export const TOOLS: Readonly<Record<string, Tool>> = {
+  chaos: ['chaos/run-chaos.ts', 'inject faults into real processes and check the history'],
+  powercut: [
+    'chaos/run-powercut.ts',
+    'cut the power under load; no acknowledged write may be lost',
+    '[--cycles 200] [--control-cycles 10] [--load-ms 300]',
+  ],
+  crashpoints: [
+    'chaos/run-crashpoints.ts',
+    'crash a replica at each of its file operations',
+    '[--every 1] [--only log|store|identity]',
+  ],
+  recovery: [
+    'chaos/run-recovery.ts',
+    'measure failover time',
+    '[--fault kill,pause,partition,slow-disk,repartition] [--times 20] [--results FILE]',
+  ],
+  soak: [
+    'chaos/run-soak.ts',
+    'track memory, files and disk under steady load',
+    '[--minutes 60] [--rate N] [--warm-up MINUTES] [--samples FILE] [--lazy] [--read FILE]',
+  ],
+  upgrades: [
+    'run-upgrades.ts',
+    'rolling upgrades and rollbacks under load',
+    '[--times 20] [--from SEED]',
+  ],
+  course: [
+    '../course-real/run.ts',
+    'repeat the MIT 6.824 cases with real processes',
+    '[--times 50] [--full] [--counts FILE] [--seconds N] [FILE…]',
+  ],
+  job: [
+    'run-job.ts',
+    'import files, reconfigure, kill nodes, and read everything back',
+    '[--folder DIR] [--mb 50]',
+  ],
+  found: ['run-found.ts', 'measure how soon a diverged replica is detected', '[--megabytes 100]'],
+  'observe-check': [
+    'run-observe-check.ts',
+    'check the alerts against a real Prometheus and Alertmanager',
+    '[--minutes 10]',
+  ],
+  screenshots: ['run-screenshots.ts', 'save every dashboard page in screenshots/', '[--readme]'],
+  load: ['load/run-load.ts', 'generate load on a running cluster'],
+  compare: ['compare/run-compare.ts', 'benchmark beside etcd, Redis and bare servers'],
+  scaling: ['compare/run-scaling.ts', 'measure how the cost of an operation grows'],
+  handoff: ['load/run-handoff.ts', 'latency while shards move'],
+  members: ['load/run-members.ts', 'latency while replicas are replaced'],
+  prefix: ['load/run-prefix.ts', 'import, list, export and delete a large prefix'],
+  atomic: [
+    'run-atomic.ts',
+    'cross-group transactions beside etcd',
+    '[--pairs 3] [--seconds 5] [--clients 64]',
+  ],
+  watchers: [
+    'run-watchers.ts',
+    'cost and latency of watches',
+    '[--pairs 3] [--seconds 3] [--watchers 1000]',
+  ],
+  idle: ['run-idle.ts', 'CPU and memory of an idle local cluster', '[--seconds 15] [--after 30]'],
+  dashboards: [
+    'run-dashboards.ts',
+    'throughput with and without open dashboards',
+    '[--pairs 8] [--seconds 4] [--open 50]',
+  ],
+  'archive-bench': [
+    'run-archive-bench.ts',
+    'ingest and query speed of the trace archive',
+    '[--spans N] [--gzip] [--sync full]',
+  ],
+  'trace-cost': [
+    'run-trace-cost.ts',
+    'throughput with and without tracing',
+    '[ROUNDS] [SECONDS] [CLIENTS]',
+  ],
+  'span-cost': ['run-span-cost.ts', 'CPU to trace one Paxos instance', '[BATCH]'],
+  'metrics-cost': ['run-metrics-cost.ts', 'CPU to count a request and to serve a scrape', ''],
+  'core-cost': [
+    'run-core-cost.ts',
+    'CPU per put in the protocol core',
+    '[PUTS-PER-BATCH] [batches]',
+  ],
+  'coalescing-cost': [
+    'run-coalescing-cost.ts',
+    'CPU per coalesced Clerk call',
+    '[put|get] [CALLERS] [CALLS]',
+  ],
+  'store-cost': [
+    'run-store-cost.ts',
+    'CPU per put in the on-disk store',
+    '[KEYS] [PUTS-PER-FLUSH]',
+  ],
+  'range-cost': ['run-range-cost.ts', 'time to open a range scan in every shard', ''],
+  'bare-move': [
+    'run-bare-move.ts',
+    'upper bound of handoff throughput on this machine',
+    '[MEGABYTES]',
+  ],
+  'leader-profile': [
+    'run-leader-profile.ts',
+    'CPU profile of a leader under puts',
+    '[OTHER-CHECKOUT]',
+  ],
+  'put-path': ['run-put-path.ts', 'list the files that a put runs through', ''],
+}

@@ -1,0 +1,74 @@
+// What shardctl says of an upgrade: whom it waits for and why, and what to type next.
+
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import type { NodeView } from '../../../ops/views/cluster-view.ts'
+import { oldLeader, upgradeLine, upgradeText } from '../../../ops/views/upgrade-text.ts'
+import type { UpgradeState } from '../../../server/client/upgrade-state.ts'
+
+const test = suite('words on upgrades')
+
+/** A replica that answers; null: of the first release, which does not speak of rules. */
+function node(gid: number, replica: number, rules: readonly [number, number] | null): NodeView {
+  const [current, newest] = rules ?? []
+  const told = rules === null ? {} : { rules: { current, newest } }
+  const role = replica === 0 ? 'leader' : 'follower'
+  return { url: `http://${gid}-${replica}`, status: { gid, replica, role, ...told }, error: null }
+}
+
+/** Group 1 of three replicas, of which its leader knows these rules. */
+function state(knows: readonly (number | null)[], more: Partial<UpgradeState> = {}): UpgradeState {
+  const members = knows.map((known, replica) => ({ replica, knows: known, marked: 0 }))
+  const waitsFor = knows.flatMap((known, replica) => (known === 1 ? [] : [`1/${replica}`]))
+  const groups = [
+    { gid: 0, rules: 0, members: [] },
+    { gid: 1, rules: 0, members },
+  ]
+  return {
+    ...{ rules: 0, newest: 1, groups, waitsFor, without: [] },
+    ...{ isHeld: false, startsInMs: null, ...more },
+  }
+}
+
+test('says of each replica that is waited for what is to be done', () => {
+  const views = [node(1, 0, [0, 1]), node(1, 1, null)]
+  const lines = upgradeText(state([null, null, null]), views).split('\n')
+  assert.match(lines.find(line => line.startsWith('1 ')) ?? '', /^1 +0 +new +older +silent$/)
+  assert.equal(lines.slice(-4), [
+    'waits for 1/0 (http://1-0): it has just started this release, which is known within seconds',
+    'waits for 1/1 (http://1-1): it runs an older release; start this one there',
+    'waits for 1/2: it does not answer',
+    'if what is silent is lost for good: shardctl upgrade finish --without 1/2',
+  ])
+})
+
+test('says when the newest rules begin by themselves, or that they are held back', () => {
+  const ready = state([1, 1, 1], { startsInMs: 59.5 * 60_000 })
+  assert.match(upgradeText(ready, []), 'by themselves in 60 min. At once: shardctl upgrade finish')
+  assert.match(upgradeText({ ...ready, isHeld: true }, []), 'held back (--hold-upgrade)')
+})
+
+test('says how many groups have changed, and when nothing is left to do', () => {
+  const all = state([1, 1, 1], { rules: 1 })
+  const [masters, one] = all.groups
+  const begun = { ...all, groups: [{ ...masters!, rules: 1 }, one!] }
+  assert.match(upgradeText(begun, []), '1 of 2 groups (the shardmasters are one) go by rules 1')
+  const finished = { ...all, groups: all.groups.map(group => ({ ...group, rules: 1 })) }
+  assert.match(upgradeText(finished, []), 'nothing is to be done')
+})
+
+test('shardctl status has a line for a release that is too old, and for an upgrade that waits', () => {
+  const waiting = [node(0, 0, [0, 1]), node(1, 0, null)]
+  assert.match(upgradeLine(waiting) ?? '', 'an upgrade to rules 1 waits')
+  const late = upgradeLine([node(0, 0, [1, 1]), node(1, 0, null)]) ?? ''
+  assert.match(late, 'http://1-0 runs a release without rules 1')
+  assert.is(upgradeLine([node(0, 0, [1, 1]), node(1, 0, [1, 1])]), null)
+  assert.is(upgradeLine([]), null)
+})
+
+test('shardmasters led by the first release cannot be asked', () => {
+  assert.is(oldLeader([node(0, 1, [0, 1]), node(0, 0, null)]), 'http://0-0')
+  assert.is(oldLeader([node(0, 0, [0, 1]), node(0, 1, null), node(1, 0, null)]), null)
+})
+
+test.run()
