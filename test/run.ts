@@ -1,50 +1,43 @@
-// Runs every test file below test/, each in a process of its own, a few at a time, and ends with
-// the line `N passed, N failed`. Arguments: parts of file names to run only those.
-// Exit code 1 on any failure, on no test at all, and, with REQUIRE_ALL=1, on anything skipped.
-// MUTANTS=1 adds what `npm run mutants` does, at the end and alone, to the same counts.
+// Runs the test files of a tier (docs/testing.md), each in its own process, and ends with the line
+// `N passed, N failed`. Exits with 1 on a failure, when no test ran and, with REQUIRE_ALL=1, when
+// anything was skipped.
 
-import { spawn } from 'node:child_process'
-import { readdirSync } from 'node:fs'
-import { dirname, join, relative, resolve } from 'node:path'
-import { fileURLToPath, pathToFileURL } from 'node:url'
-import { stripVTControlCharacters } from 'node:util'
+import { availableParallelism } from 'node:os'
+import { basename, dirname, resolve } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { Command } from 'commander'
+import { compile, compiledPath, filesBelow } from './runner/compile.ts'
+import { type Ending, inParallel, killRunsOnExit, runNode } from './runner/processes.ts'
+import { TIERS, type Tier, tierOf } from './runner/tiers.ts'
 
+const ROOT = resolve(import.meta.dirname, '..')
 const TEST_FILE = /\.test\.tsx?$/
-const AT_ONCE = 2
-/** Twelve nodes whose every message is a request through a proxy: the course's deadlines need two cores. */
+/** Twelve nodes whose every message passes through a proxy need the machine to themselves. */
 const ALONE = /\/course-real\/shardkv/
-/** Against a file that hangs: twice what the longest takes on a slow machine. */
-const FILE_SECONDS_MAX = Number(process.env.TEST_FILE_SECONDS ?? 600)
-const MUTANTS = 'test/mutants/run.ts'
-const MUTANTS_SECONDS_MAX = 3_600
+/** Ends a file that hangs: several times what the longest takes. */
+const FILE_SECONDS_MAX = Number(process.env.TEST_FILE_SECONDS ?? 1_200)
 
-/** A line that a test prints for a part that it cannot do here. */
-const SKIPPED = /^SKIPPED: (.*)$/gm
+/** A line that a test prints for a part that it cannot run here. It may follow uvu's dots. */
+const SKIPPED = /\bSKIPPED: (.*)$/gm
 
-export type FileResult = {
-  readonly file: string
+type Result = {
   readonly passed: number
   readonly failed: number
   readonly skipped: readonly string[]
-  readonly seconds: number
-  readonly output: string
 }
 
-export type Ending = { readonly code: number | null; readonly isTimedOut: boolean }
+type Flags = Partial<Record<'ci' | 'all' | 'extended' | 'list' | 'mutants', boolean>> & {
+  readonly jobs: number
+}
 
 /** Counts what uvu printed. A file that ended badly without a failed test has failed once. */
-export function resultOf(
-  file: string,
-  output: string,
-  ending: Ending,
-): Pick<FileResult, 'passed' | 'failed' | 'skipped'> {
-  const plain = stripVTControlCharacters(output)
-  const total = sumOf(plain, 'Total')
-  const passed = sumOf(plain, 'Passed')
-  const uvuSkipped = sumOf(plain, 'Skipped')
+export function resultOf(file: string, output: string, ending: Ending): Result {
+  const total = sumOf(output, 'Total')
+  const passed = sumOf(output, 'Passed')
+  const uvuSkipped = sumOf(output, 'Skipped')
   const failures = Math.max(0, total - passed - uvuSkipped)
   const isBad = ending.code !== 0 || ending.isTimedOut || total === 0
-  const skipped = [...plain.matchAll(SKIPPED)].map(match => `${file}: ${match[1]}`)
+  const skipped = [...output.matchAll(SKIPPED)].map(match => `${file}: ${match[1]}`)
   if (uvuSkipped > 0) skipped.push(`${file}: ${uvuSkipped} marked as skipped`)
   return { passed, failed: isBad ? Math.max(1, failures) : failures, skipped }
 }
@@ -54,102 +47,93 @@ function sumOf(output: string, label: string): number {
   return [...output.matchAll(pattern)].reduce((sum, match) => sum + Number(match[1]), 0)
 }
 
-/** Test files below a folder, those that take long first: the ones with real processes. */
+/** Test files below a folder whose path contains one of `wanted`; all if that is empty. */
 export function testFiles(folder: string, wanted: readonly string[]): readonly string[] {
-  return readdirSync(folder, { withFileTypes: true, recursive: true })
-    .filter(entry => entry.isFile() && TEST_FILE.test(entry.name))
-    .map(entry => relative(dirname(folder), join(entry.parentPath ?? entry.path, entry.name)))
+  return filesBelow(dirname(folder), basename(folder), TEST_FILE)
     .filter(file => wanted.length === 0 || wanted.some(part => file.includes(part)))
-    .sort((a, b) => weight(a) - weight(b) || (a < b ? -1 : 1))
+    .sort()
 }
 
-function weight(file: string): number {
-  return /\/(?:ops|chaos|simulation|course|course-real|releases)\//.test(file) ? 0 : 1
+function parseCommandLine(): { readonly names: readonly string[]; readonly flags: Flags } {
+  const command = new Command('npm test --')
+    .argument('[names...]', 'parts of paths: run these files, whatever their tier')
+    .option('--ci', 'add the tests with real processes and a sample of the planted bugs')
+    .option('--all', 'run every test and every planted bug')
+    .option('--extended', 'run only what --all adds to --ci')
+    .option('--no-mutants', 'leave out the planted bugs')
+    .option('--jobs <count>', 'files at a time', Number, availableParallelism())
+    .option('--list', 'print the files and their tiers, and run nothing')
+    .parse()
+  const flags = command.opts<Flags>()
+  if (!Number.isInteger(flags.jobs) || flags.jobs < 1) command.error('--jobs must be 1 or more')
+  const unknown = command.args.find(name => testFiles(import.meta.dirname, [name]).length === 0)
+  if (unknown !== undefined) command.error(`no test file has "${unknown}" in its path`)
+  return { names: command.args, flags }
 }
 
-async function runFile(
-  root: string,
-  file: string,
-  environment: NodeJS.ProcessEnv = {},
-): Promise<FileResult> {
-  const startedAt = performance.now()
-  const child = spawn(process.execPath, ['--import', 'tsx', file], {
-    cwd: root,
-    env: { ...process.env, ...environment, NODE_ENV: 'test', FORCE_COLOR: '0' },
-    stdio: ['ignore', 'pipe', 'pipe'],
-    detached: true, // a group of its own, so that what it started ends with it
-  })
-  const chunks: Buffer[] = []
-  for (const stream of [child.stdout, child.stderr]) {
-    stream.on('data', (chunk: Buffer) => chunks.push(chunk))
+function tiersOf({ all, ci, extended }: Flags): readonly Tier[] {
+  if (all || (ci && extended)) return TIERS
+  if (extended) return ['extended']
+  return ci ? ['quick', 'ci'] : ['quick']
+}
+
+async function runFiles(files: readonly string[], jobs: number): Promise<Map<string, Result>> {
+  const results = new Map<string, Result>()
+  const runFile = async (file: string): Promise<void> => {
+    const startedAt = performance.now()
+    const args = ['--enable-source-maps', compiledPath(file)]
+    const run = await runNode(args, { cwd: ROOT, timeoutMs: FILE_SECONDS_MAX * 1000 })
+    const result = resultOf(file, run.output, run)
+    results.set(file, result)
+    const seconds = ((performance.now() - startedAt) / 1000).toFixed(1)
+    const counts = `${result.passed} passed${result.failed > 0 ? `, ${result.failed} FAILED` : ''}`
+    const time = `${run.isTimedOut ? 'killed after ' : ''}${seconds} s`
+    console.log(`[${results.size}/${files.length}] ${file}: ${counts} (${time})`)
+    if (result.failed > 0) console.log(run.output.replace(/^/gm, '    '))
   }
-  const ending = await endingOf(child, file === MUTANTS ? MUTANTS_SECONDS_MAX : FILE_SECONDS_MAX)
-  endGroup(child.pid)
-  const output = Buffer.concat(chunks).toString('utf8')
-  const seconds = (performance.now() - startedAt) / 1000
-  return { file, seconds, output, ...resultOf(file, output, ending) }
+  await compile(ROOT)
+  for (const file of files) if (ALONE.test(file)) await runFile(file)
+  const others = files.filter(file => !ALONE.test(file))
+  await inParallel(others, jobs, runFile)
+  return results
 }
 
-function endingOf(child: ReturnType<typeof spawn>, secondsMax: number): Promise<Ending> {
-  return new Promise(resolve => {
-    let isTimedOut = false
-    const timer = setTimeout(() => {
-      isTimedOut = true
-      endGroup(child.pid)
-    }, secondsMax * 1000)
-    child.on('close', code => {
-      clearTimeout(timer)
-      resolve({ code, isTimedOut })
-    })
-    // Grandchildren may hold the pipes open; the file itself is over.
-    child.on('exit', () => setTimeout(() => endGroup(child.pid), 2_000).unref())
-  })
+async function runPlantedBugs(isSample: boolean): Promise<Result> {
+  const { ALL_MUTANTS } = await import('./mutants/all.ts')
+  const { recentChanges, sampleOf } = await import('./mutants/sample.ts')
+  const { judgeAll } = await import('./mutants/judge.ts')
+  const mutants = isSample ? sampleOf(ALL_MUTANTS, recentChanges(ROOT)) : ALL_MUTANTS
+  return { ...(await judgeAll(ROOT, mutants)), skipped: [] }
 }
 
-function endGroup(pid: number | undefined): void {
-  if (pid === undefined) return
-  try {
-    process.kill(-pid, 'SIGKILL')
-  } catch {
-    // nobody is left in it: as it should be
-  }
-}
-
-function report(result: FileResult): void {
-  const { file, passed, failed, seconds, output } = result
-  const counts = `${passed} passed${failed > 0 ? `, ${failed} FAILED` : ''}`
-  console.log(`${file}: ${counts} (${seconds.toFixed(1)} s)`)
-  if (failed > 0) console.log(output.replace(/^/gm, '    '))
+function summarize(results: ReadonlyMap<string, Result>): void {
+  const all = [...results.values()]
+  const skipped = all.flatMap(result => result.skipped)
+  for (const line of skipped) console.log(`skipped: ${line}`)
+  for (const [name, { failed }] of results) if (failed > 0) console.log(`failed: ${name}`)
+  const passed = all.reduce((sum, result) => sum + result.passed, 0)
+  const failed = all.reduce((sum, result) => sum + result.failed, 0)
+  const isIncomplete = process.env.REQUIRE_ALL === '1' && skipped.length > 0
+  if (isIncomplete) console.log(`${skipped.length} parts were skipped, and REQUIRE_ALL=1 is set`)
+  console.log(`took ${Math.round(process.uptime())} s\n${passed} passed, ${failed} failed`)
+  process.exitCode = failed > 0 || passed === 0 || isIncomplete ? 1 : 0
 }
 
 async function main(): Promise<void> {
-  const folder = dirname(fileURLToPath(import.meta.url))
-  const root = resolve(folder, '..')
-  const files = testFiles(folder, process.argv.slice(2))
-  const waiting = files.filter(file => !ALONE.test(file))
-  const results: FileResult[] = []
-  const runOne = async (file: string, environment?: NodeJS.ProcessEnv): Promise<void> => {
-    const result = await runFile(root, file, environment)
-    results.push(result)
-    report(result)
+  const { names, flags } = parseCommandLine()
+  const tiers = names.length > 0 ? TIERS : tiersOf(flags)
+  const chosen = testFiles(import.meta.dirname, names)
+    .map(file => ({ file, tier: tierOf(ROOT, file) }))
+    .filter(({ tier }) => tiers.includes(tier))
+    .sort((a, b) => TIERS.indexOf(b.tier) - TIERS.indexOf(a.tier)) // long files first
+  if (flags.list) return console.log(chosen.map(({ file, tier }) => `${tier}\t${file}`).join('\n'))
+  killRunsOnExit()
+  const files = chosen.map(({ file }) => file)
+  const results = await runFiles(files, flags.jobs)
+  if (flags.mutants && names.length === 0 && tiers.some(tier => tier !== 'quick')) {
+    results.set('planted bugs', await runPlantedBugs(!tiers.includes('extended')))
   }
-  const worker = async (): Promise<void> => {
-    for (let file = waiting.shift(); file !== undefined; file = waiting.shift()) await runOne(file)
-  }
-  for (const file of files) if (ALONE.test(file)) await runOne(file)
-  await Promise.all(Array.from({ length: AT_ONCE }, worker))
-  if (process.env.MUTANTS === '1') {
-    const passed = results.filter(result => result.failed === 0).map(result => result.file)
-    await runOne(MUTANTS, { PASSED_FILES: passed.join('\n') })
-  }
-  const skipped = results.flatMap(result => result.skipped)
-  for (const line of skipped) console.log(`skipped: ${line}`)
-  const passed = results.reduce((sum, result) => sum + result.passed, 0)
-  const failed = results.reduce((sum, result) => sum + result.failed, 0)
-  const isIncomplete = process.env.REQUIRE_ALL === '1' && skipped.length > 0
-  if (isIncomplete) console.log(`${skipped.length} parts were skipped, and REQUIRE_ALL=1 is set`)
-  console.log(`${passed} passed, ${failed} failed`)
-  process.exitCode = failed > 0 || passed === 0 || isIncomplete ? 1 : 0
+  summarize(results)
 }
 
 if (import.meta.url === pathToFileURL(process.argv[1] ?? '').href) await main()

@@ -1,20 +1,17 @@
-// What a catcher gets in place of uvu, which tells of failures only when a whole suite is over. Once the test
-// has failed that the environment's CATCHING_TEST names, the rest are passed over; hooks still clean up. Those
-// before it are run: it may need what they did, and would fail without any bug.
+// Replaces uvu while a bug is planted. Once the test named by CATCHING_TEST has failed, the rest are
+// skipped; hooks still clean up. With CATCHING_SCOPE=alone no other test runs at all.
 
 import type { Callback, Context, Test } from 'uvu'
-
-// By its file: in a tree of mutants, its name means this one.
-const uvu: typeof import('uvu') = await import(
-  new URL('../../node_modules/uvu/dist/index.mjs', import.meta.url).href
-)
+import * as uvu from 'uvu'
 
 const catching = process.env.CATCHING_TEST
+const isAlone = process.env.CATCHING_SCOPE === 'alone'
 let isCaught = false
 
 export function suite<State = Context>(title?: string, state?: State): Test<State> {
   const test = uvu.suite(title, state)
-  const add = (name: string, handler: Callback<State>): void =>
+  const add = (name: string, handler: Callback<State>): void => {
+    if (isAlone && !name.includes(catching ?? '')) return
     test(name, async context => {
       if (isCaught) return
       try {
@@ -24,5 +21,6 @@ export function suite<State = Context>(title?: string, state?: State): Test<Stat
         throw error
       }
     })
+  }
   return Object.assign(add, test)
 }

@@ -1,6 +1,8 @@
 // A planted bug: one line of the code changed, and the test that must notice. The list shows what
 // the tests are worth: a mutant that survives is a test that is missing.
 
+import { compiledPath } from '../runner/compile.ts'
+
 export type Mutant = {
   readonly name: string
   readonly file: string
@@ -34,8 +36,8 @@ export function plant(source: string, { find, replace }: Mutant): string | numbe
 
 /** Arguments for `node`. */
 export function commandOf(by: Catcher): readonly string[] {
-  const script = 'file' in by ? [by.file] : ['test/simulation/run.ts', ...by.simulation.split(' ')]
-  return ['--import', 'tsx', ...script]
+  if ('file' in by) return [compiledPath(by.file)]
+  return [compiledPath('test/simulation/run.ts'), ...by.simulation.split(' ')]
 }
 
 export function describe(by: Catcher): string {

@@ -1,0 +1,51 @@
+// Assigns each test file to a tier (docs/testing.md). A file that starts processes runs in CI and
+// any other in the quick tier, unless it is listed here.
+
+import { existsSync, readFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+
+export const TIERS = ['quick', 'ci', 'extended'] as const
+export type Tier = (typeof TIERS)[number]
+
+/** Parts of paths. The first tier with a match wins. */
+export const LISTED: Readonly<Record<Tier, readonly string[]>> = {
+  // One small real cluster, and files whose only child processes are short runs of Node.
+  quick: ['/ops/cluster.test', '/mutants/', '/runner/', '/tidy.test', '/lmdb-store.test'],
+  ci: ['/chaos/processes.test', '/course-real/shardmaster.test'],
+  // Long runs, downloads of other runtimes, and tests of the benchmark tools.
+  extended: [
+    '/chaos/',
+    '/course-real/',
+    '/versions/',
+    '/client/runtimes.test',
+    '/compare/compare.test',
+    '/real-prometheus.test',
+    '/real-job.test',
+    '/ops/idle.test',
+    '/simulation/many-seeds.test',
+  ],
+}
+
+const STARTS_PROCESSES = /'node:child_process'|'playwright-core'|\bTestCluster\.start\b/
+const VALUE_IMPORT = /^(?:import|export) (?!type\b)[^'=]*'(\.[^']+)'/gm
+/** In-process tests import `until` and the tokens from it, so importing it says nothing. */
+const CLUSTER_RIG = 'test/support/cluster.ts'
+
+export function tierOf(root: string, file: string): Tier {
+  const listed = TIERS.find(tier => LISTED[tier].some(part => file.includes(part)))
+  return listed ?? (startsProcesses(root, file) ? 'ci' : 'quick')
+}
+
+/** Looks at the file and at the test code that it imports, directly or not. */
+function startsProcesses(root: string, file: string): boolean {
+  const reached = new Set([file])
+  for (const path of reached) {
+    if (!path.startsWith('test/') || path === CLUSTER_RIG || !existsSync(join(root, path))) continue
+    const source = readFileSync(join(root, path), 'utf8')
+    if (STARTS_PROCESSES.test(source)) return true
+    for (const [, target = ''] of source.matchAll(VALUE_IMPORT)) {
+      reached.add(join(dirname(path), target))
+    }
+  }
+  return false
+}
