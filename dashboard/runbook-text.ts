@@ -14,7 +14,7 @@ export type Block =
 
 const HERE = dirname(fileURLToPath(import.meta.url))
 /** This file is run as it is, or from dist/dashboard. */
-const ROOT = resolve(HERE, HERE.includes(join('dist', 'dashboard')) ? '../..' : '..')
+const ROOT = resolve(HERE, import.meta.url.endsWith('.js') ? '../..' : '..')
 
 export function readRunbook(): readonly Block[] {
   return blocksOf(readFileSync(join(ROOT, 'ops/RUNBOOK.md'), 'utf8'))
