@@ -12,6 +12,7 @@ import {
 import { request as secureRequest, Agent as TlsAgent } from 'node:https'
 import type { SecureContextOptions } from 'node:tls'
 import { Running } from './exchange.ts'
+import { lookupHost, needsLookup } from './host-lookup.ts'
 import { ShardglassError } from './problem.ts'
 
 const KEEP_ALIVE_MS = 30_000
@@ -178,6 +179,7 @@ function closed(): Error {
 export class Line {
   /** Event of a new socket after which it carries requests. */
   readonly readyEvent: 'connect' | 'secureConnect'
+  readonly needsLookup: boolean
   /** When a part of an answer came that was not its last, ms of `performance.now()`. */
   movedAt = Number.NEGATIVE_INFINITY
   /** Bytes of bodies that were sent and whose answers have not begun. */
@@ -188,9 +190,16 @@ export class Line {
 
   /** `base`: an http or https URL; it may have a path (a proxy in front). Throws on what is no URL. */
   constructor(base: string, connectionsMax: number, tls: SecureContextOptions | null) {
-    const { protocol, hostname, port, pathname } = new URL(base)
+    const url = new URL(base)
+    const { protocol, hostname, port, pathname } = url
+    this.needsLookup = needsLookup(url)
     const isSecure = protocol === 'https:'
-    const kept = { keepAlive: true, maxSockets: connectionsMax, timeout: KEEP_ALIVE_MS }
+    const kept = {
+      keepAlive: true,
+      maxSockets: connectionsMax,
+      timeout: KEEP_ALIVE_MS,
+      lookup: lookupHost,
+    }
     this.agent = isSecure ? new TlsAgent({ ...kept, ...tls }) : new Agent(kept)
     this.readyEvent = isSecure ? 'secureConnect' : 'connect'
     this.pathPrefix = pathname.replace(/\/+$/, '')

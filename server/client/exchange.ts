@@ -84,7 +84,13 @@ export class Running {
   private onSocket(socket: Socket, line: Line, onReady: () => void): void {
     if (!socket.connecting) return onReady()
     const late = (): void => this.fail('unreachable', new Error('no connection in time'))
-    const timer = setTimeout(late, CONNECT_TIMEOUT_MS)
+    let timer: NodeJS.Timeout | undefined
+    const start = (): void => {
+      if (!socket.destroyed) timer = setTimeout(late, CONNECT_TIMEOUT_MS)
+    }
+    // A lookup has its own deadline.
+    if (line.needsLookup) socket.once('lookup', start)
+    else start()
     const stop = (): void => clearTimeout(timer)
     socket.once('close', stop).once(line.readyEvent, () => {
       stop()

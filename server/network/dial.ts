@@ -1,6 +1,7 @@
 // Opens a channel: an HTTP request with `Upgrade: shardglass-peer`, after which the connection
 // carries frames. One deadline covers connecting, TLS and the answer; further attempts are begun beside
 // the first, since a cut can begin between any two packets, and the first that is answered counts.
+// The DNS lookup comes before all that, and has its own deadline.
 
 import { type ClientRequest, request as httpRequest, type IncomingMessage } from 'node:http'
 import { request as httpsRequest } from 'node:https'
@@ -8,6 +9,7 @@ import type { Duplex } from 'node:stream'
 import type { SecureContextOptions } from 'node:tls'
 import type { Address } from '../base/contract.ts'
 import { PEER_CONNECT_AGAIN_MS, PEER_CONNECT_MS } from '../base/limits.ts'
+import { lookupHost, needsLookup } from '../client/host-lookup.ts'
 import type { PeerFailure } from './counters.ts'
 import {
   checkAnswerer,
@@ -16,6 +18,7 @@ import {
   type Speaker,
   speaksFrames,
   TWIN_STATUS,
+  versionsOf,
 } from './identity.ts'
 import { detailOf, type Refused } from './reach.ts'
 
@@ -68,8 +71,8 @@ class Dialling {
   private readonly dialler: Dialler
   private readonly done: (dialled: Dialled) => void
   private readonly attempts = new Set<ClientRequest>()
-  private readonly deadline = setTimeout(() => this.fail('timeout'), PEER_CONNECT_MS)
-  private readonly again = setInterval(() => this.attempt(), PEER_CONNECT_AGAIN_MS)
+  private deadline: NodeJS.Timeout | undefined
+  private again: NodeJS.Timeout | undefined
   private isOver = false
 
   constructor(
@@ -82,6 +85,7 @@ class Dialling {
     this.place = place
     this.dialler = dialler
     this.done = done
+    if (!needsLookup(place)) this.startTimers()
     this.attempt()
   }
 
@@ -94,6 +98,12 @@ class Dialling {
     this.attempts.clear()
   }
 
+  private startTimers(): void {
+    if (this.isOver) return
+    this.deadline ??= setTimeout(() => this.fail('timeout'), PEER_CONNECT_MS)
+    this.again ??= setInterval(() => this.attempt(), PEER_CONNECT_AGAIN_MS)
+  }
+
   private attempt(): void {
     const { target, place, attempts } = this
     const { identity, tls } = this.dialler
@@ -103,20 +113,32 @@ class Dialling {
       upgrade: CHANNEL_PROTOCOL,
     }
     const send = place.protocol === 'https:' ? httpsRequest : httpRequest
-    const request = send(place, { ...tls, agent: false, headers })
+    const request = send(place, { ...tls, agent: false, headers, lookup: lookupHost })
     attempts.add(request)
+    request.on('socket', socket => socket.once('lookup', () => this.startTimers()))
     request.on('upgrade', (response, socket, head) => {
       attempts.delete(request)
       const answerer = speaksFrames(response.headers)
         ? checkAnswerer(identity, response.headers, target)
         : null
       if (this.isOver || answerer === null) socket.destroy()
-      if (answerer === null) return this.fail('stranger', strangerOf(response))
+      if (answerer === null) return this.reject(response)
       this.finish({ type: 'open', peer: answerer, socket, head })
     })
     request.on('response', response => void this.onRefused(response))
     request.on('error', () => this.fail('refused'))
     request.end()
+  }
+
+  /** The peer accepted the channel, but this side cannot use it. */
+  private reject(response: IncomingMessage): void {
+    const supported = versionsOf(response.headers)?.rules.to
+    const needed = this.dialler.identity.leastRules()
+    if (supported === undefined || supported >= needed) {
+      return this.fail('stranger', strangerOf(response))
+    }
+    const detail = `the peer supports cluster version ${supported}, but ${needed} is required: upgrade it`
+    this.fail('tooOld', { status: 426, detail })
   }
 
   /** Its words are waited for until the deadline of the dial. */

@@ -8,13 +8,14 @@
 import { randomBytes } from 'node:crypto'
 import type { Address, Sender } from '../base/contract.ts'
 import { PEER_ASK_MS, PEER_TWIN_MS } from '../base/limits.ts'
+import type { PeerFailure } from './counters.ts'
 import { addressKey, type Speaker, type Versions } from './identity.ts'
 
 /** Of this process. */
 export const OWN_START = randomBytes(8).toString('hex')
 
 /** What can be asked for a sign of life. */
-type Connection = { ask(onPong: () => void): void }
+type Connection = { ask(onPong: () => void): void; destroy(failure: PeerFailure): void }
 
 /** A process at the other end of one connection or more. */
 export type Presence = {
@@ -87,6 +88,11 @@ export class PeerStarts {
     const key = addressKey(presence.sender)
     if (this.present.get(key) === presence) this.present.delete(key)
     for (const settle of presence.askers) settle('gone')
+  }
+
+  /** Closes all connections with this peer, whichever side opened them. */
+  disconnect(peer: Address, failure: PeerFailure): void {
+    for (const link of this.present.get(addressKey(peer))?.links ?? []) link.destroy(failure)
   }
 
   isThere(peer: Address): boolean {

@@ -128,14 +128,14 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
     if (this.isClosed) return
     const { self, mode, onMessage, resolve } = this.shared
     const remote: Address[] = []
+    const byChannel: Destination[] = []
     for (const address of to) {
       if (this.isSelf(address)) onMessage(self, message)
-      else if (this.isTooOld(address)) this.counters.failures.tooOld += 1
+      else if (this.wasTooOld(address)) byChannel.push(this.recheck(address))
       else if (!this.receiver.answer(address, message)) remote.push(address)
     }
     // What the first release does not know goes by channel, where it is known who speaks.
     const isPosted = mode === 'post' && wireOf(message.type) <= POSTED_WIRE
-    const byChannel: Destination[] = []
     for (const address of remote) {
       const url = resolve(address)
       // Who has no URL may still have a channel open to us.
@@ -239,8 +239,17 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
     this.calls.close()
   }
 
-  /** It was let in before the rules changed that it does not know. */
-  private isTooOld(address: Address): boolean {
+  /**
+   * A peer's version is certain only for one connection: it may have been upgraded since, even behind
+   * a connection that still looks open. So the message waits for a new handshake, which decides.
+   */
+  private recheck(address: Address): Destination {
+    this.shared.starts.disconnect(address, 'tooOld')
+    return { address, url: this.shared.resolve(address) }
+  }
+
+  /** When it was last seen, it did not support the cluster version that is required now. */
+  private wasTooOld(address: Address): boolean {
     const rules = this.rulesOf(address)
     return rules !== null && rules.to < this.shared.leastRules()
   }

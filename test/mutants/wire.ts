@@ -78,6 +78,14 @@ export const WIRE_MUTANTS: readonly Mutant[] = [
     by: { file: WIRE, test: 'learns the rules of who answers' },
   },
   {
+    name: 'upgraded-peer-stays-too-old',
+    row: 'releases',
+    file: 'server/network/transport.ts',
+    find: 'byChannel.push(this.recheck(address))',
+    replace: 'this.recheck(address)',
+    by: { file: WIRE, test: 'upgraded since it was last seen' },
+  },
+  {
     name: 'message-outgrows-the-first-release',
     row: 'releases',
     file: 'server/base/limits.ts',

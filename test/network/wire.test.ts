@@ -298,7 +298,12 @@ test('no message outgrows what the first release takes', async () => {
 
 test('who does not know the rules that hold here is turned away, also when it was let in', async () => {
   let least = 0
-  const node = await startPeer({ replica: 0, leastRules: () => least })
+  const notes = []
+  const node = await startPeer({
+    replica: 0,
+    leastRules: () => least,
+    onNote: note => notes.push(note),
+  })
   const first = await startRaw('open')
   node.urls.set('1/1', first.url)
   node.transport.send(TO, OLD)
@@ -309,14 +314,38 @@ test('who does not know the rules that hold here is turned away, also when it wa
   node.transport.flush()
   const { failures } = node.transport.counters
   assert.is(failures.tooOld, 1)
+  await until(() => notes.some(note => note.status === 426), 'the note for the log')
   const refused = await dialRaw(node).then(String, String)
   assert.match(refused, /status 426/)
-  assert.equal([failures.tooOld, failures.stranger], [2, 0])
+  assert.equal([failures.tooOld, failures.stranger], [3, 0])
   const later = await dialRaw(node, { gid: 1, replica: 4 }, LATER)
   later.destroy()
   assert.is(first.chunks.length, length)
   await node.close()
   await first.close()
+})
+
+test('a peer that was upgraded since it was last seen is reached, whatever became of its connection', async () => {
+  for (const mode of ['channel', 'post'] as const) {
+    for (const isClosed of [true, false]) {
+      let least = 0
+      const node = await startPeer({ replica: 0, mode, leastRules: () => least })
+      const old = await dialRaw(node, TO[0])
+      if (isClosed) old.destroy()
+      const upgraded = await startPeer({ replica: 1, incarnation: 'ee' })
+      node.urls.set('1/1', upgraded.url)
+      least = 1
+      try {
+        await until(() => {
+          node.transport.send(TO, OLD)
+          return upgraded.received.length > 0
+        }, `a message by ${mode}`)
+      } finally {
+        old.destroy()
+        await Promise.all([node.close(), upgraded.close()])
+      }
+    }
+  }
 })
 
 test('who knows no common version is turned away, with both ranges', () => {

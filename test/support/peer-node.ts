@@ -4,7 +4,12 @@ import { createServer, type Server } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
 import type { Address, Message, Sender } from '../../server/base/contract.ts'
 import type { Range } from '../../server/network/identity.ts'
-import { type Pasts, Transport, type TransportMode } from '../../server/network/transport.ts'
+import {
+  type Pasts,
+  type PeerNote,
+  Transport,
+  type TransportMode,
+} from '../../server/network/transport.ts'
 import { shardkvCalls } from '../../server/shardkv/calls.ts'
 import type { ShardkvRequest } from '../../server/shardkv/operation.ts'
 import type { ShardkvReply } from '../../server/shardkv/reply.ts'
@@ -39,6 +44,7 @@ export type PeerNodeOptions = {
   readonly leastRules?: () => number
   readonly onRules?: (peer: Address, rules: Range) => void
   readonly onTwin?: (peer: Sender | null) => void
+  readonly onNote?: (note: PeerNote) => void
   readonly pasts?: Pasts
   readonly onOld?: () => void
 }

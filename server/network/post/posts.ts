@@ -38,7 +38,7 @@ export const postedAnswerSchema: Schema<PostedAnswer> = object<PostedAnswer>({
 type WaitingPost = { readonly type: string; readonly body: string; readonly size: number }
 
 /** The posts to one peer: a bounded number under way, the rest in a bounded queue. */
-type Lane = { readonly queue: PeerQueue<WaitingPost>; underWay: number }
+type Lane = { readonly queue: PeerQueue<WaitingPost>; underWay: number; url: string }
 
 /** Where a POST goes; the address is null where only its URL is known. */
 type Receiver = { readonly address: Address | null; readonly url: string }
@@ -66,10 +66,11 @@ export class PeerPosts<Request, Reply> {
       return
     }
     const key = addressKey(address)
-    const lane = this.lanes.get(key) ?? { queue: new PeerQueue<WaitingPost>(), underWay: 0 }
+    const lane = this.lanes.get(key) ?? { queue: new PeerQueue<WaitingPost>(), underWay: 0, url }
+    lane.url = url // queued messages follow a peer that has moved
     this.lanes.set(key, lane)
     failures.queueFull += lane.queue.push(item).length
-    this.runNext(lane, address, url)
+    this.runNext(lane, address)
   }
 
   async call(to: Receiver, request: Request, timeoutMs: number): Promise<Reply | Unreachable> {
@@ -90,14 +91,14 @@ export class PeerPosts<Request, Reply> {
     void this.connections.close()
   }
 
-  private runNext(lane: Lane, to: Address, url: string): void {
+  private runNext(lane: Lane, to: Address): void {
     while (lane.underWay < PEER_POSTS_MAX) {
       const item = lane.queue.shift()
       if (item === undefined) return
       lane.underWay += 1
-      void this.run(to, url, item).finally(() => {
+      void this.run(to, lane.url, item).finally(() => {
         lane.underWay -= 1
-        this.runNext(lane, to, url)
+        this.runNext(lane, to)
       })
     }
   }

@@ -108,6 +108,11 @@ function refusedByLine({ status, detail, peer, url }: Of<'refusedByPeer'>): Line
       return error('a node with the same --gid and --replica answers', fields)
     case 421:
       return error(`another node answers: ${ADDRESSES}`, { ...fields, answer: detail })
+    case 426:
+      return error('this node and a peer run incompatible releases: upgrade the older one', {
+        ...fields,
+        answer: detail,
+      })
     default:
       return error(`no replica answers: ${ADDRESSES}`, { ...fields, status, answer: detail })
   }

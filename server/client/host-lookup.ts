@@ -1,0 +1,67 @@
+// Resolves host names for outgoing connections, so that a slow or failing name server does not cut
+// off a healthy node. Every connection asks again, because addresses change, but falls back on the
+// last result. Concurrent connections share one lookup: each blocks a thread and cannot be cancelled.
+
+import dns, { type LookupAddress } from 'node:dns'
+import { isIP, type LookupFunction } from 'node:net'
+
+/** Comes before the connect timeout. Resolvers try the next name server after 5 s. */
+const LOOKUP_TIMEOUT_MS = 15_000
+/** A lookup that takes longer goes on in the background, and the last known address is used. */
+const LOOKUP_FRESH_MS = 100
+/** Host names whose last addresses a process keeps: more than a cluster has machines. */
+const LOOKUP_HOSTS_MAX = 10_000
+
+type Addresses = readonly [LookupAddress, ...LookupAddress[]]
+type Result = Addresses | Error
+
+/** By host, least recently resolved first. */
+const lastKnown = new Map<string, Addresses>()
+/** By host, until the system's resolver returns, which may be after the promise has settled. */
+const running = new Map<string, Promise<Result>>()
+
+/** Whether a connection to this URL begins with a lookup. */
+export function needsLookup({ hostname }: URL): boolean {
+  return !hostname.startsWith('[') && isIP(hostname) === 0
+}
+
+/** The `lookup` option of a socket or agent. Calls back within LOOKUP_TIMEOUT_MS. */
+export const lookupHost: LookupFunction = (host, { all, hints = 0 }, callback) => {
+  const lookup = running.get(host) ?? startLookup(host, hints)
+  // In a later turn, as Node's own lookup: a request attaches its listeners to the socket first.
+  void lookup.then(result =>
+    setImmediate(() => {
+      if (result instanceof Error) callback(result, [])
+      else if (all === true) callback(null, [...result])
+      else callback(null, result[0].address, result[0].family)
+    }),
+  )
+}
+
+function startLookup(host: string, hints: number): Promise<Result> {
+  let settle: (result: Result) => void
+  const lookup = new Promise<Result>(resolve => {
+    settle = resolve
+  })
+  running.set(host, lookup)
+  const timer = setTimeout(
+    () => settle(lastKnown.get(host) ?? new Error(`the DNS lookup of ${host} timed out`)),
+    lastKnown.has(host) ? LOOKUP_FRESH_MS : LOOKUP_TIMEOUT_MS,
+  )
+  dns.lookup(host, { all: true, hints }, (error, addresses) => {
+    clearTimeout(timer)
+    running.delete(host)
+    if (error === null) remember(host, addresses)
+    // The name was removed. Its address may be someone else's now, and must not be sent a token.
+    else if (error.code === 'ENOTFOUND') lastKnown.delete(host)
+    settle(lastKnown.get(host) ?? error ?? new Error(`${host} has no address`))
+  })
+  return lookup
+}
+
+function remember(host: string, [first, ...others]: readonly LookupAddress[]): void {
+  lastKnown.delete(host)
+  if (first !== undefined) lastKnown.set(host, [first, ...others])
+  const [oldest] = lastKnown.keys()
+  if (oldest !== undefined && lastKnown.size > LOOKUP_HOSTS_MAX) lastKnown.delete(oldest)
+}
