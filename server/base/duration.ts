@@ -16,8 +16,8 @@ const UNITS: Readonly<Record<string, number>> = {
 }
 
 const TEXT_MAX = 64
-const PART = /(\d{1,9}(?:\.\d{1,9})?) *([a-zµμ]{1,7})/g
-const DURATION = /^(?:\d{1,9}(?:\.\d{1,9})? *[a-zµμ]{1,7} *)+$/
+const PART = /(\d{1,16}(?:\.\d{1,20})?) *([a-zµμ]{1,7})/g
+const DURATION = /^(?:\d{1,16}(?:\.\d{1,20})? *[a-zµμ]{1,7} *)+$/
 
 /** `1h 30min`, `734 µs`, `5 min 12 s`; in µs. Null for what is none, a number without unit too. */
 export function durationOf(text: string): number | null {

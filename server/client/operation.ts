@@ -214,7 +214,10 @@ function pathOf(operation: Operation): string {
   const isPlain = !key.includes('.') && !key.includes('%2F')
   const asked = isPlain ? [] : [`key=${key}`]
   if (op === 'get' && operation.consistency === 'stale') asked.push('consistency=stale')
-  if ('ttlMs' in operation && operation.ttlMs !== undefined) asked.push(`ttl=${operation.ttlMs}ms`)
+  if ('ttlMs' in operation && operation.ttlMs !== undefined) {
+    // In seconds: nodes of older releases accept at most nine digits before the point.
+    asked.push(`ttl=${operation.ttlMs / 1000}s`)
+  }
   const place = isPlain ? `${route}/${key}` : route
   return asked.length === 0 ? place : `${place}?${asked.join('&')}`
 }
