@@ -19,16 +19,19 @@ import { decodeJson, jsonHeadersProblem, readBody } from '../gate/json.ts'
 import { isProblem, type Problem, problem } from '../gate/problem.ts'
 import { PLACELESS } from '../request-trace.ts'
 import { jsonAnswer, type Route } from '../route.ts'
-import { ADD_OP, conditionFor, DELETE_OP, PUT_OP, VERSIONED_KEY, writeOf } from './kv-batch.ts'
+import {
+  ATOMIC_OPERATION,
+  conditionFor,
+  singleKeyHeaderProblem,
+  VERSIONED_KEY,
+  writeOf,
+} from './json-operations.ts'
 import { ATOMIC_DOC } from './kv-docs.ts'
 import { isFailed, type KvRoutesOptions, replyProblem } from './kv-replies.ts'
 
 export const ATOMIC_SCHEMA = z.strictObject({
   checks: z.array(VERSIONED_KEY).max(ATOMIC_KEYS_MAX).default([]),
-  ops: z
-    .array(z.discriminatedUnion('op', [PUT_OP, DELETE_OP, ADD_OP]))
-    .max(ATOMIC_KEYS_MAX)
-    .default([]),
+  ops: z.array(ATOMIC_OPERATION).max(ATOMIC_KEYS_MAX).default([]),
 })
 
 export function atomicRoute(options: KvRoutesOptions): Route {
@@ -49,7 +52,7 @@ async function handleAtomic(
   options: KvRoutesOptions,
   exchange: Exchange,
 ): Promise<Answer | Problem> {
-  const terms = termsOf(exchange)
+  const terms = singleKeyHeaderProblem(exchange) ?? termsOf(exchange)
   if (isProblem(terms)) return terms
   const named = sessionOf(exchange)
   if (named !== null && isProblem(named)) return named

@@ -8,8 +8,6 @@ import { ByteReader, DecodeError } from '../../base/bytes.ts'
 import {
   BATCH_REQUEST_BYTES_MAX,
   BATCH_REQUEST_OPS_MAX,
-  KEY_BYTES_MAX,
-  TTL_MS_MAX,
   VALUE_BYTES_MAX,
 } from '../../base/limits.ts'
 import type { RequestId } from '../../replica/session.ts'
@@ -20,7 +18,7 @@ import {
   type BatchOp as OpOf,
   readBatchOps,
 } from '../../shardkv/batch-form.ts'
-import { bytesOf, type Condition, type Write } from '../../shardkv/operation.ts'
+import { bytesOf } from '../../shardkv/operation.ts'
 import type { Answer, Exchange } from '../exchange.ts'
 import { type Grant, keyProblem, roleProblem } from '../gate/auth.ts'
 import { NUMBER_MAX } from '../gate/bounds.ts'
@@ -32,6 +30,13 @@ import { PLACELESS } from '../request-trace.ts'
 import { contentHeaders, jsonAnswer, type Route } from '../route.ts'
 import type { BatchOpName } from '../traffic.ts'
 import { BatchRun } from './batch-run.ts'
+import {
+  BATCH_OPERATION,
+  conditionFor,
+  type JsonOperation,
+  singleKeyHeaderProblem,
+  writeOf,
+} from './json-operations.ts'
 import { BATCH_DOC } from './kv-docs.ts'
 import type { KvRoutesOptions } from './kv-replies.ts'
 
@@ -53,7 +58,7 @@ async function handleBatch(
   options: KvRoutesOptions,
   exchange: Exchange,
 ): Promise<Answer | Problem> {
-  const terms = termsOf(exchange)
+  const terms = singleKeyHeaderProblem(exchange) ?? termsOf(exchange)
   if (isProblem(terms)) return terms
   const given = sessionOf(exchange)
   if (given !== null && isProblem(given)) return given
@@ -122,54 +127,12 @@ export function shownValue(bytes: Uint8Array): string | { readonly base64: strin
   return isUtf8(buffer) ? buffer.toString('utf8') : { base64: buffer.toString('base64') }
 }
 
-/** A lone surrogate has no UTF-8: two such keys would become one. */
-const LONE_SURROGATE = /\p{Surrogate}/u
-const text = z.string().refine(value => !LONE_SURROGATE.test(value), 'is not valid Unicode')
-const key = text
-  .refine(value => value.length > 0, 'is empty')
-  .refine(value => Buffer.byteLength(value) <= KEY_BYTES_MAX, `exceeds ${KEY_BYTES_MAX} bytes`)
-const value = z.union([text, z.strictObject({ base64: z.base64() })])
-/** 0: the key must be absent. */
-const version = z.int().min(0)
-const seconds = z
-  .number()
-  .min(0.001)
-  .max(TTL_MS_MAX / 1000)
-/** The key is deleted after so many seconds. */
-const ttl = seconds.optional()
-
-export const VERSIONED_KEY = z.strictObject({ key, version })
-export const PUT_OP = z.strictObject({
-  ...{ op: z.literal('put'), key, value, ttl },
-  version: version.optional(),
-})
-export const DELETE_OP = z.strictObject({
-  ...{ op: z.literal('delete'), key },
-  version: version.optional(),
-})
-export const ADD_OP = z.strictObject({ op: z.literal('add'), key, amount: z.int().default(1) })
-
 export const BATCH_SCHEMA = z.strictObject({
-  ops: z
-    .array(
-      z.discriminatedUnion('op', [
-        z.strictObject({ op: z.literal('get'), key }),
-        PUT_OP,
-        z.strictObject({ op: z.literal('puthash'), key, value }),
-        DELETE_OP,
-        z.strictObject({ op: z.literal('cas'), key, value, version, ttl }),
-        z.strictObject({ op: z.literal('touch'), key, version: version.optional(), ttl: seconds }),
-        ADD_OP,
-      ]),
-    )
-    .min(1)
-    .max(BATCH_REQUEST_OPS_MAX),
+  ops: z.array(BATCH_OPERATION).min(1).max(BATCH_REQUEST_OPS_MAX),
 })
 
 /** One operation of a batch, named as the request names it. */
 export type BatchOp = OpOf<BatchOpName>
-
-type Given = z.output<typeof BATCH_SCHEMA>['ops'][number]
 
 /** The operations of a body in JSON, or what is wrong with it. */
 export function decodeBatchOps(body: Buffer): readonly BatchOp[] | Problem {
@@ -195,26 +158,9 @@ export function decodeCompactOps(body: Buffer): readonly BatchOp[] | Problem {
   }
 }
 
-function toOp(given: Given): BatchOp {
+function toOp(given: JsonOperation): BatchOp {
   const { op: name } = given
   const place = Buffer.from(given.key, 'utf8').toString('latin1')
   if (name === 'get') return { name, key: place, write: null, condition: NO_CONDITION }
   return { name, key: place, write: writeOf(given), condition: conditionFor(given) }
-}
-
-export function writeOf(given: Exclude<Given, { op: 'get' }>): Write {
-  if (given.op === 'delete') return { op: 'delete' }
-  if (given.op === 'add') return { op: 'add', value: Buffer.from(String(given.amount)) }
-  const ttlMs = 'ttl' in given && given.ttl !== undefined ? Math.ceil(given.ttl * 1000) : 0
-  if (given.op === 'touch') return { op: 'touch', ttlMs }
-  const { value: said } = given
-  const bytes =
-    typeof said === 'string' ? Buffer.from(said, 'utf8') : Buffer.from(said.base64, 'base64')
-  if (given.op === 'puthash') return { op: 'puthash', value: bytes }
-  return ttlMs === 0 ? { op: 'put', value: bytes } : { op: 'put', value: bytes, ttlMs }
-}
-
-export function conditionFor(given: { readonly version?: number | undefined } | Given): Condition {
-  if (!('version' in given) || given.version === undefined) return NO_CONDITION
-  return given.version === 0 ? { type: 'ifAbsent' } : { type: 'ifVersion', version: given.version }
 }

@@ -110,6 +110,8 @@ test('the compact form says the same as JSON', () => {
     const ops = Array.from({ length: random.between(1, 4) }, () => randomOp(random))
     const expected = decodeBatchOps(Buffer.from(JSON.stringify({ ops })))
     if ('type' in expected) continue
+    // The compact form has no conditions on puthash.
+    if (ops.some(one => one.op === 'puthash' && 'version' in one)) continue
     taken += 1
     const writer = new ByteWriter().uint(ops.length)
     for (const op of ops) writeBatchOp(writer, askedOf(op))

@@ -1,0 +1,110 @@
+// Operations in the JSON bodies of `/v1/batch` and `/v1/atomic`. Both routes use these schemas, so an option means
+// the same in either.
+
+import * as z from 'zod'
+import { KEY_BYTES_MAX, TTL_MS_MAX } from '../../base/limits.ts'
+import type { Condition, Write } from '../../shardkv/operation.ts'
+import type { Exchange } from '../exchange.ts'
+import { NO_CONDITION } from '../gate/headers.ts'
+import { type Problem, problem } from '../gate/problem.ts'
+
+/** A lone surrogate has no UTF-8: two such keys would become one. */
+const LONE_SURROGATE = /\p{Surrogate}/u
+const text = z.string().refine(value => !LONE_SURROGATE.test(value), 'is not valid Unicode')
+const key = text
+  .refine(value => value.length > 0, 'is empty')
+  .refine(value => Buffer.byteLength(value) <= KEY_BYTES_MAX, `exceeds ${KEY_BYTES_MAX} bytes`)
+const value = z.union([text, z.strictObject({ base64: z.base64() })])
+const version = z.int().min(0).describe('the version that the key must have; 0: it must be absent')
+const seconds = z
+  .number()
+  .positive()
+  .max(TTL_MS_MAX / 1000)
+  .describe('TTL in seconds')
+const ttl = seconds.optional()
+const conditions = {
+  version: version.optional(),
+  ifPresent: z.literal(true).optional().describe('the key must exist'),
+}
+
+type Options = {
+  readonly version?: number | undefined
+  readonly ifPresent?: true | undefined
+}
+
+const compatible = z.superRefine<Options>((options, context) => {
+  if (options.version !== undefined && options.ifPresent) {
+    context.addIssue('version and ifPresent exclude each other')
+  }
+})
+
+const PUT = z.strictObject({ op: z.literal('put'), key, value, ttl, ...conditions })
+const DELETE = z.strictObject({ op: z.literal('delete'), key, ...conditions })
+const ADD = z.strictObject({ op: z.literal('add'), key, amount: z.int().default(1), ...conditions })
+
+export const VERSIONED_KEY = z.strictObject({ key, version })
+export const ATOMIC_OPERATION = z.discriminatedUnion('op', [PUT, DELETE, ADD]).check(compatible)
+export const BATCH_OPERATION = z.discriminatedUnion('op', [
+  z.strictObject({ op: z.literal('get'), key }),
+  PUT.check(compatible),
+  z.strictObject({ op: z.literal('puthash'), key, value, ...conditions }).check(compatible),
+  DELETE.check(compatible),
+  z.strictObject({ op: z.literal('cas'), key, value, version, ttl }).check(compatible),
+  z.strictObject({ op: z.literal('touch'), key, ttl: seconds, ...conditions }).check(compatible),
+  ADD.check(compatible),
+])
+
+export type JsonOperation = z.output<typeof BATCH_OPERATION>
+
+export function writeOf(given: Exclude<JsonOperation, { op: 'get' }>): Write {
+  switch (given.op) {
+    case 'delete':
+      return { op: 'delete' }
+    case 'touch':
+      return { op: 'touch', ttlMs: millisecondsOf(given.ttl) }
+    case 'puthash':
+      return { op: 'puthash', value: decoded(given.value) }
+    case 'add':
+      return { op: 'add', value: Buffer.from(String(given.amount)) }
+    case 'put':
+    case 'cas':
+      return { op: 'put', value: decoded(given.value), ...expiryOf(given) }
+  }
+}
+
+function expiryOf(given: { readonly ttl?: number | undefined }): { readonly ttlMs?: number } {
+  return given.ttl === undefined ? {} : { ttlMs: millisecondsOf(given.ttl) }
+}
+
+/** The result is part of the request's fingerprint: a retry at a node of another release must round alike. */
+function millisecondsOf(ttlSeconds: number): number {
+  return Math.ceil(ttlSeconds * 1000)
+}
+
+function decoded(given: z.output<typeof value>): Buffer {
+  return typeof given === 'string'
+    ? Buffer.from(given, 'utf8')
+    : Buffer.from(given.base64, 'base64')
+}
+
+export function conditionFor(given: Options): Condition {
+  if (given.ifPresent) return { type: 'ifPresent' }
+  if (given.version === undefined) return NO_CONDITION
+  return given.version === 0 ? { type: 'ifAbsent' } : { type: 'ifVersion', version: given.version }
+}
+
+/** Headers of single-key writes, and the member of an operation that replaces each. */
+const SINGLE_KEY_HEADERS = [
+  ['If-Match', '"version"'],
+  ['If-None-Match', '"version": 0'],
+  ['Shardglass-TTL', '"ttl"'],
+] as const
+
+/** Ignoring such a header would write unconditionally, or without expiry. Null if there is none. */
+export function singleKeyHeaderProblem(exchange: Exchange): Problem | null {
+  for (const [name, member] of SINGLE_KEY_HEADERS) {
+    if (exchange.header(name.toLowerCase()) === undefined) continue
+    return problem('bad-request', `${name} applies to a single key: give each operation ${member}`)
+  }
+  return null
+}
