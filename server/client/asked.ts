@@ -23,9 +23,9 @@ const isConsistency = (value: unknown): string | null =>
   CONSISTENCIES.includes(value) ? null : "'linearizable' or 'stale'"
 const OPS: readonly unknown[] = ['get', 'put', 'puthash', 'delete', 'touch', 'add']
 export const isTtl = (value: unknown): string | null =>
-  typeof value === 'number' && value >= 1 && value <= TTL_MS_MAX
+  typeof value === 'number' && value > 0 && value <= TTL_MS_MAX
     ? null
-    : 'a number of milliseconds from 1 on, up to ten years'
+    : 'a positive number of milliseconds, up to ten years'
 /** Looked at by itself, below. */
 const anything = (): null => null
 
@@ -48,6 +48,10 @@ type Terms = {
   readonly ttlMs?: number | undefined
 }
 
+export function operationOf<Op extends Operation['op']>(
+  given: Given & { readonly op: Op },
+  options: Terms,
+): Extract<Operation, { readonly op: Op }>
 export function operationOf(given: Given, options: Terms): Operation {
   const { op, key, value, ttlMs, amount = 1 } = given
   checkOptions(options, OPTIONS[op] ?? WRITE_OPTIONS)

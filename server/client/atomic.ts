@@ -3,26 +3,18 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ByteString } from '../base/bytes.ts'
-import {
-  ArgumentError,
-  CALL_OPTIONS,
-  checkOptions,
-  isCount,
-  isObject,
-  kindOf,
-} from './arguments.ts'
-import { operationOfBatch } from './asked.ts'
-import type { Clerk, Entry } from './clerk.ts'
+import { ArgumentError, CALL_OPTIONS, checkOptions } from './arguments.ts'
+import { type AtomicOperation, checkOf, jsonOf } from './atomic-form.ts'
+import type { Clerk } from './clerk.ts'
 import { type Connections, failure } from './connections.ts'
 import { type Numbering, type Numbers, sessionHeaders } from './numbering.ts'
-import { keyBytes, type Operation } from './operation.ts'
+import { keyBytes } from './operation.ts'
 import { errorOf, noGroup, readProblem, ShardglassError } from './problem.ts'
 import { type Attempt, backoffMs, type CallOptions, CallTime, untilDone } from './retry.ts'
 import type { Router, Target } from './router.ts'
+import { type Check, Transaction } from './transaction.ts'
 
-/** What a key's version is to be; 0: it is absent. */
-export type Check = { readonly key: string; readonly version: number }
-export type AtomicOperation = Extract<Operation, { readonly op: 'put' | 'delete' | 'add' }>
+export type { AtomicOperation, Check, Transaction }
 
 /** `isDone` false: nothing happened, since `key` has that version. */
 export type AtomicResult =
@@ -42,7 +34,6 @@ const ATTEMPT_MS_MAX = 3_000
 /** Others have changed something: there is nothing to wait for. */
 const BACKOFF_MS_MAX = 20
 const RETRIED = new Set([408, 421, 429, 500, 502, 503, 504])
-const OPS: readonly unknown[] = ['put', 'delete', 'add']
 
 export async function changeAll(
   checks: readonly Check[],
@@ -60,7 +51,7 @@ export async function changeAll(
   const change = new Change(sources, asked, signal)
   try {
     const time = new CallTime(timeoutMs, signal)
-    return await untilDone(time, () => change.attempt(Math.max(1, time.leftMs())))
+    return await untilDone(time, () => change.attempt(time))
   } finally {
     change.close()
   }
@@ -91,16 +82,17 @@ class Change {
     this.sources.numbering.release(this.numbers)
   }
 
-  async attempt(leftMs: number): Promise<Attempt<AtomicResult>> {
+  async attempt(time: CallTime): Promise<Attempt<AtomicResult>> {
     const { sources, body, numbers, signal } = this
     const { connections, router } = sources
-    await router.latest({ timeoutMs: leftMs })
+    await router.latest(remaining(time))
     const target = router.home(this.keys)
     if (target === null) {
-      await router.refresh()
+      await time.during(router.refresh())
       return { type: 'again', error: noGroup('no group serves these keys') }
     }
-    const timeoutMs = Math.min(ATTEMPT_MS_MAX, leftMs)
+    if (!time.hasTime()) return { type: 'failed', error: notSent(time) }
+    const timeoutMs = Math.min(ATTEMPT_MS_MAX, Math.max(1, time.leftMs()))
     const headers = {
       ...sources.headers,
       ...sessionHeaders(numbers, numbers.first),
@@ -110,7 +102,7 @@ class Change {
     }
     const request = { method: 'POST', path: '/v1/atomic', headers, body } as const
     const answer = await connections.exchange(target.base, request, { timeoutMs, signal })
-    if (answer.type === 'answer') return this.judge(target, answer.status, answer.body)
+    if (answer.type === 'answer') return this.judge(target, answer.status, answer.body, time)
     router.suspect(target)
     void router.refresh()
     const error = failure(answer, true, target.base)
@@ -121,6 +113,7 @@ class Change {
     target: Target,
     status: number,
     body: Buffer,
+    time: CallTime,
   ): Promise<Attempt<AtomicResult>> {
     if (status === 200) return { type: 'done', value: { isDone: true } }
     const { numbering, router } = this.sources
@@ -138,78 +131,25 @@ class Change {
       return { type: 'again', error, isFree: true }
     }
     const lesson = router.learn(target, problem)
-    if (lesson === 'config') await router.refresh()
+    if (lesson === 'config') await time.during(router.refresh())
     return { type: 'again', error, isFree: lesson !== 'wait' }
   }
 }
 
-function checkOf(given: Check): Check {
-  const { key, version } = isObject(given) ? given : { key: null, version: null }
-  if (typeof key === 'string' && isCount(version) === null) return { key, version: Number(version) }
-  throw new ArgumentError(`a check is { key, version }, not ${kindOf(given)}`)
+function remaining(time: CallTime): CallOptions {
+  const { signal } = time
+  return { timeoutMs: time.leftMs(), ...(signal && { signal }) }
 }
 
-/** As JSON has it; values as their bytes. */
-function jsonOf(
-  given: AtomicOperation,
-): Readonly<Record<string, unknown>> & { readonly key: string } {
-  const operation = operationOfBatch(given)
-  if (!OPS.includes(operation.op)) {
-    throw new ArgumentError("op of an atomic change is 'put', 'delete' or 'add'")
-  }
-  const { op, key } = operation
-  if ('condition' in operation && operation.condition !== undefined) {
-    throw new ArgumentError('conditions of an atomic change are its checks')
-  }
-  if (operation.op === 'add') return { op, key, amount: operation.amount }
-  if (operation.op !== 'put') return { op, key }
-  const { value, ttlMs } = operation
-  const said = typeof value === 'string' ? value : { base64: Buffer.from(value).toString('base64') }
-  return { op, key, value: said, ...(ttlMs === undefined ? {} : { ttl: ttlMs / 1000 }) }
+function notSent({ end }: CallTime): ShardglassError {
+  const detail = end === 'aborted' ? 'aborted by the caller' : 'no commit before the deadline'
+  return new ShardglassError({ code: end ?? 'timeout', detail, outcome: 'not_applied' })
 }
 
-/** What one attempt of `transact` reads and writes. */
-export class Transaction {
-  private readonly clerk: Pick<Clerk, 'get'>
-  private readonly options: CallOptions
-  private readonly read = new Map<string, Entry | null>()
-  private readonly written = new Map<string, AtomicOperation>()
-
-  constructor(clerk: Pick<Clerk, 'get'>, options: CallOptions) {
-    this.clerk = clerk
-    this.options = options
-  }
-
-  /** Null when the key is absent. What this transaction has written, it reads. */
-  async get(key: string): Promise<Buffer | null> {
-    const own = this.written.get(key)
-    if (own?.op === 'put') return Buffer.from(own.value)
-    if (own?.op === 'delete') return null
-    if (!this.read.has(key)) {
-      const entry = await this.clerk.get(key, this.options)
-      // Of two reads at once both give the first answer: only one version is checked.
-      if (!this.read.has(key)) this.read.set(key, entry)
-    }
-    return this.read.get(key)?.value ?? null
-  }
-
-  put(key: string, value: Uint8Array | string, { ttlMs }: { readonly ttlMs?: number } = {}): void {
-    this.written.set(key, { op: 'put', key, value, ttlMs })
-  }
-
-  delete(key: string): void {
-    this.written.set(key, { op: 'delete', key })
-  }
-
-  get checks(): readonly Check[] {
-    return [...this.read].map(([key, entry]) => ({ key, version: entry?.version ?? 0 }))
-  }
-
-  get operations(): readonly AtomicOperation[] {
-    return [...this.written.values()]
-  }
-}
-
+/**
+ * `timeoutMs` and `signal` cover the callback too. Without a `timeoutMs` the callback may take any time: `defaultMs`
+ * then bounds each request, and how long conflicts are retried.
+ */
 export async function transact<T>(
   clerk: Pick<Clerk, 'get' | 'atomic'>,
   work: (transaction: Transaction) => Promise<T>,
@@ -217,43 +157,63 @@ export async function transact<T>(
   defaultMs: number,
 ): Promise<T> {
   checkOptions(options, CALL_OPTIONS)
-  const { timeoutMs = defaultMs, signal } = options
-  const endsAt = performance.now() + timeoutMs
-  for (let tries = 0; ; tries++) {
-    const left = { timeoutMs: Math.max(1, endsAt - performance.now()), ...(signal && { signal }) }
-    const transaction = new Transaction(clerk, left)
-    const result = await attemptOnce(clerk, transaction, work, left)
-    if (result.isDone) return result.value
-    if (performance.now() >= endsAt) {
-      const detail = `others changed ${JSON.stringify(result.key)} each time`
-      throw new ShardglassError({ code: 'timeout', detail, outcome: 'not_applied' })
+  const { timeoutMs, signal } = options
+  const time = new CallTime(timeoutMs ?? Number.POSITIVE_INFINITY, signal)
+  const retryUntil = performance.now() + (timeoutMs ?? defaultMs)
+  const left = () => (timeoutMs === undefined ? options : remaining(time))
+  const commit: Commit = (checks, operations) => clerk.atomic(checks, operations, left())
+  const workInTime = async (transaction: Transaction): Promise<T> => {
+    const done = await time.during(Promise.all([work(transaction)]))
+    if (done === null) throw notSent(time)
+    return done[0]
+  }
+  try {
+    for (let tries = 0; time.hasTime(); tries++) {
+      const transaction = new Transaction({ get: key => clerk.get(key, left()) })
+      const result = await attemptOnce(transaction, workInTime, commit)
+      if (result.isDone) return result.value
+      const pauseMs = backoffMs(tries, BACKOFF_MS_MAX)
+      if (performance.now() + pauseMs >= retryUntil) {
+        const detail = `others changed ${JSON.stringify(result.key)} each time`
+        throw new ShardglassError({ code: 'timeout', detail, outcome: 'not_applied' })
+      }
+      await sleep(pauseMs)
     }
-    await sleep(backoffMs(tries, BACKOFF_MS_MAX))
+    throw notSent(time)
+  } finally {
+    time.close()
   }
 }
 
+type Commit = (
+  checks: readonly Check[],
+  operations: readonly AtomicOperation[],
+) => Promise<AtomicResult>
+
 async function attemptOnce<T>(
-  clerk: Pick<Clerk, 'atomic'>,
   transaction: Transaction,
   work: (transaction: Transaction) => Promise<T>,
-  options: CallOptions,
+  commit: Commit,
 ): Promise<
   { readonly isDone: true; readonly value: T } | Extract<AtomicResult, { isDone: false }>
 > {
   let value: T
   try {
     value = await work(transaction)
+    const unmet = await transaction.close()
+    if (unmet !== null) throw unmet
   } catch (error) {
     // Keys that are read one after the other may show a state that never was: what it makes `work` throw does not count.
     const { checks } = transaction
-    if (checks.length < 2 || error instanceof ShardglassError) throw error
-    const result = await clerk.atomic(checks, [], options).catch(() => null)
+    const isRequestFailure = error instanceof ShardglassError && error.code !== 'condition-failed'
+    if (checks.length < 2 || isRequestFailure) throw error
+    const result = await commit(checks, []).catch(() => null)
     if (result === null || result.isDone) throw error
     return result
   }
   const { checks, operations } = transaction
   // One read has seen one state.
   if (checks.length <= 1 && operations.length === 0) return { isDone: true, value }
-  const result = await clerk.atomic(checks, operations, options)
+  const result = await commit(checks, operations)
   return result.isDone ? { isDone: true, value } : result
 }

@@ -21,15 +21,18 @@ export function wasThere(result: Result): boolean {
 
 export function versionOf(result: Result): number {
   if (result.type === 'written' || result.type === 'value') return result.version
-  const isCondition = result.type === 'conditionFailed'
-  const code = isCondition ? 'condition-failed' : 'no-such-key'
-  const detail = isCondition
-    ? `the condition does not hold: the key is at version ${result.version ?? 'unknown'}`
-    : 'the key does not exist'
-  throw new ShardglassError({
-    code,
+  if (result.type === 'conditionFailed') throw conditionError(result.version)
+  const detail = 'the key does not exist'
+  throw new ShardglassError({ code: 'no-such-key', detail, outcome: 'not_applied', status: 404 })
+}
+
+/** `version`: the key's current version, 0 if it is absent, null if it is not known. */
+export function conditionError(version: number | null): ShardglassError {
+  const detail = `the condition does not hold: the key is at version ${version ?? 'unknown'}`
+  return new ShardglassError({
+    code: 'condition-failed',
     detail,
     outcome: 'not_applied',
-    status: isCondition ? 412 : 404,
+    status: 412,
   })
 }

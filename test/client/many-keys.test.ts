@@ -2,8 +2,9 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { Transaction, transact } from '../../server/client/atomic.ts'
+import { transact } from '../../server/client/atomic.ts'
 import { Clerk } from '../../server/client/clerk.ts'
+import { Transaction } from '../../server/client/transaction.ts'
 import { until } from '../support/cluster.ts'
 import { configOf, refusal, type ScriptedNode, scriptedNode } from './scripted-node.ts'
 
@@ -64,7 +65,7 @@ test('a list finds the next group when all nodes that it knows are gone', async 
 test('two reads of one key at once in a transaction give the version that is checked', async () => {
   let version = 0
   const get = async () => ({ version: ++version, value: Buffer.from(`v${version}`), ttlMs: null })
-  const transaction = new Transaction({ get }, {})
+  const transaction = new Transaction({ get })
   const values = await Promise.all([transaction.get('k'), transaction.get('k')])
   assert.equal(values.map(String), ['v1', 'v1'])
   assert.equal(transaction.checks, [{ key: 'k', version: 1 }])

@@ -1,0 +1,40 @@
+// The JSON of `POST /v1/atomic`, built from the arguments of `Clerk.atomic`.
+
+import { ArgumentError, isCount, isObject, kindOf } from './arguments.ts'
+import { operationOfBatch } from './asked.ts'
+import type { Operation, WriteCondition } from './operation.ts'
+import type { Check } from './transaction.ts'
+
+export type AtomicOperation = Extract<Operation, { readonly op: 'put' | 'delete' | 'add' }>
+
+type Json = Readonly<Record<string, unknown>>
+
+export function checkOf(given: Check): Check {
+  const { key, version } = isObject(given) ? given : { key: null, version: null }
+  if (typeof key === 'string' && isCount(version) === null) return { key, version: Number(version) }
+  throw new ArgumentError(`a check is { key, version }, not ${kindOf(given)}`)
+}
+
+/** Members that are undefined are left out when it is serialized. */
+export function jsonOf(given: AtomicOperation): Json & { readonly key: string } {
+  const operation = operationOfBatch(given)
+  const { op, key } = operation
+  if (op !== 'put' && op !== 'delete' && op !== 'add') {
+    throw new ArgumentError("op of an atomic change is 'put', 'delete' or 'add'")
+  }
+  const common = { op, key, ...conditionJson(operation.condition) }
+  if (op === 'delete') return common
+  if (op === 'add') return { ...common, amount: operation.amount }
+  const ttl = operation.ttlMs === undefined ? undefined : operation.ttlMs / 1000
+  return { ...common, value: valueJson(operation.value), ttl }
+}
+
+function valueJson(value: Uint8Array | string): Json | string {
+  return typeof value === 'string' ? value : { base64: Buffer.from(value).toString('base64') }
+}
+
+function conditionJson(condition: WriteCondition | undefined): Json {
+  if (condition === undefined) return {}
+  if ('ifPresent' in condition) return condition
+  return { version: 'ifVersion' in condition ? condition.ifVersion : 0 }
+}

@@ -1,0 +1,103 @@
+// The reads and buffered writes of one attempt of `transact`. Writes are validated and copied by the same code as
+// those of single calls, so an option means the same inside a transaction as outside.
+
+import { ArgumentError, CALL_OPTIONS, isObject, NO_OPTIONS } from './arguments.ts'
+import { operationOf } from './asked.ts'
+import { conditionError, type Entry } from './given.ts'
+import { keyBytes, type Operation, type WriteCondition } from './operation.ts'
+import type { ShardglassError } from './problem.ts'
+
+/** The version that a key must have; 0: it must be absent. */
+export type Check = { readonly key: string; readonly version: number }
+
+type Put = Extract<Operation, { readonly op: 'put' }>
+type Delete = Extract<Operation, { readonly op: 'delete' }>
+type OptionsOf<Write> = Omit<Write, 'op' | 'key' | 'value'>
+type Reader = { get(key: string): Promise<Entry | null> }
+
+export class Transaction {
+  private readonly clerk: Reader
+  private readonly read = new Map<string, Entry | null>()
+  private readonly written = new Map<string, Put | Delete>()
+  private readonly conditions: (readonly [key: string, WriteCondition])[] = []
+  private isClosed = false
+
+  constructor(clerk: Reader) {
+    this.clerk = clerk
+  }
+
+  /** Null when the key is absent. Sees the transaction's own writes. */
+  get(key: string): Promise<Buffer | null>
+  async get(key: string, options?: unknown): Promise<Buffer | null> {
+    if (isObject(options) && Object.keys(options).length > 0) {
+      throw new ArgumentError('a read in a transaction takes no options')
+    }
+    const found = this.written.get(key) ?? (await this.stored(key))
+    return found !== null && 'value' in found ? Buffer.from(found.value) : null
+  }
+
+  /** A condition that does not hold fails the whole transaction with `condition-failed`. */
+  put(key: string, value: Uint8Array | string, options: OptionsOf<Put> = NO_OPTIONS): void {
+    this.buffer(operationOf({ op: 'put', key, value }, options), options)
+  }
+
+  delete(key: string, options: OptionsOf<Delete> = NO_OPTIONS): void {
+    this.buffer(operationOf({ op: 'delete', key }, options), options)
+  }
+
+  get checks(): readonly Check[] {
+    return [...this.read].map(([key, entry]) => ({ key, version: entry?.version ?? 0 }))
+  }
+
+  get operations(): readonly (Put | Delete)[] {
+    return [...this.written.values()]
+  }
+
+  /**
+   * Called by `transact` when the callback has returned; gives the error of the first condition that does not hold.
+   * Keys with conditions are read, so the commit checks their versions like those of any other read.
+   */
+  async close(): Promise<ShardglassError | null> {
+    this.isClosed = true
+    const errors = this.conditions.map(async ([key, condition]) => {
+      const version = (await this.stored(key))?.version ?? 0
+      return holds(condition, version) ? null : conditionError(version)
+    })
+    return (await Promise.all(errors)).find(error => error !== null) ?? null
+  }
+
+  private async stored(key: string): Promise<Entry | null> {
+    if (!this.read.has(key)) {
+      const entry = await this.clerk.get(key)
+      // Concurrent reads of one key all return the first response: only one version is checked.
+      if (!this.read.has(key)) this.read.set(key, entry)
+    }
+    return this.read.get(key) ?? null
+  }
+
+  private buffer({ condition, ...write }: Put | Delete, options: object): void {
+    if (this.isClosed) {
+      throw new ArgumentError('the transaction has ended: write before its callback returns')
+    }
+    const misplaced = Object.keys(options).find(name => CALL_OPTIONS.has(name))
+    if (misplaced !== undefined) throw new ArgumentError(`${misplaced} is an option of transact`)
+    keyBytes(write.key) // throws on an invalid key
+    if (condition !== undefined) this.require(write.key, condition)
+    this.written.set(write.key, write)
+  }
+
+  /** Earlier writes of the transaction decide whether the key exists. They have no version yet. */
+  private require(key: string, condition: WriteCondition): void {
+    const earlier = this.written.get(key)
+    if (earlier?.op === 'delete') {
+      if (!holds(condition, 0)) throw conditionError(0)
+    } else if (earlier === undefined || 'ifVersion' in condition) {
+      this.conditions.push([key, condition])
+    } else if ('ifAbsent' in condition) throw conditionError(null)
+  }
+}
+
+function holds(condition: WriteCondition, version: number): boolean {
+  if ('ifVersion' in condition) return version === condition.ifVersion
+  return 'ifAbsent' in condition ? version === 0 : version > 0
+}
