@@ -12,6 +12,12 @@ export const ATOMIC_KEYS_MAX = 1_000
 export const ATOMIC_MS = 5_000
 /** Under way on one leader at once. */
 export const ATOMICS_MAX = 2_000
+/** One attempt waits this long for a transaction's lock: well below the 500 ms after which a Clerk tries another node. */
+export const LOCK_WAIT_MS = 200
+/** Requests that wait for such locks on one leader; further ones are refused, and retried. */
+export const LOCK_WAITS_MAX = 4_000
+/** A lock that blocks requests for this long has probably lost its coordinator: batches no longer wait for it. */
+export const LOCK_STUCK_MS = 1_000
 /** How long a key may live that is to end: whatever is to last longer has no end. */
 export const TTL_MS_MAX = 10 * 365 * 24 * 3_600_000
 /** Operations in one batch request. */

@@ -84,6 +84,8 @@ export interface Machine<Request, Reply> {
   onRequest(id: number, request: Request, context: MachineContext<Reply>): void
   /** The state includes all that was decided before the read was asked for. */
   read(request: unknown, context: MachineContext<Reply>): Reply
+  /** A confirmed read is about to get `reply`. True: the machine responds itself instead, now or later. */
+  defersRead?(id: number, request: unknown, reply: Reply, context: MachineContext<Reply>): boolean
   /**
    * Runs one decided command, which is all that the reader has. Must depend on nothing but the command, `applied` and the state.
    * Returns what to answer to its waiter, if it has one here.

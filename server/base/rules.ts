@@ -38,6 +38,8 @@ export type Rules = {
   readonly keysExpire: boolean
   /** Keys that one command deletes since their time is over. */
   readonly expiredKeys: number
+  /** Keys that a transaction has locked do not count against `expiredKeys`. */
+  readonly expirySkipsLocked: boolean
 }
 
 export type SessionBounds = { readonly replies: number; readonly bytes: number }
@@ -62,6 +64,7 @@ const FIRST = {
   sumsOutcomes: false,
   keysExpire: false,
   expiredKeys: 1_000,
+  expirySkipsLocked: false,
 } as const
 
 const SECOND = {
@@ -82,6 +85,7 @@ const THIRD = { ...SECOND, number: 2, keysExpire: true } as const
 const FOURTH = {
   ...THIRD,
   number: 3,
+  expirySkipsLocked: true,
 } as const
 
 /** Row 0 was released with 5bd4582, rows 1 and 2 with fa4d86b. Row 3 may change until it is released. */

@@ -33,7 +33,13 @@ const REFRESH_TIMEOUT_MS = 2_000
 const FIND_AFTER_MS = 200
 
 /** Another replica of the group would say the same, or knows less. */
-const NOT_ITS_FAULT = new Set(['shard-moving', 'overloaded', 'no-group', 'too-many-requests'])
+const NOT_ITS_FAULT = new Set([
+  'shard-moving',
+  'overloaded',
+  'key-locked',
+  'no-group',
+  'too-many-requests',
+])
 
 /** A leader that was cut off does not know it for a while, nor does a node that passes requests on to
  * it: by this time another may lead. */
@@ -91,10 +97,13 @@ export class Router {
     return this.config
   }
 
-  /** All nodes that have a group, as far as is known. */
-  async nodes(options: CallOptions): Promise<readonly string[]> {
+  /** All nodes that have a group, as far as is known; with a shard, only those of its group. */
+  async nodes(options: CallOptions, shard?: number): Promise<readonly string[]> {
     await this.latest(options)
-    return this.config === null ? [] : nodesOf(this.config)
+    const { config } = this
+    if (config === null) return []
+    const own = shard === undefined ? [] : ownerIn(config, shard).servers.filter(url => url !== '')
+    return own.length > 0 ? own : nodesOf(config)
   }
 
   /** Null when no group owns the key's shard, as far as is known. */

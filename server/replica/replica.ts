@@ -288,7 +288,9 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
     if (leadership === null) return
     readAhead(this.reads, request => this.machine.read(request, this.context))
     for (const { id, request, reply } of readsReady(this.peer, leadership, this.reads)) {
-      this.replies.push({ id, reply: reply ?? this.machine.read(request, this.context) })
+      const result = reply ?? this.machine.read(request, this.context)
+      if (this.machine.defersRead?.(id, request, result, this.context)) continue
+      this.replies.push({ id, reply: result })
     }
   }
 

@@ -120,9 +120,10 @@ export const shardkvCalls: CallSchema<ShardkvRequest, ShardkvReply> = {
       end: uint,
       // A byte behind a key, or before all others that begin like it.
       from: byteString(KEY_BYTES_MAX + 1),
-      to: key,
+      to: byteString(KEY_BYTES_MAX + 1),
       limit: integer(1, LIST_KEYS_MAX),
       hasValues: flag,
+      asOf: optional(uint),
     }),
     atomic: variant({ session, items }),
     changes: variant({
@@ -139,6 +140,7 @@ export const shardkvCalls: CallSchema<ShardkvRequest, ShardkvReply> = {
       givers: list(gid, LIST_SHARDS),
       entries: list(entry, LIST_KEYS_MAX),
       isWhole: flag,
+      lockedAsOf: optional(uint),
     }),
     changes: variant({
       served: list(object<ServedShard>({ shard: uint, version: uint }), SHARDS_MAX),

@@ -71,6 +71,12 @@ export class DueKeys {
     this.earliest = Math.min(this.earliest, at)
   }
 
+  /** A lock in this shard was released. Overdue keys go without a pause, before the next transaction locks them. */
+  onReleased(shard: number): void {
+    const first = this.firsts.get(shard)
+    if (first !== undefined && first <= this.state.time.latest) this.nextAt = 0
+  }
+
   /** Only on a leader. */
   tick(context: Context): void {
     this.wake = Number.POSITIVE_INFINITY
@@ -130,8 +136,10 @@ export class DueKeys {
     let left = applied.rules.expiredKeys
     for (const shard of shards) {
       if (left === 0 || !isServed(this.state.shard(shard))) continue
-      const ended = this.endIn(shard, left, applied, transaction)
-      left -= ended
+      const { version } = this.state.shard(shard)
+      left -= this.endIn(shard, left, applied, transaction)
+      // Each deletion takes a version; locked keys and outdated entries take none.
+      const ended = this.state.shard(shard).version - version
       if (ended > 0) context.event({ type: 'keysExpired', shard, count: ended })
     }
     this.earliest = Number.POSITIVE_INFINITY
@@ -140,14 +148,14 @@ export class DueKeys {
     this.nextAt = context.now.micros + (left === 0 ? 0 : PAUSE_MICROS)
   }
 
-  /** Returns how many entries it has looked at. */
+  /** Returns how many entries count against `most`. */
   private endIn(
     shard: number,
     most: number,
     applied: Applied,
     transaction: StoreTransaction,
   ): number {
-    const due = this.dueIn(shard, most, transaction)
+    const { due, counted } = this.dueIn(shard, most, applied, transaction)
     const state = this.state.shard(shard)
     const changed: ByteString[] = []
     const place = { shard, applied, transaction, recent: this.accounts.recent, changed }
@@ -170,22 +178,25 @@ export class DueKeys {
     }
     if (due.length > 0) this.state.countChanged(shard)
     if (state.phase === 'copying') this.accounts.changes.note(shard, changed)
-    return due.length
+    return counted
   }
 
   /** Also notes when the next one ends. */
-  private dueIn(shard: number, most: number, transaction: StoreTransaction) {
+  private dueIn(shard: number, most: number, { rules }: Applied, transaction: StoreTransaction) {
     const due: (readonly [at: ByteString, ReturnType<typeof readDueKey>])[] = []
     const now = this.state.timeOf(shard)
+    const locks = this.accounts.held.in(shard, transaction)
+    let counted = 0
     this.firsts.delete(shard)
     for (const [at] of transaction.range(dueRange(shard))) {
       const entry = readDueKey(relativeKey(at))
-      if (entry.dueAt > now || due.length === most) {
+      if (entry.dueAt > now || counted === most) {
         this.firsts.set(shard, entry.dueAt - this.state.shard(shard).ahead)
         break
       }
       due.push([at, entry])
+      if (!rules.expirySkipsLocked || !locks.has(entry.key)) counted += 1
     }
-    return due
+    return { due, counted }
   }
 }

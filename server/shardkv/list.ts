@@ -6,9 +6,10 @@ import type { ByteString } from '../base/bytes.ts'
 import { LIST_BYTES_MAX } from '../base/limits.ts'
 import type { MachineContext } from '../base/machine.ts'
 import { prefixRange, type StoreEntry, type StoreReader } from '../base/store.ts'
+import { blocksRead, type HeldKeys, type Lock } from './atomic/held-keys.ts'
 import { dataKey, decodeVersioned } from './keyspace.ts'
 import type { ListRequest } from './operation.ts'
-import type { ListedEntry, RefusedReply, ShardkvReply } from './reply.ts'
+import type { ListedEntry, ListedReply, RefusedReply, ShardkvReply } from './reply.ts'
 import { isAwaited, isServed } from './shard.ts'
 import type { GroupState } from './state.ts'
 
@@ -46,7 +47,7 @@ export function listIn(
   request: ListRequest,
   state: GroupState,
   { store, now }: MachineContext<ShardkvReply>,
-): ShardkvReply {
+): ListedReply {
   const shards: number[] = []
   const others = new Set<number>()
   for (let shard = request.first; shard < request.end; shard++) {
@@ -74,6 +75,23 @@ export function listIn(
   } finally {
     heads.close()
   }
+}
+
+/** Locks of writes that may be missing from this page, those of keys that do not exist yet included. */
+export function locksOnPage(
+  { from, to, asOf }: Required<ListRequest>,
+  { shards, entries, isWhole }: ListedReply,
+  held: HeldKeys,
+  store: StoreReader,
+): readonly Lock[] {
+  const end = isWhole ? to : `${entries.at(-1)?.key}\0`
+  const locks: Lock[] = []
+  for (const shard of shards) {
+    for (const [key, lock] of held.in(shard, store)) {
+      if (key >= from && (end === '' || key < end) && blocksRead(lock, asOf)) locks.push(lock)
+    }
+  }
+  return locks
 }
 
 type Head = { readonly shard: number; readonly key: ByteString; readonly entry: StoreEntry }

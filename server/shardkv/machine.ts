@@ -11,6 +11,7 @@ import type { StoreReader, StoreTransaction } from '../base/store.ts'
 import { type Config, idsOf } from '../shardmaster/config.ts'
 import { HeldKeys } from './atomic/held-keys.ts'
 import { Holds } from './atomic/holds.ts'
+import { LockWaits } from './atomic/lock-waits.ts'
 import { Tasks } from './atomic/tasks.ts'
 import { Transactions } from './atomic/transactions.ts'
 import { type LoggedCommand, readCommand } from './command.ts'
@@ -79,6 +80,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
   private readonly dueKeys: DueKeys
   private readonly held: HeldKeys
   private readonly holds: Holds
+  private readonly lockWaits: LockWaits
   private readonly tasks: Tasks
   private readonly transactions: Transactions
   private readonly sessions = new OpenSessions()
@@ -102,8 +104,10 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
     this.tasks = new Tasks(state, this.holds)
     const transactions = new Transactions({ state, held, tasks: this.tasks })
     this.transactions = transactions
+    this.lockWaits = new LockWaits(held)
     this.requests = new Requests({
       ...{ state, sessions, loads, feeds, follow, giver, held, transactions },
+      waits: this.lockWaits,
     })
   }
 
@@ -131,6 +135,10 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
 
   read(request: unknown, context: Context): ShardkvReply {
     return this.requests.read(request, context)
+  }
+
+  defersRead(id: number, request: unknown, reply: ShardkvReply, context: Context): boolean {
+    return this.requests.defersRead(id, request, reply, context)
   }
 
   apply(
@@ -220,7 +228,9 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
     this.taker.onApplied(context)
     this.giver.tick(context)
     this.follow.tick(context)
+    // A released key expires first, then serves the requests that waited, then the next transaction.
     this.dueKeys.tick(context)
+    this.lockWaits.tick(context)
     this.tasks.onApplied(context)
     this.transactions.tick(context)
   }
@@ -257,12 +267,14 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
     this.expiry.clear()
     this.dueKeys.clear()
     this.transactions.clear(context)
+    this.lockWaits.tick(context)
     this.requests.answerHeld(context)
     this.feeds.tick(context)
     if (context.isLeader) this.onTick(context)
   }
 
   onTick(context: Context): void {
+    this.lockWaits.tick(context)
     this.requests.answerHeld(context)
     this.feeds.tick(context)
     if (!context.isLeader) return
@@ -275,7 +287,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
 
   wakeAt(): number {
     const { follow, giver, expiry, requests, feeds, dueKeys, transactions } = this
-    const keys = Math.min(dueKeys.wakeAt(), transactions.wakeAt())
+    const keys = Math.min(dueKeys.wakeAt(), transactions.wakeAt(), this.lockWaits.wakeAt)
     const waits = Math.min(requests.wakeAt(), feeds.wakeAt, keys)
     return Math.min(follow.wakeAt(), giver.wakeAt(), expiry.wakeAt(), waits)
   }

@@ -87,6 +87,8 @@ export type ListRequest = {
   readonly to: ByteString
   readonly limit: number
   readonly hasValues: boolean
+  /** On a retry, the `lockedAsOf` of this group's last response: later locks are not waited for. */
+  readonly asOf?: number
 }
 
 /** What came after these versions. */

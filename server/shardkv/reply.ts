@@ -81,6 +81,8 @@ export type ShardkvReply =
       readonly givers: readonly number[]
       readonly entries: readonly ListedEntry[]
       readonly isWhole: boolean
+      /** A transaction locked a key of the page in this slot or before. No shard is listed then. */
+      readonly lockedAsOf?: number
     }
   /** `served`: shards that this group serves, each with its newest version. */
   | {
@@ -88,6 +90,8 @@ export type ShardkvReply =
       readonly served: readonly ServedShard[]
       readonly changes: readonly Change[]
     }
+
+export type ListedReply = Extract<ShardkvReply, { type: 'listed' }>
 
 export type ServedShard = { readonly shard: number; readonly version: number }
 

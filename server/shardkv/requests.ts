@@ -3,17 +3,16 @@
 
 import { assert } from '../base/assert.ts'
 import type { ByteString } from '../base/bytes.ts'
-import { GETS_BYTES_MAX } from '../base/limits.ts'
 import type { GroupReply, MachineContext, Taken } from '../base/machine.ts'
-import type { HeldKeys } from './atomic/held-keys.ts'
+import type { HeldKeys, Lock } from './atomic/held-keys.ts'
+import type { LockWaits } from './atomic/lock-waits.ts'
 import type { Transactions } from './atomic/transactions.ts'
 import { type Command, encodeCommand } from './command.ts'
 import type { Feeds } from './feeds.ts'
 import type { Follow } from './follow.ts'
 import type { Giver } from './handoff/give.ts'
 import { HeldRequests } from './handoff/held-requests.ts'
-import { dataKey, decodeVersioned } from './keyspace.ts'
-import { listIn, onList } from './list.ts'
+import { onList } from './list.ts'
 import type { Loads } from './loads.ts'
 import type { OpenSessions } from './open-sessions.ts'
 import {
@@ -26,13 +25,13 @@ import {
   singly,
   ttlOf,
 } from './operation.ts'
+import { isBlocked, Reads } from './reads.ts'
 import type { KeyReply, RefusedReply, ShardkvReply } from './reply.ts'
-import { isGiven } from './shard.ts'
+import { isGiven, isServed } from './shard.ts'
 import type { GroupState } from './state.ts'
 import { replyOfRun } from './write.ts'
 
 type Context = MachineContext<ShardkvReply>
-type Get = Extract<KeyRequest, { type: 'get' }>
 type Writing = Extract<ShardkvRequest, { type: 'write' | 'writes' }>
 
 type Parts = {
@@ -43,15 +42,18 @@ type Parts = {
   readonly follow: Follow
   readonly giver: Giver
   readonly held: HeldKeys
+  readonly waits: LockWaits
   readonly transactions: Transactions
 }
 
 export class Requests {
   private readonly parts: Parts
   private readonly held = new HeldRequests()
+  private readonly reads: Reads
 
   constructor(parts: Parts) {
     this.parts = parts
+    this.reads = new Reads(parts)
   }
 
   wakeAt(): number {
@@ -73,8 +75,7 @@ export class Requests {
       return context.reply(id, this.refuse(refusal, request, context))
     }
     if (request.type === 'get' && request.consistency === 'stale') {
-      const staleMicros = context.leaderSilentMicros
-      return context.reply(id, { ...this.readKey(request, context), staleMicros })
+      return context.reply(id, this.reads.readStale(request.key, context))
     }
     const taken =
       request.type === 'get' ? context.read(id, request) : this.takeWrite(id, request, context)
@@ -101,6 +102,32 @@ export class Requests {
   }
 
   private takeWrite(id: number, request: Writing, context: Context): Taken {
+    const mayBeLocked = this.parts.state.busy.size > 0 && context.isLeader
+    if (mayBeLocked && this.waitsForLocks(id, request, context)) return 'taken'
+    return this.propose(id, request, context)
+  }
+
+  /** The write is proposed on their release, ahead of the next transaction. It is checked again when it is applied. */
+  private waitsForLocks(id: number, request: Writing, context: Context): boolean {
+    const resume = (later: Context) => {
+      const taken = this.propose(id, request, later)
+      if (taken === 'taken') return
+      later.reply(id, taken === 'overloaded' ? { type: taken } : notLeader(later))
+    }
+    const locks = this.locksOn(request, context)
+    return this.parts.waits.add({ locks, isBatch: request.type === 'writes', resume }, context)
+  }
+
+  private locksOn(request: Writing, { store }: Context): readonly Lock[] {
+    const { state, held } = this.parts
+    return (request.type === 'writes' ? request.writes : [request]).flatMap(({ key }) => {
+      const shard = state.shardOfKey(key)
+      if (shard === null || !isServed(state.shard(shard))) return []
+      return held.of(shard, key, store) ?? []
+    })
+  }
+
+  private propose(id: number, request: Writing, context: Context): Taken {
     // Until all slots of earlier leaders are applied, what is measured here may count from a time that they have passed.
     if (!context.isLeader && isTimed(request)) return 'notLeader'
     const time = this.parts.state.time.at(context.now.micros)
@@ -197,38 +224,13 @@ export class Requests {
 
   read(request: unknown, context: Context): ShardkvReply {
     assert(isRead(request), 'only reads wait for a confirmation')
-    if (request.type === 'get') return this.readKey(request, context)
-    if (request.type === 'list') return listIn(request, this.parts.state, context)
-    return { type: 'each', replies: this.readAll(request.keys, context) }
+    return this.reads.read(request, context)
   }
 
-  /** What has no room in one message has to be asked for alone. */
-  private readAll(keys: readonly ByteString[], context: Context): readonly KeyReply[] {
-    let bytes = 0
-    return keys.map(key => {
-      const reply = this.readKey({ key, consistency: 'linearizable' }, context)
-      bytes += reply.type === 'ok' ? reply.value.length : 0
-      return bytes > GETS_BYTES_MAX ? { type: 'overloaded' } : reply
-    })
-  }
-
-  /** From the store as it is: the shard may have left since the read was asked for. */
-  private readKey({ key, consistency }: Omit<Get, 'type'>, context: Context): KeyReply {
-    const { state, loads, held } = this.parts
-    const shard = state.shardOfKey(key)
-    const refusal = state.refusal(shard, context.rules.current)
-    if (refusal !== null || shard === null) return refusal ?? { type: 'noGroup', config: 0 }
-    loads.add(shard)
-    const { slot } = state
-    const isStale = consistency === 'stale'
-    const hold = isStale ? null : held.of(shard, key, context.store)
-    if (hold !== null && hold.item.write !== null) return { type: 'keyHeld' }
-    const stored = context.store.find(dataKey(shard, key))
-    if (stored === undefined) return { type: 'noSuchKey', slot }
-    const { version, value, dueAt } = decodeVersioned(stored)
-    const reply = { type: 'ok', version, value, slot } as const
-    if (dueAt === 0) return reply
-    return { ...reply, ttlMs: Math.max(0, dueAt - state.timeAt(shard, context.now.micros)) }
+  defersRead(id: number, request: unknown, reply: ShardkvReply, context: Context): boolean {
+    if (!isBlocked(reply) || !isRead(request)) return false
+    this.reads.readWhenReleased(id, request, context)
+    return true
   }
 }
 

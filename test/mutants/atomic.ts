@@ -11,9 +11,9 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
   {
     name: 'atomic-get-past-hold',
     row: 'shards',
-    file: 'server/shardkv/requests.ts',
-    find: "if (hold !== null && hold.item.write !== null) return { type: 'keyHeld' }",
-    replace: '',
+    file: 'server/shardkv/reads.ts',
+    find: 'lock !== null && blocksRead(lock, view.asOf)',
+    replace: 'false',
     by: by('while keys are held'),
   },
   {
@@ -22,7 +22,7 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/writes.ts',
     find: "if (isHeld) return { type: 'keyHeld' }",
     replace: '',
-    by: by('while keys are held'),
+    by: { file: 'test/shardkv/locked-keys.test.ts', test: 'a lock that stays' },
   },
   {
     name: 'atomic-checks-not-held',

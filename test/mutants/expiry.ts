@@ -67,7 +67,7 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
     name: 'expiry-without-a-bound',
     row: 'shards',
     file: DUE_KEYS,
-    find: ' || due.length === most',
+    find: ' || counted === most',
     replace: '',
     by: due('thousands that end together'),
   },

@@ -9,9 +9,9 @@ export const LIST_MUTANTS: readonly Mutant[] = [
   {
     name: 'list-without-a-shard',
     row: 'shards',
-    file: 'server/http/routes/key-pages.ts',
-    find: 'if (covered.size < shards.end - shards.first) return null',
-    replace: '',
+    file: 'server/http/routes/shard-lists.ts',
+    find: 'while (!this.isCovered) {',
+    replace: 'while (this.replies.length === 0) {',
     by: { file: LISTS, test: 'a shard that nobody covers' },
   },
   {

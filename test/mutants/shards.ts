@@ -173,7 +173,7 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'read-after-the-shard-left',
     row: 'T5',
-    file: 'server/shardkv/requests.ts',
+    file: 'server/shardkv/reads.ts',
     find: "if (refusal !== null || shard === null) return refusal ?? { type: 'noGroup', config: 0 }",
     replace: "if (shard === null) return refusal ?? { type: 'noGroup', config: 0 }",
     by: { file: HANDOFF, test: 'T5' },

@@ -183,7 +183,7 @@ export class BatchRun {
     const status = statusOf(found)
     const members = problemBody(found, op.write !== null)
     this.results[index] = { type: 'problem', status, members }
-    if (status >= 500) this.isFailed = true
+    if (status >= 500 && found.code !== 'key-locked') this.isFailed = true
     return op.write !== null && found.outcome === 'unknown'
   }
 

@@ -1,15 +1,14 @@
 // A page of keys in the order of their bytes, put together from all groups. Each group is asked for its own; the page
-// is whole when every shard has been covered by one of them. While one moves, for a few milliseconds nobody covers
-// it: then all are asked again.
+// is whole when every shard has been covered by one of them.
 
-import { setTimeout as pause } from 'node:timers/promises'
 import type { ByteString } from '../../base/bytes.ts'
 import { LIST_SHARDS } from '../../base/limits.ts'
 import { prefixRange } from '../../base/store.ts'
 import type { ListRequest } from '../../shardkv/operation.ts'
-import type { ListedEntry, ShardkvReply } from '../../shardkv/reply.ts'
-import { type Problem, problem } from '../gate/problem.ts'
+import type { ListedEntry, ListedReply } from '../../shardkv/reply.ts'
+import { isProblem, type Problem, problem } from '../gate/problem.ts'
 import type { KvRoutesOptions } from './kv-replies.ts'
+import { ShardLists } from './shard-lists.ts'
 
 /** What is asked for: keys from `from` on, before `to` ('': no end); of one shard, or of all. */
 export type Asked = Pick<ListRequest, 'from' | 'to' | 'limit' | 'hasValues'> & {
@@ -19,7 +18,6 @@ export type Asked = Pick<ListRequest, 'from' | 'to' | 'limit' | 'hasValues'> & {
 type Shards = Pick<ListRequest, 'first' | 'end'>
 /** `next`: the last key of the page; null: there are no more. */
 export type Page = { readonly entries: readonly ListedEntry[]; readonly next: ByteString | null }
-type Listed = Extract<ShardkvReply, { type: 'listed' }>
 
 /** Keys begin with `prefix`, lie behind `after`, from `from` on, and before `to`. '' names nothing. */
 export type Bounds = Readonly<Record<'prefix' | 'after' | 'from' | 'to', ByteString>>
@@ -27,7 +25,6 @@ export type Bounds = Readonly<Record<'prefix' | 'after' | 'from' | 'to', ByteStr
 /** Shards in one question; and a group is asked for so many times its share of a page, or most would be thrown away. */
 type Portion = { readonly step: number; readonly spare: number }
 
-const AGAIN_MS = 20
 const OF_ONE: Portion = { step: 16, spare: 1.25 }
 
 /** They have some of the shards each, and not all as many. */
@@ -48,80 +45,64 @@ export async function readPage(
   { shard, ...asked }: Asked,
   deadlineAt: number,
 ): Promise<Page | Problem> {
-  /** Groups that have left and give their shards away still. */
-  let givers: readonly number[] = []
-  for (;;) {
-    const { shards: count, gids } = options.cluster()
-    if (gids.length === 0) return problem('no-group', 'no group has joined')
-    const shards = { first: shard ?? 0, end: shard === undefined ? count : shard + 1 }
-    if (shards.end > count) return problem('bad-request', `shard must be 0 to ${count - 1}`)
-    const asking = { gids: [...new Set([...gids, ...givers])], shards, deadlineAt }
-    const replies = await askAll(options, asked, asking)
-    const page = joined(options, asked, shards, replies)
-    if (page !== null) return page
-    givers = replies.flatMap(reply => (reply?.type === 'listed' ? reply.givers : []))
-    if (performance.now() + AGAIN_MS >= deadlineAt) {
-      return problem('timeout', 'not all groups have answered in time')
-    }
-    await pause(AGAIN_MS)
-  }
+  const { shards: count, gids } = options.cluster()
+  if (gids.length === 0) return problem('no-group', 'no group has joined')
+  const shards = { first: shard ?? 0, end: shard === undefined ? count : shard + 1 }
+  if (shards.end > count) return problem('bad-request', `shard must be 0 to ${count - 1}`)
+  const replies = await askAll(options, asked, { gids, shards, deadlineAt })
+  return isProblem(replies) ? replies : joined(options, asked, replies)
 }
 
 /**
  * Some shards at a time: each has its own range to look into, which takes 3 ms after a large import, and a leader that
- * does it for all at once is taken for dead. All groups are asked for the same ones, so that one which moves is seldom
- * missed.
+ * does it for all at once is taken for dead.
  */
 async function askAll(
-  { gateway }: KvRoutesOptions,
+  options: KvRoutesOptions,
   asked: Asked,
   of: { readonly gids: readonly number[]; readonly shards: Shards; readonly deadlineAt: number },
-): Promise<readonly (ShardkvReply | null)[]> {
+): Promise<readonly ListedReply[] | Problem> {
   const { gids, shards, deadlineAt } = of
   const count = shards.end - shards.first
   const owners = Math.min(gids.length, count)
   const { step, spare } = owners === 1 ? OF_ONE : ofSeveral(owners)
-  const replies: (ShardkvReply | null)[] = []
+  const replies: ListedReply[] = []
   for (let { first } = shards; first < shards.end; first += step) {
     const end = Math.min(shards.end, first + step)
     const share = (asked.limit * (end - first)) / (count * owners)
     const limit = Math.min(asked.limit, Math.ceil(spare * share) + 8)
-    const terms = { deadlineMs: Math.max(1, deadlineAt - performance.now()), isDirect: false }
-    const ask = (gid: number) =>
-      gateway.ask({ type: 'list', gid, first, end, ...asked, limit }, terms)
-    for (const { reply } of await Promise.all(gids.map(ask))) replies.push(reply)
-    if (performance.now() >= deadlineAt) break
+    const query = { type: 'list', first, end, ...asked, limit } as const
+    const lists = await new ShardLists(options, query, deadlineAt).read()
+    if (isProblem(lists)) return lists
+    replies.push(...lists)
   }
   return replies
 }
 
-/** Null: a shard is missing. One that moved meanwhile may be there twice: then the first to say so counts. */
+/** A shard that moved meanwhile may be there twice: then the first to say so counts. */
 function joined(
   { describe }: KvRoutesOptions,
   { limit }: Asked,
-  shards: Shards,
-  replies: readonly (ShardkvReply | null)[],
-): Page | null {
+  replies: readonly ListedReply[],
+): Page {
   const covered = new Set<number>()
   const entries: ListedEntry[] = []
   /** No part has told of the keys behind it. */
   let horizon: ByteString | null = null
   for (const reply of replies) {
-    if (reply?.type !== 'listed') continue
     const fresh = new Set(reply.shards.filter(shard => !covered.has(shard)))
     const isAll = fresh.size === reply.shards.length
     entries.push(...reply.entries.filter(({ key }) => isAll || fresh.has(describe(key).shard)))
     for (const shard of fresh) covered.add(shard)
     horizon = nearer(horizon, reply)
   }
-  if (covered.size < shards.end - shards.first) return null
   const known = entries.filter(({ key }) => horizon === null || key <= horizon).sort(byKey)
   const page = known.slice(0, limit)
   if (known.length > limit) return { entries: page, next: page.at(-1)?.key ?? null }
   return { entries: page, next: horizon }
 }
 
-function nearer(horizon: ByteString | null, { isWhole, entries }: Listed): ByteString | null {
+function nearer(horizon: ByteString | null, { isWhole, entries }: ListedReply): ByteString | null {
   const last = isWhole ? undefined : entries.at(-1)?.key
   return last === undefined || (horizon !== null && horizon < last) ? horizon : last
 }

@@ -35,7 +35,12 @@ export type KvRoutesOptions = {
 }
 
 /** How many shards there are, and which groups. */
-export type ClusterPlaces = { readonly shards: number; readonly gids: readonly number[] }
+export type ClusterPlaces = {
+  readonly shards: number
+  readonly gids: readonly number[]
+  /** shard → gid, as far as this replica knows. */
+  readonly owners?: readonly number[]
+}
 
 /** Where a key lives, as far as this replica knows. */
 export type KeyPlace = {
@@ -86,7 +91,7 @@ export class KeyPlaces {
 
   cluster(): ClusterPlaces {
     const { shards, groups } = this.config() ?? { shards: [], groups: {} }
-    return { shards: shards.length, gids: gidsOf(groups) }
+    return { shards: shards.length, gids: gidsOf(groups), owners: shards }
   }
 
   of(key: ByteString): KeyPlace {
@@ -138,7 +143,6 @@ export function isFailed(reply: KeyReply | null, isDirect: boolean): boolean {
     case undefined:
     case 'shardMoving':
     case 'noGroup':
-    case 'keyHeld':
     case 'overloaded':
     case 'unknown':
       return true
@@ -227,7 +231,7 @@ export function replyProblem(
       return problem('wrong-group', `replica ${leader} leads this group`, { outcome, members })
     }
     case 'keyHeld':
-      return problem('overloaded', 'others change the key all the time', { outcome })
+      return problem('key-locked', KEY_LOCKED, { outcome })
     case 'olderRules':
       return problem('conflict', OLDER_RULES, { outcome: 'not_applied' })
     case 'shardMoving':
@@ -268,6 +272,7 @@ function outcomeProblem(reply: Exclude<RunReply, { type: 'ok' }>): Problem {
   }
 }
 
+export const KEY_LOCKED = 'a transaction has not released its lock yet: retry the request'
 const NOT_NUMBER = 'the value, or the sum, is no whole number up to 2^53 - 1: nothing was added'
 const GIVEN_UP = 'others held its keys for too long: ask for it anew, with another Idempotency-Key'
 const OLDER_RULES =

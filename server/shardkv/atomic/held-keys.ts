@@ -3,13 +3,28 @@
 import type { ByteString } from '../../base/bytes.ts'
 import type { StoreReader } from '../../base/store.ts'
 import { holdRange, relativeKey } from '../keyspace.ts'
+import { isServed } from '../shard.ts'
 import type { GroupState } from '../state.ts'
 import { decodeHold, type Hold } from './task.ts'
 
-type Held = { readonly installed: number; readonly keys: Map<ByteString, Hold> }
+export type Lock = Hold & {
+  readonly shard: number
+  /** Where it was taken; 0 if that is not known, after a restart or a move. In memory only: commands never look at it. */
+  readonly slot: number
+}
+
+/**
+ * Whether a read that was confirmed at slot `asOf` must wait. The transaction may have committed and been acknowledged
+ * already, unless it took the lock later: then it commits after the read began, and the read can be ordered first.
+ */
+export function blocksRead({ item, slot }: Lock, asOf: number): boolean {
+  return item.write !== null && slot <= asOf
+}
+
+type Held = { readonly installed: number; readonly keys: Map<ByteString, Lock> }
 type Ranges = Pick<StoreReader, 'range'>
 
-const NONE: ReadonlyMap<ByteString, Hold> = new Map()
+const NONE: ReadonlyMap<ByteString, Lock> = new Map()
 
 export class HeldKeys {
   private readonly state: GroupState
@@ -24,30 +39,38 @@ export class HeldKeys {
     this.shards.clear()
   }
 
-  in(shard: number, store: Ranges): ReadonlyMap<ByteString, Hold> {
+  in(shard: number, store: Ranges): ReadonlyMap<ByteString, Lock> {
     return this.state.shard(shard).underWay === 0 ? NONE : this.known(shard, store)
   }
 
-  of(shard: number, key: ByteString, store: Ranges): Hold | null {
+  of(shard: number, key: ByteString, store: Ranges): Lock | null {
     return this.in(shard, store).get(key) ?? null
+  }
+
+  /** False once it is released, or its shard has left. */
+  has(lock: Lock, store: Ranges): boolean {
+    const { shard, item } = lock
+    return isServed(this.state.shard(shard)) && this.of(shard, item.key, store) === lock
   }
 
   /** It is in the store, or about to be. */
   add(shard: number, hold: Hold, store: Ranges): void {
-    this.known(shard, store).set(hold.item.key, hold)
+    this.known(shard, store).set(hold.item.key, { ...hold, shard, slot: this.state.slot })
   }
 
   remove(shard: number, key: ByteString, store: Ranges): void {
     this.known(shard, store).delete(key)
   }
 
-  private known(shard: number, store: Ranges): Map<ByteString, Hold> {
+  private known(shard: number, store: Ranges): Map<ByteString, Lock> {
     const { installed, underWay } = this.state.shard(shard)
     const known = this.shards.get(shard)
     if (known?.installed === installed) return known.keys
-    const keys = new Map<ByteString, Hold>()
+    const keys = new Map<ByteString, Lock>()
     const entries = underWay === 0 ? [] : store.range(holdRange(shard))
-    for (const [at, value] of entries) keys.set(relativeKey(at).slice(1), decodeHold(value))
+    for (const [at, value] of entries) {
+      keys.set(relativeKey(at).slice(1), { ...decodeHold(value), shard, slot: 0 })
+    }
     this.shards.set(shard, { installed, keys })
     return keys
   }

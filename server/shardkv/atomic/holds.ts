@@ -285,6 +285,7 @@ export class Holds {
   private release(shard: number, key: ByteString, place: Place): void {
     this.accounts.held.remove(shard, key, place.transaction)
     this.drop(shard, relativeHoldKey(key), place)
+    this.accounts.dueKeys.onReleased(shard)
   }
 
   private put(shard: number, key: ByteString, value: Uint8Array, { transaction }: Place): void {

@@ -134,6 +134,42 @@ test('one shard is listed alone, by whichever group has it', async () => {
   assert.is((await node.request('GET', '/v1/keys?shard=4')).status, 400)
 })
 
+test('a shard is listed while another group is silent, also where that was its owner', async () => {
+  for (const owner of [1, 2]) {
+    const cluster = () => ({ shards: 2, gids: [1, 2], owners: [owner, 2] })
+    const node = new KvNode({ cluster } as never)
+    const asked: number[] = []
+    const silent: (() => void)[] = []
+    node.backend.submit = (request, done) => {
+      const gid = request.type === 'list' ? request.gid : 0
+      asked.push(gid)
+      const entries = [{ key: `of${gid}`, version: 1, value: Buffer.alloc(0) }]
+      const respond = () =>
+        done({ type: 'listed', shards: [0], givers: [], entries, isWhole: true })
+      if (gid === 1) respond()
+      else silent.push(respond)
+    }
+    assert.is(named(await page(node, '?shard=0')), 'of1 | null')
+    assert.equal(asked, owner === 1 ? [1] : [2, 1])
+    const count = await node.request('GET', '/v1/keys?shard=0&count=true')
+    assert.equal(await count.json(), { count: 1, next: null })
+    for (const respond of silent) respond()
+  }
+})
+
+test('a page that met a lock is retried as of the same slot, and names the lock at its deadline', async () => {
+  const node = new KvNode({ cluster: () => ({ shards: 1, gids: [1] }) } as never)
+  const empty = { type: 'listed', shards: [], givers: [], entries: [], isWhole: true } as const
+  node.backend.submit = (request, done) => {
+    const isFree = request.type === 'list' && request.asOf === 7 && request.from === ''
+    done(isFree ? { ...empty, shards: [0] } : { ...empty, lockedAsOf: 7 })
+  }
+  assert.is(named(await page(node)), ' | null')
+  const headers = { 'shardglass-timeout-ms': '50' }
+  const response = await node.request('GET', '/v1/keys?from=stuck', { headers })
+  assert.equal([response.status, (await response.json()).type], [503, 'urn:shardglass:key-locked'])
+})
+
 test('a group is asked for a few of its shards at a time, and others have their turn between', async () => {
   const node = new KvNode({ cluster: () => ({ shards: 40, gids: [1] }) } as never)
   const steps: string[] = []

@@ -1,0 +1,92 @@
+// Asks groups for their keys in a range of shards until every shard is covered, and no longer: a group that is down
+// delays only the lists that need it. Nobody covers a shard while it changes owner, or while a transaction locks a key
+// of the page; then the groups are asked again.
+
+import { setTimeout as pause } from 'node:timers/promises'
+import type { ListRequest } from '../../shardkv/operation.ts'
+import type { ListedReply } from '../../shardkv/reply.ts'
+import { type Problem, problem } from '../gate/problem.ts'
+import { KEY_LOCKED, type KvRoutesOptions } from './kv-replies.ts'
+
+type Sources = Pick<KvRoutesOptions, 'gateway' | 'cluster'>
+type Query = Omit<ListRequest, 'gid' | 'asOf'>
+
+const RETRY_MS = 20
+/** A silent group keeps the others from being asked again for this long: its shards may be theirs by now. */
+const ROUND_MS = 500
+
+export class ShardLists {
+  private readonly sources: Sources
+  private readonly query: Query
+  private readonly deadlineAt: number
+  private readonly replies: ListedReply[] = []
+  private readonly covered = new Set<number>()
+  private readonly pending = new Set<number>()
+  /** Groups that others still expect shards from; they may have left the configuration. */
+  private readonly givers = new Set<number>()
+  /** Groups whose last response met a lock: gid → `asOf` for the retry. */
+  private readonly locked = new Map<number, number>()
+  private endRound: () => void = () => undefined
+
+  /** `deadlineAt`: ms of `performance.now()`. */
+  constructor(sources: Sources, query: Query, deadlineAt: number) {
+    this.sources = sources
+    this.query = query
+    this.deadlineAt = deadlineAt
+  }
+
+  /** A shard that moved meanwhile may be in two of the responses. */
+  async read(): Promise<readonly ListedReply[] | Problem> {
+    const { first, end } = this.query
+    const { gids, owners } = this.sources.cluster()
+    const expected = new Set(owners?.slice(first, end) ?? gids)
+    await this.round(gids.filter(gid => expected.has(gid)))
+    while (!this.isCovered) {
+      if (performance.now() + RETRY_MS >= this.deadlineAt) return this.failure()
+      await pause(RETRY_MS)
+      await this.round([...this.sources.cluster().gids, ...this.givers])
+    }
+    return this.replies
+  }
+
+  private get isCovered(): boolean {
+    return this.covered.size >= this.query.end - this.query.first
+  }
+
+  private async round(gids: readonly number[]): Promise<void> {
+    if (this.isCovered) return
+    const deadlineMs = Math.max(1, this.deadlineAt - performance.now())
+    const timer = setTimeout(() => this.endRound(), Math.min(ROUND_MS, deadlineMs))
+    await new Promise<void>((resolve, reject) => {
+      this.endRound = resolve
+      for (const gid of gids) if (!this.pending.has(gid)) this.ask(gid, deadlineMs).catch(reject)
+      if (this.pending.size === 0) resolve()
+    }).finally(() => clearTimeout(timer))
+  }
+
+  private async ask(gid: number, deadlineMs: number): Promise<void> {
+    const asOf = this.locked.get(gid)
+    const request = { ...this.query, gid, ...(asOf === undefined ? {} : { asOf }) }
+    this.pending.add(gid)
+    const { reply } = await this.sources.gateway.ask(request, { deadlineMs, isDirect: false })
+    this.pending.delete(gid)
+    if (reply?.type === 'listed') this.take(gid, reply)
+    if (this.isCovered || this.pending.size === 0) this.endRound()
+  }
+
+  private take(gid: number, reply: ListedReply): void {
+    if (reply.lockedAsOf === undefined) this.locked.delete(gid)
+    else this.locked.set(gid, reply.lockedAsOf)
+    for (const giver of reply.givers) this.givers.add(giver)
+    if (reply.shards.every(shard => this.covered.has(shard))) return
+    this.replies.push(reply)
+    for (const shard of reply.shards) this.covered.add(shard)
+  }
+
+  private failure(): Problem {
+    if (this.locked.size > 0) return problem('key-locked', KEY_LOCKED)
+    let shard = this.query.first
+    while (this.covered.has(shard)) shard += 1
+    return problem('timeout', `the group that serves shard ${shard} did not respond in time`)
+  }
+}

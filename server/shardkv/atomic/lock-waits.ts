@@ -1,0 +1,56 @@
+// Requests that wait on the leader until transactions release their keys. A request waits only for the locks that it
+// met at first, so a steady stream of transactions cannot starve it.
+
+import { LOCK_STUCK_MS, LOCK_WAIT_MS, LOCK_WAITS_MAX } from '../../base/limits.ts'
+import type { MachineContext } from '../../base/machine.ts'
+import type { ShardkvReply } from '../reply.ts'
+import type { HeldKeys, Lock } from './held-keys.ts'
+
+type Context = MachineContext<ShardkvReply>
+
+type Wait = {
+  readonly locks: readonly Lock[]
+  /** The request has other keys too, which a stuck transaction must not slow down. */
+  readonly isBatch: boolean
+  /** Called once: when the locks are gone, the wait times out, or the leadership ends. */
+  readonly resume: (context: Context) => void
+}
+
+export class LockWaits {
+  private readonly held: HeldKeys
+  /** In order of arrival, which is also the order of their deadlines. */
+  private readonly waiting = new Set<Wait & { readonly until: number }>()
+  /** When a request first met the lock, µs. */
+  private readonly metAt = new WeakMap<Lock, number>()
+
+  constructor(held: HeldKeys) {
+    this.held = held
+  }
+
+  get wakeAt(): number {
+    if (this.waiting.size === 0) return Number.POSITIVE_INFINITY
+    const [first] = this.waiting
+    return first?.until ?? Number.POSITIVE_INFINITY
+  }
+
+  /** False: the request does not wait, and `resume` is never called. */
+  add(wait: Wait, { now: { micros } }: Context): boolean {
+    for (const lock of wait.locks) if (!this.metAt.has(lock)) this.metAt.set(lock, micros)
+    const isRecent = (lock: Lock) => micros - (this.metAt.get(lock) ?? 0) < LOCK_STUCK_MS * 1000
+    const locks = wait.isBatch ? wait.locks.filter(isRecent) : wait.locks
+    if (locks.length === 0 || this.waiting.size >= LOCK_WAITS_MAX) return false
+    this.waiting.add({ ...wait, locks, until: micros + LOCK_WAIT_MS * 1000 })
+    return true
+  }
+
+  tick(context: Context): void {
+    if (this.waiting.size === 0) return
+    const { isLeader, now, store } = context
+    const isHeld = (lock: Lock) => this.held.has(lock, store)
+    for (const wait of this.waiting) {
+      if (isLeader && now.micros < wait.until && wait.locks.some(isHeld)) continue
+      this.waiting.delete(wait)
+      wait.resume(context)
+    }
+  }
+}
