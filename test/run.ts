@@ -8,7 +8,7 @@ import { pathToFileURL } from 'node:url'
 import { Command } from 'commander'
 import { compile, compiledPath, filesBelow } from './runner/compile.ts'
 import { type Ending, inParallel, killRunsOnExit, runNode } from './runner/processes.ts'
-import { TIERS, type Tier, tierOf } from './runner/tiers.ts'
+import { hasBenchmarks, TIERS, type Tier, tierOf } from './runner/tiers.ts'
 
 const ROOT = resolve(import.meta.dirname, '..')
 const TEST_FILE = /\.test\.tsx?$/
@@ -19,6 +19,7 @@ const FILE_SECONDS_MAX = Number(process.env.TEST_FILE_SECONDS ?? 1_200)
 
 /** A line that a test prints for a part that it cannot run here. It may follow uvu's dots. */
 const SKIPPED = /\bSKIPPED: (.*)$/gm
+const MEASURED = /^MEASURED: (.*)$/gm
 
 type Result = {
   readonly passed: number
@@ -26,7 +27,7 @@ type Result = {
   readonly skipped: readonly string[]
 }
 
-type Flags = Partial<Record<'ci' | 'all' | 'extended' | 'list' | 'mutants', boolean>> & {
+type Flags = Partial<Record<'ci' | 'all' | 'extended' | 'bench' | 'list' | 'mutants', boolean>> & {
   readonly jobs: number
 }
 
@@ -36,8 +37,8 @@ export function resultOf(file: string, output: string, ending: Ending): Result {
   const passed = sumOf(output, 'Passed')
   const uvuSkipped = sumOf(output, 'Skipped')
   const failures = Math.max(0, total - passed - uvuSkipped)
-  const isBad = ending.code !== 0 || ending.isTimedOut || total === 0
   const skipped = [...output.matchAll(SKIPPED)].map(match => `${file}: ${match[1]}`)
+  const isBad = ending.code !== 0 || ending.isTimedOut || total + skipped.length === 0
   if (uvuSkipped > 0) skipped.push(`${file}: ${uvuSkipped} marked as skipped`)
   return { passed, failed: isBad ? Math.max(1, failures) : failures, skipped }
 }
@@ -60,6 +61,7 @@ function parseCommandLine(): { readonly names: readonly string[]; readonly flags
     .option('--ci', 'add the tests with real processes and a sample of the planted bugs')
     .option('--all', 'run every test and every planted bug')
     .option('--extended', 'run only what --all adds to --ci')
+    .option('--bench', 'enforce the bounds on time and memory, one file at a time')
     .option('--no-mutants', 'leave out the planted bugs')
     .option('--jobs <count>', 'files at a time', Number, availableParallelism())
     .option('--list', 'print the files and their tiers, and run nothing')
@@ -90,6 +92,7 @@ async function runFiles(files: readonly string[], jobs: number): Promise<Map<str
     const time = `${run.isTimedOut ? 'killed after ' : ''}${seconds} s`
     console.log(`[${results.size}/${files.length}] ${file}: ${counts} (${time})`)
     if (result.failed > 0) console.log(run.output.replace(/^/gm, '    '))
+    else for (const [, line] of run.output.matchAll(MEASURED)) console.log(`    ${line}`)
   }
   await compile(ROOT)
   for (const file of files) if (ALONE.test(file)) await runFile(file)
@@ -121,16 +124,19 @@ function summarize(results: ReadonlyMap<string, Result>): void {
 
 async function main(): Promise<void> {
   const { names, flags } = parseCommandLine()
-  const tiers = names.length > 0 ? TIERS : tiersOf(flags)
+  const isSelection = names.length > 0 || flags.bench
+  const tiers = isSelection ? TIERS : tiersOf(flags)
   const chosen = testFiles(import.meta.dirname, names)
+    .filter(file => !flags.bench || hasBenchmarks(ROOT, file))
     .map(file => ({ file, tier: tierOf(ROOT, file) }))
     .filter(({ tier }) => tiers.includes(tier))
     .sort((a, b) => TIERS.indexOf(b.tier) - TIERS.indexOf(a.tier)) // long files first
   if (flags.list) return console.log(chosen.map(({ file, tier }) => `${tier}\t${file}`).join('\n'))
   killRunsOnExit()
   const files = chosen.map(({ file }) => file)
-  const results = await runFiles(files, flags.jobs)
-  if (flags.mutants && names.length === 0 && tiers.some(tier => tier !== 'quick')) {
+  if (flags.bench) process.env.BENCHMARK = '1'
+  const results = await runFiles(files, flags.bench ? 1 : flags.jobs)
+  if (flags.mutants && !isSelection && tiers.some(tier => tier !== 'quick')) {
     results.set('planted bugs', await runPlantedBugs(!tiers.includes('extended')))
   }
   summarize(results)

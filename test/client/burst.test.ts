@@ -1,5 +1,6 @@
 // More calls at once than a node can take: they wait their turn, unsent, and none is lost or left open.
 
+import '../support/steady-clock.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Call, type NodeAnswer } from '../../server/client/call.ts'

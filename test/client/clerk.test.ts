@@ -1,3 +1,4 @@
+import '../support/steady-clock.ts'
 import { getEventListeners } from 'node:events'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -1,5 +1,6 @@
 // Concurrent calls share requests; each keeps its number, its outcome, its deadline.
 
+import '../support/steady-clock.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Clerk, type ClerkOptions, ShardglassError } from '../../server/client/clerk.ts'

@@ -1,5 +1,6 @@
 // What a client that runs for years keeps of its exchanges.
 
+import '../support/steady-clock.ts'
 import { setImmediate as turn } from 'node:timers/promises'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'

@@ -1,5 +1,6 @@
 // Lists, watches and transactions of the Clerk, against nodes that say what a test wants.
 
+import '../support/steady-clock.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { transact } from '../../server/client/atomic.ts'

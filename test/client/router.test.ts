@@ -1,5 +1,6 @@
 // Which replica is asked, where refusals name leaders that are none any more.
 
+import '../support/steady-clock.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { problemOf } from '../../server/client/problem.ts'

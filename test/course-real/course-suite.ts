@@ -1,6 +1,6 @@
 // A suite of the course's cases on one cluster of real processes: started before the first case,
 // healed after each, and examined and ended after the last. With COURSE_TIMES=1 each case prints how
-// long it took; COURSE_SEED makes chance the same again.
+// long it took; COURSE_SEED sets another seed than 1.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -22,7 +22,7 @@ export const isFull = process.env.COURSE_FULL === '1'
 type SuiteOptions = Omit<CourseOptions, 'seed'> & { readonly joining?: readonly number[] }
 
 export function courseSuite(name: string, options: SuiteOptions): CourseSuite {
-  const seed = Number(process.env.COURSE_SEED ?? Math.floor(Math.random() * 1e9))
+  const seed = Number(process.env.COURSE_SEED ?? 1)
   const test = suite(`${name}, seed ${seed}`)
   let running: CourseCluster | null = null
   let startedAt = 0

@@ -1,12 +1,12 @@
 // Clients whose every operation is kept with its times and outcome, for the checker; and small words
 // that the course's cases share.
 
-import { availableParallelism, loadavg } from 'node:os'
 import * as assert from 'uvu/assert'
 import { fnv1a } from '../../server/base/bytes.ts'
 import { type Clerk, ShardglassError } from '../../server/client/clerk.ts'
 import { checkHistory } from '../lab/history/checker.ts'
 import type { Action, Operation, Outcome } from '../lab/history/history.ts'
+import { benchmark } from '../support/benchmark.ts'
 
 const NONE = { type: 'none' } as const
 
@@ -109,28 +109,21 @@ export function together<T>(count: number, work: (index: number) => Promise<T>):
   return Promise.all(Array.from({ length: count }, (_, index) => work(index)))
 }
 
-/**
- * The course's deadlines are for a machine with time to spare: on one with more to do than it has
- * processors they are longer by so much.
- */
-export function patienceMs(ms: number): number {
-  return ms * Math.max(1, (loadavg()[0] ?? 0) / availableParallelism())
-}
+const HANG_MS = 120_000
 
-/** Fails when it takes longer (see patienceMs). Returns the time that it took, in ms. */
-export async function within(ms: number, what: string, work: Promise<unknown>): Promise<number> {
+/** Fails when the work hangs. `ms`, the course's deadline, is a benchmark's bound. */
+export async function within(ms: number, what: string, work: Promise<unknown>): Promise<void> {
   const startedAt = performance.now()
-  const limitMs = patienceMs(ms)
   let timer: NodeJS.Timeout | undefined
   const late = new Promise((_, fail) => {
-    timer = setTimeout(() => fail(new Error(`not within ${limitMs} ms: ${what}`)), limitMs)
+    timer = setTimeout(() => fail(new Error(`not within ${HANG_MS} ms: ${what}`)), HANG_MS)
   })
   try {
     await Promise.race([work, late])
   } finally {
     clearTimeout(timer)
   }
-  return performance.now() - startedAt
+  benchmark(`${what}, ms`, performance.now() - startedAt, ms)
 }
 
 /** What the work fails with, in words; throws when it does not fail. */

@@ -41,7 +41,13 @@ function filesToRun(): readonly string[] {
 /** What the file printed, and its exit code; one that does not end is ended. */
 function runFile(file: string): Promise<{ readonly output: string; readonly isGood: boolean }> {
   const child = spawn(process.execPath, ['--import', 'tsx', join(FOLDER, file)], {
-    env: { ...process.env, COURSE_TIMES: '1', COURSE_FULL: values.full ? '1' : '' },
+    // Repeated runs are to find what the one seed of the test suite does not.
+    env: {
+      COURSE_SEED: String(Math.floor(Math.random() * 1e9)),
+      ...process.env,
+      COURSE_TIMES: '1',
+      COURSE_FULL: values.full ? '1' : '',
+    },
     stdio: ['ignore', 'pipe', 'pipe'],
   })
   const chunks: Buffer[] = []

@@ -1,3 +1,4 @@
+import '../support/steady-clock.ts'
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { suite } from 'uvu'

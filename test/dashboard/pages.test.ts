@@ -1,7 +1,9 @@
+import '../support/steady-clock.ts'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { benchmark } from '../support/benchmark.ts'
 import { until } from '../support/cluster.ts'
 import { DashboardRig, TOKEN } from '../support/dashboard-rig.ts'
 import { serving, simulated, statusOf, urlsOf } from '../support/simulated-asker.ts'
@@ -331,21 +333,16 @@ test('what is not there is said in a sentence, as a page, as JSON and as a part'
   assert.match(await html('/groups/77.json'), /^\{"error":"No group of that number/)
 })
 
-test('ten thousand shards and three hundred groups stay a page, below a megabyte and half a second', async () => {
+test('ten thousand shards and three hundred groups stay a page, below a megabyte', async () => {
   await rig.stop()
   rig = new DashboardRig(simulated(10_000, 300))
   cookie = (await rig.login(TOKEN.admin)).cookie
   await html('/')
   for (const path of ['/', '/groups', '/reconfigure', '/groups/5', '/overview/-/map']) {
-    // The best of three: the machine may have other things to do.
-    let [page, ms] = ['', Number.POSITIVE_INFINITY]
-    for (let times = 0; times < 3; times++) {
-      const startedAt = performance.now()
-      page = await html(path)
-      ms = Math.min(ms, performance.now() - startedAt)
-    }
+    const startedAt = Date.now()
+    const page = await html(path)
     assert.ok(page.length < 1_000_000, `${path}: ${page.length} bytes`)
-    assert.ok(ms < 500, `${path}: ${ms} ms`)
+    benchmark(`${path} with 10,000 shards, ms`, Date.now() - startedAt, 500)
   }
   assert.match(await html('/'), /10,000 shards by group, 0 on their way/)
 })

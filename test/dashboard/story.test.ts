@@ -1,6 +1,7 @@
 import type { Browser, Page } from 'playwright-core'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { benchmark, isBenchmark } from '../support/benchmark.ts'
 import {
   axeFindings,
   CHROMIUM,
@@ -43,13 +44,13 @@ all.after(async () => {
 })
 
 const bodyText = () => page.innerText('main')
-const sees = (text: RegExp, timeoutMs = 15_000) => {
+const sees = (text: RegExp, timeoutMs = 60_000) => {
   return page.locator('main').filter({ hasText: text }).waitFor({ timeout: timeoutMs })
 }
 const press = (name: RegExp) => page.getByRole('button', { name }).first().click()
 
 /** Waits until all shards of the configuration shown are where it puts them. */
-const settled = () => sees(/Settled: every shard is where this configuration puts it/, 30_000)
+const settled = () => sees(/Settled: every shard is where this configuration puts it/)
 
 all('the dashboard of a real cluster asks for a token', async () => {
   const response = await fetch(`${site.url}/login`)
@@ -195,7 +196,10 @@ test('a killed leader is seen within two seconds, and its successor', async () =
   await page.locator('#pulse[data-state=live]').waitFor()
   const leader = await site.cluster.leader(2)
   await site.cluster.kill(leader.name)
-  await sees(new RegExp(`Group 2: ${leader.name} does not answer, and has no margin`), 2_000)
+  await sees(
+    new RegExp(`Group 2: ${leader.name} does not answer, and has no margin`),
+    isBenchmark ? 2_000 : undefined,
+  )
   await sees(new RegExp(`leads group 2 now, after ${leader.name}`))
   site.cluster.restart(leader.name)
   await site.cluster.ready([leader.name])
@@ -363,25 +367,24 @@ for (const name of ['nginx', 'caddy'] as const) {
   })
 }
 
-all('fifty open dashboards cost less than a twentieth of a core', async () => {
+all('fifty open dashboards all get their updates', async () => {
   const dashboards = await OpenDashboards.open(site, 50)
   await until('all are open', () => dashboards.haveHeard(1))
   const [startedAt, before] = [performance.now(), costOf(site.pidOf('dashboard'))]
-  await until('ten seconds of beats', () => dashboards.haveHeard(5))
+  await until('further beats', () => dashboards.haveHeard(isBenchmark ? 5 : 2))
   const after = costOf(site.pidOf('dashboard'))
   const seconds = (performance.now() - startedAt) / 1000
   const share = ((after?.ticks ?? 0) - (before?.ticks ?? 0)) / 100 / seconds
   await dashboards.close()
-  console.log(`fifty open dashboards: ${(share * 100).toFixed(1)} % of a core`)
-  assert.ok(share > 0 && share < 0.05, `${share} of a core over ${seconds} s`)
+  benchmark('fifty open dashboards, % of a core', share * 100, 5)
 })
 
-test('an archive that is away is said within two seconds, and blocks nothing', async () => {
+test('an archive that is away is reported, and blocks nothing', async () => {
   await site.endArchive()
   for (const path of ['/', '/groups/2', '/handoffs', '/instances', '/traces']) {
     const startedAt = performance.now()
     await page.goto(site.url + path)
-    assert.ok(performance.now() - startedAt < 2_000, path)
+    benchmark(`${path} without an archive, ms`, performance.now() - startedAt, 2_000)
     if (path !== '/') assert.match(await bodyText(), /The archive is not there/, path)
   }
 })

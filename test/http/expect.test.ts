@@ -1,5 +1,6 @@
 // `Expect: 100-continue`: a client asks whether to send its body.
 
+import '../support/steady-clock.ts'
 import { connect } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
 import { suite } from 'uvu'

@@ -4,6 +4,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { checkHistory } from '../lab/history/checker.ts'
 import type { Operation } from '../lab/history/history.ts'
+import { benchmark } from '../support/benchmark.ts'
 import { Random } from '../support/random.ts'
 import { isLinearizableByForce } from './brute-force.ts'
 import { randomHistory, spoiled } from './random-history.ts'
@@ -32,7 +33,7 @@ test('agrees with brute force on small histories, legal and illegal', () => {
   assert.ok(counts.unknown > HISTORIES / 10, JSON.stringify(counts))
 })
 
-test('2,000 operations of 8 clients on one key take well under a second', () => {
+test('2,000 operations of 8 clients on one key are checked', () => {
   for (let seed = 1; seed <= 4; seed++) {
     const random = new Random(seed, 'large')
     const shape = { operations: 2000, clients: 8, keys: 1, unknown: 0.02 }
@@ -40,7 +41,7 @@ test('2,000 operations of 8 clients on one key take well under a second', () => 
     const startedAt = performance.now()
     assert.is(checkHistory(history).type, 'linearizable', `seed ${seed}`)
     const took = performance.now() - startedAt
-    assert.ok(took < 1000, `seed ${seed}: ${took} ms`)
+    benchmark(`2,000 operations, seed ${seed}, ms`, took, 1_000)
   }
 })
 

@@ -1,6 +1,7 @@
 // Connections that are cut without an end, as by a network that drops packets: what was sent waits
 // for TCP, which tries again ever more rarely.
 
+import '../support/steady-clock.ts'
 import { type ChildProcess, spawn } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { connect, createServer, type Socket } from 'node:net'
@@ -9,6 +10,7 @@ import * as assert from 'uvu/assert'
 import type { Message } from '../../server/base/contract.ts'
 import { PEER_CONNECT_MS, PEER_DOUBT_BYTES, PEER_PING_MS } from '../../server/base/limits.ts'
 import { introduce, type PeerNode, startPeer, until } from '../support/peer-node.ts'
+import { hasProc } from '../support/process-cost.ts'
 
 const test = suite('transport over a network with cuts')
 
@@ -358,8 +360,8 @@ function unanswered(port: number): number {
     .filter(([, , peer = '', state]) => peer.endsWith(remote) && state === '02').length
 }
 
-/** ms from when the peer can be reached until it was. */
-async function dialSleeper(): Promise<number> {
+test('a dial whose first packet was lost does not wait for TCP to send another', async () => {
+  if (!hasProc('a lost first packet')) return
   const { child, port } = await startSleeper()
   const a = await startPeer({ replica: 0 })
   open.push(a)
@@ -369,17 +371,9 @@ async function dialSleeper(): Promise<number> {
   a.transport.send([{ gid: 1, replica: 1 }], beat(1))
   await until(() => unanswered(port) >= others + 2, 'a second attempt')
   assert.is(a.transport.counters.failures.refused, 0, 'nobody is there')
+  assert.is(a.transport.counters.failures.timeout, 0, 'the first attempt is still under way')
   child.kill('SIGCONT')
-  const startedAt = performance.now()
   await until(() => a.transport.counters.failures.refused > 0, 'it ends what it accepts')
-  return performance.now() - startedAt
-}
-
-test('a dial whose first packet was lost does not wait for TCP to send another', async () => {
-  // TCP sends it again after a second, of which 700 ms are left by then. The machine may be busy.
-  const took: number[] = []
-  while (took.length < 4 && Math.min(...took) > 600) took.push(await dialSleeper())
-  assert.ok(Math.min(...took) < 600, `${took} ms; a dial ends after ${PEER_CONNECT_MS} ms anyway`)
 })
 
 test.run()

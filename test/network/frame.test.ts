@@ -4,7 +4,6 @@ import { ByteWriter, DecodeError } from '../../server/base/bytes.ts'
 import type { Message } from '../../server/base/contract.ts'
 import { FRAME_COPIED_BYTES_MAX, MESSAGE_BYTES_MAX } from '../../server/base/limits.ts'
 import type { Schema } from '../../server/base/schema.ts'
-
 import {
   decodeFrameOf,
   decodeJson,
@@ -16,6 +15,7 @@ import {
 import { answersTo, messageSchema } from '../../server/network/messages.ts'
 import { shardkvCalls } from '../../server/shardkv/calls.ts'
 import { shardmasterCalls } from '../../server/shardmaster/calls.ts'
+import { benchmark } from '../support/benchmark.ts'
 import { decodeFrame, encodeFrame } from '../support/message-frames.ts'
 import {
   ALL_BYTES,
@@ -291,7 +291,7 @@ test('mutated frames are refused or are valid messages, and never anything else'
     decodeFrame(slowest.frame)
     return performance.now() - startedAt
   })
-  assert.ok(Math.min(...times) < 50, `seed ${seed}: ${slowest.ms} ms`)
+  benchmark('decoding the slowest frame, ms', Math.min(...times), 50)
 })
 
 /** One to three of: a bit flipped, a byte replaced, a part cut out, doubled or exchanged. */

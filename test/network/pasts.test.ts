@@ -1,5 +1,6 @@
 // What peers remember of a data directory's starts.
 
+import '../support/steady-clock.ts'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'

@@ -1,6 +1,7 @@
 // A data directory that was copied and started twice (C6): whoever is in touch with one of the two
 // processes turns the other away.
 
+import '../support/steady-clock.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Message, Sender } from '../../server/base/contract.ts'

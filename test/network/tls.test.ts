@@ -1,3 +1,4 @@
+import '../support/steady-clock.ts'
 import { createServer } from 'node:https'
 import type { TLSSocket } from 'node:tls'
 import { suite } from 'uvu'

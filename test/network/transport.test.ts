@@ -1,3 +1,4 @@
+import '../support/steady-clock.ts'
 import type { Duplex } from 'node:stream'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -1,5 +1,6 @@
 // In what order the host carries out what a step says.
 
+import '../support/steady-clock.ts'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -1,3 +1,4 @@
+import '../support/steady-clock.ts'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -1,5 +1,6 @@
 // Requests at a leader that goes of its own accord: a real host and gateway around a scripted core.
 
+import '../support/steady-clock.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Event } from '../../server/base/contract.ts'

@@ -4,6 +4,7 @@ import { existsSync, readdirSync, renameSync, rmSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { isRecord } from '../../server/base/json.ts'
+import { benchmark } from '../support/benchmark.ts'
 import { type ClusterNode, TestCluster, until } from '../support/cluster.ts'
 import { joined } from '../support/joined.ts'
 import { prepare } from '../support/prepare.ts'
@@ -58,7 +59,7 @@ test('what is left serves again, and new disks get their votes', async () => {
   const said = await recovering
   assert.is(said.code, 0, textOf(said))
   assert.is((await clerk.get('key19'))?.value.toString(), 'value 19')
-  assert.ok(performance.now() - startedAt < 10_000, 'it serves again within 10 s')
+  benchmark('forced recovery, ms', performance.now() - startedAt, 10_000)
   for (const { name } of [one, two]) cluster.restart(name)
   await cluster.ready()
   const { out } = await runShardctl(['members'], cluster.shardctlEnv)

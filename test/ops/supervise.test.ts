@@ -6,6 +6,7 @@ import { fileURLToPath } from 'node:url'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { isAlive } from '../../server/process/lifecycle.ts'
+import { benchmark } from '../support/benchmark.ts'
 import { until } from '../support/cluster.ts'
 
 const test = suite('supervisor')
@@ -90,7 +91,7 @@ test('a process that dies is started again', async () => {
 
 test('one that dies at once is started again ever more slowly', async () => {
   const one = supervise('process.exit(3)')
-  await until('four starts', () => one.pids().length === 4, 15_000)
+  await until('four starts', () => one.pids().length === 4)
   const delays = [...one.output().matchAll(/starts again in ([\d.]+) s/g)].map(match => match[1])
   assert.equal(delays.slice(0, 3), ['0.2', '0.6', '1'])
 })
@@ -112,14 +113,14 @@ for (const signal of ['SIGTERM', 'SIGINT', 'SIGHUP'] as const) {
     one.child.kill(signal)
     const { code, ms } = await one.ended
     assert.is(code, 0)
-    assert.ok(ms() - at < 2_000)
+    benchmark(`stop on ${signal}, ms`, ms() - at, 2_000)
     assert.not(isAlive(pid!))
     assert.is(one.output().match(/told/g)?.length, 1)
     assert.is(one.pids().length, 1)
   })
 }
 
-test('a process that does not stop is killed before foreman would lose patience', async () => {
+test('a process that does not stop is killed after a grace period', async () => {
   const one = supervise(`process.on('SIGTERM', () => {}); setInterval(() => {}, 1000);
     console.log('up')`)
   await until('the start', () => one.output().includes('up'))
@@ -127,18 +128,20 @@ test('a process that does not stop is killed before foreman would lose patience'
   one.child.kill('SIGTERM')
   const { code, ms } = await one.ended
   assert.is(code, 0)
-  assert.ok(ms() - at > 3_000 && ms() - at < 5_000, `${ms() - at} ms`)
+  assert.ok(ms() - at > 3_000, `${ms() - at} ms`)
+  benchmark('stop of a process that ignores SIGTERM, ms', ms() - at, 5_000)
   assert.not(isAlive(one.pids()[0]!))
 })
 
-test('a signal during the pause between two starts ends it at once', async () => {
+test('a signal during the pause between two starts ends it without another start', async () => {
   const one = supervise('process.exit(78)')
   await until('the pause', () => one.output().includes('again in 5 s'))
   const at = performance.now()
   one.child.kill('SIGTERM')
   const { code, ms } = await one.ended
   assert.is(code, 0)
-  assert.ok(ms() - at < 1_000)
+  assert.is(one.pids().length, 1)
+  benchmark('stop between two starts, ms', ms() - at, 1_000)
 })
 
 test('nothing is started again for a starter that is gone', async () => {

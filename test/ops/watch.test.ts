@@ -106,11 +106,11 @@ test('each change comes once and in order, and nothing is missing', async () => 
   const present = new Map<string, string>()
   try {
     const isLast = () => witness.heard.get(`${PREFIX}end`)?.at(-1) === last.version
-    await until('it hears the last', isLast, 10_000)
+    await until('it hears the last', isLast)
     for await (const { key, value } of clerk.list({ prefix: PREFIX, values: true })) {
       present.set(key, String(value))
     }
-    await until('all is there', () => witness.present.size === present.size, 10_000)
+    await until('all is there', () => witness.present.size === present.size)
   } finally {
     witness.end()
   }

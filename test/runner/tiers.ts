@@ -40,16 +40,20 @@ const CLUSTER_RIG = 'test/support/cluster.ts'
 
 export function tierOf(root: string, file: string): Tier {
   const listed = TIERS.find(tier => LISTED[tier].some(part => file.includes(part)))
-  return listed ?? (startsProcesses(root, file) ? 'ci' : 'quick')
+  return listed ?? (mentions(root, file, STARTS_PROCESSES) ? 'ci' : 'quick')
+}
+
+export function hasBenchmarks(root: string, file: string): boolean {
+  return mentions(root, file, /\/benchmark\.ts'/)
 }
 
 /** Looks at the file and at the test code that it imports, directly or not. */
-function startsProcesses(root: string, file: string): boolean {
+function mentions(root: string, file: string, pattern: RegExp): boolean {
   const reached = new Set([file])
   for (const path of reached) {
     if (!path.startsWith('test/') || path === CLUSTER_RIG || !existsSync(join(root, path))) continue
     const source = readFileSync(join(root, path), 'utf8')
-    if (STARTS_PROCESSES.test(source)) return true
+    if (pattern.test(source)) return true
     for (const [, target = ''] of source.matchAll(VALUE_IMPORT)) {
       reached.add(join(dirname(path), target))
     }

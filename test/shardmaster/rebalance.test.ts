@@ -1,6 +1,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { countMoves, countShards, rebalance } from '../../server/shardmaster/rebalance.ts'
+import { benchmark } from '../support/benchmark.ts'
 import * as fc from '../support/property.ts'
 
 const test = suite('rebalance')
@@ -139,15 +140,14 @@ test('gives the shards that must move, in order, to the groups in order of their
   assert.equal(rebalance([5, 5, 5, 7, 7, 9, 9], [7, 9]), [7, 7, 9, 7, 7, 9, 9])
 })
 
-test('takes 1,000,000 shards over 10,000 groups in about a second', () => {
+test('a join moves 99 of 1,000,000 shards over 10,000 groups', () => {
   const gids = Array.from({ length: 10_000 }, (_, index) => index + 1)
   const shards = rebalance(new Array<number>(1_000_000).fill(0), gids)
   const startedAt = process.hrtime.bigint()
   const next = rebalance(shards, [...gids, 10_001])
   const elapsedMs = Number(process.hrtime.bigint() - startedAt) / 1e6
-  console.log(`\n  1,000,000 shards, 10,001 groups: ${elapsedMs.toFixed(0)} ms`)
   assert.is(countMoves(shards, next), 99)
-  assert.ok(elapsedMs < 3_000, `${elapsedMs} ms`)
+  benchmark('rebalancing 1,000,000 shards, ms', elapsedMs, 3_000)
 })
 
 test.run()

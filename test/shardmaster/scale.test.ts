@@ -1,5 +1,4 @@
-// The largest cluster: 1,000,000 shards and 10,000 groups. Times are printed; the asserted ones are
-// far looser, for machines with other work.
+// The largest cluster: 1,000,000 shards and 10,000 groups.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -13,6 +12,7 @@ import {
 import { type Config, initialConfig } from '../../server/shardmaster/config.ts'
 import { encodeConfig } from '../../server/shardmaster/decode.ts'
 import { countMoves, rebalance } from '../../server/shardmaster/rebalance.ts'
+import { benchmark } from '../support/benchmark.ts'
 import { Group } from './group.ts'
 
 const test = suite('shardmaster scale')
@@ -37,8 +37,7 @@ function timed<T>(what: string, work: () => T): T {
   const startedAt = process.hrtime.bigint()
   const result = work()
   const ms = Number(process.hrtime.bigint() - startedAt) / 1e6
-  console.log(`\n  ${what}: ${ms.toFixed(0)} ms`)
-  assert.ok(ms < 5_000, `${what}: ${ms} ms`)
+  benchmark(`${what}, ms`, ms, 5_000)
   return result
 }
 

@@ -1,6 +1,13 @@
 // What processes cost: processor time and memory, as Linux counts them for each process.
 
-import { readdirSync, readFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
+
+/** Where there is none, reports `what` as skipped. */
+export function hasProc(what: string): boolean {
+  const isThere = existsSync('/proc/self/stat')
+  if (!isThere) console.log(`SKIPPED: ${what}: needs Linux's /proc`)
+  return isThere
+}
 
 export type ProcessCost = {
   readonly pid: number

@@ -1,5 +1,6 @@
 // The way of spans to a receiver: waiting, sending again, thinning, dropping, and what arrives.
 
+import '../support/steady-clock.ts'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { suite } from 'uvu'

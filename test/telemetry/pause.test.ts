@@ -1,5 +1,6 @@
 // A pause of tracing, through all of a node's parts for it: what it leaves out, and that it is counted.
 
+import '../support/steady-clock.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Event } from '../../server/base/contract.ts'

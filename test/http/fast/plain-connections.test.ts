@@ -1,6 +1,7 @@
 // Connections on which plain requests pass by Node's parser: what they do while a request is under way,
 // when either side leaves, and when nothing comes.
 
+import '../../support/steady-clock.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { KvNode, withServer } from '../../support/kv-node.ts'

@@ -1,5 +1,6 @@
 // `GET /v1/keys` over one group, and over groups between which shards move.
 
+import '../../support/steady-clock.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { LIST_STREAMS_MAX } from '../../../server/http/gate/bounds.ts'

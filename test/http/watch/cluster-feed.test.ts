@@ -1,5 +1,6 @@
 // Group 2 has left the configuration, and serves the only shard until group 1 has it.
 
+import '../../support/steady-clock.ts'
 import { setTimeout as pause } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

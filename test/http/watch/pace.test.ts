@@ -1,5 +1,6 @@
 // Busy streams of one node share a rate of events.
 
+import '../../support/steady-clock.ts'
 import { setImmediate as turn } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -1,3 +1,4 @@
+import '../../support/steady-clock.ts'
 import { createServer, request, type Server } from 'node:http'
 import type { Socket } from 'node:net'
 import { suite } from 'uvu'

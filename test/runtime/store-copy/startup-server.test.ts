@@ -93,7 +93,7 @@ test('no key is said to be missing, and no write is left in doubt', async () => 
 
 test('it ends when it is told to, and its next start drops what it had got', async () => {
   node.child.kill('SIGTERM')
-  await until('it has ended', () => node.child.exitCode !== null, 8_000)
+  await until('it has ended', () => node.child.exitCode !== null)
   assert.equal([node.child.exitCode, fs.readdirSync(storeDir)], [0, ['copy.part']])
   leader.tamper = () => ({ status: 200, body: JSON.stringify(SMALL) })
   node = start()

@@ -111,10 +111,10 @@ test('with btrfs beneath it, a full disk is waited for', () => {
 function runOnSmallDisk(folder: string, mount: string, script: string, after = 'true') {
   const [name, steps = '', kind = ''] = script.split(' ')
   const file = path.join(import.meta.dirname, `../../support/${name}-script.ts`)
-  const run = `timeout 55 ${process.execPath} --import tsx ${file} ${folder} ${steps} ${kind}`
+  const run = `timeout 240 ${process.execPath} --import tsx ${file} ${folder} ${steps} ${kind}`
   return spawnSync('unshare', ['--mount', 'sh', '-c', `${mount}; ${run} && ${after}`], {
     encoding: 'utf8',
-    timeout: 60_000,
+    timeout: 250_000,
   })
 }
 
