@@ -14,7 +14,7 @@ import {
   OWN_CHECK_MS,
   VISITS_MAX,
 } from './gate/bounds.ts'
-import { isEnd, type Judgement } from './judgement.ts'
+import { isEnd, type Judgement, mayHaveEffect } from './judgement.ts'
 import type { Attempt } from './request-trace.ts'
 import { type Groups, Trail } from './trail.ts'
 
@@ -138,6 +138,8 @@ class Errand<Request, Reply extends { readonly type: string }> implements Timed 
   private isTrying = true
   /** An earlier attempt ended without saying whether it had an effect. */
   private mayHaveRun: boolean
+  /** Unanswered copies of the request that `orOwn` gave to the own replica, which may have become leader. */
+  private ownCopies = 0
   private newestConfig = -1
   private refusal: Reply | null = null
   private attempts: readonly Attempt[] = NO_ATTEMPTS
@@ -287,8 +289,11 @@ class Errand<Request, Reply extends { readonly type: string }> implements Timed 
     return new Promise((resolve, reject) => {
       const timer = setInterval(() => {
         if (this.isOver) return finish(LEFT)
+        this.ownCopies += 1
         this.context.backend.submit(this.request, reply => {
+          this.ownCopies -= 1
           const judgement = this.context.rules.judge(reply)
+          this.mayHaveRun ||= mayHaveEffect(judgement)
           if (judgement.type === 'final') finish(reply)
           const isElsewhere = judgement.type === 'leader' && judgement.leader !== null
           if (isElsewhere && judgement.leader !== replica) finish(LEFT)
@@ -360,6 +365,7 @@ class Errand<Request, Reply extends { readonly type: string }> implements Timed 
     if (this.isOver) return
     this.isOver = true
     this.context.deadlines.remove(this)
+    if (this.ownCopies > 0 && this.context.rules.mayChange(this.request)) this.mayHaveRun = true
     const isAnswer = reply !== null && this.context.rules.judge(reply).type === 'final'
     this.onOutcome(reply, isAnswer || !this.mayHaveRun, this.attempts, this.tries)
   }

@@ -4,6 +4,8 @@ export type Judgement =
   | { readonly type: 'final' }
   /** Of many requests some have their answer, and the others must go their own ways. */
   | { readonly type: 'partly' }
+  /** Not worth a retry, but unlike `final` it says nothing about earlier attempts. */
+  | { readonly type: 'rejected' }
   /** Definite; another replica of the same group leads. */
   | { readonly type: 'leader'; readonly leader: number | null }
   /** Definite; another group serves it, in this configuration. */
@@ -24,5 +26,11 @@ export const AGAIN: Judgement = { type: 'again', isDefinite: true }
 export const PERHAPS_RUN: Judgement = { type: 'again', isDefinite: false }
 
 export function isEnd({ type }: Judgement): boolean {
-  return type === 'final' || type === 'partly'
+  return type === 'final' || type === 'partly' || type === 'rejected'
+}
+
+/** Whether the attempt that got this reply may have changed something. */
+export function mayHaveEffect(judgement: Judgement): boolean {
+  if (judgement.type === 'again') return !judgement.isDefinite
+  return judgement.type === 'final' || judgement.type === 'partly'
 }

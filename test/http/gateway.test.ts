@@ -357,4 +357,21 @@ test('that no group has joined is no answer from one that knows only an older co
   assert.is((await fixture.execute(PUT)).reply?.type, 'ok')
 })
 
+for (const own of ['silence', { type: 'unknown' }] as const) {
+  test(`a write that the own replica took while another was asked may run: ${JSON.stringify(own)}`, async () => {
+    const fixture = new Fixture()
+    const elsewhere = { type: 'notLeader', leader: 1 } as const
+    const nowhere = { type: 'noGroup', config: 1 } as const
+    const replies = [elsewhere, own]
+    const taken = new Promise<void>(resolve => {
+      fixture.local.script = () => {
+        if (replies.length === 1) resolve()
+        return replies.shift() ?? nowhere
+      }
+    })
+    fixture.peers.call = () => taken.then(() => nowhere)
+    assert.equal(await fixture.execute(PUT, 30_000), { reply: nowhere, isDefinite: false })
+  })
+}
+
 test.run()
