@@ -6,7 +6,7 @@ import { type Connections, failure } from './connections.ts'
 import { NodeQueue } from './node-queue.ts'
 import type { Numbering } from './numbering.ts'
 import { isResult, type Operation, type Result } from './operation.ts'
-import { errorOf, noGroup, notUnderstood, type ShardglassError } from './problem.ts'
+import { errorOf, noGroup, notUnderstood, ShardglassError } from './problem.ts'
 import { type Attempt, type CallOptions, untilDone } from './retry.ts'
 import type { Router, Target } from './router.ts'
 
@@ -33,8 +33,8 @@ type Step = Attempt<Result> | Promise<Attempt<Result>>
 
 /** Longer than a healthy answer by far, shorter than a user's patience with a dead leader. */
 const ATTEMPT_TIMEOUT_MS = 2_000
-/** The longest that a node takes as a request's deadline. */
-const NODE_TIMEOUT_MS_MAX = 60_000
+/** A node may have used its whole deadline before it reports one of these. */
+const STALLING = new Set(['timeout', 'no-leader', 'shard-moving'])
 const RETRIED = new Set([408, 421, 429, 500, 502, 503, 504])
 
 const NO_GROUP = noGroup("no group owns the key's shard")
@@ -44,6 +44,10 @@ export class Attempts {
   private readonly parts: Parts
   /** base URL → what is under way there. */
   private readonly queues = new Map<string, NodeQueue>()
+  /** The same for unavailable keys, which would otherwise delay the batches of all others. */
+  private readonly stalledQueues = new Map<string, NodeQueue>()
+  /** Shards whose last response said that they are unavailable. */
+  private readonly stalledShards = new Set<number>()
 
   constructor(options: AttemptOptions, parts: Parts) {
     this.options = options
@@ -64,8 +68,9 @@ export class Attempts {
     })
     const target = call.hasTime() ? this.parts.router.target(call.key) : null
     if (target === null) return this.goOn(call, null, listener, index)
-    this.queueOf(target.base).ask(call, answer => {
-      const step = this.stepAfter(call, target, answer)
+    const queue = this.queueFor(call, target)
+    queue.ask(call, answer => {
+      const step = this.stepAfter(call, target, queue, answer)
       if (step instanceof Promise || step.type !== 'done')
         return this.goOn(call, step, listener, index)
       call.close()
@@ -79,7 +84,7 @@ export class Attempts {
       .finally(() => this.release(call))
       .then(
         result => listener.onResult(index, result),
-        error => listener.onError(index, error),
+        error => listener.onError(index, finalError(call, error)),
       )
   }
 
@@ -90,16 +95,16 @@ export class Attempts {
   private async attempt(call: Call): Promise<Attempt<Result>> {
     const target = this.parts.router.target(call.key)
     if (target === null) return this.afterRefresh(call, null, null)
-    const answer = await new Promise<NodeAnswer>(resolve =>
-      this.queueOf(target.base).ask(call, resolve),
-    )
-    return this.stepAfter(call, target, answer)
+    const queue = this.queueFor(call, target)
+    const answer = await new Promise<NodeAnswer>(resolve => queue.ask(call, resolve))
+    return this.stepAfter(call, target, queue, answer)
   }
 
-  private stepAfter(call: Call, target: Target, answer: NodeAnswer): Step {
+  private stepAfter(call: Call, target: Target, queue: NodeQueue, answer: NodeAnswer): Step {
     const { router } = this.parts
     if (isResult(answer)) {
-      router.onServed(target, this.queueOf(target.base).servedAt)
+      router.onServed(target, queue.servedAt)
+      this.stalledShards.delete(target.shard)
       return { type: 'done', value: answer }
     }
     const isWrite = !call.isRead
@@ -120,9 +125,18 @@ export class Attempts {
     const error = errorOf(problem, status, isWrite)
     if (!RETRIED.has(status)) return { type: 'failed', error }
     if (status === 429) return { type: 'again', error, waitMs: 1_000 }
+    if (STALLING.has(problem.code)) this.onStalled(call, target, status)
     const lesson = router.learn(target, problem)
     if (lesson === 'config') return this.afterRefresh(call, target, error)
     return { type: 'again', error, isFree: lesson === 'elsewhere' }
+  }
+
+  private onStalled(call: Call, { shard }: Target, status: number): void {
+    call.isStalled = true
+    this.stalledShards.add(shard)
+    if (status !== 504) return
+    call.silences += 1
+    void this.parts.router.refresh()
   }
 
   /** The next attempt goes at once where a new configuration names another node than the one that refused. */
@@ -141,20 +155,33 @@ export class Attempts {
     return { type: 'again', error, isFree: target?.base !== refused?.base }
   }
 
-  private queueOf(base: string): NodeQueue {
-    const known = this.queues.get(base)
+  private queueFor(call: Call, { base, gid, shard }: Target): NodeQueue {
+    // Without shardmasters (group 0) the client does not know the shard of a key.
+    const isForStalled = gid === 0 ? call.isStalled : this.stalledShards.has(shard)
+    const queues = isForStalled ? this.stalledQueues : this.queues
+    const known = queues.get(base)
     if (known !== undefined) return known
     const { connections, numbering, router } = this.parts
     const { attemptTimeoutMs = ATTEMPT_TIMEOUT_MS, token, traceParent } = this.options
     const headers = () => ({
       authorization: `Bearer ${token}`,
-      'shardglass-timeout-ms': String(Math.min(NODE_TIMEOUT_MS_MAX, Math.ceil(attemptTimeoutMs))),
       ...router.headersFor(base),
       ...(traceParent !== undefined && { traceparent: traceParent }),
     })
     const patience = { patienceMs: router.patienceMs, patienceMsMax: attemptTimeoutMs }
-    const queue = new NodeQueue({ base, connections, numbering, headers, ...patience })
-    this.queues.set(base, queue)
+    const queue = new NodeQueue({
+      base,
+      connections,
+      numbering,
+      headers,
+      isForStalled,
+      ...patience,
+    })
+    queues.set(base, queue)
     return queue
   }
+}
+
+function finalError({ isApplied }: Call, error: unknown): unknown {
+  return isApplied && error instanceof ShardglassError ? error.asUnknown() : error
 }

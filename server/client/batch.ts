@@ -1,11 +1,11 @@
 // Which of the calls that wait for a node leave with its next request.
 
 import { BATCH_REQUEST_BYTES_MAX, BATCH_REQUEST_OPS_MAX } from '../base/limits.ts'
-import type { Call } from './call.ts'
+import type { Call, Carrier } from './call.ts'
 import { isBatchable, type Operation } from './operation.ts'
 
 /** More are spread over the requests that may go now, each with at least so many. */
-const OPS_SPREAD = 64
+export const OPS_SPREAD = 64
 /** A batch that took longer is followed by smaller ones, down to that: what is under way at a busy node
  * must not take longer than it is waited for. … */
 const BATCH_SLOW_MS = 200
@@ -19,13 +19,16 @@ const BATCH_BYTES = BATCH_REQUEST_BYTES_MAX / 8
 const PASSED_MAX = 2 * BATCH_REQUEST_OPS_MAX
 
 /** What leaves in one request. Keys are distinct: a node runs those on one key one after the other. */
-export class Batch {
+export class Batch implements Carrier {
   readonly writes: Call[] = []
   readonly reads: Call[] = []
   /** About as much as the operations take in a request. */
   bytes = 0
   /** The node may have all of it, and act on it. */
   isSent = false
+  isWithdrawn = false
+  /** Ends its HTTP exchange. */
+  cancel: (() => void) | null = null
   private readonly opsMax: number
   private readonly keys = new Set<string>()
 
@@ -35,6 +38,19 @@ export class Batch {
 
   get isFull(): boolean {
     return this.keys.size >= this.opsMax || this.bytes >= BATCH_BYTES
+  }
+
+  /**
+   * The other calls go back into the queue, but each only once: a stream of short deadlines must not
+   * keep them from ever getting through a slow connect.
+   */
+  withdraw(): boolean {
+    if (this.isWithdrawn) return true
+    const mustGo = ({ end, wasDisplaced }: Call): boolean => end === null && wasDisplaced
+    if (this.isSent || this.writes.some(mustGo) || this.reads.some(mustGo)) return false
+    this.isWithdrawn = true
+    this.cancel?.()
+    return true
   }
 
   /** False when it has to go another time. The first one always fits. */

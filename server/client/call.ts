@@ -21,6 +21,12 @@ export type CallTerms = {
   readonly isPatient: boolean
 }
 
+/** The HTTP request that carries a call, often together with others. */
+export type Carrier = {
+  /** Cancels the request if that is still possible. True: it was not sent and never will be. */
+  withdraw(): boolean
+}
+
 export class Call extends CallTime {
   readonly operation: Operation
   readonly key: ByteString
@@ -29,10 +35,16 @@ export class Call extends CallTime {
   number = 0
   /** Never again in a batch. */
   isAlone = false
-  /** Attempts to which nothing was said for long. */
+  /** Attempts that timed out, here or at the node. */
   silences = 0
+  /** A node has reported its key as unavailable. */
+  isStalled = false
+  /** A batch response confirmed the write but omitted its value, so it is retried to fetch that. */
+  isApplied = false
+  /** It has lost a request because another call withdrew it. */
+  wasDisplaced = false
   /** The request that it left with; null while it waits for one. */
-  request: { readonly isSent: boolean } | null = null
+  request: Carrier | null = null
   /** Takes what its attempt ends with. */
   private onAnswer: ((answer: NodeAnswer) => void) | null = null
   private readonly isPatient: boolean
@@ -65,7 +77,7 @@ export class Call extends CallTime {
     this.request = null
   }
 
-  leave(request: { readonly isSent: boolean }): void {
+  leave(request: Carrier): void {
     this.heldMs = this.held()
     this.queue = null
     this.request = request
@@ -91,7 +103,9 @@ export class Call extends CallTime {
   private unanswered(): NodeAnswer {
     const reason = this.end ?? 'timeout'
     const cause = new Error(reason === 'aborted' ? 'aborted by the caller' : 'no answer in time')
-    return { type: 'failed', isDefinite: this.request?.isSent !== true, reason, cause }
+    // A request that is still connecting would deliver the write later, unless it is withdrawn.
+    const isDefinite = this.isRead || this.request === null || this.request.withdraw()
+    return { type: 'failed', isDefinite, reason, cause }
   }
 
   private held(): number {

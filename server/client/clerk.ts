@@ -34,6 +34,7 @@ import {
   listKeys,
 } from './list.ts'
 import { type Lock, type LockOptions, takeLock } from './lock.ts'
+import { NODE_CONNECTIONS } from './node-queue.ts'
 import { Numbering } from './numbering.ts'
 import type { Operation, Result, WriteCondition } from './operation.ts'
 import { ShardglassError } from './problem.ts'
@@ -91,7 +92,7 @@ const CLERK_OPTIONS = new Map([
 
 export class Clerk {
   private readonly options: Omit<ClerkOptions, 'shardmasters' | 'endpoints' | 'refreshMs'>
-  private readonly connections = new Connections({ perNode: 8 })
+  private readonly connections = new Connections({ perNode: NODE_CONNECTIONS })
   /** Lists and atomic changes share no requests, and may wait for seconds: calls on one key do not wait behind them. */
   private readonly unbatched = new Connections({ perNode: 64 })
   private readonly numbering = new Numbering()

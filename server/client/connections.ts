@@ -18,7 +18,7 @@ import { ShardglassError } from './problem.ts'
 const KEEP_ALIVE_MS = 30_000
 /** What the slowest line carries that is waited for, in bytes per ms. Buffers on the way (the kernel's, a
  * tunnel's) take a body at once, so that its progress cannot be seen from here. */
-const BYTES_PER_MS_MIN = 64
+export const BYTES_PER_MS_MIN = 64
 /** A problem is much shorter; a proxy's page need not be read to its end. */
 const REFUSAL_CHARS_MAX = 64 * 1024
 
@@ -60,6 +60,8 @@ export type ExchangeLimits = {
   /** A longer answer is a failure. */
   readonly answerBytesMax?: number
   readonly signal?: AbortSignal | undefined
+  /** Receives a function that ends the exchange like an abort, without the cost of a signal. */
+  readonly onStart?: (cancel: () => void) => void
   /** From here on the node may have all of the request, and act on it. */
   readonly onSent?: () => void
 }

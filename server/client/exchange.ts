@@ -40,6 +40,8 @@ export class Running {
 
   /** Throws on what cannot be sent. */
   start(line: Line, exchange: Exchange): void {
+    if (this.limits.signal?.aborted === true) return this.onAbort?.()
+    this.limits.onStart?.(() => this.fail('aborted', new Error('the request was withdrawn')))
     const { body = '', headers } = exchange
     const length = typeof body === 'string' ? Buffer.byteLength(body) : body.length
     const isAsked = this.limits.isAsking === true && length >= ASKED_BYTES_MIN

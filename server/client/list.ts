@@ -5,7 +5,7 @@ import { isRecord } from '../base/json.ts'
 import { CALL_OPTIONS, checkOptions, isCount, isText } from './arguments.ts'
 import { type Answer, type Connections, failure } from './connections.ts'
 import { errorOf, noGroup, notUnderstood, readProblem } from './problem.ts'
-import { type Attempt, type CallOptions, CallTime, untilDone } from './retry.ts'
+import { type Attempt, abortedRead, type CallOptions, CallTime, untilDone } from './retry.ts'
 
 export type ListOptions = CallOptions & {
   /** Only keys that begin so. */
@@ -79,7 +79,10 @@ export async function* listKeys(
     const limit = Math.min(left, PAGE_KEYS)
     const path = pagePath({ prefix, from, to, after, shard, limit, values })
     const page = await fetched(path, sources, new CallTime(timeoutMs, signal), decodePage)
-    yield* page.keys
+    for (const key of page.keys) {
+      if (signal?.aborted === true) throw abortedRead()
+      yield key
+    }
     if (page.next === null) return
     after = page.next
     left -= page.keys.length
@@ -135,8 +138,8 @@ function fetched<T>(
   const { connections, headers } = sources
   let patienceMs = 0
   return untilDone(time, async (): Promise<Attempt<T>> => {
+    const nodes = await sources.nodes(time.remaining())
     const timeoutMs = Math.max(1, time.leftMs())
-    const nodes = await sources.nodes({ timeoutMs })
     const base = nodes[turn % nodes.length]
     if (base === undefined) {
       sources.refresh()

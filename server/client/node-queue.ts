@@ -3,14 +3,24 @@
 // and many callers cost few HTTP requests. Each operation keeps its own number, deadline, signal and
 // outcome; writes of a batch that failed as a whole are repeated as a batch.
 
-import { type Batch, nextBatch, nextOpsMax, OPS_AT_FIRST } from './batch.ts'
+import { type Batch, nextBatch, nextOpsMax, OPS_AT_FIRST, OPS_SPREAD } from './batch.ts'
 import type { Call, NodeAnswer } from './call.ts'
-import type { Answer, Connections } from './connections.ts'
+import { type Answer, BYTES_PER_MS_MIN, type Connections } from './connections.ts'
 import { type Numbering, sessionHeaders } from './numbering.ts'
 import { batchAnswers, batchRequest, singleAnswer, singleRequest } from './operation.ts'
 
 /** Enough to hide a round trip; more would only make the batches smaller. */
 const REQUESTS_MAX = 4
+/** Requests for unavailable keys mostly wait, and a key that has recovered should not queue behind them. */
+const STALLED_REQUESTS_MAX = 12
+/** Connections to one node that both of its queues need together. */
+export const NODE_CONNECTIONS = REQUESTS_MAX + STALLED_REQUESTS_MAX
+/** The node's deadline for a first attempt: below the silence after which the client tries another node. */
+const NODE_TIMEOUT_MS = 400
+/** A shorter deadline would cut off healthy operations. */
+const NODE_TIMEOUT_MS_MIN = 50
+/** The longest deadline that a node accepts. */
+const NODE_TIMEOUT_MS_MAX = 60_000
 /**
  * Refusals of a whole batch for which one of its operations may be to blame; 415 is that of a node of
  * an earlier release, which knows no compact batches.
@@ -28,19 +38,24 @@ export type NodeQueueOptions = {
   readonly patienceMs: number
   /** … and at most. */
   readonly patienceMsMax: number
+  /** This queue takes the keys that were last found unavailable. */
+  readonly isForStalled: boolean
 }
 
 export class NodeQueue {
-  /** When the node last answered anybody, ms of `performance.now()`. */
+  /** When the node last answered anybody with something other than a 5xx, ms of `performance.now()`. */
   servedAt = 0
   private readonly options: NodeQueueOptions
   private waiting: Call[] = []
   private underWay = 0
-  private opsMax = OPS_AT_FIRST
+  private readonly requestsMax: number
+  private opsMax: number
   private isScheduled = false
 
   constructor(options: NodeQueueOptions) {
     this.options = options
+    this.requestsMax = options.isForStalled ? STALLED_REQUESTS_MAX : REQUESTS_MAX
+    this.opsMax = options.isForStalled ? OPS_SPREAD : OPS_AT_FIRST
   }
 
   /** The call's time must not be over. */
@@ -62,13 +77,13 @@ export class NodeQueue {
     this.isScheduled = true
     setImmediate(() => {
       this.isScheduled = false
-      while (this.underWay < REQUESTS_MAX && this.waiting.length > 0) this.dispatch()
+      while (this.underWay < this.requestsMax && this.waiting.length > 0) this.dispatch()
     })
   }
 
   private dispatch(): void {
     const live = this.waiting.filter(({ end }) => end === null)
-    const batch = nextBatch(live, REQUESTS_MAX - this.underWay, this.opsMax)
+    const batch = nextBatch(live, this.requestsMax - this.underWay, this.opsMax)
     this.waiting = live.filter(({ request }) => request === null)
     if (live.length > 0) void this.send(batch)
   }
@@ -78,8 +93,9 @@ export class NodeQueue {
     const calls = batch.writes.concat(batch.reads)
     this.underWay += 1
     try {
-      const answers = answersTo(calls, await this.exchange(batch, calls))
-      for (const [index, call] of calls.entries()) this.give(call, answers[index])
+      const answer = await this.exchange(batch, calls)
+      if (batch.isWithdrawn) this.requeue(calls)
+      else this.deliver(calls, answer)
     } catch (thrown) {
       // Arguments were checked before, so this is a fault of ours: it must not leave calls open.
       const cause = new Error('the request could not be made', { cause: thrown })
@@ -89,6 +105,25 @@ export class NodeQueue {
     }
     this.underWay -= 1
     this.schedule()
+  }
+
+  private requeue(calls: readonly Call[]): void {
+    for (const call of calls) {
+      call.wasDisplaced = true
+      call.enter(this)
+    }
+    this.waiting = calls.concat(this.waiting)
+  }
+
+  private deliver(calls: readonly Call[], answer: Answer): void {
+    const answers = answersTo(calls, answer)
+    const status = answer.type === 'answer' ? answer.status : null
+    if (status !== null && !answers.every(isUnavailable)) this.servedAt = performance.now()
+    for (const [index, call] of calls.entries()) {
+      const own = answers[index]
+      if (status === 200 && own?.type === 'alone' && !call.isRead) call.isApplied = true
+      this.give(call, own)
+    }
   }
 
   private give(call: Call, answer: NodeAnswer | Alone = { type: 'notUnderstood' }): void {
@@ -105,10 +140,15 @@ export class NodeQueue {
     const [first] = batch.writes
     if (first?.numbers === null) this.number(batch.writes)
     const session = first?.numbers ? sessionHeaders(first.numbers, first.number) : {}
-    const all = { ...headers(), ...request.headers, ...session }
+    const nodeMs = this.nodeTimeoutMs(calls, request.body?.length ?? 0)
+    const timeout = { 'shardglass-timeout-ms': String(nodeMs) }
+    const all = { ...headers(), ...timeout, ...request.headers, ...session }
     const limits = {
       ...this.limitsOf(calls),
       ...(isSingle && { signal: only.signal }),
+      onStart: (cancel: () => void) => {
+        batch.cancel = cancel
+      },
       onSent: () => {
         batch.isSent = true
       },
@@ -118,8 +158,7 @@ export class NodeQueue {
     const now = performance.now()
     const silentMs = now - Math.max(startedAt, this.servedAt)
     if (!isSingle) this.opsMax = nextOpsMax(this.opsMax, calls.length, now - startedAt)
-    if (answer.type === 'answer') this.servedAt = now
-    else if (isDead(answer, silentMs, limits.silenceMs)) this.sendAway()
+    if (answer.type === 'failed' && isDead(answer, silentMs, limits.silenceMs)) this.sendAway()
     return answer
   }
 
@@ -148,6 +187,24 @@ export class NodeQueue {
     }
   }
 
+  /**
+   * A node responds to a batch when its last operation has ended. So it must give up on unavailable keys
+   * while the client is still listening, or the results of all other keys are lost with them.
+   */
+  private nodeTimeoutMs(calls: readonly Call[], bytes: number): number {
+    let silences = 0
+    let endsAt = Number.POSITIVE_INFINITY
+    for (const call of calls) {
+      silences = Math.max(silences, call.silences)
+      if (calls.length > 1) endsAt = Math.min(endsAt, call.endsAt())
+    }
+    const attemptMs = Math.min(2 ** silences * NODE_TIMEOUT_MS, 0.9 * this.options.patienceMsMax)
+    // Most of the shortest deadline: the rest is for the response, and to follow a redirect.
+    const shareMs = Math.max(NODE_TIMEOUT_MS_MIN, 0.7 * (endsAt - performance.now()))
+    const bodyMs = bytes / BYTES_PER_MS_MIN
+    return Math.ceil(Math.min(attemptMs + bodyMs, shareMs, NODE_TIMEOUT_MS_MAX))
+  }
+
   /** Those who wait for a node that is silent need not find that out one batch after the other. */
   private sendAway(): void {
     const { waiting } = this
@@ -160,6 +217,10 @@ export class NodeQueue {
 }
 
 type Alone = { readonly type: 'alone' }
+
+function isUnavailable(answer: NodeAnswer | Alone): boolean {
+  return answer.type === 'refused' && answer.status >= 500
+}
 
 /** What an answer says to each of the calls that it is for. */
 function answersTo(calls: readonly Call[], answer: Answer): readonly (NodeAnswer | Alone)[] {

@@ -86,9 +86,14 @@ export function problemOf(status: number, value: unknown): Problem {
 
 /** `isWrite`: an answer that is silent about its outcome may come from a proxy after the fact. */
 export function errorOf(problem: Problem, status: number, isWrite: boolean): ShardglassError {
-  const isSilentFailure = problem.outcome === null && status >= 500
+  const isSilentFailure = problem.outcome === null && !isRejection(status)
   const outcome = problem.outcome ?? (isWrite && isSilentFailure ? 'unknown' : 'not_applied')
   return new ShardglassError({ code: problem.code, detail: problem.detail, outcome, status })
+}
+
+/** Whether the status alone shows that a request was not run. Proxies send 408 and 499 when they stop waiting. */
+function isRejection(status: number): boolean {
+  return status >= 300 && status < 500 && status !== 408 && status !== 499
 }
 
 /** Nobody could be asked. */

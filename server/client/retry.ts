@@ -54,6 +54,12 @@ export class CallTime implements Timed {
     return this.endsAt() - performance.now()
   }
 
+  /** Options for a nested call, which must end when this one does. */
+  remaining(): CallOptions {
+    const { signal } = this
+    return { timeoutMs: this.leftMs(), ...(signal && { signal }) }
+  }
+
   /** Enough for an attempt. */
   hasTime(): boolean {
     return this.end === null && this.leftMs() >= ATTEMPT_MS_MIN
@@ -138,6 +144,11 @@ export async function untilDone<T>(
 export function backoffMs(tries: number, msMax = BACKOFF_MS_MAX): number {
   const ceiling = Math.min(msMax, BACKOFF_MS_MIN * 2 ** Math.min(tries, 10))
   return ceiling / 2 + (Math.random() * ceiling) / 2
+}
+
+/** The error of a read that is aborted between its requests. */
+export function abortedRead(): ShardglassError {
+  return ended(true, false, null)
 }
 
 function ended(isAborted: boolean, mayHaveRun: boolean, last: ShardglassError | null) {
