@@ -13,8 +13,21 @@ sources() {
     \( -name '*.ts' -o -name '*.tsx' -o -name '*.json' \) -exec cksum {} + | LC_ALL=C sort | cksum
 }
 
+# For --version: from git, or as `git archive` filled it in. Without a .git here, git would report on
+# some repository further up.
+record_commit() {
+  commit=$(grep -so '^[0-9a-f]\{7\}' ops/build/archived-commit)
+  if [ -z "$commit" ] && [ -e .git ]; then
+    commit=$(git describe --always --dirty --abbrev=7 --exclude='*' 2>/dev/null)
+  fi
+  [ -z "$commit" ] || [ "$commit" = "$(cat "$1/commit" 2>/dev/null)" ] || echo "$commit" >"$1/commit"
+}
+
 made_of=$(sources)
-[ "$made_of" != "$(cat dist/.sources 2>/dev/null)" ] || exit 0
+if [ "$made_of" = "$(cat dist/.sources 2>/dev/null)" ]; then
+  record_commit dist
+  exit 0
+fi
 
 compiler=node_modules/.bin/tsc
 if [ ! -x $compiler ]; then
@@ -28,5 +41,6 @@ $compiler -p tsconfig.build.json --outDir "$next" || exit 1
 node "$next/ops/build/bundle.js" "$next" || exit 1
 chmod +x "$next/ops/shardctl.js"
 echo "$made_of" >"$next/.sources"
+record_commit "$next"
 [ ! -e dist ] || mv dist "$next.old"
 mv "$next" dist

@@ -7,7 +7,7 @@ import { SHARDS_MAX } from '../server/base/limits.ts'
 import { isCode } from '../server/credentials/secrets.ts'
 import { brokenArgument } from '../server/process/arguments.ts'
 import { escaped } from '../server/process/log.ts'
-import { version } from '../server/process/version.ts'
+import { versionText } from '../server/process/version.ts'
 import type { Change } from '../server/shardmaster/operation.ts'
 import * as configs from './shardctl/config.ts'
 import { addKeyCommands } from './shardctl/key-commands.ts'
@@ -64,7 +64,7 @@ for (const [name, value] of Object.entries(process.env)) {
 
 const program = new Command('shardctl')
   .description('reads and changes a Shardglass cluster')
-  .version(version)
+  .version(versionText)
   .addOption(flag('--shardmasters <urls>', 'base URLs of the shardmasters, with commas between'))
   .addOption(flag('--endpoints <urls>', 'base URLs of any nodes, for commands on keys'))
   .addOption(flag('--archive <url>', 'base URL of the trace archive, for trace'))

@@ -1,19 +1,19 @@
-// The release of this software, from package.json: beside the sources, or one above the built files.
+// The release of this software, from package.json, and its commit, which ops/build.sh records.
 
-import { readFileSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 
-export const version: string = readVersion(['../../package.json', '../../../package.json'])
+/** package.json is at the root of the sources, and one level above the root of a build. */
+const manifest = readIfPresent('../../package.json') ?? readIfPresent('../../../package.json')
 
-function readVersion(places: readonly string[]): string {
-  for (const place of places) {
-    try {
-      const found: unknown = JSON.parse(readFileSync(new URL(place, import.meta.url), 'utf8'))
-      if (typeof found === 'object' && found !== null && 'version' in found) {
-        return String(found.version)
-      }
-    } catch {
-      // not there: the next place
-    }
-  }
-  return 'unknown'
+export const version: string = JSON.parse(manifest ?? '{}').version ?? 'unknown'
+
+/** Abbreviated, with `-dirty` after uncommitted changes; `unknown` if the build could not tell. */
+export const commit: string = readIfPresent('../../commit')?.trim() || 'unknown'
+
+/** The output of --version. */
+export const versionText = `${version} (commit ${commit})`
+
+function readIfPresent(path: string): string | null {
+  const url = new URL(path, import.meta.url)
+  return existsSync(url) ? readFileSync(url, 'utf8') : null
 }

@@ -94,4 +94,18 @@ test('without the compiler it says what to do, unless there is nothing to compil
   assert.ok(existsSync(join(folder, 'dist')))
 })
 
+const recordedCommit = () => readFileSync(join(folder, 'dist/commit'), 'utf8').trim()
+
+test('a source archive names its commit, and a copy of a build keeps it until a source changes', () => {
+  mkdirSync(join(folder, 'ops/build'))
+  write('ops/build/archived-commit', `${'0123456789'.repeat(4)}\n`)
+  build()
+  assert.is(recordedCommit(), '0123456')
+  write('ops/build/archived-commit', '$Format:%H$\n')
+  assert.equal([build(), recordedCommit()], [1, '0123456'])
+  write('server/one.ts', 'changed')
+  build()
+  assert.not.ok(existsSync(join(folder, 'dist/commit')))
+})
+
 test.run()
