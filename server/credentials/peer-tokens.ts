@@ -9,15 +9,25 @@ import { readSecret } from './secrets.ts'
 /** What a header can hold. Anything longer than two lines is another file, such as a key. */
 const TOKENS = /^[\x21-\x7e]+(?:\s*\n\s*[\x21-\x7e]+)?$/
 
+/** What HTTP routes accept. Channels take more, so a cluster with another token must keep starting. */
+const BEARER_TOKEN = /^[A-Za-z0-9._~+/=-]{1,512}$/
+const NOT_BEARER =
+  'the peer token will not work for --join or the archive: use up to 512 letters, digits and -._~+/='
+
 /** Throws a sentence at first; from then on a file that cannot be used leaves the former tokens. */
 export function followPeerTokens(
   path: string,
   { log, onReread }: Pick<Life, 'log' | 'onReread'>,
 ): PeerTokens {
-  let tokens = readPeerTokens(path)
+  const read = (): ReturnType<PeerTokens> => {
+    const found = readPeerTokens(path)
+    if (!found.every(token => BEARER_TOKEN.test(token))) log('warn', NOT_BEARER, { path })
+    return found
+  }
+  let tokens = read()
   onReread(() => {
     try {
-      tokens = readPeerTokens(path)
+      tokens = read()
       log('info', 'peer token read again', { event: 'peerTokenRead', tokens: tokens.length })
     } catch (error) {
       log('error', 'the peer token file cannot be used: the former token stays', {
@@ -29,9 +39,12 @@ export function followPeerTokens(
   return () => tokens
 }
 
-function readPeerTokens(path: string): ReturnType<PeerTokens> {
+/** The token to send, then the other one that is accepted during a rotation. */
+export function readPeerTokens(path: string): ReturnType<PeerTokens> {
   const text = readSecret(path)
   const [first, ...more] = text.split(/\s+/)
   if (first !== undefined && TOKENS.test(text)) return [first, ...more]
-  throw new Error(`${path} is to hold a token, or two while it is changed, each on its line`)
+  throw new Error(
+    `${path} must contain one token, or two lines with a token each during a rotation`,
+  )
 }

@@ -8,19 +8,19 @@ import {
   fsyncSync,
   linkSync,
   openSync,
-  readFileSync,
   statSync,
   unlinkSync,
   writeSync,
 } from 'node:fs'
 import { accessProblem, isExposed } from '../node/access.ts'
+import { readTextFile } from '../process/text-file.ts'
 
 /** What a secret's file holds, without white space around it; throws when others can read it. */
 export function readSecret(path: string): string {
   refuseIfExposed(path)
   const problem = accessProblem(path, constants.R_OK)
   if (problem !== null) throw new Error(problem)
-  const secret = readFileSync(path, 'utf8').trim()
+  const secret = readTextFile(path).trim()
   if (secret === '') throw new Error(`${path} is empty`)
   return secret
 }

@@ -30,7 +30,7 @@ export function followTokens(
   let known: string | null = null
   const read = (isTold: boolean): void => {
     try {
-      const tokens = readTokens(path)
+      const tokens = readTokens(path, warning => log('warn', warning, { path }))
       auth.replaceTokens(tokens)
       if (isTold) log('info', 'tokens read again', { event: 'tokensRead', tokens: tokens.length })
     } catch (error) {
@@ -63,15 +63,35 @@ export function followTokens(
   }
 }
 
-/** Throws a sentence with the file, its fault, and what it is to hold. */
-export function readTokens(path: string): readonly TokenRecord[] {
+/** Throws an error that names the file and its mistake. `warn` hears of what is valid but ambiguous. */
+export function readTokens(path: string, warn?: (text: string) => void): readonly TokenRecord[] {
   const text = readSecret(path)
   try {
-    return decodeTokens(text)
+    const tokens = decodeTokens(text)
+    if (warn !== undefined) for (const warning of warningsAbout(tokens, text)) warn(warning)
+    return tokens
   } catch (error) {
-    const fault = error instanceof Error ? error.message.replace(/\s+/g, ' ') : String(error)
-    throw new Error(`${path} is no list of tokens: ${fault}; it is to be ${SHAPE}`)
+    const message = error instanceof Error ? error.message.replace(/\s+/g, ' ') : String(error)
+    // JSON.parse quotes the text, which is a secret if the path of a token was given by mistake.
+    const mistake = message.endsWith('is not valid JSON') ? 'not valid JSON' : message
+    throw new Error(`${path} is not a list of tokens: ${mistake}; expected ${SHAPE}`)
   }
+}
+
+/** Earlier releases accepted these mistakes, so they must not stop a node from starting. */
+function* warningsAbout(tokens: readonly TokenRecord[], text: string): Iterable<string> {
+  const names = new Map<string, string>()
+  for (const { name, hash, prefix } of tokens) {
+    const earlier = names.get(hash)
+    if (earlier !== undefined)
+      yield `tokens ${earlier} and ${name} have the same hash: the later one applies`
+    if (prefix?.includes('\ufffd')) yield `the prefix of token ${name} is not valid UTF-8`
+    names.set(hash, name)
+  }
+  // Outside strings, JSON has one colon per member.
+  const written = text.replace(/"(?:[^"\\]|\\.)*"/g, '').split(':').length - 1
+  if (written > tokens.flatMap(Object.keys).length)
+    yield 'a token has the same member twice: the later one applies'
 }
 
 /**

@@ -94,12 +94,49 @@ test('what is written is whole, for its owner alone, and leaves nothing beside i
 test('a broken file is refused with its name, its fault and what it is to hold', () => {
   for (const [text, fault] of [
     ['', /tokens\.json is empty/],
-    ["{name: 'a'}", /tokens\.json is no list of tokens: Expected.*it is to be \[\{"name"/],
-    ['{}', /tokens\.json is no list of tokens: .*expected array/],
-    ['[{"name": "a", "role": "boss", "hash": "0"}]', /no list of tokens: .*"reader"/],
+    ["{name: 'a'}", /tokens\.json is not a list of tokens: Expected.*expected \[\{"name"/],
+    ['{}', /tokens\.json is not a list of tokens: .*expected array/],
+    ['[{"name": "a", "role": "boss", "hash": "0"}]', /not a list of tokens: .*"reader"/],
   ] as const) {
     writeFileSync(path, text)
     assert.throws(() => readTokens(path), fault)
+  }
+})
+
+const RECORD = { name: 'a', role: 'reader', hash: hashToken(OLD), prefix: 'größe:"/' }
+
+test('a byte-order mark, CRLF and UTF-16 are read without a warning', () => {
+  const text = `\uFEFF${JSON.stringify([RECORD], null, 2)}\n`.replaceAll('\n', '\r\n')
+  for (const bytes of [text, Buffer.from(text, 'utf16le'), Buffer.from(text, 'utf16le').swap16()]) {
+    writeFileSync(path, bytes)
+    assert.equal(readTokens(path, assert.unreachable), [RECORD])
+  }
+  writeFileSync(path, text.slice(1), 'utf16le')
+  assert.throws(() => readTokens(path), /save it as UTF-8/)
+})
+
+test('an unknown member is refused by name, and a secret given by mistake is not quoted', () => {
+  writeFileSync(path, JSON.stringify([{ ...RECORD, prefx: 'a/' }]))
+  assert.throws(() => readTokens(path), /prefx/)
+  writeFileSync(path, OLD)
+  assert.throws(
+    () => readTokens(path),
+    ({ message }) => !message.includes(OLD.slice(0, 6)),
+  )
+})
+
+test('an ambiguous file is read as before, with a warning in the log', () => {
+  const text = JSON.stringify([RECORD])
+  for (const [content, warning] of [
+    [JSON.stringify([RECORD, { ...RECORD, name: 'b' }]), /a and b have the same hash/],
+    [text.replace('{', '{"role":"admin",'), /same member twice/],
+    [Buffer.from(text, 'latin1'), /not valid UTF-8/],
+  ]) {
+    writeFileSync(path, content)
+    const { isKnown, lines, stop } = following()
+    stop()
+    assert.ok(isKnown(OLD))
+    assert.match(lines.join(), warning)
   }
 })
 

@@ -52,4 +52,16 @@ test('a file of them is read again, however people wrote it', () => {
   assert.throws(() => following(`@${file}`), /--join-hosts: its file cannot be read/)
 })
 
+test('a host that is commented out is not allowed, and an entry that cannot match is reported', () => {
+  const file = join(folder, 'commented')
+  writeFileSync(file, '\uFEFF# 10.0.0.1\r\n10.0.0.2 # rack\r\nfd00::1\r\n10.0.0.0/8', 'utf16le')
+  const { hosts, logged } = following(`@${file}`, 'KV9')
+  const asked = ['10.0.0.1', '10.0.0.2', 'rack', '[fd00::1]', 'kv9']
+  assert.equal(
+    asked.filter(host => isAllowedHost(host, hosts())),
+    ['10.0.0.2', '[fd00::1]', 'kv9'],
+  )
+  assert.is(logged.length, 1)
+})
+
 test.run()

@@ -2,8 +2,10 @@
 // from a file that it names as `@FILE`, which may change while the cluster runs; and where replicas are already,
 // others may be, too.
 
-import { readFileSync } from 'node:fs'
+import { isIPv6 } from 'node:net'
 import { describe, type Life, Refusal } from '../../process/lifecycle.ts'
+import type { Log } from '../../process/log.ts'
+import { readTextFile } from '../../process/text-file.ts'
 import { type Config, nodesOf } from '../../shardmaster/config.ts'
 
 type Sources = {
@@ -21,13 +23,13 @@ export function followHosts(
 ): () => readonly string[] {
   let hosts = given
   try {
-    hosts = readHosts(given)
+    hosts = readHosts(given, log)
   } catch (cause) {
     throw new Refusal('--join-hosts: its file cannot be read', { cause })
   }
   onReread(() => {
     try {
-      hosts = readHosts(given)
+      hosts = readHosts(given, log)
     } catch (error) {
       log('error', 'the file of --join-hosts cannot be read: the former hosts stay', {
         error: describe(error),
@@ -41,14 +43,15 @@ export function followHosts(
   }
 }
 
-/** One a line or with commas between, as people write them. */
-function readHosts(given: readonly string[]): readonly string[] {
-  return given.flatMap(item => {
-    if (!item.startsWith('@')) return [item]
-    const text = readFileSync(item.slice(1), 'utf8').replace(/^\uFEFF/, '')
-    return text
-      .split(/[\s,]+/)
-      .filter(Boolean)
-      .map(host => host.toLowerCase())
-  })
+/** In a file, white space or commas separate hosts, and `#` starts a comment. */
+function readHosts(given: readonly string[], log: Log): readonly string[] {
+  const hosts = given
+    .map(item => (item.startsWith('@') ? readTextFile(item.slice(1)).replace(/#.*/g, '') : item))
+    .flatMap(text => text.toLowerCase().split(/[\s,]+/))
+    .filter(Boolean)
+    .map(host => (isIPv6(host) ? `[${host}]` : host))
+  for (const entry of hosts.filter(host => !/^(\*|[\w.-]+|\[[\da-f:.]+\])$/.test(host))) {
+    log('warn', '--join-hosts: an entry is not a host name, .domain or IP address', { entry })
+  }
+  return hosts
 }

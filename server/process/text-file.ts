@@ -1,0 +1,13 @@
+// Reads the small text files that operators write, whichever editor or shell saved them.
+
+import { readFileSync } from 'node:fs'
+
+/** UTF-8, or UTF-16 with a byte-order mark (`>` in Windows PowerShell). The mark is dropped. */
+export function readTextFile(path: string): string {
+  const bytes = readFileSync(path)
+  const mark = bytes.toString('hex', 0, 2)
+  const encoding = { fffe: 'utf-16le', feff: 'utf-16be' }[mark] ?? 'utf-8'
+  const text = new TextDecoder(encoding).decode(bytes)
+  if (text.includes('\0')) throw new Error(`${path} contains NUL bytes: save it as UTF-8 text`)
+  return text
+}
