@@ -4,8 +4,16 @@
 import { join } from 'node:path'
 import { localCluster } from '../ops/local/defaults.ts'
 import { ensureSecrets } from '../ops/local/setup.ts'
-import { type Flag, parseFlags } from '../server/process/flags.ts'
-import { Refusal } from '../server/process/lifecycle.ts'
+import {
+  formatHostPort,
+  parseBaseUrl,
+  parseList,
+  parseUrl,
+  path,
+  valueKind,
+} from '../server/process/flag-values.ts'
+import { checkFlags, flag, readFlags, toggle } from '../server/process/flags.ts'
+import { SERVER_FLAGS } from '../server/process/server-flags.ts'
 import type { KnownNode } from './model/cluster-reader.ts'
 
 export type Options = {
@@ -24,25 +32,41 @@ export type Options = {
   readonly linkFile: string
 }
 
-const FLAGS: readonly Flag[] = [
-  ['--local', 'the dashboard of the local cluster; other flags are then not needed'],
-  ['--listen <host:port>', 'address to listen on'],
-  ['--advertise <url>', 'base URL under which people reach it (default: http://LISTEN)'],
-  ['--shardmasters <list>', 'base URLs of the shardmasters'],
-  ['--nodes <list>', 'nodes to show beside those of the configuration: name=url,name=url'],
-  ['--archive <url>', 'base URL of the trace archive'],
-  ['--grafana <url>', 'where Grafana is, for links'],
-  ['--data <dir>', 'folder for the audit log, made if missing'],
-  ['--tokens-file <path>', "the cluster's tokens; created and revoked there"],
-  ['--link-token-file <path>', 'a token for which a link is written that logs in once'],
-]
+const optionalUrl = valueKind('an http:// or https:// URL', parseUrl).nullable().default(null)
+
+const FLAGS = {
+  local: { ...toggle('serve the local cluster; replaces all other flags'), hasVariable: false },
+  ...SERVER_FLAGS,
+  advertise: flag(
+    '<url>',
+    'base URL at which browsers reach the dashboard (default: http://LISTEN)',
+    valueKind('an http:// or https:// URL with only a host and a path', parseAdvertised).optional(),
+  ),
+  shardmasters: flag(
+    '<list>',
+    'base URLs of the shardmasters',
+    valueKind('a list of http:// or https:// URLs', text => parseList(text, parseUrl)),
+  ),
+  nodes: flag(
+    '<list>',
+    'nodes to show besides those in the configuration: name=url,name=url',
+    valueKind('name=url,name=url', parseNodes).default([]),
+  ),
+  archive: flag('<url>', 'base URL of the trace archive', optionalUrl),
+  grafana: flag('<url>', 'base URL of Grafana, for links', optionalUrl),
+  linkTokenFile: flag(
+    '<path>',
+    'write a one-time login link for the token in this file',
+    path.nullable().default(null),
+  ),
+}
 
 export function dashboardOptions(argv: readonly string[]): Options {
-  const given = parseFlags('dashboard', FLAGS, argv)
-  if (given.local !== undefined) return local()
-  const isText = (entry: [string, unknown]): entry is [string, string] =>
-    typeof entry[1] === 'string'
-  return checked(Object.fromEntries(Object.entries(given).filter(isText)))
+  const given = readFlags('dashboard', FLAGS, argv)
+  if (given.has('local')) return local()
+  const options = checkFlags(FLAGS, given)
+  const advertise = options.advertise ?? new URL(`http://${formatHostPort(options.listen)}`).origin
+  return { ...options, advertise, linkFile: join(options.data, 'login.link') }
 }
 
 function local(): Options {
@@ -63,53 +87,19 @@ function local(): Options {
   }
 }
 
-type Given = Readonly<Record<string, string | undefined>>
+function parseAdvertised(text: string): string | null {
+  if (parseBaseUrl(text) === null) return null
+  const { username, password, pathname, href } = new URL(text)
+  return username === '' && password === '' && /^[\w./~-]*$/.test(pathname) ? parseUrl(href) : null
+}
 
-function checked(given: Given): Options {
-  const listen = /^(?:\[([0-9a-fA-F:.]+)\]|([^:[\]]+)):(\d{1,5})$/.exec(needed(given, 'listen'))
-  if (listen === null) throw new Refusal('--listen: is to be HOST:PORT')
-  const [, inBrackets, name = '', port = ''] = listen
-  if (Number(port) > 65_535) throw new Refusal('--listen: a port is at most 65535')
-  const host = inBrackets ?? name
-  return {
-    listen: { host, port: Number(port) },
-    advertise: advertised(given.advertise ?? `http://${given.listen}`),
-    shardmasters: needed(given, 'shardmasters')
-      .split(',')
-      .map(url => baseUrl('shardmasters', url)),
-    nodes: (given.nodes ?? '').split(',').filter(Boolean).map(nodeOf),
-    archive: given.archive === undefined ? null : baseUrl('archive', given.archive),
-    grafana: given.grafana === undefined ? null : baseUrl('grafana', given.grafana),
-    data: needed(given, 'data'),
-    tokensFile: needed(given, 'tokensFile'),
-    linkTokenFile: given.linkTokenFile ?? null,
-    linkFile: join(needed(given, 'data'), 'login.link'),
+function parseNodes(text: string): KnownNode[] | null {
+  const nodes: KnownNode[] = []
+  for (const item of text.split(',').filter(Boolean)) {
+    const [, name = '', rest = ''] = /^([^=]+)=(.+)$/.exec(item.trim()) ?? []
+    const url = parseUrl(rest)
+    if (url === null) return null
+    nodes.push({ name, url })
   }
-}
-
-function needed(given: Given, name: string): string {
-  const value = given[name]
-  if (value !== undefined && value !== '') return value
-  const flag = name.replace(/[A-Z]/g, letter => `-${letter.toLowerCase()}`)
-  throw new Refusal(`--${flag}: is needed`)
-}
-
-function baseUrl(flag: string, text: string): string {
-  const url = URL.canParse(text) ? new URL(text) : null
-  if (url?.protocol === 'http:' || url?.protocol === 'https:') return text.replace(/\/+$/, '')
-  throw new Refusal(`--${flag}: is to be an http:// or https:// address, not "${text}"`)
-}
-
-/** People reach it there, perhaps below a path; nothing else has a meaning in it. */
-function advertised(text: string): string {
-  const url = new URL(baseUrl('advertise', text))
-  const isPlain = url.search === '' && url.hash === '' && url.username === '' && url.password === ''
-  if (isPlain && /^[\w./~-]*$/.test(url.pathname)) return url.href.replace(/\/+$/, '')
-  throw new Refusal(`--advertise: is to be a host, and a path at most, not "${text}"`)
-}
-
-function nodeOf(text: string): KnownNode {
-  const at = text.indexOf('=')
-  if (at < 1) throw new Refusal(`--nodes: is to be name=url,name=url, not "${text}"`)
-  return { name: text.slice(0, at), url: baseUrl('nodes', text.slice(at + 1)) }
+  return nodes
 }

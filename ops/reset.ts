@@ -4,11 +4,12 @@ import { existsSync, readdirSync, rmdirSync, rmSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { parseFlags } from '../server/process/flags.ts'
 import { describe } from '../server/process/lifecycle.ts'
-import { DATA_FLAG, localCluster } from './local/defaults.ts'
+import { localCluster } from './local/defaults.ts'
+import { LOCAL_CLUSTER_FLAGS } from './local/flags.ts'
 import { answeringNodes } from './local/ports.ts'
 
 async function main(): Promise<void> {
-  const { data } = parseFlags('reset', [DATA_FLAG], process.argv.slice(2))
+  const { data } = parseFlags('reset', LOCAL_CLUSTER_FLAGS, process.argv.slice(2))
   if (typeof data === 'string') process.env.SHARDGLASS_DATA = data
   const cluster = localCluster()
   const { folder, nodes, services, files } = cluster

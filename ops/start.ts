@@ -9,7 +9,8 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { parseFlags } from '../server/process/flags.ts'
 import { describe } from '../server/process/lifecycle.ts'
-import { DATA_FLAG, JOINING, type LocalCluster, localCluster } from './local/defaults.ts'
+import { JOINING, type LocalCluster, localCluster } from './local/defaults.ts'
+import { LOCAL_CLUSTER_FLAGS } from './local/flags.ts'
 import { refuseIfTaken } from './local/neighbours.ts'
 import { unreadyNodes } from './local/ports.ts'
 import { ensureSecrets } from './local/setup.ts'
@@ -25,12 +26,12 @@ const LOADING_POLL_MS = 250
 /** The folder with the Procfile: above the built files. */
 const ROOT = join(dirname(fileURLToPath(import.meta.url)), '..', '..')
 /** Set by `shardglass`: the folder where it was called. */
-const { SHARDGLASS_HOME } = process.env
+const SHARDGLASS_HOME = process.env.SHARDGLASS_HOME || undefined
 const COMMAND = SHARDGLASS_HOME === undefined ? 'npm start' : 'npx shardglass start'
 
 async function main(): Promise<void> {
   process.chdir(SHARDGLASS_HOME ?? ROOT)
-  const { data } = parseFlags(COMMAND, [DATA_FLAG], process.argv.slice(2))
+  const { data } = parseFlags(COMMAND, LOCAL_CLUSTER_FLAGS, process.argv.slice(2))
   if (typeof data === 'string') process.env.SHARDGLASS_DATA = data
   const cluster = localCluster()
   await refuseIfTaken(cluster, COMMAND)

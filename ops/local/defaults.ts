@@ -2,7 +2,6 @@
 // on disk and its neighbours. One base port moves all, so that two clusters can run side by side.
 
 import { join } from 'node:path'
-import type { Flag } from '../../server/process/flags.ts'
 
 export type LocalNode = {
   /** `sm1` … `sm3`, `kv1a` … `kv3c`. */
@@ -47,9 +46,6 @@ export type LocalCluster = {
     readonly dashboard: number
   }
 }
-
-/** What `start` and `reset` understand. */
-export const DATA_FLAG: Flag = ['--data <dir>', 'folder of the local cluster (default: data)']
 
 const BASE_PORT = 4100
 /** The last port is base + 300, and 65,535 is the highest there is. */
@@ -127,10 +123,12 @@ function archiveFlags({ archive, folder, files }: LocalCluster): readonly string
 
 /** Throws RangeError with a sentence for people. */
 function basePort(text: string | undefined): number {
-  if (text === undefined || text === '') return BASE_PORT
+  if (text === undefined || text.trim() === '') return BASE_PORT
   const port = Number(text)
   if (Number.isInteger(port) && port >= 1024 && port <= BASE_PORT_MAX) return port
-  throw new RangeError(`SHARDGLASS_BASE_PORT is to be 1024–${BASE_PORT_MAX}, not "${text}"`)
+  throw new RangeError(
+    `SHARDGLASS_BASE_PORT must be an integer from 1024 to ${BASE_PORT_MAX}, not "${text}"`,
+  )
 }
 
 function service(name: string, port: number): LocalService {

@@ -1,284 +1,230 @@
-// Flags of the nodes. Every flag has an environment variable of the same name (`--peer-token-file`:
-// SHARDGLASS_PEER_TOKEN_FILE); a flag wins. One schema checks them all and gives one sentence per
-// mistake.
+// Flags of shardmaster and shardkv nodes.
 
-import * as z from 'zod'
 import { SHARDS_MAX } from '../base/limits.ts'
-import { type Flag, parseFlags } from '../process/flags.ts'
+import {
+  boolean,
+  formatHostPort,
+  hostPort,
+  identifier,
+  integer,
+  numberWhere,
+  oneOf,
+  parseBaseUrl,
+  parseList,
+  path,
+  valueKind,
+} from '../process/flag-values.ts'
+import {
+  checkFlags,
+  flag,
+  type OptionsOf,
+  parseFlags,
+  readFlags,
+  toggle,
+} from '../process/flags.ts'
 import { Refusal } from '../process/lifecycle.ts'
+import { API_SERVER_FLAGS } from '../process/server-flags.ts'
 
 const GID_MAX = 2 ** 31 - 1
+const REPLICAS_MAX = 9
+const URLS = `a list of up to ${REPLICAS_MAX} http:// or https:// URLs`
+const URLS_BY_ID = 'a list such as 0=http://…,1=http://… with each id once'
 
-/** `HOST:PORT`. */
-export const address = z.string().transform((text, context) => {
-  const match = /^(?:\[([0-9a-fA-F:.]+)\]|([^:[\]]+)):(\d{1,5})$/.exec(text)
-  const port = Number(match?.[3])
-  if (match !== null && port <= 65_535) return { host: match[1] ?? match[2] ?? '', port }
-  context.addIssue(`is to be HOST:PORT, not "${text}"`)
-  return z.NEVER
-})
+const baseUrl = valueKind('an http:// or https:// URL without a query', parseBaseUrl)
+const baseUrls = valueKind(URLS, parseUrls)
 
-const baseUrl = z.string().transform((text, context) => {
-  const url = URL.canParse(text) ? new URL(text) : null
-  const isHttp = url?.protocol === 'http:' || url?.protocol === 'https:'
-  if (url !== null && isHttp && url.search === '' && url.hash === '')
-    return text.replace(/\/+$/, '')
-  context.addIssue(`is to be an http:// or https:// address, not "${text}"`)
-  return z.NEVER
-})
-
-const baseUrls = z
-  .string()
-  .transform(text => text.split(','))
-  .pipe(z.array(baseUrl).min(1).max(9))
-
-/** `0=http://…,1=http://…` → URLs by replica id, '' where there is none. */
-const peers = z.string().transform((text, context) => {
-  const urls: string[] = []
-  for (const part of text.split(',')) {
-    const match = /^(\d)=(.+)$/.exec(part)
-    const url = baseUrl.safeParse(match?.[2])
-    const replica = Number(match?.[1])
-    if (match === null || !url.success || urls[replica] !== undefined) {
-      context.addIssue(`is to be 0=http://…,1=http://…, not "${text}"`)
-      return z.NEVER
-    }
-    urls[replica] = url.data
-  }
-  return Array.from(urls, url => url ?? '')
-})
-
-/** Like `peers`, or without the ids where these are 0, 1, 2 … */
-const urlsById = z.string().transform((text, context) => {
-  const urls = (/^\d+=/.test(text) ? peers : baseUrls).safeParse(text)
-  for (const { message } of urls.error?.issues ?? []) context.addIssue(message)
-  return urls.data ?? z.NEVER
-})
-
-/** Pages of these may ask: `https://HOST`, with a port where it has one, or `*`. */
-export const corsOrigin = z
-  .string()
-  .transform(text => text.split(','))
-  .pipe(
-    z.array(
-      z
-        .string()
-        .refine(text => text === '*' || (URL.canParse(text) && new URL(text).origin === text), {
-          error: 'is to be a list of origins, such as https://app.example.org, or *',
-        }),
-    ),
-  )
-  .optional()
-
-export const CORS_FLAG: Flag = [
-  '--cors-origin <list>',
-  'origins whose pages may ask, such as https://app.example.org; * for any',
-]
-
-const common = {
-  name: z
-    .string()
-    .regex(/^[\w.-]{1,64}$/)
-    .optional(),
-  cluster: z.string().regex(/^[\w.-]{1,64}$/, 'is to be 1–64 characters of A-Z a-z 0-9 . _ -'),
-  replica: z.coerce.number().int().min(0).max(8),
-  listen: address,
-  advertise: baseUrl.optional(),
-  join: baseUrls.optional(),
-  peers,
-  data: z.string().min(1).optional(),
-  storage: z.enum(['disk', 'memory']).default('disk'),
-  tokensFile: z.string().min(1),
-  peerTokenFile: z.string().min(1),
-  reads: z.enum(['quorum', 'lease']).default('quorum'),
-  peerTransport: z.enum(['channel', 'post']).default('channel'),
-  traces: z.enum(['on', 'off']).default('on'),
-  archive: baseUrl.optional(),
-  traceSample: z.coerce.number().min(0).max(1).default(0.01),
-  traceSlowMs: z.coerce.number().min(0).default(250),
-  deepTrace: z.boolean().default(false),
-  metricsListen: address.optional(),
-  corsOrigin,
-  joinHosts: z
-    .string()
-    .transform(text => text.split(','))
-    .default([]),
+const NODE_FLAGS = {
+  ...API_SERVER_FLAGS,
+  data: { ...API_SERVER_FLAGS.data, schema: path.optional() },
+  cluster: flag('<id>', 'cluster id; nodes of other clusters are rejected', identifier),
+  replica: flag(
+    '<n>',
+    'replica id in the group, 0 to 8; --join can look it up by address',
+    integer(0, REPLICAS_MAX - 1),
+  ),
+  advertise: flag(
+    '<url>',
+    'base URL at which others reach this node (default: http://LISTEN)',
+    baseUrl.optional(),
+  ),
+  peers: flag(
+    '<list>',
+    'all replicas of the group, including this one: 0=http://…,1=http://…',
+    valueKind(URLS_BY_ID, parseUrlsById),
+  ),
+  join: flag(
+    '<urls>',
+    'discover --peers and --shardmasters from these nodes; for a new, moved or replaced replica',
+    baseUrls.optional(),
+  ),
+  joinHosts: flag(
+    '<list>',
+    'hosts besides loopback on which new replicas are allowed; @FILE reads them from a file',
+    valueKind('a list of hosts', text => parseList(text, host => host)).default([]),
+  ),
+  storage: flag(
+    '<kind>',
+    'disk, or memory to keep nothing across restarts (default: disk)',
+    oneOf(['disk', 'memory']).default('disk'),
+  ),
+  peerTokenFile: flag('<path>', 'token with which nodes authenticate to each other', path),
+  reads: flag(
+    '<kind>',
+    'quorum, or lease if clock drift is bounded (default: quorum)',
+    oneOf(['quorum', 'lease']).default('quorum'),
+  ),
+  peerTransport: flag(
+    '<kind>',
+    'channel, or post for one HTTP request per message (default: channel)',
+    oneOf(['channel', 'post']).default('channel'),
+  ),
+  traces: flag(
+    '<kind>',
+    'on, or off to disable tracing (default: on)',
+    boolean.transform((isOn): 'on' | 'off' => (isOn ? 'on' : 'off')).default('on'),
+  ),
+  archive: flag(
+    '<url>',
+    'base URL of the trace archive; OTEL_EXPORTER_OTLP_* add a collector',
+    baseUrl.optional(),
+  ),
+  traceSample: flag(
+    '<ratio>',
+    'share of requests to trace, at most 20 per second; 1 traces all (default: 0.01)',
+    numberWhere('a number from 0 to 1', ratio => ratio >= 0 && ratio <= 1).default(0.01),
+  ),
+  traceSlowMs: flag(
+    '<ms>',
+    'always trace requests slower than this (default: 250)',
+    numberWhere('a number of milliseconds', ms => ms >= 0).default(250),
+  ),
+  deepTrace: toggle('record a span for every response of this acceptor'),
+  metricsListen: flag(
+    '<host:port>',
+    'also serve /metrics here, without authentication; use a private address',
+    hostPort.optional(),
+  ),
 }
 
-const shardmasterSchema = z.object({
-  ...common,
-  shards: z.coerce.number().int().min(1).max(SHARDS_MAX).optional(),
-  partitioner: z.enum(['hash', 'first-byte']).optional(),
-  holdUpgrade: z.boolean().default(false),
-})
+const SHARDMASTER_FLAGS = {
+  ...NODE_FLAGS,
+  shards: flag(
+    '<n>',
+    'number of shards, fixed when the cluster is created (default: 64)',
+    integer(1, SHARDS_MAX).optional(),
+  ),
+  partitioner: flag(
+    '<kind>',
+    'hash or first-byte, fixed when the cluster is created (default: hash)',
+    oneOf(['hash', 'first-byte']).optional(),
+  ),
+  holdUpgrade: toggle(
+    'raise the cluster version only on `shardctl upgrade finish`, not after an hour',
+  ),
+}
 
-const shardkvSchema = z.object({
-  ...common,
-  gid: z.coerce.number().int().min(1).max(GID_MAX),
-  shardmasters: urlsById,
-  autoJoin: z.boolean().default(false),
-  beginEmpty: z.boolean().default(false),
-})
+const SHARDKV_FLAGS = {
+  ...NODE_FLAGS,
+  gid: flag('<n>', 'group id, 1 or more', integer(1, GID_MAX)),
+  shardmasters: flag(
+    '<list>',
+    'base URLs of the shardmasters in order of replica id, or with ids: 1=http://…,3=http://…',
+    valueKind(`${URLS}, or ${URLS_BY_ID}`, text => parseUrls(text) ?? parseUrlsById(text)),
+  ),
+  autoJoin: toggle('add the group to the cluster, unless it has been a member before'),
+  beginEmpty: toggle("accept that the group's data is lost, and serve its shards empty"),
+}
 
-export type ShardmasterOptions = Checked<z.infer<typeof shardmasterSchema>>
-export type ShardkvOptions = Checked<z.infer<typeof shardkvSchema>>
+/** What a node needs to discover its group. */
+const JOIN_FLAGS = {
+  join: { ...NODE_FLAGS.join, schema: baseUrls },
+  replica: { ...NODE_FLAGS.replica, schema: NODE_FLAGS.replica.schema.optional() },
+  gid: { ...SHARDKV_FLAGS.gid, schema: SHARDKV_FLAGS.gid.schema.default(0) },
+  listen: NODE_FLAGS.listen,
+  advertise: NODE_FLAGS.advertise,
+  data: NODE_FLAGS.data,
+  cluster: NODE_FLAGS.cluster,
+  peerTokenFile: NODE_FLAGS.peerTokenFile,
+}
+
+export type ShardmasterOptions = Checked<OptionsOf<typeof SHARDMASTER_FLAGS>>
+export type ShardkvOptions = Checked<OptionsOf<typeof SHARDKV_FLAGS>>
+export type JoinOptions = OptionsOf<typeof JOIN_FLAGS>
 type Checked<T> = T & { readonly name: string; readonly advertise: string }
 
-export const LOCAL_FLAG: Flag = [
-  '--local <name>',
-  'a process of the local cluster: sm1 … sm3, kv1a … kv3c, archive',
-]
-
-const COMMON_FLAGS: readonly Flag[] = [
-  ['--cluster <id>', 'id of the cluster; nodes of other clusters are refused'],
-  ['--replica <n>', 'replica id in the group, 0–8; with --join its place is known by its address'],
-  ['--listen <host:port>', 'address to listen on'],
-  ['--advertise <url>', 'base URL under which others reach this node (default: http://LISTEN)'],
-  ['--peers <list>', 'all replicas of the group, this one too: 0=http://…,1=http://…'],
-  [
-    '--join <urls>',
-    'nodes of the cluster that know the others, in place of --peers and --shardmasters: this replica may be new, have moved, or take the place of a lost one',
-  ],
-  ['--data <dir>', 'data directory, made if missing (mode 0700)'],
-  ['--storage <kind>', 'disk, or memory for a node that may forget (default: disk)'],
-  ['--tokens-file <path>', "clients' tokens: JSON of {name, role, hash}"],
-  ['--peer-token-file <path>', 'the credential of nodes among themselves'],
-  ['--reads <kind>', 'quorum, or lease where clocks are good (default: quorum)'],
-  ['--peer-transport <kind>', 'channel, or post: one HTTP request per message (default: channel)'],
-  ['--traces <kind>', 'on, or off: no traces at all (default: on)'],
-  ['--archive <url>', 'base URL of the trace archive; OTEL_EXPORTER_OTLP_* name other receivers'],
-  [
-    '--trace-sample <ratio>',
-    'share of requests whose traces are kept, up to 20 a second; 1: all (default: 0.01)',
-  ],
-  ['--trace-slow-ms <ms>', 'requests that take longer are always kept (default: 250)'],
-  ['--deep-trace', "spans of this acceptor's every answer"],
-  CORS_FLAG,
-  [
-    '--join-hosts <list>',
-    'hosts beside loopback that new replicas may live on; @FILE: as listed there',
-  ],
-  [
-    '--metrics-listen <host:port>',
-    '/metrics also here, without a token: only where nobody else comes',
-  ],
-  ['--name <name>', 'name in log lines'],
-]
-
-const SHARDMASTER_FLAGS: readonly Flag[] = [
-  ['--shards <n>', 'number of shards, fixed when the cluster is created (default: 64)'],
-  ['--partitioner <kind>', 'hash or first-byte, fixed likewise (default: hash)'],
-  ['--hold-upgrade', 'newer rules begin at shardctl upgrade finish alone, not after an hour'],
-]
-
-const SHARDKV_FLAGS: readonly Flag[] = [
-  ['--gid <n>', 'id of the group, 1 or more'],
-  [
-    '--shardmasters <list>',
-    'base URLs of the shardmasters in order of replica id, or with their ids: 1=http://…,3=http://…',
-  ],
-  ['--auto-join', 'the group joins by itself unless it ever was in a configuration'],
-  ['--begin-empty', "the group's data is lost: it begins without"],
-]
-
 export function shardmasterOptions(argv: readonly string[]): ShardmasterOptions {
-  const flags = [...COMMON_FLAGS, ...SHARDMASTER_FLAGS]
-  return checked(shardmasterSchema, read('start-shardmaster', flags, argv))
+  return checked(parseFlags('start-shardmaster', SHARDMASTER_FLAGS, argv))
 }
 
 export function shardkvOptions(argv: readonly string[]): ShardkvOptions {
-  const flags = [...COMMON_FLAGS, ...SHARDKV_FLAGS]
-  return checked(shardkvSchema, read('start-shardkv', flags, argv))
+  return checked(parseFlags('start-shardkv', SHARDKV_FLAGS, argv))
 }
 
-/** What a node needs to find its group: the others' addresses are not known yet. */
-const joinSchema = z.object({
-  join: baseUrls,
-  replica: common.replica.optional(),
-  listen: common.listen,
-  advertise: common.advertise,
-  data: common.data,
-  cluster: common.cluster,
-  peerTokenFile: common.peerTokenFile,
-  gid: z.coerce.number().int().min(0).max(GID_MAX).default(0),
-})
-
-export type JoinOptions = z.infer<typeof joinSchema>
-
-/** Null: it was not started with --join, or not like this, which its own options then say. */
+/** Null without --join. */
 export function joinOptions(
   kind: 'shardmaster' | 'shardkv',
   argv: readonly string[],
 ): JoinOptions | null {
-  const isJoining = process.env.SHARDGLASS_JOIN || argv.some(text => /^--join(=|$)/.test(text))
-  if (!isJoining) return null
-  const own = kind === 'shardmaster' ? SHARDMASTER_FLAGS : SHARDKV_FLAGS
-  const result = joinSchema.safeParse(read(`start-${kind}`, [...COMMON_FLAGS, ...own], argv))
-  return result.data ?? null
+  const given = readFlags(
+    `start-${kind}`,
+    kind === 'shardkv' ? SHARDKV_FLAGS : SHARDMASTER_FLAGS,
+    argv,
+  )
+  if (!given.has('join')) return null
+  return checkFlags(
+    kind === 'shardkv' ? { ...JOIN_FLAGS, gid: SHARDKV_FLAGS.gid } : JOIN_FLAGS,
+    given,
+  )
 }
 
-/** Under which others reach it. */
+/** The base URL at which others reach this node. */
 export function advertised({
   advertise,
-  listen: { host, port },
+  listen,
 }: Pick<JoinOptions, 'advertise' | 'listen'>): string {
-  return advertise ?? `http://${nameOfHost(host)}:${port}`
-}
-
-function nameOfHost(host: string): string {
-  return host.includes(':') ? `[${host}]` : host
-}
-
-/** Options of a process that is no replica. */
-export function optionsOf<T extends z.ZodType>(of: {
-  readonly command: string
-  readonly schema: T
-  readonly flags: readonly Flag[]
-  readonly argv: readonly string[]
-}): z.output<T> {
-  const result = of.schema.safeParse(read(of.command, of.flags, of.argv))
-  if (result.success) return result.data
-  throw new Refusal(result.error.issues.map(sentence).join('; '))
-}
-
-/** The entry points expand `--local` before this; it is listed here for `--help`. */
-function read(command: string, flags: readonly Flag[], argv: readonly string[]): object {
-  return parseFlags(command, [LOCAL_FLAG, ...flags], argv)
-}
-
-function checked<T extends z.ZodType<z.infer<typeof shardmasterSchema | typeof shardkvSchema>>>(
-  schema: T,
-  input: object,
-): Checked<z.infer<T>> {
-  const result = schema.safeParse(input)
-  if (!result.success) throw new Refusal(result.error.issues.map(sentence).join('; '))
-  const options = result.data
-  const { listen, peers, replica, storage, data } = options
-  if (storage === 'disk' && data === undefined) {
-    throw new Refusal('--data DIR is missing (or --storage memory for a node that may forget)')
-  }
-  // Where others know the group, some may have been removed.
-  if (options.join === undefined && peers.includes('')) {
-    throw new Refusal('--peers: names the replicas 0, 1, 2 … without a gap')
-  }
-  if (!peers[replica]) throw new Refusal(`--peers does not name replica ${replica}`)
-  const name = options.name ?? `${nameOfHost(listen.host)}:${listen.port}`
-  return { ...options, advertise: advertised(options), name }
-}
-
-function sentence(issue: {
-  readonly path: readonly PropertyKey[]
-  readonly message: string
-}): string {
-  const flag = String(issue.path[0]).replace(/[A-Z]/g, letter => `-${letter.toLowerCase()}`)
-  return `--${flag}: ${issue.message}`
+  return advertise ?? `http://${formatHostPort(listen)}`
 }
 
 /** The name for log lines, known before the flags are checked. */
 export function nameOf(argv: readonly string[], otherwise: string): string {
-  for (const flag of ['--name', '--local']) {
-    const at = argv.indexOf(flag)
-    if (at >= 0) return argv[at + 1] ?? otherwise
+  const words = argv.flatMap(word => (word.startsWith('--name=') ? word.split('=') : word))
+  for (const name of ['--name', '--local']) {
+    const at = words.lastIndexOf(name)
+    if (at >= 0) return words[at + 1] ?? otherwise
   }
-  return otherwise
+  return identifier.safeParse(process.env.SHARDGLASS_NAME).data ?? otherwise
+}
+
+function checked<T extends OptionsOf<typeof NODE_FLAGS>>(options: T): Checked<T> {
+  const { listen, peers, replica, storage, data } = options
+  if (storage === 'disk' && data === undefined) {
+    throw new Refusal('--data is required, unless --storage is memory')
+  }
+  // A group that is discovered may have had replicas removed.
+  if (options.join === undefined && peers.includes('')) {
+    throw new Refusal('--peers must number the replicas 0, 1, 2 … without a gap')
+  }
+  if (!peers[replica]) throw new Refusal(`--peers does not name replica ${replica}`)
+  return {
+    ...options,
+    advertise: advertised(options),
+    name: options.name ?? formatHostPort(listen),
+  }
+}
+
+function parseUrls(text: string): string[] | null {
+  const urls = parseList(text, parseBaseUrl)
+  return urls !== null && urls.length <= REPLICAS_MAX ? urls : null
+}
+
+/** `0=http://…,2=http://…` → URLs by replica id, '' in the gaps. */
+function parseUrlsById(text: string): string[] | null {
+  const urls: string[] = []
+  for (const item of text.split(',')) {
+    const [, id, rest = ''] = /^(\d)=(.+)$/.exec(item.trim()) ?? []
+    const url = parseBaseUrl(rest)
+    if (url === null || urls[Number(id)] !== undefined) return null
+    urls[Number(id)] = url
+  }
+  return Array.from(urls, url => url ?? '')
 }

@@ -5,6 +5,7 @@
 import { once } from 'node:events'
 import { createServer as createHttpServer } from 'node:http'
 import { type AddressInfo, createServer, Socket, type SocketConstructorOpts } from 'node:net'
+import { BOOLEAN_WORDS, parseBoolean } from '../base/boolean.ts'
 import { DirectWriter, readShared, SWITCH, trust } from './direct.ts'
 
 /** `off`: not wanted. */
@@ -31,7 +32,9 @@ export function trySockets(): Promise<Verdict> {
 }
 
 export async function judgeSockets(trialMs = TRIAL_MS): Promise<Verdict> {
-  if (process.env[SWITCH] === 'off') return { type: 'off' }
+  const isWanted = parseBoolean(process.env[SWITCH]?.trim() || 'on')
+  if (isWanted === null) return { type: 'failed', why: `${SWITCH} must be ${BOOLEAN_WORDS}` }
+  if (!isWanted) return { type: 'off' }
   const open: Socket[] = []
   let timer: NodeJS.Timeout | undefined
   try {

@@ -199,7 +199,7 @@ test('flags that no dashboard can serve with are refused', () => {
       ]),
     )
   assert.equal(start('a:65535', 'kv1a=http://b:1').nodes, [{ name: 'kv1a', url: 'http://b:1' }])
-  assert.throws(() => start('a:65536', ''), /a port is at most 65535/)
+  assert.throws(() => start('a:65536', ''), /a port up to 65535/)
   for (const nodes of ['http://b:1', '=http://b:1'])
     assert.throws(() => start('a:1', nodes), /name=url/)
   assert.is(start('a:1', '', 'https://b.example/deep/').advertise, 'https://b.example/deep')
@@ -210,7 +210,7 @@ test('flags that no dashboard can serve with are refused', () => {
     'https://b/a;b',
     'b.example',
   ])
-    assert.throws(() => start('a:1', '', odd), /--advertise: is to be/)
+    assert.throws(() => start('a:1', '', odd), /--advertise must be/)
 })
 
 test('heat goes by orders of magnitude', () => {

@@ -60,7 +60,7 @@ export const SOCKET_MUTANTS: readonly Mutant[] = [
     name: 'switch-for-documented-sockets-ignored',
     row: 'http',
     file: 'server/sockets/trial.ts',
-    find: "if (process.env[SWITCH] === 'off') return { type: 'off' }",
+    find: "if (!isWanted) return { type: 'off' }",
     replace: '',
     by: { file: 'test/sockets/trial.test.ts', test: 'a switch turns all of it off' },
   },

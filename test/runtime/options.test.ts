@@ -11,7 +11,12 @@ import { ensureSecrets } from '../../ops/local/setup.ts'
 import { decodeTokens, hashToken } from '../../server/http/gate/auth.ts'
 import { Refusal } from '../../server/process/lifecycle.ts'
 import { createLog, escaped } from '../../server/process/log.ts'
-import { shardkvOptions, shardmasterOptions } from '../../server/runtime/options.ts'
+import {
+  joinOptions,
+  nameOf,
+  shardkvOptions,
+  shardmasterOptions,
+} from '../../server/runtime/options.ts'
 
 const test = suite('options')
 const ROOT = resolve(fileURLToPath(import.meta.url), '../../..')
@@ -65,16 +70,68 @@ test('an environment variable stands for a flag, and the flag wins', () => {
   }
 })
 
-test('shardmasters hold an upgrade back where they are told to', () => {
-  const flags = localFlags(localCluster({}), 'sm1', 'c') ?? []
-  assert.is(shardmasterOptions(flags).holdUpgrade, false)
-  assert.is(shardmasterOptions([...flags, '--hold-upgrade']).holdUpgrade, true)
-  process.env.SHARDGLASS_HOLD_UPGRADE = '1'
+function withVariable(name: string, text: string, check: () => void): void {
+  process.env[name] = text
   try {
-    assert.is(shardmasterOptions(flags).holdUpgrade, true)
+    check()
   } finally {
-    delete process.env.SHARDGLASS_HOLD_UPGRADE
+    delete process.env[name]
   }
+}
+
+test('the variable of a switch is true, false or refused, and the flag wins', () => {
+  const master = localFlags(localCluster({}), 'sm1', 'c') ?? []
+  const switches = {
+    'begin-empty': (...more) => shardkvOptions([...KV, ...more]).beginEmpty,
+    'auto-join': (...more) => shardkvOptions([...KV, ...more]).autoJoin,
+    'deep-trace': (...more) => shardkvOptions([...KV, ...more]).deepTrace,
+    'hold-upgrade': (...more) => shardmasterOptions([...master, ...more]).holdUpgrade,
+  }
+  for (const [flag, read] of Object.entries(switches)) {
+    const name = `SHARDGLASS_${flag.replace('-', '_').toUpperCase()}`
+    assert.is(read(), false)
+    for (const text of ['true', '1', 'yes', 'on', 'TRUE', 'On', 'true\r']) {
+      withVariable(name, text, () => assert.is(read(), true, `${name}=${text}`))
+    }
+    for (const text of ['false', '0', 'no', 'off', '', 'False', 'OFF', '0\r']) {
+      withVariable(name, text, () =>
+        assert.equal([read(), read(`--${flag}`)], [false, true], `${name}=${text}`),
+      )
+    }
+    for (const text of ['flase', '2', '"false"']) {
+      withVariable(name, text, () =>
+        assert.throws(() => read(), new RegExp(`${name} must be true`)),
+      )
+    }
+  }
+  withVariable('SHARDGLASS_TRACES', 'false', () => assert.is(shardkvOptions(KV).traces, 'off'))
+})
+
+test('an empty variable is unset, not zero, and a malformed one is named', () => {
+  const expected = shardkvOptions(KV)
+  for (const name of ['TRACE_SAMPLE', 'TRACE_SLOW_MS', 'ARCHIVE', 'JOIN', 'STORAGE', 'LOG_LEVEL']) {
+    withVariable(`SHARDGLASS_${name}`, '', () => assert.equal(shardkvOptions(KV), expected))
+    withVariable(`SHARDGLASS_${name}`, '1x', () =>
+      assert.match(refusalOf(KV), `SHARDGLASS_${name} must be`),
+    )
+  }
+  withVariable('SHARDGLASS_REPLICA', '', () =>
+    assert.is(refusalOf(without('--replica')), '--replica is required'),
+  )
+})
+
+test('a joining replica without a group id is refused before it contacts anyone', () => {
+  const argv = [...without('--gid'), '--join', 'http://m:1']
+  assert.throws(() => joinOptions('shardkv', argv), /--gid is required/)
+})
+
+test('the name in log lines comes from either form of the flag, or from the variable', () => {
+  withVariable('SHARDGLASS_NAME', 'c', () => {
+    assert.equal(
+      [['--name', 'a'], ['--name=b'], []].map(argv => nameOf(argv, 'd')),
+      ['a', 'b', 'c'],
+    )
+  })
 })
 
 test('every mistake has its sentence', () => {
@@ -82,20 +139,21 @@ test('every mistake has its sentence', () => {
     ['--gid', '0', /--gid/],
     ['--gid', '1.5', /--gid/],
     ['--replica', '9', /--replica/],
-    ['--listen', 'nonsense', /--listen: is to be HOST:PORT/],
+    ['--replica', '', /--replica must be an integer/],
+    ['--listen', 'nonsense', /--listen must be HOST:PORT/],
     ['--listen', 'h:70000', /--listen/],
     ['--peers', '0=http://a:1,2=http://b:1', /--peers/],
     ['--peers', '0=ftp://a', /--peers/],
     ['--peers', '0=http://a:1', /--peers does not name replica 1/],
     ['--shardmasters', 'm:1', /--shardmasters/],
-    ['--shardmasters', '1=http://m:1,http://m:2', /--shardmasters: is to be 0=http/],
+    ['--shardmasters', '1=http://m:1,http://m:2', /--shardmasters must be .*0=http/],
     ['--cluster', 'a b', /--cluster/],
   ]
   for (const [flag, value, sentence] of bad) {
     assert.match(refusalOf([...without(flag), flag, value]), sentence)
   }
   assert.match(refusalOf(without('--gid')), /--gid/)
-  assert.match(refusalOf(without('--data')), /--data DIR is missing/)
+  assert.match(refusalOf(without('--data')), /--data is required/)
   assert.match(refusalOf([...KV, '--reads', 'fast']), /--reads/)
   assert.match(refusalOf([...KV, '--no-such-flag']), /unknown option/)
   assert.is(shardkvOptions([...without('--data'), '--storage', 'memory']).data, undefined)
@@ -112,7 +170,7 @@ test('origins whose pages may ask are named as browsers name them', () => {
   for (const bad of ['a.example.org', 'https://a.example.org/', 'https://a.example.org/app', '']) {
     assert.match(
       refusalOf([...KV, '--cors-origin', bad]),
-      /--cors-origin: is to be a list of origins/,
+      /--cors-origin must be a list of origins/,
     )
   }
 })

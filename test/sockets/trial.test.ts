@@ -133,4 +133,15 @@ test('what throws later ends its connection alone, and the next one is served', 
   assert.equal(node.faults, [])
 })
 
+test('the switch takes any spelling of false, and a typo is reported', async () => {
+  try {
+    for (const [text, type] of Object.entries({ 0: 'off', FALSE: 'off', of: 'failed' })) {
+      process.env[SWITCH] = text
+      assert.is((await judgeSockets()).type, type)
+    }
+  } finally {
+    delete process.env[SWITCH]
+  }
+})
+
 test.run()

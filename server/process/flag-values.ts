@@ -1,0 +1,78 @@
+// The kinds of values that flags take. Each error message completes "--flag must be …".
+
+import * as z from 'zod'
+import { BOOLEAN_WORDS, parseBoolean } from '../base/boolean.ts'
+
+export type HostPort = { readonly host: string; readonly port: number }
+
+/** `parse` returns null for a text that is not what `expected` describes. */
+export function valueKind<Value>(
+  expected: string,
+  parse: (text: string) => Value | null,
+): z.ZodType<Value, string> {
+  return z.string().transform((text, context) => {
+    const value = parse(text)
+    if (value !== null) return value
+    context.addIssue(expected)
+    return z.NEVER
+  })
+}
+
+export function oneOf<const Choice extends string>(choices: readonly Choice[]): z.ZodType<Choice> {
+  return valueKind(choices.join(' or '), text => choices.find(choice => choice === text) ?? null)
+}
+
+/** A blank text is refused: `Number` reads it as 0, and it is what an unset shell variable leaves. */
+export function numberWhere(
+  expected: string,
+  isValid: (value: number) => boolean,
+): z.ZodType<number> {
+  return valueKind(expected, text => {
+    const value = Number(text)
+    return text.trim() !== '' && Number.isFinite(value) && isValid(value) ? value : null
+  })
+}
+
+export function integer(min: number, max: number): z.ZodType<number> {
+  const isValid = (value: number): boolean =>
+    Number.isInteger(value) && value >= min && value <= max
+  return numberWhere(`an integer from ${min} to ${max}`, isValid)
+}
+
+export const boolean = valueKind(BOOLEAN_WORDS, parseBoolean)
+
+export const path = valueKind('a path', text => text || null)
+
+export const identifier = valueKind('1 to 64 characters of A-Z a-z 0-9 . _ -', text =>
+  /^[\w.-]{1,64}$/.test(text) ? text : null,
+)
+
+export const hostPort = valueKind<HostPort>('HOST:PORT with a port up to 65535', text => {
+  const match = /^(?:\[([0-9a-fA-F:.]+)\]|([^:[\]]+)):(\d{1,5})$/.exec(text)
+  const port = Number(match?.[3])
+  return match !== null && port <= 65_535 ? { host: match[1] ?? match[2] ?? '', port } : null
+})
+
+export function formatHostPort({ host, port }: HostPort): string {
+  return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`
+}
+
+/** An http or https URL, without trailing slashes. */
+export function parseUrl(text: string): string | null {
+  const isHttp = URL.canParse(text) && /^https?:$/.test(new URL(text).protocol)
+  return isHttp ? text.trim().replace(/\/+$/, '') : null
+}
+
+/** A URL that paths can be appended to. */
+export function parseBaseUrl(text: string): string | null {
+  return /[?#]/.test(text) ? null : parseUrl(text)
+}
+
+/** The items between commas, trimmed; null if one is invalid. */
+export function parseList<Item>(
+  text: string,
+  parseItem: (text: string) => Item | null,
+): Item[] | null {
+  const items = text.split(',').map(item => parseItem(item.trim()))
+  return items.every(item => item !== null) ? items : null
+}

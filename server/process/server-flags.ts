@@ -1,0 +1,37 @@
+// The flags that nodes, the archive and the dashboard have in common.
+
+import { hostPort, identifier, parseList, path, valueKind } from './flag-values.ts'
+import { flag } from './flags.ts'
+
+const origins = valueKind('a list of origins such as https://app.example.org, or *', text =>
+  parseList(text, item =>
+    item === '*' || (URL.canParse(item) && new URL(item).origin === item) ? item : null,
+  ),
+)
+
+/** Of every program that serves HTTP. */
+export const SERVER_FLAGS = {
+  listen: flag('<host:port>', 'address to listen on', hostPort),
+  data: flag('<dir>', 'data directory, created if missing (mode 0700)', path),
+  tokensFile: flag('<path>', 'client tokens: a JSON array of {name, role, hash}', path),
+}
+
+/** Of nodes and the archive. */
+export const API_SERVER_FLAGS = {
+  // The entry points expand it before flags are parsed; it is here for --help.
+  local: {
+    ...flag(
+      '<name>',
+      'run as part of the local cluster: sm1 … sm3, kv1a … kv3c, archive',
+      identifier.optional(),
+    ),
+    hasVariable: false,
+  },
+  ...SERVER_FLAGS,
+  corsOrigin: flag(
+    '<list>',
+    'origins that browsers may call from, such as https://app.example.org; * for any',
+    origins.optional(),
+  ),
+  name: flag('<name>', 'name in log lines', identifier.optional()),
+}
