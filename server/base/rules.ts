@@ -38,6 +38,8 @@ export type Rules = {
   readonly keysExpire: boolean
   /** Keys that one command deletes since their time is over. */
   readonly expiredKeys: number
+  /** An add can set a TTL, a put can keep one, and a transaction can return the results of its writes. */
+  readonly extendsWrites: boolean
   /** Keys that a transaction has locked do not count against `expiredKeys`. */
   readonly expirySkipsLocked: boolean
 }
@@ -64,6 +66,7 @@ const FIRST = {
   sumsOutcomes: false,
   keysExpire: false,
   expiredKeys: 1_000,
+  extendsWrites: false,
   expirySkipsLocked: false,
 } as const
 
@@ -85,6 +88,7 @@ const THIRD = { ...SECOND, number: 2, keysExpire: true } as const
 const FOURTH = {
   ...THIRD,
   number: 3,
+  extendsWrites: true,
   expirySkipsLocked: true,
 } as const
 

@@ -45,6 +45,8 @@ export function checkArgument(name: string, value: unknown, check: Check): void 
 export const isText: Check = value =>
   typeof value === 'string' && value.isWellFormed() ? null : 'a string of valid Unicode'
 
+export const isBoolean: Check = value => (typeof value === 'boolean' ? null : 'true or false')
+
 export const isWhole: Check = value => (Number.isSafeInteger(value) ? null : 'a whole number')
 
 /** Versions and numbers of configurations. */

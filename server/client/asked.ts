@@ -8,6 +8,7 @@ import {
   CALL_OPTIONS,
   checkArgument,
   checkOptions,
+  isBoolean,
   isCount,
   isObject,
   isWhole,
@@ -31,8 +32,18 @@ const anything = (): null => null
 
 const READ_OPTIONS: OptionChecks = new Map([...CALL_OPTIONS, ['consistency', isConsistency]])
 const WRITE_OPTIONS: OptionChecks = new Map([...CALL_OPTIONS, ['condition', anything]])
-const PUT_OPTIONS: OptionChecks = new Map([...WRITE_OPTIONS, ['ttlMs', isTtl]])
-const OPTIONS: Readonly<Record<string, OptionChecks>> = { get: READ_OPTIONS, put: PUT_OPTIONS }
+const EXPIRY_OPTIONS: OptionChecks = new Map([
+  ['ttlMs', isTtl],
+  ['keepTtl', isBoolean],
+])
+const PUT_OPTIONS: OptionChecks = new Map([...WRITE_OPTIONS, ...EXPIRY_OPTIONS])
+const CAS_OPTIONS: OptionChecks = new Map([...CALL_OPTIONS, ...EXPIRY_OPTIONS])
+const ADD_OPTIONS: OptionChecks = new Map([...WRITE_OPTIONS, ['ttlMs', isTtl]])
+const OPTIONS: Readonly<Record<string, OptionChecks>> = {
+  get: READ_OPTIONS,
+  put: PUT_OPTIONS,
+  add: ADD_OPTIONS,
+}
 
 /** What a call is about, beside its options. */
 type Given = {
@@ -46,6 +57,7 @@ type Terms = {
   readonly consistency?: 'linearizable' | 'stale'
   readonly condition?: WriteCondition | undefined
   readonly ttlMs?: number | undefined
+  readonly keepTtl?: boolean | undefined
 }
 
 export function operationOf<Op extends Operation['op']>(
@@ -66,21 +78,25 @@ export function operationOf(given: Given, options: Terms): Operation {
       return { op, key, ttlMs: Math.ceil(Number(ttlMs)), condition }
     case 'add':
       checkArgument('amount', amount, isWhole)
-      return { op, key, amount: Number(amount), condition }
-    case 'put': {
-      const put = { op, key, value: ownValue(value), condition }
-      return options.ttlMs === undefined ? put : { ...put, ttlMs: Math.ceil(options.ttlMs) }
-    }
+      return { op, key, amount: Number(amount), condition, ...expiryOf(options) }
+    case 'put':
+      return { op, key, value: ownValue(value), condition, ...expiryOf(options) }
     case 'puthash':
       return { op, key, value: ownValue(value), condition }
   }
 }
 
+function expiryOf({ ttlMs, keepTtl }: Terms): Pick<Terms, 'ttlMs' | 'keepTtl'> | null {
+  if (keepTtl !== true) return ttlMs === undefined ? null : { ttlMs: Math.ceil(ttlMs) }
+  if (ttlMs !== undefined) throw new ArgumentError('ttlMs and keepTtl exclude each other')
+  return { keepTtl }
+}
+
 /** `expected`: a version; null or 0 where there is to be no such key. */
 export function casOf(given: Given, expected: number | null, options: object): Operation {
-  checkOptions(options, CALL_OPTIONS)
+  checkOptions(options, CAS_OPTIONS)
   const condition: WriteCondition = expected === null ? { ifAbsent: true } : { ifVersion: expected }
-  return operationOf(given, { condition })
+  return operationOf(given, { ...options, condition })
 }
 
 /** What of an operation is no option. */

@@ -1,4 +1,4 @@
-// The JSON of `POST /v1/atomic`, built from the arguments of `Clerk.atomic`.
+// The JSON of `POST /v1/atomic`, built from the arguments of `Clerk.atomic`, and the results in its response.
 
 import { ArgumentError, isCount, isObject, kindOf } from './arguments.ts'
 import { operationOfBatch } from './asked.ts'
@@ -6,6 +6,16 @@ import type { Operation, WriteCondition } from './operation.ts'
 import type { Check } from './transaction.ts'
 
 export type AtomicOperation = Extract<Operation, { readonly op: 'put' | 'delete' | 'add' }>
+
+export type OperationResult = {
+  readonly key: string
+  /** The key's new version; 0 after a delete. */
+  readonly version: number
+  /** Of an add. */
+  readonly sum?: number
+  /** Of a delete: whether there was a key to delete. */
+  readonly existed?: boolean
+}
 
 type Json = Readonly<Record<string, unknown>>
 
@@ -24,9 +34,9 @@ export function jsonOf(given: AtomicOperation): Json & { readonly key: string } 
   }
   const common = { op, key, ...conditionJson(operation.condition) }
   if (op === 'delete') return common
-  if (op === 'add') return { ...common, amount: operation.amount }
   const ttl = operation.ttlMs === undefined ? undefined : operation.ttlMs / 1000
-  return { ...common, value: valueJson(operation.value), ttl }
+  if (op === 'add') return { ...common, amount: operation.amount, ttl }
+  return { ...common, value: valueJson(operation.value), ttl, keepTtl: operation.keepTtl }
 }
 
 function valueJson(value: Uint8Array | string): Json | string {
@@ -37,4 +47,14 @@ function conditionJson(condition: WriteCondition | undefined): Json {
   if (condition === undefined) return {}
   if ('ifPresent' in condition) return condition
   return { version: 'ifVersion' in condition ? condition.ifVersion : 0 }
+}
+
+/** Null if the response has none. */
+export function resultsIn(body: Buffer): readonly OperationResult[] | null {
+  try {
+    const { results } = JSON.parse(body.toString())
+    return Array.isArray(results) ? results : null
+  } catch {
+    return null // not a JSON object: the caller reports it
+  }
 }

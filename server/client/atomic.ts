@@ -3,22 +3,33 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ByteString } from '../base/bytes.ts'
-import { ArgumentError, CALL_OPTIONS, checkOptions } from './arguments.ts'
-import { type AtomicOperation, checkOf, jsonOf } from './atomic-form.ts'
+import { ArgumentError, CALL_OPTIONS, checkOptions, isBoolean } from './arguments.ts'
+import {
+  type AtomicOperation,
+  checkOf,
+  jsonOf,
+  type OperationResult,
+  resultsIn,
+} from './atomic-form.ts'
 import type { Clerk } from './clerk.ts'
 import { type Connections, failure } from './connections.ts'
 import { type Numbering, type Numbers, sessionHeaders } from './numbering.ts'
 import { keyBytes } from './operation.ts'
-import { errorOf, noGroup, readProblem, ShardglassError } from './problem.ts'
+import { errorOf, noGroup, notUnderstood, readProblem, ShardglassError } from './problem.ts'
 import { type Attempt, backoffMs, type CallOptions, CallTime, untilDone } from './retry.ts'
 import type { Router, Target } from './router.ts'
 import { type Check, Transaction } from './transaction.ts'
 
-export type { AtomicOperation, Check, Transaction }
+export type { AtomicOperation, Check, OperationResult, Transaction }
+
+export type AtomicOptions = CallOptions & {
+  /** Return the result of each operation. The call then waits until every group has applied its writes. */
+  readonly results?: boolean
+}
 
 /** `isDone` false: nothing happened, since `key` has that version. */
 export type AtomicResult =
-  | { readonly isDone: true }
+  | { readonly isDone: true; readonly results?: readonly OperationResult[] }
   | { readonly isDone: false; readonly key: string; readonly version: number }
 
 export type AtomicSources = {
@@ -34,19 +45,26 @@ const ATTEMPT_MS_MAX = 3_000
 /** Others have changed something: there is nothing to wait for. */
 const BACKOFF_MS_MAX = 20
 const RETRIED = new Set([408, 421, 429, 500, 502, 503, 504])
+const ATOMIC_OPTIONS = new Map([...CALL_OPTIONS, ['results', isBoolean]])
 
 export async function changeAll(
   checks: readonly Check[],
   operations: readonly AtomicOperation[],
-  options: CallOptions,
+  options: AtomicOptions,
   sources: AtomicSources,
 ): Promise<AtomicResult> {
-  checkOptions(options, CALL_OPTIONS)
+  checkOptions(options, ATOMIC_OPTIONS)
   if (![checks, operations].every(Array.isArray)) {
     throw new ArgumentError('checks and operations are to be arrays')
   }
-  const asked = { checks: checks.map(checkOf), ops: operations.map(jsonOf) }
-  if (checks.length + operations.length === 0) return { isDone: true }
+  const { results = false } = options
+  const asked = {
+    checks: checks.map(checkOf),
+    ops: operations.map(jsonOf),
+    ...(results && { results }),
+  }
+  if (checks.length + operations.length === 0)
+    return { isDone: true, ...(results && { results: [] }) }
   const { timeoutMs = sources.timeoutMs, signal } = options
   const change = new Change(sources, asked, signal)
   try {
@@ -60,6 +78,7 @@ export async function changeAll(
 type Asked = {
   readonly checks: readonly Check[]
   readonly ops: readonly { readonly key: string }[]
+  readonly results?: boolean
 }
 
 /** One change over all its attempts, which have one number. */
@@ -68,6 +87,7 @@ class Change {
   private readonly body: string
   private readonly keys: readonly ByteString[]
   private readonly signal: AbortSignal | undefined
+  private readonly wantsResults: boolean
   private numbers: Numbers
 
   constructor(sources: AtomicSources, asked: Asked, signal: AbortSignal | undefined) {
@@ -75,6 +95,7 @@ class Change {
     this.body = JSON.stringify(asked)
     this.keys = [...asked.checks, ...asked.ops].map(({ key }) => keyBytes(key))
     this.signal = signal
+    this.wantsResults = asked.results === true
     this.numbers = sources.numbering.take(1)
   }
 
@@ -109,13 +130,20 @@ class Change {
     return { type: answer.reason === 'aborted' ? 'failed' : 'again', error }
   }
 
+  private committed({ base }: Target, body: Buffer): Attempt<AtomicResult> {
+    if (!this.wantsResults) return { type: 'done', value: { isDone: true } }
+    const results = resultsIn(body)
+    if (results === null) return { type: 'failed', error: notUnderstood(base, 200, true) }
+    return { type: 'done', value: { isDone: true, results } }
+  }
+
   private async judge(
     target: Target,
     status: number,
     body: Buffer,
     time: CallTime,
   ): Promise<Attempt<AtomicResult>> {
-    if (status === 200) return { type: 'done', value: { isDone: true } }
+    if (status === 200) return this.committed(target, body)
     const { numbering, router } = this.sources
     const problem = readProblem(status, body)
     const { code, key, version } = problem

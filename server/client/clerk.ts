@@ -15,6 +15,7 @@ import {
 import { casOf, operationOf, operationOfBatch } from './asked.ts'
 import {
   type AtomicOperation,
+  type AtomicOptions,
   type AtomicResult,
   type Check,
   changeAll,
@@ -45,7 +46,14 @@ import { type KeyEvent, type KeyWatchOptions, watchKeys } from './watch-keys.ts'
 
 export { nodesOf, placesOf } from '../shardmaster/config.ts'
 export { ArgumentError } from './arguments.ts'
-export type { AtomicOperation, AtomicResult, Check, Transaction } from './atomic.ts'
+export type {
+  AtomicOperation,
+  AtomicOptions,
+  AtomicResult,
+  Check,
+  OperationResult,
+  Transaction,
+} from './atomic.ts'
 export type { ConfigView, PlanView } from './config-decode.ts'
 export type { Entry } from './given.ts'
 export type { CountOptions, ListedKey, ListOptions } from './list.ts'
@@ -77,8 +85,10 @@ export type ClerkOptions = {
 }
 
 export type WriteOptions = CallOptions & { readonly condition?: WriteCondition }
-/** `ttlMs`: the key is deleted after so long; without, it stays. */
-export type PutOptions = WriteOptions & { readonly ttlMs?: number }
+/** `ttlMs` sets the key's TTL, `keepTtl` keeps its current expiry. A put with neither removes the expiry. */
+export type PutOptions = WriteOptions & { readonly ttlMs?: number; readonly keepTtl?: boolean }
+/** `ttlMs` applies only if the counter has no expiry yet, so later adds do not extend it. */
+export type AddOptions = WriteOptions & { readonly ttlMs?: number }
 export type ReadOptions = CallOptions & { readonly consistency?: 'linearizable' | 'stale' }
 
 export type BatchResult = Result | { readonly type: 'failed'; readonly error: ShardglassError }
@@ -146,7 +156,7 @@ export class Clerk {
   add(
     key: string,
     amount = 1,
-    options: WriteOptions = NO_OPTIONS,
+    options: AddOptions = NO_OPTIONS,
   ): Promise<{ readonly value: number; readonly version: number }> {
     return this.run(
       () => operationOf({ op: 'add', key, amount }, options),
@@ -165,7 +175,7 @@ export class Clerk {
   atomic(
     checks: readonly Check[],
     operations: readonly AtomicOperation[],
-    options: CallOptions = NO_OPTIONS,
+    options: AtomicOptions = NO_OPTIONS,
   ): Promise<AtomicResult> {
     const { numbering, router } = this
     return changeAll(checks, operations, options, { ...this.sources(), numbering, router })
@@ -211,7 +221,7 @@ export class Clerk {
     key: string,
     value: Uint8Array | string,
     expected: number | null,
-    options: CallOptions = NO_OPTIONS,
+    options: Omit<PutOptions, 'condition'> = NO_OPTIONS,
   ): Promise<{ readonly isWritten: boolean; readonly version: number | null }> {
     return this.run(
       () => casOf({ op: 'put', key, value }, expected, options),

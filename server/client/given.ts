@@ -3,10 +3,17 @@
 import type { Result } from './operation.ts'
 import { ShardglassError } from './problem.ts'
 
-export type Entry = { readonly value: Buffer; readonly version: number }
+export type Entry = {
+  readonly value: Buffer
+  readonly version: number
+  /** Remaining TTL; absent if the key does not expire. */
+  readonly ttlMs?: number
+}
 
 export function entryOf(result: Result): Entry | null {
-  return result.type === 'value' ? { value: result.value, version: result.version } : null
+  if (result.type !== 'value') return null
+  const { value, version, ttlMs } = result
+  return ttlMs === undefined ? { value, version } : { value, version, ttlMs }
 }
 
 export function writtenOf(result: Result): { readonly version: number } {

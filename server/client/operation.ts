@@ -5,6 +5,7 @@ import { KEY_BYTES_MAX } from '../base/limits.ts'
 import {
   type BatchResult,
   COMPACT_BATCH_TYPE,
+  COMPACT_BATCH_WITH_TTL,
   readBatchResults,
   writeBatchOp,
 } from '../shardkv/batch-form.ts'
@@ -29,6 +30,8 @@ export type Operation =
       readonly condition?: WriteCondition | undefined
       /** The key is deleted after so long; without, it stays. */
       readonly ttlMs?: number | undefined
+      /** Keeps the key's current expiry. Excludes `ttlMs`. */
+      readonly keepTtl?: boolean | undefined
     }
   | {
       readonly op: 'puthash'
@@ -48,13 +51,21 @@ export type Operation =
       readonly op: 'add'
       readonly key: string
       readonly amount?: number | undefined
+      /** Applies only if the key has no expiry yet. */
+      readonly ttlMs?: number | undefined
       readonly condition?: WriteCondition | undefined
     }
   | { readonly op: 'delete'; readonly key: string; readonly condition?: WriteCondition | undefined }
 
 export type Result =
   /** A read's value, the previous value that puthash answers (empty if there was none), or the sum of add. */
-  | { readonly type: 'value'; readonly value: Buffer; readonly version: number }
+  | {
+      readonly type: 'value'
+      readonly value: Buffer
+      readonly version: number
+      /** Remaining TTL, for a get of a key that expires. */
+      readonly ttlMs?: number
+    }
   | { readonly type: 'written'; readonly version: number }
   | { readonly type: 'noSuchKey' }
   /** `version`: the key's, 0 when it is absent, null when the server did not say. */
@@ -132,9 +143,10 @@ export function batchRequest(asked: readonly Keyed[], bytes: number): Exchange {
     const ttlMs = 'ttlMs' in operation ? (operation.ttlMs ?? 0) : 0
     const condition = op === 'get' ? undefined : operation.condition
     const version = condition === undefined ? null : batchVersion(condition)
-    writeBatchOp(writer, { op, key, value, version, ttlMs })
+    const keepTtl = op === 'put' && operation.keepTtl === true
+    writeBatchOp(writer, { op, key, value, version, ttlMs, keepTtl })
   }
-  const headers = { 'content-type': COMPACT_BATCH_TYPE }
+  const headers = { 'content-type': COMPACT_BATCH_TYPE, accept: COMPACT_BATCH_WITH_TTL }
   return { method: 'POST', path: '/v1/batch', headers, body: writer.done() }
 }
 
@@ -155,7 +167,9 @@ export function singleAnswer(operation: Operation, answer: HttpAnswer): KvAnswer
     // A deleted key has no version any more.
     const version = parseVersion(headers.etag) ?? (operation.op === 'delete' ? 0 : null)
     if (version === null) return { type: 'notUnderstood' }
-    return resultOf(operation, version, body)
+    const ttl = headers['shardglass-ttl']
+    if (ttl === undefined || operation.op !== 'get') return resultOf(operation, version, body)
+    return { type: 'value', value: body, version, ttlMs: Math.round(Number(ttl) * 1000) }
   }
   return refusalOf(status, readProblem(status, body), parseVersion(headers.etag))
 }
@@ -175,9 +189,12 @@ function answerOf(result: BatchResult<Buffer>): KvAnswer {
   switch (result.type) {
     case 'written':
       return result
-    case 'value':
+    case 'value': {
+      const { type, version, ttlMs } = result
       // Whoever keeps one value must not keep all of the answer.
-      return { type: 'value', value: Buffer.from(result.value), version: result.version }
+      const value = Buffer.from(result.value)
+      return ttlMs === undefined ? { type, value, version } : { type, value, version, ttlMs }
+    }
     case 'valueOmitted':
       return { type: 'alone' }
     case 'problem': {
@@ -218,6 +235,7 @@ function pathOf(operation: Operation): string {
     // In seconds: nodes of older releases accept at most nine digits before the point.
     asked.push(`ttl=${operation.ttlMs / 1000}s`)
   }
+  if (op === 'put' && operation.keepTtl === true) asked.push('keepTtl=true')
   const place = isPlain ? `${route}/${key}` : route
   return asked.length === 0 ? place : `${place}?${asked.join('&')}`
 }

@@ -83,7 +83,7 @@ export class Transaction {
     if (misplaced !== undefined) throw new ArgumentError(`${misplaced} is an option of transact`)
     keyBytes(write.key) // throws on an invalid key
     if (condition !== undefined) this.require(write.key, condition)
-    this.written.set(write.key, write)
+    this.written.set(write.key, after(this.written.get(write.key), write))
   }
 
   /** Earlier writes of the transaction decide whether the key exists. They have no version yet. */
@@ -95,6 +95,12 @@ export class Transaction {
       this.conditions.push([key, condition])
     } else if ('ifAbsent' in condition) throw conditionError(null)
   }
+}
+
+/** `keepTtl` keeps the expiry that an earlier write of the transaction has left. */
+function after(earlier: Put | Delete | undefined, write: Put | Delete): Put | Delete {
+  if (earlier === undefined || write.op !== 'put' || write.keepTtl !== true) return write
+  return { ...earlier, op: 'put', value: write.value }
 }
 
 function holds(condition: WriteCondition, version: number): boolean {

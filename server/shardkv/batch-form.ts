@@ -7,6 +7,8 @@ import { BATCH_REQUEST_OPS_MAX, TTL_MS_MAX } from '../base/limits.ts'
 import type { Condition, Write } from './operation.ts'
 
 export const COMPACT_BATCH_TYPE = 'application/vnd.shardglass.batch'
+/** In `Accept`: the client can read results that carry a TTL. Older clients cannot; older nodes ignore it. */
+export const COMPACT_BATCH_WITH_TTL = `${COMPACT_BATCH_TYPE};ttl=true`
 
 const OPS = ['get', 'put', 'puthash', 'delete', 'touch', 'add'] as const
 type OpName = (typeof OPS)[number]
@@ -15,6 +17,8 @@ type OpName = (typeof OPS)[number]
 const IS_CONDITIONAL = 8
 /** … and to that of one that says how long the key lives, ms, which stands last. */
 const HAS_TTL = 16
+/** … and to that of a put that keeps the key's expiry. */
+const KEEPS_TTL = 32
 const NO_CONDITION: Condition = { type: 'none' }
 
 /**
@@ -27,6 +31,7 @@ export type AskedOp = {
   readonly value: Uint8Array | string | null
   readonly version: number | null
   readonly ttlMs?: number
+  readonly keepTtl?: boolean
 }
 
 /** What is understood; `write` is null for a read. */
@@ -39,10 +44,10 @@ export type BatchOp<Name extends string = OpName> = {
 
 export function writeBatchOp(
   writer: ByteWriter,
-  { op, key, value, version, ttlMs = 0 }: AskedOp,
+  { op, key, value, version, ttlMs = 0, keepTtl = false }: AskedOp,
 ): void {
   const more = (version === null ? 0 : IS_CONDITIONAL) + (ttlMs === 0 ? 0 : HAS_TTL)
-  writer.u8(OPS.indexOf(op) + more).byteString(key)
+  writer.u8(OPS.indexOf(op) + more + (keepTtl ? KEEPS_TTL : 0)).byteString(key)
   if (version !== null) writer.uint(version)
   if (typeof value === 'string') writer.text(value)
   else if (value !== null) writer.bytes(value)
@@ -62,15 +67,19 @@ export function readBatchOps(reader: ByteReader): readonly BatchOp[] {
 function readBatchOp(reader: ByteReader): BatchOp {
   const kind = reader.u8()
   const name = OPS[kind % IS_CONDITIONAL]
-  if (name === undefined || kind >= 2 * HAS_TTL) throw new DecodeError('operation')
+  if (name === undefined || kind >= KEEPS_TTL + HAS_TTL) throw new DecodeError('operation')
   const key = reader.byteString()
   const isConditional = kind % HAS_TTL >= IS_CONDITIONAL
   const condition = isConditional ? conditionOf(name, reader.uint()) : NO_CONDITION
-  return { name, key, write: readWrite(reader, name, kind >= HAS_TTL), condition }
+  const write = readWrite(reader, name, kind % KEEPS_TTL >= HAS_TTL)
+  if (kind < KEEPS_TTL) return { name, key, write, condition }
+  if (write?.op !== 'put') throw new DecodeError('only a put can keep the TTL')
+  return { name, key, write: { ...write, keepTtl: true }, condition }
 }
 
 function readWrite(reader: ByteReader, name: OpName, hasTtl: boolean): Write | null {
-  if (hasTtl !== (name === 'touch') && name !== 'put') throw new DecodeError('life of a key')
+  const isTtlOptional = name === 'put' || name === 'add'
+  if (hasTtl !== (name === 'touch') && !isTtlOptional) throw new DecodeError('TTL')
   switch (name) {
     case 'get':
       return null
@@ -84,8 +93,10 @@ function readWrite(reader: ByteReader, name: OpName, hasTtl: boolean): Write | n
     }
     case 'add': {
       const value = reader.bytes()
-      if (!/^-?\d{1,16}$/.test(value.toString('latin1'))) throw new DecodeError('whole number')
-      return { op: name, value }
+      const digits = value.toString('latin1')
+      const isInteger = /^-?\d{1,16}$/.test(digits) && Number.isSafeInteger(Number(digits))
+      if (!isInteger) throw new DecodeError('whole number')
+      return hasTtl ? { op: name, value, ttlMs: readTtl(reader) } : { op: name, value }
     }
     case 'puthash':
       return { op: name, value: reader.bytes() }
@@ -94,7 +105,7 @@ function readWrite(reader: ByteReader, name: OpName, hasTtl: boolean): Write | n
 
 function readTtl(reader: ByteReader): number {
   const ttlMs = reader.uint()
-  if (ttlMs < 1 || ttlMs > TTL_MS_MAX) throw new DecodeError('life of a key')
+  if (ttlMs < 1 || ttlMs > TTL_MS_MAX) throw new DecodeError('TTL')
   return ttlMs
 }
 
@@ -111,21 +122,25 @@ export type BatchResult<Bytes extends Uint8Array = Uint8Array> =
       readonly version: number
       readonly slot: number
       readonly value: Bytes
+      /** Remaining TTL, for a get of a key that expires. */
+      readonly ttlMs?: number | undefined
     }
   /** It was run, and the values of the batch exceed one answer. */
   | { readonly type: 'valueOmitted'; readonly version: number; readonly slot: number }
   /** HTTP status and members of its problem document. */
   | { readonly type: 'problem'; readonly status: number; readonly members: unknown }
 
-const RESULTS = ['written', 'value', 'valueOmitted', 'problem'] as const
+const RESULTS = ['written', 'value', 'valueOmitted', 'problem', 'valueWithTtl'] as const
 
-export function encodeBatchResults(results: readonly BatchResult[]): Uint8Array {
+export function encodeBatchResults(results: readonly BatchResult[], hasTtls = false): Uint8Array {
   const writer = new ByteWriter().uint(results.length)
   for (const result of results) {
-    writer.u8(RESULTS.indexOf(result.type))
+    const ttlMs = hasTtls && result.type === 'value' ? result.ttlMs : undefined
+    writer.u8(RESULTS.indexOf(ttlMs === undefined ? result.type : 'valueWithTtl'))
     if (result.type === 'problem') writer.uint(result.status).json(result.members)
     else writer.uint(result.version).uint(result.slot)
     if (result.type === 'value') writer.bytes(result.value)
+    if (ttlMs !== undefined) writer.uint(ttlMs)
   }
   return writer.done()
 }
@@ -144,5 +159,8 @@ function readBatchResult(reader: ByteReader): BatchResult<Buffer> {
   if (type === 'problem') return { type, status: reader.uint(), members: reader.json() }
   const version = reader.uint()
   const slot = reader.uint()
+  if (type === 'valueWithTtl') {
+    return { type: 'value', version, slot, value: reader.bytes(), ttlMs: reader.uint() }
+  }
   return type === 'value' ? { type, version, slot, value: reader.bytes() } : { type, version, slot }
 }

@@ -35,12 +35,15 @@ import type { KeyReply, ListedEntry, RunReply, ServedShard, ShardkvReply } from 
 
 const key = byteString(KEY_BYTES_MAX)
 
+const put = variant({ value: bytes, ttlMs: optional(uint), keepTtl: optional(flag) })
+const add = variant({ value: bytes, ttlMs: optional(uint) })
+
 const write = union<Write, 'op'>('op', {
-  put: variant({ value: bytes, ttlMs: optional(uint) }),
+  put,
   delete: variant({}),
   puthash: variant({ value: bytes }),
   touch: variant({ ttlMs: uint }),
-  add: variant({ value: bytes }),
+  add,
 })
 
 const condition = union<Condition, 'type'>('type', {
@@ -80,12 +83,12 @@ export const runReply = union<RunReply, 'type'>('type', runReplies)
 export const keyReply = union<KeyReply, 'type'>('type', keyReplies)
 
 const atomicWrite = union<NonNullable<Item['write']>, 'op'>('op', {
-  put: variant({ value: bytes, ttlMs }),
+  put,
   delete: variant({}),
-  add: variant({ value: bytes }),
+  add,
 })
 export const items = list(
-  object<Item>({ key, condition, write: nullable(atomicWrite) }),
+  object<Item>({ key, condition, write: nullable(atomicWrite), resultIndex: optional(uint) }),
   ATOMIC_KEYS_MAX,
 )
 

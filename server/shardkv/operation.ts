@@ -21,19 +21,26 @@ export type Condition =
   /** `If-Match: *`: the key exists, whatever its version. */
   | { readonly type: 'ifPresent' }
 
+/** At most one of the two. A put with neither removes the key's expiry. */
+export type Expiry = { readonly ttlMs?: number; readonly keepTtl?: boolean }
+
 export type Write =
-  /** `ttlMs`: the key is deleted after so long; without, it stays. */
-  | { readonly op: 'put'; readonly value: Uint8Array; readonly ttlMs?: number }
+  | ({ readonly op: 'put'; readonly value: Uint8Array } & Expiry)
   | { readonly op: 'delete' }
   /** New value = decimal FNV-1a 32 of previous + value; answers the previous value. */
   | { readonly op: 'puthash'; readonly value: Uint8Array }
   /** The key is deleted so long from now; its value and version stay. */
   | { readonly op: 'touch'; readonly ttlMs: number }
-  /** New value = previous + value, both whole numbers in digits; answers the new one. */
-  | { readonly op: 'add'; readonly value: Uint8Array }
+  /** New value = previous + value, both whole numbers in digits; answers the new one. `ttlMs`: unless it has a TTL. */
+  | { readonly op: 'add'; readonly value: Uint8Array; readonly ttlMs?: number }
 
 export function ttlOf(write: Write): number {
-  return write.op === 'put' || write.op === 'touch' ? (write.ttlMs ?? 0) : 0
+  return write.op === 'delete' || write.op === 'puthash' ? 0 : (write.ttlMs ?? 0)
+}
+
+/** Whether an expiry that the key already has overrides the write's own. Needs cluster version 3. */
+export function keepsTtl(write: Write): boolean {
+  return write.op === 'put' ? write.keepTtl === true : write.op === 'add' && ttlOf(write) > 0
 }
 
 export function bytesOf(write: Write): Uint8Array {
@@ -41,7 +48,8 @@ export function bytesOf(write: Write): Uint8Array {
 }
 
 /** Whether a group that goes by these rules knows it. */
-export function isKnown(write: Write, { keysExpire }: Rules): boolean {
+export function isKnown(write: Write, { keysExpire, extendsWrites }: Rules): boolean {
+  if (keepsTtl(write)) return extendsWrites
   return keysExpire || (write.op !== 'touch' && write.op !== 'add' && ttlOf(write) === 0)
 }
 
@@ -116,6 +124,12 @@ export type Item = {
   readonly key: ByteString
   readonly condition: Condition
   readonly write: Extract<Write, { readonly op: 'put' | 'delete' | 'add' }> | null
+  /** The response is to have the write's result, under this index: atomic/results.ts. */
+  readonly resultIndex?: number
+}
+
+export function isNewInVersion3({ write, resultIndex }: Item): boolean {
+  return resultIndex !== undefined || (write !== null && keepsTtl(write))
 }
 
 export type ShardkvRequest = KeyRequest | ManyRequest | ListRequest | ChangesRequest | AtomicRequest
@@ -147,6 +161,8 @@ export function isRead(request: unknown): request is ReadRequest {
 const OPS = ['put', 'delete', 'puthash', 'touch', 'add'] as const
 /** Added to the place of an operation that says how long the key lives. */
 const HAS_TTL = 16
+/** Added where `keepsTtl` holds: an older release fails to decode the write, and cannot apply it differently. */
+const KEEPS_TTL = 8
 export const CONDITIONS = ['none', 'ifVersion', 'ifAbsent', 'ifPresent'] as const
 const ALWAYS: Condition = { type: 'none' }
 
@@ -162,7 +178,8 @@ const PLAIN_HEADS: Readonly<Record<Write['op'], number>> = {
 /** Identifies the content of a write, so that a number used twice for different things is noticed. */
 export function fingerprintOf({ key, write, condition }: Content): number {
   const ttlMs = ttlOf(write)
-  const start = headOf(write, condition)
+  const plain = headOf(write, condition)
+  const start = keepsTtl(write) ? fnv1a('keep ', plain) : plain
   const head = fnv1a(key, ttlMs === 0 ? start : fnv1a(`${ttlMs} `, start))
   return fnv1aBytes(bytesOf(write), head)
 }
@@ -189,6 +206,7 @@ export type LoggedWrite = RequestId & {
   readonly end: number
   /** 0: the key does not end. */
   readonly ttlMs: number
+  readonly keepsTtl: boolean
   /** Where it ends: what its leader had measured (group-time.ts). */
   readonly time: number
 }
@@ -254,7 +272,8 @@ function writeContent(
 ): ByteWriter {
   const { key, write, condition } = content
   writer.u32(fingerprintOf(content))
-  writer.u8(OPS.indexOf(write.op) + (ttlOf(write) === 0 ? 0 : HAS_TTL))
+  const flags = (ttlOf(write) === 0 ? 0 : HAS_TTL) + (keepsTtl(write) ? KEEPS_TTL : 0)
+  writer.u8(OPS.indexOf(write.op) + flags)
   writer.u8(CONDITIONS.indexOf(condition.type))
   writer.uint(condition.type === 'ifVersion' ? condition.version : 0)
   if (own !== null) writer.byteString(own.client)
@@ -284,7 +303,7 @@ let latestClient: ByteString = ''
 /** `shared`: what was read before it, for it and others. */
 function readWrite(reader: ByteReader, fingerprint: number, shared: Shared | null): LoggedWrite {
   const kind = reader.u8()
-  const op = OPS[kind % HAS_TTL]
+  const op = OPS[kind % KEEPS_TTL]
   const conditionType = CONDITIONS[reader.u8()]
   const version = reader.uint()
   if (op === undefined || conditionType === undefined) throw new DecodeError('write request')
@@ -312,6 +331,7 @@ function readWrite(reader: ByteReader, fingerprint: number, shared: Shared | nul
     start,
     end,
     ttlMs: hasTtl ? reader.uint() : 0,
+    keepsTtl: kind % HAS_TTL >= KEEPS_TTL,
     time: hasTtl ? reader.uint() : 0,
   }
 }

@@ -18,6 +18,7 @@ import type { OpenSessions } from './open-sessions.ts'
 import {
   type AtomicRequest,
   isKnown,
+  isNewInVersion3,
   isRead,
   type KeyRequest,
   type ManyRequest,
@@ -87,7 +88,9 @@ export class Requests {
   /** Its home is the lowest of its shards. */
   private onAtomic(id: number, request: AtomicRequest, context: Context): void {
     const { state, transactions } = this.parts
-    if (!context.rules.current.keysExpire) return context.reply(id, { type: 'olderRules' })
+    const { keysExpire, extendsWrites } = context.rules.current
+    const isSupported = extendsWrites || (keysExpire && !request.items.some(isNewInVersion3))
+    if (!isSupported) return context.reply(id, { type: 'olderRules' })
     const shards = request.items.map(({ key }) => state.shardOfKey(key))
     const home = shards.includes(null) ? null : Math.min(...shards.map(Number))
     const refusal = this.refusalIn(home, context)

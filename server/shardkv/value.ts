@@ -100,7 +100,7 @@ function countAll(fresh: ShardCounts, { shard, transaction }: Place): void {
 }
 
 /** An operation, and where the value lies that came with it. */
-type Content = Pick<LoggedWrite, 'op' | 'source' | 'start' | 'end'>
+type Content = Pick<LoggedWrite, 'op' | 'source' | 'start' | 'end' | 'keepsTtl'>
 
 export function isMet(condition: Condition, current: Versioned | null): boolean {
   switch (condition.type) {
@@ -124,14 +124,16 @@ export function valueAfter(
 ): Versioned | null | 'notNumber' {
   const { op, source, start, end } = write
   if (op === 'delete') return null
-  if (op === 'put') return new Versioned(version, source, start, end, dueAt)
+  // A counter keeps its expiry however often it counts: its TTL applies only if it has none.
+  const kept = op === 'add' || write.keepsTtl ? (current?.dueAt ?? 0) : 0
+  const expiresAt = kept > 0 ? kept : dueAt
+  if (op === 'put') return new Versioned(version, source, start, end, expiresAt)
   const given = source.subarray(start, end)
   const previous = current?.value ?? NOTHING
   const made = op === 'add' ? addedTo(previous, given) : fnv1aBytes(given, fnv1aBytes(previous))
   if (made === null) return 'notNumber'
   const text = Buffer.from(String(made), 'latin1')
-  // A counter that ends ends when it was to, however often it counts.
-  return new Versioned(version, text, 0, text.length, op === 'add' ? current?.dueAt : 0)
+  return new Versioned(version, text, 0, text.length, expiresAt)
 }
 
 const NUMBER = /^-?\d{1,16}$/

@@ -100,10 +100,11 @@ function runOnce(
 
 /** Nobody asks what it replaces: most of what a put costs among millions of keys is finding that. */
 function isBlind(
-  { op, condition, key, ttlMs }: LoggedWrite,
+  { op, condition, key, ttlMs, keepsTtl }: LoggedWrite,
   { counting, sample }: ShardState,
 ): boolean {
   if (counting !== 'sample' || op !== 'put' || condition.type !== 'none') return false
+  if (keepsTtl) return false
   return ttlMs === 0 && !isInSample(key, sample)
 }
 

@@ -65,6 +65,18 @@ test('conditions see the earlier writes of their transaction', async () => {
   })
 })
 
+test('keepTtl keeps what an earlier write of the transaction has left', async () => {
+  const { operations } = await commitOf(t => {
+    t.put('a', '1', { ttlMs: 5 })
+    t.delete('old')
+    for (const key of ['a', 'old']) t.put(key, '2', { keepTtl: true })
+  })
+  assert.deepEqual(operations, [
+    { op: 'put', key: 'a', value: '2', ttlMs: 5 },
+    { op: 'put', key: 'old', value: '2' },
+  ])
+})
+
 test('unknown and misplaced options are refused', async () => {
   await assert.rejects(
     commitOf(t => t.put('a', '1', { ttl: 5 })),

@@ -195,13 +195,14 @@ export class BatchRun {
     if (reply === null || reply.type !== 'ok') {
       return replyProblem(reply, isDefinite, { isRead, place, isDirect })
     }
-    const { version, slot, value } = reply
+    const { version, slot, value, ttlMs } = reply
     // Version 0: absent, which a condition takes as well.
     if (op.write?.op === 'delete') return { type: 'written', version: 0, slot }
     if (!isRead && op.name !== 'puthash' && op.name !== 'add')
       return { type: 'written', version, slot }
     this.valueBytes += value.length
-    if (this.valueBytes <= BATCH_ANSWER_BYTES_MAX) return { type: 'value', version, slot, value }
+    if (this.valueBytes <= BATCH_ANSWER_BYTES_MAX)
+      return { type: 'value', version, slot, value, ttlMs }
     return isRead ? ANSWER_TOO_LARGE : { type: 'valueOmitted', version, slot }
   }
 }

@@ -3,7 +3,7 @@
 
 import * as z from 'zod'
 import { KEY_BYTES_MAX, TTL_MS_MAX } from '../../base/limits.ts'
-import type { Condition, Write } from '../../shardkv/operation.ts'
+import type { Condition, Expiry, Write } from '../../shardkv/operation.ts'
 import type { Exchange } from '../exchange.ts'
 import { NO_CONDITION } from '../gate/headers.ts'
 import { type Problem, problem } from '../gate/problem.ts'
@@ -22,6 +22,7 @@ const seconds = z
   .max(TTL_MS_MAX / 1000)
   .describe('TTL in seconds')
 const ttl = seconds.optional()
+const keepTtl = z.boolean().optional().describe("keep the key's current expiry; excludes ttl")
 const conditions = {
   version: version.optional(),
   ifPresent: z.literal(true).optional().describe('the key must exist'),
@@ -30,17 +31,28 @@ const conditions = {
 type Options = {
   readonly version?: number | undefined
   readonly ifPresent?: true | undefined
+  readonly ttl?: number | undefined
+  readonly keepTtl?: boolean | undefined
 }
 
 const compatible = z.superRefine<Options>((options, context) => {
   if (options.version !== undefined && options.ifPresent) {
     context.addIssue('version and ifPresent exclude each other')
   }
+  if (options.ttl !== undefined && options.keepTtl) {
+    context.addIssue('ttl and keepTtl exclude each other')
+  }
 })
 
-const PUT = z.strictObject({ op: z.literal('put'), key, value, ttl, ...conditions })
+const PUT = z.strictObject({ op: z.literal('put'), key, value, ttl, keepTtl, ...conditions })
 const DELETE = z.strictObject({ op: z.literal('delete'), key, ...conditions })
-const ADD = z.strictObject({ op: z.literal('add'), key, amount: z.int().default(1), ...conditions })
+const ADD = z.strictObject({
+  op: z.literal('add'),
+  key,
+  amount: z.int().default(1),
+  ttl,
+  ...conditions,
+})
 
 export const VERSIONED_KEY = z.strictObject({ key, version })
 export const ATOMIC_OPERATION = z.discriminatedUnion('op', [PUT, DELETE, ADD]).check(compatible)
@@ -49,7 +61,7 @@ export const BATCH_OPERATION = z.discriminatedUnion('op', [
   PUT.check(compatible),
   z.strictObject({ op: z.literal('puthash'), key, value, ...conditions }).check(compatible),
   DELETE.check(compatible),
-  z.strictObject({ op: z.literal('cas'), key, value, version, ttl }).check(compatible),
+  z.strictObject({ op: z.literal('cas'), key, value, version, ttl, keepTtl }).check(compatible),
   z.strictObject({ op: z.literal('touch'), key, ttl: seconds, ...conditions }).check(compatible),
   ADD.check(compatible),
 ])
@@ -65,14 +77,15 @@ export function writeOf(given: Exclude<JsonOperation, { op: 'get' }>): Write {
     case 'puthash':
       return { op: 'puthash', value: decoded(given.value) }
     case 'add':
-      return { op: 'add', value: Buffer.from(String(given.amount)) }
+      return { op: 'add', value: Buffer.from(String(given.amount)), ...expiryOf(given) }
     case 'put':
     case 'cas':
       return { op: 'put', value: decoded(given.value), ...expiryOf(given) }
   }
 }
 
-function expiryOf(given: { readonly ttl?: number | undefined }): { readonly ttlMs?: number } {
+function expiryOf(given: Options): Expiry {
+  if (given.keepTtl) return { keepTtl: true }
   return given.ttl === undefined ? {} : { ttlMs: millisecondsOf(given.ttl) }
 }
 

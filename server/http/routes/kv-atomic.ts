@@ -1,8 +1,11 @@
 // `POST /v1/atomic`: changes of several keys, in whatever groups, that happen at once or not at all.
 
 import * as z from 'zod'
+import { assert } from '../../base/assert.ts'
+import { textOf } from '../../base/bytes.ts'
 import { ATOMIC_KEYS_MAX, BATCH_REQUEST_BYTES_MAX, VALUE_BYTES_MAX } from '../../base/limits.ts'
 import type { RequestId } from '../../replica/session.ts'
+import { decodeResults } from '../../shardkv/atomic/results.ts'
 import { bytesOf, type Item } from '../../shardkv/operation.ts'
 import { type KeyReply, replyAlone } from '../../shardkv/reply.ts'
 import type { Answer, Exchange } from '../exchange.ts'
@@ -32,6 +35,7 @@ import { isFailed, type KvRoutesOptions, replyProblem } from './kv-replies.ts'
 export const ATOMIC_SCHEMA = z.strictObject({
   checks: z.array(VERSIONED_KEY).max(ATOMIC_KEYS_MAX).default([]),
   ops: z.array(ATOMIC_OPERATION).max(ATOMIC_KEYS_MAX).default([]),
+  results: z.boolean().optional().describe('return the new version, and sum, of each operation'),
 })
 
 export function atomicRoute(options: KvRoutesOptions): Route {
@@ -56,9 +60,10 @@ async function handleAtomic(
   if (isProblem(terms)) return terms
   const named = sessionOf(exchange)
   if (named !== null && isProblem(named)) return named
-  const items =
-    jsonHeadersProblem(exchange) ?? (await readBody(exchange, BATCH_REQUEST_BYTES_MAX, itemsOf))
-  if (isProblem(items)) return items
+  const body =
+    jsonHeadersProblem(exchange) ?? (await readBody(exchange, BATCH_REQUEST_BYTES_MAX, bodyOf))
+  if (isProblem(body)) return body
+  const { items } = body
   const { grant } = exchange
   const denied = grant === null ? null : grantProblem(grant, items)
   if (denied !== null) return denied
@@ -72,7 +77,7 @@ async function handleAtomic(
     // It had no effect. Only who has given the number can choose another one.
     const isOver = given !== null || performance.now() >= deadlineAt
     if (heard.reply?.type === 'givenUp' && !isOver) continue
-    return answerOf(options, exchange, { heard, items, isDirect: terms.isDirect })
+    return answerOf(options, exchange, { heard, ...body, isDirect: terms.isDirect })
   }
 }
 
@@ -111,23 +116,56 @@ async function ask(
 function answerOf(
   { describe }: KvRoutesOptions,
   exchange: Exchange,
-  of: { readonly heard: Heard; readonly items: readonly Item[]; readonly isDirect: boolean },
+  of: Body & { readonly heard: Heard; readonly isDirect: boolean },
 ): Answer | Problem {
   const { reply, isDefinite, session: atomic } = of.heard
   const headers = exchange.traced(isFailed(reply, of.isDirect), () => {
     const outcome = reply?.type ?? 'timeout'
     return { op: 'atomic', outcome, ...PLACELESS, attempts: [], tries: 1, atomic }
   })
-  if (reply?.type === 'ok') return jsonAnswer({ outcome: 'applied', slot: reply.slot }, headers)
+  if (reply?.type === 'ok') {
+    const results = of.wantsResults ? { results: resultsOf(of.items, reply.value) } : {}
+    return jsonAnswer({ outcome: 'applied', slot: reply.slot, ...results }, headers)
+  }
   const places = of.items.map(({ key }) => describe(key))
   const [place = describe('')] = places.sort((one, other) => one.shard - other.shard)
   const found = replyProblem(reply, isDefinite, { isRead: false, place, isDirect: of.isDirect })
   return { ...found, headers: [...found.headers, ...headers] }
 }
 
-function itemsOf(body: Buffer): readonly Item[] | Problem {
-  const found = decodeJson(body, ATOMIC_SCHEMA)
+/** In the order of `ops`, which is that of the items that write. */
+function resultsOf(items: readonly Item[], encoded: Uint8Array): readonly object[] {
+  const results = new Map(decodeResults(encoded).map(result => [result.index, result]))
+  return items
+    .filter(({ write }) => write !== null)
+    .map((item, index) => {
+      const result = results.get(index)
+      assert(result !== undefined, 'a committed transaction has every result that it requested')
+      const { version, sum } = result
+      const key = textOf(item.key)
+      if (item.write?.op === 'delete') return { key, version: 0, existed: version > 0 }
+      if (item.write?.op === 'add')
+        return { key, version, sum: Number(Buffer.from(sum).toString()) }
+      return { key, version }
+    })
+}
+
+type Body = { readonly items: readonly Item[]; readonly wantsResults: boolean }
+
+function bodyOf(bytes: Buffer): Body | Problem {
+  const found = decodeJson(bytes, ATOMIC_SCHEMA)
   if ('type' in found) return found
+  const items = itemsOf(found)
+  if (isProblem(items)) return items
+  if (found.results !== true) return { items, wantsResults: false }
+  const numbered = items.map((item, resultIndex) =>
+    item.write === null ? item : { ...item, resultIndex },
+  )
+  return { items: numbered, wantsResults: true }
+}
+
+/** Those of `ops` come first, in their order. */
+function itemsOf(found: z.output<typeof ATOMIC_SCHEMA>): readonly Item[] | Problem {
   const items = new Map<string, Item>()
   for (const op of found.ops) {
     const key = Buffer.from(op.key, 'utf8').toString('latin1')

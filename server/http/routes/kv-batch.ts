@@ -14,6 +14,7 @@ import type { RequestId } from '../../replica/session.ts'
 import {
   type BatchResult,
   COMPACT_BATCH_TYPE,
+  COMPACT_BATCH_WITH_TTL,
   encodeBatchResults,
   type BatchOp as OpOf,
   readBatchOps,
@@ -85,7 +86,8 @@ async function handleBatch(
     return jsonAnswer({ results: items }, headers)
   }
   const own = [...contentHeaders(COMPACT_BATCH_TYPE), ...headers]
-  return { status: 200, headers: own, body: encodeBatchResults(results) }
+  const hasTtls = exchange.header('accept')?.replaceAll(' ', '').includes(COMPACT_BATCH_WITH_TTL)
+  return { status: 200, headers: own, body: encodeBatchResults(results, hasTtls) }
 }
 
 function batchProblem(
@@ -116,9 +118,9 @@ function shown(result: BatchResult, isRead: boolean): unknown {
   const outcome = isRead ? {} : { outcome: 'applied' }
   const common = { status: type === 'written' ? 204 : 200, ...outcome, version, slot }
   if (type === 'written') return common
-  return type === 'value'
-    ? { ...common, value: shownValue(result.value) }
-    : { ...common, isValueOmitted: true }
+  if (type === 'valueOmitted') return { ...common, isValueOmitted: true }
+  const ttl = result.ttlMs === undefined ? {} : { ttl: result.ttlMs / 1000 }
+  return { ...common, value: shownValue(result.value), ...ttl }
 }
 
 /** A value as text where it is text, so that people can read it. */

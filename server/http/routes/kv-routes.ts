@@ -27,7 +27,7 @@ import { ADD_DOC, DELETE_DOC, GET_DOC, PUT_DOC, PUTHASH_DOC, TOUCH_DOC } from '.
 import { listRoute } from './kv-list.ts'
 import { countRun, isFailed, type KvRoutesOptions, kvAnswer } from './kv-replies.ts'
 import { watchRoute } from './kv-watch.ts'
-import { bodyBytesOf, ttlMsOf, writeOf } from './write-form.ts'
+import { bodyBytesOf, expiryOf, writeOf } from './write-form.ts'
 
 export function kvRoutes(options: KvRoutesOptions): readonly Route[] {
   return [
@@ -46,7 +46,8 @@ export function kvRoutes(options: KvRoutesOptions): readonly Route[] {
 
 const PARAMETERS: Readonly<Record<string, readonly string[]>> = {
   get: ['consistency'],
-  put: ['ttl'],
+  put: ['ttl', 'keepTtl'],
+  add: ['ttl'],
   touch: ['ttl'],
 }
 
@@ -120,13 +121,13 @@ function startWrite(asked: Asked, op: Write['op']): Problem | null {
   if (isProblem(conditions)) return conditions
   const given = sessionOf(exchange)
   if (given !== null && isProblem(given)) return given
-  const ttlMs = ttlMsOf(exchange, op)
-  if (typeof ttlMs !== 'number') return ttlMs
+  const expiry = expiryOf(exchange, op)
+  if ('code' in expiry) return expiry
   const encoding = encodingProblem(exchange)
   if (encoding !== null) return encoding
   exchange.readBody(bodyBytesOf(op), body => {
     if (!Buffer.isBuffer(body)) return exchange.answer(body)
-    const write = writeOf(op, body, ttlMs)
+    const write = writeOf(op, body, expiry)
     if ('code' in write) return exchange.answer(write)
     const numbered = numberedBy(options.numbering, given)
     if (numbered === null) return exchange.answer(TOO_MANY_WRITES)

@@ -1,8 +1,8 @@
-// Writes as a request says them: by its body, and a life by `?ttl=` or `Shardglass-TTL`.
+// Single-key writes from their request: the body, and the expiry from `?ttl=`, `Shardglass-TTL` or `?keepTtl=`.
 
 import { microsIn, SECOND } from '../../base/duration.ts'
 import { TTL_MS_MAX, VALUE_BYTES_MAX } from '../../base/limits.ts'
-import type { Write } from '../../shardkv/operation.ts'
+import type { Expiry, Write } from '../../shardkv/operation.ts'
 import type { Exchange } from '../exchange.ts'
 import { type Problem, problem } from '../gate/problem.ts'
 
@@ -14,39 +14,54 @@ export function bodyBytesOf(op: Write['op']): number {
   return op === 'add' ? NUMBER_BYTES_MAX : VALUE_BYTES_MAX
 }
 
+const NO_EXPIRY: Expiry = {}
+
+export function expiryOf(exchange: Exchange, op: Write['op']): Expiry | Problem {
+  const ttlMs = ttlMsOf(exchange, op)
+  if (typeof ttlMs !== 'number') return ttlMs
+  const keepTtl = exchange.query.get('keepTtl') ?? 'false'
+  if (keepTtl === 'false') return ttlMs === 0 ? NO_EXPIRY : { ttlMs }
+  if (keepTtl !== 'true') return problem('bad-request', 'keepTtl must be true or false')
+  if (ttlMs > 0) return problem('bad-request', 'ttl and keepTtl exclude each other')
+  return { keepTtl: true }
+}
+
 /** Seconds, or a duration such as `30min`; 0: nothing is said. */
-export function ttlMsOf(exchange: Exchange, op: Write['op']): number | Problem {
+function ttlMsOf(exchange: Exchange, op: Write['op']): number | Problem {
   const header = exchange.header('shardglass-ttl')
   const text = exchange.query.get('ttl') ?? header
   if (text === undefined) return 0
   if (header !== undefined && header !== text) {
     return problem('bad-request', 'give ?ttl= or Shardglass-TTL, not both')
   }
-  if (op !== 'put' && op !== 'touch') return problem('bad-request', `${op} takes no Shardglass-TTL`)
+  if (op === 'delete' || op === 'puthash') {
+    return problem('bad-request', `${op} takes no Shardglass-TTL`)
+  }
   const ttlMs = Math.ceil((microsIn(text, SECOND) ?? 0) / 1000)
   if (ttlMs > 0 && ttlMs <= TTL_MS_MAX) return ttlMs
   const detail = 'ttl must be seconds, or a duration such as 30min or 7days, up to ten years'
   return problem('bad-request', detail)
 }
 
-export function writeOf(op: Write['op'], body: Buffer, ttlMs: number): Write | Problem {
+export function writeOf(op: Write['op'], body: Buffer, expiry: Expiry): Write | Problem {
   switch (op) {
     case 'delete':
       return { op }
     case 'touch':
-      return ttlMs > 0 ? { op, ttlMs } : problem('bad-request', 'say with ?ttl= how long it lives')
+      if (expiry.ttlMs === undefined) return problem('bad-request', 'touch needs ?ttl=')
+      return { op, ttlMs: expiry.ttlMs }
     case 'put':
-      return ttlMs > 0 ? { op, value: body, ttlMs } : { op, value: body }
+      return expiry === NO_EXPIRY ? { op, value: body } : { op, value: body, ...expiry }
     case 'puthash':
       return { op, value: body }
     case 'add':
-      return addOf(body.toString('latin1').trim())
+      return addOf(body.toString('latin1').trim(), expiry)
   }
 }
 
-function addOf(text: string): Write | Problem {
+function addOf(text: string, expiry: Expiry): Write | Problem {
   const amount = text === '' ? 1 : Number(text)
   const isWhole = text === '' || (NUMBER.test(text) && Number.isSafeInteger(amount))
-  if (isWhole) return { op: 'add', value: Buffer.from(String(amount)) }
+  if (isWhole) return { op: 'add', value: Buffer.from(String(amount)), ...expiry }
   return problem('bad-request', 'the body is to be a whole number, such as 1 or -5')
 }

@@ -19,13 +19,14 @@ import {
 } from '../keyspace.ts'
 import type { Loads } from '../loads.ts'
 import type { OpenSessions } from '../open-sessions.ts'
-import { bytesOf, type Item, ttlOf } from '../operation.ts'
+import { bytesOf, type Item, keepsTtl, ttlOf } from '../operation.ts'
 import type { RecentChanges } from '../recent.ts'
 import type { RunReply, ShardkvReply } from '../reply.ts'
 import { isServed } from '../shard.ts'
 import type { GroupState } from '../state.ts'
 import { isMet, replace, valueAfter } from '../value.ts'
 import type { HeldKeys } from './held-keys.ts'
+import { encodeResults, type WriteResult } from './results.ts'
 import {
   decodeDecision,
   encodeDecision,
@@ -57,6 +58,7 @@ type Accounts = {
 }
 
 const EMPTY = new Uint8Array(0)
+const UNWRITTEN = { version: 0, sum: EMPTY } as const
 const BUSY: TaskResult = { type: 'busy' }
 const FINISHED: TaskResult = { type: 'finished' }
 const ELSEWHERE: TaskResult = { type: 'elsewhere', gid: null }
@@ -102,6 +104,8 @@ export class Holds {
         return this.finish(task, place, context)
       case 'settle':
         return this.settle(task, place, context)
+      case 'report':
+        return this.report(task, place)
       default:
         return unreachable(task)
     }
@@ -155,14 +159,17 @@ export class Holds {
       tell({ type: 'atomicDecided', outcome, others: others.length }, at, place, teller)
       return { type: 'decided', reply }
     }
-    const reply: RunReply = { type: 'ok', version: 0, value: EMPTY, slot }
+    const results: WriteResult[] = []
     for (const item of items) {
       const shard = this.shardOf(item.key)
       const hold = this.accounts.held.of(shard, item.key, transaction)
       if (hold !== null) this.release(shard, item.key, place)
-      this.run(shard, item, place)
+      results.push(...this.run(shard, item, place))
     }
-    for (const shard of own) this.remember(shard, txn, reply, place)
+    const reply = committed(results, slot)
+    for (const shard of own) {
+      this.remember(shard, txn, shard === txn.home ? reply : committed([], slot), place)
+    }
     if (others.length > 0) {
       const decision = encodeDecision({ txn, others })
       this.put(txn.home, relativeDecisionKey(txn.client, txn.number), decision, place)
@@ -182,12 +189,13 @@ export class Holds {
     const known = this.lookUp(shard, txn, place)
     // Held before it was decided: who knows nothing of it at all is not the one that held it.
     if (holds.length === 0) return isDone && known.type === 'new' ? ELSEWHERE : FINISHED
+    const results: WriteResult[] = []
     for (const { item } of holds) {
       this.release(shard, item.key, place)
-      if (isDone) this.run(shard, item, place)
+      if (isDone) results.push(...this.run(shard, item, place))
     }
     if (isDone && known.type === 'new') {
-      this.remember(shard, txn, { type: 'ok', version: 0, value: EMPTY, slot }, place)
+      this.remember(shard, txn, committed(results, slot), place)
     }
     tell({ type: 'atomicFinished', isDone }, { txn, shard }, place, teller)
     return FINISHED
@@ -204,6 +212,13 @@ export class Holds {
       tell({ type: 'atomicDecided', outcome: 'late', others: 1 }, { txn, shard }, place, teller)
     }
     return { type: 'settled', isDone }
+  }
+
+  private report({ txn, shard }: Of<'report'>, place: Place): TaskResult {
+    const known = this.lookUp(shard, txn, place)
+    if (known.type === 'repeated') return { type: 'decided', reply: known.reply }
+    // New: the commit has not been applied here yet.
+    return known.type === 'new' ? BUSY : refused(known.type)
   }
 
   /** Only of shards that are served here: decisions move with them. */
@@ -243,23 +258,34 @@ export class Holds {
     return stored === undefined ? null : decodeVersioned(stored)
   }
 
-  private run(shard: number, { key, write }: Item, { applied, transaction }: Place): void {
-    if (write === null) return
+  /** Returns the item's result, if it requests one. */
+  private run(shard: number, item: Item, place: Place): readonly WriteResult[] {
+    const written = this.write(shard, item, place)
+    return item.resultIndex === undefined ? [] : [{ index: item.resultIndex, ...written }]
+  }
+
+  private write(
+    shard: number,
+    { key, write }: Item,
+    { applied, transaction }: Place,
+  ): Omit<WriteResult, 'index'> {
+    if (write === null) return UNWRITTEN
     const { state, recent, dueKeys } = this.accounts
     const current = this.valueOf(shard, key, transaction)
-    if (write.op === 'delete' && current === null) return
+    if (write.op === 'delete' && current === null) return UNWRITTEN
     const record = state.shard(shard)
     const version = record.version + 1
     const ttlMs = ttlOf(write)
     const dueAt = ttlMs === 0 ? 0 : state.timeOf(shard) + ttlMs
     if (ttlMs > 0) dueKeys.note(shard, state.time.latest + ttlMs)
     const next = valueAfter(contentOf(write), version, current, dueAt)
-    if (next === 'notNumber') return // it was looked at, and held since
+    if (next === 'notNumber') return UNWRITTEN // it was looked at, and held since
     const changed: ByteString[] = []
     const place = { shard, applied, transaction, recent, changed }
     replace(place, record, key, { current, next, version })
     state.countChanged(shard)
     this.note(shard, changed)
+    return { version, sum: write.op === 'add' && next !== null ? next.value : EMPTY }
   }
 
   private lookUp(shard: number, txn: Txn, { transaction }: Place) {
@@ -318,6 +344,10 @@ function tell(
   event({ ...told, client, number, shard, slot, loggedMs, isLeader })
 }
 
+function committed(results: readonly WriteResult[], slot: number): RunReply {
+  return { type: 'ok', version: 0, value: encodeResults(results), slot }
+}
+
 function isSame(one: Txn, other: Txn): boolean {
   const isNamedSo = one.client === other.client && one.number === other.number
   return isNamedSo && one.fingerprint === other.fingerprint
@@ -330,5 +360,5 @@ function refused(type: 'mismatch' | 'expired'): TaskResult {
 
 function contentOf(write: Exclude<Item['write'], null>) {
   const source = bytesOf(write)
-  return { op: write.op, source, start: 0, end: source.length }
+  return { op: write.op, source, start: 0, end: source.length, keepsTtl: keepsTtl(write) }
 }

@@ -32,6 +32,7 @@ const task = union<Task, 'type'>('type', {
   }),
   finish: variant({ txn, shard, isDone: flag }),
   settle: variant({ txn, shard }),
+  report: variant({ txn, shard }),
 })
 
 const result = union<TaskResult, 'type'>('type', {

@@ -7,7 +7,7 @@
 
 import { ByteReader, ByteWriter, DecodeError, fnv1aBytes } from '../../base/bytes.ts'
 import type { RequestId } from '../../replica/session.ts'
-import { bytesOf, CONDITIONS, conditionOf, type Item, ttlOf } from '../operation.ts'
+import { bytesOf, CONDITIONS, conditionOf, type Item, keepsTtl, ttlOf } from '../operation.ts'
 import { type RefusedReply, type RunReply, readRunReply, writeRunReply } from '../reply.ts'
 
 /** The request of a client, by its number. */
@@ -32,11 +32,13 @@ export type Task = { readonly txn: Txn; readonly shard: number } & (
   | { readonly type: 'finish'; readonly isDone: boolean }
   /** At home: whoever holds for too long asks what was decided. What was not is given up. */
   | { readonly type: 'settle' }
+  /** After the commit: the results of this shard's writes (results.ts). Changes nothing. */
+  | { readonly type: 'report' }
 )
 
 export type TaskResult =
   | { readonly type: 'held' }
-  /** What home has decided, now or before. */
+  /** What home has decided, now or before; for `report`, what the shard has recorded. */
   | { readonly type: 'decided'; readonly reply: RunReply }
   | { readonly type: 'finished' }
   | { readonly type: 'settled'; readonly isDone: boolean }
@@ -75,8 +77,11 @@ export function readFinished(reader: ByteReader): readonly Finished[] {
   }))
 }
 
-const TYPES = ['hold', 'decide', 'finish', 'settle'] as const
+const TYPES = ['hold', 'decide', 'finish', 'settle', 'report'] as const
 const OPS = ['put', 'delete', 'add'] as const
+/** Flags on an item's operation, from cluster version 3. Older releases fail to decode them. */
+const KEEPS_TTL = 8
+const HAS_RESULT = 16
 
 export function fingerprintOfItems(items: readonly Item[]): number {
   return fnv1aBytes(writeItems(new ByteWriter(), items).done())
@@ -98,6 +103,7 @@ export function writeTask(writer: ByteWriter, task: Task): ByteWriter {
     case 'finish':
       return writer.u8(task.isDone ? 1 : 0)
     case 'settle':
+    case 'report':
       return writer
   }
 }
@@ -122,6 +128,7 @@ export function readTask(reader: ByteReader): Task {
     case 'finish':
       return { type, ...of, isDone: reader.u8() === 1 }
     case 'settle':
+    case 'report':
       return { type, ...of }
     default:
       throw new DecodeError('task of an unknown type')
@@ -148,11 +155,14 @@ function readItems(reader: ByteReader): readonly Item[] {
 }
 
 /** The place of its operation is 0 where a key is only checked. */
-function writeItem(writer: ByteWriter, { key, condition, write }: Item): void {
+function writeItem(writer: ByteWriter, { key, condition, write, resultIndex }: Item): void {
   writer.byteString(key).u8(CONDITIONS.indexOf(condition.type))
   writer.uint(condition.type === 'ifVersion' ? condition.version : 0)
-  writer.u8(write === null ? 0 : 1 + OPS.indexOf(write.op))
-  if (write !== null) writer.bytes(bytesOf(write)).uint(ttlOf(write))
+  if (write === null) return void writer.u8(0)
+  const flags = (keepsTtl(write) ? KEEPS_TTL : 0) + (resultIndex === undefined ? 0 : HAS_RESULT)
+  writer.u8(1 + OPS.indexOf(write.op) + flags)
+  writer.bytes(bytesOf(write)).uint(ttlOf(write))
+  if (resultIndex !== undefined) writer.uint(resultIndex)
 }
 
 function readItem(reader: ByteReader): Item {
@@ -163,13 +173,18 @@ function readItem(reader: ByteReader): Item {
   if (type === undefined) throw new DecodeError('condition')
   const condition = conditionOf(type, version)
   if (place === 0) return { key, condition, write: null }
-  const op = OPS[place - 1]
+  const item = { key, condition, write: readWrite(reader, place) }
+  return place >= HAS_RESULT ? { ...item, resultIndex: reader.uint() } : item
+}
+
+function readWrite(reader: ByteReader, kind: number): Item['write'] {
+  const op = OPS[(kind % KEEPS_TTL) - 1]
   const value = reader.bytes()
   const ttlMs = reader.uint()
-  if (op === undefined) throw new DecodeError('operation')
-  if (op === 'delete') return { key, condition, write: { op } }
-  const write = op === 'put' && ttlMs > 0 ? { op, value, ttlMs } : { op, value }
-  return { key, condition, write }
+  if (op === undefined || kind >= 2 * HAS_RESULT) throw new DecodeError('operation')
+  if (op === 'delete') return { op }
+  if (op === 'put' && kind % HAS_RESULT >= KEEPS_TTL) return { op, value, keepTtl: true }
+  return ttlMs > 0 ? { op, value, ttlMs } : { op, value }
 }
 
 /** A key that is held: by whom, and what is to become of it. */

@@ -4,6 +4,7 @@
 import type { Address, Sender } from '../../base/contract.ts'
 import type { MachineContext } from '../../base/machine.ts'
 import { encodeCommand } from '../command.ts'
+import { isNewInVersion3 } from '../operation.ts'
 import { possibleReplicas } from '../possible-replicas.ts'
 import type { ShardkvReply } from '../reply.ts'
 import type { GroupState } from '../state.ts'
@@ -125,7 +126,9 @@ export class Tasks {
   }
 
   /** Its turn would come and go without an effect: the log need not know. */
-  private isBusy(task: Task, { store }: Context): boolean {
+  private isBusy(task: Task, { store, rules }: Context): boolean {
+    // The coordinator's group may reach a cluster version first. Until this one has, a replica may not know the task.
+    if (!rules.current.extendsWrites && isExtended(task)) return true
     if (task.type !== 'hold' && task.type !== 'decide') return false
     return this.holds.isBusy(task.txn, task.items, store)
   }
@@ -246,6 +249,10 @@ export class Tasks {
       else this.wake = Math.min(this.wake, nextAt)
     }
   }
+}
+
+function isExtended(task: Task): boolean {
+  return task.type === 'report' || ('items' in task && task.items.some(isNewInVersion3))
 }
 
 /** All get their turn: the neighbour of one that was of no help may name it again, for ever. */

@@ -10,6 +10,7 @@ import type { RunReply, ShardkvReply } from '../reply.ts'
 import { isServed } from '../shard.ts'
 import type { GroupState } from '../state.ts'
 import type { HeldKeys } from './held-keys.ts'
+import { ResultCollector } from './result-collector.ts'
 import {
   type Decision,
   decodeDecision,
@@ -48,6 +49,7 @@ export class Transactions {
   private readonly state: GroupState
   private readonly held: HeldKeys
   private readonly tasks: Tasks
+  private readonly collector: ResultCollector
   private readonly changes = new Map<string, Change>()
   /** Of what is held here: since when, as far as this leader knows, µs. */
   private seen = new Map<string, number>()
@@ -61,6 +63,7 @@ export class Transactions {
     this.state = state
     this.held = held
     this.tasks = tasks
+    this.collector = new ResultCollector(tasks)
   }
 
   wakeAt(): number {
@@ -77,6 +80,7 @@ export class Transactions {
       }
     }
     this.changes.clear()
+    this.collector.clear(context)
     this.tasks.clear()
     this.seen.clear()
     this.finished.clear()
@@ -94,7 +98,8 @@ export class Transactions {
       else context.reply(id, { type: 'requestMismatch' })
       return
     }
-    if (this.changes.size >= ATOMICS_MAX) return context.reply(id, { type: 'overloaded' })
+    const running = this.changes.size + this.collector.size
+    if (running >= ATOMICS_MAX) return context.reply(id, { type: 'overloaded' })
     const parts = this.partsOf(request.items)
     const home = parts.at(-1)?.shard ?? 0
     const txn = { ...request.session, fingerprint, home }
@@ -154,8 +159,11 @@ export class Transactions {
     if (result.type !== 'decided' && result.type !== 'refused') return
     const { txn, ids, parts, held } = change
     this.changes.delete(`${txn.client}/${txn.number}`)
+    if (result.reply.type === 'ok') {
+      this.finish(txn, context)
+      return this.collector.respond(change, result.reply, context)
+    }
     for (const id of ids) context.reply(id, result.reply)
-    if (result.reply.type === 'ok') return this.finish(txn, context)
     // A refusal decides nothing: this may be a late repeat of what has happened. Who holds keys will ask home.
     if (result.type === 'refused') return
     for (const { shard } of parts.slice(0, held)) {
@@ -196,6 +204,7 @@ export class Transactions {
     this.tasks.tick(context)
     const { micros } = context.now
     if (this.changes.size > 0) this.giveUp(context)
+    if (this.collector.size > 0) this.collector.tick(context)
     if (micros >= this.forgetAt) this.forget(context)
     if (this.state.busy.size > 0 && micros >= this.lookAt) this.look(context)
   }

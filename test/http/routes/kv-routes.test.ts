@@ -343,7 +343,7 @@ test('a life may be given in the header in which reads tell it', async () => {
   assert.is((await node.request('PUT', '/v1/kv/k', init)).status, 204)
   assert.is((await node.request('GET', '/v1/kv/k')).headers.get('shardglass-ttl'), '30')
   assert.is((await node.request('PUT', '/v1/kv/k?ttl=5', init)).status, 400)
-  assert.is((await node.request('POST', '/v1/add/k', init)).status, 400)
+  assert.is((await node.request('POST', '/v1/puthash/k', init)).status, 400)
 })
 
 test.run()

@@ -1,0 +1,64 @@
+// Planted bugs in counters with a TTL, puts that keep it, and results of transactions.
+
+import type { Mutant } from './mutant.ts'
+
+const by = (test: string) => ({ file: 'test/shardkv/extended-writes.test.ts', test })
+
+export const EXTENDED_WRITE_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'counter-ttl-slides',
+    row: 'shards',
+    file: 'server/shardkv/value.ts',
+    find: 'kept > 0 ? kept : dueAt',
+    replace: 'dueAt > 0 ? dueAt : kept',
+    by: by('later adds do not extend'),
+  },
+  {
+    name: 'keep-ttl-skips-lookup',
+    row: 'shards',
+    file: 'server/shardkv/write.ts',
+    find: 'if (keepsTtl) return false',
+    replace: '',
+    by: by('a shard so large'),
+  },
+  {
+    name: 'keep-ttl-not-in-fingerprint',
+    row: 'shards',
+    file: 'server/shardkv/operation.ts',
+    find: "fnv1a('keep ', plain)",
+    replace: 'plain',
+    by: by('differs only in keepTtl'),
+  },
+  {
+    name: 'keep-ttl-at-version-2',
+    row: 'shards',
+    file: 'server/shardkv/operation.ts',
+    find: 'return extendsWrites',
+    replace: 'return keysExpire',
+    by: by('cluster version 2 refuses'),
+  },
+  {
+    name: 'results-not-stored-by-participant',
+    row: 'shards',
+    file: 'server/shardkv/atomic/holds.ts',
+    find: 'committed(results, slot), place)',
+    replace: 'committed([], slot), place)',
+    by: by('a retry returns the first results'),
+  },
+  {
+    name: 'results-timeout-aborts',
+    row: 'shards',
+    file: 'server/shardkv/atomic/result-collector.ts',
+    find: "this.end(collection, { type: 'unknown' }",
+    replace: "this.end(collection, { type: 'givenUp', slot: 0 }",
+    by: by('cannot be collected'),
+  },
+  {
+    name: 'results-at-lagging-participant',
+    row: 'shards',
+    file: 'server/shardkv/atomic/tasks.ts',
+    find: '!rules.current.extendsWrites &&',
+    replace: 'false &&',
+    by: by('a participant still at'),
+  },
+]
