@@ -3,30 +3,49 @@
 import { isUtf8 } from 'node:buffer'
 import { isRecord } from '../../server/base/json.ts'
 import { BATCH_REQUEST_BYTES_MAX } from '../../server/base/limits.ts'
-import type { AtomicOperation, Check } from '../../server/client/clerk.ts'
+import type { AtomicOperation, Check, OperationResult } from '../../server/client/clerk.ts'
 import { escaped } from '../../server/process/log.ts'
 import { decoded } from './import-json.ts'
 import { readInput } from './keys.ts'
 import { CODE, type Session, show, UsageError } from './session.ts'
 
 /** As far as it is looked at here: the library refuses all else. */
-type Operation = AtomicOperation & { readonly ttl?: number; readonly version?: number }
-type Change = { readonly checks?: readonly Check[]; readonly ops?: readonly Operation[] }
+type Operation = AtomicOperation & {
+  readonly ttl?: number
+  readonly version?: number
+  readonly ifPresent?: true
+}
+type Change = {
+  readonly checks?: readonly Check[]
+  readonly ops?: readonly Operation[]
+  readonly results?: boolean
+}
+export type AtomicFlags = { readonly results?: boolean }
 
 const FORM = 'the change is to be JSON: { "checks": [{ key, version }], "ops": [{ op, key, … }] }'
 
-export async function atomic(session: Session, argument: string): Promise<number> {
-  const { checks = [], ops = [] } = changeOf(argument === '-' ? await readText() : argument)
+export async function atomic(
+  session: Session,
+  argument: string,
+  flags: AtomicFlags,
+): Promise<number> {
+  const change = changeOf(argument === '-' ? await readText() : argument)
+  const { checks = [], ops = [], results = false } = { ...change, ...flags }
   const own = ops.flatMap(({ key, version }) => (version === undefined ? [] : [{ key, version }]))
-  const result = await session.clerk.atomic([...checks, ...own], ops.map(operationOf))
+  const result = await session.clerk.atomic([...checks, ...own], ops.map(operationOf), { results })
   if (result.isDone) {
-    show(session, result, 'done')
+    show(session, result, ['done', ...(result.results ?? []).map(resultLine)].join('\n'))
     return CODE.ok
   }
   const { key, version } = result
   const is = version === 0 ? 'is absent' : `has version ${version}`
   show(session, result, `nothing was changed: ${escaped(key)} ${is}`)
   return CODE.notMet
+}
+
+function resultLine({ key, version, sum, existed }: OperationResult): string {
+  if (existed !== undefined) return `${escaped(key)}: ${existed ? 'deleted' : 'was absent'}`
+  return `${escaped(key)}: version ${version}${sum === undefined ? '' : `, sum ${sum}`}`
 }
 
 async function readText(): Promise<string> {
@@ -46,21 +65,44 @@ function changeOf(text: string): Change {
     throw new UsageError(FORM)
   }
   if (!isRecord(found)) throw new UsageError(FORM)
-  const { checks = [], ops = [], ...others } = found
-  const [other] = Object.keys(others)
-  if (other !== undefined) throw new UsageError(`there is no "${other}", only "checks" and "ops"`)
-  if (![checks, ops].every(list => Array.isArray(list) && list.every(isRecord))) {
-    throw new UsageError(FORM)
+  refuseOthers(found, ['checks', 'ops', 'results'])
+  const { checks = [], ops = [] } = found
+  if (!isRecords(checks) || !isRecords(ops)) throw new UsageError(FORM)
+  for (const check of checks) {
+    // Checks are often lines of `get --json` or `list --json`, whose version pins the rest.
+    refuseOthers(check, ['key', 'version', 'value', 'base64', 'ttl'])
   }
   return found
 }
 
-/** JSON has a life in seconds, bytes as `{ base64 }`, and a version beside its key. The library has none of these. */
-function operationOf({ ttl, version: _, ...operation }: Operation, index: number): AtomicOperation {
-  if (operation.op !== 'put' && ttl !== undefined) throw new UsageError('only a put has a "ttl"')
+function isRecords(list: unknown): list is readonly object[] {
+  return Array.isArray(list) && list.every(isRecord)
+}
+
+function refuseOthers(given: object, known: readonly string[]): void {
+  const other = Object.keys(given).find(name => !known.includes(name))
+  if (other === undefined) return
+  throw new UsageError(`there is no "${other}", only "${known.join('", "')}"`)
+}
+
+/** JSON has the TTL in seconds, bytes as `{ base64 }`, and conditions beside the key. The Clerk has none of these. */
+function operationOf(
+  { ttl, version: _, ifPresent, ...rest }: Operation,
+  index: number,
+): AtomicOperation {
+  const where = `op ${index + 1}`
+  if (ttl !== undefined && (rest.op === 'delete' || typeof ttl !== 'number' || 'ttlMs' in rest)) {
+    throw new UsageError(`${where}: only a put or an add has a "ttl": one number of seconds`)
+  }
+  if ('condition' in rest) throw new UsageError(`${where}: a condition is "version" or "ifPresent"`)
+  const operation = {
+    ...rest,
+    ...(ttl !== undefined && { ttlMs: ttl * 1000 }),
+    ...(ifPresent !== undefined && { condition: { ifPresent } }),
+  }
   if (operation.op !== 'put') return operation
   const given: unknown = operation.value
-  const base64 = isRecord(given) ? given.base64 : undefined
-  const value = typeof base64 === 'string' ? decoded(base64, `op ${index + 1}`) : operation.value
-  return { ...operation, value, ...(ttl !== undefined && { ttlMs: ttl * 1000 }) }
+  if (!isRecord(given) || typeof given.base64 !== 'string') return operation
+  refuseOthers(given, ['base64'])
+  return { ...operation, value: decoded(given.base64, where) }
 }

@@ -1,7 +1,7 @@
 // Declares shardctl's commands on keys.
 
 import type { Command } from 'commander'
-import { atomic } from './atomic.ts'
+import { type AtomicFlags, atomic } from './atomic.ts'
 import { deleteKeys, type PrefixFlags } from './delete-prefix.ts'
 import * as keys from './keys.ts'
 import * as lists from './lists.ts'
@@ -21,29 +21,22 @@ function addSingle(program: Command, run: Run): void {
     .command('get <key>')
     .description('the value of a key, as raw bytes')
     .option('--stale', 'from any replica, without asking a quorum')
-    .action(
-      run((session, key: string, flags: { stale?: boolean }) => keys.get(session, key, flags)),
-    )
+    .option('--ttl', 'print the remaining TTL in seconds, or none, in place of the value')
+    .action(run(keys.get))
 
   withConditions(program.command('put <key> <value>').description('set a key'))
-    .option('--ttl <time>', 'delete it after so long: seconds, or 30min')
-    .action(
-      run((session, key: string, value: string, flags: keys.ConditionFlags & { ttl?: string }) =>
-        keys.put(session, key, value, flags),
-      ),
-    )
+    .option('--ttl <time>', 'expire after this time: seconds, or a duration such as 30min')
+    .option('--keep-ttl', 'keep the current expiry; by default a put removes it')
+    .action(run(keys.put))
 
-  program
-    .command('touch <key> <ttl>')
-    .description('let a key live for so long from now')
-    .action(run((session, key: string, ttl: string) => keys.touch(session, key, ttl)))
+  withConditions(program.command('touch <key> <ttl>'))
+    .description('set the TTL of a key, counted from now')
+    .action(run(keys.touch))
 
-  program
-    .command('add <key> [amount]')
-    .description('add to a whole number, 1 unless said otherwise; prints the new one')
-    .action(
-      run((session, key: string, amount: string | undefined) => keys.add(session, key, amount)),
-    )
+  withConditions(program.command('add <key> [amount]'))
+    .description('add to a counter, 1 by default; prints the sum')
+    .option('--ttl <time>', 'expire after this time, unless the counter already has a TTL')
+    .action(run(keys.add))
 
   withConditions(
     program.command('del [key]').description('delete a key, or all that begin with --prefix'),
@@ -53,10 +46,9 @@ function addSingle(program: Command, run: Run): void {
     .option('--fast', 'with --prefix: do not rest for other clients')
     .action(run((session, key: string | undefined, flags: DeleteFlags) => del(session, key, flags)))
 
-  program
-    .command('puthash <key> <value>')
+  withConditions(program.command('puthash <key> <value>'))
     .description('set a key to the hash of its value and this one; prints the previous value')
-    .action(run((session, key: string, value: string) => keys.putHash(session, key, value)))
+    .action(run(keys.putHash))
 }
 
 /** On what several programs share. */
@@ -66,7 +58,8 @@ function addCommon(program: Command, run: Run): void {
     .description(
       'several keys at once, or none: { "checks": [{ key, version }], "ops": [{ op, key, … }] }',
     )
-    .action(run((session, change: string) => atomic(session, change)))
+    .option('--results', 'print the new version, and sum, of each operation')
+    .action(run((session, change: string, flags: AtomicFlags) => atomic(session, change, flags)))
 
   program
     .command('lock <name> <command...>')

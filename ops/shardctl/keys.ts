@@ -4,7 +4,7 @@ import { isUtf8 } from 'node:buffer'
 import { fstatSync } from 'node:fs'
 import { SECOND } from '../../server/base/duration.ts'
 import { VALUE_BYTES_MAX } from '../../server/base/limits.ts'
-import { ShardglassError, type WriteCondition } from '../../server/client/clerk.ts'
+import { type PutOptions, ShardglassError, type WriteCondition } from '../../server/client/clerk.ts'
 import { CODE, microsOf, type Session, say, show, UsageError, wholeNumber } from './session.ts'
 
 export type ConditionFlags = {
@@ -13,18 +13,19 @@ export type ConditionFlags = {
   readonly ifPresent?: boolean
 }
 
+export type GetFlags = { readonly stale?: boolean; readonly ttl?: boolean }
+export type WriteFlags = ConditionFlags & { readonly ttl?: string; readonly keepTtl?: boolean }
+
 /** Raw bytes to standard output; a terminal gets a newline after them. */
-export async function get(
-  session: Session,
-  key: string,
-  flags: { stale?: boolean },
-): Promise<number> {
+export async function get(session: Session, key: string, flags: GetFlags): Promise<number> {
   const consistency = flags.stale === true ? 'stale' : 'linearizable'
   const entry = await session.clerk.get(key, { consistency })
   if (entry === null) return absent(session, key)
-  if (session.isJson) show(session, { key, version: entry.version, ...jsonValue(entry.value) }, '')
-  else process.stdout.write(entry.value)
-  if (!session.isJson && process.stdout.isTTY) process.stdout.write('\n')
+  const { value, version, ttlMs } = entry
+  const ttl = ttlMs === undefined ? undefined : ttlMs / 1000
+  if (flags.ttl === true) show(session, { key, version, ttl: ttl ?? null }, String(ttl ?? 'none'))
+  else if (session.isJson) show(session, { key, version, ...jsonValue(value), ttl }, '')
+  else printRaw(value)
   return CODE.ok
 }
 
@@ -32,17 +33,21 @@ export async function put(
   session: Session,
   key: string,
   value: string,
-  { ttl, ...flags }: ConditionFlags & { readonly ttl?: string },
+  flags: WriteFlags,
 ): Promise<number> {
-  const life = ttl === undefined ? {} : { ttlMs: ttlMsOf(ttl, '--ttl') }
-  const options = { ...conditionOf(flags), ...life }
+  const options = optionsOf(flags)
   const { version } = await session.clerk.put(key, await readValue(value), options)
   show(session, { key, version }, `version ${version}`)
   return CODE.ok
 }
 
-export async function touch(session: Session, key: string, ttl: string): Promise<number> {
-  const wasThere = await session.clerk.touch(key, ttlMsOf(ttl, 'TTL'))
+export async function touch(
+  session: Session,
+  key: string,
+  ttl: string,
+  flags: ConditionFlags,
+): Promise<number> {
+  const wasThere = await session.clerk.touch(key, ttlMsOf(ttl, 'TTL'), conditionOf(flags))
   if (!wasThere) return absent(session, key)
   show(session, { key, touched: true }, 'done')
   return CODE.ok
@@ -52,9 +57,10 @@ export async function add(
   session: Session,
   key: string,
   amount: string | undefined,
+  flags: WriteFlags,
 ): Promise<number> {
   const by = amount === undefined ? 1 : wholeNumber(amount, 'AMOUNT', Number.MIN_SAFE_INTEGER)
-  const { value, version } = await session.clerk.add(key, by)
+  const { value, version } = await session.clerk.add(key, by, optionsOf(flags))
   show(session, { key, version, value }, String(value))
   return CODE.ok
 }
@@ -64,11 +70,16 @@ export function ttlMsOf(text: string, what: string): number {
   return Math.ceil(microsOf(text, SECOND, `${what} is to be seconds`) / 1000)
 }
 
-export async function putHash(session: Session, key: string, value: string): Promise<number> {
-  const { previous, version } = await session.clerk.putHash(key, await readValue(value))
+export async function putHash(
+  session: Session,
+  key: string,
+  value: string,
+  flags: ConditionFlags,
+): Promise<number> {
+  const options = conditionOf(flags)
+  const { previous, version } = await session.clerk.putHash(key, await readValue(value), options)
   if (session.isJson) show(session, { key, version, previous: jsonValue(previous) }, '')
-  else process.stdout.write(previous)
-  if (!session.isJson && process.stdout.isTTY) process.stdout.write('\n')
+  else printRaw(previous)
   return CODE.ok
 }
 
@@ -77,6 +88,11 @@ export async function del(session: Session, key: string, flags: ConditionFlags):
   if (!wasThere) return absent(session, key)
   show(session, { key, deleted: true }, 'deleted')
   return CODE.ok
+}
+
+function printRaw(value: Buffer): void {
+  process.stdout.write(value)
+  if (process.stdout.isTTY) process.stdout.write('\n')
 }
 
 function absent(session: Session, key: string): number {
@@ -114,6 +130,13 @@ export async function readInput(bytesMax: number): Promise<Buffer> {
 
 export function jsonValue(value: Buffer): { value: string } | { base64: string } {
   return isUtf8(value) ? { value: value.toString('utf8') } : { base64: value.toString('base64') }
+}
+
+function optionsOf({ ttl, keepTtl, ...flags }: WriteFlags): PutOptions {
+  const condition = conditionOf(flags)
+  if (ttl === undefined) return keepTtl === true ? { ...condition, keepTtl } : condition
+  if (keepTtl === true) throw new UsageError('--ttl and --keep-ttl exclude each other')
+  return { ...condition, ttlMs: ttlMsOf(ttl, '--ttl') }
 }
 
 function conditionOf(flags: ConditionFlags): { condition?: WriteCondition } {
