@@ -29,13 +29,15 @@ export type KeyAnswer = {
 }
 
 export type KeyOperation = {
-  readonly op: 'get' | 'put' | 'delete' | 'puthash'
+  readonly op: 'get' | 'put' | 'delete' | 'puthash' | 'add'
   readonly key: string
   readonly value?: Buffer
   /** `*`: only if absent; a version: only over it. */
   readonly condition?: string
-  /** Of a put: how long the key lives; '' and none: for good. */
+  /** Of a put or an add: seconds, or a duration. */
   readonly ttl?: string
+  /** Of a put: keep the key's current expiry. */
+  readonly keepTtl?: boolean
 }
 
 export const TIMEOUT_MS = 5_000
@@ -81,20 +83,20 @@ function nodeFor(view: ClusterView): string | null {
   return (live.find(({ url }) => members.has(url)) ?? live[0])?.url ?? null
 }
 
-function requestOf({ op, key, value, condition, ttl = '' }: KeyOperation, token: string): Exchange {
+function requestOf(operation: KeyOperation, token: string): Exchange {
+  const { op, key, value, condition, ttl, keepTtl } = operation
   const headers: Record<string, string> = { authorization: `Bearer ${token}` }
   if (condition === '*') headers['if-none-match'] = '*'
   else if (condition !== undefined && condition !== '') headers['if-match'] = `"${condition}"`
-  const place = `?key=${encodeURIComponent(key)}`
+  let place = `?key=${encodeURIComponent(key)}`
+  if (ttl !== undefined) place += `&ttl=${encodeURIComponent(ttl)}`
+  if (keepTtl === true) place += '&keepTtl=true'
   if (op === 'get') return { method: 'GET', path: `/v1/kv${place}`, headers }
   if (op === 'delete') return { method: 'DELETE', path: `/v1/kv${place}`, headers }
   const withType = { ...headers, 'content-type': 'application/octet-stream' }
   const body = value ?? Buffer.alloc(0)
-  if (op === 'put') {
-    const life = ttl === '' ? '' : `&ttl=${encodeURIComponent(ttl)}`
-    return { method: 'PUT', path: `/v1/kv${place}${life}`, headers: withType, body }
-  }
-  return { method: 'POST', path: `/v1/puthash${place}`, headers: withType, body }
+  if (op === 'put') return { method: 'PUT', path: `/v1/kv${place}`, headers: withType, body }
+  return { method: 'POST', path: `/v1/${op}${place}`, headers: withType, body }
 }
 
 function answerOf({ op }: KeyOperation, answer: Answer): KeyAnswer {

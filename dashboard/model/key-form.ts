@@ -100,15 +100,40 @@ export function operationOf(key: string, fields: URLSearchParams): KeyOperation 
   }
   if (condition !== '' && condition !== '*' && !/^\d{1,16}$/.test(condition))
     return { problem: 'The condition is not understood.' }
+  if (op !== 'put' && op !== 'puthash' && op !== 'add' && op !== 'delete') {
+    return { problem: 'Choose put, puthash, add or delete.' }
+  }
+  const expiry = expiryOf(op, fields)
+  if ('problem' in expiry) return expiry
   if (op === 'delete') {
     if (condition === '*') return { problem: 'What is absent cannot be deleted.' }
     return { op, key, condition }
   }
-  if (op !== 'put' && op !== 'puthash') return { problem: 'Choose put, puthash or delete.' }
-  const value = valueIn(fields)
+  const value = op === 'add' ? Buffer.from(fields.get('amount') ?? '') : valueIn(fields)
   if (value === null) return { problem: 'This is not hexadecimal: two digits a byte.' }
+  return { op, key, value, condition, ...expiry }
+}
+
+function expiryOf(
+  op: KeyOperation['op'],
+  fields: URLSearchParams,
+): Pick<KeyOperation, 'ttl' | 'keepTtl'> | NoKey {
   const ttl = (fields.get('ttl') ?? '').trim()
-  if (op !== 'put' || ttl === '') return { op, key, value, condition }
-  if ((microsIn(ttl, SECOND) ?? 0) > 0) return { op, key, value, condition, ttl }
-  return { problem: 'How long it lives is to be seconds, or a duration such as 30 min or 7 days.' }
+  // The field starts with the remaining TTL. Left as it is, it contradicts neither a delete nor the checkbox.
+  const isEntered = ttl !== '' && ttl !== fields.get('shownTtl')
+  if (fields.has('keepTtl')) {
+    if (op !== 'put') return { problem: 'Keeping the expiry is an option of Put only.' }
+    return isEntered
+      ? { problem: 'Enter a new TTL or keep the expiry, not both.' }
+      : { keepTtl: true }
+  }
+  if (op === 'delete') return isEntered ? { problem: 'Delete takes no TTL.' } : {}
+  if (ttl === '') return {}
+  if (op === 'puthash') {
+    return {
+      problem: 'PutHash takes no TTL and removes the expiry. Clear the TTL field to go ahead.',
+    }
+  }
+  if ((microsIn(ttl, SECOND) ?? 0) > 0) return { ttl }
+  return { problem: 'The TTL must be seconds, or a duration such as 30 min or 7 days.' }
 }

@@ -16,6 +16,7 @@ import {
 import { type PageContext, page } from '../page.ts'
 import { bytes, seconds } from '../views/format.ts'
 import { cut, visible } from '../views/html.ts'
+import { CounterForm, ExpiryFields } from '../views/key-fields.tsx'
 import { KeyBrowser, type KeyList, listed } from '../views/key-list.tsx'
 import { Csrf, Notice, Panel } from '../views/layout.tsx'
 import { isUtf8, type ValueForm, ValueView } from '../views/value-view.tsx'
@@ -92,6 +93,7 @@ export async function lookedUp(context: PageContext, key: string): Promise<KeyAn
 
 const DID: Readonly<Record<string, string>> = {
   put: 'Written.',
+  add: 'Added.',
   delete: 'Deleted.',
   puthash: 'Written: the hash of the previous value and yours.',
 }
@@ -276,7 +278,7 @@ function Write({ model, session }: { readonly model: Opened; readonly session: S
             </option>
           </select>
         </label>
-        <Life ttl={found.ttl} />
+        <ExpiryFields ttl={found.ttl} />
         <Condition found={found} isOpen={reason !== null || draft !== null} />
         <div class="buttons">
           <button class="primary" type="submit" name="op" value="put">
@@ -290,22 +292,8 @@ function Write({ model, session }: { readonly model: Opened; readonly session: S
           </button>
         </div>
       </form>
+      <CounterForm name={key} found={found} session={session} />
     </Panel>
-  )
-}
-
-/** With what is left of it, so that an edited value keeps it. */
-function Life({ ttl }: Pick<KeyAnswer, 'ttl'>) {
-  return (
-    <label>
-      Lives for
-      <input
-        name="ttl"
-        value={ttl === null ? '' : `${ttl} s`}
-        placeholder="good; or 30 min, 7 days"
-        autocomplete="off"
-      />
-    </label>
   )
 }
 

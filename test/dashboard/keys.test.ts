@@ -84,7 +84,7 @@ async function formFor(cookie: string) {
   const page = await (await rig.get('/keys?key=a', { cookie })).text()
   const chosen = /<select name="condition".*?<option value="([^"]*)" selected/s.exec(page)?.[1]
   const isHex =
-    /<option value="hex" selected[^>]*>\s*hexadecimal\s*<\/option>\s*<\/select>\s*<\/label>\s*<label>\s*Lives/.test(
+    /<option value="hex" selected[^>]*>\s*hexadecimal\s*<\/option>\s*<\/select>\s*<\/label>\s*<label>\s*TTL/.test(
       page,
     )
   const text = /<textarea[^>]*>\n?(.*?)<\/textarea>/s.exec(page)?.[1] ?? ''
@@ -199,7 +199,12 @@ test('a key that expires says so, and keeps its life when its value is edited', 
   await rig.post('/keys', { ...edited, ttl: '' }, { cookie })
   assert.equal(lives, ['3541.5 s', null])
   const wrong = await rig.post('/keys', { ...edited, ttl: 'soon' }, { cookie })
-  assert.match(await wrong.text(), /How long it lives is to be seconds/)
+  assert.match(await wrong.text(), /The TTL must be seconds/)
+  const hashed = await rig.post('/keys', { ...edited, op: 'puthash' }, { cookie })
+  assert.match(await hashed.text(), /PutHash takes no TTL/)
+  const kept = await rig.post('/keys', { ...edited, keepTtl: 'true' }, { cookie })
+  assert.is(kept.status, 303)
+  assert.equal(lives, ['3541.5 s', null, null])
 })
 
 test('the slot that is told with a value is the one that wrote it', async () => {
