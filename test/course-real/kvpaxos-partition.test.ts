@@ -14,7 +14,7 @@ const { test, cluster, random } = courseSuite('course: partitions of five replic
 const HEALED_MS_MAX = 3_000
 
 function clerkAt(replica: number, timeoutMs = 30_000): Clerk {
-  return cluster().clerk({ endpoints: [cluster().urls(1)[replica] ?? ''], timeoutMs })
+  return cluster().clerkWith({ endpoints: [cluster().urls(1)[replica] ?? ''], timeoutMs })
 }
 
 const names = (...replicas: readonly number[]): string[] =>
@@ -156,7 +156,7 @@ test('random partitions of an unreliable network leave every chain exact', async
   const recorder = new Recorder()
   let isOver = false
   const clients = together(10, async index => {
-    const clerk = cluster().clerk({
+    const clerk = cluster().clerkWith({
       endpoints: random.shuffled(cluster().urls(1)),
       timeoutMs: 60_000,
     })

@@ -15,7 +15,7 @@ function clerksByServer(timeoutMs?: number): Clerk[] {
   const options = timeoutMs === undefined ? {} : { timeoutMs }
   return cluster()
     .urls(1)
-    .map(url => cluster().clerk({ endpoints: [url], ...options }))
+    .map(url => cluster().clerkWith({ endpoints: [url], ...options }))
 }
 
 async function textAt(clerk: Clerk, key: string): Promise<string> {
@@ -69,7 +69,7 @@ test('5 clients over an unreliable network see their putHash chains exactly', as
   const recorder = new Recorder()
   for (let round = 0; round < (isFull ? 6 : 3); round++) {
     await together(5, async index => {
-      const client = recorder.client(cluster().clerk({ endpoints: random.shuffled(urls) }))
+      const client = recorder.client(cluster().clerkWith({ endpoints: random.shuffled(urls) }))
       const key = `chain-${index}`
       let value = await client.get(key)
       for (const part of ['0', '1', '2']) {
@@ -89,7 +89,7 @@ test('15 clients over an unreliable network leave all servers equal', async () =
   const recorder = new Recorder()
   for (let round = 0; round < (isFull ? 20 : 4); round++) {
     await together(15, async index => {
-      const clerk = cluster().clerk({ endpoints: random.shuffled(cluster().urls(1)) })
+      const clerk = cluster().clerkWith({ endpoints: random.shuffled(cluster().urls(1)) })
       const client = recorder.client(clerk)
       const key = `mixed-${round}-${index % 3}`
       if (random.chance(0.5)) await client.put(key, `${round} of ${index}`)
@@ -105,7 +105,7 @@ test('all replicas are killed amid writes, and all that was acknowledged is ther
   const known = new Map<string, string[]>()
   let isOver = false
   const writing = together(6, async index => {
-    const clerk = cluster().clerk({ endpoints: random.shuffled(urls), timeoutMs: 3_000 })
+    const clerk = cluster().clerkWith({ endpoints: random.shuffled(urls), timeoutMs: 3_000 })
     const key = `kept-${index}`
     for (let count = 0; !isOver; count++) {
       const tried = known.get(key)?.slice(0, 1) ?? []
@@ -128,7 +128,7 @@ test('all replicas are killed amid writes, and all that was acknowledged is ther
   await writing
   for (const name of cluster().names(1)) cluster().restart(name)
   await cluster().ready(cluster().names(1), '/healthz')
-  const clerk = cluster().clerk({ endpoints: urls })
+  const clerk = cluster().clerkWith({ endpoints: urls })
   const read = Promise.all([...known.keys()].map(key => textAt(clerk, key)))
   await within(2_000, 'all keys read after the restart', read)
   for (const [index, value] of (await read).entries()) {
@@ -140,7 +140,7 @@ test('all replicas are killed amid writes, and all that was acknowledged is ther
 test('nothing is read while no majority is up', async () => {
   const [, ...others] = cluster().names(1)
   await Promise.all(others.map(name => cluster().kill(name)))
-  const impatient = cluster().clerk({ endpoints: cluster().urls(1), timeoutMs: 1_500 })
+  const impatient = cluster().clerkWith({ endpoints: cluster().urls(1), timeoutMs: 1_500 })
   assert.match(await failureOf(impatient.get('kept-0')), /timeout/)
   for (const name of others) cluster().restart(name)
   await cluster().ready(others, '/healthz')

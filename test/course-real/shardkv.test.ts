@@ -62,7 +62,7 @@ test('after a join the shards have moved: only theirs are read without the first
   await known.check()
 
   cluster().network.isolate(cluster().names(1))
-  const impatient = cluster().clerk({ timeoutMs: 3_000 })
+  const impatient = cluster().clerkWith({ timeoutMs: 3_000 })
   const read = await Promise.all(
     ONE_KEY_PER_SHARD.map(async key => {
       const shard = key.charCodeAt(0) % SHARDS

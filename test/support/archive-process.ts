@@ -9,7 +9,7 @@ import { type Answer, Connections } from '../../server/client/connections.ts'
 import { hashToken } from '../../server/http/gate/auth.ts'
 
 const PROGRAM = fileURLToPath(new URL('../../dist/ops/start-archive.js', import.meta.url))
-const START_MS_MAX = 20_000
+const START_MS_MAX = 60_000
 export const READER = 'reader-reader-reader-reader'
 export const PEER = 'peer-peer-peer-peer-peer'
 

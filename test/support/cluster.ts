@@ -1,17 +1,23 @@
 // A real cluster of real processes in a folder of its own on free ports: for tests that kill, pause
 // and restart nodes. Everything ends with `stop`, and with the test's own process at the latest.
 
-import { type ChildProcess, spawn } from 'node:child_process'
-import { createHash } from 'node:crypto'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join, resolve } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { setPriority, tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { localCluster } from '../../ops/local/defaults.ts'
 import { freePorts, reservePort } from '../../ops/local/ports.ts'
 import { Clerk, ShardmasterClient } from '../../server/client/clerk.ts'
 import { Connections } from '../../server/client/connections.ts'
 import { withFlags } from '../lab/chaos/newcomer.ts'
+import { built, Child, ROOT } from './rig/child.ts'
+import {
+  archiveFlags,
+  type NodeAddress,
+  nodeFlags,
+  nodeProgram,
+  nodesOf,
+  writeCredentials,
+} from './rig/topology.ts'
 
 export type ClusterOptions = {
   /** Replicas per group, by gid from 1; default one group of 3. */
@@ -27,6 +33,10 @@ export type ClusterOptions = {
   readonly root?: string
   /** Where nodes were before, and are again; default a new folder and free ports. */
   readonly place?: ClusterPlace
+  /** Puts a proxy before each node, and returns the URL that the node advertises. */
+  readonly proxy?: (node: { readonly name: string; readonly port: number }) => Promise<string>
+  /** Scheduling priority (nice value) of the nodes. */
+  readonly priority?: number
 }
 
 /** Ports from this one on. */
@@ -51,9 +61,9 @@ export type ClusterNode = {
   readonly ended: string | null
 }
 
-const ROOT = resolve(fileURLToPath(import.meta.url), '../../..')
 /** On a slow machine; what a planted bug keeps from coming true is not waited for so long. */
-const READY_MS_MAX = Number(process.env.READY_MS_MAX ?? 60_000)
+const READY_MS_MAX = Number(process.env.READY_MS_MAX ?? 120_000)
+const CALL_MS_MAX = 30_000
 export const TOKEN = 'test-token-0123456789abcdef0123456789abcdef'
 export const PEER_TOKEN = 'peer-token-0123456789abcdef0123456789abcdef'
 
@@ -61,22 +71,26 @@ export class TestCluster {
   readonly folder: string
   private readonly members: Member[] = []
   private readonly connections = new Connections({ perNode: 2 })
-  private readonly clients: { close(): Promise<void> }[] = []
+  private readonly services: Child[] = []
+  protected readonly clients: { close(): Promise<void> }[] = []
 
-  private constructor(folder = mkdtempSync(join(tmpdir(), 'shardglass-'))) {
+  protected constructor(folder = mkdtempSync(join(tmpdir(), 'shardglass-'))) {
     this.folder = folder
   }
 
   /** Starts all nodes and waits until each is ready. */
-  static async start(options: ClusterOptions = {}): Promise<TestCluster> {
-    const cluster = new TestCluster(options.place?.folder)
+  static start(options: ClusterOptions = {}): Promise<TestCluster> {
+    return new TestCluster(options.place?.folder).launch(options)
+  }
+
+  protected async launch(options: ClusterOptions): Promise<this> {
     try {
-      await cluster.plan(options)
-      for (const member of cluster.members) member.start()
-      await cluster.ready()
-      return cluster
+      await this.plan(options)
+      for (const member of this.members) member.start()
+      await this.ready()
+      return this
     } catch (error) {
-      await cluster.stop()
+      await this.stop()
       throw error
     }
   }
@@ -127,7 +141,13 @@ export class TestCluster {
     const successor = `${name}n`
     const own = { '--name': successor, '--listen': host, '--peers': null, '--shardmasters': null }
     const args = [...withFlags(fields.args, own), '--join', join]
-    this.members[place] = new Member({ ...fields, name: successor, url: `http://${host}`, args })
+    this.members[place] = new Member({
+      ...fields,
+      name: successor,
+      listen: host,
+      url: `http://${host}`,
+      args,
+    })
     this.members[place]?.start()
     return successor
   }
@@ -143,7 +163,14 @@ export class TestCluster {
     const name = `more${gid}-${replica}`
     const own = { '--name': name, '--listen': host, '--replica': null, '--peers': null }
     const args = [...withFlags(fields.args, { ...own, '--shardmasters': null }), '--join', join]
-    const member = new Member({ ...fields, name, replica, url: `http://${host}`, args })
+    const member = new Member({
+      ...fields,
+      name,
+      replica,
+      listen: host,
+      url: `http://${host}`,
+      args,
+    })
     this.members.push(member)
     member.start()
     return member
@@ -156,7 +183,7 @@ export class TestCluster {
     const [name, url] = [`kv${gid}-0`, `http://${host}`]
     const own = { '--name': name, '--gid': String(gid), '--listen': host, '--peers': `0=${url}` }
     const args = withFlags(fields.args, { ...own, '--shardmasters': shardmasters.join(',') })
-    const member = new Member({ ...fields, name, gid, url, args })
+    const member = new Member({ ...fields, name, gid, listen: host, url, args })
     this.members.push(member)
     member.start()
     return member
@@ -167,25 +194,41 @@ export class TestCluster {
     return this.member(name).runToEnd(flags)
   }
 
-  /** Waits until all running nodes, or those named, are ready. */
-  async ready(names: readonly string[] = this.members.map(({ name }) => name)): Promise<void> {
+  /** Starts the archive, which nodes use if they got `--archive`, and waits until it responds. */
+  startArchive(listen: string, flags: readonly string[] = [], root = ROOT): Promise<Child> {
+    const command = built('ops/start-archive.js', archiveFlags(this.folder, listen), root)
+    return this.serve(new Child('archive').run([...command, ...flags]), listen)
+  }
+
+  /** Starts the dashboard and waits until it responds. */
+  startDashboard(listen: string, flags: readonly string[] = [], root = ROOT): Promise<Child> {
+    const all = [
+      ...['--listen', listen, '--data', join(this.folder, 'dashboard')],
+      ...['--tokens-file', join(this.folder, 'tokens.json')],
+      ...['--link-token-file', join(this.folder, 'admin.token')],
+      ...['--shardmasters', this.shardmasterUrls.join(), ...flags],
+    ]
+    return this.serve(new Child('dashboard').run(built('dashboard/start.js', all, root)), listen)
+  }
+
+  /** Waits until all nodes, or those named, are ready; with `/healthz`, until they respond. */
+  async ready(
+    names: readonly string[] = this.members.map(({ name }) => name),
+    path = '/readyz',
+  ): Promise<void> {
     const waiting = this.members.filter(({ name }) => names.includes(name))
     await until(`${names.join(', ')} ready`, async () => {
       for (const member of waiting) {
-        if (!member.isRunning) throw new Error(`${member.name} ended:\n${member.output}`)
-        if (!(await this.isReady(member))) return false
+        if (!(await this.responds(member, member.fields.listen, path))) return false
       }
       return true
     })
   }
 
-  async status(name: string): Promise<Record<string, unknown> | null> {
-    const headers = { authorization: `Bearer ${TOKEN}` }
-    const request = { method: 'GET', path: '/v1/status', headers } as const
-    const { url } = this.member(name)
-    const answer = await this.connections.exchange(url, request, { timeoutMs: 1_000 })
-    if (answer.type === 'failed' || answer.status !== 200) return null
-    return JSON.parse(answer.body.toString()) as Record<string, unknown>
+  /** Null when the node does not respond. */
+  async status(name: string, timeoutMs = 5_000): Promise<Record<string, unknown> | null> {
+    const body = await this.get(this.member(name).fields.listen, '/v1/status', timeoutMs)
+    return body === null ? null : JSON.parse(body)
   }
 
   /** The node that leads a group. */
@@ -194,7 +237,7 @@ export class TestCluster {
     await until(`a leader of group ${gid}`, async () => {
       for (const member of this.group(gid)) {
         if (!member.isRunning) continue
-        if ((await this.status(member.name))?.role === 'leader') found = member
+        if ((await this.status(member.name, 1_000))?.role === 'leader') found = member
       }
       return found !== null
     })
@@ -202,14 +245,14 @@ export class TestCluster {
     return found
   }
 
-  clerk(timeoutMs = 10_000, refreshMs = 60_000): Clerk {
+  clerk(timeoutMs = CALL_MS_MAX, refreshMs = 60_000): Clerk {
     const { shardmasterUrls: shardmasters } = this
     const clerk = new Clerk({ shardmasters, token: TOKEN, timeoutMs, refreshMs })
     this.clients.push(clerk)
     return clerk
   }
 
-  shardmasters(timeoutMs = 10_000): ShardmasterClient {
+  shardmasters(timeoutMs = CALL_MS_MAX): ShardmasterClient {
     const { shardmasterUrls: shardmasters } = this
     const client = new ShardmasterClient({ shardmasters, token: TOKEN, timeoutMs })
     this.clients.push(client)
@@ -224,15 +267,27 @@ export class TestCluster {
   /** Ends all processes and removes the folder. */
   async stop(): Promise<void> {
     await Promise.all(this.clients.map(client => client.close()))
-    await Promise.all(this.members.map(member => member.kill('SIGKILL')))
+    await Promise.all([...this.members, ...this.services].map(child => child.kill()))
     await this.connections.close()
     rmSync(this.folder, { recursive: true, force: true })
   }
 
-  private async isReady({ url }: Member): Promise<boolean> {
-    const request = { method: 'GET', path: '/readyz', headers: {} } as const
-    const answer = await this.connections.exchange(url, request, { timeoutMs: 1_000 })
-    return answer.type === 'answer' && answer.status === 200
+  private async serve(service: Child, listen: string): Promise<Child> {
+    this.services.push(service)
+    await until(`${service.name} up`, () => this.responds(service, listen, '/healthz'))
+    return service
+  }
+
+  private async responds(child: Child, listen: string, path: string): Promise<boolean> {
+    if (!child.isRunning) throw new Error(`${child.name} ended:\n${child.output}`)
+    return (await this.get(listen, path, 5_000)) !== null
+  }
+
+  /** The body of a 200 response, past any proxy. */
+  private async get(listen: string, path: string, timeoutMs: number): Promise<string | null> {
+    const request = { method: 'GET', path, headers: { authorization: `Bearer ${TOKEN}` } } as const
+    const answer = await this.connections.exchange(`http://${listen}`, request, { timeoutMs })
+    return answer.type === 'answer' && answer.status === 200 ? answer.body.toString() : null
   }
 
   private member(name: string): Member {
@@ -243,135 +298,67 @@ export class TestCluster {
 
   private async plan(options: ClusterOptions): Promise<void> {
     const { groups = [3], shardmasters = 3, storage = 'disk', flags = [], root = ROOT } = options
-    const sizes = [shardmasters, ...groups]
-    const count = sizes.reduce((sum, size) => sum + size, 0)
-    const { place } = options
-    const host = place?.host ?? '127.0.0.1'
-    const ports =
-      place === undefined
-        ? await freePorts(count)
-        : Array.from({ length: count }, (_, index) => place.port + index)
-    const common = [...this.secretFlags(), '--storage', storage, ...flags]
-    const urls = sizes.map(size =>
-      Array.from({ length: size }, () => `http://${host}:${ports.pop()}`),
-    )
-    const masters = (urls[0] ?? []).join(',')
-    const joining = options.joining ?? groups.map((_, index) => index + 1)
-    for (const [gid, group] of urls.entries()) {
-      const peers = group.map((url, replica) => `${replica}=${url}`).join(',')
-      const join = joining.includes(gid) ? ['--auto-join'] : []
-      const own =
-        gid === 0
-          ? (options.shardmasterFlags ?? [])
-          : ['--gid', String(gid), '--shardmasters', masters, ...join]
-      for (const [replica, url] of group.entries()) {
-        const name = gid === 0 ? `sm${replica}` : `kv${gid}-${replica}`
-        const place = ['--name', name, '--replica', String(replica), '--listen', new URL(url).host]
-        const args = [...place, '--peers', peers, ...own, ...common]
-        this.members.push(new Member({ name, gid, replica, url, folder: this.folder, args, root }))
-      }
+    const { place, proxy, joining, shardmasterFlags = [], priority } = options
+    const ids = nodesOf([shardmasters, ...groups])
+    const ports = place ? ids.map((_, index) => place.port + index) : await freePorts(ids.length)
+    const nodes: NodeAddress[] = []
+    for (const id of ids) {
+      const port = ports.pop() ?? 0
+      const listen = `${place?.host ?? '127.0.0.1'}:${port}`
+      nodes.push({ ...id, listen, url: (await proxy?.({ ...id, port })) ?? `http://${listen}` })
     }
-  }
-
-  private secretFlags(): readonly string[] {
-    const tokens = join(this.folder, 'tokens.json')
-    const peerToken = join(this.folder, 'peer.token')
-    const hash = createHash('sha256').update(TOKEN).digest('hex')
-    const records = [{ name: 'test', role: 'admin', hash }]
-    writeFileSync(tokens, JSON.stringify(records), { mode: 0o600 })
-    writeFileSync(peerToken, PEER_TOKEN, { mode: 0o600 })
-    return ['--cluster', 'test', '--tokens-file', tokens, '--peer-token-file', peerToken]
+    const credentials = { name: 'test', token: TOKEN, peerToken: PEER_TOKEN }
+    const common = [...writeCredentials(this.folder, credentials), '--storage', storage, ...flags]
+    for (const node of nodes) {
+      const own = node.gid === 0 ? shardmasterFlags : []
+      const args = [...nodeFlags(node, nodes, joining), ...own, ...common]
+      this.members.push(new Member({ ...node, folder: this.folder, args, root, priority }))
+    }
   }
 }
 
-type MemberFields = {
-  readonly name: string
-  readonly gid: number
-  readonly replica: number
-  readonly url: string
+type MemberFields = NodeAddress & {
   /** The cluster's. */
   readonly folder: string
   readonly args: readonly string[]
   readonly root: string
+  readonly priority: number | undefined
 }
 
-class Member implements ClusterNode {
-  readonly name: string
+class Member extends Child implements ClusterNode {
   readonly gid: number
   readonly replica: number
   readonly url: string
   readonly folder: string
-  output = ''
-  ended: string | null = null
   root: string
   readonly fields: MemberFields
-  private readonly args: readonly string[]
-  private child: ChildProcess | null = null
 
   constructor(fields: MemberFields) {
+    super(fields.name)
     this.fields = fields
-    this.name = fields.name
     this.gid = fields.gid
     this.replica = fields.replica
     this.url = fields.url
     this.root = fields.root
     this.folder = join(fields.folder, fields.name)
-    this.args = [...fields.args, '--data', this.folder]
-  }
-
-  get pid(): number | undefined {
-    return this.child?.pid
-  }
-
-  get isRunning(): boolean {
-    return this.child !== null
   }
 
   start(flags: readonly string[] = []): void {
-    if (this.child !== null) throw new Error(`${this.name} runs already`)
-    const child = this.spawn(flags)
-    this.child = child
-    this.ended = null
-    for (const stream of [child.stdout, child.stderr]) {
-      stream?.on('data', (chunk: Buffer) => {
-        this.output += chunk.toString()
-      })
-    }
-    child.on('close', (code, signal) => {
-      this.child = null
-      this.ended = signal ?? `code ${code}`
-    })
+    const { pid } = this.run(this.command(flags))
+    const { priority } = this.fields
+    if (pid !== undefined && priority !== undefined) setPriority(pid, priority)
   }
 
-  /** In the place of the node's own life; later flags win. */
-  runToEnd(flags: readonly string[]): Promise<{ code: number; output: string }> {
-    const child = this.spawn(flags)
-    let output = ''
-    for (const stream of [child.stdout, child.stderr]) {
-      stream?.on('data', (chunk: Buffer) => {
-        output += chunk.toString()
-      })
-    }
-    return new Promise(done => child.on('close', code => done({ code: code ?? -1, output })))
+  /** As a separate process with its own output. */
+  async runToEnd(flags: readonly string[]): Promise<{ code: number; output: string }> {
+    const child = new Child(this.name).run(this.command(flags))
+    return { code: await child.gone(), output: child.output }
   }
 
-  private spawn(flags: readonly string[]): ChildProcess {
-    const script = this.gid === 0 ? 'start-shardmaster.js' : 'start-shardkv.js'
-    const args = [join(this.root, 'dist/ops', script), ...this.args, ...flags]
-    return spawn(process.execPath, args, {
-      // Ends by itself when this process is gone, however that happened.
-      env: { ...process.env, SHARDGLASS_SUPERVISOR: String(process.pid) },
-      stdio: ['ignore', 'pipe', 'pipe'],
-    })
-  }
-
-  kill(signal: NodeJS.Signals): Promise<void> {
-    const { child } = this
-    if (child === null) return Promise.resolve()
-    return new Promise(done => {
-      child.once('close', () => done())
-      child.kill(signal)
-    })
+  /** Later flags win. */
+  private command(flags: readonly string[]): readonly string[] {
+    const all = [...this.fields.args, '--data', this.folder, ...flags]
+    return built(nodeProgram(this.gid), all, this.root)
   }
 }
 

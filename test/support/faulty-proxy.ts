@@ -14,6 +14,7 @@ import {
 } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
 import { Random } from './random.ts'
+import { nodeName } from './rig/topology.ts'
 
 /** The course's unreliable server: 10 % of requests are lost, and 18 % of all replies. */
 export const COURSE_LOSS: Loss = { request: 0.1, reply: 0.2 }
@@ -157,9 +158,4 @@ function senderOf(headers: IncomingHttpHeaders): string {
   const replica = headers['shardglass-replica']
   if (gid === undefined || replica === undefined) return CLIENT
   return nodeName(Number(gid), Number(replica))
-}
-
-/** gid 0: the shardmasters. */
-export function nodeName(gid: number, replica: number): string {
-  return gid === 0 ? `sm${replica}` : `kv${gid}-${replica}`
 }

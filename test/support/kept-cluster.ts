@@ -2,11 +2,10 @@
 // three and of one, an archive and a dashboard. Its configurations name its nodes' addresses, so it
 // always has the same ones; nobody else uses that part of the loopback network.
 
-import { type ChildProcess, spawn } from 'node:child_process'
-import { writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { reservePort } from '../../ops/local/ports.ts'
 import { TestCluster, TOKEN, until } from './cluster.ts'
+import type { Child } from './rig/child.ts'
 
 const ROOT = resolve(import.meta.dirname, '../..')
 export const KEPT_FILE = join(ROOT, 'test/releases/5bd4582/data.tar.br')
@@ -21,8 +20,7 @@ export class KeptCluster {
   readonly cluster: TestCluster
   readonly archiveUrl = `http://${ARCHIVE}`
   readonly dashboardUrl = `http://${DASHBOARD}`
-  private readonly services: ChildProcess[] = []
-  private output = ''
+  private readonly services: Child[] = []
 
   private constructor(cluster: TestCluster) {
     this.cluster = cluster
@@ -51,12 +49,11 @@ export class KeptCluster {
 
   async end(): Promise<void> {
     await Promise.all(this.cluster.nodes.map(({ name }) => this.cluster.kill(name, 'SIGTERM')))
-    await Promise.all(this.services.splice(0).map(ended))
+    await Promise.all(this.services.splice(0).map(service => service.kill('SIGTERM')))
   }
 
   /** The folder goes, too. */
   async stop(): Promise<void> {
-    await Promise.all(this.services.splice(0).map(ended))
     await this.cluster.stop()
   }
 
@@ -71,49 +68,9 @@ export class KeptCluster {
   }
 
   private async startServices(root: string): Promise<void> {
-    const { folder, shardmasterUrls } = this.cluster
-    const tokens = ['--tokens-file', join(folder, 'tokens.json')]
-    const linkToken = join(folder, 'admin.token')
-    writeFileSync(linkToken, TOKEN, { mode: 0o600 })
-    this.run(root, 'ops/start-archive.js', [
-      ...['--listen', ARCHIVE, '--data', join(folder, 'archive'), ...tokens, ...KEEP],
-      ...['--peer-token-file', join(folder, 'peer.token')],
-    ])
-    this.run(root, 'dashboard/start.js', [
-      ...['--listen', DASHBOARD, '--data', join(folder, 'dashboard'), ...tokens],
-      ...['--shardmasters', shardmasterUrls.join(), '--archive', this.archiveUrl],
-      ...['--link-token-file', linkToken],
-    ])
-    for (const url of [this.archiveUrl, this.dashboardUrl]) {
-      const isUp = () =>
-        fetch(`${url}/healthz`).then(
-          ({ ok }) => ok,
-          () => false,
-        )
-      await until(`${url} up`, isUp).catch(cause => {
-        throw new Error(this.output, { cause })
-      })
-    }
+    this.services.push(
+      await this.cluster.startArchive(ARCHIVE, KEEP, root),
+      await this.cluster.startDashboard(DASHBOARD, ['--archive', this.archiveUrl], root),
+    )
   }
-
-  private run(root: string, program: string, flags: readonly string[]): void {
-    const child = spawn(process.execPath, [join(root, 'dist', program), ...flags], {
-      env: { ...process.env, SHARDGLASS_SUPERVISOR: String(process.pid) },
-      stdio: ['ignore', 'pipe', 'pipe'],
-    })
-    for (const stream of [child.stdout, child.stderr]) {
-      stream.on('data', (chunk: Buffer) => {
-        this.output += chunk.toString()
-      })
-    }
-    this.services.push(child)
-  }
-}
-
-function ended(child: ChildProcess): Promise<void> {
-  if (child.exitCode !== null) return Promise.resolve()
-  return new Promise(done => {
-    child.once('close', () => done())
-    child.kill('SIGTERM')
-  })
 }

@@ -1,11 +1,9 @@
 // The processes of the local cluster, as the Procfile names them, on ports and in a folder of a test,
 // without the supervisors that would start them again: the test decides who lives.
 
-import { type ChildProcess, spawn } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join, resolve } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import { join } from 'node:path'
 import { ArchiveClient } from '../../ops/archive/client.ts'
 import { type LocalCluster, localCluster } from '../../ops/local/defaults.ts'
 import { unreadyNodes } from '../../ops/local/ports.ts'
@@ -15,8 +13,7 @@ import { ShardmasterClient } from '../../server/client/clerk.ts'
 import { Connections } from '../../server/client/connections.ts'
 import { readSecret } from '../../server/credentials/secrets.ts'
 import { freeBase, until } from './cluster.ts'
-
-const ROOT = resolve(fileURLToPath(import.meta.url), '../../..')
+import { built, Child } from './rig/child.ts'
 
 export class LocalProcesses {
   readonly folder = mkdtempSync(join(tmpdir(), 'observed-'))
@@ -25,16 +22,14 @@ export class LocalProcesses {
   readonly adminToken: string
   readonly connections = new Connections({ perNode: 8 })
   readonly shardmasters: ShardmasterClient
-  private readonly children = new Map<string, ChildProcess>()
+  private readonly children = new Map<string, Child>()
   private readonly env: NodeJS.ProcessEnv
-  private output = ''
 
   private constructor(basePort: number) {
     this.env = {
       ...process.env,
       SHARDGLASS_BASE_PORT: String(basePort),
       SHARDGLASS_DATA: join(this.folder, 'data'),
-      SHARDGLASS_SUPERVISOR: String(process.pid),
     }
     this.cluster = localCluster(this.env)
     this.clusterId = ensureSecrets(this.cluster)
@@ -54,22 +49,16 @@ export class LocalProcesses {
       return processes
     } catch (error) {
       await processes.stop()
-      throw new Error(processes.output.slice(-3_000), { cause: error })
+      const outputs = [...processes.children.values()].map(({ output }) => output.slice(-500))
+      throw new Error(outputs.join('\n'), { cause: error })
     }
   }
 
   run(name: string): void {
     const script =
       name === 'archive' ? 'archive' : name.startsWith('sm') ? 'shardmaster' : 'shardkv'
-    const args = [join(ROOT, `dist/ops/start-${script}.js`), '--local', name]
-    const stdio = ['ignore', 'pipe', 'pipe'] as const
-    const child = spawn(process.execPath, args, { cwd: ROOT, env: this.env, stdio: [...stdio] })
-    for (const stream of [child.stdout, child.stderr]) {
-      stream?.on('data', (chunk: Buffer) => {
-        this.output += chunk.toString()
-      })
-    }
-    this.children.set(name, child)
+    const command = built(`ops/start-${script}.js`, ['--local', name])
+    this.children.set(name, new Child(name).run(command, this.env))
   }
 
   pid(name: string): number {
@@ -83,15 +72,8 @@ export class LocalProcesses {
   }
 
   /** Resolves when it is gone. */
-  kill(name: string): Promise<void> {
-    const child = this.children.get(name)
-    if (child === undefined || child.exitCode !== null || child.signalCode !== null) {
-      return Promise.resolve()
-    }
-    return new Promise(done => {
-      child.once('close', () => done())
-      child.kill('SIGKILL')
-    })
+  async kill(name: string): Promise<void> {
+    await this.children.get(name)?.kill()
   }
 
   /** Every node is ready, these groups have joined, and no shard is on its way. */
@@ -161,7 +143,6 @@ export class LocalProcesses {
 
   async stop(): Promise<void> {
     await this.shardmasters.close()
-    for (const child of this.children.values()) child.kill('SIGCONT')
     await Promise.all([...this.children.keys()].map(name => this.kill(name)))
     await this.connections.close()
     rmSync(this.folder, { recursive: true, force: true })

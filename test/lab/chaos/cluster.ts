@@ -1,12 +1,19 @@
 // A test cluster for faults: shardmasters and groups as real processes, each where it can be had in a
 // network of its own, on a disk of its own, behind a slow door, or with a clock that can be set.
 
-import { createHash, randomBytes } from 'node:crypto'
+import { randomBytes } from 'node:crypto'
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { freePorts } from '../../../ops/local/ports.ts'
 import { type NodeView, nodeViews } from '../../../ops/views/cluster-view.ts'
 import { Clerk, ShardmasterClient } from '../../../server/client/clerk.ts'
+import {
+  type NodeAddress,
+  nodeFlags,
+  nodeName,
+  nodesOf,
+  writeCredentials,
+} from '../../support/rig/topology.ts'
 import { eventually } from './command.ts'
 import { Disk } from './disk.ts'
 import type { Room } from './isolation.ts'
@@ -124,7 +131,7 @@ export class ChaosCluster {
   async grow(gid: number): Promise<Member> {
     const [sibling] = this.group(gid)
     if (sibling === undefined) throw new Error(`no group ${gid}`)
-    const name = `${nameOf(gid, 0)}-more${this.newcomers + 1}`
+    const name = `${nodeName(gid, 0)}-more${this.newcomers + 1}`
     const place = await this.placeBeside(sibling)
     const member = new Member(newcomerBeside(sibling.fields, name, place), this.noteEnding)
     this.members.push(member)
@@ -186,32 +193,19 @@ export class ChaosCluster {
 
   private async plan({ room, layout, sizes, joining }: ClusterPlan): Promise<void> {
     mkdirSync(this.folder, { recursive: true })
-    const places = sizes.flatMap((size, gid) =>
-      Array.from({ length: size }, (_, replica) => ({ gid, replica, name: nameOf(gid, replica) })),
-    )
+    const places = nodesOf(sizes)
     const names = places.map(({ name }) => name)
     this.network = room.isOwn ? await Network.create(names) : null
     const ports = room.isOwn ? names.map(() => PORT) : await freePorts(names.length)
-    const listens = places.map(({ name }, index) => ({
-      host: this.network?.address(name) ?? '127.0.0.1',
-      port: ports[index] ?? PORT,
-    }))
-    const urls: string[] = []
-    for (const [index, listen] of listens.entries()) {
-      urls.push(await this.urlOf(names[index] ?? '', listen, layout.doors === true))
+    const nodes: NodeAddress[] = []
+    for (const [index, id] of places.entries()) {
+      const [host, port] = [this.network?.address(id.name) ?? '127.0.0.1', ports[index] ?? PORT]
+      const url = await this.urlOf(id.name, { host, port }, layout.doors === true)
+      nodes.push({ ...id, listen: `${host}:${port}`, url })
     }
-    const urlsOf = (wanted: number): readonly string[] =>
-      urls.filter((_, index) => places[index]?.gid === wanted)
-    const common = this.commonFlags(new Set(urls.map(url => new URL(url).hostname)))
-    for (const [index, { gid, replica, name }] of places.entries()) {
-      const { host, port } = listens[index] ?? { host: '', port: 0 }
-      const url = urls[index] ?? ''
-      const peers = urlsOf(gid).map((peer, id) => `${id}=${peer}`)
-      const shards = gid === 0 ? [] : ['--gid', String(gid), '--shardmasters', urlsOf(0).join(',')]
-      const joins = joining.includes(gid) ? ['--auto-join'] : []
-      const own = ['--name', name, '--replica', String(replica), '--listen', `${host}:${port}`]
-      const args = [...own, '--advertise', url, '--peers', peers.join(','), ...shards, ...joins]
-      await this.add({ name, gid, replica, url, args: [...args, ...common] }, layout)
+    const common = this.commonFlags(new Set(nodes.map(({ url }) => new URL(url).hostname)))
+    for (const node of nodes) {
+      await this.add({ ...node, args: [...nodeFlags(node, nodes, joining), ...common] }, layout)
     }
   }
 
@@ -247,13 +241,9 @@ export class ChaosCluster {
   }
 
   private commonFlags(hosts: ReadonlySet<string>): readonly string[] {
-    const tokens = join(this.folder, 'tokens.json')
-    const peerToken = join(this.folder, 'peer.token')
-    const hash = createHash('sha256').update(this.token).digest('hex')
-    writeFileSync(tokens, JSON.stringify([{ name: 'chaos', role: 'admin', hash }]), { mode: 0o600 })
-    writeFileSync(peerToken, randomBytes(32).toString('hex'), { mode: 0o600 })
-    const files = ['--tokens-file', tokens, '--peer-token-file', peerToken]
-    return ['--cluster', 'chaos', '--join-hosts', [...hosts].join(','), ...files]
+    const peerToken = randomBytes(32).toString('hex')
+    const flags = writeCredentials(this.folder, { name: 'chaos', token: this.token, peerToken })
+    return [...flags, '--join-hosts', [...hosts].join(',')]
   }
 
   private clockEnvironment(name: string): Record<string, string> {
@@ -268,10 +258,6 @@ export class ChaosCluster {
       DONT_FAKE_MONOTONIC: '1',
     }
   }
-}
-
-export function nameOf(gid: number, replica: number): string {
-  return gid === 0 ? `sm${replica}` : `kv${gid}-${replica}`
 }
 
 /** Path of libfaketime for threads; null where it is not installed. */

@@ -1,8 +1,9 @@
 // One node of the test cluster as a process: started, killed, started again, and what it said.
 
-import { type ChildProcess, spawn } from 'node:child_process'
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs'
 import { join } from 'node:path'
+import { Child } from '../../support/rig/child.ts'
+import { nodeProgram } from '../../support/rig/topology.ts'
 import { commandOf } from '../launcher.ts'
 import type { Disk } from './disk.ts'
 
@@ -30,21 +31,16 @@ const OUTPUT_CHARACTERS_MAX = 64 * 1024
 /** How a process ended: its exit code or signal. */
 export type Ending = { readonly name: string; readonly how: string; readonly lastWords: string }
 
-export class Member {
+export class Member extends Child {
   readonly fields: MemberFields
   /** Its end is the tool's own doing. */
   isEndExpected = false
-  output = ''
   private readonly onEnding: (ending: Ending) => void
-  private child: ChildProcess | null = null
 
   constructor(fields: MemberFields, onEnding: (ending: Ending) => void) {
+    super(fields.name, OUTPUT_CHARACTERS_MAX)
     this.fields = fields
     this.onEnding = onEnding
-  }
-
-  get name(): string {
-    return this.fields.name
   }
 
   get gid(): number {
@@ -55,13 +51,9 @@ export class Member {
     return this.fields.url
   }
 
-  get isRunning(): boolean {
-    return this.child !== null
-  }
-
   /** Throws while it does not run. */
-  get pid(): number {
-    const pid = this.child?.pid
+  override get pid(): number {
+    const pid = super.pid
     if (pid === undefined) throw new Error(`${this.name} does not run`)
     return pid
   }
@@ -85,50 +77,18 @@ export class Member {
 
   /** `under`: a further program to run it under, such as strace. */
   start(under: readonly string[] = []): void {
-    if (this.child !== null) throw new Error(`${this.name} runs already`)
     const { prefix, args, gid, env, root } = this.fields
-    const command = commandOf(`ops/start-${gid === 0 ? 'shardmaster' : 'shardkv'}.js`, root)
-    const [program = '', ...rest] = [...prefix, ...under, ...command, ...args]
-    const child = spawn(program, rest, {
-      // It ends by itself when this process is gone.
-      env: { ...process.env, ...env, SHARDGLASS_SUPERVISOR: String(process.pid) },
-      stdio: ['ignore', 'pipe', 'pipe'],
-    })
-    this.child = child
+    this.run([...prefix, ...under, ...commandOf(nodeProgram(gid), root), ...args], env)
     this.isEndExpected = false
-    for (const stream of [child.stdout, child.stderr]) {
-      stream?.on('data', (chunk: Buffer) => {
-        this.output = (this.output + chunk.toString()).slice(-OUTPUT_CHARACTERS_MAX)
-      })
-    }
-    child.on('error', error => {
-      this.output += String(error)
-    })
-    child.on('close', (code, signal) => this.onClose(signal ?? `code ${code}`))
+    void this.gone().then(() => this.onClose(this.ended ?? ''))
   }
 
-  signal(signal: NodeJS.Signals): void {
-    this.child?.kill(signal)
-  }
-
-  /** Resolves when the process is gone. */
-  kill(signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
+  override kill(signal?: NodeJS.Signals): Promise<void> {
     this.isEndExpected = true
-    const gone = this.gone()
-    this.signal(signal)
-    return gone
-  }
-
-  /** Resolves when no process runs. */
-  gone(): Promise<void> {
-    const { child } = this
-    return child === null
-      ? Promise.resolve()
-      : new Promise(done => child.once('close', () => done()))
+    return super.kill(signal)
   }
 
   private onClose(how: string): void {
-    this.child = null
     if (this.isEndExpected) return
     this.onEnding({ name: this.name, how, lastWords: this.output.slice(-2_000) })
   }

@@ -2,14 +2,15 @@
 // archive, to which every replica sends the trace of every instance; and somebody who reads all metrics
 // each second, as Prometheus would.
 
-import { createHash, randomBytes } from 'node:crypto'
-import { mkdtempSync, writeFileSync } from 'node:fs'
+import { randomBytes } from 'node:crypto'
+import { mkdtempSync } from 'node:fs'
 import { join } from 'node:path'
 import { freePorts } from '../../../ops/local/ports.ts'
 import { INTERVAL_SECONDS } from '../../../ops/observe/local-prometheus.ts'
 import { nodeViews } from '../../../ops/views/cluster-view.ts'
 import { ShardmasterClient } from '../../../server/client/clerk.ts'
 import { Connections } from '../../../server/client/connections.ts'
+import { archiveFlags, nodeFlags, nodesOf, writeCredentials } from '../../support/rig/topology.ts'
 import { eventually } from '../chaos/command.ts'
 import { Member } from '../chaos/member.ts'
 import { commandOf } from '../launcher.ts'
@@ -163,50 +164,28 @@ export class Shardglass implements System {
   }
 
   private async lay({ replicas, groups = 1, shards, env, root }: ShardglassPlan): Promise<void> {
-    const ports = await freePorts(SHARDMASTERS + groups * replicas + 1)
-    const archivePort = ports.pop() ?? 0
-    const urls = ports.map(port => `http://127.0.0.1:${port}`)
-    const masters = urls.slice(0, SHARDMASTERS)
-    const common = [...this.commonFlags(), ...this.archiveFlags(archivePort, root)]
-    for (const [index, url] of urls.entries()) {
-      const gid = index < SHARDMASTERS ? 0 : 1 + Math.floor((index - SHARDMASTERS) / replicas)
-      const replica = gid === 0 ? index : (index - SHARDMASTERS) % replicas
-      const group = gid === 0 ? masters : urls.slice(index - replica, index - replica + replicas)
-      const name = gid === 0 ? `sm${replica}` : `kv${gid}-${replica}`
-      const folder = join(this.folder, name)
-      const peers = group.map((peer, id) => `${id}=${peer}`).join(',')
-      const own = ['--name', name, '--replica', String(replica), '--listen', new URL(url).host]
-      const kind =
-        gid === 0
-          ? ['--shards', String(shards)]
-          : ['--gid', String(gid), '--shardmasters', masters.join(','), '--auto-join']
-      const args = [...own, '--advertise', url, '--peers', peers, '--data', folder, ...kind]
-      const place = { name, gid, replica, url, folder, disk: null, prefix: [] }
-      const fields = { ...place, env, ...(root !== undefined && { root }) }
-      this.members.push(new Member({ ...fields, args: [...args, ...common] }, () => undefined))
-    }
-  }
-
-  private archiveFlags(port: number, root?: string): readonly string[] {
+    const ids = nodesOf([SHARDMASTERS, ...Array.from({ length: groups }, () => replicas)])
+    const hosts = (await freePorts(ids.length + 1)).map(port => `127.0.0.1:${port}`)
+    const nodes = ids.map((id, at) => ({
+      ...id,
+      listen: hosts[at] ?? '',
+      url: `http://${hosts[at]}`,
+    }))
+    const archive = hosts.at(-1) ?? ''
+    const peerToken = randomBytes(32).toString('hex')
+    const common = [
+      ...writeCredentials(this.folder, { name: 'compare', token: this.token, peerToken }),
+      ...['--archive', `http://${archive}`],
+    ]
     const [program, ...command] = commandOf('ops/start-archive.js', root)
-    const place = ['--listen', `127.0.0.1:${port}`, '--data', join(this.folder, 'archive')]
-    this.archive = new Program(program, [...command, ...place, ...this.secretFlags()])
-    return ['--archive', `http://127.0.0.1:${port}`]
-  }
-
-  private commonFlags(): readonly string[] {
-    const [, tokens = '', , peerToken = ''] = this.secretFlags()
-    const hash = createHash('sha256').update(this.token).digest('hex')
-    writeFileSync(tokens, JSON.stringify([{ name: 'compare', role: 'admin', hash }]), {
-      mode: 0o600,
-    })
-    writeFileSync(peerToken, randomBytes(32).toString('hex'), { mode: 0o600 })
-    return ['--cluster', 'compare', ...this.secretFlags()]
-  }
-
-  private secretFlags(): readonly string[] {
-    const at = (name: string): string => join(this.folder, name)
-    return ['--tokens-file', at('tokens.json'), '--peer-token-file', at('peer.token')]
+    this.archive = new Program(program, [...command, ...archiveFlags(this.folder, archive)])
+    for (const node of nodes) {
+      const folder = join(this.folder, node.name)
+      const own = node.gid === 0 ? ['--shards', String(shards)] : []
+      const args = [...nodeFlags(node, nodes), '--data', folder, ...own, ...common]
+      const fields = { ...node, folder, args, env, disk: null, prefix: [] }
+      this.members.push(new Member({ ...fields, ...(root && { root }) }, () => undefined))
+    }
   }
 }
 
