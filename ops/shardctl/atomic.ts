@@ -1,13 +1,14 @@
 // `shardctl atomic`: `{ checks, ops }` as `POST /v1/atomic` takes them, from an argument or from standard input.
 
-import { isUtf8 } from 'node:buffer'
 import { isRecord } from '../../server/base/json.ts'
 import { BATCH_REQUEST_BYTES_MAX } from '../../server/base/limits.ts'
 import type { AtomicOperation, Check, OperationResult } from '../../server/client/clerk.ts'
 import { escaped } from '../../server/process/log.ts'
-import { decoded } from './import-json.ts'
+import { decodeBase64 } from './import-fields.ts'
+import { decoderFor } from './import-text.ts'
+import { parseJson, refuseRepeatedMembers } from './json-source.ts'
 import { readInput } from './keys.ts'
-import { CODE, type Session, show, UsageError } from './session.ts'
+import { CODE, type Session, say, show, UsageError } from './session.ts'
 
 /** As far as it is looked at here: the library refuses all else. */
 type Operation = AtomicOperation & {
@@ -23,6 +24,8 @@ type Change = {
 export type AtomicFlags = { readonly results?: boolean }
 
 const FORM = 'the change is to be JSON: { "checks": [{ key, version }], "ops": [{ op, key, … }] }'
+/** The transaction, its list of operations, an operation, and its value. */
+const DEPTH = 4
 
 export async function atomic(
   session: Session,
@@ -53,24 +56,27 @@ async function readText(): Promise<string> {
   if (bytes.length > BATCH_REQUEST_BYTES_MAX) {
     throw new UsageError(`a change has at most ${BATCH_REQUEST_BYTES_MAX} bytes`)
   }
-  if (!isUtf8(bytes)) throw new UsageError('standard input is not UTF-8, as JSON is to be')
-  return bytes.toString().replace(/^\uFEFF/, '')
+  const decoder = decoderFor(bytes)
+  try {
+    return decoder.decode(bytes)
+  } catch {
+    throw new UsageError('standard input is not UTF-8 or UTF-16')
+  }
 }
 
 function changeOf(text: string): Change {
-  let found: unknown
-  try {
-    found = JSON.parse(text)
-  } catch {
-    throw new UsageError(FORM)
-  }
+  if (!/^\s*\{/.test(text)) throw new UsageError(`${FORM}; to read a file, use: atomic - < FILE`)
+  const found = parseJson(text, 'the transaction')
   if (!isRecord(found)) throw new UsageError(FORM)
+  refuseRepeatedMembers(text.trim(), 'the transaction', DEPTH)
   refuseOthers(found, ['checks', 'ops', 'results'])
   const { checks = [], ops = [] } = found
   if (!isRecords(checks) || !isRecords(ops)) throw new UsageError(FORM)
   for (const check of checks) {
     // Checks are often lines of `get --json` or `list --json`, whose version pins the rest.
     refuseOthers(check, ['key', 'version', 'value', 'base64', 'ttl'])
+    if ('value' in check || 'base64' in check)
+      say('shardctl: note: a check compares the version, not the value')
   }
   return found
 }
@@ -104,5 +110,5 @@ function operationOf(
   const given: unknown = operation.value
   if (!isRecord(given) || typeof given.base64 !== 'string') return operation
   refuseOthers(given, ['base64'])
-  return { ...operation, value: decoded(given.base64, where) }
+  return { ...operation, value: decodeBase64(given.base64, where) }
 }

@@ -1,143 +1,177 @@
-// Keys and values in JSON: lines as `shardctl export` and `GET /v1/keys` write them, and dumps of etcd and Consul.
+// Finds the entries in a JSON file: one per line, in an array, in an etcd response, or in a sequence of those.
 
-import { TextDecoder } from 'node:util'
 import { isRecord } from '../../server/base/json.ts'
+import { type Dialect, dialectOf, type JsonEntry, pairOf } from './import-entries.ts'
+import { ENTRY_CHARS_MAX, type Pair } from './import-fields.ts'
+import type { Notes } from './import-notes.ts'
+import { elementsOf, membersOf, parseJson, valuesIn } from './json-source.ts'
 import { UsageError } from './session.ts'
 
-export type Pair = {
-  readonly key: string
-  readonly value: string | Uint8Array
-  /** `line 7`, or `entry 7` of a dump. */
-  readonly where: string
-  /** How long it had left when it was written down. */
-  readonly ttlMs?: number | undefined
+export type JsonOptions = {
+  /** Null: detected for each entry. */
+  readonly dialect: Dialect | null
+  readonly allowEmptyValues: boolean
+  readonly notes: Notes
 }
 
-type Fields = Readonly<Record<string, unknown>>
-type OnNote = (text: string) => void
-
-/** The longest value, with each of its bytes escaped, has fewer. */
-export const ENTRY_CHARS_MAX = 8 * 1024 * 1024
+/** Anything but JSON lines is read into memory. */
+const DUMP_CHARS_MAX = 256 * 1024 * 1024
+/** An etcd dump that starts with this many keys without a value is taken to have none. */
+const VALUELESS_MAX = 1_000_000
 const LINE_END = /\r\n|\n|\r/
+/** An array, an etcd response, or an object that goes on in the next line. */
+const DUMP = /^\s*(\[|\{\s*([\r\n]|"(header|kvs|more|count)")|\{.*,[ \t]*[\r\n])/
 
-/** `etcdctl get -w json`, `consul kv export`, or what `export` writes as one list. */
-export function* dumped(text: string, onNote: OnNote): Generator<Pair> {
-  const found = parsed(text)
-  if (found === undefined) throw new UsageError('the file begins as JSON, and is none')
-  const isOfEtcd = isRecord(found) && (Array.isArray(found.kvs) || found.header !== undefined)
-  const entries = isOfEtcd ? (found.kvs ?? []) : found
-  if (!Array.isArray(entries)) {
-    throw new UsageError('the file is no dump of etcd or Consul, and no lines of {"key", "value"}')
-  }
-  if (isOfEtcd && found.more === true) onNote('etcd had more keys than this dump: it had a --limit')
-  noteLosses(entries.filter(isRecord), onNote)
-  for (const [index, entry] of entries.entries()) {
-    const where = `entry ${index + 1}`
-    if (!isRecord(entry) || typeof entry.key !== 'string')
-      throw new UsageError(`${where} has no "key"`)
-    if (!isOfEtcd && !('flags' in entry)) {
-      yield exported(entry, where)
-      continue
-    }
-    const value = decoded(typeof entry.value === 'string' ? entry.value : '', where)
-    const key = isOfEtcd ? utf8(decoded(entry.key, where), where) : entry.key
-    yield { key, value, where }
-  }
-}
-
-/** A dump does not say when a lease ends, and keys have no flags here. */
-function noteLosses(entries: readonly Fields[], onNote: OnNote): void {
-  const countOf = (name: string): number => entries.filter(entry => Number(entry[name]) > 0).length
-  const [leased, flagged] = [countOf('lease'), countOf('flags')]
-  if (leased > 0) onNote(`keys with a lease of etcd, which stay for ever here: ${leased}`)
-  if (flagged > 0) onNote(`keys with flags of Consul, which are left out: ${flagged}`)
-}
-
-export async function* ofLines(
+/** `head`: the beginning of `text`. */
+export async function* jsonPairs(
+  head: string,
   text: AsyncIterable<string>,
-  onNote: OnNote,
+  options: JsonOptions,
 ): AsyncGenerator<Iterable<Pair>> {
-  const reader = new LineReader()
+  const reader = new JsonReader(options)
+  if (DUMP.test(head)) yield reader.documents(await wholeOf(text))
+  else yield* lineByLine(text, reader)
+  reader.finish()
+}
+
+async function wholeOf(text: AsyncIterable<string>): Promise<string> {
+  let whole = ''
+  for await (const part of text) {
+    whole += part
+    if (whole.length > DUMP_CHARS_MAX) {
+      throw new UsageError(
+        `a dump is limited to ${DUMP_CHARS_MAX} characters: convert it to lines with jq -c`,
+      )
+    }
+  }
+  return whole
+}
+
+async function* lineByLine(
+  text: AsyncIterable<string>,
+  reader: JsonReader,
+): AsyncGenerator<Iterable<Pair>> {
   let rest = ''
   for await (const part of text) {
     const text = rest + part
-    // The second half of an end may come with the next part.
+    // The LF of a CRLF may come with the next part.
     const whole = text.endsWith('\r') ? text.slice(0, -1) : text
     const lines = whole.split(LINE_END)
     rest = (lines.pop() ?? '') + text.slice(whole.length)
-    yield reader.pairsOf(lines)
+    yield reader.lines(lines)
     if (rest.length > ENTRY_CHARS_MAX) {
-      throw new UsageError(`line ${reader.number + 1} has more than ${ENTRY_CHARS_MAX} characters`)
+      throw new UsageError(`line ${reader.line} has more than ${ENTRY_CHARS_MAX} characters`)
     }
   }
-  yield reader.pairsOf([rest])
-  if (reader.isInList) onNote('a whole list of GET /v1/keys ends with {"next":null}: this does not')
+  yield reader.lines([rest])
 }
 
-class LineReader {
-  /** Of the last line. */
-  number = 0
-  /** The last line was of a node's list, which has versions, and was not its end. */
-  isInList = false;
+class JsonReader {
+  line = 1
+  private readonly options: JsonOptions
+  private elements = 0
+  private previous: Dialect | null = null
+  /** The last entry came from `GET /v1/keys`, whose end marker has yet to follow. */
+  private isInList = false
+  /** etcd omits empty values, so its entries are held back until one shows that the dump has values at all. */
+  private valueless: Pair[] | null
 
-  *pairsOf(lines: readonly string[]): Generator<Pair> {
+  constructor(options: JsonOptions) {
+    this.options = options
+    this.valueless = options.allowEmptyValues ? null : []
+  }
+
+  *lines(lines: readonly string[]): Generator<Pair> {
     for (const line of lines) {
-      this.number += 1
-      if (line.trim() === '') continue
-      const where = `line ${this.number}`
-      const found = parsed(line)
-      if (found === undefined) {
-        throw new UsageError(`${where} is no JSON: each is to be {"key": "…", "value": "…"}`)
-      }
-      this.isInList = isRecord(found) && found.version !== undefined
-      if (!isEndOfList(found)) yield exported(found, where)
+      const source = line.trim()
+      if (source !== '') yield* this.document(source, `line ${this.line}`)
+      this.line += 1
     }
   }
-}
 
-function isEndOfList(found: unknown): boolean {
-  return isRecord(found) && found.next === null && Object.keys(found).length === 1
-}
-
-/** One entry as `export` writes it. */
-function exported(found: unknown, where: string): Pair {
-  if (!isRecord(found) || typeof found.key !== 'string') {
-    throw new UsageError(`${where} has no "key"`)
+  *documents(text: string): Generator<Pair> {
+    let counted = 0
+    for (const { source, offset } of valuesIn(text)) {
+      this.line += text.slice(counted, offset).split(LINE_END).length - 1
+      counted = offset
+      yield* this.document(source, `the document at line ${this.line}`)
+    }
   }
-  const { key, ttl } = found
-  if (ttl === undefined) return { key, value: shownValue(found, where), where }
-  if (typeof ttl !== 'number' || ttl < 0) throw new UsageError(`${where}: "ttl" is to be seconds`)
-  // A key whose time is over is listed until it is deleted: it gets the shortest life that there is.
-  return { key, value: shownValue(found, where), where, ttlMs: Math.max(1, ttl * 1000) }
-}
 
-function shownValue(found: Fields, where: string): string | Buffer {
-  const { value } = found
-  if (typeof value === 'string') return value
-  const { base64 } = isRecord(value) && Object.keys(value).length === 1 ? value : found
-  if (typeof base64 === 'string') return decoded(base64, where)
-  throw new UsageError(`${where} has neither a "value", a text, nor "base64"`)
-}
+  finish(): void {
+    if (this.valueless !== null && this.valueless.length > 0) throw keysOnly()
+    if (this.isInList)
+      this.options.notes.add('the list may be cut off: GET /v1/keys ends with {"next":null}')
+  }
 
-function parsed(text: string): unknown {
-  try {
-    return JSON.parse(text)
-  } catch {
-    return undefined
+  private document(source: string, where: string): Iterable<Pair> {
+    const fields = parseJson(source, where)
+    this.isInList = false
+    if (Array.isArray(fields)) return this.array(fields, source, null)
+    if (!isRecord(fields)) throw new UsageError(`${where} is not an object with "key" and "value"`)
+    if (fields.next === null && Object.keys(fields).length === 1) return []
+    const entry = { fields, source, where }
+    if (!('key' in fields) && ('kvs' in fields || 'header' in fields))
+      return this.etcdResponse(entry)
+    const dialect = dialectOf(fields)
+    this.isInList = dialect === 'json' && 'version' in fields
+    return this.entry(entry, dialect)
+  }
+
+  private etcdResponse({ fields, source, where }: JsonEntry): Iterable<Pair> {
+    const { kvs = [], header: _, more, count, ...others } = fields
+    const { notes } = this.options
+    if (!Array.isArray(kvs)) throw new UsageError(`${where}: "kvs" must be an array`)
+    for (const name of Object.keys(others)) notes.add(`the member "${name}" is ignored`, where)
+    if (more === true || Number(count) > kvs.length) {
+      notes.add(
+        'etcd has more keys than this dump: it was filtered, or made with --limit or --count-only',
+      )
+    }
+    return this.array(kvs, membersOf(source, where).get('kvs') ?? '[]', 'etcd')
+  }
+
+  private *array(
+    elements: readonly unknown[],
+    array: string,
+    dialect: Dialect | null,
+  ): Generator<Pair> {
+    let index = 0
+    for (const source of elementsOf(array)) {
+      const fields = elements[index++]
+      const where = `entry ${++this.elements}`
+      if (!isRecord(fields))
+        throw new UsageError(`${where} is not an object with "key" and "value"`)
+      yield* this.entry({ fields, source, where }, dialect ?? dialectOf(fields))
+    }
+  }
+
+  private entry(entry: JsonEntry, detected: Dialect): readonly Pair[] {
+    const { valueless, options } = this
+    const dialect = options.dialect ?? detected
+    const pair = this.read(entry, dialect)
+    if (valueless === null) return [pair]
+    if (valueless.push(pair) > VALUELESS_MAX) throw keysOnly()
+    if (dialect === 'etcd' && typeof entry.fields.value !== 'string') return []
+    this.valueless = null
+    return valueless
+  }
+
+  /** An entry added to a dump by hand may lack the members that mark it as encoded. */
+  private read(entry: JsonEntry, dialect: Dialect): Pair {
+    const { notes } = this.options
+    if (this.previous !== null && this.previous !== dialect) {
+      notes.add(
+        `the format changes from ${this.previous} to ${dialect}; --format sets one for all`,
+        entry.where,
+      )
+    }
+    this.previous = dialect
+    return pairOf(entry, dialect, this.options.dialect === null, notes)
   }
 }
 
-/** Node would pass over what does not belong there. */
-export function decoded(base64: string, where: string): Buffer {
-  if (/[^\w\s+/=-]|=\s*[^=\s]/.test(base64))
-    throw new UsageError(`${where} has text where base64 is to be`)
-  return Buffer.from(base64, 'base64')
-}
-
-function utf8(bytes: Buffer, where: string): string {
-  try {
-    return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes)
-  } catch {
-    throw new UsageError(`${where}: its key is not UTF-8, as keys are to be`)
-  }
+function keysOnly(): UsageError {
+  const hint = 'if all values really are empty, use --allow-empty-values'
+  return new UsageError(`the etcd dump has no values, as if made with --keys-only (${hint})`)
 }

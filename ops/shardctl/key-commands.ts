@@ -3,6 +3,7 @@
 import type { Command } from 'commander'
 import { type AtomicFlags, atomic } from './atomic.ts'
 import { deleteKeys, type PrefixFlags } from './delete-prefix.ts'
+import { addImportCommand } from './import-command.ts'
 import * as keys from './keys.ts'
 import * as lists from './lists.ts'
 import { lock } from './lock.ts'
@@ -13,6 +14,7 @@ export function addKeyCommands(program: Command, run: Run): void {
   addSingle(program, run)
   addCommon(program, run)
   addLists(program, run)
+  addImportCommand(program, run)
 }
 
 /** On one key. */
@@ -63,9 +65,9 @@ function addCommon(program: Command, run: Run): void {
 
   program
     .command('lock <name> <command...>')
-    .description('run a command while nobody else holds this lock, a key')
-    .option('--ttl <time>', 'it is free again so long after its holder was heard last', '10')
-    .option('--wait <time>', 'give up after so long; default: never')
+    .description('run a command while holding a lock')
+    .option('--ttl <time>', 'the lock expires this long after its last renewal', '10')
+    .option('--wait <time>', 'give up after this long; 0 tries once; default: no limit')
     .action(
       run((session, name: string, command: string[], flags: { ttl: string; wait?: string }) =>
         lock(session, name, command, flags),
@@ -97,15 +99,6 @@ function addLists(program: Command, run: Run): void {
         lists.exportKeys(session, prefix, flags),
       ),
     )
-
-  program
-    .command('import <file>')
-    .description(
-      'sets the keys of such lines, of a table with the columns key and value, or of a dump of etcd or Consul; - for standard input',
-    )
-    .option('--encoding <name>', 'of a file that does not say it, such as windows-1252')
-    .option('--prefix <text>', 'put before each key')
-    .action(run((session, file: string, flags) => lists.importKeys(session, file, flags)))
 }
 
 function withRange(command: Command): Command {

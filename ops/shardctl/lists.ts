@@ -1,21 +1,9 @@
-// shardctl's commands on many keys: lists, and files that go out and come in.
+// shardctl's commands that read many keys: list and export.
 
-import { createReadStream } from 'node:fs'
-import { NO_OPTIONS } from '../../server/client/arguments.ts'
-import { operationOf } from '../../server/client/asked.ts'
-import {
-  ArgumentError,
-  type ListedKey,
-  type Operation,
-  ShardglassError,
-} from '../../server/client/clerk.ts'
-import { keyBytes } from '../../server/client/operation.ts'
+import type { ListedKey } from '../../server/client/clerk.ts'
 import { escaped } from '../../server/process/log.ts'
-import { Batches } from './batches.ts'
-import { type FileOptions, pairsIn } from './import-files.ts'
-import type { Pair } from './import-json.ts'
 import { jsonValue } from './keys.ts'
-import { CODE, codeOf, type Session, say, sayFailure, show, UsageError } from './session.ts'
+import { CODE, type Session, say, show } from './session.ts'
 
 /** Keys from one on, and before another. */
 export type RangeFlags = { readonly from?: string; readonly to?: string }
@@ -80,54 +68,4 @@ async function print(
     process.stdout.write(text)
   }
   return count
-}
-
-type ImportFlags = Pick<FileOptions, 'encoding'> & { readonly prefix?: string }
-
-/** Ends at the first entry that is none, and says how far it came. */
-export async function importKeys(
-  session: Session,
-  file: string,
-  { prefix = '', ...options }: ImportFlags,
-): Promise<number> {
-  const input = file === '-' ? process.stdin : createReadStream(file)
-  const batches = new Batches(session.clerk)
-  const onNote = (text: string): void => say(`shardctl: note: ${text}`)
-  let last = ''
-  function* putsOf(pairs: Iterable<Pair>): Generator<Operation> {
-    for (const pair of pairs) {
-      yield putOf(prefix + pair.key, pair)
-      last = pair.where
-    }
-  }
-  try {
-    for await (const pairs of pairsIn(input, { ...options, onNote }))
-      await batches.add(putsOf(pairs))
-    await batches.end()
-  } catch (error) {
-    await batches.end().catch(() => undefined)
-    const isRefused = error instanceof ShardglassError
-    const detail = error instanceof Error ? error.message : String(error)
-    // Of a batch that failed some keys may be set.
-    const count = `${isRefused ? 'at least ' : ''}${batches.done} keys are imported`
-    const done = `${count}${last === '' ? '' : `, of those up to ${last}`}`
-    const outcome = batches.mayHaveEffect ? 'unknown' : 'not_applied'
-    sayFailure({ code: 'not-imported', detail: `${detail}; ${done}`, outcome }, session.isJson)
-    return isRefused ? codeOf(error) : CODE.usage
-  }
-  show(session, { imported: batches.done }, `${batches.done} keys imported`)
-  return CODE.ok
-}
-
-/** What no node would take is refused here, where its place in the file is known and nothing behind it is sent. */
-function putOf(key: string, { value, ttlMs, where }: Pair): Operation {
-  try {
-    keyBytes(key)
-    const put = { op: 'put', key, value } as const
-    operationOf(put, ttlMs === undefined ? NO_OPTIONS : { ttlMs }) // for its refusals
-    return ttlMs === undefined ? put : { ...put, ttlMs }
-  } catch (error) {
-    if (!(error instanceof ShardglassError || error instanceof ArgumentError)) throw error
-    throw new UsageError(`${where}: ${error.detail}`)
-  }
 }

@@ -130,4 +130,14 @@ test('shardctl takes a change as HTTP does, also from a file that an editor has 
   assert.match(err, 'the change is to be JSON')
 })
 
+test('shardctl reads a transaction in UTF-16, and refuses a repeated member', async () => {
+  const run = (members: string) => {
+    const file = Buffer.from(`\ufeff{"ops":[{"op":"put","key":"wide",${members}}]}`, 'utf16le')
+    return runShardctl(['atomic', '-'], cluster.shardctlEnv, file)
+  }
+  assert.is((await run('"value":"größe"')).code, 0)
+  assert.match((await run('"value":"1","value":"2"')).err, 'ops, entry 1 has "value" twice')
+  assert.is(String((await cluster.clerk().get('wide'))?.value), 'größe')
+})
+
 test.run()

@@ -82,7 +82,22 @@ test('what shardctl writes out comes in again', async () => {
     Buffer.from('{"key":"a","value":"b"}\nkey\n'),
   )
   assert.is(broken.code, 2)
-  assert.match(broken.err, 'line 2 is no JSON')
+  assert.match(broken.err, 'line 2 is not valid JSON')
+})
+
+test('a dry run shows what would be imported, finds what would be refused, and writes nothing', async () => {
+  const args = ['import', '-', '--dry-run', '--prefix', 'dry/', '--format', 'csv']
+  const run = (file: string) => runShardctl(args, cluster.shardctlEnv, Buffer.from(file))
+  const { code, out, err } = await run('key,value,ttl,owner\na,1,2min,ada\n')
+  assert.equal(
+    [code, String(out)],
+    [0, 'key "dry/a", value "1", ttl 120\n1 keys would be imported\n'],
+  )
+  assert.is(err, 'shardctl: note: line 2: column "owner" is ignored\n')
+  const refused = await run(`key,value\na,1\n${'k'.repeat(1021)},2\n`)
+  assert.is(refused.code, 2)
+  assert.match(refused.err, 'line 3: a key is')
+  assert.is(await cluster.clerk().count({ prefix: 'dry/' }), 0)
 })
 
 test('shardctl lists, counts and exports a range of keys', async () => {

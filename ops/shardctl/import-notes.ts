@@ -1,0 +1,50 @@
+// Reports what an import leaves out or had to assume: each kind once, with its first place and how often it occurred.
+
+import { isUtf8 } from 'node:buffer'
+import { type Pair, strictBase64 } from './import-fields.ts'
+
+/** A file can have any number of unknown member names. */
+const KINDS_MAX = 50
+/** This many keys are remembered to find duplicates. */
+const KEYS_MAX = 100_000
+
+export class Notes {
+  private readonly kinds = new Map<string, { readonly where: string; count: number }>()
+  private readonly keys = new Set<string>()
+  /** Whether every value so far is text that looks like base64; null before the first that is not empty. */
+  private looksEncoded: boolean | null = null
+
+  add(text: string, where = ''): void {
+    const kind =
+      this.kinds.has(text) || this.kinds.size < KINDS_MAX ? text : 'further notes are not shown'
+    const known = this.kinds.get(kind)
+    if (known === undefined) this.kinds.set(kind, { where, count: 1 })
+    else known.count += 1
+  }
+
+  /** Passes the pairs on, and notes what is suspicious in any format. */
+  *inspect(pairs: Iterable<Pair>): Generator<Pair> {
+    for (const pair of pairs) {
+      const { key, value, where } = pair
+      if (this.keys.has(key)) this.add('a key is repeated, and its last value wins', where)
+      else if (this.keys.size < KEYS_MAX) this.keys.add(key)
+      if (this.looksEncoded !== false && value.length > 0) this.looksEncoded = isEncodedText(value)
+      yield pair
+    }
+  }
+
+  *texts(): Generator<string> {
+    for (const [text, { where, count }] of this.kinds) {
+      yield where === '' ? text : `${where}${count > 1 ? ` and ${count - 1} more` : ''}: ${text}`
+    }
+    if (this.looksEncoded === true) {
+      yield 'all values look like base64 and are not decoded; for a dump in JSON, use --format etcd or --format consul'
+    }
+  }
+}
+
+function isEncodedText(value: Pair['value']): boolean {
+  if (typeof value !== 'string') return false
+  const bytes = strictBase64(value)
+  return bytes !== null && (value.endsWith('=') || isUtf8(bytes))
+}
