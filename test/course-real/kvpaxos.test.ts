@@ -103,6 +103,10 @@ test('15 clients over an unreliable network leave all servers equal', async () =
 test('all replicas are killed amid writes, and all that was acknowledged is there', async () => {
   const urls = cluster().urls(1)
   const known = new Map<string, string[]>()
+  await together(6, async index => {
+    await cluster().clerk().put(`kept-${index}`, 'before')
+    known.set(`kept-${index}`, ['before'])
+  })
   let isOver = false
   const writing = together(6, async index => {
     const clerk = cluster().clerkWith({ endpoints: random.shuffled(urls), timeoutMs: 3_000 })

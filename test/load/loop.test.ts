@@ -1,3 +1,4 @@
+import '../support/steady-clock.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { startLoop } from '../lab/load/loop.ts'

@@ -26,9 +26,9 @@ import {
 const test = suite('host')
 
 async function until(condition: () => boolean, what: string): Promise<void> {
-  const deadline = Date.now() + STORE_FLUSH_MS * 2
+  const deadline = performance.now() + STORE_FLUSH_MS * 2
   while (!condition()) {
-    if (Date.now() > deadline) throw new Error(`never: ${what}`)
+    if (performance.now() > deadline) throw new Error(`never: ${what}`)
     await new Promise(resolve => setTimeout(resolve, 1))
   }
 }

@@ -10,15 +10,15 @@ export type Tier = (typeof TIERS)[number]
 /** Parts of paths. The first tier with a match wins. */
 export const LISTED: Readonly<Record<Tier, readonly string[]>> = {
   // One small real cluster, and files whose only child processes are short runs of Node.
-  quick: [
-    '/ops/cluster.test',
-    '/mutants/',
-    '/runner/',
-    '/tidy.test',
-    '/lmdb-store.test',
-    '/simulation.test',
+  quick: ['/ops/smoke.test', '/mutants/', '/runner/', '/tidy.test', '/lmdb-store.test'],
+  // One chaos run, one suite of the course, and the longest randomized tests.
+  ci: [
+    '-chance.test',
+    '/course/restarts.test',
+    '/lmdb/stretches.test',
+    '/chaos/processes.test',
+    '/course-real/shardmaster.test',
   ],
-  ci: ['/chaos/processes.test', '/course-real/shardmaster.test'],
   // Long runs, downloads of other runtimes, and tests of the benchmark tools.
   extended: [
     '/chaos/',

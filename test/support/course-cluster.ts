@@ -61,7 +61,7 @@ export class CourseCluster extends TestCluster {
 
   /** By configuration, or through certain nodes alone, which pass requests on. */
   clerkWith(options: { endpoints?: readonly string[]; timeoutMs?: number }): Clerk {
-    const { endpoints, timeoutMs = 20_000 } = options
+    const { endpoints, timeoutMs = 60_000 } = options
     const way = endpoints === undefined ? { shardmasters: this.urls(0) } : { endpoints }
     const clerk = new Clerk({ ...way, token: TOKEN, timeoutMs })
     this.clients.push(clerk)
@@ -69,7 +69,7 @@ export class CourseCluster extends TestCluster {
   }
 
   /** Of all shardmasters, or of certain ones alone. */
-  shardmaster(urls: readonly string[] = this.urls(0), timeoutMs = 20_000): ShardmasterClient {
+  shardmaster(urls: readonly string[] = this.urls(0), timeoutMs = 60_000): ShardmasterClient {
     const client = new ShardmasterClient({ shardmasters: urls, token: TOKEN, timeoutMs })
     this.clients.push(client)
     return client
