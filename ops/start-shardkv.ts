@@ -11,14 +11,13 @@ import {
   withDuties,
 } from '../server/process/lifecycle.ts'
 import type { Log } from '../server/process/log.ts'
-import type { StartedNode } from '../server/runtime/assembly.ts'
 import { Addresses } from '../server/runtime/discovery/addresses.ts'
 import { openMasters } from '../server/runtime/discovery/ask-shardmasters.ts'
 import { startAutoJoin } from '../server/runtime/discovery/auto-join.ts'
 import { startHearingAddresses } from '../server/runtime/discovery/hear-addresses.ts'
 import { type Found, findGroup } from '../server/runtime/discovery/join.ts'
 import { startTellingAddress } from '../server/runtime/discovery/tell-address.ts'
-import { startNode } from '../server/runtime/node.ts'
+import { type StartedNode, startNode } from '../server/runtime/node.ts'
 import {
   joinOptions,
   nameOf,

@@ -1,103 +1,81 @@
-// The start of one node, step by step: its directory, perhaps a copy of its group's store, storage and tracing,
-// then its parts (assembly.ts), and last what lets others in.
+// Starts a node, which is a process (node-process.ts) with one replica (hosted-replica.ts), and stops
+// it, each in the right order. Ports open last.
 
-import type { CopiedFrom } from '../base/contract.ts'
+import type { PeerCaller } from '../base/backend.ts'
+import type { CopiedFrom, ReplicaStatus } from '../base/contract.ts'
 import type { GroupReply } from '../base/machine.ts'
-import { followPeerTokens } from '../credentials/peer-tokens.ts'
-import { followTokens, readTokens } from '../credentials/tokens-file.ts'
-import type { AppOptions } from '../http/app.ts'
-import { createAuth } from '../http/gate/auth.ts'
 import type { PeerTokens } from '../network/transport.ts'
+import type { Host } from '../node/host.ts'
 import type { DataDirectory } from '../node/identity.ts'
-import { type Life, Refusal } from '../process/lifecycle.ts'
-import { version } from '../process/version.ts'
-import { trySockets } from '../sockets/trial.ts'
+import { type Life, Refusal, type Running } from '../process/lifecycle.ts'
+import type { PeerLines } from '../telemetry/logs/peer-lines.ts'
 import { StorageLines } from '../telemetry/logs/storage-lines.ts'
-import { openScrapes } from '../telemetry/metrics/scrape-listener.ts'
-import { NodeTelemetry } from '../telemetry/node-telemetry.ts'
-import { startTracing, type Tracing } from '../telemetry/traces/tracing.ts'
-import { Assembly, type NodeParts, type StartedNode } from './assembly.ts'
+import { HostedReplica } from './hosted-replica.ts'
+import type { NodeParts } from './node-parts.ts'
+import { NodeProcess } from './node-process.ts'
 import { openDirectory, openStorage } from './storage.ts'
 import { copyStore } from './store-copy/copier.ts'
 import { dropPart } from './store-copy/part-file.ts'
 import { Anteroom } from './store-copy/startup-server.ts'
+
+export type StartedNode<Request, Reply> = Running & {
+  readonly host: Host<Request, Reply>
+  readonly peers: PeerCaller<Request, Reply>
+  readonly incarnation: string
+  readonly status: () => ReplicaStatus
+  readonly peerTokens: PeerTokens
+  /** Says what is to be said of peers, for all who speak to some. */
+  readonly peerLines: PeerLines
+  readonly port: number
+}
 
 export async function startNode<Request, Reply>(
   parts: NodeParts<Request, Reply>,
   life: Life,
 ): Promise<StartedNode<Request, Reply | GroupReply>> {
   const { kind, gid, options } = parts
-  const tokens = readTokens(options.tokensFile)
-  const peerTokens = followPeerTokens(options.peerTokenFile, life)
-  const telemetry = new NodeTelemetry(gid)
-  const node = new Assembly(parts, life, telemetry)
+  const process = new NodeProcess(parts, life)
   const directory = await openDirectory({ node: options, kind, gid })
-  const auth = createAuth({ tokens, peerTokens })
-  const following = followTokens(options.tokensFile, auth, life)
-  const copied = await life.unlessStopped(copyIfNew(parts, { directory, auth, peerTokens }, life))
-  // Beside each other: a large store and the tracing take half a second each, in two threads.
-  const [storage, tracing, sockets] = await Promise.all([
+  const copied = await life.unlessStopped(copyIfNew(parts, directory, process))
+  // Storage calls back into the replica, which is built from what storage has read.
+  let replica: HostedReplica<Request, Reply> | null = null
+  // In parallel: a large store and tracing take half a second each, in two threads.
+  const [storage] = await Promise.all([
     openStorage(directory, {
-      header: () => node.header(),
-      onDurable: upTo => node.host?.onDurable(upTo),
-      onFailure: error => node.fail(error),
-      metrics: telemetry.storage,
+      header: () => replica?.header() ?? [],
+      onDurable: upTo => replica?.host.onDurable(upTo),
+      onFailure: error => (replica === null ? life.onFatal(error) : replica.host.fail(error)),
+      metrics: process.telemetry.storage,
       lines: new StorageLines(life.log),
     }),
-    tracingOf(parts, peerTokens, life),
-    trySockets(),
+    process.prepare(),
   ])
-  if (sockets.type === 'failed') {
-    const reason = { reason: sockets.why }
-    life.log(
-      'warn',
-      'sockets work otherwise in this version of Node: each request costs more',
-      reason,
-    )
-  }
-  node.assemble(storage, { tracing, peerTokens, copied })
+  replica = new HostedReplica(parts, process, storage, copied)
   const misfit = parts.misfit?.() ?? null
   if (misfit !== null) throw new Refusal(misfit)
-  const registry = node.registry(storage)
-  const server = await node.serve(auth, registry)
-  const scrapes = await openScrapes(registry, options.metricsListen, life.log)
-  const started = node.started(storage, server, peerTokens)
+  const port = await process.listen(replica.service())
+  replica.connectToPeers()
   return {
-    ...started,
+    host: replica.host,
+    peers: replica.transport,
+    incarnation: storage.incarnation,
+    status: () => replica.host.status(),
+    peerTokens: process.peerTokens,
+    peerLines: process.peerLines,
+    port,
     stop: async () => {
-      following.stop()
-      await started.stop()
-      await scrapes?.close()
+      await replica.stop()
+      await process.stop()
+      await replica.close()
     },
   }
-}
-
-/** Null: no traces are wanted. */
-async function tracingOf<Request, Reply>(
-  { kind, gid, options }: NodeParts<Request, Reply>,
-  peerTokens: PeerTokens,
-  { log, onReread }: Life,
-): Promise<Tracing | null> {
-  const { name, cluster, replica, traces, archive = null, reads } = options
-  if (traces === 'off') return null
-  return await startTracing({
-    resource: { cluster, kind, name, gid, replica, version },
-    peerTokens,
-    archive,
-    ratio: options.traceSample,
-    slowMs: options.traceSlowMs,
-    reads,
-    isDeep: options.deepTrace,
-    log,
-    onReread,
-  })
 }
 
 /** A node that joins with an empty directory takes a large store as a file. Null: it has not. */
 async function copyIfNew<Request, Reply>(
   { options, addresses, isJoining }: NodeParts<Request, Reply>,
-  { directory, auth, peerTokens }: Opened,
-  { log, onFatal }: Life,
+  directory: DataDirectory | null,
+  { auth, peerTokens, life: { log, onFatal } }: NodeProcess,
 ): Promise<CopiedFrom | null> {
   if (directory === null) return null
   dropPart(directory)
@@ -110,10 +88,4 @@ async function copyIfNew<Request, Reply>(
   })
   await anteroom.close()
   return copied
-}
-
-type Opened = {
-  readonly directory: DataDirectory | null
-  readonly auth: AppOptions['auth']
-  readonly peerTokens: PeerTokens
 }

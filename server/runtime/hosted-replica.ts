@@ -1,0 +1,268 @@
+// One replica inside a process: its core, storage, transport, host and routes. It opens no port
+// and reads no credentials: those belong to the process (node-process.ts).
+
+import { InvariantError } from '../base/assert.ts'
+import type { Address, CopiedFrom } from '../base/contract.ts'
+import type { GroupReply } from '../base/machine.ts'
+import { DeadlineList } from '../client/deadline-list.ts'
+import type { HttpApp } from '../http/app.ts'
+import type { Route } from '../http/route.ts'
+import { leaderRoutes } from '../http/routes/leader-routes.ts'
+import { Transport } from '../network/transport.ts'
+import { systemClock } from '../node/clock.ts'
+import { Host } from '../node/host.ts'
+import { encodeHead, encodeRecord, slotOf, tailOf } from '../paxos/record.ts'
+import { DEFAULT_SETTINGS } from '../paxos/settings.ts'
+import { describe } from '../process/lifecycle.ts'
+import { version } from '../process/version.ts'
+import { createReplica, type GroupReplica } from '../replica/replica.ts'
+import { eventLines } from '../telemetry/logs/event-lines.ts'
+import type { MetricRegistry } from '../telemetry/metrics/metric-registry.ts'
+import { metricsRoute } from '../telemetry/metrics/metrics-route.ts'
+import { type EventSink, fanOut } from '../telemetry/telemetry.ts'
+import { idsIn } from './discovery/addresses.ts'
+import { hasGoneOn, recoveryRoute } from './forced-recovery.ts'
+import type { NodeParts } from './node-parts.ts'
+import type { NodeProcess, Service } from './node-process.ts'
+import type { Storage } from './storage.ts'
+import { Lender } from './store-copy/donor.ts'
+
+/** Time for the leadership transfer at shutdown. */
+const HAND_OVER_MS = 1_500
+
+export class HostedReplica<Request, Reply> {
+  readonly host: Host<Request, Reply | GroupReply>
+  readonly transport: Transport<Request, Reply | GroupReply>
+  private readonly core: GroupReplica<Request, Reply>
+  private readonly parts: NodeParts<Request, Reply>
+  private readonly process: NodeProcess
+  private readonly storage: Storage
+  private readonly donor: Lender | null
+  private readonly deadlines = new DeadlineList()
+  private isQuarantined = false
+
+  /** The first step, and so the first write to the log, comes in a later turn of the event loop. */
+  constructor(
+    parts: NodeParts<Request, Reply>,
+    process: NodeProcess,
+    storage: Storage,
+    copied: CopiedFrom | null,
+  ) {
+    this.parts = parts
+    this.process = process
+    this.storage = storage
+    const { gid, options, machine } = parts
+    const { store, onDisk, records, incarnation, isAlone } = storage
+    const { replica, cluster } = options
+    const core = createReplica<Request, Reply>({
+      gid,
+      self: { replica, incarnation },
+      peers: idsIn(options.peers),
+      settings: { ...DEFAULT_SETTINGS, readPath: options.reads },
+      random: Math.random,
+      nowMicros: systemClock.now().micros,
+      ...{ store, records, machine, isAlone, copied },
+    })
+    this.core = core
+    this.transport = this.createTransport()
+    this.host = this.createHost()
+    this.donor =
+      onDisk === null ? null : new Lender({ cluster, store: onDisk, core, host: this.host })
+  }
+
+  /** The records with which a new log segment starts. */
+  header(): readonly Uint8Array[] {
+    return this.core.durableState().map(encodeRecord)
+  }
+
+  /** What the process's listener serves for this replica. */
+  service(): Service {
+    const { transport, donor } = this
+    const registry = this.createRegistry()
+    return {
+      registry,
+      app: this.createApp(registry),
+      onPeerPost: (type, headers, body) =>
+        donor?.answer(type, body) ?? transport.handlePost(type, headers, body),
+      onUpgrade: (request, socket, head) => transport.handleUpgrade(request, socket, head),
+    }
+  }
+
+  connectToPeers(): void {
+    const { gid, addresses } = this.parts
+    this.transport.meet(idsIn(addresses.of(gid)).map(replica => ({ gid, replica })))
+  }
+
+  /** Transfers leadership and closes the log and the store. Forwarding works until `close`. */
+  async stop(): Promise<void> {
+    await this.host.stop({ graceMs: HAND_OVER_MS })
+  }
+
+  /** Disconnects from the peers and unlocks the data directory. */
+  async close(): Promise<void> {
+    this.transport.close()
+    this.deadlines.close()
+    await this.storage.release()
+  }
+
+  private createTransport(): Transport<Request, Reply | GroupReply> {
+    const { gid, options, calls } = this.parts
+    const { peerTokens, peerLines, telemetry } = this.process
+    const { incarnation, pasts } = this.storage
+    return new Transport<Request, Reply | GroupReply>({
+      ...peerLines,
+      self: { gid, replica: options.replica, incarnation },
+      cluster: options.cluster,
+      peerTokens,
+      leastRules: () => this.core.marked,
+      mode: options.peerTransport,
+      calls,
+      pasts,
+      resolve: address => this.resolve(address),
+      onMessage: (from, message) => this.host.deliver(from, message),
+      onCall: (request, done) => this.host.submit(request, done),
+      onRoundTrip: (_, micros) => telemetry.onRoundTrip(micros),
+      // A rolled-back directory has forgotten promises, so its vote could undo a decision.
+      onOld: () => this.quarantine('its data directory is an old copy'),
+    })
+  }
+
+  private createHost(): Host<Request, Reply | GroupReply> {
+    const { core, transport } = this
+    const { kind, options, overloaded } = this.parts
+    const { telemetry, life } = this.process
+    const { store, wal } = this.storage
+    return new Host<Request, Reply | GroupReply>({
+      replica: core,
+      log: wal,
+      store: {
+        flush: () => telemetry.storage.timed(() => store.flush()),
+        close: async () => {
+          await this.donor?.close()
+          await store.close()
+        },
+      },
+      transport,
+      clock: systemClock,
+      overloaded,
+      notLeader: leader => ({ type: 'notLeader', leader }),
+      node: { kind, cluster: options.cluster, version },
+      appliedSlot: () => core.applied,
+      encodeHead,
+      tailOf,
+      slotOf,
+      onEvents: fanOut([...this.sinks(), this.endIfWrong()]),
+      onFatal: life.onFatal,
+    })
+  }
+
+  private createRegistry(): MetricRegistry {
+    const { host, transport } = this
+    const { telemetry, tracing } = this.process
+    const { store, wal } = this.storage
+    const parts = {
+      name: this.parts.options.name,
+      status: () => host.status(),
+      waiting: () => host.waiting,
+      counters: host.counters,
+      transport,
+      store,
+      wal,
+      traces: () => tracing?.counters() ?? null,
+    }
+    return telemetry.registry(parts, this.parts.ownMetrics(telemetry))
+  }
+
+  private createApp(registry: MetricRegistry): HttpApp {
+    const { host, transport } = this
+    const { auth, telemetry, tracing } = this.process
+    const { gid, options } = this.parts
+    const onFault = (error: unknown): void => this.onFault(error)
+    return this.parts.createApp({
+      auth,
+      onFault,
+      ownHosts: [new URL(options.advertise).host],
+      ...(options.corsOrigin && { corsOrigins: options.corsOrigin }),
+      status: () => ({ ...host.status(), peers: transport.peers() }),
+      version,
+      backend: host,
+      traffic: telemetry.traffic,
+      trace: tracing?.requests,
+      moreRoutes: [
+        ...leaderRoutes({ status: () => host.status(), handOver: () => host.handOver() }),
+        ...(tracing?.routes ?? []),
+        metricsRoute(registry),
+        this.parts.addresses.route(),
+        this.recoveryRoute(),
+        ...(this.parts.moreRoutes ?? []),
+      ],
+      gatewayOptions: {
+        backend: host,
+        peers: transport,
+        self: { gid, replica: options.replica },
+        replicas: () => idsIn(this.parts.addresses.of(gid)),
+        deadlines: this.deadlines,
+        onFault,
+      },
+    })
+  }
+
+  private recoveryRoute(): Route {
+    const { host, transport } = this
+    const { gid, options } = this.parts
+    const { storage, data } = options
+    const end = (why: string): void => this.host.fail(new Error(why))
+    return recoveryRoute({
+      reached: () => {
+        const own = transport.peers().filter(peer => peer.gid === gid && peer.isConnected)
+        return own.map(({ replica }) => replica)
+      },
+      dir: storage === 'disk' ? data : undefined,
+      status: () => host.status(),
+      end,
+    })
+  }
+
+  private sinks(): readonly EventSink[] {
+    const { life, telemetry, tracing } = this.process
+    const { incarnation } = this.storage
+    const { gid, options, onEvents } = this.parts
+    const lines = eventLines({ log: life.log, gid, replica: options.replica, incarnation })
+    const sinks = [telemetry.events.sink, onEvents, tracing?.onEvents, lines]
+    return sinks.filter(sink => sink !== undefined)
+  }
+
+  /** What others hold is right: nothing of this state may be read, led with or passed on. */
+  private endIfWrong(): EventSink {
+    const { storage } = this
+    const { data } = this.parts.options
+    return events => {
+      for (const { type } of events) {
+        if (type === 'electionWon' && storage.isAlone && data !== undefined) hasGoneOn(data)
+        if (type === 'outdated') this.quarantine('its group goes on by another log')
+        if (type !== 'stateDiffers') continue
+        storage.setStateAside()
+        this.host.fail(new Error('its state is not that of its group: it starts again, and learns'))
+      }
+    }
+  }
+
+  private quarantine(why: string): void {
+    if (this.isQuarantined) return
+    this.isQuarantined = true
+    this.storage.setLifeAside()
+    this.host.fail(new Error(`${why}: it starts again without, and learns`))
+  }
+
+  private resolve(address: Address): string | null {
+    const known = this.parts.addresses.of(address.gid)
+    if (known !== null) return known[address.replica] || this.parts.addresses.leaverUrl(address)
+    return this.core.urlOf(address)
+  }
+
+  /** A handler failed: a broken invariant ends the process, anything else concerns one request. */
+  private onFault(error: unknown): void {
+    if (error instanceof InvariantError) this.host.fail(error)
+    else this.process.life.log('error', 'a request failed unexpectedly', { error: describe(error) })
+  }
+}

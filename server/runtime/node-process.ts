@@ -1,0 +1,107 @@
+// What belongs to a node's process rather than to its replica (hosted-replica.ts): credentials,
+// telemetry and the listening ports.
+
+import { followPeerTokens } from '../credentials/peer-tokens.ts'
+import { followTokens, readTokens } from '../credentials/tokens-file.ts'
+import type { AppOptions } from '../http/app.ts'
+import { createAuth } from '../http/gate/auth.ts'
+import type { HttpServer, HttpServerOptions } from '../http/server.ts'
+import { type PeerTokens, refusedNote } from '../network/transport.ts'
+import type { Life } from '../process/lifecycle.ts'
+import { listen } from '../process/listen.ts'
+import { version } from '../process/version.ts'
+import { trySockets } from '../sockets/trial.ts'
+import { type PeerLines, peerLines } from '../telemetry/logs/peer-lines.ts'
+import type { MetricRegistry } from '../telemetry/metrics/metric-registry.ts'
+import { openScrapes } from '../telemetry/metrics/scrape-listener.ts'
+import { NodeTelemetry } from '../telemetry/node-telemetry.ts'
+import { startTracing, type Tracing } from '../telemetry/traces/tracing.ts'
+import type { NodeParts } from './node-parts.ts'
+
+/** The handlers behind the process's ports. */
+export type Service = Pick<HttpServerOptions, 'app' | 'onPeerPost' | 'onUpgrade'> & {
+  readonly registry: MetricRegistry
+}
+
+type ProcessParts = Pick<NodeParts<unknown, unknown>, 'kind' | 'gid' | 'options'>
+
+/** Time at shutdown for requests in flight, and then for the last spans. */
+const REQUESTS_MS = 500
+const SPANS_MS = 600
+
+export class NodeProcess {
+  readonly life: Life
+  readonly auth: AppOptions['auth']
+  readonly peerTokens: PeerTokens
+  readonly peerLines: PeerLines
+  readonly telemetry: NodeTelemetry
+  /** Null until `prepare` is done, and with `--traces off`. */
+  tracing: Tracing | null = null
+  private readonly parts: ProcessParts
+  private readonly tokenWatch: { stop(): void }
+  private server: HttpServer | null = null
+  private scrapes: { close(): Promise<void> } | null = null
+
+  /** Throws a Refusal if the credentials cannot be read. */
+  constructor(parts: ProcessParts, life: Life) {
+    const { tokensFile, peerTokenFile } = parts.options
+    this.parts = parts
+    this.life = life
+    const tokens = readTokens(tokensFile)
+    this.peerTokens = followPeerTokens(peerTokenFile, life)
+    const auth = createAuth({ tokens, peerTokens: this.peerTokens })
+    this.auth = auth
+    this.tokenWatch = followTokens(tokensFile, auth, life)
+    this.peerLines = peerLines(life.log)
+    this.telemetry = new NodeTelemetry(parts.gid)
+  }
+
+  /** The slow part of the start: loads tracing and tests the fast socket path. */
+  async prepare(): Promise<void> {
+    const [sockets] = await Promise.all([trySockets(), this.startTracing()])
+    if (sockets.type !== 'failed') return
+    const message = 'sockets work otherwise in this version of Node: each request costs more'
+    this.life.log('warn', message, { reason: sockets.why })
+  }
+
+  /** Opens the API and metrics ports, and returns the former. Rejects with a Refusal. */
+  async listen({ registry, ...handlers }: Service): Promise<number> {
+    const { options } = this.parts
+    this.server = await listen({
+      ...handlers,
+      ...options.listen,
+      onPeerRefused: ({ headers, socket }, { detail }) => {
+        const refused = { status: 401, detail }
+        this.peerLines.onNote(refusedNote(refused, headers, socket.remoteAddress ?? null))
+      },
+    })
+    this.scrapes = await openScrapes(registry, options.metricsListen, this.life.log)
+    return this.server.port
+  }
+
+  async stop(): Promise<void> {
+    this.tokenWatch.stop()
+    await this.server?.close({ graceMs: REQUESTS_MS })
+    await this.tracing?.stop(SPANS_MS)
+    this.telemetry.stop()
+    await this.scrapes?.close()
+  }
+
+  private async startTracing(): Promise<void> {
+    const { kind, gid, options } = this.parts
+    const { log, onReread } = this.life
+    const { name, cluster, replica, traces, archive = null, reads } = options
+    if (traces === 'off') return
+    this.tracing = await startTracing({
+      resource: { cluster, kind, name, gid, replica, version },
+      peerTokens: this.peerTokens,
+      archive,
+      ratio: options.traceSample,
+      slowMs: options.traceSlowMs,
+      reads,
+      isDeep: options.deepTrace,
+      log,
+      onReread,
+    })
+  }
+}
