@@ -27,7 +27,7 @@ export const METRIC_MUTANTS: readonly Mutant[] = [
   {
     name: 'intervals-that-do-not-add-up',
     row: 'metrics',
-    file: 'server/telemetry/metrics/family-printer.ts',
+    file: 'server/telemetry/metrics/family-collector.ts',
     find: 'count += tally.counts[place] ?? 0',
     replace: 'count = tally.counts[place] ?? 0',
     by: { file: REGISTRY, test: 'buckets add up' },
@@ -35,7 +35,7 @@ export const METRIC_MUTANTS: readonly Mutant[] = [
   {
     name: 'counter-comes-up-with-its-first-value',
     row: 'metrics',
-    file: 'server/telemetry/metrics/family-printer.ts',
+    file: 'server/telemetry/metrics/family-collector.ts',
     find: 'named === undefined && combinations.length > ZEROS_MAX',
     replace: 'true',
     by: { file: REGISTRY, test: 'before they have a value' },

@@ -1,21 +1,16 @@
-// All metrics of a process as text: our families, each from its source, and what prom-client knows of any
-// process of Node, printed by its registries: one for the Prometheus text format, one for OpenMetrics,
-// which alone knows exemplars (and calls counters by other names).
+// All metrics of a process, printed by prom-client: our families and its own about Node. There is one
+// registry for the Prometheus text format and one for OpenMetrics, which alone has exemplars.
 
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import {
-  collectDefaultMetrics,
-  Gauge,
-  type Metric,
-  type OpenMetricsContentType,
-  Registry,
-} from 'prom-client'
-import { FamilyPrinter, type Format } from './family-printer.ts'
+import { collectDefaultMetrics, type Metric, Registry, type RegistryContentType } from 'prom-client'
+import { FamilyCollector } from './family-collector.ts'
 import { FAMILIES } from './metric-catalog.ts'
 import type { Family, ProcessKind } from './metric-family.ts'
 import type { AnySource, Sources } from './metric-sources.ts'
 
-export const CONTENT_TYPES: Readonly<Record<Format, string>> = {
+export type Format = 'text' | 'openMetrics'
+
+export const CONTENT_TYPES: Readonly<Record<Format, RegistryContentType>> = {
   text: Registry.PROMETHEUS_CONTENT_TYPE,
   openMetrics: Registry.OPENMETRICS_CONTENT_TYPE,
 }
@@ -66,85 +61,61 @@ function registryOf(
   { kind, families, given }: Chosen,
   options: { readonly isBare?: boolean },
 ): MetricRegistry {
-  const printersOf = (format: Format): readonly FamilyPrinter[] =>
-    families.map(([key, family]) => {
-      const source = given.get(key)
-      if (source === undefined) throw new Error(`no source for the metric ${key}`)
-      return new FamilyPrinter(key, { ...family, kind }, source, format)
-    })
-  const printers = { text: printersOf('text'), openMetrics: printersOf('openMetrics') }
-  const defaults = options.isBare === true ? NO_DEFAULTS : processRegistries()
+  const own = families.map(([key, family]) => {
+    const source = given.get(key)
+    if (source === undefined) throw new Error(`no source for the metric ${key}`)
+    return new FamilyCollector(key, family, kind, source)
+  })
+  const all = options.isBare === true ? own : [...own, ...processCollectors()]
+  const registries = { text: register(all, 'text'), openMetrics: register(all, 'openMetrics') }
   const underWay = new Map<Format, Promise<string>>()
   return {
     scrape: format => {
       const known = underWay.get(format)
       if (known !== undefined) return known
-      const text = scrape(printers[format], defaults[format], format).finally(() =>
-        underWay.delete(format),
-      )
+      const text = scrape(registries[format], format).finally(() => underWay.delete(format))
       underWay.set(format, text)
       return text
     },
   }
 }
 
-async function scrape(
-  printers: readonly FamilyPrinter[],
-  defaults: PrintedRegistry | null,
-  format: Format,
-): Promise<string> {
+async function scrape(registry: Registry<RegistryContentType>, format: Format): Promise<string> {
   const parts: string[] = []
   let since = performance.now()
-  const rest = async (): Promise<void> => {
-    if (performance.now() - since < SLICE_MS) return
+  for (const { name } of registry.getMetricsAsArray()) {
+    parts.push(await registry.getSingleMetricAsString(name))
+    if (performance.now() - since < SLICE_MS) continue
     await nextTurn()
     since = performance.now()
-  }
-  for (const printer of printers) {
-    parts.push(printer.print())
-    await rest()
-  }
-  for (const { name } of defaults?.getMetricsAsArray() ?? []) {
-    parts.push((await defaults?.getSingleMetricAsString(name)) ?? '')
-    await rest()
   }
   return format === 'text' ? `${parts.join('\n\n')}\n` : `${parts.join('\n')}\n# EOF\n`
 }
 
-type PrintedRegistry = Pick<Registry, 'getMetricsAsArray' | 'getSingleMetricAsString'>
-type Defaults = Readonly<Record<Format, PrintedRegistry | null>>
+/** All that a registry needs of a metric; prom-client's types admit only its own classes. */
+type Collector = { readonly name: string; get(): object | Promise<object> }
 
-const NO_DEFAULTS: Defaults = { text: null, openMetrics: null }
+function register(collectors: readonly Collector[], format: Format): Registry<RegistryContentType> {
+  const registry = new Registry<RegistryContentType>()
+  registry.setContentType(CONTENT_TYPES[format])
+  for (const collector of collectors) {
+    // OpenMetrics names a counter's family without the suffix of its samples.
+    const name = format === 'text' ? collector.name : collector.name.replace(/_total$/, '')
+    const get = async (): Promise<object> => ({ ...(await collector.get()), name })
+    registry.registerMetric({ name: collector.name, get } as Collector & Metric)
+  }
+  return registry
+}
 
-/** Both formats read the same metrics: prom-client's own are made once a process. */
-function processRegistries(): Defaults {
-  const text = new Registry()
-  const openMetrics = new Registry<OpenMetricsContentType>()
-  openMetrics.setContentType(Registry.OPENMETRICS_CONTENT_TYPE)
+function processCollectors(): readonly Collector[] {
+  const defaults = new Registry()
   collectDefaultMetrics({
-    register: text,
+    register: defaults,
     eventLoopMonitoringPrecision: MONITOR_MS,
     gcDurationBuckets: GC_SECONDS,
   })
-  for (const { name, help } of text.getMetricsAsArray()) {
-    const metric = text.getSingleMetric(name)
-    if (UNWANTED.test(name)) text.removeSingleMetric(name)
-    else if (metric !== undefined) openMetrics.registerMetric(new Mirror({ name, help }, metric))
-  }
-  return { text, openMetrics }
-}
-
-/** A metric of the text registry, as OpenMetrics calls it. */
-class Mirror extends Gauge {
-  private readonly metric: Metric
-
-  constructor(named: { readonly name: string; readonly help: string }, metric: Metric) {
-    super({ ...named, registers: [] })
-    this.metric = metric
-  }
-
-  override async get() {
-    const shape = await this.metric.get()
-    return { ...shape, name: shape.name.replace(/_total$/, '') }
-  }
+  return defaults.getMetricsAsArray().flatMap(({ name }) => {
+    const metric = defaults.getSingleMetric(name)
+    return metric === undefined || UNWANTED.test(name) ? [] : { name, get: () => metric.get() }
+  })
 }

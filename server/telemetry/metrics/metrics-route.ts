@@ -1,8 +1,7 @@
 // `GET /metrics` of a node, for readers. scrape-listener.ts has the way without a token.
 
 import type { Route } from '../../http/route.ts'
-import type { Format } from './family-printer.ts'
-import { CONTENT_TYPES, type MetricRegistry } from './metric-registry.ts'
+import { CONTENT_TYPES, type Format, type MetricRegistry } from './metric-registry.ts'
 
 export function metricsRoute(registry: MetricRegistry): Route {
   return {

@@ -1,0 +1,116 @@
+// Reads one metric family from its source at scrape time, in the form that prom-client prints.
+// Hot paths count in plain numbers and tallies, so they never pay for a lookup by labels.
+
+import { MarkedTally, Tally } from '../../base/tally.ts'
+import { type Family, PREFIX, type ProcessKind } from './metric-family.ts'
+import type { AnySource, Spread } from './metric-sources.ts'
+
+type Labels = Readonly<Record<string, string | number>>
+
+type Exemplar = {
+  readonly labelSet: Labels
+  readonly value: number
+  /** Wall time in seconds. */
+  readonly timestamp: string
+}
+
+type Series = {
+  readonly labels: Labels
+  readonly value: number
+  readonly metricName?: string
+  readonly exemplar?: Exemplar | null
+}
+
+/** A counter with at most this many possible series exports all of them from the start. */
+const ZEROS_MAX = 16
+
+export class FamilyCollector {
+  readonly name: string
+  private readonly family: Family
+  private readonly source: AnySource
+  /** Exported as 0 until they have a value: Prometheus sees no increase in a first sample. */
+  private readonly zeros: readonly Labels[]
+  /** Label values and bucket → its latest exemplar's time, monotonic and by the wall clock. */
+  private readonly exemplarTimes = new Map<string, { ms: number; wallMs: number }>()
+
+  /** `key`: the name without our prefix. */
+  constructor(key: string, family: Family, kind: ProcessKind, source: AnySource) {
+    this.name = PREFIX + key
+    this.family = family
+    this.source = source
+    const named = family.fromStart?.[kind]
+    const combinations = family.type === 'counter' ? combinationsOf(named ?? family.labels) : []
+    const isMany = named === undefined && combinations.length > ZEROS_MAX
+    this.zeros = isMany ? [] : combinations
+  }
+
+  get(): Pick<Family, 'type' | 'help'> & { readonly values: readonly Series[] } {
+    const { type, help } = this.family
+    const values = this.read()
+    if (this.zeros.length === 0) return { type, help, values }
+    const present = new Set(values.map(({ labels }) => this.keyOf(labels)))
+    const missing = this.zeros.filter(labels => !present.has(this.keyOf(labels)))
+    return { type, help, values: values.concat(missing.map(labels => ({ labels, value: 0 }))) }
+  }
+
+  private read(): readonly Series[] {
+    const read = this.source()
+    if (typeof read === 'number') return [{ labels: {}, value: read }]
+    if (read instanceof Tally) return this.histogram({ labels: {}, tally: read })
+    return [...read].flatMap(one => ('tally' in one ? this.histogram(one) : one))
+  }
+
+  private histogram(spread: Spread): readonly Series[] {
+    const { labels, tally } = spread
+    const metricName = `${this.name}_bucket`
+    let count = 0
+    const buckets = [...tally.bounds, '+Inf'].map((le, place) => {
+      count += tally.counts[place] ?? 0
+      const exemplar = this.exemplar(spread, place)
+      return { metricName, labels: { le, ...labels }, value: count, exemplar }
+    })
+    return [
+      ...buckets,
+      { metricName: `${this.name}_sum`, labels, value: tally.sum },
+      { metricName: `${this.name}_count`, labels, value: count },
+    ]
+  }
+
+  private exemplar({ labels, tally, traceOf }: Spread, place: number): Exemplar | null {
+    if (traceOf === undefined || !(tally instanceof MarkedTally)) return null
+    const mark = tally.marks[place] ?? 0
+    const trace = mark === 0 ? null : traceOf(mark)
+    if (trace === null) return null
+    const wallMs = this.wallMsOf(`${this.keyOf(labels)} ${place}`, tally.times[place] ?? 0)
+    const timestamp = (wallMs / 1000).toFixed(3)
+    return { labelSet: { trace_id: trace }, value: tally.values[place] ?? 0, timestamp }
+  }
+
+  /** Computed once: Prometheus takes a changed time for a new exemplar, and rejects an older one. */
+  private wallMsOf(bucket: string, ms: number): number {
+    const last = this.exemplarTimes.get(bucket)
+    if (last?.ms === ms) return last.wallMs
+    const wallMs = Math.max(
+      Math.round(Date.now() - performance.now() + ms),
+      (last?.wallMs ?? 0) + 1,
+    )
+    this.exemplarTimes.set(bucket, { ms, wallMs })
+    return wallMs
+  }
+
+  private keyOf(labels: Labels): string {
+    return Object.keys(this.family.labels)
+      .map(label => labels[label])
+      .join(' ')
+  }
+}
+
+/** Every set of labels that a family may have; none where a label's values are not listed. */
+function combinationsOf(labels: Family['labels']): readonly Record<string, string>[] {
+  let all: Record<string, string>[] = [{}]
+  for (const [label, values] of Object.entries(labels)) {
+    const listed = 'max' in values ? [] : values
+    all = all.flatMap(one => listed.map(value => ({ ...one, [label]: value })))
+  }
+  return all
+}
