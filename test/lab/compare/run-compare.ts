@@ -4,9 +4,9 @@
 import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { hasProgram } from '../chaos/command.ts'
+import { flagsOf } from '../usage.ts'
 import { Bench, INTERRUPTED } from './bench.ts'
 import { drive, httpGenerator } from './drive.ts'
-import { readFlags } from './flags.ts'
 import { busyness, describeMachine } from './machine.ts'
 import { measurePairs, type PairsOptions, type Side } from './pairs.ts'
 import { markdownText, writeSection } from './report.ts'
@@ -30,7 +30,7 @@ const HELP = `npm run compare -- [flags]: Shardglass beside other systems, in tu
   --keys N          of the large state (default ${FILLED_KEYS})
   --folder DIR      where the systems keep their data`
 
-const values = readFlags(HELP, {
+const options = {
   row: { type: 'string', default: '' },
   pairs: { type: 'string', default: '5' },
   seconds: { type: 'string', default: '3' },
@@ -42,7 +42,8 @@ const values = readFlags(HELP, {
   against: { type: 'string' },
   keys: { type: 'string', default: String(FILLED_KEYS) },
   list: { type: 'boolean', default: false },
-})
+} as const
+const { values } = flagsOf(HELP, { options }, ['pairs', 'seconds', 'warmup', 'keys'])
 const warmUps = new WarmUps()
 
 /** A program that a row needs and that is not installed. */

@@ -1,8 +1,8 @@
 // npm run scaling: how the cost of an operation grows, of Shardglass by itself.
 
+import { flagsOf } from '../usage.ts'
 import { Bench, INTERRUPTED } from './bench.ts'
 import { type Drive, drive, type Figures, httpGenerator } from './drive.ts'
-import { readFlags } from './flags.ts'
 import { busyness, describeMachine } from './machine.ts'
 import { spreadOf } from './pairs.ts'
 import { memoryOf } from './program.ts'
@@ -27,14 +27,15 @@ const HELP = `npm run scaling -- [flags]: how the cost of an operation grows
   --markdown FILE   writes the tables into its section
   --folder DIR      where the systems keep their data`
 
-const values = readFlags(HELP, {
+const options = {
   of: { type: 'string', default: 'value,batch,replicas,shards,keys,clients' },
   times: { type: 'string', default: '3' },
   seconds: { type: 'string', default: '3' },
   warmup: { type: 'string', default: String(WARM_UP_SECONDS) },
   markdown: { type: 'string' },
   folder: { type: 'string' },
-})
+} as const
+const { values } = flagsOf(HELP, { options }, ['seconds', 'warmup', 'times'])
 
 const BASE: Drive = { target: 'shardglass', op: 'put', clients: 64 }
 const FILL = { clients: 4, batch: 1_000, distribution: 'sequential', valueBytes: 100 } as const
