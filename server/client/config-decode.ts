@@ -1,14 +1,14 @@
 // Configurations and plans as the shardmasters' JSON carries them, checked before they are used.
 
+import { DecodeError } from '../base/bytes.ts'
 import { isRecord } from '../base/json.ts'
-import type { Config, Partitioner } from '../shardmaster/config.ts'
+import type { Schema } from '../base/schema.ts'
+import type { Config } from '../shardmaster/config.ts'
+import { addresses, fromJson, type Placement, placement } from '../shardmaster/config-schema.ts'
 import type { Plan } from '../shardmaster/operation.ts'
 
 /** The parts of a configuration that a client relies on; the rest is shown to people as it came. */
-export type ConfigView = Pick<
-  Config,
-  'num' | 'shards' | 'groups' | 'partitioner' | 'pinned' | 'addresses'
-> & {
+export type ConfigView = Placement & {
   readonly cause: Readonly<Record<string, unknown>>
   /** Wall time of the decision in ms since 1970, 0 where unknown. */
   readonly at: number
@@ -20,26 +20,16 @@ export type PlanView = Pick<Plan, 'base' | 'warnings'> & Readonly<Record<string,
 /** Null when it is not a configuration. */
 export function decodeConfig(value: unknown): ConfigView | null {
   if (!isRecord(value)) return null
-  const { num, shards, partitioner, pinned, cause, at } = value
-  if (typeof num !== 'number' || !isNumbers(shards) || shards.length === 0) return null
-  const groups = serversByGid(value.groups)
-  if (!isPartitioner(partitioner) || groups === null) return null
-  const addresses = serversByGid(value.addresses)
-  return {
-    num,
-    shards,
-    groups,
-    partitioner,
-    ...(isNumbers(pinned) ? { pinned } : {}),
-    ...(addresses === null ? {} : { addresses }),
-    cause: isRecord(cause) ? cause : {},
-    at: typeof at === 'number' ? at : 0,
-  }
+  const found = decodeOrNull(placement, { ...value })
+  if (found === null || found.shards.length === 0) return null
+  // A newer server may have causes that this client does not know.
+  const { cause, at } = value
+  return { ...found, cause: isRecord(cause) ? cause : {}, at: typeof at === 'number' ? at : 0 }
 }
 
 /** gid → base URLs, as `/v1/members` says them; null when it is none of that. */
 export function decodeMembers(value: unknown): Config['groups'] | null {
-  return isRecord(value) ? serversByGid(value.groups) : null
+  return isRecord(value) ? decodeOrNull(addresses, value.groups) : null
 }
 
 /** Null when it is not a plan. */
@@ -50,22 +40,13 @@ export function decodePlan(value: unknown): PlanView | null {
   return { ...value, base, warnings }
 }
 
-function serversByGid(value: unknown): Config['groups'] | null {
-  if (!isRecord(value)) return null
-  const decoded: Record<string, readonly string[]> = {}
-  for (const [gid, servers] of Object.entries(value)) {
-    if (!isTexts(servers)) return null
-    decoded[gid] = servers
+function decodeOrNull<T>(schema: Schema<T>, value: unknown): T | null {
+  try {
+    return fromJson(schema, value)
+  } catch (error) {
+    if (error instanceof DecodeError) return null
+    throw error
   }
-  return decoded
-}
-
-function isPartitioner(value: unknown): value is Partitioner {
-  return value === 'hash' || value === 'first-byte'
-}
-
-function isNumbers(value: unknown): value is number[] {
-  return Array.isArray(value) && value.every(item => typeof item === 'number')
 }
 
 function isTexts(value: unknown): value is string[] {

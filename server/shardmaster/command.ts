@@ -7,7 +7,8 @@ import { ByteReader, ByteWriter, DecodeError, fnv1aBytes } from '../base/bytes.t
 import type { RequestId } from '../replica/session.ts'
 import type { RefusalKind } from './change.ts'
 import type { Partitioner } from './config.ts'
-import { decodeChange, partitioner, record, text } from './decode.ts'
+import { fromJson, partitioner } from './config-schema.ts'
+import { decodeChange, record, text } from './decode.ts'
 import type { Change } from './operation.ts'
 
 export type Command =
@@ -152,7 +153,7 @@ function readOutcome(reader: ByteReader, type: Outcome['type'] | undefined): Out
 function readCommand(reader: ByteReader, type: Command['type']): Command {
   switch (type) {
     case 'init':
-      return { type, shardCount: reader.uint(), partitioner: partitioner(reader.text()) }
+      return { type, shardCount: reader.uint(), partitioner: fromJson(partitioner, reader.text()) }
     case 'change': {
       const session = { client: reader.byteString(), number: reader.uint(), acked: reader.uint() }
       const ifConfig = readMaybe(reader)

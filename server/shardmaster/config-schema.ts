@@ -1,5 +1,7 @@
-// What a configuration must look like when it comes from another replica.
+// What a configuration must look like wherever it is read: in a message from another replica,
+// in the log and the store (decode.ts), and by a client (client/config-decode.ts).
 
+import { assert } from '../base/assert.ts'
 import { MESSAGE_TEXT_MAX, SHARDS_MAX } from '../base/limits.ts'
 import {
   flag,
@@ -10,6 +12,7 @@ import {
   object,
   oneOf,
   optional,
+  type Schema,
   text,
   uint,
   union,
@@ -39,14 +42,28 @@ const cause = union<Cause, 'op'>('op', {
   address: variant({ gid, servers, actor: words, reason: words }),
 })
 
-export const config = object<Config>({
+export const gids = list(gid, SHARDS_MAX)
+export const partitioner = oneOf('hash', 'first-byte')
+/** gid → base URLs; 0: the shardmasters. */
+export const addresses = mapping(ANY_GID_KEY, servers)
+
+/** The part of a configuration that says where keys and replicas are. */
+export type Placement = Omit<Config, 'holders' | 'cause' | 'at'>
+
+const placementFields = {
   num: uint,
-  shards: list(gid, SHARDS_MAX),
-  holders: list(gid, SHARDS_MAX),
+  shards: gids,
   groups: mapping(GID_KEY, servers),
-  partitioner: oneOf('hash', 'first-byte'),
+  partitioner,
   pinned: optional(list(uint, SHARDS_MAX)),
-  addresses: optional(mapping(ANY_GID_KEY, servers)),
-  cause,
-  at: uint,
-})
+  addresses: optional(addresses),
+}
+
+export const placement = object<Placement>(placementFields)
+export const config = object<Config>({ ...placementFields, holders: gids, cause, at: uint })
+
+/** Checks parsed JSON in place and deletes unknown fields. Throws a DecodeError. */
+export function fromJson<T>(schema: Schema<T>, raw: unknown): T {
+  assert(schema.isPlain, 'JSON outside a message carries no bytes')
+  return schema.decode(raw, { bytes: () => new Uint8Array(), isStrict: false, further: 0 })
+}

@@ -3,7 +3,8 @@
 
 import { DecodeError } from '../base/bytes.ts'
 import { isRecord } from '../base/json.ts'
-import type { Cause, Config, Partitioner, ShardMove } from './config.ts'
+import type { Cause, Config, ShardMove } from './config.ts'
+import { fromJson, gids, placement } from './config-schema.ts'
 import type { Change, ShardmasterRequest } from './operation.ts'
 
 type Json = Readonly<Record<string, unknown>>
@@ -21,25 +22,21 @@ export function encodeConfig(config: Config): Uint8Array {
   return Buffer.from(JSON.stringify(isSame ? rest : { ...rest, holders }), 'utf8')
 }
 
+/** The order of the fields is fixed: groups store the result, and replicas compare those bytes. */
 export function decodeConfig(bytes: Uint8Array): Config {
   const json = record(parse(bytes))
-  const shards = gids(json.shards)
+  const { pinned, addresses, num, shards, groups, partitioner } = fromJson(placement, { ...json })
   return {
-    ...(json.pinned === undefined ? {} : { pinned: gids(json.pinned) }),
-    ...(json.addresses === undefined ? {} : { addresses: serversByGid(json.addresses) }),
-    num: whole(json.num),
+    ...(pinned && { pinned }),
+    ...(addresses && { addresses }),
+    num,
     shards,
-    holders: json.holders === undefined ? shards : gids(json.holders),
-    groups: serversByGid(json.groups),
-    partitioner: partitioner(json.partitioner),
+    holders: json.holders === undefined ? shards : fromJson(gids, json.holders),
+    groups,
+    partitioner,
     cause: cause(json.cause),
     at: whole(json.at),
   }
-}
-
-function serversByGid(value: unknown): Config['groups'] {
-  const entries = Object.entries(record(value))
-  return Object.fromEntries(entries.map(([gid, servers]) => [gid, texts(servers)]))
 }
 
 export function decodeChange(value: unknown): Change {
@@ -63,11 +60,6 @@ function shardMoves(value: unknown): readonly ShardMove[] {
     const { shard, gid } = record(one)
     return { shard: whole(shard), gid: whole(gid) }
   })
-}
-
-export function partitioner(value: unknown): Partitioner {
-  if (value === 'hash' || value === 'first-byte') return value
-  throw new DecodeError('partitioner')
 }
 
 /** Whether it is one of the requests that the machine gave to the log to be confirmed. */
@@ -110,11 +102,4 @@ export function text(value: unknown): string {
 function texts(value: unknown): readonly string[] {
   if (Array.isArray(value)) return value.map(text)
   throw new DecodeError('not a list')
-}
-
-/** Checked in place: there may be a million. */
-function gids(value: unknown): readonly number[] {
-  if (!Array.isArray(value)) throw new DecodeError('not a list')
-  for (const gid of value) whole(gid)
-  return value as number[]
 }
