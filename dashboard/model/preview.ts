@@ -1,8 +1,13 @@
 // What a change would do, before it is made: the shardmasters' own plan, with what the dashboard
 // knows beside it (who answers), and the reasons not to.
 
-import { isOfAddresses, isVoting, survivalOf, survivalText } from '../../ops/views/survival.ts'
 import type { ShardmasterClient } from '../../server/client/clerk.ts'
+import {
+  isVoting,
+  previewSteps,
+  survivalOf,
+  survivalText,
+} from '../../server/shardmaster/survival.ts'
 import { type Asked, changeOf, type Wish } from './change-form.ts'
 import type { ClusterView } from './cluster-reader.ts'
 import { type GroupView, groupName, groupsOf } from './groups.ts'
@@ -40,7 +45,8 @@ export async function previewOf(asked: Asked, parts: PreviewParts): Promise<Prev
   const { moves } = plan
   const wish = asked.op === 'balance' ? wishFor(plan) : asked
   const findings = await checks(wish, parts, moves.length)
-  const told = plan.warnings.filter(text => !SIZE_OF_MOVE.test(text) && !isOfAddresses(text))
+  const told =
+    membershipWarnings(wish, parts.view) ?? plan.warnings.filter(text => !SIZE_OF_MOVE.test(text))
   return {
     ...plan,
     wish,
@@ -76,9 +82,6 @@ async function checks(wish: Wish, parts: PreviewParts, moved: number): Promise<F
     obstacles.push(...found.obstacles)
     warnings.push(...found.warnings)
   }
-  const regrouped = wish.op === 'address' ? byGid.get(wish.gid) : undefined
-  if (wish.op === 'address' && regrouped !== undefined)
-    warnings.push(survival(regrouped, wish.servers))
   for (const gid of takersOf(wish, groups))
     obstacles.push(...weakness(byGid.get(gid), 'takes shards'))
   for (const gid of giversOf(wish, parts.view, groups)) {
@@ -93,14 +96,20 @@ async function checks(wish: Wish, parts: PreviewParts, moved: number): Promise<F
   return { obstacles, warnings }
 }
 
-function survival({ gid, places, replicas, leader }: GroupView, after: readonly string[]): string {
+/** Replaces the plan's warnings, which assume that all replicas are up. Null for other changes. */
+function membershipWarnings(wish: Wish, view: ClusterView): readonly string[] | null {
+  if (wish.op !== 'address') return null
+  const group = groupsOf(view).find(({ gid }) => gid === wish.gid)
+  if (group === undefined) return null
+  const { gid, places, replicas, leader } = group
   const voters = leader?.status?.members.map(({ replica }) => replica) ?? null
   const roleAt = (url: string): string | null =>
     replicas.find(node => node.url === url && answers(node))?.status?.role ?? null
   const leavers = replicas.flatMap(({ url, status }) => {
     return status !== null && !places.includes(url) && isVoting(roleAt(url)) ? [status.replica] : []
   })
-  return survivalText(gid, survivalOf({ before: places, after, voters, leavers, roleAt }))
+  const change = { before: places, after: wish.servers, voters, leavers, roleAt }
+  return [...previewSteps(gid, change), survivalText(gid, survivalOf(change))]
 }
 
 /** A group without a majority can neither take nor give: its shards would be out of use. */

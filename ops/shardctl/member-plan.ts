@@ -1,8 +1,13 @@
 // What a change of a group's replicas would do, as the group stands now.
 
 import type { Change } from '../../server/shardmaster/operation.ts'
+import {
+  previewSteps,
+  type Survival,
+  survivalOf,
+  survivalText,
+} from '../../server/shardmaster/survival.ts'
 import { nodeViews } from '../views/cluster-view.ts'
-import { isOfAddresses, type Survival, survivalOf, survivalText } from '../views/survival.ts'
 import { CODE, type Session, show } from './session.ts'
 import { standingOf } from './standing.ts'
 
@@ -27,8 +32,8 @@ export async function planMembers(
   before: readonly string[],
   wanted: Wanted,
 ): Promise<number> {
-  const { base, warnings } = await session.shardmasters.plan(wanted)
-  const steps = warnings.filter(text => !isOfAddresses(text))
+  const { base } = await session.shardmasters.plan(wanted)
+  const steps = previewSteps(wanted.gid, { before, after: wanted.servers })
   const survives = await survivalIn(session, before, wanted)
   const lines = [`on configuration ${base}`, ...steps, survivalText(wanted.gid, survives)]
   show(session, { base, steps, survives }, lines.join('\n'))

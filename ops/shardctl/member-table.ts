@@ -2,8 +2,8 @@
 
 import { isRecord } from '../../server/base/json.ts'
 import type { ConfigView } from '../../server/client/clerk.ts'
+import { isVoting, spareOf } from '../../server/shardmaster/survival.ts'
 import { columns, leaderOf, type NodeView, slotOf } from '../views/cluster-view.ts'
-import { isVoting, spareOf } from '../views/survival.ts'
 import { standingOf } from './standing.ts'
 
 export function memberTable(groups: ConfigView['groups'], views: readonly NodeView[]): string {

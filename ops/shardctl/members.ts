@@ -4,6 +4,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { placesOf, ShardglassError } from '../../server/client/clerk.ts'
 import { parseBaseUrl } from '../../server/shardmaster/base-url.ts'
+import { survivalText } from '../../server/shardmaster/survival.ts'
 import {
   bytesComing,
   isKept,
@@ -14,7 +15,6 @@ import {
   slotOf,
   votersOf,
 } from '../views/cluster-view.ts'
-import { survivalText } from '../views/survival.ts'
 import { type ChangeFlags, change } from './config.ts'
 import { planMembers, survivalIn } from './member-plan.ts'
 import { learnerLines, memberTable } from './member-table.ts'

@@ -254,9 +254,9 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   {
     name: 'preview-counts-on-the-dead',
     row: 'C1',
-    file: 'ops/views/survival.ts',
+    file: 'server/shardmaster/survival.ts',
     find: 'wanted.length - silent.length',
     replace: 'wanted.length',
-    by: { file: 'test/ops/views/survival.test.ts', test: 'the wrong one is removed' },
+    by: { file: 'test/shardmaster/survival.test.ts', test: 'the wrong one is removed' },
   },
 ]

@@ -19,6 +19,9 @@ const LOCAL_DEFAULTS = ['ops/local/defaults.ts', 'ops/local/setup.ts']
 /** All that a node loads from `ops/`. */
 const NODE_FILES = ['ops/start-shardkv.ts', 'ops/start-shardmaster.ts', ...LOCAL_DEFAULTS]
 
+/** Pure arithmetic that the shardmasters' plan and the dashboard's preview share. */
+const SURVIVAL = 'server/shardmaster/survival.ts'
+
 /** What every part may stand on. */
 const GROUND = ['server/base/', 'server/replica/']
 
@@ -36,7 +39,10 @@ const ARROWS: readonly (readonly [string, readonly string[]])[] = [
   ...NODE_FILES.map(file => [file, ['server/', ...LOCAL_DEFAULTS]] as const),
   ['ops/', ['ops/', 'server/']],
   ['docs/examples/', ['docs/examples/', 'server/client/clerk.ts']],
-  ['dashboard/', ['dashboard/', 'ops/', 'server/client/', ...SERVED, ...PROCESS, ...GROUND]],
+  [
+    'dashboard/',
+    ['dashboard/', 'ops/', 'server/client/', ...SERVED, ...PROCESS, ...GROUND, SURVIVAL],
+  ],
   ['test/', ['test/', 'docs/examples/', 'dashboard/', 'ops/', 'server/']],
 ]
 

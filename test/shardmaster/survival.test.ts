@@ -2,7 +2,7 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { survivalOf, survivalText } from '../../../ops/views/survival.ts'
+import { previewSteps, survivalOf, survivalText } from '../../server/shardmaster/survival.ts'
 
 const test = suite('what a group survives')
 
@@ -41,6 +41,16 @@ test('who is named, and does not vote yet, counts only afterwards', () => {
 test('who does not answer is named, and a change that would stop the group is said to wait', () => {
   const text = survivalText(7, survival('abx', '-bx'))
   assert.match(text, 'afterwards no majority; 7/2 does not answer; the group waits')
+})
+
+test('a preview names each step, and a differently spelled URL is no move', () => {
+  const before = ['http://a:1', 'http://b:1']
+  const steps = previewSteps(7, { before, after: ['http://a:1/', '', 'http://c:1'] })
+  assert.equal(
+    steps.map(step => step.split(' ')[0]),
+    ['7/1', '7/2'],
+  )
+  assert.match(previewSteps(7, { before, after: before }).join(), 'nothing changes')
 })
 
 test.run()
