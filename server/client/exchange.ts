@@ -2,6 +2,7 @@
 
 import type { ClientRequest, IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
+import { addAbortListener, removeAbortListener } from './abort-listeners.ts'
 import type { Answer, Exchange, ExchangeLimits, Line } from './connections.ts'
 import { TIMER_MS_MAX } from './deadline-list.ts'
 
@@ -35,7 +36,7 @@ export class Running {
     const { signal } = limits
     this.onAbort =
       signal === undefined ? null : () => this.fail('aborted', new Error('aborted by the caller'))
-    if (this.onAbort !== null) signal?.addEventListener('abort', this.onAbort, { once: true })
+    if (signal && this.onAbort) addAbortListener(signal, this.onAbort)
   }
 
   /** Throws on what cannot be sent. */
@@ -78,7 +79,7 @@ export class Running {
   private finish(answer: Answer): void {
     this.isDone = true
     if (this.timer !== null) clearTimeout(this.timer)
-    if (this.onAbort !== null) this.limits.signal?.removeEventListener('abort', this.onAbort)
+    if (this.limits.signal && this.onAbort) removeAbortListener(this.limits.signal, this.onAbort)
     this.arrived()
     this.resolve(answer)
   }

@@ -2,6 +2,7 @@
 // refusal can promise that there was none, so the final failure says `unknown`.
 
 import { setTimeout as sleep } from 'node:timers/promises'
+import { addAbortListener, removeAbortListener } from './abort-listeners.ts'
 import { DeadlineList, TIMER_MS_MAX, type Timed } from './deadline-list.ts'
 import { ShardglassError } from './problem.ts'
 
@@ -40,7 +41,7 @@ export class CallTime implements Timed {
     this.deadlineAt = this.dueAt
     this.signal = signal
     this.onAbort = signal === undefined ? null : () => this.finish('aborted')
-    if (this.onAbort !== null) signal?.addEventListener('abort', this.onAbort, { once: true })
+    if (signal && this.onAbort) addAbortListener(signal, this.onAbort)
     if (signal?.aborted === true) this.finish('aborted')
     deadlines.add(this)
   }
@@ -84,7 +85,7 @@ export class CallTime implements Timed {
   /** Nothing is left behind that would keep the process or the signal busy. */
   close(): void {
     deadlines.remove(this)
-    if (this.onAbort !== null) this.signal?.removeEventListener('abort', this.onAbort)
+    if (this.signal && this.onAbort) removeAbortListener(this.signal, this.onAbort)
   }
 
   protected finish(end: 'timeout' | 'aborted'): void {

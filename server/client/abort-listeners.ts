@@ -1,0 +1,27 @@
+// One event listener for each abort signal, however many calls share it. A batch would otherwise add one for
+// each operation: Node warns of a leak from the eleventh on, and each addition walks through all earlier ones.
+
+type Shared = { readonly listeners: Set<() => void>; readonly dispatch: () => void }
+
+const bySignal = new WeakMap<AbortSignal, Shared>()
+
+/** `listener` is not called for a signal that is already aborted. */
+export function addAbortListener(signal: AbortSignal, listener: () => void): void {
+  const known = bySignal.get(signal)
+  if (known !== undefined) return void known.listeners.add(listener)
+  const listeners = new Set([listener])
+  const dispatch = (): void => {
+    for (const each of listeners) each()
+  }
+  bySignal.set(signal, { listeners, dispatch })
+  signal.addEventListener('abort', dispatch, { once: true })
+}
+
+/** After the last one, nothing stays attached to the signal. */
+export function removeAbortListener(signal: AbortSignal, listener: () => void): void {
+  const known = bySignal.get(signal)
+  known?.listeners.delete(listener)
+  if (known?.listeners.size !== 0) return
+  bySignal.delete(signal)
+  signal.removeEventListener('abort', known.dispatch)
+}
