@@ -193,6 +193,8 @@ export const COMPARE_REST_MS = 10_000
 export const COMPARE_IDLE_MS = 10_000
 /** A leader asks its members this often which rules they know, and tells the shardmasters. */
 export const RULES_ASK_MS = 10_000
+/** A new group has adopted the cluster version by then, counted from its first configuration. */
+export const VERSION_CATCH_UP_MS = 5_000
 /** Newer rules begin by themselves when all replicas have known them for so long. */
 export const UPGRADE_WAIT_MS = 3_600_000
 /** A snapshot that nobody reads from any more is let go: it holds pages of the store. */

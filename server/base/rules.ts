@@ -42,6 +42,8 @@ export type Rules = {
   readonly extendsWrites: boolean
   /** Keys that a transaction has locked do not count against `expiredKeys`. */
   readonly expirySkipsLocked: boolean
+  /** Client names in the log may carry a label: replica/session-label.ts. */
+  readonly labelsSessions: boolean
 }
 
 export type SessionBounds = { readonly replies: number; readonly bytes: number }
@@ -68,6 +70,7 @@ const FIRST = {
   expiredKeys: 1_000,
   extendsWrites: false,
   expirySkipsLocked: false,
+  labelsSessions: false,
 } as const
 
 const SECOND = {
@@ -90,6 +93,7 @@ const FOURTH = {
   number: 3,
   extendsWrites: true,
   expirySkipsLocked: true,
+  labelsSessions: true,
 } as const
 
 /** Row 0 was released with 5bd4582, rows 1 and 2 with fa4d86b. Row 3 may change until it is released. */

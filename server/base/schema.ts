@@ -261,6 +261,8 @@ export type CallSchema<Request, Reply> = {
   readonly reply: Schema<Reply>
   /** Types of requests that the first release does not know: it is not asked them. */
   readonly since4?: readonly string[]
+  /** The request without optional fields that the first release would reject; null if it has none. */
+  readonly forWire3?: (request: Request) => Request | null
 }
 
 /** One type of message: its fields, and the types that may answer it where it came by POST. */

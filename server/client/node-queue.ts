@@ -39,7 +39,7 @@ export type NodeQueueOptions = {
   /** … and at most. */
   readonly patienceMsMax: number
   /** This queue takes the keys that were last found unavailable. */
-  readonly isForStalled: boolean
+  readonly isForStalled?: boolean
 }
 
 export class NodeQueue {

@@ -75,6 +75,11 @@ export class Numbering {
   }
 }
 
+/** Whether it is the name of a lane, of this process or another. */
+export function isGeneratedName(client: string): boolean {
+  return /^c-[0-9a-f]{32}-\d+$/.test(client)
+}
+
 /** By what a server knows a request when it comes again, or the first of a batch's writes. */
 export function sessionHeaders(
   { lane }: Numbers,

@@ -6,7 +6,13 @@ import type { Auth, Caller, Grant } from './gate/auth.ts'
 import { ANSWER_TIMEOUT_MS, BODIES_BYTES_MAX } from './gate/bounds.ts'
 import { Cors } from './gate/cors.ts'
 import { traceParentOf, traceStateOf } from './gate/headers.ts'
-import { type Problem, type ProblemCode, problem, problemAnswer } from './gate/problem.ts'
+import {
+  forAttempt,
+  type Problem,
+  type ProblemCode,
+  problem,
+  problemAnswer,
+} from './gate/problem.ts'
 import { NO_QUERY, type Query, splitTarget } from './gate/target.ts'
 import type { RequestTrace, Told } from './request-trace.ts'
 import type { Route } from './route.ts'
@@ -111,7 +117,9 @@ export abstract class Exchange implements Caller {
   }
 
   private answerOf(found: Problem): Answer {
-    return this.route?.problemAnswer?.(found, this) ?? problemAnswer(found, this.mayChange)
+    const hasKey = this.mayChange && this.header('idempotency-key') !== undefined
+    const shown = hasKey ? forAttempt(found) : found
+    return this.route?.problemAnswer?.(shown, this) ?? problemAnswer(shown, this.mayChange)
   }
 
   /** Runs a part that is called back later: what it throws is answered like a handler's error. */

@@ -4,10 +4,16 @@
 
 import type { Unreachable } from '../base/backend.ts'
 import type { Sender } from '../base/contract.ts'
+import { isRecord } from '../base/json.ts'
 import { PEER_CALLS_MAX } from '../base/limits.ts'
 import type { PeerLink } from './link.ts'
 
 export const WITHOUT_EFFECT: Unreachable = { type: 'unreachable', isDefinite: true }
+
+/** Whether a call ended before it was given to a socket. */
+export function wasNotSent(reply: unknown): boolean {
+  return isRecord(reply) && reply.type === 'unreachable' && reply.isDefinite === true
+}
 
 /** What carries a call: a connection, or nothing at all when it is for this replica itself. */
 type Carrier = PeerLink | 'self'

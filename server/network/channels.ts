@@ -132,7 +132,8 @@ export class PeerChannels<Request, Reply> {
   }
 
   private isLater(request: Request | null): boolean {
-    const { since4 = [] } = this.shared.calls
+    const { since4 = [], forWire3 } = this.shared.calls
+    if (request !== null && forWire3?.(request)) return true
     return isRecord(request) && since4.includes(String(request.type))
   }
 

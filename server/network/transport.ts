@@ -7,7 +7,7 @@ import type { Duplex } from 'node:stream'
 import type { PeerCaller, Unreachable } from '../base/backend.ts'
 import type { Address, Message, Sender } from '../base/contract.ts'
 import type { CallSchema } from '../base/schema.ts'
-import { PeerCalls, WITHOUT_EFFECT } from './calls.ts'
+import { PeerCalls, WITHOUT_EFFECT, wasNotSent } from './calls.ts'
 import type { PeerState } from './channel.ts'
 import { type Destination, PeerChannels } from './channels.ts'
 import { createPeerCounters, type PeerCounters, strangenessOf } from './counters.ts'
@@ -159,6 +159,23 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
   }
 
   async call(
+    target: Address | { readonly url: string },
+    request: Request,
+    timeoutMs: number,
+  ): Promise<Reply | Unreachable> {
+    const { leastRules, calls, mode } = this.shared
+    // Only at cluster version 0 can a peer run the first release.
+    const plain = leastRules() === 0 ? (calls.forWire3?.(request) ?? null) : null
+    if (plain === null) return this.callOnce(target, request, timeoutMs)
+    if (mode === 'post') return this.callOnce(target, plain, timeoutMs)
+    // A channel knows its peer's version, and fails a call that is too new without sending it.
+    const endsAt = performance.now() + timeoutMs
+    const reply = await this.callOnce(target, request, timeoutMs)
+    const leftMs = endsAt - performance.now()
+    return wasNotSent(reply) && leftMs >= 1 ? this.callOnce(target, plain, leftMs) : reply
+  }
+
+  private async callOnce(
     target: Address | { readonly url: string },
     request: Request,
     timeoutMs: number,

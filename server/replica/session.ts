@@ -4,14 +4,17 @@
 
 import { ByteReader, ByteWriter } from '../base/bytes.ts'
 import type { SessionBounds } from '../base/rules.ts'
+import { labelOf } from './session-label.ts'
 
 /** One request of one client. All its numbers up to `acked` are answered: they never come again. */
 export type RequestId = {
-  /** 1–64 characters of `A-Za-z0-9._-`. */
+  /** 1–64 characters of `A-Za-z0-9._-`; in a shardkv log, followed by its label. */
   readonly client: string
   /** 1 … 2^53 − 1, growing per client. */
   readonly number: number
   readonly acked: number
+  /** Set on the way to a shardkv replica, which appends it to `client`: session-label.ts. */
+  readonly label?: string
 }
 
 type Kept<Reply> = {
@@ -41,6 +44,8 @@ export type Session = {
   readonly kept: readonly Kept<Uint8Array>[]
   /** Logged wall time of the last request, in ms since 1970. */
   readonly activeAt: number
+  /** Of the request that created it, if that had one. */
+  readonly label?: string
 }
 
 export type Lookup<Reply = Uint8Array> =
@@ -60,7 +65,7 @@ const EXPIRED = { type: 'expired' } as const
 const MISMATCH = { type: 'mismatch' } as const
 
 /** A request, by its number and a hash of its content. */
-type Asked = Pick<RequestId, 'number' | 'acked'> & { readonly fingerprint: number }
+type Asked = RequestId & { readonly fingerprint: number }
 
 /** What came of it. */
 type Outcome<Reply> = {
@@ -90,6 +95,8 @@ const KEPT_BYTES = 150
  * otherwise copy, and encode, up to a thousand replies each.
  */
 export class OpenSession<Reply> {
+  /** Of the request that created it; '' for none. */
+  label: string
   private readonly form: ReplyForm<Reply>
   private acked: number
   private activeAt: number
@@ -104,6 +111,7 @@ export class OpenSession<Reply> {
 
   constructor(session: Session | null, form: ReplyForm<Reply>) {
     this.form = form
+    this.label = session?.label ?? ''
     this.isBegun = session !== null
     this.acked = session?.acked ?? 0
     this.activeAt = session?.activeAt ?? 0
@@ -126,6 +134,7 @@ export class OpenSession<Reply> {
   }
 
   lookUp(id: RequestId, fingerprint: number): Lookup<Reply> {
+    if (this.label !== '' && !['', this.label].includes(labelOf(id.client))) return MISMATCH
     const last = id.number > this.newest ? -1 : this.kept.length - 1
     for (let index = last; index >= this.first; index--) {
       const kept = this.kept[index]
@@ -140,6 +149,7 @@ export class OpenSession<Reply> {
   /** Only for a request that `lookUp` found to be new. */
   remember(asked: Asked, { reply, at }: Outcome<Reply>, bounds: SessionBounds): void {
     const { number, fingerprint } = asked
+    if (!this.isBegun) this.label = labelOf(asked.client)
     this.isBegun = true
     this.acked = Math.max(this.acked, Math.min(asked.acked, number - 1))
     this.activeAt = Math.max(this.activeAt, at)
@@ -171,6 +181,7 @@ export class OpenSession<Reply> {
       writer.uint(each.number).u32(each.fingerprint).uint(form.lengthOf(each.reply))
       form.write(writer, each.reply)
     }
+    if (this.label !== '') writer.byteString(this.label)
     return writer.done()
   }
 
@@ -213,7 +224,7 @@ export class OpenSession<Reply> {
 /** Without its replies; what was run stays refused, so that nothing is silently run again. */
 export function retired(session: Session): Session {
   const newest = session.kept.at(-1)?.number ?? 0
-  return { acked: Math.max(session.acked, newest), kept: [], activeAt: session.activeAt }
+  return { ...session, acked: Math.max(session.acked, newest), kept: [] }
 }
 
 export function encodeSession(session: Session): Uint8Array {
@@ -228,6 +239,7 @@ export function decodeSession(bytes: Uint8Array): Session {
   for (let left = reader.uint(); left > 0; left--) {
     kept.push({ number: reader.uint(), fingerprint: reader.u32(), reply: reader.bytes() })
   }
+  const label = reader.remaining > 0 ? { label: reader.byteString() } : {}
   reader.end()
-  return { acked, kept, activeAt }
+  return { acked, kept, activeAt, ...label }
 }

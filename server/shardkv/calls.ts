@@ -3,6 +3,7 @@
 import {
   ATOMIC_KEYS_MAX,
   BATCH_REQUEST_OPS_MAX,
+  CLIENT_ID_LENGTH_MAX,
   KEY_BYTES_MAX,
   LIST_BYTES_MAX,
   LIST_KEYS_MAX,
@@ -23,17 +24,25 @@ import {
   optional,
   pair,
   type Schema,
+  text,
   uint,
   union,
   variant,
 } from '../base/schema.ts'
-import { client, leader, number, session } from '../shardmaster/calls.ts'
+import { LABEL_LENGTH_MAX, LABEL_PATTERN } from '../replica/session-label.ts'
+import { client, label, leader, number, session } from '../shardmaster/calls.ts'
 import { gid, servers } from '../shardmaster/config-schema.ts'
+import { labelledOf, unlabelled } from './labelled-requests.ts'
 import type { Condition, Item, NumberedWrite, ShardkvRequest, Write } from './operation.ts'
 import type { Change } from './recent.ts'
 import type { KeyReply, ListedEntry, RunReply, ServedShard, ShardkvReply } from './reply.ts'
 
 const key = byteString(KEY_BYTES_MAX)
+/** A client's name as it stands in the log. */
+export const labelledClient = text(
+  CLIENT_ID_LENGTH_MAX + LABEL_LENGTH_MAX,
+  new RegExp(`^[A-Za-z0-9._-]+(?:${LABEL_PATTERN})?$`),
+)
 
 const put = variant({ value: bytes, ttlMs: optional(uint), keepTtl: optional(flag) })
 const add = variant({ value: bytes, ttlMs: optional(uint) })
@@ -72,7 +81,7 @@ const keyReplies = {
   wrongGroup: variant({ config: uint, gid, servers, isComing: optional(flag), staleMicros }),
   shardMoving: variant({ config: uint, staleMicros }),
   noGroup: variant({ config: uint, staleMicros }),
-  olderRules: variant({ staleMicros }),
+  olderRules: variant({ isPending: optional(flag), staleMicros }),
   keyHeld: variant({ staleMicros }),
   notLeader: variant({ leader, staleMicros }),
   overloaded: variant({ staleMicros }),
@@ -108,12 +117,14 @@ const many = <T>(inner: Schema<T>): Schema<readonly T[]> => list(inner, BATCH_RE
 
 export const shardkvCalls: CallSchema<ShardkvRequest, ShardkvReply> = {
   since4: ['list', 'changes', 'atomic'] satisfies ShardkvRequest['type'][],
+  forWire3: request => (labelledOf(request) === null ? null : unlabelled(request)),
   request: union<ShardkvRequest, 'type'>('type', {
     get: variant({ key, consistency: oneOf('linearizable', 'stale') }),
     write: variant({ key, write, condition, session }),
     gets: variant({ keys: many(key) }),
     writes: variant({
       client,
+      label,
       acked: uint,
       writes: many(object<NumberedWrite>({ number, key, write, condition })),
     }),

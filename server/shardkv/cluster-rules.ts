@@ -1,6 +1,7 @@
 // A group's leader tells the shardmasters which rules its members know, and takes up what the cluster
 // goes by (shardmaster/upgrade.ts).
 
+import type { Address } from '../base/contract.ts'
 import type { MachineContext } from '../base/machine.ts'
 import { Masters } from './masters.ts'
 import type { ShardkvReply } from './reply.ts'
@@ -10,14 +11,16 @@ export class ClusterRules {
   private readonly state: GroupState
   private readonly masters: Masters
   private askAt = 0
+  private responsive: Address | null = null
 
   constructor(state: GroupState, shardmasters: number) {
     this.state = state
     this.masters = new Masters(state, shardmasters)
   }
 
-  /** At once: what is new may be new rules. */
-  askSoon(): void {
+  /** At once: what is new may be new rules. `responsive`: a shardmaster that is known to be up. */
+  askSoon(responsive: Address | null = null): void {
+    this.responsive = responsive
     this.askAt = 0
   }
 
@@ -30,7 +33,8 @@ export class ClusterRules {
     const groups = Object.keys(this.state.config?.groups ?? {}).length
     this.askAt = now.micros + (this.state.settings.rulesAskMs + groups) * 1000
     const told = { gid: self.gid, rules: rules.current.number, members: rules.members() }
-    send([this.masters.next()], { type: 'groupRules', ...told })
+    send([this.responsive ?? this.masters.next()], { type: 'groupRules', ...told })
+    this.responsive = null
     return this.askAt
   }
 }

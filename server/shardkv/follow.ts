@@ -190,7 +190,7 @@ export class Follow {
           : message.data === 'lost' || !isPresent(config, this.state.gid)
       if (!mayFollow) continue
       this.coming.set(config.num, config)
-      this.rules.askSoon()
+      this.rules.askSoon({ gid: 0, replica: from.replica })
       context.event({ type: 'configHeard', config: config.num })
     }
     this.tick(context)

@@ -6,11 +6,14 @@ import type { ByteString } from '../base/bytes.ts'
 import { OPEN_SESSIONS_BYTES_MAX, OPEN_SESSIONS_CHANGED_MAX } from '../base/limits.ts'
 import type { StoreReader, StoreTransaction } from '../base/store.ts'
 import { decodeSession, OpenSession } from '../replica/session.ts'
+import { labelOf, scopeOf, withoutLabel } from '../replica/session-label.ts'
 import { sessionKey } from './keyspace.ts'
 import { RUN_REPLIES, type RunReply } from './reply.ts'
 
 /** A session with its place in the store, and whether it stands there otherwise. */
 export type Held = {
+  /** The name under which its shard stores it. */
+  readonly name: string
   readonly place: ByteString
   readonly session: OpenSession<RunReply>
   isChanged: boolean
@@ -25,22 +28,46 @@ export class OpenSessions {
 
   /** As it is now; read from the store if it is not open. */
   at(shard: number, client: string, transaction: StoreTransaction): Held {
-    const known = this.shards.get(shard)?.get(client)
+    const name = this.nameOf(shard, client, transaction)
+    const known = this.shards.get(shard)?.get(name)
     if (known !== undefined) return known
     if (this.bytes > OPEN_SESSIONS_BYTES_MAX) this.close(transaction)
-    const place = sessionKey(shard, client)
+    const place = sessionKey(shard, name)
     const session = readSession(place, transaction)
-    const held = { place, session, isChanged: false }
+    const held = { name, place, session, isChanged: false }
     const ofShard = this.shards.get(shard) ?? new Map<string, Held>()
-    this.shards.set(shard, ofShard.set(client, held))
+    this.shards.set(shard, ofShard.set(name, held))
     this.bytes += session.size
     return held
   }
 
   /** The same for looking only: it is not kept open. */
   look(shard: number, client: string, store: Pick<StoreReader, 'get'>): OpenSession<RunReply> {
-    const known = this.shards.get(shard)?.get(client)
-    return known?.session ?? readSession(sessionKey(shard, client), store)
+    return this.named(shard, this.nameOf(shard, client, store), store)
+  }
+
+  private named(
+    shard: number,
+    name: string,
+    store: Pick<StoreReader, 'get'>,
+  ): OpenSession<RunReply> {
+    const known = this.shards.get(shard)?.get(name)
+    return known?.session ?? readSession(sessionKey(shard, name), store)
+  }
+
+  /**
+   * The first scope to use a name gets the session of that plain name, so attempts with and without a label
+   * meet there during an upgrade. Further scopes get their own. A session without a label may be anybody's,
+   * and stays shared.
+   */
+  private nameOf(shard: number, client: string, store: Pick<StoreReader, 'get'>): string {
+    const plain = withoutLabel(client)
+    if (plain === client) return client
+    const scope = scopeOf(labelOf(client))
+    const owner = scopeOf(this.named(shard, plain, store).label)
+    if (owner === scope) return plain
+    // Its own session may have outlived the plain one.
+    return owner === '' && this.named(shard, plain + scope, store).isNew ? plain : plain + scope
   }
 
   /** The session was changed, and took `before` bytes until then. */

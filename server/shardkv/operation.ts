@@ -79,6 +79,8 @@ export type ManyRequest =
   | {
       readonly type: 'writes'
       readonly client: string
+      /** As in RequestId. */
+      readonly label?: string
       readonly acked: number
       readonly writes: readonly NumberedWrite[]
     }

@@ -57,8 +57,8 @@ export type RefusedReply =
   | { readonly type: 'noGroup'; readonly config: number }
   /** Somebody changes it together with others: it is free again in a moment. */
   | { readonly type: 'keyHeld' }
-  /** The group goes by rules that do not know such a write. */
-  | { readonly type: 'olderRules' }
+  /** The group goes by rules that do not know such a write. `isPending`: it is about to adopt newer ones. */
+  | { readonly type: 'olderRules'; readonly isPending?: boolean }
   | { readonly type: 'notLeader'; readonly leader: number | null }
   | { readonly type: 'overloaded' }
   | { readonly type: 'unknown' }
@@ -121,6 +121,7 @@ export function isRun(reply: ShardkvReply): reply is RunReply {
 
 /** Asking again would not change it. */
 export function isFinal(reply: KeyReply): boolean {
+  if (reply.type === 'olderRules') return reply.isPending !== true
   return isRun(reply) || FINAL_REFUSALS.has(reply.type)
 }
 
@@ -132,7 +133,7 @@ const RUN_TYPES = [
   'checkFailed',
   'givenUp',
 ] as const
-const FINAL_REFUSALS = new Set(['requestMismatch', 'sessionExpired', 'olderRules'])
+const FINAL_REFUSALS = new Set(['requestMismatch', 'sessionExpired'])
 
 /** The replies of writes as their sessions keep them. */
 export const RUN_REPLIES: ReplyForm<RunReply> = {

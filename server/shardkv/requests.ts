@@ -12,6 +12,7 @@ import type { Feeds } from './feeds.ts'
 import type { Follow } from './follow.ts'
 import type { Giver } from './handoff/give.ts'
 import { HeldRequests } from './handoff/held-requests.ts'
+import { labelledOf, unlabelled } from './labelled-requests.ts'
 import { onList } from './list.ts'
 import type { Loads } from './loads.ts'
 import type { OpenSessions } from './open-sessions.ts'
@@ -30,6 +31,7 @@ import { isBlocked, Reads } from './reads.ts'
 import type { KeyReply, RefusedReply, ShardkvReply } from './reply.ts'
 import { isGiven, isServed } from './shard.ts'
 import type { GroupState } from './state.ts'
+import { VersionLag } from './version-lag.ts'
 import { replyOfRun } from './write.ts'
 
 type Context = MachineContext<ShardkvReply>
@@ -50,6 +52,7 @@ type Parts = {
 export class Requests {
   private readonly parts: Parts
   private readonly held = new HeldRequests()
+  private readonly versionLag = new VersionLag()
   private readonly reads: Reads
 
   constructor(parts: Parts) {
@@ -61,7 +64,9 @@ export class Requests {
     return this.held.wakeAt
   }
 
-  take(id: number, request: ShardkvRequest, context: Context): void {
+  take(id: number, given: ShardkvRequest, context: Context): void {
+    if (this.parts.state.config !== null) this.versionLag.onConfigured(context.now.micros)
+    const request = this.asLogged(given, context)
     const { state, feeds, giver } = this.parts
     if (request.type === 'changes') return feeds.onRequest(id, request, context)
     giver.rest.onRequest(context.now.micros)
@@ -85,12 +90,27 @@ export class Requests {
     else context.reply(id, this.replyOfRun(request, context) ?? notLeader(context))
   }
 
+  /**
+   * Labels enter the log from cluster version 3 on. A group that has not adopted it yet may already have
+   * received a shard with labelled sessions, and retries must still find those.
+   */
+  private asLogged(request: ShardkvRequest, { rules, store }: Context): ShardkvRequest {
+    const labelled = labelledOf(request)
+    if (labelled === null) return request
+    const { client, keys } = labelled
+    const { state, sessions } = this.parts
+    const hasLabel = (key: ByteString): boolean =>
+      sessions.look(state.shardOfKey(key) ?? 0, client, store).label !== ''
+    const isKept = rules.current.labelsSessions || keys.some(hasLabel)
+    return isKept ? unlabelled(request, client) : unlabelled(request)
+  }
+
   /** Its home is the lowest of its shards. */
   private onAtomic(id: number, request: AtomicRequest, context: Context): void {
     const { state, transactions } = this.parts
     const { keysExpire, extendsWrites } = context.rules.current
     const isSupported = extendsWrites || (keysExpire && !request.items.some(isNewInVersion3))
-    if (!isSupported) return context.reply(id, { type: 'olderRules' })
+    if (!isSupported) return context.reply(id, this.versionLag.refusal(context))
     const shards = request.items.map(({ key }) => state.shardOfKey(key))
     const home = shards.includes(null) ? null : Math.min(...shards.map(Number))
     const refusal = this.refusalIn(home, context)
@@ -177,7 +197,7 @@ export class Requests {
 
   private refusalOf(request: KeyRequest, context: Context): RefusedReply | null {
     const isNew = request.type === 'write' && !isKnown(request.write, context.rules.current)
-    if (isNew) return { type: 'olderRules' }
+    if (isNew) return this.versionLag.refusal(context)
     return this.refusalIn(this.parts.state.shardOfKey(request.key), context)
   }
 
@@ -203,6 +223,7 @@ export class Requests {
   }
 
   answerHeld(context: Context): void {
+    if (this.parts.state.config !== null) this.versionLag.onConfigured(context.now.micros)
     const isGone = (shard: number) => !context.isLeader || !this.isBetween(shard)
     for (const { id, shard } of this.held.take(context.now.micros, isGone)) {
       const refusal = this.refusalIn(shard, context)

@@ -42,7 +42,7 @@ export function runWrite(
   const sizeBefore = session.size
   session.remember(write, { reply: lasting(reply), at: applied.wallMs }, applied.rules.session)
   sessions.change(held, sizeBefore, transaction)
-  options.changed?.push(relativeSessionKey(write.client))
+  options.changed?.push(relativeSessionKey(held.name))
   return { reply, isChanged: state.version !== before, isRepeated: false, isNewSession }
 }
 

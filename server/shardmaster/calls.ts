@@ -16,6 +16,7 @@ import {
   variant,
 } from '../base/schema.ts'
 import type { RequestId } from '../replica/session.ts'
+import { LABEL_LENGTH_MAX, LABEL_PATTERN } from '../replica/session-label.ts'
 import { config, gid, servers, shardMoves, words } from './config-schema.ts'
 import { addresses, memberRules } from './message.ts'
 import type {
@@ -31,7 +32,8 @@ import type {
 
 export const client = text(CLIENT_ID_LENGTH_MAX, /^[A-Za-z0-9._-]+$/)
 export const number = integer(1, Number.MAX_SAFE_INTEGER)
-export const session = object<RequestId>({ client, number, acked: uint })
+export const label = optional(text(LABEL_LENGTH_MAX, new RegExp(`^${LABEL_PATTERN}$`)))
+export const session = object<RequestId>({ client, number, acked: uint, label })
 export const leader = nullable(uint)
 
 const change = union<Change, 'op'>('op', {

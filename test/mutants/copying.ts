@@ -52,7 +52,7 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
     name: 'copy-without-sessions',
     row: 'H1',
     file: 'server/shardkv/write.ts',
-    find: 'options.changed?.push(relativeSessionKey(write.client))',
+    find: 'options.changed?.push(relativeSessionKey(held.name))',
     replace: '',
     by: directly('a write that changed nothing'),
   },
@@ -60,9 +60,8 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
     name: 'copy-counts-versions',
     row: 'H1',
     file: 'server/shardkv/write.ts',
-    find: 'options.changed?.push(relativeSessionKey(write.client))',
-    replace:
-      'if (state.version !== before) options.changed?.push(relativeSessionKey(write.client))',
+    find: 'options.changed?.push(relativeSessionKey(held.name))',
+    replace: 'if (state.version !== before) options.changed?.push(relativeSessionKey(held.name))',
     by: directly('a write that changed nothing'),
   },
   {

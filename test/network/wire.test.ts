@@ -77,6 +77,28 @@ test('the first release understands what it is sent', async () => {
   understands(calls.shardkvCalls.reply, shardkvCalls.reply, KV_REPLIES)
 })
 
+test('a session label reaches a current peer, and is left out for the first release', async () => {
+  const [node, peer] = [await startPeer({ replica: 0 }), await startPeer({ replica: 1 })]
+  const first = await startRaw('open')
+  introduce(node, peer)
+  peer.onCall = (_, done) => done({ type: 'overloaded' })
+  const session = { client: 'worker', number: 1, acked: 0, label: '#all' }
+  const write = {
+    type: 'write',
+    key: 'k',
+    write: { op: 'delete' },
+    condition: { type: 'none' },
+    session,
+  } as const
+  await node.transport.call(peer.self, write, 60_000)
+  void node.transport.call({ url: first.url }, write, 60_000)
+  const came = () => Buffer.concat(first.chunks).toString('latin1')
+  await until(() => came().includes('worker'), 'the request')
+  await Promise.all([node.close(), peer.close(), first.close()])
+  assert.equal(peer.requests, [write])
+  assert.not.match(came(), /label/)
+})
+
 test('a request that the first release does not know has no effect, and costs no connection', async () => {
   const first = await startRaw('open')
   const transport = new Transport({

@@ -8,6 +8,7 @@ import type { RequestId } from '../../replica/session.ts'
 import type { Condition } from '../../shardkv/operation.ts'
 import type { Answer, Exchange } from '../exchange.ts'
 import { NUMBER_MAX, NUMBERED_MAX, REQUEST_TIMEOUT_MS_MAX } from './bounds.ts'
+import { scoped } from './labels.ts'
 import { type Problem, problem } from './problem.ts'
 
 /** Version, ids, flags, and what later versions have behind them. */
@@ -198,7 +199,7 @@ const BARE = /^[A-Za-z0-9._~:+=-]{16,255}$/
  * What the client calls its request, null when it gives it no name. Of numbered ones, what it says is over
  * (`Shardglass-Acked`) holds; else all but the last CLIENT_OUTSTANDING_MAX numbers.
  */
-export function sessionOf(exchange: Exchange): RequestId | null | Problem {
+export function requestIdOf(exchange: Exchange): RequestId | null | Problem {
   const header = exchange.header('idempotency-key')
   const ackedHeader = exchange.header('shardglass-acked')
   if (header === undefined && ackedHeader === undefined) return null
@@ -219,6 +220,13 @@ export function sessionOf(exchange: Exchange): RequestId | null | Problem {
   return { client, number, acked }
 }
 
+/** The same for operations on keys, where the name is scoped by the token's prefix. */
+export function sessionOf(exchange: Exchange): RequestId | null | Problem {
+  const id = requestIdOf(exchange)
+  if (id === null || 'code' in id || !exchange.grant) return id
+  return scoped(id, exchange.grant.keyPrefix)
+}
+
 function drawnOf(header: string): RequestId | Problem {
   const name = BARE.exec(header)?.[0] ?? QUOTED.exec(header)?.[1]?.replace(/\\(.)/g, '$1')
   if (name !== undefined) return requestNamed(name)
@@ -229,9 +237,9 @@ function drawnOf(header: string): RequestId | Problem {
 }
 
 /** The same at every node: a request is repeated anywhere. */
-export function requestNamed(name: string): RequestId {
+export function requestNamed(name: string, label?: string): RequestId {
   const client = `k-${createHash('sha256').update(name).digest('base64url')}`
-  return { client, number: 1, acked: 0 }
+  return { client, number: 1, acked: 0, ...(label !== undefined && { label }) }
 }
 
 /** What writes are known by. */

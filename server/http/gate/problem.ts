@@ -78,6 +78,20 @@ export function problem(code: ProblemCode, detail: string, options: ProblemOptio
   return { type: 'problem', code, detail, outcome, members, headers }
 }
 
+/** Results that a session stores: every attempt under the same key gets the same one. */
+const STORED: ReadonlySet<ProblemCode> = new Set(['no-such-key', 'condition-failed', 'given-up'])
+const ATTEMPT_ONLY = {
+  outcomeScope: 'attempt',
+  outcomeDetail:
+    'this attempt had no effect; an earlier one with this Idempotency-Key may have been applied',
+} as const
+
+/** For a request with an Idempotency-Key, whose earlier attempts this node knows nothing about. */
+export function forAttempt(found: Problem): Problem {
+  if (found.outcome === 'unknown' || STORED.has(found.code)) return found
+  return { ...found, members: { ...ATTEMPT_ONLY, ...found.members } }
+}
+
 export function statusOf(found: Problem): number {
   return TITLES[found.code][0]
 }

@@ -10,7 +10,7 @@ import { bytesOf, type NumberedWrite, type ShardkvRequest } from '../../shardkv/
 import { isFinal, type KeyReply, type KeysReply, replyAlone } from '../../shardkv/reply.ts'
 import { BATCH_ANSWER_BYTES_MAX } from '../gate/bounds.ts'
 import { TOO_MANY_WRITES } from '../gate/headers.ts'
-import { type Problem, problem, problemBody, statusOf } from '../gate/problem.ts'
+import { forAttempt, type Problem, problem, problemBody, statusOf } from '../gate/problem.ts'
 import type { BatchOp } from './kv-batch.ts'
 import { countRun, type KvRoutesOptions, replyProblem } from './kv-replies.ts'
 
@@ -20,6 +20,8 @@ export type BatchTerms = {
   readonly deadlineAt: number
   /** Of the first operation; the others follow. Null: there is no number for the writes. */
   readonly session: RequestId | null
+  /** The client sent an Idempotency-Key, so this may be a retry. */
+  readonly hasKey: boolean
 }
 
 /** An operation and its place in the batch. */
@@ -82,10 +84,13 @@ export class BatchRun {
     return parcels
   }
 
-  private async runParcel({ isRead, chains }: Parcel): Promise<void> {
+  /** `mayHaveRun`: an earlier attempt at its operations has no known outcome. */
+  private async runParcel({ isRead, chains }: Parcel, mayHaveRun = false): Promise<void> {
     const { isDirect, deadlineAt, session } = this.terms
     const isAlone = chains.length === 1 || (!isRead && session === null)
-    const { reply, isDefinite } = isAlone ? NOT_ASKED : await this.ask(this.togetherOf(chains))
+    const { reply, isDefinite } = isAlone
+      ? { reply: null, isDefinite: !mayHaveRun }
+      : await this.ask(this.togetherOf(chains), mayHaveRun)
     const isLast = !isAlone && (isDirect || performance.now() >= deadlineAt)
     const running: Promise<void>[] = []
     const coming: Chain[] = []
@@ -105,21 +110,22 @@ export class BatchRun {
     }
     const isPart = coming.length < chains.length
     if (isPart && coming.length > 0)
-      running.push(this.runParcel({ isRead, chains: coming, bytes: 0 }))
+      running.push(this.runParcel({ isRead, chains: coming, bytes: 0 }, !isDefinite))
     else
-      for (const { first, others } of coming) running.push(this.runAlone([first, ...others], false))
+      for (const { first, others } of coming)
+        running.push(this.runAlone([first, ...others], !isDefinite))
     await Promise.all(running)
   }
 
   /** The first operations of some keys as one request. */
   private togetherOf(chains: readonly Chain[]): ShardkvRequest {
     const writes: NumberedWrite[] = []
-    const { client, acked, number: first } = this.terms.session ?? NO_SESSION
+    const { number: first, ...client } = this.terms.session ?? NO_SESSION
     for (const { op, index } of chains.map(chain => chain.first)) {
       const { key, write, condition } = op
       if (write !== null) writes.push({ number: first + index, key, write, condition })
     }
-    if (writes.length > 0) return { type: 'writes', client, acked, writes }
+    if (writes.length > 0) return { type: 'writes', ...client, writes }
     return { type: 'gets', keys: chains.map(chain => chain.first.op.key) }
   }
 
@@ -181,7 +187,10 @@ export class BatchRun {
       return false
     }
     const status = statusOf(found)
-    const members = problemBody(found, op.write !== null)
+    const members = problemBody(
+      this.terms.hasKey && op.write !== null ? forAttempt(found) : found,
+      op.write !== null,
+    )
     this.results[index] = { type: 'problem', status, members }
     if (status >= 500 && found.code !== 'key-locked') this.isFailed = true
     return op.write !== null && found.outcome === 'unknown'
@@ -207,12 +216,11 @@ export class BatchRun {
   }
 }
 
-const NOT_ASKED: Heard<KeysReply> = { reply: null, isDefinite: true }
 /** Of reads. */
 const NO_SESSION: RequestId = { client: '', number: 0, acked: 0 }
 const ANSWER_TOO_LARGE = problem('too-large', 'the values of this batch exceed one answer')
 const AFTER_UNKNOWN = problem(
   'timeout',
-  'an operation before it on this key has no known outcome',
+  'skipped: an earlier operation on this key has no known outcome',
   { outcome: 'not_applied' },
 )

@@ -25,6 +25,7 @@ import { type Grant, keyProblem, roleProblem } from '../gate/auth.ts'
 import { NUMBER_MAX } from '../gate/bounds.ts'
 import { encodingProblem, NO_CONDITION, numberedBy, sessionOf, termsOf } from '../gate/headers.ts'
 import { decodeJson, jsonHeadersProblem, readBody } from '../gate/json.ts'
+import { boundTo } from '../gate/labels.ts'
 import { isProblem, type Problem, problem } from '../gate/problem.ts'
 import { checkedKey } from '../gate/target.ts'
 import { PLACELESS } from '../request-trace.ts'
@@ -72,9 +73,14 @@ async function handleBatch(
   if (refusal !== null) return refusal
   const hasWrites = ops.some(op => op.write !== null)
   const numbered = hasWrites ? numberedBy(options.numbering, given, ops.length) : null
-  const session = numbered?.session ?? null
+  const session = numbered === null ? null : boundTo(numbered.session, ops)
   const deadlineAt = performance.now() + terms.deadlineMs
-  const batch = new BatchRun(options, { isDirect: terms.isDirect, deadlineAt, session })
+  const batch = new BatchRun(options, {
+    isDirect: terms.isDirect,
+    deadlineAt,
+    session,
+    hasKey: given !== null,
+  })
   await batch.run(ops).finally(() => numbered?.release())
   const { results, isFailed } = batch
   const outcome = isFailed ? 'partial' : 'ok'

@@ -201,9 +201,9 @@ function overOther(
   if (reply?.type !== 'conditionFailed' || request.type !== 'write') return null
   const condition = fulfilledBy(reply.version, others)
   if (condition === undefined) return null
-  const { client, number } = request.session
+  const { client, number, label } = request.session
   const isOwn = job.numbered?.isOwn === true
-  const given = isOwn ? null : requestNamed(`${client}/${number} over ${reply.version}`)
+  const given = isOwn ? null : requestNamed(`${client}/${number} over ${reply.version}`, label)
   const numbered = numberedBy(numbering, given)
   if (numbered === null) return TOO_MANY_WRITES
   const next = { ...request, condition, session: numbered.session }

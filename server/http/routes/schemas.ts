@@ -25,6 +25,13 @@ function object(properties: Readonly<Record<string, object>>, optional: readonly
 }
 
 const MORE_OF_PROBLEMS = {
+  outcomeScope: {
+    type: 'string',
+    enum: ['attempt'],
+    description:
+      'not_applied covers this attempt only, not earlier ones with the same Idempotency-Key',
+  },
+  outcomeDetail: { ...text, description: 'outcomeScope as a sentence' },
   outcome: {
     type: 'string',
     enum: ['not_applied', 'unknown'],

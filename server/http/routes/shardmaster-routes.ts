@@ -21,8 +21,8 @@ import {
   configConditionsOf,
   judgedRead,
   numberedBy,
+  requestIdOf,
   requestNamed,
-  sessionOf,
   termsOf,
 } from '../gate/headers.ts'
 import { readJson } from '../gate/json.ts'
@@ -182,7 +182,7 @@ async function applyChange(
 ): Promise<Answer | Problem> {
   const conditions = configConditionsOf(exchange)
   if (conditions !== null && isProblem(conditions)) return conditions
-  const given = sessionOf(exchange)
+  const given = requestIdOf(exchange)
   if (given !== null && isProblem(given)) return given
   const ifConfig = conditions?.first ?? null
   let answer = await applyOver(options, exchange, { ...asked, ifConfig, given })

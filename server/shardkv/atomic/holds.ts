@@ -305,7 +305,7 @@ export class Holds {
     const before = session.size
     session.remember(txn, { reply, at: applied.wallMs }, applied.rules.session)
     sessions.change(held, before, transaction)
-    this.note(shard, [relativeSessionKey(txn.client)])
+    this.note(shard, [relativeSessionKey(held.name)])
   }
 
   private release(shard: number, key: ByteString, place: Place): void {

@@ -15,8 +15,8 @@ import {
   union,
   variant,
 } from '../../base/schema.ts'
-import { client, leader, number } from '../../shardmaster/calls.ts'
-import { items, keyReply, runReply } from '../calls.ts'
+import { leader, number } from '../../shardmaster/calls.ts'
+import { labelledClient as client, items, keyReply, runReply } from '../calls.ts'
 import type { RefusedReply } from '../reply.ts'
 import type { Task, TaskResult, Txn } from './task.ts'
 

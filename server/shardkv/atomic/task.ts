@@ -11,7 +11,7 @@ import { bytesOf, CONDITIONS, conditionOf, type Item, keepsTtl, ttlOf } from '..
 import { type RefusedReply, type RunReply, readRunReply, writeRunReply } from '../reply.ts'
 
 /** The request of a client, by its number. */
-export type Txn = RequestId & {
+export type Txn = Omit<RequestId, 'label'> & {
   /** Of all its items. */
   readonly fingerprint: number
   readonly home: number

@@ -36,6 +36,8 @@ type Change = {
   failure: RunReply | null
   /** What is under way for it. */
   task: Task | null
+  /** A decision was requested: it may commit even if `task` is another one by now. */
+  mayCommit?: true
   readonly until: number
 }
 
@@ -73,8 +75,8 @@ export class Transactions {
 
   /** The leadership is over, or begins: whoever waits has to ask the next leader. */
   clear(context: Context): void {
-    for (const { ids, task } of this.changes.values()) {
-      const type = task?.type === 'decide' ? 'unknown' : 'notLeader'
+    for (const { ids, mayCommit } of this.changes.values()) {
+      const type = mayCommit ? 'unknown' : 'notLeader'
       for (const id of ids) {
         context.reply(id, type === 'unknown' ? { type } : { type, leader: context.leader })
       }
@@ -138,6 +140,7 @@ export class Transactions {
             failure,
           }
     change.task = task
+    if (task.type === 'decide') change.mayCommit = true
     this.tasks.ask(task, (result, now) => this.onResult(change, result, now), context)
   }
 

@@ -3,6 +3,7 @@
 // Keys and values are never in a span; a shard's number is.
 
 import * as crypto from 'node:crypto'
+import { withoutLabel } from '../../replica/session-label.ts'
 
 /** Span names. A name is also the span's kind in the archive. */
 export const SPAN = {
@@ -227,7 +228,7 @@ export function atomicIds(
   cluster: string,
   { client, number }: { readonly client: string; readonly number: number },
 ): TraceIds {
-  const traceId = digest('atomic', cluster, client, number).slice(0, 32)
+  const traceId = digest('atomic', cluster, withoutLabel(client), number).slice(0, 32)
   return { traceId, spanId: spanIdOf(`atomic/${traceId}`) }
 }
 

@@ -113,8 +113,8 @@ test('operation i has the number N + i, and a repeated batch changes nothing', a
   const first = await results(node, ops, { headers })
   const numbers = node.backend.seen.flatMap(seen => (seen.type === 'write' ? [seen.session] : []))
   assert.equal(numbers, [
-    { client: 'c', number: 10, acked: 0 },
-    { client: 'c', number: 12, acked: 0 },
+    { client: 'c', number: 10, acked: 0, label: '#all' },
+    { client: 'c', number: 12, acked: 0, label: '#all' },
   ])
   const second = await results(node, ops, { headers })
   assert.equal([second[0]!.value, second[2]!.value], [first[0]!.value, first[2]!.value])
