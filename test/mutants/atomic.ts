@@ -1,5 +1,6 @@
 // Planted bugs of atomic changes: what a model of them (all states of small worlds) found to break a promise.
 
+import { LOCKED_KEY_MUTANTS } from './locked-keys.ts'
 import type { Mutant } from './mutant.ts'
 
 const by = (test: string) => ({ file: 'test/shardkv/atomic.test.ts', test })
@@ -8,6 +9,7 @@ const HOLDS = 'server/shardkv/atomic/holds.ts'
 const TRANSACTIONS = 'server/shardkv/atomic/transactions.ts'
 
 export const ATOMIC_MUTANTS: readonly Mutant[] = [
+  ...LOCKED_KEY_MUTANTS,
   {
     name: 'atomic-get-past-hold',
     row: 'shards',

@@ -100,5 +100,6 @@ function drawRow(usual: Rules, draw: Draw): Rules {
     sessionIdleMs: draw('sessionIdle', [1_000, usual.sessionIdleMs]),
     sessionExpiryStep: draw('sessionStep', [1, usual.sessionExpiryStep]),
     session: draw('session', [{ replies: 1, bytes: 1 }, usual.session]),
+    expiredKeys: draw('expiredKeys', [1, usual.expiredKeys]),
   }
 }

@@ -1,8 +1,15 @@
 // A client in a closed loop: one operation after the other, each repeated under its number until its
 // outcome is known or it gives up. Notes what it saw for the linearizability check.
 
-import type { AtomicRequest, Item, KeyRequest, Write } from '../../server/shardkv/operation.ts'
-import type { ShardkvReply } from '../../server/shardkv/reply.ts'
+import { LIST_KEYS_MAX } from '../../server/base/limits.ts'
+import type {
+  AtomicRequest,
+  Item,
+  KeyRequest,
+  ListRequest,
+  Write,
+} from '../../server/shardkv/operation.ts'
+import type { ListedReply, ShardkvReply } from '../../server/shardkv/reply.ts'
 import { shardOf } from '../../server/shardmaster/config.ts'
 import {
   type Action,
@@ -14,11 +21,13 @@ import {
 import type { Random } from '../support/random.ts'
 import type { World } from './world.ts'
 
+export type ClerkRequest = KeyRequest | AtomicRequest | ListRequest
+
 /** How clerks reach replicas. `done(null)`: refused, certainly without effect. Returns whether it arrives twice. */
 export type CallGroup = (
   from: number,
   target: { readonly gid: number; readonly replica: number },
-  request: KeyRequest | AtomicRequest,
+  request: ClerkRequest,
   done: (reply: ShardkvReply | null) => void,
 ) => boolean
 
@@ -45,17 +54,28 @@ export type ClerkOptions = {
 /** What was run of a request: its first answer. */
 export type Ended = Extract<
   ShardkvReply,
-  { type: 'ok' | 'noSuchKey' | 'conditionFailed' | 'checkFailed' | 'notNumber' | 'givenUp' }
+  {
+    type:
+      | 'ok'
+      | 'noSuchKey'
+      | 'conditionFailed'
+      | 'checkFailed'
+      | 'notNumber'
+      | 'givenUp'
+      | 'listed'
+  }
 >
 
 type Attempted = {
-  readonly request: KeyRequest | AtomicRequest
+  readonly request: ClerkRequest
   readonly number: number
   /** By which its owner is found. */
   readonly key: string
   readonly calledAt: number
   /** Null: the outcome could not be learned. */
   readonly done: (ended: Ended | null) => void
+  /** Of a list that met locks: gid → `asOf` for the retry. */
+  readonly locked: Map<number, number>
   attempts: number
   /** An attempt may have had an effect, or may have it yet. */
   isIndefinite: boolean
@@ -110,10 +130,17 @@ export class Clerk {
     this.attempt(this.begin(first, { type: 'atomic', items, session }, done))
   }
 
+  /** All keys of the group that serves `key`. */
+  list(key: string, hasValues: boolean, done: (page: ListedReply | null) => void): void {
+    const range = { first: 0, end: this.options.shardCount, from: '', to: '' }
+    const request = { type: 'list', gid: 0, ...range, limit: LIST_KEYS_MAX, hasValues } as const
+    this.attempt(this.begin(key, request, ended => done(ended?.type === 'listed' ? ended : null)))
+  }
+
   private begin(key: string, request: Attempted['request'], done: Attempted['done']): Attempted {
     const { number } = this
     const calledAt = this.options.world.now
-    const attempted = { request, number, key, calledAt, done }
+    const attempted = { request, number, key, calledAt, done, locked: new Map<number, number>() }
     this.current = { ...attempted, attempts: 0, isIndefinite: false, isOver: false }
     return this.current
   }
@@ -125,7 +152,8 @@ export class Clerk {
     operation.attempts += 1
     const attempt = operation.attempts
     const target = this.target(operation)
-    const isWrite = operation.request.type !== 'get'
+    const request = addressed(operation, target.gid)
+    const isWrite = request.type !== 'get' && request.type !== 'list'
     world.trace?.(
       `${world.now} ${this.name} → ${target.gid}/${target.replica} ${opOf(operation.request)} ` +
         `${operation.number} of ${operation.key}`,
@@ -137,7 +165,7 @@ export class Clerk {
       this.owners.delete(this.shardOf(operation.key))
       this.attempt(operation)
     })
-    const isDoubled = this.options.call(this.place, target, operation.request, reply => {
+    const isDoubled = this.options.call(this.place, target, request, reply => {
       if (operation.isOver) return
       this.onReply(operation, attempt, target, reply)
     })
@@ -155,6 +183,9 @@ export class Clerk {
     world.trace?.(
       `${world.now} ${this.name} ← ${target.gid}/${target.replica} ${reply?.type} for ${operation.number} of ${operation.key}`,
     )
+    if (reply?.type === 'listed' && this.isCovered(operation, target.gid, reply)) {
+      return this.finish(operation, reply)
+    }
     if (reply !== null && isEnded(reply)) return this.finish(operation, reply)
     if (reply?.type === 'unknown') operation.isIndefinite = true
     if (reply?.type === 'olderRules') return this.finish(operation, null)
@@ -172,6 +203,17 @@ export class Clerk {
     world.after(random.between(1_000, longest), () => {
       if (operation.attempts === attempt) this.attempt(operation)
     })
+  }
+
+  /** If the page lacks the wanted shard, notes how to retry. */
+  private isCovered({ key, locked }: Attempted, gid: number, page: ListedReply): boolean {
+    if (page.shards.includes(this.shardOf(key))) return true
+    if (page.lockedAsOf === undefined) this.owners.delete(this.shardOf(key))
+    else {
+      locked.set(gid, page.lockedAsOf)
+      this.options.world.count('clerk: list retried after a lock')
+    }
+    return false
   }
 
   /**
@@ -215,7 +257,7 @@ export class Clerk {
     return { gid, replica: isStray ? any : (this.leaders.get(gid) ?? any) }
   }
 
-  private shardOf(key: string): number {
+  shardOf(key: string): number {
     return shardOf(key, 'first-byte', this.options.shardCount)
   }
 
@@ -228,6 +270,13 @@ export class Clerk {
   }
 }
 
+/** A list names the group that it is sent to. */
+function addressed({ request, locked }: Attempted, gid: number): ClerkRequest {
+  if (request.type !== 'list') return request
+  const asOf = locked.get(gid)
+  return { ...request, gid, ...(asOf === undefined ? {} : { asOf }) }
+}
+
 function writeOf(action: Exclude<Action, { op: 'get' }>): Write {
   if (action.op === 'delete') return { op: 'delete' }
   const value = Buffer.from(action.value, 'latin1')
@@ -238,14 +287,14 @@ function writeOf(action: Exclude<Action, { op: 'get' }>): Write {
 const ENDED = ['ok', 'noSuchKey', 'conditionFailed', 'checkFailed', 'notNumber', 'givenUp']
 /** Whoever says so is the one to ask. */
 const IN_A_MOMENT: ReadonlySet<string | undefined> = new Set([
-  ...['shardMoving', 'overloaded', 'keyHeld'],
+  ...['shardMoving', 'overloaded', 'keyHeld', 'listed'],
 ])
 
 function isEnded(reply: ShardkvReply): reply is Ended {
   return ENDED.includes(reply.type)
 }
 
-function opOf(request: KeyRequest | AtomicRequest): string {
+function opOf(request: ClerkRequest): string {
   return request.type === 'write' ? request.write.op : request.type
 }
 

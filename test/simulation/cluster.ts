@@ -7,7 +7,12 @@ import { RULES, type Rules } from '../../server/base/rules.ts'
 import type { Settings } from '../../server/paxos/settings.ts'
 import { createReplica } from '../../server/replica/replica.ts'
 import { createShardkvMachine } from '../../server/shardkv/machine.ts'
-import type { AtomicRequest, KeyRequest, ShardkvRequest } from '../../server/shardkv/operation.ts'
+import type {
+  AtomicRequest,
+  KeyRequest,
+  ListRequest,
+  ShardkvRequest,
+} from '../../server/shardkv/operation.ts'
 import type { ShardkvReply } from '../../server/shardkv/reply.ts'
 import type { ShardkvSettings } from '../../server/shardkv/settings.ts'
 import { createShardmasterMachine } from '../../server/shardmaster/machine.ts'
@@ -43,8 +48,8 @@ export type ClusterOptions = {
   readonly shardkv?: ShardkvSettings
   /** By number. */
   readonly rules?: readonly Rules[]
-  /** All begin with the first release. */
-  readonly isFirstRelease?: boolean
+  /** All begin with the release of this cluster version. */
+  readonly upgradesFrom?: number | null
   readonly syncMin: number
   readonly syncMax: number
   readonly segmentRecords: number
@@ -183,9 +188,10 @@ export class Cluster {
   callKv(
     from: number,
     target: { readonly gid: number; readonly replica: number },
-    request: KeyRequest | AtomicRequest,
+    request: KeyRequest | AtomicRequest | ListRequest,
     done: (reply: ShardkvReply | null) => void,
   ): boolean {
+    if (request.type === 'list') return this.call(from, this.kv.get(nameOf(target)), request, done)
     // Repeats come in both forms: they must not tell them apart.
     const isInBatch = this.options.kind !== 'register' && this.world.now % 2 === 0
     const sent = isInBatch && request.type !== 'atomic' ? inBatch(request) : request
@@ -276,7 +282,7 @@ export class Cluster {
         rate: 1 + (random.next() * 2 - 1) * drift,
       },
       latencyMax: this.options.latencyMax,
-      knows: this.options.isFirstRelease === true ? 0 : RULES.length - 1,
+      knows: this.options.upgradesFrom ?? RULES.length - 1,
     })
     this.nodes.push(node)
     this.byAddress.set(nameOf(address), node)

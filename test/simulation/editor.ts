@@ -1,7 +1,8 @@
 // A client that reads some keys in several shards, and changes some of them if none has changed meanwhile. What all
-// editors have seen and done must fit one order (test/lab/history/transactions.ts).
+// editors have read, listed, counted and written must fit one order (test/lab/history/transactions.ts).
 
 import type { Item } from '../../server/shardkv/operation.ts'
+import type { ScanRecord } from '../lab/history/scans.ts'
 import type { TransactionRecord } from '../lab/history/transactions.ts'
 import type { Random } from '../support/random.ts'
 import type { Clerk, Ended } from './clerk.ts'
@@ -9,6 +10,8 @@ import type { World } from './world.ts'
 
 const KEYS = ['a/e', 'c/e', 'e/e', 'g/e', 'i/e', 'k/e'] as const
 const AT_ONCE_MAX = 3
+/** Keys of one editor, those that it creates included: each makes every move longer. */
+const KEYS_MAX = 16
 /** µs. */
 const PAUSE_MAX = 200_000
 const NONE = { type: 'none' } as const
@@ -22,10 +25,14 @@ export type EditorOptions = {
   readonly clerk: Clerk
   /** Of all editors. */
   readonly history: TransactionRecord[]
+  readonly scans: ScanRecord[]
+  /** Keys of other clients, some with a TTL. Editors only lock them. */
+  readonly otherKeys: readonly string[]
 }
 
 export class Editor {
   private readonly options: EditorOptions
+  private readonly keys: string[] = [...KEYS]
   private written = 0
   private isOver = false
 
@@ -46,11 +53,14 @@ export class Editor {
     const { random, world } = this.options
     const goOn = () => world.after(random.skewed(0, PAUSE_MAX), () => this.next())
     const keys = random.shuffled(KEYS).slice(0, random.between(1, AT_ONCE_MAX))
+    const scan = () => this.scan(random.pick(keys), goOn)
+    if (random.chance(0.1)) return scan()
+    if (random.chance(0.15) && this.keys.length < KEYS_MAX) return this.create(keys, scan)
     if (random.chance(0.15)) return this.put(keys[0] ?? '', goOn)
     if (random.chance(0.15)) return this.change([], keys, goOn)
     this.read(keys, [], reads => {
       const written = keys.filter(() => random.chance(0.6))
-      this.change(reads, written, goOn)
+      this.change(reads, written, random.chance(0.4) ? scan : goOn)
     })
   }
 
@@ -62,6 +72,34 @@ export class Editor {
   private value(): string {
     this.written += 1
     return `${this.options.clerk.name}.${this.written}`
+  }
+
+  /** A new key in the shard of each of these. */
+  private create(beside: readonly string[], done: () => void): void {
+    const keys = beside.map(key => `${key}/${this.value()}`)
+    this.change([], keys, ended => {
+      if (ended?.type === 'ok') this.keys.push(...keys)
+      done()
+    })
+  }
+
+  /** Lists or counts the keys in the group of this one. As in a node, a count is a list without values. */
+  private scan(beside: string, done: () => void): void {
+    if (this.isOver) return
+    const { clerk, world, random, scans } = this.options
+    const calledAt = world.now
+    const hasValues = random.chance(0.6)
+    clerk.list(beside, hasValues, page => {
+      if (page === null || !page.isWhole) return done()
+      const keys = this.keys.filter(key => page.shards.includes(clerk.shardOf(key)))
+      const entries = page.entries
+        .filter(({ key }) => this.keys.includes(key))
+        .map(({ key, version, value }) => ({ key, version, value: Buffer.from(value).toString() }))
+      const found = hasValues ? entries : entries.length
+      scans.push({ client: clerk.name, calledAt, returnedAt: world.now, keys, found })
+      world.count(hasValues ? 'editor: listed' : 'editor: counted')
+      done()
+    })
   }
 
   /** A single key, as most clients write. */
@@ -96,18 +134,23 @@ export class Editor {
   }
 
   /** Those of `keys` are written, all of `reads` looked at. */
-  private change(reads: readonly Read[], keys: readonly string[], done: () => void): void {
-    const { clerk, world } = this.options
+  private change(
+    reads: readonly Read[],
+    keys: readonly string[],
+    done: (ended: Ended | null) => void,
+  ): void {
+    const { clerk, world, random, otherKeys } = this.options
     const writes = keys.map(key => ({ key, version: null, value: this.value() }))
     const items = [...new Set([...reads.map(({ key }) => key), ...keys])].map(key => {
       return itemOf(key, reads, writes)
     })
+    if (random.chance(0.2)) items.push(itemOf(random.pick(otherKeys), [], []))
     const note = this.begin()
     clerk.change(items, ended => {
       const outcome = outcomeOf(ended)
       world.count(`editor: ${outcome}`)
       note({ outcome, reads, writes })
-      done()
+      done(ended)
     })
   }
 

@@ -9,6 +9,9 @@ import { drawRules, drawSettings, drawShardkvSettings } from './buggify.ts'
 import { drawFaults, type Fault } from './faults.ts'
 import { CALM, type NetworkWeather } from './network.ts'
 
+/** The newest cluster version of each earlier release. */
+const RELEASED = [0, 2]
+
 export type RunOptions = {
   readonly seed: number
   /** One group with the smallest state machine, in place of shardmasters and sharded groups. */
@@ -43,8 +46,8 @@ export type RunOptions = {
   readonly settings: Settings
   readonly shardkv: ShardkvSettings
   readonly rules: readonly Rules[]
-  /** All replicas begin with the first release, and are upgraded one by one. */
-  readonly isFirstRelease: boolean
+  /** All replicas begin with the release of this cluster version, and are upgraded one by one; null: no upgrade. */
+  readonly upgradesFrom: number | null
   readonly faults: readonly Fault[]
 }
 
@@ -59,8 +62,9 @@ export function drawOptions(seed: number, shape: RunShape): RunOptions {
   const { isSingle, seconds } = shape
   const replicas = random.chance(0.75) ? 3 : 5
   const groups = isSingle ? 1 : random.between(2, 4)
-  const isFirstRelease = !isSingle && new Random(seed, 'release').chance(0.4)
-  const spares = isFirstRelease ? 0 : drawSpares(new Random(seed, 'spares'))
+  const release = new Random(seed, 'release')
+  const upgradesFrom = !isSingle && release.chance(0.4) ? release.pick(RELEASED) : null
+  const spares = upgradesFrom !== null ? 0 : drawSpares(new Random(seed, 'spares'))
   const first = isSingle ? replicas : 3 + groups * replicas
   const nodes = first + spares * (isSingle ? 1 : groups + 1)
   const warmUp = isSingle ? SECOND : 2 * SECOND
@@ -95,7 +99,7 @@ export function drawOptions(seed: number, shape: RunShape): RunOptions {
     shardkv: drawShardkvSettings(seed),
     // A group alone goes by the first rules for ever.
     rules: drawRules(seed).map(row => (isSingle ? { ...row, changesMembers: true } : row)),
-    isFirstRelease,
+    upgradesFrom,
     faults: drawFaults(seed, { nodes, from: warmUp, until: chaosUntil, isSingle, isLeased }),
   }
 }

@@ -1,4 +1,4 @@
-// A cluster of the first release is upgraded: replicas go to this release one by one, some of them back
+// A cluster of an earlier release is upgraded: replicas go to this release one by one, some of them back
 // and forth, until the operator has the newest rules taken up. Says also who speaks with whom.
 
 import type { Message } from '../../server/base/contract.ts'
@@ -14,7 +14,7 @@ const NEWEST = RULES.length - 1
 /** µs: how long a replica is down for its new release, and between two words of the operator. */
 const DOWN_MAX = 500_000
 const FINISH_EVERY = 300_000
-/** For so long a replica that was given up is back at the first release, at most. */
+/** For so long a replica that was given up is back at the earlier release, at most. */
 const FORGOTTEN_MAX = 1_500_000
 
 export class Rollout {
@@ -25,6 +25,8 @@ export class Rollout {
   private isClosing = false
   /** Of the operator. */
   private place = 0
+  /** The newest cluster version that the earlier release knows. */
+  private older = 0
 
   constructor(cluster: Cluster, random: Random) {
     this.cluster = cluster
@@ -32,7 +34,8 @@ export class Rollout {
   }
 
   /** From now until then: each replica on its own. */
-  begin(until: number): void {
+  begin({ from, until }: { readonly from: number; readonly until: number }): void {
+    this.older = from
     const { cluster, random } = this
     const { now } = cluster.world
     this.place = cluster.newPlace()
@@ -40,7 +43,7 @@ export class Rollout {
     for (const node of cluster.nodes) {
       this.change(node, random.between(now, last), NEWEST)
       if (random.chance(0.7)) continue
-      this.change(node, random.between(now, last), 0)
+      this.change(node, random.between(now, last), from)
       this.change(node, last, NEWEST)
     }
     cluster.world.after(last + DOWN_MAX - now, () => this.finish())
@@ -50,11 +53,11 @@ export class Rollout {
     const { world } = this.cluster
     world.after(at - world.now, () => {
       // Once the way back is being closed, it is tried only where it is closed: see node.refuseOlder.
-      const isTried = !this.isClosing || node.marked > 0 || this.givenUp.has(node)
-      if (knows === 0 && !isTried) return
+      const isTried = !this.isClosing || node.marked > this.older || this.givenUp.has(node)
+      if (knows < NEWEST && !isTried) return
       node.crash()
       node.knows = knows
-      world.count(`release: ${knows === 0 ? 'back to the first' : 'a newer one'}`)
+      world.count(`release: ${knows < NEWEST ? `back to version ${knows}` : 'a newer one'}`)
       world.after(this.random.skewed(1_000, DOWN_MAX), () => node.start())
     })
   }
@@ -72,12 +75,12 @@ export class Rollout {
     cluster.world.after(FINISH_EVERY, () => this.finish())
   }
 
-  /** It may run as the first release again, which nobody waits for: then others turn it away. */
+  /** It may run as the earlier release again, which nobody waits for: then others turn it away. */
   private giveUp(node: AnyNode): void {
     if (this.givenUp.has(node)) return
     this.givenUp.add(node)
     const { now } = this.cluster.world
-    this.change(node, now, 0)
+    this.change(node, now, this.older)
     this.change(node, now + this.random.between(DOWN_MAX, FORGOTTEN_MAX), NEWEST)
   }
 

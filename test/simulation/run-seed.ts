@@ -3,7 +3,8 @@
 
 import { checkHistory } from '../lab/history/checker.ts'
 import type { Operation } from '../lab/history/history.ts'
-import { findAnomaly, type TransactionRecord } from '../lab/history/transactions.ts'
+import { findAnomalyWithScans, type ScanRecord } from '../lab/history/scans.ts'
+import type { TransactionRecord } from '../lab/history/transactions.ts'
 import { Random } from '../support/random.ts'
 import { Admin } from './admin.ts'
 import { Bank } from './bank.ts'
@@ -80,6 +81,7 @@ class Run {
   private readonly banks: readonly Bank[]
   private readonly editors: readonly Editor[]
   private readonly transactions: TransactionRecord[] = []
+  private readonly scans: ScanRecord[] = []
   private readonly healing: Healing
   private readonly versions = new Map<string, number>()
   private isOver = false
@@ -111,7 +113,9 @@ class Run {
     for (const editor of this.editors) editor.next()
     world.runTo(options.warmUp)
     network.weather = options.weather
-    if (options.isFirstRelease) cluster.rollout.begin(options.chaosUntil)
+    if (options.upgradesFrom !== null) {
+      cluster.rollout.begin({ from: options.upgradesFrom, until: options.chaosUntil })
+    }
     const chaos = { ...options, admin: this.newAdmin('storm') }
     for (const fault of options.faults) inject(cluster, fault, chaos)
     if (options.reconfigureEvery > 0) {
@@ -138,7 +142,8 @@ class Run {
   private newEditor(name: string): Editor {
     const random = new Random(this.options.seed, name)
     const { world } = this.cluster
-    return new Editor({ world, random, clerk: this.newClerk(name, []), history: this.transactions })
+    const shared = { history: this.transactions, scans: this.scans, otherKeys: this.options.keys }
+    return new Editor({ world, random, clerk: this.newClerk(name, []), ...shared })
   }
 
   private newClerk(name: string, history = this.history): Clerk {
@@ -244,7 +249,7 @@ class Run {
     this.healing.healAll()
     const served = this.readAll('all')
     this.must(world.runWhile(served, world.now + SERVED_WITHIN), 'I12: keys are served by all')
-    if (this.options.isFirstRelease) {
+    if (this.options.upgradesFrom !== null) {
       const isUpgraded = () => this.cluster.rollout.isOver
       const isInTime = world.runWhile(isUpgraded, world.now + UPGRADED_WITHIN)
       this.must(isInTime, 'I12: all go by the newest rules')
@@ -257,7 +262,7 @@ class Run {
     const isEqual = () => this.healing.areEqual()
     this.must(world.runWhile(isEqual, world.now + EQUAL_WITHIN), 'I12: equal replicas')
     this.mustBeLinearizable()
-    const anomaly = findAnomaly(this.transactions)
+    const anomaly = findAnomalyWithScans(this.transactions, this.scans)
     if (anomaly !== null) throw new Violation(`I9: transactions fit no order: ${anomaly}`)
   }
 

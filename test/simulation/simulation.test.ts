@@ -129,6 +129,8 @@ const COMMON = new Set([
   'disk: untold records found',
   'disk: wiped',
   'disk: write torn in a crash',
+  'editor: counted',
+  'editor: listed',
   'electionWon: inherited values',
   'handoff: content compared',
   'inherited: a value not yet chosen',
@@ -160,6 +162,12 @@ test('a cluster with moving shards keeps every promise under drawn faults', () =
   const totals = runAll(false, CLUSTERS)
   for (const [kind, share] of kindShares(totals)) assert.ok(share > 0, `${kind} happens`)
   assert.ok(countOf(totals, 'configuration') >= 5 * totals.seeds, 'five reconfigurations per seed')
+})
+
+test('a cluster is upgraded from version 2 under drawn faults', () => {
+  const { violation, counters } = runSeed({ ...drawOptions(1, CLUSTER), upgradesFrom: 2 })
+  assert.is(violation, null)
+  assert.ok(counters.has('release: back to version 2'))
 })
 
 test('what once failed holds', () => {

@@ -57,8 +57,11 @@ const EVERYWHERE = [
 ] as const
 
 const WITH_SHARDS = [
+  'clerk: list retried after a lock',
   'clerk: sessionExpired',
   'configuration',
+  'editor: counted',
+  'editor: listed',
   'handoff: content compared',
   'handoff: goes on after its giver crashed',
   'handoff: goes on under another leader',
@@ -67,6 +70,8 @@ const WITH_SHARDS = [
   'handoffReleased',
   'keysExpired',
   'release: a newer one',
+  'release: back to version 0',
+  'release: back to version 2',
   'release: turned away',
   'requestRepeated',
   'rulesChanged',

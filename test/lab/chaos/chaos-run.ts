@@ -5,7 +5,7 @@ import { writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Random } from '../history/random.ts'
-import { findAnomaly } from '../history/transactions.ts'
+import { findAnomalyWithScans } from '../history/scans.ts'
 import { audit, keepAccounts } from './accounts.ts'
 import { Arena } from './arena.ts'
 import { keepBallast } from './ballast.ts'
@@ -87,13 +87,18 @@ async function runOn(cluster: ChaosCluster, options: RunOptions): Promise<RunRes
   })
   for (const clients of [workload, editors]) await clients.stop().catch(fail)
   const transactions = editors.history.filter(({ outcome }) => outcome === 'done').length
-  const checked = { transactions, audits: audits ?? 0, watched: editors.watched }
+  const checked = {
+    transactions,
+    scans: editors.scans.length,
+    audits: audits ?? 0,
+    watched: editors.watched,
+  }
   const counts = { ...arena.tally, ...countsOf(workload), ...checked }
   const base = { ...emptyResult(options), ...counts, ...result }
   if (failure === null && cluster.endings.length > 0) failure = unexpected(cluster)
   if (fault.isUnfelt === true && workload.failed > 0) fail(`${workload.failed} requests failed`)
   if (failure !== null) return { ...base, verdict: 'broken', detail: String(failure) }
-  const anomaly = findAnomaly(editors.history)
+  const anomaly = findAnomalyWithScans(editors.history, editors.scans)
   if (anomaly !== null) return { ...base, verdict: 'illegal', detail: `transactions: ${anomaly}` }
   const verdict = judgeHistory(workload.history)
   if (verdict.type === 'linearizable') return { ...base, verdict: 'linearizable' }

@@ -1,8 +1,9 @@
 // Clients of a run that read a few keys, whatever group has them, and change some of them if none has changed
-// meanwhile. What all of them have seen and done must fit one order.
+// meanwhile. They also create keys, list and count. What all of them have seen and done must fit one order.
 
 import { type Clerk, ShardglassError } from '../../../server/client/clerk.ts'
 import { Random } from '../history/random.ts'
+import type { ScanRecord } from '../history/scans.ts'
 import type { TransactionRecord } from '../history/transactions.ts'
 import type { ChaosCluster } from './cluster.ts'
 import { pause } from './command.ts'
@@ -19,6 +20,7 @@ type Read = TransactionRecord['reads'][number]
 
 export class Editors {
   readonly history: TransactionRecord[] = []
+  readonly scans: ScanRecord[] = []
   /** Changes that a watcher had to hear of; known after `stop`. */
   watched = 0
   private readonly watcher: Watcher
@@ -39,7 +41,8 @@ export class Editors {
   async stop(): Promise<void> {
     this.isStopped = true
     await this.working
-    this.watched = await this.watcher.judge(this.history)
+    const edits = this.history.filter(({ writes }) => writes.every(({ key }) => KEYS.includes(key)))
+    this.watched = await this.watcher.judge(edits)
   }
 
   private async edit(client: string, clerk: Clerk, random: Random): Promise<void> {
@@ -57,7 +60,37 @@ export class Editors {
           return (await clerk.atomic(reads, operations)).isDone
         })
       }
+      if (random.chance(0.3)) await this.scan(client, KEYS, () => listed(clerk, PREFIX))
+      if (random.chance(0.3)) await this.create(client, clerk, turn)
       await pause(random.between(0, REST_MS))
+    }
+  }
+
+  /** New keys, which are listed or counted as soon as the transaction returns. */
+  private async create(client: string, clerk: Clerk, turn: number): Promise<void> {
+    const prefix = `created-${client}.${turn}-`
+    const keys = Array.from({ length: AT_ONCE_MAX }, (_, index) => prefix + index)
+    const operations = keys.map(key => ({ op: 'put', key, value: client }) as const)
+    const writes = keys.map(key => ({ key, version: null, value: client }))
+    await this.note(client, { reads: [], writes }, async () => {
+      return (await clerk.atomic([], operations)).isDone
+    })
+    await this.scan(client, keys, () =>
+      turn % 2 === 0 ? clerk.count({ prefix }) : listed(clerk, prefix),
+    )
+  }
+
+  private async scan(
+    client: string,
+    keys: readonly string[],
+    read: () => Promise<ScanRecord['found']>,
+  ): Promise<void> {
+    const calledAt = performance.now()
+    try {
+      const found = await read()
+      this.scans.push({ client, calledAt, returnedAt: performance.now(), keys, found })
+    } catch (error) {
+      if (!(error instanceof ShardglassError)) throw error // no response: nothing to check
     }
   }
 
@@ -83,6 +116,14 @@ export class Editors {
     const returnedAt = outcome === 'unknown' ? Number.POSITIVE_INFINITY : performance.now()
     this.history.push({ client, calledAt, returnedAt, outcome, ...what })
   }
+}
+
+async function listed(clerk: Clerk, prefix: string): Promise<readonly Read[]> {
+  const entries: Read[] = []
+  for await (const { key, version, value } of clerk.list({ prefix, values: true })) {
+    entries.push({ key, version, value: String(value) })
+  }
+  return entries
 }
 
 function outcomeOf(error: unknown): 'refused' | 'unknown' {

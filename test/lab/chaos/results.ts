@@ -21,6 +21,8 @@ export type RunResult = {
   readonly audits?: number
   /** Changes that a watcher had to hear of. */
   readonly watched?: number
+  /** Lists and counts that were checked. */
+  readonly scans?: number
   /** Rounds of the fault, processes killed, configurations, shards that changed their group. */
   readonly faults: number
   readonly kills: number
@@ -67,6 +69,7 @@ const SUMMED = [
   'operations',
   'open',
   'failed',
+  'scans',
   'audits',
   'watched',
   'faults',

@@ -103,7 +103,8 @@ class Orders {
   private order(key: string, one: Version, next: Version | null): void {
     const { writer, readers, version } = one
     const isReplaced = (reader: TransactionRecord) => reader.writes.some(write => write.key === key)
-    const followers = readers.filter(isReplaced)
+    // An absent key was read before every write to it, also before one that nobody has seen.
+    const followers = (one.value === null ? this.done : readers).filter(isReplaced)
     if (next?.writer != null) followers.push(next.writer)
     for (const reader of readers) {
       if (writer !== null) this.graph.add(writer, reader, `wrote ${key} (${version}), read by`)

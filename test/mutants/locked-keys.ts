@@ -1,0 +1,77 @@
+// Planted bugs of reads, writes and expiry that meet the locks of a transaction.
+
+import type { Mutant } from './mutant.ts'
+
+const by = (test: string) => ({ file: 'test/shardkv/locked-keys.test.ts', test })
+const READS = 'server/shardkv/reads.ts'
+const LIST_IGNORES_LOCKS = {
+  row: 'shards',
+  file: READS,
+  find: 'if (locks.length === 0) return page',
+  replace: 'return page',
+}
+
+export const LOCKED_KEY_MUTANTS: readonly Mutant[] = [
+  { name: 'list-ignores-locks', ...LIST_IGNORES_LOCKS, by: by('a list sees what an acknowledged') },
+  {
+    name: 'list-ignores-locks-in-simulation',
+    ...LIST_IGNORES_LOCKS,
+    by: { simulation: '--from 2 --seeds 8' },
+  },
+  {
+    name: 'list-ignores-locks-that-moved',
+    row: 'shards',
+    file: 'server/shardkv/atomic/held-keys.ts',
+    find: 'slot: 0 }',
+    replace: 'slot: this.state.slot }',
+    by: by('locks that came with a shard'),
+  },
+  {
+    name: 'read-waits-for-later-locks',
+    row: 'shards',
+    file: READS,
+    find: 'this.read(request, later, { asOf })',
+    replace: 'this.read(request, later)',
+    by: by('reads do not wait for transactions'),
+  },
+  {
+    name: 'retried-list-waits-for-later-locks',
+    row: 'shards',
+    file: READS,
+    find: 'request.asOf ?? state.slot',
+    replace: 'state.slot',
+    by: by('a retried list'),
+  },
+  {
+    name: 'write-does-not-wait-for-lock',
+    row: 'shards',
+    file: 'server/shardkv/requests.ts',
+    find: 'mayBeLocked && ',
+    replace: 'false && ',
+    by: by('writes that waited'),
+  },
+  {
+    name: 'released-key-outlives-its-ttl',
+    row: 'shards',
+    file: 'server/shardkv/atomic/holds.ts',
+    find: 'this.accounts.dueKeys.onReleased(shard)',
+    replace: '',
+    by: by('an overdue key expires on release'),
+  },
+  {
+    name: 'expiry-skips-locks-at-version-2',
+    row: 'rules',
+    file: 'server/shardkv/due-keys.ts',
+    find: '!rules.expirySkipsLocked || ',
+    replace: '',
+    by: by('many locked keys'),
+  },
+  {
+    name: 'list-of-a-shard-asks-every-group',
+    row: 'shards',
+    file: 'server/http/routes/shard-lists.ts',
+    find: 'gids.filter(gid => expected.has(gid))',
+    replace: 'gids',
+    by: { file: 'test/http/routes/kv-list.test.ts', test: 'while another group is silent' },
+  },
+]
