@@ -6,6 +6,7 @@ import { CALL_OPTIONS, checkOptions, isCount, isText } from './arguments.ts'
 import { type Answer, type Connections, failure } from './connections.ts'
 import { errorOf, noGroup, notUnderstood, readProblem } from './problem.ts'
 import { type Attempt, abortedRead, type CallOptions, CallTime, untilDone } from './retry.ts'
+import type { NodesOptions } from './router.ts'
 
 export type ListOptions = CallOptions & {
   /** Only keys that begin so. */
@@ -43,7 +44,7 @@ export type ListSources = {
   readonly headers: Readonly<Record<string, string>>
   readonly timeoutMs: number
   /** Base URLs, the newest that are known. */
-  nodes(options: CallOptions): Promise<readonly string[]>
+  nodes(options: NodesOptions): Promise<readonly string[]>
   /** One of them has failed: its group may have left. */
   refresh(): void
 }
@@ -78,7 +79,12 @@ export async function* listKeys(
   while (left > 0) {
     const limit = Math.min(left, PAGE_KEYS)
     const path = pagePath({ prefix, from, to, after, shard, limit, values })
-    const page = await fetched(path, sources, new CallTime(timeoutMs, signal), decodePage)
+    const page = await fetched(
+      { path, shard: options.shard },
+      sources,
+      new CallTime(timeoutMs, signal),
+      decodePage,
+    )
     for (const key of page.keys) {
       if (signal?.aborted === true) throw abortedRead()
       yield key
@@ -100,7 +106,12 @@ export async function countKeys(options: CountOptions, sources: ListSources): Pr
   let { after = '' } = options
   for (;;) {
     const path = pagePath({ prefix, from, to, after, shard, count: true })
-    const part = await fetched(path, sources, new CallTime(timeoutMs, signal), decodeCount)
+    const part = await fetched(
+      { path, shard: options.shard },
+      sources,
+      new CallTime(timeoutMs, signal),
+      decodeCount,
+    )
     count += part.count
     if (part.next === null) return count
     after = part.next
@@ -127,18 +138,20 @@ export function queryOf(asked: Readonly<Record<string, string | number | boolean
   return given.map(([name, value]) => `${name}=${encodeURIComponent(value)}`).join('&')
 }
 
-let turn = 0
+/** Where calls begin: after the node that failed last. Each goes on by itself, so that it skips no node. */
+let firstTurn = 0
 
 function fetched<T>(
-  path: string,
+  { path, shard }: { readonly path: string; readonly shard: number | undefined },
   sources: ListSources,
   time: CallTime,
   decode: (body: Buffer) => T | null,
 ): Promise<T> {
   const { connections, headers } = sources
   let patienceMs = 0
+  let turn = firstTurn
   return untilDone(time, async (): Promise<Attempt<T>> => {
-    const nodes = await sources.nodes(time.remaining())
+    const nodes = await sources.nodes({ ...time.remaining(), shard })
     const timeoutMs = Math.max(1, time.leftMs())
     const base = nodes[turn % nodes.length]
     if (base === undefined) {
@@ -152,6 +165,7 @@ function fetched<T>(
     const step = judge(answer, base, decode)
     if (step.type !== 'again') return step
     turn += 1
+    firstTurn = turn
     sources.refresh()
     return step
   })

@@ -16,6 +16,8 @@ import type { ShardmasterClient } from './shardmaster-client.ts'
 /** Group 0 stands for any node at all. */
 export type Target = Owner & { readonly shard: number; readonly base: string }
 
+export type NodesOptions = CallOptions & { readonly shard?: number | undefined }
+
 /** What a refusal teaches about the next attempt. */
 export type Lesson =
   /** Another replica is said to serve: ask it at once. */
@@ -98,7 +100,7 @@ export class Router {
   }
 
   /** All nodes that have a group, as far as is known; with a shard, only those of its group. */
-  async nodes(options: CallOptions, shard?: number): Promise<readonly string[]> {
+  async nodes({ shard, ...options }: NodesOptions): Promise<readonly string[]> {
     await this.latest(options)
     const { config } = this
     if (config === null) return []
