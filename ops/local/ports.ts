@@ -28,20 +28,13 @@ export async function answeringNodes(holders: readonly Holder[]): Promise<readon
 /** The nodes that are not ready (no leader, not caught up, or not there). */
 export async function unreadyNodes(nodes: readonly Addressed[]): Promise<readonly Addressed[]> {
   // Loaded here alone: who looks at ports before a cluster starts need not wait for it.
-  const { Connections } = await import('../../server/client/connections.ts')
-  const connections = new Connections({ perNode: 1 })
-  const request = { method: 'GET', path: '/readyz', headers: {} } as const
-  try {
-    const answers = await Promise.all(
-      nodes.map(({ url }) => connections.exchange(url, request, { timeoutMs: CONNECT_MS })),
-    )
-    return nodes.filter((_, index) => {
-      const answer = answers[index]
-      return answer?.type !== 'answer' || answer.status !== 200
-    })
-  } finally {
-    await connections.close()
-  }
+  const { callNode } = await import('../../server/client/call-node.ts')
+  const call = { path: '/readyz', timeoutMs: CONNECT_MS }
+  const answers = await Promise.all(nodes.map(({ url }) => callNode(url, call)))
+  return nodes.filter((_, index) => {
+    const answer = answers[index]
+    return answer?.type !== 'answer' || answer.status !== 200
+  })
 }
 
 /**

@@ -3,6 +3,7 @@
 // keeps the last list of a shardmaster that is down, and logs an error at each try.
 
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { callNode, jsonOf } from '../../server/client/call-node.ts'
 import { CONFIG_HEADER, type TargetGroup } from '../../server/runtime/discovery/targets-route.ts'
 
 export type TargetFile = {
@@ -50,16 +51,11 @@ export async function newestTargets(
 type Known = { readonly config: number; readonly targets: readonly TargetGroup[] }
 
 async function targetsFrom(url: string, token: string): Promise<Known | null> {
-  try {
-    const headers = { authorization: `Bearer ${token}` }
-    const signal = AbortSignal.timeout(ASK_MS_MAX)
-    const answer = await fetch(`${url}/v1/targets`, { headers, signal })
-    if (!answer.ok) return null
-    const config = Number(answer.headers.get(CONFIG_HEADER) ?? -1)
-    return { config, targets: (await answer.json()) as readonly TargetGroup[] }
-  } catch {
-    return null // it is down: others know as much
-  }
+  const answer = await callNode(url, { path: '/v1/targets', token, timeoutMs: ASK_MS_MAX })
+  if (answer.type === 'failed' || answer.status !== 200) return null // others know as much
+  const config = Number(answer.headers[CONFIG_HEADER.toLowerCase()] ?? -1)
+  const targets = jsonOf(answer.body)
+  return Array.isArray(targets) ? { config, targets } : null
 }
 
 /** In one step: Prometheus never reads half a list. */

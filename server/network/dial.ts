@@ -3,13 +3,13 @@
 // the first, since a cut can begin between any two packets, and the first that is answered counts.
 // The DNS lookup comes before all that, and has its own deadline.
 
-import { type ClientRequest, request as httpRequest, type IncomingMessage } from 'node:http'
-import { request as httpsRequest } from 'node:https'
+import type { ClientRequest, IncomingMessage } from 'node:http'
 import type { Duplex } from 'node:stream'
 import type { SecureContextOptions } from 'node:tls'
 import type { Address } from '../base/contract.ts'
 import { PEER_CONNECT_AGAIN_MS, PEER_CONNECT_MS } from '../base/limits.ts'
-import { lookupHost, needsLookup } from '../client/host-lookup.ts'
+import { createAgent, requestFor } from '../client/connect.ts'
+import { needsLookup } from '../client/host-lookup.ts'
 import type { PeerFailure } from './counters.ts'
 import {
   checkAnswerer,
@@ -112,8 +112,7 @@ class Dialling {
       connection: 'Upgrade',
       upgrade: CHANNEL_PROTOCOL,
     }
-    const send = place.protocol === 'https:' ? httpsRequest : httpRequest
-    const request = send(place, { ...tls, agent: false, headers, lookup: lookupHost })
+    const request = requestFor(place)(place, { agent: createAgent(place, {}, tls), headers })
     attempts.add(request)
     request.on('socket', socket => socket.once('lookup', () => this.startTimers()))
     request.on('upgrade', (response, socket, head) => {

@@ -1,8 +1,9 @@
 // What other nodes say of where all replicas of the cluster are: `GET /v1/members`, which addresses.ts answers.
 
 import { isRecord } from '../../base/json.ts'
+import { callNode, jsonOf } from '../../client/call-node.ts'
 import { decodeMembers } from '../../client/config-decode.ts'
-import { type Answer, Connections } from '../../client/connections.ts'
+import type { Answer } from '../../client/connections.ts'
 import { readSecret } from '../../credentials/secrets.ts'
 import type { Places } from './addresses.ts'
 
@@ -21,28 +22,26 @@ export async function askMembers(
   asker: Asker,
   reasons = new Map<string, string>(),
 ): Promise<Places | null> {
-  const connections = new Connections({ perNode: 1 })
-  const authorization = `Bearer ${readSecret(asker.peerTokenFile)}`
-  const request = { method: 'GET', path: '/v1/members', headers: { authorization } } as const
+  const call = {
+    path: '/v1/members',
+    token: readSecret(asker.peerTokenFile),
+    timeoutMs: ATTEMPT_MS,
+  }
   const ask = async (url: string): Promise<Places | null> => {
-    const answer = await connections.exchange(url, request, { timeoutMs: ATTEMPT_MS })
+    const answer = await callNode(url, call)
     const places = placesIn(answer, asker.cluster)
     if (typeof places !== 'string') return places
     reasons.set(url, places)
     return null
   }
-  try {
-    const waiting = [...new Set(urls)]
-    while (waiting.length > 0) {
-      const answers = await Promise.all(waiting.splice(0, AT_ONCE).map(ask))
-      const known = answers.filter(places => places !== null)
-      const newest = Math.max(...known.map(({ config }) => config))
-      if (known.length > 0) return known.find(({ config }) => config === newest) ?? null
-    }
-    return null
-  } finally {
-    await connections.close()
+  const waiting = [...new Set(urls)]
+  while (waiting.length > 0) {
+    const answers = await Promise.all(waiting.splice(0, AT_ONCE).map(ask))
+    const known = answers.filter(places => places !== null)
+    const newest = Math.max(...known.map(({ config }) => config))
+    if (known.length > 0) return known.find(({ config }) => config === newest) ?? null
   }
+  return null
 }
 
 /** Or why there are none: somebody else may be there by now. */
@@ -51,15 +50,11 @@ function placesIn(answer: Answer, cluster: string): Places | string {
   const { status, body } = answer
   if (status === 401) return 'has another peer token'
   if (status !== 200) return `is no node of this release (status ${status})`
-  try {
-    const value: unknown = JSON.parse(body.toString())
-    const groups = decodeMembers(value)
-    if (!isRecord(value) || groups === null) return 'is no node'
-    const { config, cluster: other = cluster } = value
-    if (other !== cluster) return `belongs to the cluster ${String(other)}`
-    const moved = decodeMembers({ groups: value.moved }) ?? {}
-    return { config: typeof config === 'number' ? config : -1, groups, moved }
-  } catch {
-    return 'is no node'
-  }
+  const value = jsonOf(body)
+  const groups = decodeMembers(value)
+  if (!isRecord(value) || groups === null) return 'is no node'
+  const { config, cluster: other = cluster } = value
+  if (other !== cluster) return `belongs to the cluster ${String(other)}`
+  const moved = decodeMembers({ groups: value.moved }) ?? {}
+  return { config: typeof config === 'number' ? config : -1, groups, moved }
 }

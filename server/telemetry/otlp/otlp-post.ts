@@ -1,10 +1,10 @@
 // One request of OTLP/HTTP, and what the answer says about the batch, as the protocol's specification has
 // it: only 429, 502, 503 and 504 are worth another try, when the receiver says so; 200 may be a part.
 
-import { type Agent, request as httpRequest, type IncomingMessage } from 'node:http'
-import { request as httpsRequest } from 'node:https'
+import type { Agent, IncomingMessage } from 'node:http'
 import { gunzipSync } from 'node:zlib'
 import { isRecord } from '../../base/json.ts'
+import { requestFor } from '../../client/connect.ts'
 import type { Sent } from '../traces/span-export.ts'
 import { ProtobufReader } from './protobuf.ts'
 
@@ -28,9 +28,8 @@ const REASON_LENGTH_MAX = 300
 export function postSpans(options: OtlpRequest): Promise<Sent> {
   const { url, agent, body, timeoutMs } = options
   const headers = { ...options.headers, 'Content-Length': String(body.byteLength) }
-  const request = url.startsWith('https:') ? httpsRequest : httpRequest
   const sent = new Promise<Sent>(resolve => {
-    const outgoing = request(url, { method: 'POST', agent, headers })
+    const outgoing = requestFor(new URL(url))(url, { method: 'POST', agent, headers })
     let answer: Answer | null = null
     /** Of an answer the status says it all, should the rest not come. */
     const end = (reason: string): void => {

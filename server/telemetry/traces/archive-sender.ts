@@ -2,9 +2,8 @@
 // credential. Spans are encoded straight from what the node keeps of them, a few in each turn of the
 // event loop: clients do not wait for a batch.
 
-import { Agent as HttpAgent } from 'node:http'
-import { Agent as HttpsAgent } from 'node:https'
 import { setImmediate as nextTurn } from 'node:timers/promises'
+import { createAgent } from '../../client/connect.ts'
 import type { PeerTokens } from '../../network/transport.ts'
 import { postSpans } from '../otlp/otlp-post.ts'
 import { type Resource, resourceAttributes, SCOPE } from './resource.ts'
@@ -47,8 +46,7 @@ async function encoded(batch: readonly Queued[], encoder: SpanEncoder): Promise<
 }
 
 function postTo({ url, peerTokens }: ArchiveReceiver): (body: Uint8Array) => Promise<Sent> {
-  const Agent = url.startsWith('https:') ? HttpsAgent : HttpAgent
-  const agent = new Agent({ keepAlive: true, maxSockets: 1 })
+  const agent = createAgent(new URL(url), { keepAlive: true, maxSockets: 1 }, null)
   const place = `${url.replace(/\/+$/, '')}/v1/traces`
   return body => {
     const headers = {
