@@ -3,6 +3,8 @@
 // within its second is shown as such; the last one that came stays, with its age.
 
 import { EventEmitter } from 'node:events'
+import { readStatus } from '../../ops/views/cluster-view.ts'
+import type { NodeStatus } from '../../ops/views/node-status.ts'
 import {
   type ConfigView,
   nodesOf,
@@ -15,7 +17,7 @@ import { hostOf } from '../views/format.ts'
 import { HandoffTracker } from './handoff-tracker.ts'
 import { leaversIn } from './leavers.ts'
 import { MetricsReader } from './metrics-reader.ts'
-import { decodeStatus, type NodeStatus, type NodeView } from './node-status.ts'
+import type { NodeView } from './node-status.ts'
 import { Observations } from './observations.ts'
 
 export type KnownNode = { readonly name: string; readonly url: string }
@@ -236,23 +238,25 @@ export class ClusterReader {
     url: string,
     token: string,
   ): Promise<{ status: NodeStatus } | { error: string }> {
-    const headers = { authorization: `Bearer ${token}` }
-    const request = { method: 'GET', path: '/v1/status', headers } as const
     const timeoutMs = this.options.timeoutMs ?? STATUS_TIMEOUT_MS
-    const answer = await this.connections.exchange(url, request, { timeoutMs })
-    if (answer.type === 'failed') return { error: FAILED[answer.reason] }
-    if (answer.status === 401) return { error: 'it does not know this token' }
-    if (answer.status !== 200) return { error: `it answers with status ${answer.status}` }
-    const status = decodeStatus(parsed(answer.body))
-    return status === null ? { error: 'its answer is not understood' } : { status }
+    const { status, error } = await readStatus(url, {
+      connections: this.connections,
+      token,
+      timeoutMs,
+    })
+    if (status !== null) return { status }
+    return { error: FAILED[error] ?? error.replace('http-', 'it answers with status ') }
   }
 }
 
-const FAILED = {
+const FAILED: Readonly<Record<string, string>> = {
   timeout: 'no answer within a second',
   aborted: 'not asked',
   unreachable: 'not reachable',
-} as const
+  'http-401': 'it does not know this token',
+  'not-json': 'its answer is not understood',
+  odd: 'its answer is not understood',
+}
 
 function urlsOf(options: ClusterReaderOptions, config: ConfigView | null): readonly string[] {
   const members = config === null ? [] : nodesOf(config)
@@ -296,12 +300,4 @@ function byPlace(one: NodeView, other: NodeView): number {
   const gid = (node: NodeView) => node.status?.gid ?? Number.MAX_SAFE_INTEGER
   const replica = (node: NodeView) => node.status?.replica ?? Number.MAX_SAFE_INTEGER
   return gid(one) - gid(other) || replica(one) - replica(other) || (one.name < other.name ? -1 : 1)
-}
-
-function parsed(body: Buffer): unknown {
-  try {
-    return JSON.parse(body.toString('utf8'))
-  } catch {
-    return null // judged as not understood
-  }
 }

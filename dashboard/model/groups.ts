@@ -1,11 +1,12 @@
 // The groups as a page shows them, from the configuration and what the nodes say: who leads, who
 // answers, which shards are where, and in words what that means.
 
+import type { HeldShard, Transfer } from '../../ops/views/node-status.ts'
 import { type ConfigView, placesOf } from '../../server/client/clerk.ts'
 import { isVoting } from '../../server/shardmaster/survival.ts'
 import type { ClusterView } from './cluster-reader.ts'
 import { leaversOf } from './leavers.ts'
-import { answers, type HeldShard, type NodeView, type Transfer } from './node-status.ts'
+import { answers, type NodeView } from './node-status.ts'
 
 export type GroupView = {
   /** 0: the shardmasters. */

@@ -1,6 +1,7 @@
 // What a change would do, before it is made: the shardmasters' own plan, with what the dashboard
 // knows beside it (who answers), and the reasons not to.
 
+import type { NodeStatus } from '../../ops/views/node-status.ts'
 import type { ShardmasterClient } from '../../server/client/clerk.ts'
 import {
   isVoting,
@@ -11,7 +12,7 @@ import {
 import { type Asked, changeOf, type Wish } from './change-form.ts'
 import type { ClusterView } from './cluster-reader.ts'
 import { type GroupView, groupName, groupsOf } from './groups.ts'
-import { answers, type NodeStatus } from './node-status.ts'
+import { answers } from './node-status.ts'
 import { type PlanDetail, planOf } from './plan.ts'
 
 export type Preview = Omit<PlanDetail, 'warnings' | 'movesMin'> & {

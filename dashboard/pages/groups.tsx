@@ -1,5 +1,6 @@
 // The groups: all of them with their replicas, and one with everything that it says of itself.
 
+import type { HeldShard } from '../../ops/views/node-status.ts'
 import type { InstanceLine, TimelineAnswer } from '../../server/telemetry/otlp/archive-responses.ts'
 import { hasRole } from '../auth/gate.ts'
 import { type ArchiveSaid, said } from '../model/archive-result.ts'
@@ -7,7 +8,6 @@ import { placesText } from '../model/change-form.ts'
 import { type GroupView, groupName, groupsOf, memberText, shardsOf } from '../model/groups.ts'
 import { type Finding, findingsOf } from '../model/health.ts'
 import { recentInstances } from '../model/instances-of.ts'
-import type { HeldShard } from '../model/node-status.ts'
 import type { Observation } from '../model/observations.ts'
 import { type Action, Missing, type PageContext, page, wholeParam } from '../page.ts'
 import { ArchiveNote } from '../views/archive-note.tsx'

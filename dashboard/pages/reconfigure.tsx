@@ -1,6 +1,7 @@
 // Changing the configuration: what to do, what it would do, and doing it. Nothing is changed that was
 // not shown: a plan is applied to the configuration that it was made on, or not at all.
 
+import { readStatus } from '../../ops/views/cluster-view.ts'
 import { ShardglassError } from '../../server/client/clerk.ts'
 import type { Session } from '../auth/session.ts'
 import {
@@ -13,7 +14,6 @@ import {
 } from '../model/change-form.ts'
 import { type GroupView, groupsOf } from '../model/groups.ts'
 import { type Preview, previewOf } from '../model/preview.ts'
-import { probe } from '../model/probe.ts'
 import { type Action, type Outcome, type PageContext, page, sentenceOf } from '../page.ts'
 import { bytes, plural, whole } from '../views/format.ts'
 import type { Html } from '../views/html.ts'
@@ -21,6 +21,9 @@ import { visible } from '../views/html.ts'
 import { colourOf, Notice, Panel } from '../views/layout.tsx'
 import { PreviewView } from '../views/preview-view.tsx'
 import { cellsOf } from '../views/shard-map.ts'
+
+/** Timeout for the status of a node that is about to join. */
+const PROBE_MS = 1_500
 
 type ReconfigureModel = {
   readonly config: number | null
@@ -295,7 +298,8 @@ async function planned(context: PageContext, wish: Asked): Promise<PlanModel> {
 async function preview({ services, session }: PageContext, wish: Asked): Promise<Preview> {
   const { shardmasters } = services.clients.of(session.token)
   const view = await services.reader.current()
-  const ask = (url: string) => probe(services.connections, url, session.token)
+  const call = { connections: services.connections, token: session.token, timeoutMs: PROBE_MS }
+  const ask = async (url: string) => (await readStatus(url, call)).status
   return previewOf(wish, { view, shardmasters, probe: ask })
 }
 

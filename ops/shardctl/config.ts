@@ -110,7 +110,8 @@ export async function status(session: Session): Promise<number> {
   const head = latest === null ? 'no shardmaster answers\n' : `${configText(latest)}\n\n`
   const upgrade = upgradeLine(views)
   const last = upgrade === null ? '' : `\n\n${upgrade}`
-  show(session, { config: latest, nodes: views }, head + statusTable(views) + last)
+  const nodes = views.map(({ url, json = null, error }) => ({ url, status: json, error }))
+  show(session, { config: latest, nodes }, head + statusTable(views) + last)
   return latest === null ? CODE.unavailable : CODE.ok
 }
 

@@ -20,10 +20,8 @@ export async function survivalIn(
   { gid, servers: after }: Wanted,
 ): Promise<Survival> {
   const views = await nodeViews(before.filter(Boolean), token)
-  const roleAt = (url: string): string | null => {
-    const status = views.find(view => view.url === url)?.status
-    return status ? String(status.role) : null
-  }
+  const roleAt = (url: string): string | null =>
+    views.find(view => view.url === url)?.status?.role ?? null
   return survivalOf({ before, after, ...standingOf(String(gid), before, views), roleAt })
 }
 

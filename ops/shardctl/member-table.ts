@@ -1,9 +1,9 @@
 // How each replica stands and what its group survives, in words.
 
-import { isRecord } from '../../server/base/json.ts'
 import type { ConfigView } from '../../server/client/clerk.ts'
 import { isVoting, spareOf } from '../../server/shardmaster/survival.ts'
 import { columns, leaderOf, type NodeView, slotOf } from '../views/cluster-view.ts'
+import type { Snapshot } from '../views/node-status.ts'
 import { standingOf } from './standing.ts'
 
 export function memberTable(groups: ConfigView['groups'], views: readonly NodeView[]): string {
@@ -41,18 +41,15 @@ function stateOf(view: NodeView | undefined, leader: NodeView | undefined): stri
   const role = String(view?.status?.role)
   if (role !== 'stranger') return STATES[role] ?? `silent (${view?.error ?? 'unknown'})`
   const snapshot = view?.status?.snapshot
-  if (isRecord(snapshot)) return `learns, without a vote: ${copied(snapshot, leader)}`
+  if (snapshot) return `learns, without a vote: ${copied(snapshot, leader)}`
   const behind = slotOf(leader, 'decided') - slotOf(view, 'decided')
   return `learns, without a vote${behind > 0 ? `: ${behind} slots to go` : ''}`
 }
 
 /** A group counts keys and values, and a snapshot holds a little more. Of a file the size is known. */
-function copied(snapshot: Readonly<Record<string, unknown>>, leader: NodeView | undefined): string {
-  const bytes = Number(snapshot.bytes)
-  const machine = leader?.status?.machine
-  const shards = isRecord(machine) && Array.isArray(machine.shards) ? machine.shards : []
-  const counted = shards.filter(isRecord).reduce((sum, shard) => sum + Number(shard.bytes), 0)
-  const all = typeof snapshot.total === 'number' ? snapshot.total : counted
+function copied({ bytes, total }: Snapshot, leader: NodeView | undefined): string {
+  const shards = leader?.status?.machine.shards ?? []
+  const all = total ?? shards.reduce((sum, shard) => sum + shard.bytes, 0)
   const of = all > bytes ? ` of about ${Math.ceil(all / 1e6)}` : ''
   return `${Math.floor(bytes / 1e6)}${of} MB copied`
 }

@@ -2,8 +2,7 @@
 // with --yes one replica goes on with it.
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { isRecord } from '../../server/base/json.ts'
-import { Connections } from '../../server/client/connections.ts'
+import { callNode } from '../../server/client/call-node.ts'
 import { readProblem } from '../../server/client/problem.ts'
 import { columns, type NodeView, nodeViews } from '../views/cluster-view.ts'
 import { CODE, type Session, say, show, UsageError } from './session.ts'
@@ -55,14 +54,11 @@ export async function recover(session: Session, gid: string, flags: RecoverFlags
 
 function survivorsIn(views: readonly NodeView[]): readonly Survivor[] {
   return views.flatMap(({ url, status }) => {
-    const { slots, log, members } = status ?? {}
-    const isVoter =
-      Array.isArray(members) && !['stranger', 'forming'].includes(String(status?.role))
-    if (!isVoter || !isRecord(slots) || !isRecord(log)) return []
-    const decided = Number(slots.decided)
-    const accepted = Math.max(decided, Number(slots.first) + Number(log.entries) - 1)
-    const replica = Number(status?.replica)
-    const formation = String(status?.formation)
+    if (status === null || ['stranger', 'forming'].includes(status.role)) return []
+    const { replica, slots, log, members } = status
+    const { decided } = slots
+    const accepted = Math.max(decided, slots.first + log.entries - 1)
+    const formation = String(status.formation)
     return [{ url, replica, decided, accepted, formation, voters: members.length }]
   })
 }
@@ -96,15 +92,8 @@ function textOf(
 }
 
 async function begin({ token }: Session, { url, formation }: Survivor): Promise<void> {
-  const connections = new Connections({ perNode: 1 })
   const path = `/v1/recover?formation=${encodeURIComponent(formation)}`
-  const headers = { authorization: `Bearer ${token}` }
-  const answer = await connections.exchange(
-    url,
-    { method: 'POST', path, headers },
-    { timeoutMs: ATTEMPT_MS },
-  )
-  await connections.close()
+  const answer = await callNode(url, { method: 'POST', path, token, timeoutMs: ATTEMPT_MS })
   if (answer.type === 'failed') throw new UsageError(`${url} does not answer`)
   if (answer.status !== 200) throw new UsageError(readProblem(answer.status, answer.body).detail)
 }
@@ -114,8 +103,7 @@ async function serves({ token }: Session, url: string): Promise<boolean> {
   while (performance.now() < deadline) {
     await sleep(POLL_MS)
     const [view] = await nodeViews([url], token)
-    const isAlone = Array.isArray(view?.status?.members) && view.status.members.length === 1
-    if (view?.status?.role === 'leader' && isAlone) return true
+    if (view?.status?.role === 'leader' && view.status.members.length === 1) return true
   }
   return false
 }

@@ -1,7 +1,6 @@
 // How a group stands, counting those that are to go. They vote, and may lead, until their successors have learned,
 // but have no address any more at which they could be asked: the others know of them.
 
-import { isRecord } from '../../server/base/json.ts'
 import { ELECTION_TIMEOUT_MAX_MS } from '../../server/base/limits.ts'
 import { leaderOf, membersOf, type NodeView } from '../views/cluster-view.ts'
 
@@ -31,7 +30,6 @@ function followsLeaver({ status }: NodeView, gid: string, servers: readonly stri
 
 function hears({ status }: NodeView, id: number): boolean {
   if (status?.leader === id) return true
-  const members = Array.isArray(status?.members) ? status.members : []
-  const silent = members.filter(isRecord).find(({ replica }) => replica === id)?.silentMicros
+  const silent = status?.members.find(({ replica }) => replica === id)?.silentMicros
   return typeof silent === 'number' && silent <= ELECTION_TIMEOUT_MAX_MS * 1_000
 }

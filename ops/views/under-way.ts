@@ -1,9 +1,9 @@
 // Shards that are on their way now, as their groups' leaders say: the archive has a move only when it is
 // over.
 
-import { isRecord } from '../../server/base/json.ts'
 import { bytesText, plural } from '../archive/figures.ts'
 import type { NodeView } from './cluster-view.ts'
+import type { NodeStatus } from './node-status.ts'
 
 export type UnderWay = {
   readonly shard: number
@@ -23,22 +23,12 @@ export function movesUnderWay(views: readonly NodeView[]): readonly UnderWay[] {
     .sort((one, other) => one.shard - other.shard || one.gid - other.gid)
 }
 
-function movesOf(status: Readonly<Record<string, unknown>>): readonly UnderWay[] {
-  const { gid, machine } = status
-  const shards = isRecord(machine) && Array.isArray(machine.shards) ? machine.shards : []
-  return shards.filter(isRecord).flatMap(found => {
-    const { phase } = found
-    const { shard, config, peer, keys, bytes } = found
+function movesOf({ gid, machine }: NodeStatus): readonly UnderWay[] {
+  return machine.shards.flatMap(({ shard, phase, config, peer, keys, bytes }) => {
     const isCopied = phase === 'serving' && peer !== 0
     if (phase !== 'awaited' && phase !== 'leaving' && phase !== 'releasing' && !isCopied) return []
-    if (!isCount(gid) || !isCount(shard) || !isCount(config) || !isCount(peer)) return []
-    if (!isCount(keys) || !isCount(bytes)) return []
     return { shard, config, peer, gid, phase, keys, bytes }
   })
-}
-
-function isCount(value: unknown): value is number {
-  return Number.isInteger(value)
 }
 
 /** One line for each, what each side waits for; '' for none. */

@@ -1,7 +1,6 @@
 // How far the cluster is with newer rules, in words for a terminal: who knows what, and what to do next.
 
 import type { Address } from '../../server/base/contract.ts'
-import { isRecord } from '../../server/base/json.ts'
 import { isFinished, type UpgradeState } from '../../server/client/upgrade-state.ts'
 import { columns, type NodeView } from './cluster-view.ts'
 
@@ -97,7 +96,7 @@ export function upgradeLine(views: readonly NodeView[]): string | null {
 /** The leading shardmaster, if it is of the first release, which knows nothing of upgrades. */
 export function oldLeader(views: readonly NodeView[]): string | null {
   const leader = views.find(({ status }) => status?.gid === 0 && status.role === 'leader')
-  return leader === undefined || isRecord(leader.status?.rules) ? null : leader.url
+  return leader?.status?.rules === null ? leader.url : null
 }
 
 function startText(ms: number | null): string {
@@ -122,6 +121,5 @@ function viewOf({ gid, replica }: Address, views: readonly NodeView[]): NodeView
 
 /** The first release says nothing of rules, and knows the first. */
 function rulesOf({ status }: NodeView): { readonly current: number; readonly newest: number } {
-  const rules = isRecord(status?.rules) ? status.rules : {}
-  return { current: Number(rules.current ?? 0), newest: Number(rules.newest ?? 0) }
+  return status?.rules ?? { current: 0, newest: 0 }
 }

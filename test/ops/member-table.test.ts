@@ -3,14 +3,21 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { learnerLines, memberTable } from '../../ops/shardctl/member-table.ts'
+import { statusWith } from '../support/node-views.ts'
 
 const test = suite('the table of members')
 
 function saidOf(learner: object): string {
-  const machine = { shards: [{ bytes: 600e6 }, { bytes: 400e6 }] }
+  const machine = {
+    shards: [600e6, 400e6].map((bytes, shard) => ({ shard, phase: 'serving', bytes })),
+  }
   return learnerLines([
-    { url: 'a', error: null, status: { gid: 1, role: 'leader', slots: { decided: 90 }, machine } },
-    { url: 'b', error: null, status: { gid: 1, role: 'stranger', ...learner } },
+    {
+      url: 'a',
+      error: null,
+      status: statusWith({ gid: 1, role: 'leader', slots: { decided: 90 }, machine }),
+    },
+    { url: 'b', error: null, status: statusWith({ gid: 1, role: 'stranger', ...learner }) },
   ]).join()
 }
 
@@ -28,7 +35,11 @@ test('one that is to go counts for as long as its leader hears it', () => {
   const said = (silentMicros: number): string => {
     const members = [0, 1, 2].map(replica => ({ replica, silentMicros }))
     const views = ['leader', 'follower'].map((role, replica) => {
-      return { url: `at ${replica}`, error: null, status: { gid: 1, replica, role, members } }
+      return {
+        url: `at ${replica}`,
+        error: null,
+        status: statusWith({ gid: 1, replica, role, members }),
+      }
     })
     return memberTable({ 1: ['at 0', 'at 1', ''] }, views)
   }

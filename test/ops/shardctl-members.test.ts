@@ -8,6 +8,7 @@ import { recover } from '../../ops/shardctl/recover.ts'
 import { CODE, type Session } from '../../ops/shardctl/session.ts'
 import { ShardglassError } from '../../server/client/clerk.ts'
 import { scriptedNode } from '../client/scripted-node.ts'
+import { statusJson } from '../support/node-views.ts'
 
 const test = suite('shardctl members')
 const url = (port: number) => `http://127.0.0.1:${port}`
@@ -46,7 +47,7 @@ function leaderAndFollower(durable: readonly number[], voters: readonly number[]
         const slots = { decided: 40, durable: durable[replica] }
         const members = voters.map(id => ({ replica: id }))
         const status = { gid: 1, replica, role, members, slots, machine: { config: 6, shards: [] } }
-        return { status: 200, body: JSON.stringify(status) }
+        return { status: 200, body: statusJson(status) }
       })
     }),
   )
@@ -75,7 +76,7 @@ test('a new replica does not get the id of one that is to go and votes yet', asy
     { voters: [1, 2], places: (own: string) => [url(9), own] },
   ]
   for (const { voters, places } of cases) {
-    const body = JSON.stringify({ members: voters.map(replica => ({ replica })) })
+    const body = statusJson({ members: voters.map(replica => ({ replica })) })
     const node = await scriptedNode(() => ({ status: 200, body }))
     const { servers, session } = clusterWith([], ['', node.url])
     await add(session, '1', url(9), {}).finally(() => node.close())
@@ -146,7 +147,7 @@ test('a group that writes all the time is not waited for until its disks have ca
     decided += 1
     const slots = { decided, durable: decided - 1 }
     const leader = { gid: 1, replica: 0, role: 'leader', members: [{ replica: 0 }] }
-    const body = JSON.stringify({ ...leader, slots, machine: { config: 6, shards: [] } })
+    const body = statusJson({ ...leader, slots, machine: { config: 6, shards: [] } })
     return { status: 200, body }
   })
   const { session } = clusterWith([], [node.url, url(9)])
@@ -156,7 +157,7 @@ test('a group that writes all the time is not waited for until its disks have ca
 
 test('who waits for a replacement is told how far the new replica is', async () => {
   const status = { gid: 1, replica: 2, role: 'stranger', snapshot: { bytes: 5e6, total: 9e6 } }
-  const learner = await scriptedNode(() => ({ status: 200, body: JSON.stringify(status) }))
+  const learner = await scriptedNode(() => ({ status: 200, body: statusJson(status) }))
   const nodes = await leaderAndFollower([40, 40], [0, 1])
   const servers = nodes.map(node => node.url)
   const { session } = clusterWith([], servers)
@@ -186,7 +187,7 @@ test('a group that has its majority with one that is to go is not taken for lost
     log: { entries: 9 },
   }
   const status = { ...own, role: 'follower', leader: 2, isReady: true, members }
-  const node = await scriptedNode(() => ({ status: 200, body: JSON.stringify(status) }))
+  const node = await scriptedNode(() => ({ status: 200, body: statusJson(status) }))
   const dead = await scriptedNode(() => 'reset')
   const servers = [node.url, dead.url, '']
   const { session } = clusterWith([], servers)

@@ -8,6 +8,7 @@ import { Patience } from '../../ops/shardctl/patience.ts'
 import { CODE, type Session } from '../../ops/shardctl/session.ts'
 import { bytesComing } from '../../ops/views/cluster-view.ts'
 import { scriptedNode } from '../client/scripted-node.ts'
+import { statusJson, statusWith } from '../support/node-views.ts'
 
 const test = suite('shardctl --wait')
 
@@ -29,11 +30,11 @@ test('a time that is given holds, whatever gets further', () => {
 
 test('parts of shards and of snapshots are progress, and what clients write is none', () => {
   const shards = [
-    { phase: 'awaited', bytes: 20 },
-    { phase: 'serving', bytes: 4_000 },
+    { shard: 0, phase: 'awaited', bytes: 20 },
+    { shard: 0, phase: 'serving', bytes: 4_000 },
   ]
   const views = [{ machine: { shards } }, { snapshot: { bytes: 300 } }, null].map(status => {
-    return { url: '', status, error: null }
+    return { url: '', status: status && statusWith(status), error: null }
   })
   assert.is(bytesComing(views), 320)
 })
@@ -43,7 +44,7 @@ test('a move is waited for while its one shard comes in for ten minutes', async 
   const node = await scriptedNode(() => {
     const shards = looks < 5 ? [{ shard: 0, phase: 'awaited', peer: 2, bytes: looks }] : []
     const machine = { config: 6, shards }
-    return { status: 200, body: JSON.stringify({ gid: 1, role: 'leader', machine }) }
+    return { status: 200, body: statusJson({ gid: 1, role: 'leader', machine }) }
   })
   const config = { num: 6, shards: [1], groups: { 1: [node.url] }, cause: { op: 'init' }, at: 0 }
   const session = {
@@ -73,7 +74,7 @@ test('a new replica is waited for while its snapshot comes in for ten minutes', 
     const voter = { replica, members: [{ replica }], slots: { decided: 9, durable: 9 } }
     const machine = { config: 6, shards: [] }
     const status = { gid: 1, role: 'leader', machine, ...voter, snapshot: { bytes: looks } }
-    return { status: 200, body: JSON.stringify(status) }
+    return { status: 200, body: statusJson(status) }
   })
   const groups = { 1: [node.url] }
   const config = { num: 6, shards: [1], groups, cause: { op: 'init' }, at: 0 }

@@ -1,7 +1,7 @@
 // What the nodes of a cluster of any size say of themselves, for the dashboard's pages without one.
 
 import type { Asker } from '../../dashboard/model/cluster-reader.ts'
-import type { HeldShard, NodeStatus } from '../../dashboard/model/node-status.ts'
+import type { HeldShard, NodeStatus } from '../../ops/views/node-status.ts'
 import { type ConfigView, ShardglassError } from '../../server/client/clerk.ts'
 
 export type Simulated = {

@@ -1,12 +1,11 @@
 // When a measurement takes moves for done.
 
 import type { NodeView } from '../../../ops/views/cluster-view.ts'
-import type { ShardkvStatus } from '../../../server/shardkv/status.ts'
 
 /** Every shard is served by its owner in this configuration, and nothing is on its way or left behind. */
 export function areSettled(views: readonly NodeView[], config: number): boolean {
   return views.every(({ status }) => {
-    const seen = status?.machine as ShardkvStatus | undefined
+    const seen = status?.machine
     return (
       seen?.config === config &&
       seen.shards.every(({ phase, peer }) => phase === 'serving' && peer === 0)

@@ -1,19 +1,23 @@
+import '../../support/steady-clock.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import {
   columns,
   haveAdopted,
   type NodeView,
+  nodeViews,
   progressOf,
   statusTable,
 } from '../../../ops/views/cluster-view.ts'
+import { scriptedNode } from '../../client/scripted-node.ts'
+import { statusJson, statusWith } from '../../support/node-views.ts'
 
 const test = suite('cluster view')
 
 function leader(gid: number, config: number | null, shards: readonly object[] = []): NodeView {
   const machine = { config, shards }
   const status = { kind: 'shardkv', gid, replica: 0, role: 'leader', isReady: true, machine }
-  return { url: `http://n${gid}`, status, error: null }
+  return { url: `http://n${gid}`, status: statusWith(status), error: null }
 }
 
 const down: NodeView = { url: 'http://down', status: null, error: 'unreachable' }
@@ -71,8 +75,26 @@ test('tables have columns, and nodes that are down their reason', () => {
     'a    bb\nccc  d',
   )
   const table = statusTable([leader(1, 5, [{ shard: 1 }]), down]).split('\n')
-  assert.match(table[1] ?? '', /^http:\/\/n1 +1 +0 +leader +yes +- +- +5 +1$/)
+  assert.match(table[1] ?? '', /^http:\/\/n1 +1 +0 +leader +yes +- +0 +5 +1$/)
   assert.match(table[2] ?? '', /^http:\/\/down .*unreachable +no/)
+})
+
+test('a status keeps its unknown fields for --json, and any other response gets a reason', async () => {
+  const master = statusJson({ kind: 'shardmaster', machine: { config: 3, shards: 64 }, later: 1 })
+  const responses = [master, '<html>', '{}'].map(body => ({ status: 200, body }))
+  responses.push({ status: 401, body: '' })
+  const nodes = await Promise.all(responses.map(response => scriptedNode(() => response)))
+  const views = await nodeViews(
+    nodes.map(({ url }) => url),
+    'token',
+  )
+  await Promise.all(nodes.map(node => node.close()))
+  assert.equal(
+    views.map(({ error }) => error),
+    [null, 'not-json', 'odd', 'http-401'],
+  )
+  assert.equal(views[0]?.json, JSON.parse(master))
+  assert.match(statusTable(views), /masters .* 3 +64$/m)
 })
 
 test.run()

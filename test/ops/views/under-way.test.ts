@@ -2,11 +2,16 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { NodeView } from '../../../ops/views/cluster-view.ts'
 import { movesUnderWay, underWayText } from '../../../ops/views/under-way.ts'
+import { statusWith } from '../../support/node-views.ts'
 
 const test = suite('moves under way')
 
 function view(gid: number, role: string, shards: readonly object[]): NodeView {
-  return { url: `http://${gid}`, error: null, status: { gid, role, machine: { shards } } }
+  return {
+    url: `http://${gid}`,
+    error: null,
+    status: statusWith({ gid, role, machine: { shards } }),
+  }
 }
 
 const shard = (number: number, phase: string, peer: number) => {
@@ -20,7 +25,7 @@ test('each side says what it waits for; followers and shards that serve say noth
     view(1, 'follower', [shard(17, 'leaving', 2)]),
     { url: 'http://down', status: null, error: 'unreachable' },
     view(3, 'leader', ['odd' as never, { phase: 'awaited', shard: 1 }]),
-    view(3, 'leader', [{ ...shard(1, 'leaving', 2), keys: 'many' }]),
+    view(3, 'leader', [{ ...shard(1, 'leaving', 2), shard: 'first' }]),
   ])
   assert.is(
     underWayText(moves),

@@ -5,6 +5,7 @@ import * as assert from 'uvu/assert'
 import type { NodeView } from '../../../ops/views/cluster-view.ts'
 import { oldLeader, upgradeLine, upgradeText } from '../../../ops/views/upgrade-text.ts'
 import type { UpgradeState } from '../../../server/client/upgrade-state.ts'
+import { statusWith } from '../../support/node-views.ts'
 
 const test = suite('words on upgrades')
 
@@ -13,7 +14,11 @@ function node(gid: number, replica: number, rules: readonly [number, number] | n
   const [current, newest] = rules ?? []
   const told = rules === null ? {} : { rules: { current, newest } }
   const role = replica === 0 ? 'leader' : 'follower'
-  return { url: `http://${gid}-${replica}`, status: { gid, replica, role, ...told }, error: null }
+  return {
+    url: `http://${gid}-${replica}`,
+    status: statusWith({ gid, replica, role, ...told }),
+    error: null,
+  }
 }
 
 /** Group 1 of three replicas, of which its leader knows these rules. */

@@ -8,7 +8,6 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { decodeStatus } from '../../../dashboard/model/node-status.ts'
 import { freePorts } from '../../../ops/local/ports.ts'
 import { learnerLines } from '../../../ops/shardctl/member-table.ts'
 import { nodeViews } from '../../../ops/views/cluster-view.ts'
@@ -78,7 +77,7 @@ test('it lives, is not ready, and tells shardctl, the dashboard and Prometheus o
   assert.equal([await statusOf('/healthz'), await statusOf('/readyz')], [200, 503])
   const views = await nodeViews([url], TOKEN)
   assert.match(learnerLines(views).join(), /learns, without a vote: 2 of about \d\d MB copied/)
-  assert.is(decodeStatus(views[0]?.status)?.role, 'stranger')
+  assert.is(views[0]?.status?.role, 'stranger')
   assert.match(await (await fetch(`${url}/metrics`, { headers })).text(), 'shardglass_build_info')
   assert.is((await nodeViews([url], 'another token'))[0]?.error, 'http-401')
 })

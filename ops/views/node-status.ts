@@ -1,0 +1,86 @@
+// What a node says of itself in `/v1/status`, checked. A part that is missing or odd becomes empty:
+// a report about many nodes is not to fail for one of another version.
+
+import * as z from 'zod'
+import { isRecord } from '../../server/base/json.ts'
+
+const count = z.number().catch(0)
+const known = z.number().nullable().catch(null)
+
+const member = z.object({
+  replica: z.number(),
+  incarnation: z.string().catch(''),
+  lagSlots: known,
+  silentMicros: known,
+})
+
+const heldShard = z.object({
+  shard: z.number(),
+  phase: z.string(),
+  config: count,
+  /** awaited: where it comes from; otherwise where it goes, 0 if it stays. */
+  peer: count,
+  keys: count,
+  bytes: count,
+})
+
+const transfer = z.object({
+  shard: z.number(),
+  config: count,
+  to: count,
+  keys: count,
+  bytes: count,
+  sentKeys: count,
+  sentBytes: count,
+})
+
+const machine = z.object({
+  config: known,
+  shards: z.array(heldShard).catch([]),
+  shardCount: known,
+  handoffs: z.array(transfer).catch([]),
+  isSafeToStop: z.boolean().catch(false),
+  isDataMissing: z.boolean().catch(false),
+})
+
+/** A shardmaster's `shards` is a number, a group's a list. */
+const countedMachine = z.preprocess(value => {
+  const fields = isRecord(value) ? value : {}
+  const { shards } = fields
+  return { ...fields, shardCount: Array.isArray(shards) ? shards.length : shards }
+}, machine)
+
+const status = z.object({
+  kind: z.enum(['shardmaster', 'shardkv']),
+  cluster: z.string(),
+  version: z.string().catch(''),
+  uptimeSeconds: count,
+  storage: z.string().catch(''),
+  gid: z.number(),
+  replica: z.number(),
+  incarnation: z.string().catch(''),
+  role: z.string(),
+  leader: known,
+  ballot: z.string().catch(''),
+  /** Null: the first release does not tell. */
+  rules: z.object({ current: count, newest: count }).nullable().catch(null),
+  slots: z.object({ first: count, decided: count, applied: count, durable: count }),
+  members: z.array(member).catch([]),
+  isReady: z.boolean(),
+  log: z.object({ entries: count, bytes: count, inFlight: count }),
+  formation: z.string().nullable().catch(null),
+  /** While it copies the state of another replica. */
+  snapshot: z.object({ bytes: count, total: known }).nullable().catch(null),
+  machine: countedMachine,
+})
+
+export type NodeStatus = z.infer<typeof status>
+export type Snapshot = NonNullable<NodeStatus['snapshot']>
+export type HeldShard = z.infer<typeof heldShard>
+export type Transfer = z.infer<typeof transfer>
+
+/** Null when it is not a node's status at all. */
+export function decodeStatus(value: unknown): NodeStatus | null {
+  const result = status.safeParse(value)
+  return result.success ? result.data : null
+}
