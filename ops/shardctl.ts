@@ -17,6 +17,7 @@ import {
   CODE,
   type GlobalOptions,
   openSession,
+  reportAfterChange,
   reportFailure,
   type Session,
   sayFailure,
@@ -212,7 +213,14 @@ addTraceCommands(program, run)
 process.stdout.on('error', error => {
   // `shardctl history | head`: who reads no more wants no more.
   if (isCode(error, 'EPIPE')) process.exit(exitCode)
-  sayFailure({ code: 'unwritten', detail: `the result was not written: ${error.message}` }, isJson)
+  sayFailure(
+    {
+      code: 'unwritten',
+      outcome: 'unknown',
+      detail: `the result was not written: ${error.message}`,
+    },
+    isJson,
+  )
   process.exit(exitCode === CODE.ok ? CODE.unwritten : exitCode)
 })
 process.stderr.on('error', () => undefined) // nobody listens: the exit code says it
@@ -246,7 +254,8 @@ function run<Parts extends readonly unknown[]>(
       session = openSession(options)
       exitCode = await work(session, ...parts)
     } catch (error) {
-      exitCode = reportFailure(error, options.json === true)
+      const report = session?.hasChanged ? reportAfterChange : reportFailure
+      exitCode = report(error, options.json === true)
     } finally {
       await session?.close()
     }

@@ -88,7 +88,8 @@ export class Batches {
     const errors = results.flatMap(result => (result.type === 'failed' ? [result.error] : []))
     const refusals = errors.filter(({ outcome }) => outcome === 'not_applied')
     if (refusals.length === operations.length) this.effective -= 1
-    if (errors[0] !== undefined) throw errors[0]
+    const error = errors.find(({ outcome }) => outcome === 'unknown') ?? errors[0]
+    if (error !== undefined) throw error
   }
 
   private send(): void {

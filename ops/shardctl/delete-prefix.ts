@@ -1,15 +1,10 @@
 // `shardctl del --prefix`: finds the keys and deletes them, in steps that other clients do not wait long for.
 
 import { createInterface } from 'node:readline/promises'
-import {
-  type Clerk,
-  type ListedKey,
-  type ListOptions,
-  ShardglassError,
-} from '../../server/client/clerk.ts'
+import type { Clerk, ListedKey, ListOptions } from '../../server/client/clerk.ts'
 import { escaped } from '../../server/process/log.ts'
 import { Batches } from './batches.ts'
-import { CODE, codeOf, type Session, sayFailure, show, UsageError } from './session.ts'
+import { CODE, type Session, sayFailure, show, UsageError } from './session.ts'
 
 /** With so many keys for each shard it is worth asking each by itself. */
 const MANY_IN_SHARD = 10
@@ -37,7 +32,7 @@ export async function deleteKeys(
     const done = `at least ${batches.done} keys are deleted; the same command deletes the rest`
     const detail = `${error instanceof Error ? error.message : String(error)}; ${done}`
     sayFailure({ code: 'not-deleted', detail, outcome: 'unknown' }, session.isJson)
-    return error instanceof ShardglassError ? codeOf(error) : CODE.unavailable
+    return CODE.unavailable
   }
   show(session, { deleted: batches.done }, `${batches.done} keys deleted`)
   return CODE.ok

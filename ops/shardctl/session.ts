@@ -48,6 +48,8 @@ export type Session = {
   readonly givenMasters: readonly string[]
   /** Other nodes that are known without asking anybody. */
   readonly knownNodes: readonly string[]
+  /** Set once a step has changed the cluster: no later failure of the command is `not_applied`. */
+  hasChanged?: true
   close(): Promise<void>
 }
 
@@ -114,6 +116,17 @@ export function reportFailure(error: unknown, isJson: boolean): number {
   if (isJson) say(JSON.stringify({ code, outcome, status, detail }))
   else say(`shardctl: ${code}: ${escaped(detail)}${outcome === 'unknown' ? UNKNOWN : ''}`)
   return codeOf(error)
+}
+
+/** The same for a command that has already changed something, such as one that fails during `--wait`. */
+export function reportAfterChange(error: unknown, isJson: boolean): number {
+  const { code, status } =
+    error instanceof ShardglassError ? error : { code: 'failed', status: null }
+  const cause = error instanceof Error ? error.message : String(error)
+  const detail = `the change was made, but a later step failed: ${cause}`
+  if (isJson) say(JSON.stringify({ code, outcome: 'unknown', status, detail }))
+  else say(`shardctl: ${escaped(detail)}`)
+  return CODE.unavailable
 }
 
 export function codeOf({ code, outcome, status }: ShardglassError): number {

@@ -50,6 +50,7 @@ async function untilFinished(
   begun: UpgradeState,
   waitMs: number,
 ): Promise<number> {
+  session.hasChanged = true
   const deadline = performance.now() + waitMs
   let state = begun
   let said = ''
@@ -67,7 +68,7 @@ async function untilFinished(
   const { views } = await look(session)
   const next = nextLines(state, views).join('; ')
   const detail = `the upgrade has begun and goes on, but is not finished in time: ${next}`
-  sayFailure({ code: 'not-finished', detail }, session.isJson)
+  sayFailure({ code: 'not-finished', detail, outcome: 'unknown' }, session.isJson)
   return CODE.unavailable
 }
 
