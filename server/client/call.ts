@@ -102,7 +102,7 @@ export class Call extends CallTime {
   /** Its time was over before there was an answer. */
   private unanswered(): NodeAnswer {
     const reason = this.end ?? 'timeout'
-    const cause = new Error(reason === 'aborted' ? 'aborted by the caller' : 'no answer in time')
+    const cause = new Error(reason === 'aborted' ? 'aborted by the caller' : 'no response in time')
     // A request that is still connecting would deliver the write later, unless it is withdrawn.
     const isDefinite = this.isRead || this.request === null || this.request.withdraw()
     return { type: 'failed', isDefinite, reason, cause }

@@ -86,7 +86,7 @@ export class Running {
 
   private onSocket(socket: Socket, line: Line, onReady: () => void): void {
     if (!socket.connecting) return onReady()
-    const late = (): void => this.fail('unreachable', new Error('no connection in time'))
+    const late = (): void => this.fail('unreachable', new Error('the connection attempt timed out'))
     let timer: NodeJS.Timeout | undefined
     const start = (): void => {
       if (!socket.destroyed) timer = setTimeout(late, CONNECT_TIMEOUT_MS)
@@ -111,7 +111,7 @@ export class Running {
       chunks.push(chunk)
       length += chunk.length
       left -= chunk.length
-      if (length > answerBytesMax) this.fail('unreachable', new Error('the answer is too long'))
+      if (length > answerBytesMax) this.fail('unreachable', new Error('the response is too large'))
       if (left > 0) line.movedAt = performance.now()
     })
     response.on('end', () => {
@@ -155,7 +155,7 @@ export class Running {
     setImmediate(() => {
       if (this.isDone) return
       if (this.endsAt() > performance.now()) this.arm()
-      else this.fail('timeout', new Error('no answer in time'))
+      else this.fail('timeout', new Error('no response in time'))
     })
   }
 

@@ -209,7 +209,7 @@ export class NodeQueue {
   private sendAway(): void {
     const { waiting } = this
     this.waiting = []
-    const cause = new Error('it does not answer others')
+    const cause = new Error('the node is not responding to other requests')
     for (const call of waiting) {
       call.answer({ type: 'failed', reason: 'unreachable', isDefinite: true, cause })
     }

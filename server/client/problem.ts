@@ -74,7 +74,7 @@ export function problemOf(status: number, value: unknown): Problem {
     typeof type === 'string' && type.startsWith(PREFIX) ? type.slice(PREFIX.length) : null
   return {
     code: code ?? `http-${status}`,
-    detail: firstText(detail, title) ?? `the server answered ${status}`,
+    detail: firstText(detail, title) ?? `the server responded with ${status}`,
     outcome: outcome === 'unknown' || outcome === 'not_applied' ? outcome : null,
     config: wholeNumber(fields.config),
     gid: wholeNumber(fields.gid),
@@ -107,7 +107,7 @@ export function notUnderstood(
   status: number | null,
   isWrite: boolean,
 ): ShardglassError {
-  const detail = `${base} gave an answer that is not understood`
+  const detail = `${base} sent an invalid response`
   const outcome = isWrite ? 'unknown' : 'not_applied'
   return new ShardglassError({ code: 'bad-answer', detail, outcome, status })
 }

@@ -155,7 +155,7 @@ export function abortedRead(): ShardglassError {
 function ended(isAborted: boolean, mayHaveRun: boolean, last: ShardglassError | null) {
   const outcome = mayHaveRun ? 'unknown' : 'not_applied'
   const why = last === null ? '' : `; the last attempt: ${last.message}`
-  const detail = (isAborted ? 'aborted by the caller' : 'no success before the deadline') + why
+  const detail = (isAborted ? 'aborted by the caller' : 'deadline exceeded') + why
   const code = isAborted ? 'aborted' : 'timeout'
   return new ShardglassError({ code, detail, outcome, status: last?.status ?? null, cause: last })
 }

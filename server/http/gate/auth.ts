@@ -119,7 +119,7 @@ export function roleProblem(grant: Grant, role: Role): Problem | null {
 /** Null when the grant includes the key. */
 export function keyProblem(grant: Grant, key: string): Problem | null {
   if (key.startsWith(grant.keyPrefix)) return null
-  return problem('forbidden', 'the token is for keys of another prefix')
+  return problem('forbidden', 'the key is outside the prefix of this token')
 }
 
 type Known = { readonly hash: Buffer; readonly grant: Grant }
@@ -163,7 +163,7 @@ class Refusals {
     const leftMs = isAbsent ? 0 : this.count(caller.remoteAddress)
     if (leftMs > 0) {
       const headers = ['Retry-After', String(Math.ceil(leftMs / 1000))]
-      return problem('too-many-requests', 'too many refused tokens from this address', { headers })
+      return problem('too-many-requests', 'too many invalid tokens from this address', { headers })
     }
     const error = isAbsent ? '' : ', error="invalid_token"'
     const headers = ['WWW-Authenticate', `Bearer realm="shardglass"${error}`]

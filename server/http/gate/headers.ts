@@ -208,7 +208,10 @@ export function requestIdOf(exchange: Exchange): RequestId | null | Problem {
   const number = exactNumber(found?.[2])
   if (client === undefined || number === null) {
     if (ackedHeader === undefined) return drawnOf(header ?? '')
-    return problem('bad-request', 'Shardglass-Acked goes with Idempotency-Key: client/number only')
+    return problem(
+      'bad-request',
+      'Shardglass-Acked requires an Idempotency-Key of the form client/number',
+    )
   }
   if (ackedHeader === undefined) {
     return { client, number, acked: Math.max(0, number - CLIENT_OUTSTANDING_MAX) }
@@ -231,7 +234,7 @@ function drawnOf(header: string): RequestId | Problem {
   const name = BARE.exec(header)?.[0] ?? QUOTED.exec(header)?.[1]?.replace(/\\(.)/g, '$1')
   if (name !== undefined) return requestNamed(name)
   const detail =
-    'Idempotency-Key must be a UUID or a quoted string, drawn for each request, or client/number, ' +
+    'Idempotency-Key must be a UUID or a quoted string, unique for each request, or client/number, ' +
     'such as worker-7/12'
   return problem('bad-request', detail)
 }
@@ -264,4 +267,4 @@ export function numberedBy(own: Numbering, given: RequestId | null, count = 1): 
   return { session: { client, number, acked: own.acked(numbers) }, isOwn: true, release }
 }
 
-export const TOO_MANY_WRITES = problem('overloaded', 'too many writes are under way on this node')
+export const TOO_MANY_WRITES = problem('overloaded', 'too many writes are in progress on this node')

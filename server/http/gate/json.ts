@@ -46,7 +46,7 @@ export function decodeJson<T extends z.ZodType>(body: Buffer, schema: T): z.outp
     return problem('bad-request', 'the body is not JSON')
   }
   if (countMembers(value) !== members) {
-    return problem('bad-request', 'an object in the body names a field twice')
+    return problem('bad-request', 'the body has a duplicate field')
   }
   const result = schema.safeParse(value)
   return result.success ? result.data : problem('bad-request', issueText(result.error.issues[0]))

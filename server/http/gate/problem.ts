@@ -5,33 +5,33 @@ import { randomBytes } from 'node:crypto'
 import { unreachable } from '../../base/assert.ts'
 
 const TITLES = {
-  'bad-request': [400, 'The request is not understood'],
+  'bad-request': [400, 'The request is invalid'],
   unauthorized: [401, 'A valid token is needed'],
   forbidden: [403, 'The token does not allow this'],
   'not-found': [404, 'No such resource'],
   'no-such-key': [404, 'The key is absent'],
   'method-not-allowed': [405, 'The method is not allowed here'],
   'request-timeout': [408, 'The request did not arrive in time'],
-  conflict: [409, 'The change contradicts the present state'],
-  'session-expired': [410, 'The reply to this request number is not kept any more'],
+  conflict: [409, 'The change conflicts with the current state'],
+  'session-expired': [410, 'The result for this Idempotency-Key has expired'],
   'condition-failed': [412, 'The condition does not hold'],
   'too-large': [413, 'The request is too large'],
-  'unsupported-media-type': [415, 'The kind of body is not supported'],
+  'unsupported-media-type': [415, 'The content type is not supported'],
   'expectation-failed': [417, 'The expectation is not supported'],
   'wrong-group': [421, 'Another replica or group serves this key'],
-  'request-mismatch': [422, 'The request number was used for another request'],
-  'too-many-requests': [429, 'Too many refused requests'],
+  'request-mismatch': [422, 'The Idempotency-Key was used for a different request'],
+  'too-many-requests': [429, 'Too many failed authentication attempts'],
   'headers-too-large': [431, 'The request target or headers are too large'],
   internal: [500, 'The node failed to handle the request'],
   'no-leader': [503, 'No leader can be reached'],
   'no-group': [503, 'No group serves this shard'],
-  'shard-moving': [503, 'The shard is being handed over'],
-  overloaded: [503, 'Too much is waiting already'],
+  'shard-moving': [503, 'The shard is moving to another group'],
+  overloaded: [503, 'The node is overloaded'],
   'key-locked': [503, 'A transaction has locked the key'],
-  'given-up': [503, 'It took too long, and had no effect'],
+  'given-up': [503, 'The transaction timed out and was aborted'],
   'not-ready': [503, 'The node is not ready'],
-  'no-room': [503, 'There is no room to store this at the moment'],
-  timeout: [504, 'No answer before the deadline'],
+  'no-room': [503, 'There is not enough free space'],
+  timeout: [504, 'The deadline was exceeded'],
   'disk-full': [507, 'The disk is full'],
 } as const satisfies Readonly<Record<string, readonly [number, string]>>
 
@@ -149,7 +149,7 @@ export function refusalProblem(
     case 'notLeader':
       return problem('no-leader', words.unreached, { outcome })
     case 'overloaded':
-      return problem('overloaded', 'too many requests are waiting here', { outcome })
+      return problem('overloaded', 'too many requests are queued on this node', { outcome })
     case 'unknown':
       return problem('timeout', words.lost, { outcome: 'unknown' })
     case 'requestMismatch':

@@ -218,7 +218,10 @@ export class BatchRun {
 
 /** Of reads. */
 const NO_SESSION: RequestId = { client: '', number: 0, acked: 0 }
-const ANSWER_TOO_LARGE = problem('too-large', 'the values of this batch exceed one answer')
+const ANSWER_TOO_LARGE = problem(
+  'too-large',
+  'the values of this batch exceed the response size limit',
+)
 const AFTER_UNKNOWN = problem(
   'timeout',
   'skipped: an earlier operation on this key has no known outcome',

@@ -311,7 +311,7 @@ function replyProblem(reply: NotDone | null, isDefinite: boolean): Problem {
 
 const WORDS: RefusalWords = {
   unreached: 'no leader of the shardmasters could be reached',
-  repeat: 'repeat it with the same number',
+  repeat: 'retry with the same Idempotency-Key',
   mismatch: 'this number was used before with another change',
   expired: 'it may have been made before: look at the latest configuration',
   lost: 'the leadership was lost while the change was under way',
