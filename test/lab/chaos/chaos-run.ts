@@ -13,6 +13,7 @@ import { ChaosCluster } from './cluster.ts'
 import { eventually } from './command.ts'
 import { Editors } from './editors.ts'
 import type { Fault } from './faults.ts'
+import { ImpatientClients } from './impatient-clients.ts'
 import type { Room } from './isolation.ts'
 import { countMoves, moveShards } from './moves.ts'
 import { isGood, type RunResult } from './results.ts'
@@ -65,6 +66,7 @@ async function runOn(cluster: ChaosCluster, options: RunOptions): Promise<RunRes
   const workload = new Workload({ cluster, seed, clients: CLIENTS, keys: KEYS, restMs: REST_MS })
   workload.start()
   const editors = new Editors(cluster, seed)
+  const impatient = new ImpatientClients(cluster, new Random(seed, 'impatient'))
   let failure: unknown = null
   const fail = (error: unknown): void => {
     failure ??= error
@@ -78,6 +80,7 @@ async function runOn(cluster: ChaosCluster, options: RunOptions): Promise<RunRes
   const [audits] = await Promise.all([
     keepAccounts(cluster.clerk(ACCOUNTS_MS), new Random(seed, 'accounts'), isOver).catch(fail),
     breakThings(arena, fault, isOver).catch(fail),
+    impatient.run(isOver).catch(fail),
     moving.catch(fail),
     ballast.catch(fail),
   ])
@@ -86,6 +89,7 @@ async function runOn(cluster: ChaosCluster, options: RunOptions): Promise<RunRes
     return {}
   })
   for (const clients of [workload, editors]) await clients.stop().catch(fail)
+  if (failure === null) await impatient.check(cluster.clerk(SERVICE_MS_MAX)).catch(fail)
   const transactions = editors.history.filter(({ outcome }) => outcome === 'done').length
   const checked = {
     transactions,
@@ -93,7 +97,12 @@ async function runOn(cluster: ChaosCluster, options: RunOptions): Promise<RunRes
     audits: audits ?? 0,
     watched: editors.watched,
   }
-  const counts = { ...arena.tally, ...countsOf(workload), ...checked }
+  const counts = {
+    ...arena.tally,
+    ...countsOf(workload),
+    ...checked,
+    notApplied: impatient.notApplied,
+  }
   const base = { ...emptyResult(options), ...counts, ...result }
   if (failure === null && cluster.endings.length > 0) failure = unexpected(cluster)
   if (fault.isUnfelt === true && workload.failed > 0) fail(`${workload.failed} requests failed`)

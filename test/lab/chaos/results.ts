@@ -21,6 +21,8 @@ export type RunResult = {
   readonly audits?: number
   /** Changes that a watcher had to hear of. */
   readonly watched?: number
+  /** Writes of impatient clients that were called `not_applied`, and so must be absent. */
+  readonly notApplied?: number
   /** Lists and counts that were checked. */
   readonly scans?: number
   /** Rounds of the fault, processes killed, configurations, shards that changed their group. */
@@ -60,7 +62,7 @@ export function lineOf(result: RunResult): string {
   const did = `${faults} faults, ${kills} kills, ${moves} moves`
   const clients = `${operations} operations (${open} open), ${transactions} transactions`
   const waits = `no answer for ${longestGapMs} ms at most, all served ${fullServiceMs} ms after`
-  const words = `${fault}, seed ${seed}, ${seconds} s: ${clients}, ${did}, ${waits}: ${verdict}`
+  const words = `${fault}, seed ${seed}, ${seconds} s: ${clients}, ${result.notApplied ?? 0} writes not applied, ${did}, ${waits}: ${verdict}`
   return detail === '' ? words : `${words}: ${detail}`
 }
 
