@@ -5,12 +5,13 @@ import * as assert from 'uvu/assert'
 import { status } from '../../ops/shardctl/config.ts'
 import type { Session } from '../../ops/shardctl/session.ts'
 import { scriptedNode } from '../client/scripted-node.ts'
+import { statusJson } from '../support/node-views.ts'
 
 const test = suite('shardctl status')
 
 function leaderWith(gid: number, phase: string, peer: number) {
   const shards = [{ shard: 0, phase, config: 7, peer, keys: 1, bytes: 9 }]
-  const body = JSON.stringify({ gid, replica: 0, role: 'leader', machine: { config: 7, shards } })
+  const body = statusJson({ gid, replica: 0, role: 'leader', machine: { config: 7, shards } })
   return scriptedNode(() => ({ status: 200, body }))
 }
 
