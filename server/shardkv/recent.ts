@@ -39,7 +39,8 @@ const NONE: readonly Change[] = []
 export class RecentChanges {
   /** There were changes since somebody looked. */
   hasNews = false
-  private readonly rows = new Map<number, Row>()
+  /** shard → a row for each time that it was here, oldest first. */
+  private readonly rows = new Map<number, Row[]>()
   /** Oldest first. A place is the number of a piece, times its length, and an offset. */
   private readonly pieces: Buffer[] = []
   /** Of the oldest piece. */
@@ -58,18 +59,24 @@ export class RecentChanges {
     at = piece.writeUInt8(isExpired ? 1 : 0, at)
     at = writeByteString(piece, at, key)
     if (next !== null) writeStretch(piece, at, next)
-    const row = this.rows.get(shard)
-    // Where it was elsewhere meanwhile, those changes are there.
-    if (row !== undefined && row.first + row.places.length === version) row.places.push(place)
-    else this.rows.set(shard, { first: version, places: [place] })
+    const rows = this.rows.get(shard) ?? []
+    const row = rows.at(-1)
+    if (row !== undefined && endOf(row) === version) row.places.push(place)
+    else {
+      // The shard has come back, and another group has the changes in between. If it went back in time, none hold.
+      const earlier = row !== undefined && endOf(row) < version ? rows : []
+      this.rows.set(shard, [...earlier, { first: version, places: [place] }])
+    }
     this.hasNews = true
   }
 
-  /** All that came after `version`; null: some of it is not known here. */
+  /** The changes after `version`, up to the first gap; null: the next one is not known here. */
   after(shard: number, version: number): Iterable<Change> | null {
-    const row = this.rows.get(shard)
-    if (row === undefined || version + 1 < row.first) return null
-    if (version + 1 >= row.first + row.places.length) return NONE
+    const rows = this.rows.get(shard)
+    if (rows === undefined) return null
+    const row = rows.find(one => version + 1 < endOf(one))
+    if (row === undefined) return NONE
+    if (version + 1 < row.first) return null
     const isForgotten = this.isForgotten(row.places[version + 1 - row.first])
     return isForgotten ? null : this.from(shard, row, version + 1)
   }
@@ -120,16 +127,22 @@ export class RecentChanges {
     const [oldest = Buffer.alloc(0)] = this.pieces.splice(0, 1)
     this.bytes -= oldest.length
     this.number += 1
-    for (const [shard, row] of this.rows) {
+    for (const [shard, rows] of this.rows) {
+      while (rows[0] !== undefined && this.isForgotten(rows[0].places.at(-1))) rows.shift()
+      const [row] = rows
+      if (row === undefined) this.rows.delete(shard)
       // Not for each piece: all that stays would be copied each time.
-      if (!this.isForgotten(row.places[row.places.length >> 2])) continue
-      const kept = row.places.findIndex(place => !this.isForgotten(place))
-      if (kept < 0) this.rows.delete(shard)
-      else {
+      else if (this.isForgotten(row.places[row.places.length >> 2])) {
+        const kept = row.places.findIndex(place => !this.isForgotten(place))
         row.places = row.places.slice(kept)
         row.first += kept
       }
     }
     return oldest
   }
+}
+
+/** The version that follows the row's last. */
+function endOf({ first, places }: Row): number {
+  return first + places.length
 }

@@ -48,12 +48,20 @@ test('each comes as it was, and stays so while others take its place', () => {
   ])
 })
 
-test('what happened to a shard elsewhere is remembered there', () => {
+test('a shard that comes back keeps the changes of its earlier stay', () => {
   const recent = new RecentChanges()
   recent.add(change(1, 5, value(5)))
   recent.add(change(1, 9, value(9)))
-  assert.is(versions(recent, 1, 4), null)
-  assert.equal(versions(recent, 1, 8), [9])
+  assert.equal(
+    [4, 5, 7, 8, 9].map(after => versions(recent, 1, after)),
+    [[5], null, null, [9], []],
+  )
+  recent.add(change(1, 7, value(7)))
+  assert.equal(
+    [4, 6, 8].map(after => versions(recent, 1, after)),
+    [null, [7], []],
+    'rolled back',
+  )
 })
 
 test('the oldest are forgotten, of whatever shard, and memory is bounded', () => {
