@@ -1,17 +1,31 @@
-// `shardctl watch`: a line for each change, until it is ended.
+// `shardctl watch`: a line for each change, until it is interrupted. Stalls are reported on standard error.
 
 import type { KeyEvent } from '../../server/client/clerk.ts'
 import { escaped } from '../../server/process/log.ts'
 import { jsonValue } from './keys.ts'
-import { CODE, type Session } from './session.ts'
+import { CODE, type Session, say } from './session.ts'
 
 export async function watch(
   session: Session,
   prefix: string | undefined,
-  flags: { readonly after?: string; readonly key?: string },
+  flags: { readonly after?: string; readonly key?: string; readonly list?: boolean },
 ): Promise<number> {
-  const options = { prefix: prefix ?? '', ...flags }
-  for await (const event of session.clerk.watch(options)) {
+  let isStalled = false
+  let isFirst = flags.after === undefined
+  const onStalled = (detail: string): void => {
+    isStalled = true
+    if (session.isJson) say(JSON.stringify({ type: 'stalled', detail }))
+    else say(`shardctl: the watch is stalled and keeps retrying: ${escaped(detail)}`)
+  }
+  for await (const event of session.clerk.watch({ prefix: prefix ?? '', ...flags, onStalled })) {
+    if (!session.isJson && event.type === 'reset' && !isFirst) {
+      say(`shardctl: reset (${escaped(event.reason)}): ${escaped(event.detail)}`)
+    }
+    if (!session.isJson && event.type === 'current' && isStalled) {
+      say('shardctl: the watch has caught up')
+      isStalled = false
+    }
+    isFirst = false
     const line = session.isJson ? JSON.stringify(jsonOf(event)) : textOf(event)
     if (line !== null && !process.stdout.write(`${line}\n`)) {
       await new Promise(resolve => process.stdout.once('drain', resolve))

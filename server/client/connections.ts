@@ -104,21 +104,19 @@ export class Connections {
     })
   }
 
-  /** The texts of an answer as they come, or why there are none. Rejects when it breaks. */
+  /** The texts of an answer as they come, or why there are none. Rejects when it breaks; has no timeout of its own. */
   async stream(
     base: string,
-    request: Omit<Exchange, 'body'>,
-    limits: { readonly silenceMs: number; readonly signal: AbortSignal },
+    request: Exchange,
+    signal: AbortSignal,
   ): Promise<AsyncIterable<string> | StreamRefusal> {
-    const { silenceMs, signal } = limits
     if (this.isClosed) throw closed()
     const sent = this.streamLine(base).request(request)
     const abort = (): void => void sent.destroy()
     signal.addEventListener('abort', abort, { once: true })
     sent.on('close', () => signal.removeEventListener('abort', abort))
-    sent.setTimeout(silenceMs, abort)
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
-      sent.on('response', resolve).on('error', reject).end()
+      sent.on('response', resolve).on('error', reject).end(request.body)
       if (signal.aborted) abort()
     })
     // A character may be split between chunks.

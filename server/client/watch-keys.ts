@@ -1,108 +1,189 @@
-// The changes of one key, or of all that begin with a prefix. Any node tells them; when its stream breaks, the next one goes on
-// where it ended.
+// The changes of one key, or of all keys with a prefix. Any node serves them; when its stream breaks, the next one
+// resumes from the last cursor.
 
-import { setTimeout as sleep } from 'node:timers/promises'
 import { isRecord } from '../base/json.ts'
-import { ArgumentError, checkOptions, isSignal, isText } from './arguments.ts'
-import type { StreamRefusal } from './connections.ts'
-import { eventsIn, type ServerEvent } from './events.ts'
+import { type Check, checkOptions, isSignal, isText } from './arguments.ts'
+import type { Exchange } from './connections.ts'
+import type { ServerEvent } from './events.ts'
+import { Failover, throwIfFinal } from './failover.ts'
 import { decodeKey, type ListSources, queryOf } from './list.ts'
 import { keyBytes } from './operation.ts'
-import { errorOf, readProblem, ShardglassError } from './problem.ts'
-import { backoffMs } from './retry.ts'
+import { ShardglassError } from './problem.ts'
 
 export type KeyWatchOptions = {
-  /** Only keys that begin so. */
+  /** Watch the keys with this prefix. */
   readonly prefix?: string
-  /** In place of a prefix: this key alone. */
+  /** Watch this key instead of a prefix. */
   readonly key?: string
-  /** Where an earlier watch ended: the `cursor` of its last event that had one. */
+  /** Resume an earlier watch: the last `cursor` that was not null. */
   readonly after?: string
+  /** False: only changes, never the existing keys. Default true. */
+  readonly list?: boolean
+  /**
+   * Called once when changes stop arriving because a watched group or every node is unreachable. The watch keeps
+   * retrying, and the next `current` event ends the stall. What this function throws ends the watch.
+   */
+  readonly onStalled?: (detail: string) => void
   readonly signal?: AbortSignal
 }
 
 export type KeyEvent =
-  /** What is known of keys holds no more: those that are there come again. */
-  | { readonly type: 'reset'; readonly cursor: string }
+  /** Discard what you know of the keys: the listing follows. docs/watches.md has the reasons. */
+  | {
+      readonly type: 'reset'
+      readonly cursor: string
+      readonly reason: string
+      readonly detail: string
+    }
   | {
       readonly type: 'put'
       readonly key: string
       readonly version: number
       readonly value: Buffer
-      /** Null in the middle of what came together. */
+      /** Null except on the last event of a batch. */
       readonly cursor: string | null
     }
   | {
       readonly type: 'delete'
       readonly key: string
       readonly version: number
-      /** Nobody has deleted it: its time was over. */
+      /** Its TTL ran out. */
       readonly isExpired: boolean
       readonly cursor: string | null
     }
-  /** Nothing else for now. */
+  /** The watch has caught up. */
   | { readonly type: 'current'; readonly cursor: string }
 
-const OPTIONS = new Map([
+type Stall = { readonly type: 'stalled'; readonly detail: string }
+
+const OPTIONS = new Map<string, Check>([
   ['prefix', isText],
   ['key', isText],
   ['after', isText],
+  ['list', value => (typeof value === 'boolean' ? null : 'true or false')],
+  ['onStalled', value => (typeof value === 'function' ? null : 'a function')],
   ['signal', isSignal],
 ])
-const BACKOFF_MS_MAX = 400
-/** The server says something every 15 s; a stream silent for longer is dead. */
-const SILENCE_MS_MAX = 40_000
-/** Another node would say the same. */
-const REFUSED = new Set([400, 401, 403])
+/** A longer URL may not pass a proxy, so the cursor is sent as a body. */
+const PATH_LENGTH_MAX = 4_000
+/** Attempts that fail for so long are a stall; anything shorter is an ordinary failover. */
+const STALL_MS = 2_000
+/** For finding the nodes: longer than one attempt at a frozen shardmaster. */
+const LOOKUP_MS = 4_000
 
 export async function* watchKeys(
   options: KeyWatchOptions,
-  { connections, headers, nodes, refresh }: ListSources,
+  sources: ListSources,
 ): AsyncGenerator<KeyEvent> {
   checkOptions(options, OPTIONS)
-  const { prefix = '', key = '', signal = new AbortController().signal } = options
-  if (options.key !== undefined) keyBytes(key)
-  let after = options.after ?? null
-  let tries = 0
-  for (let turn = 0; !signal.aborted && !connections.isClosed; turn++) {
-    const bases = await nodes({ signal }).catch(noneUnlessRefused)
-    const base = bases[turn % Math.max(1, bases.length)] ?? ''
-    const query = queryOf({ prefix, key, after: after ?? '' })
-    const request = { method: 'GET', path: `/v1/watch?${query}`, headers } as const
-    try {
-      const found = await connections.stream(base, request, { silenceMs: SILENCE_MS_MAX, signal })
-      if ('status' in found) refuse(found)
-      else {
-        for await (const event of eventsIn(found)) {
-          tries = 0
-          yield* keyEventsOf(event)
-          after = event.id ?? after
-        }
+  if (options.key !== undefined) keyBytes(options.key)
+  // A stall is not an event: programs written for earlier releases take every unknown event for a change.
+  let isStalled = false
+  const watch = new KeyWatch(options, sources)
+  for await (const batch of watch.batches()) {
+    for (const event of batch) {
+      if (event.type === 'current') isStalled = false
+      if (event.type !== 'stalled') yield event
+      else if (!isStalled) {
+        isStalled = true
+        options.onStalled?.(event.detail)
       }
-    } catch (error) {
-      if (error instanceof ShardglassError || error instanceof ArgumentError) throw error
-      // The stream broke or never began; the next node goes on with it.
     }
-    if (tries > 0) refresh()
-    tries += 1
-    await sleep(backoffMs(tries, BACKOFF_MS_MAX), null, { signal }).catch(() => null)
   }
 }
 
-/** Shardmasters that are silent may answer later; those that refuse the token will not. */
-function noneUnlessRefused(error: unknown): readonly string[] {
-  if (error instanceof ShardglassError && REFUSED.has(error.status ?? 0)) throw error
-  return []
+class KeyWatch {
+  private readonly options: KeyWatchOptions
+  private readonly sources: ListSources
+  private readonly signal: AbortSignal
+  private readonly failover: Failover
+  /** Nodes of an earlier release that have refused a POST. */
+  private readonly getOnly = new Set<string>()
+  private after: string
+
+  constructor(options: KeyWatchOptions, sources: ListSources) {
+    this.options = options
+    this.sources = sources
+    this.signal = options.signal ?? new AbortController().signal
+    this.failover = new Failover(sources.connections, this.signal)
+    this.after = options.after ?? ''
+  }
+
+  async *batches(): AsyncGenerator<readonly (KeyEvent | Stall)[]> {
+    const { failover, sources, signal } = this
+    let failingSince = performance.now()
+    while (!failover.isOver) {
+      let base: string | null = null
+      let detail = 'the node ended the stream'
+      const { eventCount } = failover
+      try {
+        const timeoutMs = failover.tries === 0 ? LOOKUP_MS : Math.max(LOOKUP_MS, sources.timeoutMs)
+        base = failover.choose(await sources.nodes({ signal, timeoutMs }))
+        if (base === null) detail = 'no group has joined'
+        else yield* this.batchesFrom(base)
+      } catch (error) {
+        detail = this.explain(error, base)
+      }
+      if (failover.isOver) return
+      if (failover.eventCount > eventCount) failingSince = performance.now()
+      if (performance.now() - failingSince > STALL_MS) {
+        yield [{ type: 'stalled', detail: base === null ? detail : `${base}: ${detail}` }]
+      }
+      // The node may have left the cluster.
+      sources.refresh()
+      await failover.backOff(base)
+    }
+  }
+
+  private async *batchesFrom(base: string): AsyncGenerator<readonly (KeyEvent | Stall)[]> {
+    let stalls = 0
+    for await (const event of this.failover.events(base, this.requestTo(base))) {
+      yield [...keyEventsOf(event)]
+      this.after = event.id ?? this.after
+      if (event.name === 'current' || event.name === 'keys') stalls = 0
+      // The stall lasts. Perhaps only this node is cut off from the group.
+      if (event.name === 'stalled' && ++stalls > 1) return
+    }
+  }
+
+  private requestTo(base: string): Exchange {
+    const { prefix = '', key = '', list = true } = this.options
+    const { after } = this
+    const { headers } = this.sources
+    const query = { prefix, key, list: list ? '' : 'false' }
+    const path = `/v1/watch?${queryOf({ ...query, after })}`
+    if (path.length <= PATH_LENGTH_MAX || this.getOnly.delete(base))
+      return { method: 'GET', path, headers }
+    const typed = { ...headers, 'content-type': 'text/plain' }
+    return { method: 'POST', path: `/v1/watch?${queryOf(query)}`, headers: typed, body: after }
+  }
+
+  /** Why an attempt failed. Throws where no other attempt would do better. */
+  private explain(error: unknown, base: string | null): string {
+    if (!(error instanceof ShardglassError))
+      return error instanceof Error ? error.message : String(error)
+    if (error.status === 405 && base !== null) this.getOnly.add(base)
+    if (this.options.list === false && error.detail.startsWith('unknown query parameter')) {
+      const detail = 'this node runs an earlier release, which cannot watch without the listing'
+      const mayFindNewer = this.failover.eventCount > 0 || !this.failover.hasTriedAll
+      if (mayFindNewer) return detail
+      throw new ShardglassError({ ...error, detail: `${base}: ${detail}` })
+    }
+    throwIfFinal(error)
+    return error.message
+  }
 }
 
-function refuse({ status, body }: StreamRefusal): void {
-  if (REFUSED.has(status)) throw errorOf(readProblem(status, body), status, false)
-}
-
-function* keyEventsOf({ name, id, data }: ServerEvent): Generator<KeyEvent> {
-  if ((name === 'reset' || name === 'current') && id !== null) yield { type: name, cursor: id }
+function* keyEventsOf({ name, id, data }: ServerEvent): Generator<KeyEvent | Stall> {
   const found: unknown = JSON.parse(data)
-  const list = isRecord(found) ? (found.keys ?? found.changes) : null
+  if (!isRecord(found)) return
+  const detail = String(found.detail ?? 'the node gave no reason')
+  if (name === 'stalled') yield { type: name, detail }
+  if (name === 'current' && id !== null) yield { type: name, cursor: id }
+  if (name === 'reset' && id !== null) {
+    yield { type: name, cursor: id, reason: String(found.reason ?? 'unknown'), detail }
+  }
+  const list = found.keys ?? found.changes
   if (!Array.isArray(list)) return
   for (const [index, one] of list.entries()) {
     const cursor = index === list.length - 1 ? id : null

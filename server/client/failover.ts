@@ -1,0 +1,146 @@
+// Which node serves a watch, and when it is given up. Nodes ping every second, so a frozen one is left within seconds.
+// Silence counts only while the watch is waiting for data: a slow consumer is not a dead node.
+
+import { setImmediate } from 'node:timers'
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Connections, Exchange } from './connections.ts'
+import { eventsIn, type ServerEvent } from './events.ts'
+import { errorOf, readProblem, ShardglassError } from './problem.ts'
+import { backoffMs } from './retry.ts'
+
+/** For the response to begin. It doubles when several nodes in a row miss it: the network is slow then. */
+const OPEN_MS_MIN = 500
+const OPEN_MS_MAX = 10_000
+const MISSES_PER_DOUBLING = 4
+/** Two pings are missing. */
+const PING_SILENCE_MS = 2_500
+/** Nodes of earlier releases do not ping, and send something every 15 s. */
+const SILENCE_MS = 40_000
+const FAILURE_KEPT_MS = 600_000
+/** Watches are many: their return must not be a storm. */
+const BACKOFF_MS_MAX = 400
+
+/** For each client, base URL → when a watch last failed there. A new watch need not find the frozen node again. */
+const failures = new WeakMap<Connections, Map<string, number>>()
+
+/** Statuses that another node would answer too. */
+const FINAL = new Set([400, 401, 403, 413, 414, 431])
+
+/** After any other error, the next node continues the watch. */
+export function throwIfFinal(error: unknown): void {
+  if (error instanceof ShardglassError && FINAL.has(error.status ?? 0)) throw error
+}
+
+/** The attempts of one watch. */
+export class Failover {
+  /** Attempts that have ended since the last event. */
+  tries = 0
+  /** Events received in all attempts. */
+  eventCount = 0
+  /** Every known node has been chosen at least once. */
+  hasTriedAll = false
+  private readonly tried = new Set<string | null>()
+  private readonly connections: Connections
+  private readonly signal: AbortSignal
+  private readonly failedAt: Map<string, number>
+  /** Responses in a row that did not begin in time. */
+  private misses = 0
+  private openMs = OPEN_MS_MIN
+
+  constructor(connections: Connections, signal: AbortSignal) {
+    this.connections = connections
+    this.signal = signal
+    this.failedAt = failures.get(connections) ?? new Map()
+    failures.set(connections, this.failedAt)
+  }
+
+  get isOver(): boolean {
+    return this.signal.aborted || this.connections.isClosed
+  }
+
+  /** The node whose last failure is longest ago, else the first: watches cost least where they share a node. */
+  choose(bases: readonly string[]): string | null {
+    const { failedAt } = this
+    for (const [base, at] of failedAt)
+      if (performance.now() - at > FAILURE_KEPT_MS) failedAt.delete(base)
+    const doublings = Math.floor(this.misses / Math.min(bases.length, MISSES_PER_DOUBLING))
+    const firstMs = bases.length > 1 ? OPEN_MS_MIN : PING_SILENCE_MS
+    this.openMs = Math.min(OPEN_MS_MAX, firstMs * 2 ** doublings)
+    const byFailure = (one: string, other: string): number =>
+      (failedAt.get(one) ?? 0) - (failedAt.get(other) ?? 0)
+    const chosen = [...bases].sort(byFailure)[0] ?? null
+    this.tried.add(chosen)
+    this.hasTriedAll = bases.every(base => this.tried.has(base))
+    return chosen
+  }
+
+  /** Throws a refusal as a ShardglassError, or why the stream broke. */
+  async *events(base: string, request: Exchange): AsyncGenerator<ServerEvent> {
+    for await (const event of eventsIn(this.chunks(base, request))) {
+      if (this.isOver) return
+      this.tries = 0
+      this.eventCount += 1
+      yield event
+    }
+  }
+
+  /** Notes that the attempt at this node has ended, and pauses before the next. */
+  async backOff(base: string | null): Promise<void> {
+    if (this.isOver) return
+    if (base !== null) this.failedAt.set(base, performance.now())
+    this.tries += 1
+    const { signal } = this
+    await sleep(backoffMs(this.tries, BACKOFF_MS_MAX), null, { signal }).catch(() => null)
+  }
+
+  private async *chunks(base: string, request: Exchange): AsyncGenerator<string> {
+    const ending = new AbortController()
+    const end = (): void => ending.abort()
+    this.signal.addEventListener('abort', end, { once: true })
+    try {
+      if (this.isOver) return
+      const chunks = await this.open(base, request, ending.signal)
+      // Every release sends its first chunk at once.
+      let silenceMs = Math.max(this.openMs, PING_SILENCE_MS)
+      let hasPings = false
+      for (;;) {
+        const next = await within(silenceMs, chunks.next())
+        if (next === null) throw new Error(`silent for ${silenceMs} ms`)
+        if (next.done === true) return
+        this.misses = 0
+        hasPings ||= next.value.includes(': ping\n')
+        silenceMs = hasPings ? PING_SILENCE_MS : SILENCE_MS
+        yield next.value
+      }
+    } finally {
+      this.signal.removeEventListener('abort', end)
+      end()
+    }
+  }
+
+  private async open(
+    base: string,
+    request: Exchange,
+    signal: AbortSignal,
+  ): Promise<AsyncIterator<string>> {
+    const headers = { ...request.headers, accept: 'text/event-stream', 'shardglass-ping': '1' }
+    const opening = this.connections.stream(base, { ...request, headers }, signal)
+    const response = await within(this.openMs, opening)
+    if (response === null) {
+      this.misses += 1
+      throw new Error(`no response within ${this.openMs} ms`)
+    }
+    if ('status' in response) {
+      throw errorOf(readProblem(response.status, response.body), response.status, false)
+    }
+    return response[Symbol.asyncIterator]()
+  }
+}
+
+/** Null after `ms`. Sockets are read once more first, in case this process was the one that stood still. */
+function within<T>(ms: number, work: Promise<T>): Promise<T | null> {
+  return new Promise((resolve, reject) => {
+    const timer = setTimeout(() => setImmediate(() => resolve(null)), ms)
+    work.then(resolve, reject).finally(() => clearTimeout(timer))
+  })
+}
