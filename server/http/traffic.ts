@@ -54,6 +54,8 @@ export class Traffic {
   ended = 0
   /** Event streams under way; aborting them ends them. */
   readonly streams = new Set<AbortController>()
+  /** reason → `reset` events sent to watches. */
+  readonly watchResets = new Map<string, number>()
   bytesIn = 0
   bytesOut = 0
   /** Key operations that were run for this node's clients. */

@@ -32,6 +32,7 @@ import { SPREAD_MUTANTS } from './spread.ts'
 import { STORE_MUTANTS } from './store.ts'
 import { STORE_COPY_MUTANTS } from './store-copy.ts'
 import { TRACE_MUTANTS } from './traces.ts'
+import { WATCH_MUTANTS } from './watches.ts'
 import { WIRE_MUTANTS } from './wire.ts'
 
 export const ALL_MUTANTS: readonly Mutant[] = [
@@ -54,6 +55,7 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...REPLACING_MUTANTS,
   ...STORE_COPY_MUTANTS,
   ...LIST_MUTANTS,
+  ...WATCH_MUTANTS,
   ...EXPIRY_MUTANTS,
   ...ATOMIC_MUTANTS,
   ...RELEASE_MUTANTS,

@@ -301,22 +301,6 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     by: { file: 'test/http/trail.test.ts', test: 'a third is asked' },
   },
   {
-    name: 'watch-forgets-group-that-serves',
-    row: 'H14',
-    file: 'server/http/watch/cluster-feed.ts',
-    find: 'reply.served.length > 0',
-    replace: 'false',
-    by: { file: 'test/http/watch/cluster-feed.test.ts', test: 'for as long as it serves' },
-  },
-  {
-    name: 'watch-finds-no-giver',
-    row: 'H14',
-    file: 'server/http/watch/cluster-feed.ts',
-    find: '[this.sources.findGivers(), ',
-    replace: '[',
-    by: { file: 'test/http/watch/cluster-feed.test.ts', test: 'a watch finds it' },
-  },
-  {
     name: 'wait-for-a-silent-node-counts',
     row: 'R5',
     file: 'server/client/call.ts',

@@ -153,7 +153,7 @@ test('who may not read a prefix, or names a place that is none, is told so', asy
     await hear('nowhere')
     assert.unreachable()
   } catch (error) {
-    assert.match(String(error), 'after is to be the id of an event')
+    assert.match(String(error), 'the cursor is malformed')
   }
 })
 

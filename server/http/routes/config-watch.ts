@@ -11,6 +11,7 @@ import type { Answer, Exchange } from '../exchange.ts'
 import { BACKOFF_MS_MAX, HEARTBEAT_COMMENT_MS, STREAMS_MAX } from '../gate/bounds.ts'
 import { type Problem, problem } from '../gate/problem.ts'
 import { contentHeaders } from '../route.ts'
+import { pingFor, TICK_MS, withTicks } from '../watch/ticks.ts'
 import type { ShardmasterGateway } from './shardmaster-routes.ts'
 
 export type ConfigWatchOptions = {
@@ -18,9 +19,12 @@ export type ConfigWatchOptions = {
   readonly backend: Backend<ShardmasterRequest, ShardmasterReply>
   readonly gateway: ShardmasterGateway
   readonly heartbeatMs?: number
+  readonly tickMs?: number
 }
 
 const STREAM_HEADERS = [...contentHeaders('text/event-stream'), 'X-Accel-Buffering', 'no']
+/** Longer than an election. */
+const LEADERLESS_TICKS_MAX = 3
 
 export function configWatch(options: ConfigWatchOptions): (exchange: Exchange) => Answer | Problem {
   let open = 0
@@ -32,12 +36,18 @@ export function configWatch(options: ConfigWatchOptions): (exchange: Exchange) =
         'after, or Last-Event-ID, must be the number of a configuration',
       )
     }
+    const ping = pingFor(exchange)
+    if (typeof ping !== 'string') return ping
     if (open >= STREAMS_MAX) return problem('overloaded', 'too many event streams are open')
     const after = given === null ? null : Number(given)
     const events = async function* (signal: AbortSignal): AsyncGenerator<string> {
       open += 1
       try {
-        yield* configEvents(options, after, signal)
+        // At once, so that the client and what is between know that the stream is open.
+        yield `retry: 1000\n: configurations\n\n${ping}`
+        const configs = (own: AbortSignal) => configEvents(options, after, own)
+        const { tickMs = TICK_MS } = options
+        yield* withTicks({ events: configs, onTick: pingWhileLed(options, ping), tickMs }, signal)
       } finally {
         open -= 1
       }
@@ -46,17 +56,24 @@ export function configWatch(options: ConfigWatchOptions): (exchange: Exchange) =
   }
 }
 
+/** A shardmaster without a leader may be cut off from new configurations: a client that fails over is sent away. */
+function pingWhileLed({ backend }: ConfigWatchOptions, ping: string): () => string | null {
+  let leaderless = 0
+  return () => {
+    leaderless = ping !== '' && backend.status().leader === null ? leaderless + 1 : 0
+    return leaderless < LEADERLESS_TICKS_MAX ? ping : null
+  }
+}
+
 async function* configEvents(
   options: ConfigWatchOptions,
   after: number | null,
   signal: AbortSignal,
 ): AsyncGenerator<string> {
-  // At once, so that the client and what is between know that the stream is open.
-  yield 'retry: 1000\n: configurations\n\n'
   let last = after
   let spokeAt = performance.now()
   while (!signal.aborted) {
-    const config = await untilAborted(signal, next(options, last))
+    const config = await next(options, last)
     if (signal.aborted) return
     if (config !== null) {
       last = config.num
@@ -98,13 +115,4 @@ function eventOf(config: Config): string {
 export function configView(config: Config): Readonly<Record<string, unknown>> {
   const { holders: _, ...view } = config
   return view
-}
-
-/** Null as soon as the signal is aborted. */
-function untilAborted<T>(signal: AbortSignal, work: Promise<T>): Promise<T | null> {
-  return new Promise((resolve, reject) => {
-    const end = (): void => resolve(null)
-    signal.addEventListener('abort', end, { once: true })
-    work.then(resolve, reject).finally(() => signal.removeEventListener('abort', end))
-  })
 }

@@ -142,24 +142,6 @@ export const LIST_DOC: OperationDoc = {
   },
 }
 
-export const WATCH_DOC: OperationDoc = {
-  operationId: 'watch-keys',
-  summary: 'Keys that begin with a prefix, and then each of their changes, as server-sent events',
-  description:
-    'reset: forget what you know. keys: some that are there ({ keys: [{ key, version, value }] }). changes: ' +
-    '{ changes: [{ key, version, value } or { key, version, deleted: true }] } (with expired: true where nobody has deleted it), those of one key in order, none ' +
-    'missing and none twice, also while shards move. current: nothing else for now. Who comes back with the ' +
-    'id of the last event, as after= or Last-Event-ID, at any node, goes on behind it; after a long time with a reset.',
-  parameters: [
-    { name: 'prefix', in: 'query', description: 'only keys that begin so', schema: STRING },
-    { name: 'key', in: 'query', description: 'in place of a prefix: this one', schema: STRING },
-    { name: 'after', in: 'query', description: 'id of an event', schema: STRING },
-  ],
-  responses: {
-    200: { description: 'events', content: { 'text/event-stream': { schema: STRING } } },
-  },
-}
-
 export const PUT_DOC: OperationDoc = {
   operationId: 'put',
   summary: 'Write a value, for good or for a time',

@@ -1,6 +1,7 @@
 // What the replies of replicas mean: for the way of a request, for its answer, and for a result of a batch.
 
 import { unreachable } from '../../base/assert.ts'
+import type { NodeStatus } from '../../base/backend.ts'
 import { type ByteString, textOf } from '../../base/bytes.ts'
 import type { Numbering } from '../../client/numbering.ts'
 import type { KeyRequest, ShardkvRequest } from '../../shardkv/operation.ts'
@@ -32,6 +33,7 @@ export type KvRoutesOptions = {
   readonly describe: (key: ByteString) => KeyPlace
   readonly traffic: Traffic
   readonly cluster: () => ClusterPlaces
+  readonly status: () => NodeStatus
 }
 
 /** How many shards there are, and which groups. */
@@ -40,6 +42,8 @@ export type ClusterPlaces = {
   readonly gids: readonly number[]
   /** shard → gid, as far as this replica knows. */
   readonly owners?: readonly number[]
+  /** Versions of different epochs cannot be compared: a change resets all watches and cursors. Default 0. */
+  readonly epoch?: number
 }
 
 /** Where a key lives, as far as this replica knows. */

@@ -1,4 +1,4 @@
-// `GET /v1/watch`: one key or those that begin with a prefix, and then each of their changes, as server-sent events.
+// `/v1/watch`: one key or those with a prefix, and then each of their changes, as server-sent events.
 
 import type { ByteString } from '../../base/bytes.ts'
 import { LIST_KEYS_MAX, REQUEST_TIMEOUT_MS, WATCH_SHARDS_MAX } from '../../base/limits.ts'
@@ -9,81 +9,150 @@ import { isProblem, type Problem, problem } from '../gate/problem.ts'
 import { checkedKey } from '../gate/target.ts'
 import { contentHeaders, type Route } from '../route.ts'
 import { ClusterFeed } from '../watch/cluster-feed.ts'
-import { positionsIn, START } from '../watch/cursor.ts'
+import { clusterTag, parseCursor, START } from '../watch/cursor.ts'
 import { keyEvents, type Watched, type WatchSources } from '../watch/key-events.ts'
+import { Permits, permitsByNumber } from '../watch/permits.ts'
+import { pingFor, TICK_MS } from '../watch/ticks.ts'
 import { type Page, rangeOf, readPage } from './key-pages.ts'
-import { WATCH_DOC } from './kv-docs.ts'
 import type { KvRoutesOptions } from './kv-replies.ts'
+import { WATCH_DOC } from './kv-watch-docs.ts'
 
 const STREAM_HEADERS = [...contentHeaders('text/event-stream'), 'X-Accel-Buffering', 'no']
+/** Pages of listings in memory at once; each has a few MiB. */
+const PAGES_MAX = 4
+/** Reads of single watched keys at once, for each shard. They never queue behind listings. */
+const KEY_READS_MAX = 16
+/** From this cluster version on, every node accepts cursors that name cluster and epoch. */
+const CURSOR_RULES = 3
 
 export function watchRoute(options: KvRoutesOptions): Route {
-  const feed = new ClusterFeed(options)
-  let open = 0
-  const handle = (exchange: Exchange): Answer | Problem => {
-    const watched = watchedBy(options, exchange)
+  const watches = new Watches(options)
+  const get = (exchange: Exchange): Answer | Problem =>
+    watches.open(exchange, exchange.query.get('after') ?? '')
+  const route = { path: '/v1/watch', op: 'watch', role: 'reader', scope: 'key' } as const
+  const query = ['prefix', 'key', 'list']
+  return { ...route, method: 'GET', query: [...query, 'after'], doc: WATCH_DOC, handle: get }
+}
+
+/** What the watches of one node share. */
+class Watches {
+  private readonly options: KvRoutesOptions
+  private readonly feed: ClusterFeed
+  private readonly pagePermits = new Permits(PAGES_MAX)
+  private readonly keyPermits = permitsByNumber(KEY_READS_MAX)
+  private count = 0
+  private cluster: string | null = null
+  private rules = 0
+  private rulesReadAt = Number.NEGATIVE_INFINITY
+
+  constructor(options: KvRoutesOptions) {
+    this.options = options
+    this.feed = new ClusterFeed(options)
+  }
+
+  open(exchange: Exchange, cursor: string): Answer | Problem {
+    const watched = watchedBy(this.options, exchange, cursor)
     if (isProblem(watched)) return watched
-    if (open >= WATCHERS_MAX) return problem('overloaded', 'too many event streams are open')
-    const sources: WatchSources = {
-      feed,
-      page: after => pageOf(options, watched, after),
-      shardOf: key => options.describe(key).shard,
+    if (this.count >= WATCHERS_MAX) {
+      return problem('overloaded', `this node already serves ${WATCHERS_MAX} watches`)
     }
-    const events = async function* (signal: AbortSignal): AsyncGenerator<string> {
-      open += 1
-      try {
-        yield* keyEvents(sources, watched, signal)
-      } finally {
-        open -= 1
-      }
-    }
+    const events = (signal: AbortSignal) => this.events(watched, signal)
     return { status: 200, headers: STREAM_HEADERS, body: { events } }
   }
-  return {
-    method: 'GET',
-    path: '/v1/watch',
-    op: 'watch',
-    role: 'reader',
-    scope: 'key',
-    query: ['prefix', 'key', 'after'],
-    doc: WATCH_DOC,
-    handle,
+
+  private async *events(watched: Watched, signal: AbortSignal): AsyncGenerator<string> {
+    this.count += 1
+    try {
+      yield* keyEvents(this.sourcesOf(watched), watched, signal)
+    } finally {
+      this.count -= 1
+    }
+  }
+
+  private sourcesOf({ prefix, isExact }: Watched): WatchSources {
+    const { options, feed } = this
+    const { watchResets } = options.traffic
+    const shardOf = (key: ByteString): number => options.describe(key).shard
+    this.cluster ??= clusterTag(options.status().cluster)
+    return {
+      feed,
+      shardOf,
+      cluster: this.cluster,
+      page: after => (isExact ? pageOfKey : pageOfPrefix)(options, prefix, after),
+      permits: isExact ? this.keyPermits(shardOf(prefix)) : this.pagePermits,
+      hasOldNodes: () => this.hasOldNodes(),
+      onReset: reason => watchResets.set(reason, (watchResets.get(reason) ?? 0) + 1),
+    }
+  }
+
+  /** Asked for every event, and the status is costly. */
+  private hasOldNodes(): boolean {
+    if (this.rules < CURSOR_RULES && performance.now() - this.rulesReadAt > TICK_MS) {
+      this.rules = this.options.status().rules.current
+      this.rulesReadAt = performance.now()
+    }
+    return this.rules < CURSOR_RULES
   }
 }
 
-function watchedBy({ cluster }: KvRoutesOptions, exchange: Exchange): Watched | Problem {
-  const { query, grant } = exchange
-  const own = grant?.keyPrefix ?? ''
+function watchedBy(
+  options: KvRoutesOptions,
+  exchange: Exchange,
+  cursor: string,
+): Watched | Problem {
+  const keys = keysOf(exchange)
+  if (isProblem(keys)) return keys
+  const list = exchange.query.get('list') ?? 'true'
+  if (list !== 'true' && list !== 'false')
+    return problem('bad-request', 'list must be true or false')
+  const ping = pingFor(exchange)
+  if (typeof ping !== 'string') return ping
+  const { shards, gids } = options.cluster()
+  if (gids.length === 0) return problem('no-group', 'no group has joined')
+  if (shards > WATCH_SHARDS_MAX) {
+    const detail = `watches support up to ${WATCH_SHARDS_MAX} shards, and this cluster has ${shards}`
+    return problem('bad-request', detail)
+  }
+  const given = exchange.header('last-event-id') || cursor || START
+  const after = parseCursor(given)
+  if (given !== START && after === null) {
+    return problem('bad-request', 'the cursor is malformed: pass the id of a watch event unchanged')
+  }
+  return { ...keys, after, hasListing: list === 'true', ping }
+}
+
+function keysOf({ query, grant }: Exchange): Pick<Watched, 'prefix' | 'isExact'> | Problem {
   const isExact = query.has('key')
   if (isExact && query.has('prefix')) return problem('bad-request', 'give key or prefix, not both')
-  const prefix = query.get('key') ?? query.get('prefix') ?? own
+  const prefix = query.get('key') ?? query.get('prefix') ?? grant?.keyPrefix ?? ''
   const denied = grant === null ? null : keyProblem(grant, prefix)
   if (denied !== null) return denied
   const checked = prefix === '' && !isExact ? prefix : checkedKey(prefix)
-  if (typeof checked !== 'string') return checked
-  const { shards, gids } = cluster()
-  if (gids.length === 0) return problem('no-group', 'no group has joined')
-  if (shards > WATCH_SHARDS_MAX) {
-    return problem('bad-request', `there are more than ${WATCH_SHARDS_MAX} shards: no watches`)
-  }
-  const given = exchange.header('last-event-id') || query.get('after') || START
-  const after = positionsIn(given, shards)
-  if (given !== START && after === null) {
-    return problem('bad-request', 'after is to be the id of an event of this cluster')
-  }
-  return { prefix, isExact, after }
+  return typeof checked === 'string' ? { prefix, isExact } : checked
 }
 
-/** Of what is there behind that key, with values. Rejects where nobody tells in time. */
-async function pageOf(
+async function pageOfPrefix(
   options: KvRoutesOptions,
-  { prefix, isExact = false }: Watched,
+  prefix: ByteString,
   after: ByteString,
-): Promise<Page> {
-  const range = rangeOf({ prefix, after, from: '', to: isExact ? `${prefix}\0` : '' })
-  const own = isExact ? { shard: options.describe(prefix).shard } : {}
-  const asked = { ...range, ...own, limit: LIST_KEYS_MAX, hasValues: true }
+): Promise<Page | string> {
+  const range = rangeOf({ prefix, after, from: '', to: '' })
+  const asked = { ...range, limit: LIST_KEYS_MAX, hasValues: true }
   const page = await readPage(options, asked, performance.now() + REQUEST_TIMEOUT_MS)
-  if (isProblem(page)) throw new Error(page.detail)
-  return page
+  return isProblem(page) ? `the keys cannot be listed: ${page.detail}` : page
+}
+
+/** An ordinary read, which needs only the key's own group. */
+async function pageOfKey(
+  { gateway }: KvRoutesOptions,
+  key: ByteString,
+  after: ByteString,
+): Promise<Page | string> {
+  if (after >= key) return { entries: [], next: null }
+  const terms = { deadlineMs: REQUEST_TIMEOUT_MS, isDirect: false }
+  const { reply } = await gateway.ask({ type: 'get', key, consistency: 'linearizable' }, terms)
+  if (reply?.type === 'noSuchKey') return { entries: [], next: null }
+  if (reply?.type !== 'ok')
+    return 'the key cannot be read: it is locked, or its group is unavailable'
+  return { entries: [{ key, version: reply.version, value: reply.value }], next: null }
 }

@@ -3,14 +3,15 @@
 
 import type { ByteString } from '../../base/bytes.ts'
 import type { Change } from '../../shardkv/recent.ts'
+import type { ResetReason } from './reset.ts'
 import { type Told, toldOf } from './told.ts'
 
 export type Listener = {
   /** Of the keys whose changes it wants. */
   readonly prefix: ByteString
   onChanges(changes: readonly Told[]): void
-  /** Some changes cannot be found any more. */
-  onLost(): void
+  /** Some changes of this shard (null: of all) cannot be found any more. */
+  onLost(reason: ResetReason, shard: number | null): void
 }
 
 /** Those of one prefix, and what was found for them among the changes that are being told. */
@@ -68,9 +69,9 @@ export class Audience {
     }
   }
 
-  tellLost(): void {
+  tellLost(reason: ResetReason, shard: number | null): void {
     for (const { listeners } of this.byPrefix.values()) {
-      for (const listener of listeners) listener.onLost()
+      for (const listener of listeners) listener.onLost(reason, shard)
     }
   }
 }

@@ -1,37 +1,115 @@
-// A place in all changes of a cluster: the version of each shard, as text without meaning to clients.
+// A cursor is a position in the changes of a cluster: the version of each watched shard, as opaque text.
+//
+//   b<cluster>.<epoch>.<first shard>.<versions>[.<last listed key>]    from cluster version 3 on
+//   a<version>.<version>…                                              before: older nodes refuse any other format
 
-import type { Positions } from './cluster-feed.ts'
+import { createHash } from 'node:crypto'
+import { constants, deflateRawSync, inflateRawSync } from 'node:zlib'
+import { ByteReader, type ByteString, ByteWriter } from '../../base/bytes.ts'
+import { KEY_BYTES_MAX, WATCH_SHARDS_MAX } from '../../base/limits.ts'
 
-/** Before all changes: whoever comes back with it is told what is there. */
+/** The history that versions belong to. Versions of different origins cannot be compared. */
+export type Origin = {
+  /** See `clusterTag`. */
+  readonly cluster: string
+  readonly epoch: number
+}
+
+export type Cursor = {
+  /** Null in the old format. */
+  readonly origin: Origin | null
+  readonly place: Place
+  /** The last key of an unfinished listing; null once the listing is complete. */
+  readonly listedTo: ByteString | null
+}
+
+/** The id of `reset`: a client that resumes with it starts over. */
 export const START = 'start'
-const FORM = 'a'
-const BASE = 36
+/** The version of a shard that no group has reported yet. */
+export const UNKNOWN = -1
+/** No cursor is longer, whatever its versions and its key. */
+export const CURSOR_BYTES_MAX = 64 * 1024
 
-export function cursorOf(positions: Positions): string {
-  return `${FORM}${Array.from(positions, version => (version ?? 0).toString(BASE)).join('.')}`
-}
+const OLD_FORMAT = /^a[0-9a-z]{1,11}(\.[0-9a-z]{1,11})*$/
+const FORMAT = /^b([\w-]{8})\.(\d{1,16})\.(\d{1,7})\.([pz][\w-]+)(?:\.([\w-]+))?$/
+/** Shorter lists of versions are not worth a call into zlib. */
+const COMPRESS_BYTES_MIN = 1_024
 
-/** Many come to the same one: its text is made once. */
+/** Versions of consecutive shards. Many watches share one, so it is encoded once. */
 export class Place {
-  readonly positions: Positions
-  private text: string | null = null
+  readonly first: number
+  readonly versions: readonly number[]
+  private packed: string | null = null
+  private old: string | null = null
 
-  constructor(positions: Positions) {
-    this.positions = positions
+  constructor(versions: readonly number[], first = 0) {
+    this.first = first
+    this.versions = versions
   }
 
-  get cursor(): string {
-    this.text ??= cursorOf(this.positions)
-    return this.text
+  /** Null if the shard is not part of it. */
+  versionOf(shard: number): number | null {
+    return this.versions[shard - this.first] ?? null
+  }
+
+  cursor({ cluster, epoch }: Origin, listedTo: ByteString | null = null): string {
+    this.packed ??= pack(this.versions)
+    const key = listedTo === null ? '' : `.${Buffer.from(listedTo, 'latin1').toString('base64url')}`
+    return `b${cluster}.${epoch}.${this.first}.${this.packed}${key}`
+  }
+
+  /** Only for a place that has all shards. */
+  oldCursor(): string {
+    this.old ??= `a${this.versions.map(version => Math.max(0, version).toString(36)).join('.')}`
+    return this.old
   }
 }
 
-/** Null: it is none, or of a cluster with other shards. */
-export function positionsIn(cursor: string, shards: number): Positions | null {
-  if (!/^a[0-9a-z]{1,11}(\.[0-9a-z]{1,11})*$/.test(cursor)) return null
-  const positions = cursor
-    .slice(1)
-    .split('.')
-    .map(version => Number.parseInt(version, BASE))
-  return positions.length === shards && positions.every(Number.isSafeInteger) ? positions : null
+/** A short stand-in for the cluster's id, which would otherwise be repeated in every event. */
+export function clusterTag(id: string): string {
+  return createHash('sha256').update(id).digest('base64url').slice(0, 8)
+}
+
+/** Null if the text is not a cursor. */
+export function parseCursor(text: string): Cursor | null {
+  if (OLD_FORMAT.test(text)) {
+    const digits = text.slice(1).split('.')
+    const versions = digits.map(version => Number.parseInt(version, 36))
+    if (!versions.every(Number.isSafeInteger)) return null
+    return { origin: null, place: new Place(versions), listedTo: null }
+  }
+  const [, cluster, epoch, first, packed, key] = FORMAT.exec(text) ?? []
+  if (cluster === undefined || packed === undefined) return null
+  const versions = unpack(packed)
+  const listedTo = key === undefined ? null : Buffer.from(key, 'base64url').toString('latin1')
+  if (versions === null || (listedTo?.length ?? 0) > KEY_BYTES_MAX) return null
+  const origin = { cluster, epoch: Number(epoch) }
+  return { origin, place: new Place(versions, Number(first)), listedTo }
+}
+
+/** Hashed shards have similar versions, so only their distance from the lowest is stored. */
+function pack(versions: readonly number[]): string {
+  const lowest = Math.min(...versions)
+  const writer = new ByteWriter()
+  writer.uint(versions.length)
+  writer.uint(lowest - UNKNOWN)
+  for (const version of versions) writer.uint(version - lowest)
+  const bytes = writer.done()
+  if (bytes.length < COMPRESS_BYTES_MIN) return `p${bytes.toString('base64url')}`
+  return `z${deflateRawSync(bytes, { strategy: constants.Z_RLE }).toString('base64url')}`
+}
+
+function unpack(text: string): readonly number[] | null {
+  try {
+    const bytes = Buffer.from(text.slice(1), 'base64url')
+    const limit = { maxOutputLength: CURSOR_BYTES_MAX }
+    const reader = new ByteReader(text.startsWith('z') ? inflateRawSync(bytes, limit) : bytes)
+    const length = reader.uint()
+    if (length === 0 || length > WATCH_SHARDS_MAX) return null
+    const lowest = reader.uint() + UNKNOWN
+    const versions = Array.from({ length }, () => lowest + reader.uint())
+    return versions.every(Number.isSafeInteger) ? versions : null
+  } catch {
+    return null // truncated or mistyped: the route answers 400
+  }
 }

@@ -1,108 +1,143 @@
-// One client's part of the feed: changes of keys with its prefix, kept until it takes them. Who reads too slowly loses
-// them, and begins anew: nobody is waited for.
+// One watch's part of the feed: the changes of its keys, buffered until the client takes them. The feed waits for
+// nobody, so a client that falls too far behind loses its buffer and is reset.
 
 import type { ByteString } from '../../base/bytes.ts'
+import type { Change } from '../../shardkv/recent.ts'
 import type { Listener } from './audience.ts'
-import type { ClusterFeed, Positions } from './cluster-feed.ts'
-import { Place } from './cursor.ts'
-import type { Told } from './told.ts'
+import { CatchUp, type CatchUpClient } from './catch-up.ts'
+import type { ClusterFeed } from './cluster-feed.ts'
+import { Place, UNKNOWN } from './cursor.ts'
+import { Lost, type ResetReason } from './reset.ts'
+import { CHECK_MS } from './sources.ts'
+import { type Told, toldOf } from './told.ts'
 
 const WAITING_BYTES_MAX = 8 * 1024 * 1024
 /** So much is worth an event, whatever the pace. */
 const PLENTY_BYTES = 64 * 1024
 
-/** Changes are gone that it has not seen. */
-export class Lost extends Error {
-  override readonly name = 'Lost'
-}
-
-export class Follower implements Listener {
-  private readonly feed: ClusterFeed
+export class Follower implements Listener, CatchUpClient {
   readonly prefix: ByteString
-  private readonly isExact: boolean
+  /** Set if the prefix is the one key that is watched: no other shard matters then. */
+  readonly shard: number | null
+  /** During the listing: changes of later keys are dropped, since their page will have them. */
+  lastKey: ByteString | null = null
+  private readonly feed: ClusterFeed
   /** The lists are shared by all who have this prefix. */
   private waiting: (readonly Told[])[] = []
   private bytes = 0
-  private isLost = false
-  /** Where the client was, while the feed is not there yet. */
-  private seen: Positions = []
+  /** Of `bytes`, those from the feed. Catching up is bounded by `hasRoom` instead. */
+  private fedBytes = 0
+  private failure: Error | null = null
+  private catchUp: CatchUp | null = null
+  /** shard → version, where the client has come further than the feed. */
+  private readonly ahead = new Map<number, number>()
   /** Whoever sleeps is woken when so many bytes wait. */
   private wakeBytes = 0
   private wake: () => void = () => undefined
-  /** All that concerns it was taken up to there. */
-  place = new Place([])
 
-  /** `isExact`: of the keys that begin so, only the one that is the prefix. */
-  constructor(feed: ClusterFeed, prefix: ByteString, isExact = false) {
+  constructor(feed: ClusterFeed, prefix: ByteString, shard: number | null = null) {
     this.feed = feed
     this.prefix = prefix
-    this.isExact = isExact
+    this.shard = shard
   }
 
-  async begin(signal: AbortSignal): Promise<void> {
-    this.place = await this.feed.join(this, signal)
-    signal.addEventListener('abort', () => this.wake(), { once: true })
+  /** Continues after that place, and not where the feed is. Null: after what the groups have applied by now. */
+  resume(place: Place | null): void {
+    const shards = this.shard === null ? [...this.feed.place.versions.keys()] : [this.shard]
+    const from = shards.map(shard => [shard, place?.versionOf(shard) ?? UNKNOWN] as const)
+    this.catchUp = new CatchUp(this.feed, from, this)
+  }
+
+  /** Sets `lastKey`. A buffered put beyond it must go too, or it would outlive a delete that is dropped. */
+  limitTo(lastKey: ByteString | null): void {
+    this.lastKey = lastKey
+    if (lastKey === null) return
+    const kept = this.waiting.flat().filter(({ key }) => key <= lastKey)
+    this.waiting = []
+    this.bytes = 0
+    this.fedBytes = this.buffer(kept)
   }
 
   end(): void {
+    this.fail(new Error('the watch has ended'))
     this.feed.leave(this)
   }
 
-  /** The client has all up to there, which may be more than when this one joined. */
-  skipTo(positions: Positions): void {
-    this.seen = positions
-    this.waiting = this.waiting.map(changes => changes.filter(change => this.isNews(change)))
+  /** Every watched shard is available, and its changes arrive as they happen. */
+  get isLive(): boolean {
+    const { feed, shard } = this
+    if (this.catchUp !== null || this.stalledShards > 0) return false
+    if (shard !== null) return feed.versionOf(shard) !== UNKNOWN
+    return !feed.place.versions.includes(UNKNOWN)
   }
 
-  concerns(key: ByteString): boolean {
-    return this.isExact ? key === this.prefix : key.startsWith(this.prefix)
+  get stalledShards(): number {
+    const { stalled } = this.feed
+    return this.shard === null ? stalled.size : Number(stalled.has(this.shard))
   }
 
-  private isNews({ shard, version, key }: Told): boolean {
-    return version > (this.seen[shard] ?? 0) && this.concerns(key)
+  /** The shard's changes up to this version have been taken, or are waiting. */
+  versionOf(shard: number): number {
+    const level = Math.max(this.feed.versionOf(shard), this.ahead.get(shard) ?? UNKNOWN)
+    return this.catchUp?.behind.get(shard) ?? level
+  }
+
+  /** `versionOf` for all shards of the cluster. */
+  get place(): Place {
+    const { place } = this.feed
+    if (this.catchUp === null && this.ahead.size === 0) return place
+    return new Place(place.versions.map((_, shard) => this.versionOf(shard)))
   }
 
   onChanges(changes: readonly Told[]): void {
-    if (this.isLost) return
-    const isAll = this.seen.length === 0 && !this.isExact
-    const own = isAll ? changes : changes.filter(change => this.isNews(change))
-    if (own.length === 0) return
-    for (const { bytes } of own) this.bytes += bytes
-    if (this.bytes > WAITING_BYTES_MAX) return this.onLost()
-    this.waiting.push(own)
-    if (this.bytes >= this.wakeBytes) this.wake()
+    const isLevel = this.catchUp === null && this.ahead.size === 0
+    const isAll = isLevel && this.shard === null && this.lastKey === null
+    this.fedBytes += this.buffer(isAll ? changes : changes.filter(change => this.isNews(change)))
+    if (this.fedBytes > WAITING_BYTES_MAX) this.onLost('too-slow')
   }
 
-  onLost(): void {
-    this.isLost = true
-    this.waiting = []
+  hasRoom(): boolean {
+    return this.bytes - this.fedBytes < PLENTY_BYTES
+  }
+
+  onMissed(changes: readonly Change[]): void {
+    this.buffer(changes.filter(({ key }) => this.concerns(key)).map(toldOf))
+  }
+
+  onLevel(shard: number, version: number): void {
+    if (version > this.feed.versionOf(shard)) this.ahead.set(shard, version)
+    if (this.catchUp?.behind.size !== 0) return
+    this.catchUp = null
     this.wake()
+  }
+
+  onLost(reason: ResetReason, shard: number | null = null): void {
+    const isOther = shard !== null && this.shard !== null && shard !== this.shard
+    if (!isOther && this.failure === null) this.fail(new Lost(reason))
   }
 
   /** All that waits, perhaps nothing. Throws Lost. */
   take(): readonly Told[] {
-    if (this.isLost) throw new Lost('changes are gone')
+    if (this.failure !== null) throw this.failure
     const taken: Told[] = []
     for (const changes of this.waiting) for (const change of changes) taken.push(change)
     this.waiting = []
     this.bytes = 0
-    this.place = this.placeNow()
+    this.fedBytes = 0
+    for (const [shard, version] of this.ahead) {
+      if (this.feed.versionOf(shard) >= version) this.ahead.delete(shard)
+    }
     return taken
   }
 
-  private placeNow(): Place {
-    const { place } = this.feed
-    const { positions } = place
-    if (!this.seen.some((version, shard) => version > (positions[shard] ?? 0))) {
-      this.seen = []
-      return place
-    }
-    return new Place(positions.map((version, shard) => Math.max(version, this.seen[shard] ?? 0)))
-  }
-
-  /** Until something waits, or so long, or until the client has gone. */
+  /** Until something waits, or so long, or until the watch has ended. */
   rest(ms: number): Promise<void> {
     return this.sleep(ms, 1)
+  }
+
+  /** Ends a rest early. */
+  interrupt(): void {
+    this.wake()
   }
 
   /** Lets changes gather, for as long as the node's pace asks. */
@@ -110,8 +145,48 @@ export class Follower implements Listener {
     return this.feed.pace.rest(ms => this.sleep(ms, PLENTY_BYTES))
   }
 
+  /** Polls a condition, which mostly holds within a round trip. Throws Lost. */
+  async until(holds: () => boolean): Promise<void> {
+    for (let ms = 1; this.failure === null; ms = Math.min(CHECK_MS, 2 * ms)) {
+      if (holds()) return
+      await this.sleep(ms, Number.POSITIVE_INFINITY)
+    }
+    throw this.failure
+  }
+
+  get hasChanges(): boolean {
+    return this.bytes > 0
+  }
+
+  private concerns(key: ByteString): boolean {
+    if (this.lastKey !== null && key > this.lastKey) return false
+    return this.shard === null ? key.startsWith(this.prefix) : key === this.prefix
+  }
+
+  private isNews({ shard, version, key }: Told): boolean {
+    if (this.catchUp?.behind.has(shard) === true) return false
+    return version > (this.ahead.get(shard) ?? 0) && this.concerns(key)
+  }
+
+  /** Returns the bytes that were added. */
+  private buffer(changes: readonly Told[]): number {
+    if (this.failure !== null || changes.length === 0) return 0
+    const before = this.bytes
+    for (const { bytes } of changes) this.bytes += bytes
+    this.waiting.push(changes)
+    if (this.bytes >= this.wakeBytes) this.wake()
+    return this.bytes - before
+  }
+
+  private fail(failure: Error): void {
+    this.failure ??= failure
+    this.waiting = []
+    this.catchUp?.end()
+    this.wake()
+  }
+
   private sleep(ms: number, wakeBytes: number): Promise<void> {
-    if (this.bytes >= wakeBytes || this.isLost) return Promise.resolve()
+    if (this.bytes >= wakeBytes || this.failure !== null) return Promise.resolve()
     this.wakeBytes = wakeBytes
     return new Promise(resolve => {
       this.wake = () => {

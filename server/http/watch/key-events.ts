@@ -1,139 +1,186 @@
-// What a watching client is told: first all keys that are there, page by page, and then each change, once. It comes
-// back with the place that it was told last, and goes on from there, at any node.
+// The events of one watch: the listing, then each change once. With the id of any event a client resumes at any node.
+// `current` is sent only while all watched shards are available; otherwise the client gets `stalled`.
 
 import type { ByteString } from '../../base/bytes.ts'
 import { HEARTBEAT_COMMENT_MS } from '../gate/bounds.ts'
-import type { Page } from '../routes/key-pages.ts'
-import type { ClusterFeed, Positions } from './cluster-feed.ts'
-import { cursorOf, START } from './cursor.ts'
-import { Follower, Lost } from './follower.ts'
-import { shown, type Told, toldOf } from './told.ts'
+import type { ClusterFeed } from './cluster-feed.ts'
+import { type Cursor, type Origin, Place, START } from './cursor.ts'
+import { Follower } from './follower.ts'
+import { type CursorAt, Listing, type ListingSources } from './listing.ts'
+import { Lost, RESET_DETAILS, type ResetReason } from './reset.ts'
+import { TICK_MS, withTicks } from './ticks.ts'
+import { eventOf, eventOfAll } from './told.ts'
 
-export type WatchSources = {
+export type WatchSources = ListingSources & {
   readonly feed: ClusterFeed
-  /** Keys behind that one, with their values; '': from the first on. Rejects where nobody tells. */
-  readonly page: (after: ByteString) => Promise<Page>
-  readonly shardOf: (key: ByteString) => number
+  /** See `clusterTag`. */
+  readonly cluster: string
+  /** The cluster may still have nodes that accept only the old format of cursors. */
+  readonly hasOldNodes: () => boolean
+  readonly onReset: (reason: ResetReason) => void
   readonly heartbeatMs?: number
   readonly cutOffMs?: number
+  readonly tickMs?: number
 }
 
 export type Watched = {
   readonly prefix: ByteString
   /** The prefix is the one key that is meant. */
-  readonly isExact?: boolean
-  /** Null: from what is there on. */
-  readonly after: Positions | null
+  readonly isExact: boolean
+  readonly after: Cursor | null
+  /** False: only changes, at the start and after a reset. */
+  readonly hasListing: boolean
+  /** Sent with every tick. */
+  readonly ping: string
 }
+
+/** A node that hears no group for so long ends its streams, so that their clients try another. */
+const CUT_OFF_MS = 10_000
+/** `stalled` is repeated after so many ticks. */
+const STALLED_TICKS = 5
 
 /** Server-sent events, until the signal is aborted. */
-export async function* keyEvents(
+export function keyEvents(
   sources: WatchSources,
-  { prefix, isExact, after }: Watched,
+  watched: Watched,
   signal: AbortSignal,
 ): AsyncGenerator<string> {
-  // At once, so that the client and what is between know that the stream is open.
-  yield 'retry: 1000\n: changes\n\n'
-  let from = after
-  while (!signal.aborted) {
-    const follower = new Follower(sources.feed, prefix, isExact)
-    try {
-      await follower.begin(signal)
-      if (from === null) yield* present(sources, follower)
-      else yield* missed(sources, follower, from, signal)
-      return yield* coming(sources, follower, signal)
-    } catch (error) {
-      if (signal.aborted) return
-      if (!(error instanceof Lost)) throw error
-      from = null
-    } finally {
-      follower.end()
+  const watch = new Watch(sources, watched)
+  const { tickMs = TICK_MS } = sources
+  return withTicks(
+    { events: own => watch.events(own), onTick: () => watch.onTick(), tickMs },
+    signal,
+  )
+}
+
+class Watch {
+  private readonly sources: WatchSources
+  private readonly watched: Watched
+  private follower: Follower | null = null
+  private listing: Listing | null = null
+  /** The client is owed a `current`: it has just started, resumed or been stalled. */
+  private isCurrentDue = true
+  private stalledTicks = 0
+  private listingTicks = 0
+
+  constructor(sources: WatchSources, watched: Watched) {
+    this.sources = sources
+    this.watched = watched
+  }
+
+  async *events(signal: AbortSignal): AsyncGenerator<string> {
+    const { feed, shardOf, onReset } = this.sources
+    const { prefix, isExact, after, hasListing, ping } = this.watched
+    // At once, so that the client and what is between know that the stream is open.
+    yield `retry: 1000\n: changes\n\n${ping}`
+    signal.addEventListener('abort', () => this.follower?.end(), { once: true })
+    let reason: ResetReason | null = after === null && hasListing ? 'start' : null
+    while (!signal.aborted) {
+      const follower = new Follower(feed, prefix, isExact ? shardOf(prefix) : null)
+      this.follower = follower
+      try {
+        const origin = this.begin(follower, reason === null ? after : null)
+        if (reason !== null) {
+          onReset(reason)
+          // With an id, or a browser would resume from its previous one and miss the listing.
+          yield eventOf('reset', { reason, detail: RESET_DETAILS[reason] }, START)
+        }
+        const cursorNow = (): CursorAt => this.cursorNow(follower, origin)
+        this.listing = new Listing(this.sources, follower, cursorNow)
+        yield* this.listing.events(signal)
+        this.listing = null
+        yield* this.changes(follower, cursorNow)
+      } catch (error) {
+        if (signal.aborted) return
+        if (!(error instanceof Lost)) throw error
+        reason = error.reason
+      } finally {
+        follower.end()
+      }
     }
   }
-}
 
-/** All that is there. A change of a key that was told already is told, one of a later key will be in its page. */
-async function* present(sources: WatchSources, follower: Follower): AsyncGenerator<string> {
-  // With a place, or a browser would come back with its last one from before, and miss what is not told again.
-  yield eventOf('reset', {}, START)
-  /** Keys of the last pages whose changes may still come: key → version. */
-  const told = new Map<ByteString, number>()
-  let last: ByteString | null = ''
-  while (last !== null) {
-    const { entries, next }: Page = await sources.page(last)
-    for (const { key, version } of entries) told.set(key, version)
-    if (entries.length > 0) yield eventOf('keys', { keys: entries.map(shown) })
-    last = next
-    const own = follower.take().filter(({ key, version }) => {
-      return (next === null || key <= next) && (told.get(key) ?? 0) < version
-    })
-    const { positions } = follower.place
-    if (own.length > 0) yield changesOf(own)
-    for (const [key, version] of told) {
-      if ((positions[sources.shardOf(key)] ?? 0) >= version) told.delete(key)
+  onTick(): string | null {
+    const { feed, cutOffMs = CUT_OFF_MS } = this.sources
+    const { ping } = this.watched
+    if (this.follower === null) return ping
+    if (feed.silentMs > cutOffMs) return null
+    const detail = stallOf(this.follower) ?? this.listing?.problem ?? null
+    if (detail !== null) {
+      this.isCurrentDue = true
+      return this.stalledTicks++ % STALLED_TICKS === 0 ? eventOf('stalled', { detail }) : ping
+    }
+    this.stalledTicks = 0
+    if (!this.isCurrentDue) return ping
+    this.follower.interrupt()
+    // A listing may queue for longer than proxies keep a silent connection.
+    return ++this.listingTicks % STALLED_TICKS === 0 ? ': waiting\n\n' : ping
+  }
+
+  /** Throws Lost if the cursor cannot be used. */
+  private begin(follower: Follower, after: Cursor | null): Origin {
+    const { feed, cluster } = this.sources
+    const { hasListing } = this.watched
+    feed.join(follower)
+    this.isCurrentDue = true
+    const origin = { cluster, epoch: feed.epoch }
+    const mismatch = after === null ? null : mismatchOf(after, origin, follower)
+    if (mismatch !== null) throw new Lost(mismatch)
+    if (hasListing) follower.limitTo(after === null ? '' : after.listedTo)
+    if (after !== null || !hasListing) follower.resume(after?.place ?? null)
+    return origin
+  }
+
+  /** Ends only by throwing. */
+  private async *changes(follower: Follower, cursorNow: () => CursorAt): AsyncGenerator<string> {
+    const { heartbeatMs = HEARTBEAT_COMMENT_MS } = this.sources
+    for (;;) {
+      if (!this.isCurrentDue || !follower.isLive) await follower.rest(heartbeatMs)
+      const changes = follower.take()
+      const cursor = cursorNow()(null)
+      // An idle watch gets `current` too, or its cursor would expire.
+      const isCurrent = (this.isCurrentDue || changes.length === 0) && follower.isLive
+      if (isCurrent) this.isCurrentDue = false
+      const current = isCurrent ? eventOf('current', {}, cursor) : ''
+      if (changes.length === 0) yield current
+      else {
+        yield eventOfAll('changes', changes, cursor) + current
+        await follower.gather()
+      }
     }
   }
-  yield* late(sources, follower, told)
-  yield eventOf('current', {}, follower.place.cursor)
-}
 
-/** Pages may know more than the feed does yet: what comes of it is no news. */
-async function* late(
-  { shardOf }: WatchSources,
-  follower: Follower,
-  told: Map<ByteString, number>,
-): AsyncGenerator<string> {
-  const isBehind = () =>
-    [...told].some(([key, version]) => (follower.place.positions[shardOf(key)] ?? 0) < version)
-  const deadline = performance.now() + LATE_MS
-  while (isBehind() && performance.now() < deadline) {
-    await follower.rest(LATE_MS / 100)
-    const own = follower.take().filter(({ key, version }) => (told.get(key) ?? 0) < version)
-    if (own.length > 0) yield changesOf(own)
-  }
-}
-
-const LATE_MS = 5_000
-/** A node that hears no group for so long ends its streams: their clients would believe that nothing changes. */
-const CUT_OFF_MS = 10_000
-
-/** From where the client was to where the feed was when this stream joined it. */
-async function* missed(
-  { feed }: WatchSources,
-  follower: Follower,
-  from: Positions,
-  signal: AbortSignal,
-): AsyncGenerator<string> {
-  const batch = await feed.between(from, follower.place.positions, signal)
-  if (batch === null) throw new Lost('changes are forgotten')
-  const changes = batch.changes.filter(({ key }) => follower.concerns(key)).map(toldOf)
-  if (changes.length > 0) yield changesOf(changes, cursorOf(batch.positions))
-  follower.skipTo(batch.positions)
-}
-
-async function* coming(
-  { feed, heartbeatMs = HEARTBEAT_COMMENT_MS, cutOffMs = CUT_OFF_MS }: WatchSources,
-  follower: Follower,
-  signal: AbortSignal,
-): AsyncGenerator<string> {
-  while (!signal.aborted) {
-    await follower.rest(heartbeatMs)
-    if (signal.aborted || feed.silentMs > cutOffMs) return
-    const changes = follower.take()
-    // Without any it keeps the client's place fresh: what is far behind is forgotten.
-    if (changes.length === 0) yield eventOf('current', {}, follower.place.cursor)
-    else {
-      yield changesOf(changes, follower.place.cursor)
-      if (!signal.aborted) await follower.gather()
+  /** To be called right after `follower.take()`. */
+  private cursorNow(follower: Follower, origin: Origin): CursorAt {
+    // A listing that has resumed must go on with cursors, and its cursor shows that the upgrade is over.
+    const isUpgraded = this.watched.after?.origin?.cluster === origin.cluster
+    if (!isUpgraded && this.sources.hasOldNodes()) {
+      const { place } = follower
+      return listedTo => (listedTo === null ? place.oldCursor() : null)
     }
+    const { shard } = follower
+    const place = shard === null ? follower.place : new Place([follower.versionOf(shard)], shard)
+    return listedTo => place.cursor(origin, listedTo)
   }
 }
 
-function eventOf(name: string, data: object | string, cursor: string | null = null): string {
-  const id = cursor === null ? '' : `id: ${cursor}\n`
-  return `${id}event: ${name}\ndata: ${typeof data === 'string' ? data : JSON.stringify(data)}\n\n`
+function mismatchOf(
+  { origin, place }: Cursor,
+  own: Origin,
+  follower: Follower,
+): ResetReason | null {
+  if (origin !== null && origin.cluster !== own.cluster) return 'other-cluster'
+  // Cursors of the old format predate every recovery that raises the epoch.
+  if ((origin?.epoch ?? 0) !== own.epoch) return 'other-epoch'
+  const { first, versions } = place
+  if (first === 0 && versions.length === follower.place.versions.length) return null
+  if (origin === null || versions.length > 1) return 'other-cluster'
+  return first === follower.shard ? null : 'other-key'
 }
 
-function changesOf(changes: readonly Told[], cursor: string | null = null): string {
-  return eventOf('changes', `{"changes":[${changes.map(({ text }) => text).join()}]}`, cursor)
+function stallOf({ shard, stalledShards }: Follower): string | null {
+  if (stalledShards === 0) return null
+  const what =
+    shard === null ? `${stalledShards} of the shards` : `shard ${shard}, which has the key`
+  return `no group answers for ${what}`
 }

@@ -1,27 +1,43 @@
-// Which groups are asked for changes: those of the configuration, and those that have left it and serve on until
+// The groups that are polled for changes: those of the configuration, and those that have left it but serve on until
 // their shards have moved, which may take hours.
 
+import { setTimeout as pause } from 'node:timers/promises'
 import { LIST_SHARDS } from '../../base/limits.ts'
-import type { ShardkvGateway } from '../routes/kv-replies.ts'
+import type { ChangesRequest } from '../../shardkv/operation.ts'
+import type { ShardkvReply } from '../../shardkv/reply.ts'
+import type { ClusterPlaces, ShardkvGateway } from '../routes/kv-replies.ts'
 
 export type FeedOptions = {
   readonly gateway: Pick<ShardkvGateway, 'ask'>
-  readonly cluster: () => { readonly shards: number; readonly gids: readonly number[] }
-  /** For so long a group is asked after its last shard has gone: it remembers what it did. */
+  readonly cluster: () => ClusterPlaces
+  /** How long a group is still polled after its last shard has gone: it has the changes that it made. */
   readonly departedMs?: number
+  /** How long a group or a shard may be silent before it counts as unavailable. */
+  readonly stallMs?: number
 }
 
-export const ASKING = { deadlineMs: 2_000, isDirect: false }
+export type ChangesReply = Extract<ShardkvReply, { type: 'changes' }>
+
+const TERMS = { deadlineMs: 2_000, isDirect: false }
 const DEPARTED_MS = 30_000
+/** Longer than an election plus one attempt at the frozen leader. */
+const STALL_MS = 3_000
+/** Between two searches at one group for the sources of its shards. */
+const SEARCH_MS = 500
 const NO_KEYS = { type: 'list', from: '\0', to: '\0', limit: 1, hasValues: false } as const
 
 export class Sources {
+  readonly stallMs: number
   private readonly options: FeedOptions
-  /** gid → when it was last known to count, ms. */
+  /** gid → when it was last in the configuration or had a shard, ms. */
   private readonly seenAt = new Map<number, number>()
+  /** gid → when the first request since its last reply was sent, ms. */
+  private readonly awaitedSince = new Map<number, number>()
+  private readonly searching = new Set<number>()
 
   constructor(options: FeedOptions) {
     this.options = options
+    this.stallMs = options.stallMs ?? STALL_MS
   }
 
   gids(): readonly number[] {
@@ -31,22 +47,64 @@ export class Sources {
     return [...this.seenAt].filter(([, at]) => now - at < departedMs).map(([gid]) => gid)
   }
 
-  onServing(gid: number): void {
-    this.seenAt.set(gid, performance.now())
+  /** A group that has left is probably stopped for good, so it is given up sooner. */
+  isSilent(gid: number): boolean {
+    const since = this.awaitedSince.get(gid)
+    if (since === undefined) return false
+    const isMember = this.options.cluster().gids.includes(gid)
+    return performance.now() - since > (isMember ? this.stallMs : this.stallMs / 2)
   }
 
-  /** Each group tells with a list, also with an empty one, from whom it awaits shards. */
-  async findGivers(): Promise<void> {
+  /** Null if the group did not answer. */
+  async changes(request: ChangesRequest): Promise<ChangesReply | null> {
+    const { gid } = request
+    if (!this.awaitedSince.has(gid)) this.awaitedSince.set(gid, performance.now())
+    const { reply } = await this.options.gateway.ask(request, TERMS)
+    if (reply?.type !== 'changes') return null
+    this.awaitedSince.delete(gid)
+    if (reply.served.length > 0) this.seenAt.set(gid, performance.now())
+    return reply
+  }
+
+  /** Looks, in the background, for groups that have left and still have shards. */
+  findDeparted(): void {
+    for (const gid of this.gids()) if (!this.searching.has(gid)) void this.search(gid)
+  }
+
+  /** The reply to a list, even an empty one, names the groups from which shards are awaited. */
+  private async search(gid: number): Promise<void> {
     const { gateway, cluster } = this.options
     const { shards } = cluster()
-    const askOne = async (gid: number): Promise<void> => {
-      for (let first = 0; first < shards; first += LIST_SHARDS) {
-        const end = Math.min(shards, first + LIST_SHARDS)
-        const { reply } = await gateway.ask({ ...NO_KEYS, gid, first, end }, ASKING)
-        if (reply?.type !== 'listed') return
-        for (const giver of reply.givers) this.onServing(giver)
-      }
+    this.searching.add(gid)
+    for (let first = 0; first < shards; first += LIST_SHARDS) {
+      const end = Math.min(shards, first + LIST_SHARDS)
+      const { reply } = await gateway.ask({ ...NO_KEYS, gid, first, end }, TERMS)
+      if (reply?.type !== 'listed') break
+      for (const source of reply.givers) this.seenAt.set(source, performance.now())
     }
-    await Promise.all(this.gids().map(askOne))
+    await rest(SEARCH_MS)
+    this.searching.delete(gid)
   }
+
+  /** Repeats `step` for each group, including those that appear later. No group waits for another. */
+  async pollEach(step: (gid: number) => Promise<void>, signal: AbortSignal): Promise<void> {
+    const polled = new Set<number>()
+    const poll = async (gid: number): Promise<void> => {
+      polled.add(gid)
+      while (!signal.aborted && this.gids().includes(gid)) await step(gid)
+      polled.delete(gid)
+    }
+    while (!signal.aborted) {
+      for (const gid of this.gids()) if (!polled.has(gid)) void poll(gid)
+      await rest(CHECK_MS)
+    }
+  }
+}
+
+/** How often watches look for new groups and for shards that have fallen silent. */
+export const CHECK_MS = 200
+
+/** A pause that does not keep the process alive. */
+export function rest(ms: number): Promise<void> {
+  return pause(ms, undefined, { ref: false })
 }

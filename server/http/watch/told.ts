@@ -1,4 +1,4 @@
-// Keys and their changes as watchers read them: JSON.
+// Keys and their changes as watchers read them: JSON in server-sent events.
 
 import { type ByteString, textOf } from '../../base/bytes.ts'
 import type { Change } from '../../shardkv/recent.ts'
@@ -12,13 +12,35 @@ export type Told = {
   readonly key: ByteString
   /** Of key and value: as text they may be six times as long. */
   readonly bytes: number
+  readonly isDeleted: boolean
   readonly text: string
 }
 
 export function toldOf(change: Change): Told {
   const { shard, version, key, value } = change
   const text = plainText(change) ?? JSON.stringify(changed(change))
-  return { shard, version, key, bytes: key.length + (value?.length ?? 0), text }
+  return {
+    shard,
+    version,
+    key,
+    bytes: key.length + (value?.length ?? 0),
+    isDeleted: value === null,
+    text,
+  }
+}
+
+/** `data`: an object, or its JSON. */
+export function eventOf(name: string, data: object | string, cursor: string | null = null): string {
+  const id = cursor === null ? '' : `id: ${cursor}\n`
+  return `${id}event: ${name}\ndata: ${typeof data === 'string' ? data : JSON.stringify(data)}\n\n`
+}
+
+export function eventOfAll(
+  name: 'keys' | 'changes',
+  all: readonly Told[],
+  cursor: string | null,
+): string {
+  return eventOf(name, `{"${name}":[${all.map(({ text }) => text).join()}]}`, cursor)
 }
 
 /** What JSON takes as it is, and is the same as bytes and as text. */
@@ -32,7 +54,7 @@ function plainText({ key, version, value }: Change): string | null {
   return ['{"key":"', key, '","version":', version, ',"value":"', text, '"}'].join('')
 }
 
-export function shown({ key, version, value }: ListedEntry): object {
+function shown({ key, version, value }: ListedEntry): object {
   return { key: textOf(key), version, value: shownValue(value) }
 }
 

@@ -1,0 +1,89 @@
+// Brings one watch from its cursor to where the node's feed is, out of the groups' recent changes. Each shard is
+// handed over to the feed as soon as it is level, so a group that is down holds back only its own shards.
+
+import { setMaxListeners } from 'node:events'
+import type { Change } from '../../shardkv/recent.ts'
+import type { ClusterFeed } from './cluster-feed.ts'
+import { UNKNOWN } from './cursor.ts'
+import { Positions } from './positions.ts'
+import type { ResetReason } from './reset.ts'
+import { type ChangesReply, rest } from './sources.ts'
+
+export type CatchUpClient = {
+  /** Backpressure: nothing is fetched while this is false. */
+  hasRoom(): boolean
+  onMissed(changes: readonly Change[]): void
+  /** The feed delivers this shard's changes after this version. */
+  onLevel(shard: number, version: number): void
+  onLost(reason: ResetReason): void
+}
+
+/** The pause after a step without progress doubles up to this. */
+const PAUSE_MS_MAX = 250
+
+export class CatchUp {
+  private readonly feed: ClusterFeed
+  private readonly client: CatchUpClient
+  private readonly positions: Positions
+  private readonly ending = new AbortController()
+  /** gid → its last pause, ms. Any progress clears them: the next change may be with another group. */
+  private readonly pauses = new Map<number, number>()
+
+  /** `from`: shard and version; UNKNOWN means from now on. */
+  constructor(feed: ClusterFeed, from: Iterable<readonly [number, number]>, client: CatchUpClient) {
+    this.feed = feed
+    this.client = client
+    this.positions = new Positions(feed.sources, from)
+    // One listener for each group.
+    setMaxListeners(0, this.ending.signal)
+    void feed.sources.pollEach(gid => this.step(gid), this.ending.signal)
+  }
+
+  /** shard → version, of the shards that are not level yet. */
+  get behind(): ReadonlyMap<number, number> {
+    return this.positions.versions
+  }
+
+  end(): void {
+    this.ending.abort()
+  }
+
+  private async step(gid: number): Promise<void> {
+    if (this.isWorthAsking(gid)) await this.fetch(gid)
+    const ms = Math.min(PAUSE_MS_MAX, 2 * (this.pauses.get(gid) ?? 1))
+    this.pauses.set(gid, ms)
+    await rest(ms)
+  }
+
+  /** The feed notices when an outage ends. Thousands of watches need not find out for themselves. */
+  private isWorthAsking(gid: number): boolean {
+    const { sources, stalled } = this.feed
+    if (!this.client.hasRoom() || sources.isSilent(gid)) return false
+    return [...this.behind.keys()].some(shard => !stalled.has(shard))
+  }
+
+  private async fetch(gid: number): Promise<void> {
+    const { signal } = this.ending
+    const release = await this.feed.catchUpPermits(gid).acquire(signal)
+    if (release === null) return
+    const sentAt = performance.now()
+    const request = { gid, after: this.positions.known(), isPatient: false }
+    const reply = await this.feed.sources.changes({ type: 'changes', ...request })
+    release()
+    if (reply !== null && !signal.aborted) this.take(gid, reply, sentAt)
+  }
+
+  private take(gid: number, reply: ChangesReply, sentAt: number): void {
+    const { changes, lost } = this.positions.advance(gid, reply, sentAt)
+    if (lost[0] !== undefined) return this.client.onLost(lost[0].reason)
+    if (changes.length > 0) this.pauses.clear()
+    this.client.onMissed(changes)
+    for (const { shard, version } of reply.served) {
+      const fed = this.feed.versionOf(shard)
+      if (this.behind.get(shard) !== version || fed === UNKNOWN || fed > version) continue
+      this.positions.versions.delete(shard)
+      this.client.onLevel(shard, version)
+    }
+    if (this.behind.size === 0) this.end()
+  }
+}

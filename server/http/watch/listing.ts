@@ -1,0 +1,148 @@
+// The listing with which a watch begins. Each page is merged with the changes that arrived while it was read, so after
+// every event the client has the keys up to some key, as of one place. That pair is its cursor: a listing resumes at
+// any node, and the rest of a page can be dropped when a slow client would keep it in memory.
+
+import type { ByteString } from '../../base/bytes.ts'
+import type { Page } from '../routes/key-pages.ts'
+import type { Follower } from './follower.ts'
+import type { Permits } from './permits.ts'
+import { CHECK_MS, rest } from './sources.ts'
+import { eventOfAll, type Told, toldOf } from './told.ts'
+
+export type ListingSources = {
+  /** The keys after that one ('': from the first), with their values; or why they cannot be read now. */
+  readonly page: (after: ByteString) => Promise<Page | string>
+  readonly shardOf: (key: ByteString) => number
+  /** One is held for each page in memory. */
+  readonly permits: Permits
+}
+
+/** The cursor of a fixed place, for a listing that has come to this key; null where there is none. */
+export type CursorAt = (listedTo: ByteString | null) => string | null
+
+/** An event, perhaps '', and how far the listing has come with it; null: to its end. */
+type Unsent = { readonly text: string; readonly lastKey: ByteString | null }
+
+/** An event ends with the key that reaches either limit. */
+const EVENT_BYTES = 32 * 1024
+const EVENT_KEYS = 100
+/** How long a client may take over a page while other watches wait for a permit. */
+const HOLD_MS = 100
+/** A page that the feed has not reached by then is read again. */
+const LEVEL_MS_MAX = 5_000
+
+export class Listing {
+  /** Why the last page could not be read. */
+  problem: string | null = null
+  private readonly sources: ListingSources
+  private readonly follower: Follower
+  private readonly cursorNow: () => CursorAt
+  /** The rest of the page in memory. */
+  private unsent: Unsent[] = []
+
+  constructor(sources: ListingSources, follower: Follower, cursorNow: () => CursorAt) {
+    this.sources = sources
+    this.follower = follower
+    this.cursorNow = cursorNow
+  }
+
+  /** The keys after `follower.lastKey`, and the changes of those before. Throws Lost. */
+  async *events(signal: AbortSignal): AsyncGenerator<string> {
+    const { follower } = this
+    while (follower.lastKey !== null) {
+      await follower.until(() => follower.isLive || follower.hasChanges)
+      const after = follower.lastKey
+      if (follower.isLive) yield* this.pageEvents(after, signal)
+      else yield this.changesUpTo(after, follower.take())
+      if (this.problem !== null) await rest(CHECK_MS)
+    }
+  }
+
+  private async *pageEvents(after: ByteString, signal: AbortSignal): AsyncGenerator<string> {
+    const { permits } = this.sources
+    const release = await permits.acquire(signal)
+    if (release === null) throw signal.reason
+    let lastKey: ByteString | null = after
+    let timer: NodeJS.Timeout | undefined
+    try {
+      // Until it is known where the page ends, any change may belong to it.
+      this.follower.limitTo(null)
+      await this.load(after)
+      timer = setInterval(() => {
+        if (!permits.isContended) return
+        this.unsent = []
+        release()
+      }, HOLD_MS)
+      for (let next = this.unsent.shift(); next !== undefined; next = this.unsent.shift()) {
+        lastKey = next.lastKey
+        yield next.text
+      }
+    } finally {
+      this.follower.limitTo(lastKey)
+      clearInterval(timer)
+      release()
+    }
+  }
+
+  private async load(after: ByteString): Promise<void> {
+    const { follower, sources } = this
+    const page = await sources.page(after)
+    this.problem = typeof page === 'string' ? page : null
+    if (typeof page === 'string') return
+    const listed = page.entries.map(entry =>
+      toldOf({ ...entry, shard: sources.shardOf(entry.key) }),
+    )
+    // A cursor behind the page would deliver some of its versions a second time.
+    const isLevel = () => listed.every(({ shard, version }) => follower.versionOf(shard) >= version)
+    const deadline = performance.now() + LEVEL_MS_MAX
+    await follower.until(() => isLevel() || performance.now() > deadline)
+    if (!isLevel()) return
+    const { next } = page
+    const changes = follower.take()
+    follower.limitTo(next)
+    const within = changes.filter(({ key }) => key > after && (next === null || key <= next))
+    const cursorAt = this.cursorNow()
+    this.unsent = [
+      { text: this.changesUpTo(after, changes), lastKey: after },
+      ...slices(merged(listed, within)).map(keys => keysEvent(keys, cursorAt)),
+      { text: '', lastKey: next },
+    ]
+  }
+
+  /** '' if there are none. */
+  private changesUpTo(lastKey: ByteString, taken: readonly Told[]): string {
+    const changes = taken.filter(({ key }) => key <= lastKey)
+    return changes.length === 0 ? '' : eventOfAll('changes', changes, this.cursorNow()(lastKey))
+  }
+}
+
+function keysEvent(keys: readonly Told[], cursorAt: CursorAt): Unsent {
+  const lastKey = keys.at(-1)?.key ?? ''
+  return { text: eventOfAll('keys', keys, cursorAt(lastKey)), lastKey }
+}
+
+/** The newest version of each key that exists, in the order of the keys. */
+function merged(listed: readonly Told[], changes: readonly Told[]): readonly Told[] {
+  if (changes.length === 0) return listed
+  const newest = new Map(listed.map(entry => [entry.key, entry]))
+  for (const change of changes) {
+    if (change.version > (newest.get(change.key)?.version ?? 0)) newest.set(change.key, change)
+  }
+  const present = [...newest.values()].filter(({ isDeleted }) => !isDeleted)
+  return present.sort((one, other) => (one.key < other.key ? -1 : 1))
+}
+
+function slices(keys: readonly Told[]): readonly (readonly Told[])[] {
+  const all: Told[][] = []
+  let slice: Told[] = []
+  let bytes = 0
+  for (const key of keys) {
+    if (slice.length === 0) all.push(slice)
+    slice.push(key)
+    bytes += key.text.length
+    if (bytes < EVENT_BYTES && slice.length < EVENT_KEYS) continue
+    slice = []
+    bytes = 0
+  }
+  return all
+}

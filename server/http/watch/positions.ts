@@ -1,0 +1,80 @@
+// How far a reader of changes has come in each shard. A shard's versions have no gaps, whichever group serves it, so
+// the next change is recognised when it arrives, from the new owner or a former one, and is accepted once.
+
+import { LIST_BYTES_MAX } from '../../base/limits.ts'
+import type { Change } from '../../shardkv/recent.ts'
+import { UNKNOWN } from './cursor.ts'
+import type { ResetReason } from './reset.ts'
+import type { ChangesReply, Sources } from './sources.ts'
+
+export type Progress = {
+  /** The changes that were next in their shards. */
+  readonly changes: readonly Change[]
+  /** Shards whose position has jumped to the owner's version. */
+  readonly lost: readonly { readonly shard: number; readonly reason: ResetReason }[]
+}
+
+/** A gap is not final sooner: a new leader may still be applying its log. */
+const GAP_MS = 1_000
+
+export class Positions {
+  /** shard → version. An UNKNOWN one starts wherever its owner says it is. */
+  readonly versions: Map<number, number>
+  private readonly sources: Sources
+  /** shard → since when its owner has been at another version without a change to show for it, ms. */
+  private readonly gaps = new Map<number, number>()
+  /** gid → when the last request was sent to which it replied with all it had, ms. */
+  private readonly drainedAt = new Map<number, number>()
+
+  constructor(sources: Sources, versions: Iterable<readonly [number, number]>) {
+    this.sources = sources
+    this.versions = new Map(versions)
+  }
+
+  /** The `after` of a request. */
+  known(): readonly (readonly [number, number])[] {
+    return [...this.versions].filter(([, version]) => version !== UNKNOWN)
+  }
+
+  /** Takes a group's reply to the request that was sent at `sentAt`. */
+  advance(gid: number, reply: ChangesReply, sentAt: number): Progress {
+    const changes = reply.changes.filter(change => this.accept(change))
+    if (!isTruncated(reply)) this.drainedAt.set(gid, sentAt)
+    const lost: Progress['lost'][number][] = []
+    for (const { shard, version } of reply.served) {
+      const own = this.versions.get(shard)
+      if (own === undefined) continue
+      if (own !== UNKNOWN && own !== version) {
+        if (!this.isGapFinal(shard)) continue
+        lost.push({ shard, reason: own < version ? 'expired' : 'rolled-back' })
+      }
+      this.gaps.delete(shard)
+      this.versions.set(shard, version)
+    }
+    return { changes, lost }
+  }
+
+  private accept({ shard, version }: Change): boolean {
+    if (version - 1 !== this.versions.get(shard)) return false
+    this.versions.set(shard, version)
+    this.gaps.delete(shard)
+    return true
+  }
+
+  /** Any group may have owned the shard, so each must have been asked, unless it is down. */
+  private isGapFinal(shard: number): boolean {
+    const { sources, drainedAt } = this
+    const now = performance.now()
+    const since = this.gaps.get(shard) ?? now
+    this.gaps.set(shard, since)
+    if (now - since < GAP_MS) return false
+    return sources.gids().every(gid => (drainedAt.get(gid) ?? 0) > since || sources.isSilent(gid))
+  }
+}
+
+/** A reply that has reached its size limit says nothing about the shards that it leaves out. */
+function isTruncated({ changes }: ChangesReply): boolean {
+  let bytes = 0
+  for (const { key, value } of changes) bytes += key.length + (value?.length ?? 0)
+  return bytes > LIST_BYTES_MAX
+}

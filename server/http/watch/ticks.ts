@@ -1,0 +1,79 @@
+// What a stream sends by the clock, whatever its events are waiting for. A client cannot tell a frozen node from a
+// quiet one, so it may ask for a ping every second and fail over when the pings stop.
+
+import type { Exchange } from '../exchange.ts'
+import { type Problem, problem } from '../gate/problem.ts'
+
+export const TICK_MS = 1_000
+export const PING = ': ping\n\n'
+
+export const PING_PARAMETER = {
+  name: 'Shardglass-Ping',
+  in: 'header',
+  description: '1: send the comment `: ping` every second, so that a frozen node can be detected',
+  schema: { type: 'string', enum: ['0', '1'] },
+} as const
+
+/** What the request wants with each tick: PING or ''. */
+export function pingFor(exchange: Exchange): string | Problem {
+  const value = exchange.header('shardglass-ping') ?? '0'
+  if (value === '0') return ''
+  return value === '1' ? PING : problem('bad-request', 'Shardglass-Ping must be 0 or 1')
+}
+
+export type Ticking = {
+  /** Must end soon after its signal is aborted. */
+  readonly events: (signal: AbortSignal) => AsyncGenerator<string>
+  /** The text to send, perhaps ''; null ends the stream. */
+  readonly onTick: () => string | null
+  readonly tickMs: number
+}
+
+/** The events, and between them the texts of the ticks. The next event is requested only when the last was taken. */
+export async function* withTicks(
+  { events, onTick, tickMs }: Ticking,
+  signal: AbortSignal,
+): AsyncGenerator<string> {
+  const ending = new AbortController()
+  const source = events(ending.signal)
+  /** What is ready, in order: at most one event and one tick. */
+  const ready: (() => string | null)[] = []
+  let isRequested = false
+  let wake = (): void => undefined
+  const push = (step: () => string | null): void => {
+    if (!ready.includes(step)) ready.push(step)
+    wake()
+  }
+  const onEvent = (result: IteratorResult<string>): void =>
+    push(() => {
+      isRequested = false
+      return result.done === true ? null : result.value
+    })
+  const onError = (error: unknown): void =>
+    push(() => {
+      throw error
+    })
+  const onAbort = (): void => push(() => null)
+  const timer = setInterval(push, tickMs, onTick)
+  signal.addEventListener('abort', onAbort)
+  try {
+    while (!signal.aborted) {
+      if (!isRequested) source.next().then(onEvent, onError)
+      isRequested = true
+      if (ready.length === 0) {
+        await new Promise<void>(resolve => {
+          wake = resolve
+        })
+      }
+      const text = ready.shift()?.() ?? null
+      if (text === null) return
+      if (text !== '') yield text
+    }
+  } finally {
+    clearInterval(timer)
+    signal.removeEventListener('abort', onAbort)
+    ending.abort()
+    // Not awaited: it may be in the middle of a request to a group.
+    void source.return(undefined)
+  }
+}

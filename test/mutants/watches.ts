@@ -1,0 +1,114 @@
+// Planted bugs of watches: positions, cursors, the listing and failover.
+
+import type { Mutant } from './mutant.ts'
+
+const FEED = 'test/http/watch/cluster-feed.test.ts'
+const EVENTS = 'test/http/watch/key-events.test.ts'
+const LISTING = 'test/http/watch/listing.test.ts'
+
+export const WATCH_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'watch-forgets-group-that-serves',
+    row: 'H14',
+    file: 'server/http/watch/sources.ts',
+    find: 'reply.served.length > 0',
+    replace: 'false',
+    by: { file: FEED, test: 'for as long as it serves' },
+  },
+  {
+    name: 'watch-finds-no-giver',
+    row: 'H14',
+    file: 'server/http/watch/cluster-feed.ts',
+    find: 'if (isOwnerMissing) sources.findDeparted()',
+    replace: '',
+    by: { file: FEED, test: 'a watch finds it' },
+  },
+  {
+    name: 'watch-passes-over-a-gap',
+    row: 'shards',
+    file: 'server/http/watch/positions.ts',
+    find: 'version - 1 !== this.versions.get(shard)',
+    replace: 'version <= (this.versions.get(shard) ?? 0)',
+    by: { file: EVENTS, test: 'a shard that moves' },
+  },
+  {
+    name: 'watch-takes-a-reply-of-an-earlier-run',
+    row: 'shards',
+    file: 'server/http/watch/cluster-feed.ts',
+    find: 'if (run !== this.run) return',
+    replace: '',
+    by: { file: EVENTS, test: 'a late reply' },
+  },
+  {
+    name: 'watch-repeats-what-a-quicker-node-sent',
+    row: 'shards',
+    file: 'server/http/watch/follower.ts',
+    find: 'this.ahead.set(shard, version)',
+    replace: 'this.ahead.delete(shard)',
+    by: { file: EVENTS, test: 'a quicker node' },
+  },
+  {
+    name: 'watch-skips-expired-changes',
+    row: 'shards',
+    file: 'server/http/watch/catch-up.ts',
+    find: 'if (lost[0] !== undefined) return this.client.onLost(lost[0].reason)',
+    replace: '',
+    by: { file: EVENTS, test: 'once that has expired' },
+  },
+  {
+    name: 'watch-takes-a-full-reply-for-a-gap',
+    row: 'shards',
+    file: 'server/http/watch/positions.ts',
+    find: 'if (!isTruncated(reply)) ',
+    replace: '',
+    by: { file: EVENTS, test: 'a long backlog' },
+  },
+  {
+    name: 'watch-accepts-another-cluster',
+    row: 'shards',
+    file: 'server/http/watch/key-events.ts',
+    find: 'origin.cluster !== own.cluster',
+    replace: 'false',
+    by: { file: EVENTS, test: 'another history' },
+  },
+  {
+    name: 'watch-is-current-while-stalled',
+    row: 'shards',
+    file: 'server/http/watch/follower.ts',
+    find: ' || this.stalledShards > 0',
+    replace: '',
+    by: { file: EVENTS, test: 'a stalled watch' },
+  },
+  {
+    name: 'watch-cursor-lags-its-page',
+    row: 'shards',
+    file: 'server/http/watch/listing.ts',
+    find: 'follower.versionOf(shard) >= version',
+    replace: 'true',
+    by: { file: LISTING, test: 'broken off anywhere' },
+  },
+  {
+    name: 'watch-lists-a-deleted-key',
+    row: 'shards',
+    file: 'server/http/watch/follower.ts',
+    find: '.filter(({ key }) => key <= lastKey)',
+    replace: '',
+    by: { file: LISTING, test: 'gives its page up' },
+  },
+  {
+    name: 'watch-waits-for-a-frozen-node',
+    row: 'shards',
+    file: 'server/client/failover.ts',
+    find: 'hasPings ? PING_SILENCE_MS : SILENCE_MS',
+    replace: 'SILENCE_MS',
+    by: { file: 'test/client/watch-failover.test.ts', test: 'leaves a frozen group' },
+  },
+  {
+    name: 'watch-forgets-an-earlier-stay',
+    row: 'shards',
+    file: 'server/shardkv/recent.ts',
+    find: '[...earlier, ',
+    replace: '[',
+    by: { file: 'test/shardkv/recent.test.ts', test: 'its earlier stay' },
+  },
+]
