@@ -2,7 +2,7 @@
 // resumes from the last cursor.
 
 import { isRecord } from '../base/json.ts'
-import { type Check, checkOptions, isSignal, isText } from './arguments.ts'
+import { checkOptions, isSignal, isText } from './arguments.ts'
 import type { Exchange } from './connections.ts'
 import type { ServerEvent } from './events.ts'
 import { Failover, throwIfFinal } from './failover.ts'
@@ -56,12 +56,12 @@ export type KeyEvent =
 
 type Stall = { readonly type: 'stalled'; readonly detail: string }
 
-const OPTIONS = new Map<string, Check>([
+const OPTIONS = new Map([
   ['prefix', isText],
   ['key', isText],
   ['after', isText],
-  ['list', value => (typeof value === 'boolean' ? null : 'true or false')],
-  ['onStalled', value => (typeof value === 'function' ? null : 'a function')],
+  ['list', (value: unknown) => (typeof value === 'boolean' ? null : 'true or false')],
+  ['onStalled', (value: unknown) => (typeof value === 'function' ? null : 'a function')],
   ['signal', isSignal],
 ])
 /** A longer URL may not pass a proxy, so the cursor is sent as a body. */
