@@ -53,7 +53,12 @@ export async function* withTicks(
     push(() => {
       throw error
     })
-  const onAbort = (): void => push(() => null)
+  // The consumer may never pull again, and then `finally` does not run.
+  const onAbort = (): void => {
+    clearInterval(timer)
+    ending.abort()
+    push(() => null)
+  }
   const timer = setInterval(push, tickMs, onTick)
   signal.addEventListener('abort', onAbort)
   try {
