@@ -35,6 +35,7 @@ import {
   listKeys,
 } from './list.ts'
 import { type Lock, type LockOptions, takeLock } from './lock.ts'
+import { lockStore } from './lock-store.ts'
 import { NODE_CONNECTIONS } from './node-queue.ts'
 import { Numbering } from './numbering.ts'
 import type { Operation, Result, WriteCondition } from './operation.ts'
@@ -193,11 +194,11 @@ export class Clerk {
   }
 
   /**
-   * Waits until nobody else holds the lock of this name, a key, and holds it until `release`, or until this process
-   * was silent for too long. Also to elect a leader: see lock.ts.
+   * Waits for the lock of this name, a key, in order of arrival. Holds it until `release`, or until it could not be
+   * renewed within its TTL. Also elects a leader: see docs/locks.md.
    */
   lock(name: string, options: LockOptions = NO_OPTIONS): Promise<Lock> {
-    return takeLock(this, name, options)
+    return takeLock(lockStore(name, this, this.router, this.sources()), name, options)
   }
 
   /** Sets decimal FNV-1a 32 of previous + value, and gives the previous value ('' if absent). */

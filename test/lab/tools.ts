@@ -35,6 +35,11 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
     'repeat the MIT 6.824 cases with real processes',
     '[--times 50] [--full] [--counts FILE] [--seconds N] [FILE…]',
   ],
+  locks: [
+    'compare/run-locks.ts',
+    'pass many waiters through one lock, beside etcd',
+    '[--waiters 100] [--hold-ms 10] [--rounds 3]',
+  ],
   job: [
     'run-job.ts',
     'import files, reconfigure, kill nodes, and read everything back',

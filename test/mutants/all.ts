@@ -11,6 +11,7 @@ import { DASHBOARD_MUTANTS } from './dashboard.ts'
 import { EXPIRY_MUTANTS } from './expiry.ts'
 import { LIST_MUTANTS } from './lists.ts'
 import { LIFE_MUTANTS } from './lives.ts'
+import { LOCK_MUTANTS } from './locks.ts'
 import { LOG_MUTANTS } from './log.ts'
 import { MEMBER_MUTANTS } from './members.ts'
 import { METRIC_MUTANTS } from './metrics.ts'
@@ -57,6 +58,7 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...LIST_MUTANTS,
   ...WATCH_MUTANTS,
   ...EXPIRY_MUTANTS,
+  ...LOCK_MUTANTS,
   ...ATOMIC_MUTANTS,
   ...RELEASE_MUTANTS,
   ...RULES_MUTANTS,

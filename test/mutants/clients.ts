@@ -245,22 +245,6 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     by: { file: 'test/client/clerk.test.ts', test: 'itself twice that' },
   },
   {
-    name: 'lock-waits-for-who-is-gone',
-    row: 'shards',
-    file: 'server/client/lock.ts',
-    find: "if (event.type === 'reset') isHeld = false",
-    replace: '',
-    by: { file: 'test/client/lock.test.ts', test: 'a lock that was given back' },
-  },
-  {
-    name: 'lock-taken-again-at-once',
-    row: 'shards',
-    file: 'server/client/lock.ts',
-    find: 'noteReleased(this.keys, this.name)',
-    replace: '',
-    by: { file: 'test/client/lock.test.ts', test: 'whoever has just released a lock' },
-  },
-  {
     name: 'former-owner-left-early',
     row: 'H6',
     file: 'server/client/router.ts',

@@ -1,0 +1,119 @@
+// A key with a TTL that this process keeps renewing: a held lock, or an entry in its queue. The TTL is counted from
+// when a renewal was sent, so the lease always ends here before the key expires in the cluster.
+
+import { setTimeout as sleep } from 'node:timers/promises'
+import { TIMER_MS_MAX } from './deadline-list.ts'
+import type { LockStore } from './lock-store.ts'
+import { ShardglassError } from './problem.ts'
+import type { CallOptions } from './retry.ts'
+
+export type LeasedKey = { readonly key: string; readonly version: number; readonly ttlMs: number }
+
+/** A renewal is due after this fraction of the remaining time, so failed ones are retried ever sooner. */
+const RENEW_AFTER = 1 / 3
+/** How long releasing a lost lock may take: its key is about to expire anyway. */
+const LOST_RELEASE_MS = 1_000
+
+/** Returns a function that gives the ms since now. The wall clock covers a suspend, which the monotonic one misses. */
+export function stopwatch(): () => number {
+  const [monotonic, wall] = [performance.now(), Date.now()]
+  return () => Math.max(performance.now() - monotonic, Date.now() - wall)
+}
+
+/** Resolves early when the signal is aborted, and does not keep the process alive. */
+export function untilRenewal(remainingMs: number, signal: AbortSignal): Promise<void> {
+  const ms = Math.min(remainingMs * RENEW_AFTER, TIMER_MS_MAX)
+  return sleep(ms, undefined, { ref: false, signal }).catch(() => undefined)
+}
+
+/** False: the key has expired or was replaced. */
+export function renewKey(
+  { clerk }: LockStore,
+  { key, version, ttlMs }: LeasedKey,
+  options: CallOptions,
+): Promise<boolean> {
+  const condition = { ifVersion: version }
+  return clerk.touch(key, ttlMs, { condition, ...options }).catch(falseIfConditionFailed)
+}
+
+/** Leaves the key alone if it has been replaced. */
+export async function deleteKey(
+  { clerk }: LockStore,
+  { key, version }: LeasedKey,
+  options: CallOptions = {},
+): Promise<void> {
+  const condition = { ifVersion: version }
+  await clerk.delete(key, { condition, ...options }).catch(falseIfConditionFailed)
+}
+
+export function falseIfConditionFailed(error: unknown): false {
+  if (error instanceof ShardglassError && error.code === 'condition-failed') return false
+  throw error
+}
+
+export class HeldLock {
+  readonly version: number
+  private readonly store: LockStore
+  private readonly leased: LeasedKey
+  private readonly ended = new AbortController()
+  private readonly dequeued: Promise<void>
+  private sinceRenewal: () => number
+  private released: Promise<void> | null = null
+
+  /** `dequeued`: the removal of the holder's queue entry, which a program must not cut short by exiting. */
+  constructor(
+    store: LockStore,
+    leased: LeasedKey,
+    sinceSent: () => number,
+    dequeued: Promise<void>,
+  ) {
+    this.version = leased.version
+    this.store = store
+    this.leased = leased
+    this.sinceRenewal = sinceSent
+    this.dequeued = dequeued
+    void this.keepRenewing()
+  }
+
+  get remainingMs(): number {
+    const remainingMs = this.leased.ttlMs - this.sinceRenewal()
+    // No timer has fired yet if the event loop was blocked.
+    if (remainingMs <= 0) this.ended.abort()
+    return this.ended.signal.aborted ? 0 : remainingMs
+  }
+
+  get isHeld(): boolean {
+    return this.remainingMs > 0
+  }
+
+  get signal(): AbortSignal {
+    if (!this.isHeld) this.ended.abort()
+    return this.ended.signal
+  }
+
+  release(): Promise<void> {
+    if (this.released !== null) return this.released.catch(() => undefined)
+    this.released = this.delete()
+    return this.released
+  }
+
+  private async delete(): Promise<void> {
+    const { store, leased, isHeld } = this
+    this.ended.abort()
+    if (isHeld) await Promise.all([deleteKey(store, leased), this.dequeued])
+    else await deleteKey(store, leased, { timeoutMs: LOST_RELEASE_MS }).catch(() => undefined)
+  }
+
+  private async keepRenewing(): Promise<void> {
+    const { store, leased, signal } = this
+    for (;;) {
+      await untilRenewal(this.remainingMs, signal)
+      const timeoutMs = this.remainingMs
+      if (timeoutMs === 0) return
+      const sinceSent = stopwatch()
+      const isRenewed = await renewKey(store, leased, { timeoutMs, signal }).catch(() => null)
+      if (isRenewed === true) this.sinceRenewal = sinceSent
+      if (isRenewed === false) this.ended.abort()
+    }
+  }
+}

@@ -1,0 +1,76 @@
+// What a lock needs from the cluster. Its lists and watches go to the replica that serves the lock's key, as its
+// writes do, so they never wait for a node of another group or for one that is already known to be silent.
+
+import { shardOf } from '../shardmaster/config.ts'
+import type { Clerk } from './clerk.ts'
+import { failure } from './connections.ts'
+import { type ListedKey, type ListSources, listKeys, queryOf } from './list.ts'
+import { keyBytes } from './operation.ts'
+import { errorOf, readProblem } from './problem.ts'
+import type { Router, Target } from './router.ts'
+import { type KeyEvent, watchKeys } from './watch-keys.ts'
+
+export type LockStore = {
+  readonly clerk: Pick<Clerk, 'put' | 'touch' | 'delete'>
+  /** The keys with this prefix in the lock's shard. */
+  list(prefix: string, signal: AbortSignal): AsyncIterable<ListedKey>
+  watch(key: string, signal: AbortSignal): AsyncIterable<KeyEvent>
+}
+
+/** A node answers a stale read at once, so after this long the next endpoint is tried. */
+const SHARD_LOOKUP_MS = 2_000
+
+export function lockStore(
+  name: string,
+  clerk: LockStore['clerk'],
+  router: Router,
+  sources: ListSources,
+): LockStore {
+  let target: Target | null = null
+  let shard: number | null = null
+  const routed: ListSources = {
+    ...sources,
+    async nodes(options) {
+      await router.latest(options)
+      target = router.target(keyBytes(name))
+      return target === null ? [] : [target.base]
+    },
+    refresh() {
+      if (target !== null) router.suspect(target)
+      sources.refresh()
+    },
+  }
+  async function findShard(signal: AbortSignal): Promise<number> {
+    const config = await router.latest({ signal })
+    if (config === null) return lookUpShard(name, routed, signal)
+    return shardOf(keyBytes(name), config.partitioner, config.shards.length)
+  }
+  return {
+    clerk,
+    async *list(prefix, signal) {
+      shard ??= await findShard(signal)
+      yield* listKeys({ prefix, shard, signal }, routed)
+    },
+    watch: (key, signal) => watchKeys({ key, signal }, routed),
+  }
+}
+
+/** A Clerk with `endpoints` has no configuration, but the response to a read names the key's shard. */
+async function lookUpShard(
+  key: string,
+  sources: ListSources,
+  signal: AbortSignal,
+): Promise<number> {
+  const { connections, headers } = sources
+  const [base = ''] = await sources.nodes({ signal })
+  const path = `/v1/kv?${queryOf({ key, consistency: 'stale' })}`
+  const limits = { timeoutMs: SHARD_LOOKUP_MS, signal }
+  const response = await connections.exchange(base, { method: 'GET', path, headers }, limits)
+  if (response.type === 'answer' && [200, 404].includes(response.status)) {
+    const shard = Number(response.headers['shardglass-shard'])
+    if (Number.isInteger(shard)) return shard
+  }
+  sources.refresh()
+  if (response.type === 'failed') throw failure(response, false, base)
+  throw errorOf(readProblem(response.status, response.body), response.status, false)
+}

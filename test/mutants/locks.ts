@@ -1,0 +1,56 @@
+// Planted bugs in locks: their queue, their cleanup and their lease.
+
+import type { Mutant } from './mutant.ts'
+
+const file = 'test/client/lock.test.ts'
+
+export const LOCK_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'lock-waits-for-who-is-gone',
+    row: 'shards',
+    file: 'server/client/lock-waiter.ts',
+    find: "if (event.type === 'reset') isPresent = false",
+    replace: '',
+    by: { file, test: 'a release that a watch missed' },
+  },
+  {
+    name: 'lock-newcomer-jumps-queue',
+    row: 'shards',
+    file: 'server/client/lock-waiter.ts',
+    find: 'last === null ? await',
+    replace: 'last !== undefined ? await',
+    by: { file, test: 'a newcomer does not take' },
+  },
+  {
+    name: 'lock-waiter-inherits-turn',
+    row: 'shards',
+    file: 'server/client/lock-waiter.ts',
+    find: 'return ahead === null',
+    replace: 'return true',
+    by: { file, test: 'when a waiter gives up' },
+  },
+  {
+    name: 'lock-aborted-key-stays',
+    row: 'shards',
+    file: 'server/client/lock-waiter.ts',
+    find: 'await deleteKey(this.store, leased, { ...this.persistently, timeoutMs })',
+    replace: '',
+    by: { file, test: 'a call that is aborted during a write' },
+  },
+  {
+    name: 'lock-pending-write-denied',
+    row: 'shards',
+    file: 'server/client/lock.ts',
+    find: 'waiter.written.size > 0',
+    replace: 'false',
+    by: { file, test: 'a write without a response' },
+  },
+  {
+    name: 'lock-ignores-suspend',
+    row: 'shards',
+    file: 'server/client/lock-lease.ts',
+    find: 'Date.now() - wall',
+    replace: '0',
+    by: { file, test: 'a holder that was blocked' },
+  },
+]
