@@ -1,56 +1,62 @@
-// `shardctl lock`: runs a command while it holds a lock, so that it runs once at a time, wherever it is started.
+// `shardctl lock`: runs a command while holding a lock. If the lock is lost or shardctl is told to stop, the command
+// and its children are stopped before the lock is released.
 
-import { spawn } from 'node:child_process'
-import { constants, hostname } from 'node:os'
+import { hostname } from 'node:os'
 import type { Lock } from '../../server/client/clerk.ts'
+import { exitCodeOfSignal, Job } from './job.ts'
 import { ttlMsOf } from './keys.ts'
-import { type Session, say, UsageError } from './session.ts'
+import { CODE, type Session, say, UsageError } from './session.ts'
 
-/** As shells have it for a command that a signal has ended, … */
-const SIGNALLED = 128
-/** … or that could not be started. */
-const NOT_STARTED = 127
-const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
+const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT'] as const
+/** From SIGTERM to SIGKILL once the lock is lost: the next holder may be running already. */
+const LOST_GRACE_MS = 1_000
+/** For children that outlive an interrupted command. The lock is still held meanwhile. */
+const STOP_GRACE_MS = 5_000
 
 export async function lock(
-  session: Session,
+  { clerk }: Session,
   name: string,
-  [command, ...words]: readonly string[],
+  [command, ...args]: readonly string[],
   flags: { readonly ttl: string; readonly wait?: string },
 ): Promise<number> {
-  if (command === undefined) throw new UsageError('say which command to run')
-  const value = `${hostname()} ${process.pid}`
+  if (!command) throw new UsageError('name the command to run')
+  const ttlMs = ttlMsOf(flags.ttl, '--ttl')
   const wait = flags.wait === undefined ? {} : { timeoutMs: ttlMsOf(flags.wait, '--wait') }
-  const held = await session.clerk.lock(name, {
-    ttlMs: ttlMsOf(flags.ttl, '--ttl'),
-    value,
-    ...wait,
-  })
+  // An unlimited wait at a mistyped address would never end.
+  if (flags.wait === undefined && (await clerk.config()) === null) {
+    await clerk.get(name, { consistency: 'stale' })
+  }
+  const interrupt = new AbortController()
+  const { signal } = interrupt
+  for (const name of SIGNALS) process.once(name, () => interrupt.abort(name))
+  let held: Lock | null = null
   try {
-    return await run(command, words, held)
+    held = await clerk.lock(name, { ttlMs, value: `${hostname()} ${process.pid}`, signal, ...wait })
+    const env = { ...process.env, SHARDGLASS_LOCK_VERSION: String(held.version) }
+    return await supervise(new Job(command, args, env), held, signal)
+  } catch (error) {
+    if (signal.aborted) return exitCodeOfSignal(signal.reason)
+    throw error
   } finally {
-    await held.release()
+    // The command has run, so its exit code stands.
+    await held
+      ?.release()
+      .catch(() => say('shardctl: the lock could not be released and will expire'))
   }
 }
 
-function run(command: string, words: readonly string[], held: Lock): Promise<number> {
-  const env = { ...process.env, SHARDGLASS_LOCK_VERSION: String(held.version) }
-  const child = spawn(command, words, { stdio: 'inherit', env })
-  // Who ends this program ends the command, and then the lock is given back.
-  const end = (signal: NodeJS.Signals) => void child.kill(signal)
-  for (const signal of SIGNALS) process.on(signal, end)
-  held.signal.addEventListener('abort', () => {
-    if (child.exitCode !== null || child.signalCode !== null) return
-    say('shardctl: the lock is lost: the command is ended')
-    child.kill('SIGTERM')
-  })
-  return new Promise(resolve => {
-    child.on('error', error => {
-      say(`shardctl: the command could not be started: ${error.message}`)
-      resolve(NOT_STARTED)
-    })
-    child.on('exit', (code, signal) => {
-      resolve(code ?? SIGNALLED + (signal === null ? 0 : constants.signals[signal]))
-    })
-  })
+async function supervise(job: Job, held: Lock, interrupt: AbortSignal): Promise<number> {
+  for (const signal of SIGNALS) process.on(signal, () => job.signal(signal))
+  const lost = new Promise(resolve => held.signal.addEventListener('abort', resolve))
+  const finished = job.exited.then(() => (interrupt.aborted ? job.drain(STOP_GRACE_MS) : null))
+  if (held.isHeld) await Promise.race([finished, lost])
+  const isLost = !held.isHeld
+  if (isLost) {
+    job.signal('SIGTERM')
+    say('shardctl: the lock is lost: stopping the command')
+    await job.drain(LOST_GRACE_MS)
+  }
+  const code = await job.exited
+  job.disown()
+  return isLost && code === CODE.ok ? CODE.unavailable : code
 }

@@ -1,0 +1,101 @@
+// A command together with the processes that it starts, so that all of them can be stopped. Normally it gets its own
+// process group. Node can only create one along with a new session, which would take the terminal away from programs
+// such as sudo and ssh; so at a terminal the command stays in our group, and `ps` finds its descendants.
+
+import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
+import { closeSync, openSync } from 'node:fs'
+import { constants } from 'node:os'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { say } from './session.ts'
+
+/** The exit codes of shells: 128 plus the number of a fatal signal, and 127 for a command that did not start. */
+const SIGNALLED = 128
+const NOT_STARTED = 127
+const POLL_MS = 50
+/** Kills the job if its input closes without a second line, which means that shardctl itself was killed. */
+const WATCHDOG = 'read job && { read line || kill -s KILL -- "$job"; }'
+
+export class Job {
+  /** The exit code of the command itself. */
+  readonly exited: Promise<number>
+  private readonly isGroup = !hasTerminal()
+  private readonly watchdog = spawn('/bin/sh', ['-c', WATCHDOG], {
+    stdio: ['pipe', 'ignore', 'ignore'],
+    detached: true,
+  })
+  /** As kill(2) takes them: a process group is negative. */
+  private targets: readonly number[] = []
+
+  constructor(command: string, args: readonly string[], env: NodeJS.ProcessEnv) {
+    // The job also runs on a system without a shell.
+    this.watchdog.on('error', () => undefined).stdin?.on('error', () => undefined)
+    const child = spawn(command, args, { stdio: 'inherit', env, detached: this.isGroup })
+    this.exited = exitCodeOf(child)
+    if (child.pid !== undefined) this.targets = [this.isGroup ? -child.pid : child.pid]
+    this.watchdog.stdin?.write(`${this.targets.join()}\n`)
+  }
+
+  /** Returns whether any process was left to receive it. */
+  signal(signal: NodeJS.Signals | 0): boolean {
+    const targets = this.isGroup ? this.targets : withDescendants(this.targets)
+    this.targets = targets.filter(target => kill(target, signal))
+    return this.targets.length > 0
+  }
+
+  /** Waits for all processes to exit, and kills those that are left after `graceMs`. */
+  async drain(graceMs: number): Promise<void> {
+    const killAt = performance.now() + graceMs
+    while (this.signal(0) && performance.now() < killAt) await sleep(POLL_MS)
+    this.signal('SIGKILL')
+  }
+
+  /** Lets whatever is still running outlive shardctl. */
+  disown(): void {
+    this.watchdog.stdin?.end('\n')
+  }
+}
+
+export function exitCodeOfSignal(signal: NodeJS.Signals): number {
+  return SIGNALLED + constants.signals[signal]
+}
+
+function exitCodeOf(child: ChildProcess): Promise<number> {
+  return new Promise(resolve => {
+    child.on('error', error => {
+      say(`shardctl: the command could not be started: ${error.message}`)
+      resolve(NOT_STARTED)
+    })
+    child.on('exit', (code, signal) =>
+      resolve(signal === null ? (code ?? 0) : exitCodeOfSignal(signal)),
+    )
+  })
+}
+
+function hasTerminal(): boolean {
+  if (!process.stdin.isTTY && !process.stderr.isTTY) return false
+  try {
+    closeSync(openSync('/dev/tty', 'r'))
+    return true
+  } catch {
+    return false
+  }
+}
+
+function withDescendants(pids: readonly number[]): readonly number[] {
+  const { stdout } = spawnSync('ps', ['-A', '-o', 'pid=', '-o', 'ppid='], { encoding: 'utf8' })
+  const processes = [...(stdout ?? '').matchAll(/(\d+) +(\d+)/g)]
+  const found = new Set(pids)
+  for (const parent of found) {
+    for (const [, pid, ppid] of processes) if (Number(ppid) === parent) found.add(Number(pid))
+  }
+  return [...found]
+}
+
+/** False: there is no such process, or it belongs to another user. */
+function kill(target: number, signal: NodeJS.Signals | 0): boolean {
+  try {
+    return process.kill(target, signal)
+  } catch {
+    return false
+  }
+}
