@@ -72,7 +72,7 @@ export function findColumns(head: string, isWhole: boolean, options: TableOption
   const delimiter = fitting[0]?.delimiter ?? given
   if (delimiter !== null) return { delimiter, names: ['key', 'value'], headerRow: 0 }
   throw new UsageError(
-    'the file is neither JSON nor a table of two columns: add a header row with "key" and "value", or give --delimiter to see which line is wrong',
+    `the file starts with ${excerpt(/.+/.exec(head)?.[0])} and is neither JSON nor a table of two columns: add a header row with "key" and "value", or give --delimiter to see which line is wrong`,
   )
 }
 

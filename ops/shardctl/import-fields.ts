@@ -44,6 +44,11 @@ export function readTtlMs(
   const [name, given, unit] = isBlank(ttl)
     ? (['ttlMs', ttlMs, 1e3] as const)
     : (['ttl', ttl, SECOND] as const)
+  if (typeof given === 'string' && /^[1-9]\d{0,2}\.\d{3}$/.test(given.trim())) {
+    throw new UsageError(
+      `${where}: the dot in "${name}" ${given} may group thousands: remove it, or add a unit`,
+    )
+  }
   const micros = typeof given === 'object' ? null : microsIn(String(given), unit)
   if (micros !== null && micros > 0) return Math.max(1, Math.ceil(Math.round(micros) / 1e3))
   const wanted = 'a positive number, a duration such as 30min, or empty for no expiry'

@@ -300,6 +300,8 @@ test('contradictory and ambiguous input is refused with its place', async () => 
     ['key,value,Value\na,1,2', 'column "value" twice'],
     ['key,value,ttl\na,1,0', 'line 2: "ttl" must be'],
     ['key,value,ttl\na,1,-1', 'line 2: "ttl" must be'],
+    ['key;value;ttl\na;1;3.600', 'may group thousands'],
+    ['// users\n{"key":"a","value":"1"}', 'starts with "// users"'],
     ['a\t1,2\n', '--delimiter'],
     ['[]\n[{"key":"a","value":"1"}', 'line 2 is not valid JSON'],
     [Buffer.from('1f8b0800', 'hex'), 'compressed'],
