@@ -11,8 +11,9 @@ const KEYS_MAX = 100_000
 export class Notes {
   private readonly kinds = new Map<string, { readonly where: string; count: number }>()
   private readonly keys = new Set<string>()
-  /** Whether every value so far is text that looks like base64; null before the first that is not empty. */
-  private looksEncoded: boolean | null = null
+  private areAllBase64 = true
+  /** A value has padding or decodes to text; numbers and words of four letters are base64 by accident. */
+  private looksEncoded = false
 
   add(text: string, where = ''): void {
     const kind =
@@ -28,7 +29,7 @@ export class Notes {
       const { key, value, where } = pair
       if (this.keys.has(key)) this.add('a key is repeated, and its last value wins', where)
       else if (this.keys.size < KEYS_MAX) this.keys.add(key)
-      if (this.looksEncoded !== false && value.length > 0) this.looksEncoded = isEncodedText(value)
+      if (this.areAllBase64 && value.length > 0) this.inspectValue(value)
       yield pair
     }
   }
@@ -37,14 +38,14 @@ export class Notes {
     for (const [text, { where, count }] of this.kinds) {
       yield where === '' ? text : `${where}${count > 1 ? ` and ${count - 1} more` : ''}: ${text}`
     }
-    if (this.looksEncoded === true) {
+    if (this.areAllBase64 && this.looksEncoded) {
       yield 'all values look like base64 and are not decoded; for a dump in JSON, use --format etcd or --format consul'
     }
   }
-}
 
-function isEncodedText(value: Pair['value']): boolean {
-  if (typeof value !== 'string') return false
-  const bytes = strictBase64(value)
-  return bytes !== null && (value.endsWith('=') || isUtf8(bytes))
+  private inspectValue(value: Pair['value']): void {
+    const bytes = typeof value === 'string' ? strictBase64(value) : null
+    if (bytes === null) this.areAllBase64 = false
+    else this.looksEncoded ||= value.at(-1) === '=' || isUtf8(bytes)
+  }
 }

@@ -324,6 +324,7 @@ test('whatever is skipped or assumed gets a note', async () => {
     ['key,value\na,1\na,2', 'line 3: a key is repeated'],
     ['{"key":"YQ==","value":"MQ=="}', '--format etcd'],
     [JSON.stringify([...CONSUL, { key: 'b', value: 'Mg==' }]), 'entry 3: the format changes'],
+    ['YQ==,////\nYg==,MQ==', 'look like base64'],
     ['{"header":{},"count":7}', '--count-only'],
     ['key\tvalue\na\t"x"', 'quotes around fields are removed'],
     ['key\tvalue\na\tx\\ny', 'backslash escapes'],
