@@ -15,6 +15,9 @@ const PAIRS = [...DIGITS].flatMap(first => [...DIGITS].map(second => first + sec
 /** The inverse of the FNV prime modulo 2³². */
 const PRIME_INVERSE = 0x359c449b
 
+/** The backward half of the last search: it is the slower one, and a busy lock needs the same one again. */
+let latest: { readonly target: number; readonly endings: ReadonlyMap<number, string> } | null = null
+
 /** The prefix of all queue entries of a lock. A very long name is shortened and followed by its digest. */
 export function queuePrefix(name: string): string {
   const { read } = new TextEncoder().encodeInto(name, new Uint8Array(NAME_BYTES_MAX))
@@ -34,7 +37,10 @@ export function isEntryKey(name: string, key: string): boolean {
 export function newEntryKey(name: string): string {
   const target = fnv1a(keyBytes(name))
   // An ASCII character can only make up a difference in the low 7 bits.
-  const endings = new Map(PAIRS.map(pair => [rewind(target, pair) >>> 7, pair]))
+  if (latest?.target !== target) {
+    latest = { target, endings: new Map(PAIRS.map(pair => [rewind(target, pair) >>> 7, pair])) }
+  }
+  const { endings } = latest
   for (;;) {
     const start = queuePrefix(name) + randomBytes(12).toString('base64url')
     const seed = fnv1a(keyBytes(start))

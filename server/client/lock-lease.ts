@@ -1,4 +1,4 @@
-// A key with a TTL that this process keeps renewing: a held lock, or an entry in its queue. The TTL is counted from
+// A held lock, and the renewal and deletion that it shares with the entries of its queue. The TTL is counted from
 // when a renewal was sent, so the lease always ends here before the key expires in the cluster.
 
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -13,6 +13,8 @@ export type LeasedKey = { readonly key: string; readonly version: number; readon
 const RENEW_AFTER = 1 / 3
 /** How long releasing a lost lock may take: its key is about to expire anyway. */
 const LOST_RELEASE_MS = 1_000
+/** A lock held for less is deleted together with its entry, so the next waiter takes it without another watch. */
+const ENTRY_KEPT_MS = 250
 
 /** Returns a function that gives the ms since now. The wall clock covers a suspend, which the monotonic one misses. */
 export function stopwatch(): () => number {
@@ -56,22 +58,25 @@ export class HeldLock {
   private readonly store: LockStore
   private readonly leased: LeasedKey
   private readonly ended = new AbortController()
-  private readonly dequeued: Promise<void>
+  private readonly entry: LeasedKey | null
+  private dequeued: Promise<void> | null = null
   private sinceRenewal: () => number
   private released: Promise<void> | null = null
 
-  /** `dequeued`: the removal of the holder's queue entry, which a program must not cut short by exiting. */
+  /** `entry`: the holder's queue entry, if it had to wait. */
   constructor(
     store: LockStore,
     leased: LeasedKey,
     sinceSent: () => number,
-    dequeued: Promise<void>,
+    entry: LeasedKey | null,
   ) {
     this.version = leased.version
     this.store = store
     this.leased = leased
     this.sinceRenewal = sinceSent
-    this.dequeued = dequeued
+    this.entry = entry
+    if (entry !== null)
+      void sleep(ENTRY_KEPT_MS, undefined, { ref: false }).then(() => this.dequeue())
     void this.keepRenewing()
   }
 
@@ -100,8 +105,16 @@ export class HeldLock {
   private async delete(): Promise<void> {
     const { store, leased, isHeld } = this
     this.ended.abort()
-    if (isHeld) await Promise.all([deleteKey(store, leased), this.dequeued])
+    if (isHeld) await Promise.all([deleteKey(store, leased), this.dequeue()])
     else await deleteKey(store, leased, { timeoutMs: LOST_RELEASE_MS }).catch(() => undefined)
+  }
+
+  /** Never rejects: an entry that cannot be deleted expires. */
+  private async dequeue(): Promise<void> {
+    const { store, entry } = this
+    if (entry === null) return
+    this.dequeued ??= deleteKey(store, entry, { timeoutMs: entry.ttlMs }).catch(() => undefined)
+    await this.dequeued
   }
 
   private async keepRenewing(): Promise<void> {

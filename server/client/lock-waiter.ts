@@ -1,5 +1,7 @@
 // One caller's way through a lock's queue. It writes an entry, watches only the entry before its own, and competes
 // for the lock's key once it is first. Entries have a short TTL, so those of dead waiters all expire together.
+// A holder deletes its entry, which tells the next waiter that it is first. A waiter that gives up marks its entry
+// beforehand, so that the next one reads the queue again instead.
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { TIMER_MS_MAX } from './deadline-list.ts'
@@ -37,6 +39,8 @@ type Entry = LeasedKey & { readonly ended: AbortController }
 const ENTRY_TTL_MS_MIN = 2_000
 const ENTRY_TTL_MS_MAX = 5_000
 const BACKOFF_MS_MAX = 400
+/** The last value of an entry whose waiter gives up. */
+const CANCELLED = '(cancelled)'
 
 export class LockWaiter {
   /** Whether it is known to be waiting for other clients, as opposed to the cluster. */
@@ -82,18 +86,21 @@ export class LockWaiter {
       return null
     } finally {
       waiting.removeEventListener('abort', leave)
-      await this.dequeue()
+      await this.cancel()
     }
   }
 
-  /** The entry ahead may vanish because its waiter gave up, so the queue is read again each time. */
   private async advance({ version, ended: { signal } }: Entry): Promise<HeldLock | null> {
-    const isFree = await this.retry(signal, async () => {
+    const isFirst = await this.retry(signal, async () => {
       const ahead = await this.entryBefore(version, signal)
-      await this.untilAbsent(ahead?.key ?? this.request.name, signal)
-      return ahead === null
+      return ahead === null || (await this.untilAbsent(ahead.key, signal))
     })
-    return isFree === true && !signal.aborted ? this.tryLock() : null
+    while (isFirst === true && !signal.aborted) {
+      const lock = await this.tryLock()
+      if (lock !== null) return lock
+      await this.retry(signal, () => this.untilAbsent(this.request.name, signal))
+    }
+    return null
   }
 
   private async entryBefore(version: number, signal: AbortSignal): Promise<ListedKey | null> {
@@ -108,14 +115,17 @@ export class LockWaiter {
     return ahead
   }
 
-  private async untilAbsent(key: string, signal: AbortSignal): Promise<void> {
-    let isPresent = false
+  /** True: the key was seen to be deleted by a holder of the lock. */
+  private async untilAbsent(key: string, signal: AbortSignal): Promise<boolean> {
+    let value: string | null = null
     for await (const event of this.store.watch(key, signal)) {
       // After a reset the key is sent again, unless it was deleted in the meantime.
-      if (event.type === 'reset') isPresent = false
-      if (event.type === 'put') isPresent = true
-      if (event.type === 'delete' || (event.type === 'current' && !isPresent)) return
+      if (event.type === 'reset') value = null
+      if (event.type === 'put') value = String(event.value)
+      if (event.type === 'delete') return !event.isExpired && value !== null && value !== CANCELLED
+      if (event.type === 'current' && value === null) break
     }
+    return false
   }
 
   private async tryLock(): Promise<HeldLock | null> {
@@ -133,7 +143,7 @@ export class LockWaiter {
       else return this.remove(leased).then(() => null)
     }
     if (wanted.aborted || sinceSent() >= ttlMs) return this.remove(leased).then(() => null)
-    return new HeldLock(this.store, leased, sinceSent, this.dequeue())
+    return new HeldLock(this.store, leased, sinceSent, this.handOverEntry())
   }
 
   private async enqueue(): Promise<void> {
@@ -157,13 +167,24 @@ export class LockWaiter {
     }
   }
 
-  /** Never rejects: an entry that cannot be deleted expires. */
-  private async dequeue(): Promise<void> {
+  /** Stops renewing the entry, and leaves its deletion to the caller. */
+  private handOverEntry(): LeasedKey | null {
     const { entry } = this
-    if (entry === null) return
     this.entry = null
-    entry.ended.abort()
-    await this.remove(entry, entry.ttlMs).catch(() => undefined)
+    entry?.ended.abort()
+    return entry
+  }
+
+  private async cancel(): Promise<void> {
+    const entry = this.handOverEntry()
+    if (entry === null) return
+    const { key, ttlMs } = entry
+    try {
+      const { version } = await this.store.clerk.put(key, CANCELLED, { ttlMs, timeoutMs: ttlMs })
+      await this.remove({ key, version, ttlMs }, ttlMs)
+    } catch {
+      // The entry expires. It stays in `written`, so the caller is told.
+    }
   }
 
   /** Null: the key exists. */

@@ -41,12 +41,13 @@ class Shard {
     return [...this.keys.keys()].filter(key => key !== 'job')
   }
 
-  async put(key) {
+  async put(key, value, { condition } = {}) {
     this.requests += 1
     await turn()
-    if (this.keys.has(key)) throw failure('condition-failed', 412)
+    if (condition && this.keys.has(key)) throw failure('condition-failed', 412)
     const version = ++this.version
     this.keys.set(key, version)
+    this.changes.emit(key, 'put', { value })
     await this.afterPut()
     return { version }
   }
@@ -61,13 +62,14 @@ class Shard {
     this.requests += 1
     await turn()
     if (this.keys.get(key) !== condition.ifVersion) throw failure('condition-failed', 412)
-    this.expire(key)
+    this.keys.delete(key)
+    this.changes.emit(key, 'delete')
     return true
   }
 
   expire(key) {
     this.keys.delete(key)
-    this.changes.emit(key, 'delete')
+    this.changes.emit(key, 'delete', { isExpired: true })
   }
 
   async *list(prefix) {
@@ -83,7 +85,7 @@ class Shard {
     const changes = on(this.changes, key, { signal })
     try {
       yield* ['reset', ...(this.keys.has(key) ? ['put'] : []), 'current'].map(type => ({ type }))
-      for await (const [type] of changes) yield { type }
+      for await (const [type, fields] of changes) yield { type, ...fields }
     } finally {
       await changes.return()
     }
@@ -146,21 +148,24 @@ test('a newcomer does not take a free lock ahead of a waiter, until that waiter 
   await (await waiter).release()
 })
 
-test('when a waiter gives up, the one behind it stays behind the rest', async () => {
+test('when a waiter gives up or dies, the one behind it stays behind the rest', async () => {
   const shard = new Shard()
   const slow = newEntryKey('job')
-  await shard.put(slow)
+  const dead = newEntryKey('job')
+  for (const key of [slow, dead]) await shard.put(key)
   const abort = new AbortController()
   const [second, third] = [shard.lock({ signal: abort.signal }), shard.lock()]
   await shard.watched(2)
   abort.abort()
   assert.is(await outcomeOf(second), 'aborted not_applied')
-  await until(
-    'the third moves up',
-    () => shard.changes.listenerCount(slow) > 0 || shard.keys.has('job'),
-  )
-  assert.not.ok(shard.keys.has('job'))
-  shard.expire(slow)
+  for (const ahead of [dead, slow]) {
+    await until(
+      'the third moves up',
+      () => shard.changes.listenerCount(ahead) > 0 || shard.keys.has('job'),
+    )
+    assert.not.ok(shard.keys.has('job'))
+    shard.expire(ahead)
+  }
   await (await third).release()
 })
 

@@ -6,10 +6,18 @@ const file = 'test/client/lock.test.ts'
 
 export const LOCK_MUTANTS: readonly Mutant[] = [
   {
+    name: 'lock-dead-waiter-passes-turn',
+    row: 'shards',
+    file: 'server/client/lock-waiter.ts',
+    find: '!event.isExpired && ',
+    replace: '',
+    by: { file, test: 'when a waiter gives up' },
+  },
+  {
     name: 'lock-waits-for-who-is-gone',
     row: 'shards',
     file: 'server/client/lock-waiter.ts',
-    find: "if (event.type === 'reset') isPresent = false",
+    find: "if (event.type === 'reset') value = null",
     replace: '',
     by: { file, test: 'a release that a watch missed' },
   },
@@ -25,8 +33,8 @@ export const LOCK_MUTANTS: readonly Mutant[] = [
     name: 'lock-waiter-inherits-turn',
     row: 'shards',
     file: 'server/client/lock-waiter.ts',
-    find: 'return ahead === null',
-    replace: 'return true',
+    find: ' && value !== CANCELLED',
+    replace: '',
     by: { file, test: 'when a waiter gives up' },
   },
   {
