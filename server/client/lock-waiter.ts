@@ -37,7 +37,7 @@ type Entry = LeasedKey & { readonly ended: AbortController }
 
 /** An entry has the lock's TTL within these bounds: it survives a failover, and a dead waiter delays others briefly. */
 const ENTRY_TTL_MS_MIN = 2_000
-const ENTRY_TTL_MS_MAX = 5_000
+const ENTRY_TTL_MS_MAX = 10_000
 const BACKOFF_MS_MAX = 400
 /** The last value of an entry whose waiter gives up. */
 const CANCELLED = '(cancelled)'
@@ -158,7 +158,8 @@ export class LockWaiter {
   private async keepRenewing(entry: Entry): Promise<void> {
     const { signal } = entry.ended
     for (;;) {
-      await untilRenewal(entry.ttlMs, signal)
+      // With jitter, or waiters that arrived together would renew in bursts.
+      await untilRenewal(entry.ttlMs * (0.75 + Math.random() / 2), signal)
       if (signal.aborted) return
       const isRenewed = await renewKey(this.store, entry, { signal }).catch(() => null)
       if (isRenewed !== false) continue

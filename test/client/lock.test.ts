@@ -41,7 +41,8 @@ class Shard {
     return [...this.keys.keys()].filter(key => key !== 'job')
   }
 
-  async put(key, value, { condition } = {}) {
+  async put(key, value, { condition, ttlMs = 0 } = {}) {
+    assert.ok(key === 'job' || ttlMs <= 10_000, 'a dead waiter would block the queue for long')
     this.requests += 1
     await turn()
     if (condition && this.keys.has(key)) throw failure('condition-failed', 412)
