@@ -87,9 +87,10 @@ function addLists(program: Command, run: Run): void {
 
   program
     .command('watch [prefix]')
-    .description('keys that begin so, and then each of their changes, until it is ended')
-    .option('--key <key>', 'in place of a prefix: this one alone')
-    .option('--after <cursor>', 'where an earlier one ended; --json prints it')
+    .description('print the keys with a prefix and then their changes, until interrupted')
+    .option('--key <key>', 'watch this key instead of a prefix')
+    .option('--after <cursor>', 'resume an earlier watch; --json prints cursors')
+    .option('--no-list', 'print only changes from now on, not the existing keys')
     .action(run((session, prefix: string | undefined, flags) => watch(session, prefix, flags)))
 
   withRange(program.command('export [prefix]'))

@@ -1,4 +1,5 @@
-// `/v1/watch`: one key or those with a prefix, and then each of their changes, as server-sent events.
+// `/v1/watch`: one key or those with a prefix, and then each of their changes, as server-sent events. POST takes the
+// cursor as its body, because that of a cluster with thousands of shards may not fit in a URL or a header.
 
 import type { ByteString } from '../../base/bytes.ts'
 import { LIST_KEYS_MAX, REQUEST_TIMEOUT_MS, WATCH_SHARDS_MAX } from '../../base/limits.ts'
@@ -9,13 +10,13 @@ import { isProblem, type Problem, problem } from '../gate/problem.ts'
 import { checkedKey } from '../gate/target.ts'
 import { contentHeaders, type Route } from '../route.ts'
 import { ClusterFeed } from '../watch/cluster-feed.ts'
-import { clusterTag, parseCursor, START } from '../watch/cursor.ts'
+import { CURSOR_BYTES_MAX, clusterTag, parseCursor, START } from '../watch/cursor.ts'
 import { keyEvents, type Watched, type WatchSources } from '../watch/key-events.ts'
 import { Permits, permitsByNumber } from '../watch/permits.ts'
 import { pingFor, TICK_MS } from '../watch/ticks.ts'
 import { type Page, rangeOf, readPage } from './key-pages.ts'
 import type { KvRoutesOptions } from './kv-replies.ts'
-import { WATCH_DOC } from './kv-watch-docs.ts'
+import { RESUME_DOC, WATCH_DOC } from './kv-watch-docs.ts'
 
 const STREAM_HEADERS = [...contentHeaders('text/event-stream'), 'X-Accel-Buffering', 'no']
 /** Pages of listings in memory at once; each has a few MiB. */
@@ -25,13 +26,22 @@ const KEY_READS_MAX = 16
 /** From this cluster version on, every node accepts cursors that name cluster and epoch. */
 const CURSOR_RULES = 3
 
-export function watchRoute(options: KvRoutesOptions): Route {
+export function watchRoutes(options: KvRoutesOptions): readonly Route[] {
   const watches = new Watches(options)
   const get = (exchange: Exchange): Answer | Problem =>
     watches.open(exchange, exchange.query.get('after') ?? '')
+  const post = (exchange: Exchange): null => {
+    exchange.readBody(CURSOR_BYTES_MAX, body => {
+      exchange.answer(isProblem(body) ? body : watches.open(exchange, body.toString().trim()))
+    })
+    return null
+  }
   const route = { path: '/v1/watch', op: 'watch', role: 'reader', scope: 'key' } as const
   const query = ['prefix', 'key', 'list']
-  return { ...route, method: 'GET', query: [...query, 'after'], doc: WATCH_DOC, handle: get }
+  return [
+    { ...route, method: 'GET', query: [...query, 'after'], doc: WATCH_DOC, handle: get },
+    { ...route, method: 'POST', query, doc: RESUME_DOC, handle: post },
+  ]
 }
 
 /** What the watches of one node share. */
