@@ -340,6 +340,16 @@ const shards: readonly Panel[] = [
       },
     ],
   },
+  {
+    kind: 'lines',
+    title: 'Watch resets',
+    description:
+      'Watches that list their keys anew. Any reason but start means that a client missed changes.',
+    unit: 'operationsPerSecond',
+    width: 24,
+    page: '/keys',
+    queries: [{ expr: sumBy('reason', rateOf('watch_resets_total')), legend: '{{reason}}' }],
+  },
 ]
 
 export const SHARDS_AND_HANDOFF: Board = {

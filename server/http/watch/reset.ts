@@ -10,6 +10,8 @@ export const RESET_DETAILS = {
   'other-key': 'the cursor belongs to a watch of another key',
 } as const
 
+export const RESET_REASONS: readonly string[] = Object.keys(RESET_DETAILS)
+
 export type ResetReason = keyof typeof RESET_DETAILS
 
 /** The watch cannot continue without missing changes. */

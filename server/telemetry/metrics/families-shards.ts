@@ -2,6 +2,7 @@
 // shardmasters that decide them.
 
 import { GROUPS_MAX, SHARD_EXACT_KEYS } from '../../base/limits.ts'
+import { RESET_REASONS } from '../../http/watch/reset.ts'
 import {
   counter,
   GROUPS,
@@ -84,6 +85,9 @@ export const SHARD_FAMILIES = {
     'Changes of several keys that were decided here; late: others held them for too long',
     { outcome: ['done', 'failed', 'late'] },
   ),
+  watch_resets_total: counter(GROUPS, 'Watches that started or had to start over, by reason', {
+    reason: RESET_REASONS,
+  }),
   keys_expired_total: counter(GROUPS, 'Keys deleted since their time was over'),
   master_config_number: gauge(MASTERS, 'Newest configuration applied here; -1 when there is none'),
   master_config_timestamp_seconds: gauge(MASTERS, 'Unix time at which it was decided'),

@@ -1,6 +1,7 @@
 // The metrics that shardkv nodes alone have: shards, configurations, handoffs.
 
 import type { Traffic } from '../../http/traffic.ts'
+import { RESET_REASONS } from '../../http/watch/reset.ts'
 import type { ShardkvStatus } from '../../shardkv/status.ts'
 import { SHARD_SERIES_MAX } from './metric-family.ts'
 import { by, type Sample, type SourcesOf, spreadBy } from './metric-sources.ts'
@@ -32,6 +33,11 @@ export function shardkvSources(numbers: ShardkvNumbers): OwnSources {
     duplicate_requests_total: () => shards.repeated,
     client_sessions: () => status().sessions,
     sessions_retired_total: () => shards.retired,
+    watch_resets_total: () =>
+      by(
+        'reason',
+        RESET_REASONS.map(reason => [reason, traffic.watchResets.get(reason) ?? 0]),
+      ),
     keys_expired_total: () => shards.expired,
     atomic_changes_total: () => by('outcome', Object.entries(shards.atomic)),
     shards: () => {
