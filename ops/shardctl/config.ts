@@ -42,6 +42,7 @@ export async function change(
     ...(reason === undefined ? {} : { reason }),
     ...(ifConfig === undefined ? {} : { ifConfig: wholeNumber(ifConfig, '--if-config') }),
   })
+  session.hasChanged = true
   const isSettled = flags.wait !== true || (await settled(session, { before, config, patience }))
   const isNew = config.num > before.num
   show(session, config, `${isNew ? '' : `${nothingNew(wanted)}\n`}${configText(config)}`)

@@ -3,7 +3,8 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { callNode } from '../../server/client/call-node.ts'
-import { readProblem } from '../../server/client/problem.ts'
+import { failure } from '../../server/client/connections.ts'
+import { errorOf, readProblem } from '../../server/client/problem.ts'
 import { columns, type NodeView, nodeViews } from '../views/cluster-view.ts'
 import { CODE, type Session, say, show, UsageError } from './session.ts'
 import { standingOf } from './standing.ts'
@@ -40,6 +41,7 @@ export async function recover(session: Session, gid: string, flags: RecoverFlags
   show(session, { chosen, left }, textOf(gid, { chosen, left, missing }) + how)
   if (flags.yes !== true) return CODE.usage
   await begin(session, chosen)
+  session.hasChanged = true
   const isBack = await serves(session, chosen.url)
   if (!isBack) {
     if (!session.isJson) say(`shardctl: ${chosen.url} does not lead yet: is it started again?`)
@@ -94,8 +96,10 @@ function textOf(
 async function begin({ token }: Session, { url, formation }: Survivor): Promise<void> {
   const path = `/v1/recover?formation=${encodeURIComponent(formation)}`
   const answer = await callNode(url, { method: 'POST', path, token, timeoutMs: ATTEMPT_MS })
-  if (answer.type === 'failed') throw new UsageError(`${url} does not answer`)
-  if (answer.status !== 200) throw new UsageError(readProblem(answer.status, answer.body).detail)
+  if (answer.type === 'failed') throw failure(answer, true, url)
+  if (answer.status === 200) return
+  const error = errorOf(readProblem(answer.status, answer.body), answer.status, true)
+  throw error.outcome === 'unknown' ? error : new UsageError(error.detail)
 }
 
 async function serves({ token }: Session, url: string): Promise<boolean> {
