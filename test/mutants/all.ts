@@ -18,6 +18,7 @@ import { METRIC_MUTANTS } from './metrics.ts'
 import { MOVE_MUTANTS } from './moves.ts'
 import type { Mutant } from './mutant.ts'
 import { OBSERVE_MUTANTS } from './observe.ts'
+import { OUTCOME_MUTANTS } from './outcomes.ts'
 import { PAXOS_MUTANTS } from './paxos.ts'
 import { PLAIN_MUTANTS } from './plain.ts'
 import { QUEUE_MUTANTS } from './queue.ts'
@@ -63,6 +64,7 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...RELEASE_MUTANTS,
   ...RULES_MUTANTS,
   ...CLIENT_MUTANTS,
+  ...OUTCOME_MUTANTS,
   ...PLAIN_MUTANTS,
   ...SOCKET_MUTANTS,
   ...TRACE_MUTANTS,

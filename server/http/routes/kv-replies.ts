@@ -237,9 +237,10 @@ export function replyProblem(
     case 'keyHeld':
       return problem('key-locked', KEY_LOCKED, { outcome })
     case 'olderRules':
-      return problem('conflict', OLDER_RULES, { outcome: 'not_applied' })
+      if (reply.isPending === true) return problem('not-ready', CATCHING_UP, { outcome })
+      return problem('conflict', OLDER_RULES, { outcome })
     case 'shardMoving':
-      return problem('shard-moving', 'it is served again in a moment', { outcome })
+      return problem('shard-moving', 'the shard is moving: retry the request', { outcome })
     case 'noGroup':
       return problem('no-group', `no group has joined as of config ${reply.config}`, { outcome })
     default:
@@ -278,16 +279,16 @@ function outcomeProblem(reply: Exclude<RunReply, { type: 'ok' }>): Problem {
 
 export const KEY_LOCKED = 'a transaction has not released its lock yet: retry the request'
 const NOT_NUMBER = 'the value, or the sum, is no whole number up to 2^53 - 1: nothing was added'
-const GIVEN_UP = 'others held its keys for too long: ask for it anew, with another Idempotency-Key'
-const OLDER_RULES =
-  'the cluster goes by rules that do not know this yet: shardctl upgrade says what newer ones wait for'
+const GIVEN_UP = 'its keys were locked for too long: retry with a new Idempotency-Key'
+const CATCHING_UP = 'the group is still adopting the cluster version: retry the request'
+const OLDER_RULES = 'this operation needs a newer cluster version: see shardctl upgrade'
 
 const WORDS: RefusalWords = {
   unreached: 'no leader of the group that serves this key could be reached',
-  repeat: 'repeat it with the same request number',
+  repeat: 'retry with the same Idempotency-Key',
   mismatch: 'this Idempotency-Key was used before with other content',
-  expired: 'it may have been applied before; repeating it will not tell: read the key',
-  lost: 'the leadership was lost while the request was under way',
+  expired: 'it may have been applied before; a retry cannot tell: read the key',
+  lost: 'the leadership was lost while the request was in progress',
 }
 
 export function createGateway(
@@ -309,10 +310,11 @@ function judgeShardkvReply(reply: ShardkvReply): Judgement {
     case 'notNumber':
     case 'checkFailed':
     case 'givenUp':
-    case 'olderRules':
     case 'listed':
     case 'changes':
       return FINAL
+    case 'olderRules':
+      return reply.isPending === true ? AGAIN : { type: 'rejected' }
     case 'notLeader':
       return { type: 'leader', leader: reply.leader }
     case 'wrongGroup': {

@@ -4,6 +4,7 @@
 import '../../support/steady-clock.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { VERSION_CATCH_UP_MS } from '../../../server/base/limits.ts'
 import { createAuth, hashToken } from '../../../server/http/gate/auth.ts'
 import { DirectedShards } from '../../support/directed-shards.ts'
 import { KvNode } from '../../support/kv-node.ts'
@@ -126,6 +127,17 @@ test('a changed batch under the same UUID is refused by every shard that saw the
   assert.equal(await site.batch(['d', 'e']), ['1', '1'])
 })
 
+test('a group that has just joined asks for a retry; a cluster that stays old says 409', async () => {
+  const site = new Site(() => 0)
+  const { status, type } = await site.addAll('atomic', ['d', 'e'], UUID)
+  assert.equal([status, type], [503, 'urn:shardglass:not-ready'])
+  assert.equal(await site.batch(['d', 'e']), [503, 503])
+  site.world.pass(VERSION_CATCH_UP_MS)
+  assert.is((await site.addAll('atomic', ['d', 'e'], UUID)).status, 409)
+  site.upgrade()
+  assert.is((await site.addAll('atomic', ['d', 'e'], UUID)).outcome, 'applied')
+})
+
 test('not_applied says that it covers one attempt where there may have been others', async () => {
   const node = new KvNode()
   const headers = { 'idempotency-key': UUID, 'shardglass-direct': '1' }
@@ -141,7 +153,7 @@ test('not_applied says that it covers one attempt where there may have been othe
 })
 
 const COMING = { type: 'wrongGroup', config: 3, gid: 2, servers: ['http://b'], isComing: true }
-for (const refusal of [COMING]) {
+for (const refusal of [COMING, { type: 'olderRules' }]) {
   test(`a lost attempt of a batch stays unknown after ${refusal.type}`, async () => {
     for (const keys of [['a'], ['a', 'b']]) {
       const node = new KvNode()

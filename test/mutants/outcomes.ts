@@ -1,0 +1,73 @@
+// Planted bugs that make an outcome untrue, run a retry twice, or spread one key's failure.
+
+import type { Mutant } from './mutant.ts'
+
+const CLERK = 'test/client/outcomes.test.ts'
+const KEYS = 'test/http/routes/idempotency.test.ts'
+
+export const OUTCOME_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'not-applied-while-connecting',
+    row: 'R8',
+    file: 'server/client/batch.ts',
+    find: 'if (this.isWithdrawn) return true',
+    replace: 'if (!this.isSent) return true',
+    by: { file: CLERK, test: 'aborted while connecting' },
+  },
+  {
+    name: 'omitted-value-called-not-applied',
+    row: 'R8',
+    file: 'server/client/node-queue.ts',
+    find: 'call.isApplied = true',
+    replace: 'call.isApplied = false',
+    by: { file: CLERK, test: 'omitted value' },
+  },
+  {
+    name: 'own-copy-not-counted',
+    row: 'R8',
+    file: 'server/http/gateway.ts',
+    find: 'this.ownCopies > 0',
+    replace: 'false',
+    by: { file: 'test/http/gateway.test.ts', test: 'the own replica took' },
+  },
+  {
+    name: 'batch-waits-for-unavailable-keys',
+    row: 'G4',
+    file: 'server/client/node-queue.ts',
+    find: 'String(nodeMs)',
+    replace: "'60000'",
+    by: { file: CLERK, test: 'only unavailable keys' },
+  },
+  {
+    name: 'tenants-share-a-session',
+    row: 'R8',
+    file: 'server/shardkv/open-sessions.ts',
+    find: 'if (owner === scope) return plain',
+    replace: 'return plain',
+    by: { file: KEYS, test: 'tenants that choose' },
+  },
+  {
+    name: 'upgrade-forgets-sessions',
+    row: 'R8',
+    file: 'server/shardkv/open-sessions.ts',
+    find: '? plain : plain + scope',
+    replace: '? plain + scope : plain + scope',
+    by: { file: KEYS, test: 'across the upgrade' },
+  },
+  {
+    name: 'lagging-group-drops-labels',
+    row: 'R8',
+    file: 'server/shardkv/requests.ts',
+    find: ' || keys.some(hasLabel)',
+    replace: '',
+    by: { file: KEYS, test: 'has not adopted version 3' },
+  },
+  {
+    name: 'changed-batch-runs',
+    row: 'R8',
+    file: 'server/http/gate/labels.ts',
+    find: 'ops.length === 1',
+    replace: 'true',
+    by: { file: KEYS, test: 'a changed batch' },
+  },
+]
