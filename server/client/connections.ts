@@ -2,17 +2,11 @@
 // says whether the request can have had an effect: what fails before it is on a connected socket (a
 // refused or slow connect, a full queue) certainly had none.
 
-import {
-  Agent,
-  type ClientRequest,
-  type IncomingMessage,
-  request as plainRequest,
-  type RequestOptions,
-} from 'node:http'
-import { request as secureRequest, Agent as TlsAgent } from 'node:https'
+import type { Agent, ClientRequest, IncomingMessage, RequestOptions } from 'node:http'
 import type { SecureContextOptions } from 'node:tls'
+import { createAgent, requestFor } from './connect.ts'
 import { Running } from './exchange.ts'
-import { lookupHost, needsLookup } from './host-lookup.ts'
+import { needsLookup } from './host-lookup.ts'
 import { ShardglassError } from './problem.ts'
 
 const KEEP_ALIVE_MS = 30_000
@@ -185,6 +179,7 @@ export class Line {
   /** Bytes of bodies that were sent and whose answers have not begun. */
   sendingBytes = 0
   private readonly agent: Agent
+  private readonly send: (options: RequestOptions) => ClientRequest
   private readonly target: RequestOptions
   private readonly pathPrefix: string
 
@@ -194,13 +189,9 @@ export class Line {
     const { protocol, hostname, port, pathname } = url
     this.needsLookup = needsLookup(url)
     const isSecure = protocol === 'https:'
-    const kept = {
-      keepAlive: true,
-      maxSockets: connectionsMax,
-      timeout: KEEP_ALIVE_MS,
-      lookup: lookupHost,
-    }
-    this.agent = isSecure ? new TlsAgent({ ...kept, ...tls }) : new Agent(kept)
+    const pool = { keepAlive: true, maxSockets: connectionsMax, timeout: KEEP_ALIVE_MS }
+    this.agent = createAgent(url, pool, tls)
+    this.send = requestFor(url)
     this.readyEvent = isSecure ? 'secureConnect' : 'connect'
     this.pathPrefix = pathname.replace(/\/+$/, '')
     const host = hostname.replace(/^\[|\]$/g, '')
@@ -209,8 +200,7 @@ export class Line {
 
   /** Its body is still to come. Throws on what cannot be sent: a header with a line end. */
   request({ method, path, headers }: Omit<Exchange, 'body'>): ClientRequest {
-    const { target, pathPrefix } = this
-    const send = this.agent instanceof TlsAgent ? secureRequest : plainRequest
+    const { send, target, pathPrefix } = this
     return send({ ...target, method, path: pathPrefix + path, headers })
   }
 
