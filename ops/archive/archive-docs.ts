@@ -79,6 +79,16 @@ export const STATUS_DOC: OperationDoc = {
 
 const binary = { schema: { type: 'string', format: 'binary' } }
 
+/** OTLP reports an error as a Status in the encoding of the request; a request in neither encoding gets a problem. */
+const exportError = (description: string) => ({
+  description,
+  content: {
+    'application/json': { schema: { type: 'object', properties: { message: { type: 'string' } } } },
+    'application/x-protobuf': binary,
+    'application/problem+json': { schema: { $ref: '#/components/schemas/Problem' } },
+  },
+})
+
 export const EXPORT_DOC: OperationDoc = {
   operationId: 'export',
   summary: 'OTLP/HTTP: spans of any exporter',
@@ -95,9 +105,10 @@ export const EXPORT_DOC: OperationDoc = {
       description: 'ExportTraceServiceResponse, in the encoding of the request',
       content: { 'application/json': { schema: {} }, 'application/x-protobuf': binary },
     },
-    400: { description: 'the body is not what it says it is; errors are a Status in its encoding' },
-    413: { description: 'too large, before or after inflating' },
-    503: { description: 'no-room: the disk is full; overloaded: too much is waiting. Come back' },
+    400: exportError('the body does not match its content type'),
+    413: exportError('too large, before or after inflating'),
+    503: exportError('no-room: the disk is full; overloaded: too much is waiting. Retry later'),
+    default: exportError('errors are a Status in the encoding of the request'),
   },
 }
 

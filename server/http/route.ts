@@ -51,6 +51,18 @@ export const jsonOf = (schema: string, more: object = {}) => ({
   },
 })
 
+/** JSON of one of these schemas, where a parameter chooses the response. */
+export const jsonOfEither = (...schemas: readonly string[]) => {
+  const oneOf = schemas.map(schema => ({ $ref: `#/components/schemas/${schema}` }))
+  return { content: { 'application/json': { schema: { oneOf } } } }
+}
+
+/** A JSON object with these members, for a response that has no named schema. */
+export const jsonWith = (properties: Readonly<Record<string, object>>) => {
+  const schema = { type: 'object', required: Object.keys(properties), properties }
+  return { content: { 'application/json': { schema } } }
+}
+
 export type Method = 'GET' | 'PUT' | 'POST' | 'DELETE'
 
 export type Route = {

@@ -5,7 +5,7 @@ import { existsSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { NodeStatus } from '../base/backend.ts'
 import { problem } from '../http/gate/problem.ts'
-import { jsonAnswer, type Route } from '../http/route.ts'
+import { jsonAnswer, jsonWith, type Route } from '../http/route.ts'
 
 /** In the data directory, until the replica leads. */
 const FILE = 'goes-on-alone'
@@ -42,7 +42,7 @@ export function recoveryRoute({ dir, status, reached, end }: RecoveryOptions): R
         'What only they had is lost. `formation` is that of /v1/status: repeated, it changes nothing. The process ends, and does it at its next start.',
       parameters: [{ name: 'formation', in: 'query', required: true, schema: { type: 'string' } }],
       responses: {
-        200: { description: 'it ends now' },
+        200: { description: 'it ends now', ...jsonWith({ formation: { type: 'string' } }) },
         409: { description: 'the group has a leader, or is another one by now' },
       },
     },

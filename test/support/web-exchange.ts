@@ -13,14 +13,30 @@ import {
 } from '../../server/http/exchange.ts'
 import { createAuth } from '../../server/http/gate/auth.ts'
 import { type Problem, problem } from '../../server/http/gate/problem.ts'
+import { ApiContract } from './api-contract.ts'
 
-/** What an app answers, without a server. */
+/** What an app answers, without a server. Throws if the response breaks the app's openapi.json. */
 export async function ask(app: HttpApp, path: string, init: RequestInit = {}): Promise<Response> {
   const { router, shared } = app
   assert.ok(router !== null, 'it has routes')
   const exchange = new WebExchange(new Request(`http://localhost${path}`, init), shared)
-  router.serve(exchange, router.find(exchange))
-  return exchange.response
+  const contract = contractOf(app, exchange)
+  const route = router.find(exchange)
+  router.serve(exchange, route)
+  const response = await exchange.response
+  if (route !== null) await contract?.check(exchange.method, route.path, response)
+  return response
+}
+
+const contracts = new WeakMap<HttpApp, ApiContract | undefined>()
+
+/** Read past the router, so that it is not counted as a request. */
+function contractOf(app: HttpApp, exchange: Exchange): ApiContract | undefined {
+  if (!contracts.has(app)) {
+    const answer = app.routes.find(({ path }) => path === '/openapi.json')?.handle(exchange)
+    contracts.set(app, answer && new ApiContract(JSON.parse(answer.body)))
+  }
+  return contracts.get(app)
 }
 
 const NOBODY = {

@@ -2,15 +2,16 @@
 
 import {
   ATOMIC_KEYS_MAX,
+  BATCH_REQUEST_BYTES_MAX,
   BATCH_REQUEST_OPS_MAX,
   CLIENT_OUTSTANDING_MAX,
   LIST_KEYS_MAX,
 } from '../../base/limits.ts'
-import { COMPACT_BATCH_TYPE } from '../../shardkv/batch-form.ts'
-import { header, jsonOf, type OperationDoc } from '../route.ts'
+import { COMPACT_BATCH_TYPE, COMPACT_BATCH_WITH_TTL } from '../../shardkv/batch-form.ts'
+import { header, jsonOf, jsonOfEither, type OperationDoc } from '../route.ts'
 
 const ROUTING = [
-  header('Shardglass-Direct', '1: answer here or refuse with 421 and where to go', {
+  header('Shardglass-Direct', '1: do not forward; a 421 response names the right node', {
     type: 'string',
     enum: ['0', '1'],
   }),
@@ -18,17 +19,17 @@ const ROUTING = [
     type: 'integer',
     default: 10_000,
   }),
-  header('traceparent', 'W3C trace context, given back in the answer'),
+  header('traceparent', 'W3C trace context, returned in the response'),
 ]
 
 const NUMBERING = [
   header(
     'Idempotency-Key',
-    'a UUID, or a string in quotes, drawn for each request: repeated with it, a write happens once. ' +
-      'Or client/number, which costs less: numbers grow per client; ' +
+    'a new UUID or quoted string for each request: a write retried with it is applied once. ' +
+      'The form client/number is cheaper: numbers increase per client, and ' +
       `up to ${CLIENT_OUTSTANDING_MAX} may be outstanding`,
   ),
-  header('Shardglass-Acked', 'all numbers of this client up to this one are answered for good', {
+  header('Shardglass-Acked', 'the client will not retry any number up to this one', {
     type: 'integer',
     minimum: 0,
   }),
@@ -47,9 +48,16 @@ const TTL = {
   name: 'ttl',
   in: 'query',
   description:
-    'the key is deleted after so long: seconds, or a duration such as 30min or 7 days; the header Shardglass-TTL says the same',
+    'time to live, up to ten years: seconds, or a duration such as 30min. Also accepted as the header Shardglass-TTL',
   schema: STRING,
 }
+const KEEP_TTL = {
+  name: 'keepTtl',
+  in: 'query',
+  description: "keep the key's current expiry; excludes ttl. Needs cluster version 3",
+  schema: { type: 'boolean' },
+}
+const BODY_LIMIT = `The body is limited to ${BATCH_REQUEST_BYTES_MAX / 2 ** 20} MiB.`
 const RAW = { type: 'string', format: 'binary' }
 const BYTES = { 'application/octet-stream': { schema: RAW } }
 const ETAG = {
@@ -58,7 +66,7 @@ const ETAG = {
   'Shardglass-Shard': { schema: { type: 'integer' } },
   'Shardglass-Group': { schema: { type: 'integer' } },
   'Shardglass-TTL': {
-    description: 'of a read: seconds until the key is deleted, if it is to be',
+    description: 'on a read: the remaining TTL in seconds, if the key expires',
     schema: { type: 'number' },
   },
   'Shardglass-Slot': {
@@ -69,19 +77,21 @@ const ETAG = {
 
 const VALUE_BODY = {
   required: true,
-  description: 'the raw value, up to 1 MiB, whatever its content type',
+  description:
+    'the raw value, up to 1 MiB. It is stored byte for byte whatever the content type, so do not let a client JSON-encode it',
   // Any type of value: generated clients take bytes and texts alike.
   content: { 'application/octet-stream': { schema: {}, example: 'hello' } },
 }
 
 export const GET_DOC: OperationDoc = {
   operationId: 'get',
-  summary: 'Read a value (linearizable, unless asked otherwise)',
+  summary: 'Read a value (linearizable by default)',
   parameters: [
     {
       name: 'consistency',
       in: 'query',
-      description: "stale: from this replica's own state; Shardglass-Stale-Ms tells how old",
+      description:
+        "stale: read a replica's local state; Shardglass-Stale-Ms is the time since it heard from a leader",
       schema: { type: 'string', enum: ['linearizable', 'stale'] },
     },
     header('If-None-Match', 'a version in quotes: 304 when the key still has it'),
@@ -98,20 +108,20 @@ export const LINES_TYPE = 'application/x-ndjson'
 
 export const LIST_DOC: OperationDoc = {
   operationId: 'list',
-  summary: 'Keys in the order of their bytes, a page at a time',
+  summary: 'List or count keys in byte order',
   description:
-    'A key that is there all the time comes exactly once, also while shards move. The next page is asked ' +
-    `for with after=, the last one has next: null. With Accept: ${LINES_TYPE} all keys come, a line each, and ` +
-    'then the line {"next":null}: without that the list is not whole.',
+    'A key that exists throughout the listing appears exactly once, even while shards move. Pass next as ' +
+    `after= for the following page; the last page has next: null. With Accept: ${LINES_TYPE} all keys are ` +
+    'streamed, one per line, followed by {"next":null}. Without that line the list is incomplete.',
   parameters: [
-    { name: 'prefix', in: 'query', description: 'only keys that begin so', schema: STRING },
-    { name: 'from', in: 'query', description: 'only keys from this one on', schema: STRING },
-    { name: 'to', in: 'query', description: 'only keys before this one', schema: STRING },
-    { name: 'after', in: 'query', description: 'only keys behind this one', schema: STRING },
+    { name: 'prefix', in: 'query', description: 'only keys with this prefix', schema: STRING },
+    { name: 'from', in: 'query', description: 'lower bound, inclusive', schema: STRING },
+    { name: 'to', in: 'query', description: 'upper bound, exclusive', schema: STRING },
+    { name: 'after', in: 'query', description: 'lower bound, exclusive', schema: STRING },
     {
       name: 'shard',
       in: 'query',
-      description: 'only keys of this shard: where their order does not matter, that costs less',
+      description: 'only keys of this shard; cheaper than merging all shards',
       schema: { type: 'integer', minimum: 0 },
     },
     {
@@ -122,30 +132,31 @@ export const LIST_DOC: OperationDoc = {
     {
       name: 'values',
       in: 'query',
-      description: 'with their values: as text, or { base64 } where they are none',
+      description: 'include values: as text, or as { base64 } if they are not UTF-8',
       schema: { type: 'string', enum: ['true', 'false'] },
     },
     {
       name: 'count',
       in: 'query',
       description:
-        'only how many, as { count, next }: next is null once all are counted, and else the after= of the rest',
+        'return { count, next } in place of keys. Unless next is null, pass it as after= to count the rest',
       schema: { type: 'string', enum: ['true', 'false'] },
     },
     ...ROUTING,
   ],
   responses: {
     200: {
-      description: 'a page, or lines',
-      content: { ...jsonOf('Keys').content, [LINES_TYPE]: { schema: STRING } },
+      description: 'a page, a count, or a stream of lines',
+      content: { ...jsonOfEither('Keys', 'Count').content, [LINES_TYPE]: { schema: STRING } },
     },
   },
 }
 
 export const PUT_DOC: OperationDoc = {
   operationId: 'put',
-  summary: 'Write a value, for good or for a time',
-  parameters: [TTL, ...CONDITIONS, ...NUMBERING, ...ROUTING],
+  summary: 'Write a value',
+  description: 'A put without ttl or keepTtl removes the expiry.',
+  parameters: [TTL, KEEP_TTL, ...CONDITIONS, ...NUMBERING, ...ROUTING],
   requestBody: VALUE_BODY,
   responses: {
     204: { description: 'written', headers: ETAG },
@@ -166,8 +177,9 @@ export const DELETE_DOC: OperationDoc = {
 
 export const PUTHASH_DOC: OperationDoc = {
   operationId: 'puthash',
-  summary: 'Write the hash of the previous value and the body; answers the previous value',
-  description: 'The new value is the decimal unsigned FNV-1a 32 of the bytes of previous + body.',
+  summary: 'Write the hash of the previous value and the body; returns the previous value',
+  description:
+    'The new value is the decimal unsigned FNV-1a 32 of the bytes of previous + body. The expiry is removed.',
   parameters: [...CONDITIONS, ...NUMBERING, ...ROUTING],
   requestBody: VALUE_BODY,
   responses: {
@@ -178,8 +190,8 @@ export const PUTHASH_DOC: OperationDoc = {
 
 export const TOUCH_DOC: OperationDoc = {
   operationId: 'touch',
-  summary: 'Let a key live for so long from now',
-  description: 'Its value and its version stay as they are.',
+  summary: 'Set the TTL of a key, counted from now',
+  description: 'The value and the version do not change.',
   parameters: [{ ...TTL, required: true, example: '60' }, ...CONDITIONS, ...NUMBERING, ...ROUTING],
   responses: {
     204: { description: 'done', headers: ETAG },
@@ -190,28 +202,29 @@ export const TOUCH_DOC: OperationDoc = {
 
 export const ADD_DOC: OperationDoc = {
   operationId: 'add',
-  summary: 'Add to a whole number; answers the new one',
-  description: 'An absent key counts as 0. How long the key lives stays as it is.',
-  parameters: [...CONDITIONS, ...NUMBERING, ...ROUTING],
+  summary: 'Add to a counter; returns the sum',
+  description:
+    'An absent key counts as 0. An existing expiry is kept: ttl applies only if the key has none, and needs cluster version 3.',
+  parameters: [TTL, ...CONDITIONS, ...NUMBERING, ...ROUTING],
   requestBody: {
     required: false,
-    description: 'what is added, in digits, perhaps with a sign; default 1',
+    description: 'the amount, a decimal integer with an optional sign; default 1',
     content: { 'text/plain': { schema: STRING, example: '5' } },
   },
   responses: {
     200: { description: 'the new value, in digits', headers: ETAG, content: BYTES },
-    409: { description: 'conflict: the value is no whole number' },
+    409: { description: 'conflict: the value or the sum is not a safe integer' },
     412: { description: 'condition-failed' },
   },
 }
 
 export const ATOMIC_DOC: OperationDoc = {
   operationId: 'atomic',
-  summary: `Change up to ${ATOMIC_KEYS_MAX} keys of any groups at once, or nothing`,
+  summary: `Run a transaction on up to ${ATOMIC_KEYS_MAX} keys, in any groups`,
   description:
-    'If each of checks has the version named (0: it is absent), all ops happen, and nobody sees some of them ' +
-    'without the others. A put may have a ttl, any of them a version. Repeated with its Idempotency-Key, it ' +
-    'happens once.',
+    'If every check and condition holds (version 0: the key is absent), all ops are applied atomically; ' +
+    'otherwise none is. A retry with the same Idempotency-Key is applied once and gets the same response. ' +
+    `results: true returns new versions and sums, and needs cluster version 3. ${BODY_LIMIT}`,
   parameters: [...NUMBERING, ...ROUTING],
   requestBody: {
     required: true,
@@ -226,22 +239,22 @@ export const ATOMIC_DOC: OperationDoc = {
     }),
   },
   responses: {
-    200: { description: 'all of it happened', ...jsonOf('Applied') },
-    409: { description: 'conflict: a value that is to be added to is no whole number' },
-    412: { description: 'condition-failed: key has another version, and nothing happened' },
+    200: { description: 'committed', ...jsonOf('Applied') },
+    409: { description: 'conflict: the value or the sum of an add is not a safe integer' },
+    412: { description: 'condition-failed: key has another version, and nothing was written' },
   },
 }
 
 const COMPACT_REQUEST =
-  'Numbers are in bytes of seven bits, low bits first, each but the last with 128 added; bytes have ' +
-  'their length before them. The number of operations, then each: one byte for its kind (0 get, 1 put, ' +
-  '2 puthash, 3 delete, 4 touch, 5 add; 8 more where a version is expected, 16 more where it says how long ' +
-  'the key lives), the key in UTF-8, the version if one is expected (0: the key must be absent), of put and ' +
-  'puthash the value, of add the number in digits, and last the life in ms.'
+  'Numbers are unsigned LEB128 varints; byte strings are prefixed with their length. The body is the number ' +
+  'of operations, then for each: a kind byte (0 get, 1 put, 2 puthash, 3 delete, 4 touch, 5 add; plus 8 with ' +
+  'an expected version, plus 16 with a TTL, plus 32 for a put that keeps the TTL), the key in UTF-8, the ' +
+  'expected version if any (0: absent; put, delete and touch only), the value of put or puthash or the ' +
+  'decimal amount of add, and the TTL in ms if any.'
 const COMPACT_ANSWER =
-  'The number of results, then each: one byte for its kind, and for 0 (written) version and slot, for ' +
-  '1 (value) version, slot and value, for 2 (written, but no room for the previous value) version and ' +
-  'slot, for 3 (problem) the status and the problem as JSON.'
+  'The number of results, then for each a kind byte and its fields. 0 (written): version, slot. 1 (value): ' +
+  'version, slot, value. 2 (written, value omitted for size): version, slot. 3 (error): status, problem as ' +
+  `JSON. 4 (only with Accept: ${COMPACT_BATCH_WITH_TTL}): version, slot, value, remaining TTL in ms.`
 
 const EXAMPLE = [
   { op: 'put', key: 'greeting', value: 'hello' },
@@ -252,11 +265,11 @@ export const BATCH_DOC: OperationDoc = {
   operationId: 'batch',
   summary: `Up to ${BATCH_REQUEST_OPS_MAX} operations at once, each with its own outcome`,
   description:
-    'Operations on one key keep their order; the others run at the same time and are not one ' +
+    'Operations on one key keep their order; the others run concurrently. A batch is not a ' +
     'transaction. Operation i of Idempotency-Key c/N has the number N + i. A batch of reads needs ' +
     'the role reader, any other the role writer. Do not use numbers further than ' +
     `${CLIENT_OUTSTANDING_MAX} beyond N before the batch is answered, unless Shardglass-Acked is sent. ` +
-    'The answer has the form of the request: JSON, or compact for programs that send many.',
+    `The response has the format of the request: JSON or compact binary. ${BODY_LIMIT}`,
   parameters: [...NUMBERING, ...ROUTING],
   requestBody: {
     required: true,

@@ -71,7 +71,7 @@ function operation(route: Route, idSuffix = ''): Operation {
     'x-role': role,
     'x-codeSamples': [{ lang: 'Shell', source: sampleOf(route) }],
     security: role === 'public' ? [] : [{ bearer: [] }],
-    responses: { ...Object.fromEntries(shown), default: PROBLEM_RESPONSE },
+    responses: { default: PROBLEM_RESPONSE, ...Object.fromEntries(shown) },
   }
 }
 

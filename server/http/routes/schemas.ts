@@ -38,6 +38,7 @@ const MORE_OF_PROBLEMS = {
     description: 'of what could change something',
   },
   version: { ...whole, description: "the key's present version; 0: it is absent" },
+  key: { ...text, description: 'in a transaction, the key whose condition failed' },
   latest: { ...whole, description: 'number of the latest configuration' },
   config: { ...whole, description: 'configuration in which another group serves the key' },
   gid: whole,
@@ -69,14 +70,26 @@ const RESULT = {
   version: { ...whole, description: 'of the key from now on; 0: it is absent' },
   slot: whole,
   value: {
-    description: 'of get, and the previous one of puthash; base64 where it is no text',
+    description:
+      'the value of get, the sum of add, the previous value of puthash; base64 if not UTF-8',
     oneOf: [text, object({ base64: text })],
   },
+  ttl: { type: 'number', description: 'remaining TTL in seconds, if the key expires' },
   isValueOmitted: { type: 'boolean', description: 'the values of this batch exceed one answer' },
   type: text,
   title: text,
   detail: text,
 }
+
+const OPERATION_RESULT = object(
+  {
+    key: text,
+    version: { ...whole, description: 'the new version; 0 after a delete' },
+    sum: { type: 'integer', description: 'of an add' },
+    existed: { type: 'boolean', description: 'of a delete' },
+  },
+  ['sum', 'existed'],
+)
 
 const STATUS_MEMBERS = {
   kind: { type: 'string', enum: ['shardmaster', 'shardkv'] },
@@ -140,17 +153,35 @@ export const SHARDKV_SCHEMAS = {
   Keys: object({
     keys: {
       type: 'array',
-      items: object({ key: text, version: whole, value: RESULT.value, ttl: { type: 'number' } }, [
+      items: object({ key: text, version: whole, value: RESULT.value, ttl: RESULT.ttl }, [
         'value',
         'ttl',
       ]),
     },
     next: { type: ['string', 'null'], description: 'for after=; null: there are no more' },
   }),
+  Count: object({
+    count: whole,
+    next: {
+      type: ['string', 'null'],
+      description: 'pass as after= to count the rest; null: complete',
+    },
+  }),
   get Atomic() {
     return input(ATOMIC_SCHEMA)
   },
-  Applied: object({ outcome: { const: 'applied' }, slot: whole }),
+  Applied: object(
+    {
+      outcome: { const: 'applied' },
+      slot: whole,
+      results: {
+        type: 'array',
+        items: OPERATION_RESULT,
+        description: 'if requested; in the order of ops',
+      },
+    },
+    ['results'],
+  ),
   get Batch() {
     return input(BATCH_SCHEMA)
   },
@@ -187,7 +218,7 @@ const CONFIG = {
     },
     cause: {
       type: 'object',
-      required: ['op'],
+      description: 'empty for a token that is limited to a prefix',
       properties: {
         op: { type: 'string', enum: ['init', 'join', 'leave', 'move', 'moves', 'address'] },
       },
@@ -197,7 +228,7 @@ const CONFIG = {
   },
 } as const
 
-const PLAN = object({
+const PLAN_MEMBERS = {
   base: { ...whole, description: 'number of the configuration that it would change' },
   change: { type: 'object', additionalProperties: true },
   shards: { ...wholes, description: 'shard to owning gid afterwards' },
@@ -218,7 +249,8 @@ const PLAN = object({
     items: object({ gid: whole, before: whole, after: whole }),
     description: 'of a plan that evens out: requests a second, or bytes',
   },
-})
+}
+const PLAN = object(PLAN_MEMBERS, ['forecast', 'weights'])
 
 const UPGRADE = object({
   rules: { ...whole, description: 'that the cluster goes by' },

@@ -1,6 +1,6 @@
 // What openapi.json says about the routes of a shardmaster.
 
-import { header, jsonOf, type OperationDoc } from '../route.ts'
+import { header, jsonOf, jsonOfEither, type OperationDoc } from '../route.ts'
 
 const CONFIG_ANSWER = {
   description: 'the configuration',
@@ -39,7 +39,11 @@ function changeDoc(op: string, schema: string, summary: string): OperationDoc {
     ],
     requestBody: { required: true, ...jsonOf(schema, { example: EXAMPLES[op] }) },
     responses: {
-      200: { ...CONFIG_ANSWER, description: 'the new configuration; with dryRun=true a Plan' },
+      200: {
+        ...CONFIG_ANSWER,
+        ...jsonOfEither('Config', 'Plan'),
+        description: 'the new configuration; with dryRun=true a Plan',
+      },
       404: { description: 'the group is not known' },
       409: { description: 'conflict: the change contradicts the configuration' },
       412: { description: 'condition-failed: there is a newer configuration' },
@@ -91,7 +95,7 @@ export const CONFIG_DOC: OperationDoc = {
 export const QUERY_DOC: OperationDoc = {
   operationId: 'config',
   summary: 'One configuration by number; -1, or a number too large, is the latest',
-  responses: { 200: CONFIG_ANSWER },
+  responses: { 200: CONFIG_ANSWER, 304: { description: 'it matches If-None-Match' } },
 }
 
 export const HISTORY_DOC: OperationDoc = {

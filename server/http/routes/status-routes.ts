@@ -61,7 +61,13 @@ export function apiRoutes(version: string, api: ApiDescription): readonly Route[
       ...OPEN,
       path: '/docs',
       role: 'public',
-      doc: described('docs', 'This description for people', 'a page'),
+      doc: {
+        operationId: 'docs',
+        summary: 'This description for people',
+        responses: {
+          200: { description: 'a page', content: { 'text/html': { schema: { type: 'string' } } } },
+        },
+      },
       handle: () => pageAnswer(docsPage(document())),
     },
   ]

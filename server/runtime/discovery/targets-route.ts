@@ -11,6 +11,15 @@ export type TargetGroup = {
   readonly labels: Readonly<Record<string, string>>
 }
 
+const TARGET_GROUP = {
+  type: 'object',
+  required: ['targets', 'labels'],
+  properties: {
+    targets: { type: 'array', items: { type: 'string' } },
+    labels: { type: 'object', additionalProperties: { type: 'string' } },
+  },
+}
+
 /** Number of the configuration from which a list is: of several shardmasters the newest is right. */
 export const CONFIG_HEADER = 'Shardglass-Config'
 
@@ -32,7 +41,12 @@ export function targetsRoute(options: TargetOptions): Route {
     doc: {
       operationId: 'targets',
       summary: 'All nodes of the cluster, as service discovery for Prometheus (http_sd)',
-      responses: { 200: { description: 'a list of targets with their labels' } },
+      responses: {
+        200: {
+          description: 'a list of targets with their labels',
+          content: { 'application/json': { schema: { type: 'array', items: TARGET_GROUP } } },
+        },
+      },
     },
     handle: () => {
       const config = String(options.config()?.num ?? -1)

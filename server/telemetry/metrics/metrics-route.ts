@@ -3,6 +3,8 @@
 import type { Route } from '../../http/route.ts'
 import { CONTENT_TYPES, type Format, type MetricRegistry } from './metric-registry.ts'
 
+const TEXT = { schema: { type: 'string' } }
+
 export function metricsRoute(registry: MetricRegistry): Route {
   return {
     method: 'GET',
@@ -13,7 +15,12 @@ export function metricsRoute(registry: MetricRegistry): Route {
       operationId: 'metrics',
       summary:
         'Metrics of this node for Prometheus; OpenMetrics with exemplars where it is accepted',
-      responses: { 200: { description: 'a line for each series' } },
+      responses: {
+        200: {
+          description: 'a line for each series',
+          content: { 'text/plain': TEXT, 'application/openmetrics-text': TEXT },
+        },
+      },
     },
     handle: async exchange => {
       const format = formatFor(exchange.header('accept'))

@@ -3,13 +3,27 @@
 
 import type { Exchange } from '../../http/exchange.ts'
 import { problem } from '../../http/gate/problem.ts'
-import { jsonAnswer, type Route } from '../../http/route.ts'
+import { jsonAnswer, jsonWith, type Route } from '../../http/route.ts'
 import { archivedForm, lineOf } from './archived-form.ts'
 import type { EventSpans } from './event-spans.ts'
 import type { Resource } from './resource.ts'
 
 const LIMIT_MAX = 1_000
 const SECONDS_MAX = 3_600
+
+const OBJECTS = { type: 'array', items: { type: 'object', additionalProperties: true } }
+const INSTANCES = {
+  description: 'newest first, in the format of the trace archive',
+  ...jsonWith({ instances: OBJECTS, next: { type: 'null' }, isPartial: { type: 'boolean' } }),
+}
+const INSTANCE = {
+  description: 'the span, in the format of the trace archive',
+  ...jsonWith({ gid: { type: 'integer' }, slot: { type: 'integer' }, spans: OBJECTS }),
+}
+const UNTIL = {
+  description: 'when it ends',
+  ...jsonWith({ until: { type: 'string', format: 'date-time' } }),
+}
 
 export type TraceRoutesOptions = {
   readonly events: EventSpans
@@ -31,23 +45,19 @@ export function traceRoutes(options: TraceRoutesOptions): readonly Route[] {
       ...reader,
       path: '/v1/instances',
       query: ['limit'],
-      doc: described('instances', 'The last Paxos instances that this node led', 'newest first'),
+      doc: described('instances', 'The last Paxos instances that this node led', INSTANCES),
       handle: exchange => instances(options, exchange),
     },
     {
       ...reader,
       path: '/v1/instances/{slot}',
-      doc: described('instance', 'One of them, as its span', 'the span'),
+      doc: described('instance', 'One of them, as its span', INSTANCE),
       handle: exchange => instance(options, exchange),
     },
     {
       ...switched,
       path: '/v1/deep-trace',
-      doc: described(
-        'deepTrace',
-        "Spans of this acceptor's every answer, for a while",
-        'until when',
-      ),
+      doc: described('deepTrace', "Spans of this acceptor's every answer, for a while", UNTIL),
       handle: exchange => forSeconds(exchange, 1, options.lookDeep),
     },
     {
@@ -56,7 +66,7 @@ export function traceRoutes(options: TraceRoutesOptions): readonly Route[] {
       doc: described(
         'pauseTraces',
         'No traces of instances and requests, for a while; 0 seconds end it',
-        'until when',
+        UNTIL,
       ),
       handle: exchange => forSeconds(exchange, 0, options.pause),
     },
@@ -100,6 +110,6 @@ function wholeNumber(text: string, max: number): number | null {
   return number >= 1 && number <= max ? number : null
 }
 
-function described(operationId: string, summary: string, description: string) {
-  return { operationId, summary, responses: { 200: { description } } }
+function described(operationId: string, summary: string, response: typeof UNTIL) {
+  return { operationId, summary, responses: { 200: response } }
 }

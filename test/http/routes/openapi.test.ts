@@ -6,6 +6,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import * as z from 'zod'
 import type { HttpApp } from '../../../server/http/app.ts'
+import { ApiContract } from '../../support/api-contract.ts'
 import { KvNode, TOKENS, withServer } from '../../support/kv-node.ts'
 import { ShardmasterNode } from '../../support/shardmaster-node.ts'
 import { ask } from '../../support/web-exchange.ts'
@@ -28,15 +29,7 @@ async function documentOf(app: HttpApp): Promise<Document> {
   return (await (await ask(app, '/openapi.json')).json()) as Document
 }
 
-/** The schema with all that it refers to, and no member that it does not name. */
-function closed(schema: unknown, document: Document): z.ZodType {
-  const whole = { ...(schema as object), $defs: document.components.schemas }
-  const text = JSON.stringify(whole, (_, value) => {
-    const isOpen = value?.type === 'object' && value.additionalProperties === undefined
-    return isOpen && value.properties ? { ...value, additionalProperties: false } : value
-  })
-  return z.fromJSONSchema(JSON.parse(text.replaceAll('#/components/schemas/', '#/$defs/')))
-}
+const closed = (schema: object, document: Document) => new ApiContract(document).validatorOf(schema)
 
 function check(document: Document, operation: Operation, status: number, body: string): void {
   const { content = {} } = operation.responses[status] ?? operation.responses.default ?? {}
@@ -112,6 +105,26 @@ test('problems and results of a batch have all their members described', async (
   const results = closed(document.components.schemas.BatchResults, document)
   const found = results.safeParse(await batch.json())
   assert.ok(found.success, String(found.error))
+})
+
+test('counts, plans and the configuration of a prefix token match their schemas', async () => {
+  const master = new ShardmasterNode()
+  const json = { gid: 1, servers: ['http://127.0.0.1:1'] }
+  // Each request is validated on its way: web-exchange.ts.
+  const responses = [
+    await new KvNode().request('GET', '/v1/keys?count=true'),
+    await master.request('POST', '/v1/config/join?dryRun=true', { json }),
+    await master.request('GET', '/v1/config', { token: TOKENS.prefixed }),
+  ]
+  assert.equal(
+    responses.map(({ status }) => status),
+    [200, 200, 200],
+  )
+})
+
+test('a response that breaks the description fails the test that gets it', async () => {
+  const node = new KvNode({ status: () => ({ gid: 'one' }) })
+  assert.match(await node.request('GET', '/v1/status').catch(String), 'breaks openapi.json')
 })
 
 test('what generated clients were made from stays: names of operations and of schemas', async () => {

@@ -153,7 +153,11 @@ const METRICS: HttpApp['routes'][number] = {
   method: 'GET',
   path: '/metrics',
   role: 'reader',
-  doc: { operationId: 'metrics', summary: 'Metrics', responses: {} },
+  doc: {
+    operationId: 'metrics',
+    summary: 'Metrics',
+    responses: { 200: { description: 'series', content: { 'text/plain': { schema: {} } } } },
+  },
   handle: () => ({ status: 200, headers: ['Content-Type', 'text/plain'], body: 'x 1\n' }),
 }
 
