@@ -9,6 +9,7 @@ import { COPYING_MUTANTS } from './copying.ts'
 import { CUT_MUTANTS } from './cuts.ts'
 import { DASHBOARD_MUTANTS } from './dashboard.ts'
 import { EXPIRY_MUTANTS } from './expiry.ts'
+import { EXTENDED_WRITE_MUTANTS } from './extended-writes.ts'
 import { LIST_MUTANTS } from './lists.ts'
 import { LIFE_MUTANTS } from './lives.ts'
 import { LOCK_MUTANTS } from './locks.ts'
@@ -59,6 +60,7 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...LIST_MUTANTS,
   ...WATCH_MUTANTS,
   ...EXPIRY_MUTANTS,
+  ...EXTENDED_WRITE_MUTANTS,
   ...LOCK_MUTANTS,
   ...ATOMIC_MUTANTS,
   ...RELEASE_MUTANTS,
