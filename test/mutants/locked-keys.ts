@@ -12,6 +12,14 @@ const LIST_IGNORES_LOCKS = {
 }
 
 export const LOCKED_KEY_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'advancing-transaction-aborted',
+    row: 'shards',
+    file: 'server/shardkv/atomic/tasks.ts',
+    find: 'this.isAdvancing(task.txn, now.micros)',
+    replace: 'false',
+    by: by('a slow transaction keeps'),
+  },
   { name: 'list-ignores-locks', ...LIST_IGNORES_LOCKS, by: by('a list sees what an acknowledged') },
   {
     name: 'list-ignores-locks-in-simulation',

@@ -171,6 +171,32 @@ test('the number of waiting requests is bounded', () => {
   assert.is(results.indexOf('keyHeld'), LOCK_WAITS_MAX)
 })
 
+test('a slow transaction keeps its locks while it advances, and loses them when it stalls', () => {
+  for (const [stepMs, expected] of [
+    [400, 'ok()'],
+    [1_000, 'givenUp'],
+  ] as const) {
+    const world = cluster()
+    world.configure(1, 2, 2, 2)
+    world.pass(500)
+    const items = [...'defg'].map(key => put(key, 'new'))
+    const id = world.request(1, {
+      type: 'atomic',
+      items,
+      session: { client: 't', number: 1, acked: 0 },
+    })
+    for (let ms = 10; ms <= 4 * stepMs; ms += 10) {
+      world.skip(10)
+      world.deliver(
+        ({ message }) =>
+          ms % stepMs === 0 || message.type !== 'task' || message.task.type !== 'hold',
+      )
+      for (const gid of world.gids) world.sync(gid)
+    }
+    assert.is(world.said(id), expected)
+  }
+})
+
 const BRIEF = { op: 'put', value: Buffer.from('brief'), ttlMs: 100 } as const
 
 function expired(world: DirectedShards): number {

@@ -10,7 +10,7 @@ import type { ShardkvReply } from '../reply.ts'
 import type { GroupState } from '../state.ts'
 import type { Holds } from './holds.ts'
 import type { AtomicMessage } from './messages.ts'
-import { nameOf, type Task, type TaskResult } from './task.ts'
+import { nameOf, type Task, type TaskResult, type Txn } from './task.ts'
 
 type Context = MachineContext<ShardkvReply>
 type Done = (result: TaskResult, context: Context) => void
@@ -43,11 +43,15 @@ const PATIENCE_MICROS = 100 * MS
 const PATIENCE_MICROS_MAX = 800 * MS
 /** After so many hints in vain another group is asked: those that lag may name each other, and not who serves. */
 const DETOURS = 8
+/** A transaction whose current step takes this long has stalled: a participant may have it aborted. */
+const STALLED_MICROS = 500 * MS
 
 export class Tasks {
   private readonly state: GroupState
   private readonly holds: Holds
   private readonly asked = new Map<string, Asked>()
+  /** Of transactions that wait for a `hold`: since when, µs. */
+  private readonly steps = new Map<string, number>()
   /** gid → the replica that leads there, as far as is known. */
   private readonly leaders = new Map<number, number>()
   /** Of tasks that are in the log's queue: other groups that wait for what comes of them. */
@@ -62,6 +66,7 @@ export class Tasks {
 
   clear(): void {
     this.asked.clear()
+    this.steps.clear()
     this.queued.clear()
     this.results = []
     this.wake = Number.POSITIVE_INFINITY
@@ -78,6 +83,7 @@ export class Tasks {
   ask(task: Task, done: Done, context: Context): void {
     const name = nameOf(task)
     if (this.asked.has(name)) return
+    if (task.type === 'hold') this.steps.set(stepName(task.txn), context.now.micros)
     const pauses = { patience: PATIENCE_MICROS, pause: BUSY_MICROS }
     const whom = { gid: null, replica: -1, turn: 0, detours: 0 }
     this.asked.set(name, { task, done, ...whom, ...pauses, nextAt: 0 })
@@ -87,6 +93,7 @@ export class Tasks {
   /** `done` is told nothing. */
   drop(task: Task): void {
     this.asked.delete(nameOf(task))
+    if (task.type === 'hold') this.steps.delete(stepName(task.txn))
   }
 
   private send(name: string, context: Context): void {
@@ -126,11 +133,18 @@ export class Tasks {
   }
 
   /** Its turn would come and go without an effect: the log need not know. */
-  private isBusy(task: Task, { store, rules }: Context): boolean {
+  private isBusy(task: Task, { store, rules, now }: Context): boolean {
     // The coordinator's group may reach a cluster version first. Until this one has, a replica may not know the task.
     if (!rules.current.extendsWrites && isExtended(task)) return true
+    if (task.type === 'settle') return this.isAdvancing(task.txn, now.micros)
     if (task.type !== 'hold' && task.type !== 'decide') return false
     return this.holds.isBusy(task.txn, task.items, store)
+  }
+
+  /** This leader is still taking its locks. Over many shards that takes longer than the first participant waits. */
+  private isAdvancing(txn: Txn, micros: number): boolean {
+    const step = this.steps.get(stepName(txn))
+    return step !== undefined && micros - step < STALLED_MICROS
   }
 
   private propose(name: string, task: Task, asker: Address | null, context: Context): void {
@@ -229,8 +243,9 @@ export class Tasks {
     return others[(asked.detours / DETOURS) % others.length] ?? null
   }
 
-  private end(name: string, { done }: Asked, result: TaskResult, context: Context): void {
+  private end(name: string, { task, done }: Asked, result: TaskResult, context: Context): void {
     this.asked.delete(name)
+    if (task.type === 'hold') this.steps.delete(stepName(task.txn))
     done(result, context)
   }
 
@@ -253,6 +268,10 @@ export class Tasks {
 
 function isExtended(task: Task): boolean {
   return task.type === 'report' || ('items' in task && task.items.some(isNewInVersion3))
+}
+
+function stepName({ client, number }: Txn): string {
+  return `${client}/${number}`
 }
 
 /** All get their turn: the neighbour of one that was of no help may name it again, for ever. */
