@@ -38,7 +38,7 @@ test('settings are told whole, at first and after each change', async () => {
   await clerk.put('settings/colour', 'blue')
   await clerk.put('settings/size', '7')
   const told: object[] = []
-  for await (const all of settings(clerk)) {
+  for await (const all of settings(clerk, ['colour', 'size'])) {
     told.push(Object.fromEntries(all))
     if (told.length === 1) await clerk.put('settings/colour', 'red')
     if (told.length === 2) await clerk.delete('settings/size')
