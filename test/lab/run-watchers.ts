@@ -1,6 +1,6 @@
 // What watchers cost who writes, and how soon they hear of a change:
-//   npm run lab -- watchers [--pairs 3] [--seconds 3] [--watchers 1000]
-// Puts of 64 clients into a thousand keys, without and with a watcher for each key, in turns; then the time from
+//   npm run lab -- watchers [--measure cost|memory|failover] [--pairs 3] [--seconds 3] [--watchers 1000]
+// cost: puts of 64 clients into a thousand keys, without and with a watcher for each key, in turns; then the time from
 // before a put until it is answered and told, beside half as many puts. All of it shares this machine.
 
 import { execFile } from 'node:child_process'
@@ -9,9 +9,11 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs, promisify } from 'node:util'
 import { TestCluster, TOKEN, until } from '../support/cluster.ts'
 import { labProgram } from './launcher.ts'
+import { measureFailover, measureMemory } from './watch-stress.ts'
 
 const { values } = parseArgs({
   options: {
+    measure: { type: 'string', default: 'cost' },
     pairs: { type: 'string', default: '3' },
     seconds: { type: 'string', default: '3' },
     watchers: { type: 'string', default: '1000' },
@@ -86,8 +88,7 @@ function spread(times: readonly number[]): string {
   return `${at(0.5)} ms, p99 ${at(0.99)} ms`
 }
 
-const cluster = await TestCluster.start({ groups: [3] })
-try {
+async function measureCost(cluster: TestCluster): Promise<void> {
   await puts(cluster) // the first run of a new cluster is slower
   const ratios: number[] = []
   const rates: number[] = []
@@ -113,6 +114,18 @@ try {
   console.log(`a put is answered after ${spread(all.map(({ answered }) => answered))}`)
   console.log(`and told after ${spread(all.map(({ told }) => told))}`)
   console.log(`from its answer on: ${spread(all.map(({ answered, told }) => told - answered))}`)
+}
+
+const MEASURES = new Map([
+  ['cost', measureCost],
+  ['memory', (cluster: TestCluster) => measureMemory(cluster, Number(values.watchers))],
+  ['failover', measureFailover],
+])
+const measure = MEASURES.get(values.measure)
+if (measure === undefined) throw new Error('--measure must be cost, memory or failover')
+const cluster = await TestCluster.start({ groups: values.measure === 'failover' ? [3, 3] : [3] })
+try {
+  await measure(cluster)
 } finally {
   await cluster.stop()
 }

@@ -65,8 +65,8 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
   ],
   watchers: [
     'run-watchers.ts',
-    'cost and latency of watches',
-    '[--pairs 3] [--seconds 3] [--watchers 1000]',
+    'cost, memory and failover time of watches',
+    '[--measure cost|memory|failover] [--pairs 3] [--seconds 3] [--watchers 1000]',
   ],
   idle: ['run-idle.ts', 'CPU and memory of an idle local cluster', '[--seconds 15] [--after 30]'],
   dashboards: [
