@@ -8,8 +8,8 @@ import { hostname } from 'node:os'
 import { Clerk, type Lock, type LockOptions } from '../../server/client/clerk.ts'
 
 /**
- * Runs `work` whenever this program leads. The lock's signal is aborted when it leads no more, and its version is
- * higher than that of all who led before: whatever is written elsewhere can refuse an older one by it.
+ * Runs `work` whenever this program leads. `work` must stop when `lock.isHeld` turns false or `lock.signal` is
+ * aborted, and should pass `lock.version` to other systems as a fencing token.
  */
 export async function lead(
   clerk: Clerk,
@@ -22,7 +22,8 @@ export async function lead(
     try {
       await work(lock)
     } finally {
-      await lock.release()
+      // If the release fails in an outage, the lock expires; this program stays a candidate.
+      await lock.release().catch(error => console.error(`release failed: ${error.message}`))
     }
   }
 }
@@ -32,9 +33,9 @@ if (process.argv[1] === import.meta.filename) {
   const clerk = new Clerk({ shardmasters: ['http://127.0.0.1:4101'], token })
   const value = `${hostname()} ${process.pid}`
   console.log(`${value} waits`)
-  const work = async ({ version, signal }: Lock): Promise<void> => {
-    while (!signal.aborted) {
-      console.log(`${value} works, as leader ${version}`)
+  const work = async (lock: Lock): Promise<void> => {
+    while (lock.isHeld) {
+      console.log(`${value} works, as leader ${lock.version}`)
       await new Promise(resolve => setTimeout(resolve, 1_000))
     }
   }
