@@ -10,6 +10,7 @@ import * as assert from 'uvu/assert'
 import { Clerk } from '../../server/client/clerk.ts'
 import { hashToken } from '../../server/http/gate/auth.ts'
 import { shardOf } from '../../server/shardmaster/config.ts'
+import { benchmark } from '../support/benchmark.ts'
 import { TestCluster, until } from '../support/cluster.ts'
 import { joined } from '../support/joined.ts'
 import { prepare } from '../support/prepare.ts'
@@ -149,6 +150,31 @@ test("while the lock's group is frozen a timeout names the cause, and a call wit
   assert.not.match(error.detail, 'another client')
   thaw()
   assert.is((await waiting).version, (await clerk.get(name)).version)
+})
+
+test('a lock is handed on while another group, the shardmaster, a follower or the leader is frozen', async () => {
+  const name = nameIn(1, 'frozen')
+  const leader = await cluster.leader(1)
+  const follower = cluster.group(1).find(node => node.name !== leader.name)
+  const nodes = {
+    'other group': cluster.node('kv2-0'),
+    shardmaster: cluster.node('sm0'),
+    follower,
+    leader,
+  }
+  for (const [role, node] of Object.entries(nodes)) {
+    const clients = [cluster.clerk(60_000), cluster.clerk(60_000)]
+    const takeTurn = async client =>
+      (await client.lock(name, { ...LONG, timeoutMs: 35_000 })).release()
+    const holder = await clerk.lock(name, LONG)
+    const turns = clients.map(client => takeTurn(client).then(() => takeTurn(client)))
+    await queued(name, 2)
+    const thaw = freeze(node)
+    const frozenAt = performance.now()
+    await Promise.all([holder.release(), ...turns])
+    benchmark(`four handovers with the ${role} frozen, ms`, performance.now() - frozenAt, 5_000)
+    thaw()
+  }
 })
 
 /** `closed` resolves only when every process that inherited the output has exited. */
