@@ -16,7 +16,7 @@ async function main(): Promise<void> {
   const running = await answeringNodes([...nodes, ...services])
   if (running.length > 0) {
     const names = running.map(({ name, port }) => `${name} ${port}`).join(', ')
-    throw new Error(`the cluster runs (${names}); stop it first`)
+    throw new Error(`the cluster is running (${names}); stop it first`)
   }
   if (!existsSync(folder)) {
     console.log(`there is no ${folder}/`)
@@ -33,7 +33,7 @@ async function main(): Promise<void> {
   }
   const others = entries.filter(name => !isOurs(name))
   if (others.length === 0) rmdirSync(folder)
-  const left = others.length === 0 ? '' : `; left alone, not ours: ${others.join(', ')}`
+  const left = others.length === 0 ? '' : `; kept unrelated files: ${others.join(', ')}`
   console.log(`removed the data of the local cluster in ${folder}/${left}`)
 }
 

@@ -29,9 +29,9 @@ import * as upgrades from './shardctl/upgrade.ts'
 import { shardsIn } from './views/shard-list.ts'
 
 const HELP = `
-Without flags it speaks to the local cluster of the current folder (data/admin.token).
+Without flags it connects to the local cluster in the current directory (data/admin.token).
 Values: an argument, or - for standard input. get writes the raw bytes to standard output.
-What begins with - and is no option comes after --: shardctl put -- -key -value
+Put arguments that begin with - after --: shardctl put -- -key -value
 
 Examples:
   shardctl put greeting hello
@@ -49,9 +49,9 @@ Examples:
 
 Exit codes:
   0  done
-  1  the key is absent, a condition does not hold, or the archive has nothing of it
-  2  the command was called wrongly
-  3  no answer in time, or one that leaves open whether the change happens
+  1  the key is absent, a condition does not hold, or the archive has no such trace
+  2  usage error
+  3  timeout, or the outcome of the change is unknown
   4  refused: token, conflict, unknown group, a value that is too large
   5  done, but the result could not be written to standard output`
 
@@ -64,20 +64,20 @@ for (const [name, value] of Object.entries(process.env)) {
 }
 
 const program = new Command('shardctl')
-  .description('reads and changes a Shardglass cluster')
+  .description('command-line client for a Shardglass cluster')
   .version(versionText)
-  .addOption(flag('--shardmasters <urls>', 'base URLs of the shardmasters, with commas between'))
+  .addOption(flag('--shardmasters <urls>', 'comma-separated base URLs of the shardmasters'))
   .addOption(flag('--endpoints <urls>', 'base URLs of any nodes, for commands on keys'))
   .addOption(flag('--archive <url>', 'base URL of the trace archive, for trace'))
   .addOption(flag('--token <token>', 'bearer token'))
   .addOption(flag('--token-file <path>', 'file with the bearer token'))
   .addOption(
-    new Option('--traceparent <value>', 'W3C trace that what is asked belongs to').env(
+    new Option('--traceparent <value>', 'W3C trace context to send with requests').env(
       'TRACEPARENT',
     ),
   )
-  .addOption(flag('--timeout <seconds>', 'give up after so long').default('10'))
-  .option('--json', 'results (and errors) as JSON')
+  .addOption(flag('--timeout <seconds>', 'request timeout').default('10'))
+  .option('--json', 'print results and errors as JSON')
   .addHelpText('after', HELP)
   .configureOutput({
     outputError: text => sayFailure({ code: 'usage', detail: inFull(text) }, isJson),
@@ -87,7 +87,7 @@ const program = new Command('shardctl')
 addKeyCommands(program, run)
 
 withChange(
-  program.command('join <gid> <urls...>').description('a group joins; shards move to it'),
+  program.command('join <gid> <urls...>').description('add a group and move shards to it'),
 ).action(
   run((session, gid: string, urls: string[], flags: configs.ChangeFlags) =>
     configs.change(session, join(gid, urls), flags),
@@ -95,7 +95,7 @@ withChange(
 )
 
 withChange(
-  program.command('leave <gid>').description('a group leaves; its shards move away'),
+  program.command('leave <gid>').description('remove a group and move its shards away'),
 ).action(
   run((session, gid: string, flags: configs.ChangeFlags) =>
     configs.change(session, leave(gid), flags),
@@ -106,7 +106,7 @@ withPin(
   withChange(
     program
       .command('move <shards> <gid>')
-      .description('shards move to a group: 17, or 3,5-7 in one configuration'),
+      .description('move shards to a group in one configuration: 17, or 3,5-7'),
   ),
 ).action(
   run((session, shards: string, gid: string, flags: configs.ChangeFlags & PinFlags) =>
@@ -115,14 +115,12 @@ withPin(
 )
 
 withWeight(
-  withChange(
-    program.command('balance').description('the fewest moves that even out what groups bear'),
-  ),
+  withChange(program.command('balance').description('balance the groups with the fewest moves')),
 )
-  .option('--pin', 'later joins and leaves leave these shards there')
+  .option('--pin', 'pin the moved shards, so that joins and leaves do not move them')
   .action(run((session, flags: configs.BalanceFlags) => configs.balance(session, flags)))
 
-const plan = program.command('plan').description('what a change would do; nothing is changed')
+const plan = program.command('plan').description('preview a change without applying it')
 plan
   .command('join <gid> <urls...>')
   .action(run((session, gid: string, urls: string[]) => configs.plan(session, join(gid, urls))))
@@ -138,45 +136,45 @@ withWeight(plan.command('balance')).action(
 
 program
   .command('config [num]')
-  .description('a configuration; the latest without a number')
+  .description('show a configuration, by default the latest')
   .action(run((session, num: string | undefined) => configs.config(session, num)))
 
 program
   .command('history')
-  .description('the newest configurations')
-  .option('--limit <n>', 'how many', '20')
+  .description('list the latest configurations')
+  .option('--limit <n>', 'maximum number of results', '20')
   .action(run((session, flags: { limit: string }) => configs.history(session, flags)))
 
 program
   .command('status')
-  .description('all nodes: role, leader, slots, configuration, shards')
+  .description("show each node's role, leader, slots, configuration and shards")
   .action(run(session => configs.status(session)))
 
 program
   .command('upgrade')
-  .description('which rules the cluster goes by, what newer ones wait for, what to do next')
+  .description('show the cluster version, what blocks an upgrade, and the next step')
   .action(run(session => upgrades.upgrade(session)))
   .command('finish')
-  .description('the newest rules begin now; older releases do not start on this data afterwards')
-  .option('--without <replicas...>', 'not waiting for these, which are lost: GROUP/REPLICA')
-  .option('--wait-seconds <n>', 'how long to wait until all groups have changed', '300')
+  .description('raise the cluster version now; rollback is impossible afterwards')
+  .option('--without <replicas...>', 'do not wait for these lost replicas: GROUP/REPLICA')
+  .option('--wait-seconds <n>', 'how long to wait for all groups to upgrade', '300')
   .action(run((session, flags: upgrades.FinishFlags) => upgrades.finish(session, flags)))
 
 const members = program
   .command('members')
-  .description('all replicas: where they are, whether they vote, what their groups survive')
+  .description("list replicas with their address and role, and each group's fault tolerance")
   .action(run(session => memberships.members(session)))
 withMembers(
   members
     .command('add <gid> <url>')
-    .description('one replica more (0: of the shardmasters), to be started there with --join'),
+    .description('add a replica (group 0: the shardmasters); then start it with --join'),
 ).action(
   run((session, gid: string, url: string, flags: memberships.MemberFlags) =>
     memberships.add(session, gid, url, flags),
   ),
 )
 withMembers(
-  members.command('remove <replica>').description('one replica less: GROUP/REPLICA'),
+  members.command('remove <replica>').description('remove the replica GROUP/REPLICA'),
 ).action(
   run((session, replica: string, flags: memberships.MemberFlags) =>
     memberships.remove(session, replica, flags),
@@ -185,16 +183,14 @@ withMembers(
 withMembers(
   members
     .command('replace <replica> <url>')
-    .description('a new replica, to be started there with --join, in place of GROUP/REPLICA'),
+    .description('replace GROUP/REPLICA with a new replica; then start it with --join'),
 ).action(
   run((session, replica: string, url: string, flags: memberships.MemberFlags) =>
     memberships.replace(session, replica, url, flags),
   ),
 )
 withMembers(
-  members
-    .command('address <replica> <url>')
-    .description('a replica (GROUP/REPLICA) is at another address'),
+  members.command('address <replica> <url>').description('change the address of GROUP/REPLICA'),
 ).action(
   run((session, replica: string, url: string, flags: memberships.MemberFlags) =>
     memberships.address(session, replica, url, flags),
@@ -203,9 +199,12 @@ withMembers(
 
 program
   .command('recover <gid>')
-  .description('most disks of a group are lost for good: what is left, and to go on with that')
-  .option('--from <replica>', 'the one that goes on, such as 1/2; default: who has most')
-  .option('--yes', 'do it; without, it is only said')
+  .description('force recovery of a group that has permanently lost a majority of its disks')
+  .option(
+    '--from <replica>',
+    'the replica to recover from, such as 1/2; default: the most up to date',
+  )
+  .option('--yes', 'perform the recovery; without it, only print the plan')
   .action(run((session, gid: string, flags: RecoverFlags) => recover(session, gid, flags)))
 
 addTraceCommands(program, run)
@@ -229,7 +228,7 @@ await main()
 async function main(): Promise<void> {
   const broken = brokenArgument()
   if (broken !== null) {
-    const detail = `"${escaped(broken)}" is not UTF-8, as keys and all arguments are to be`
+    const detail = `"${escaped(broken)}" is not UTF-8, which keys and all other arguments must be`
     sayFailure({ code: 'usage', detail }, isJson)
     process.exitCode = CODE.usage
     return
@@ -268,7 +267,7 @@ function inFull(text: string): string {
     .trim()
     .replace(/^error: /, '')
     .replace(/\s+/g, ' ')
-  if (!words.startsWith('unknown option')) return `${words}; shardctl --help shows how it is called`
+  if (!words.startsWith('unknown option')) return `${words}; see shardctl --help for usage`
   return `${words}; a key or value that begins with - comes after --`
 }
 
@@ -279,12 +278,12 @@ function flag(flags: string, text: string): Option {
 
 function withChange(command: Command): Command {
   return command
-    .option('--reason <text>', 'kept in the configuration')
+    .option('--reason <text>', 'recorded in the configuration')
     .option('--if-config <n>', 'only if this is the latest configuration')
-    .option('--wait', 'until the shards have arrived')
+    .option('--wait', 'wait until the change is complete')
     .option(
       '--wait-seconds <n>',
-      'how long to wait (default: until nothing has got further for 300)',
+      'how long to wait (default: until there is no progress for 300 s)',
     )
 }
 
@@ -293,18 +292,18 @@ type PinFlags = { readonly pin?: boolean; readonly unpin?: boolean }
 function withMembers(command: Command): Command {
   return withChange(command).option(
     '--plan',
-    'only say what the group would survive before, during and after',
+    "only print the group's fault tolerance before, during and after the change",
   )
 }
 
 function withPin(command: Command): Command {
   return command
-    .option('--pin', 'later joins and leaves leave them there')
-    .option('--unpin', 'later joins and leaves may move them again')
+    .option('--pin', 'pin the shards, so that joins and leaves do not move them')
+    .option('--unpin', 'unpin the shards')
 }
 
 function withWeight(command: Command): Command {
-  return command.option('--by <weight>', 'load (requests a second) or bytes', 'load')
+  return command.option('--by <weight>', 'load (requests per second) or bytes', 'load')
 }
 
 function join(gid: string, servers: readonly string[]) {

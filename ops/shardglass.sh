@@ -2,12 +2,12 @@
 # The command of the installed package: npx shardglass start. Node takes the place of this shell, so
 # signals reach it, also as the first process of a container.
 
-usage='usage: shardglass start [--data DIR]   a whole cluster on this machine; its data in DIR (default: data)
-       shardglass reset [--data DIR]   removes the data of that cluster
-       shardglass observe              Prometheus beside it, where that is installed
+usage='usage: shardglass start [--data DIR]   run a local cluster with its data in DIR (default: data)
+       shardglass reset [--data DIR]   delete the data of that cluster
+       shardglass observe              run Prometheus for it, if installed
        shardglass shardmaster|shardkv|archive|dashboard FLAGS…
-                                       one process of a cluster on several machines; --help lists its flags
-shardctl speaks to a cluster: shardctl --help'
+                                       run one process of a multi-host cluster; --help lists its flags
+The command-line client is shardctl: see shardctl --help'
 
 # npm links this file into node_modules/.bin.
 self=$0

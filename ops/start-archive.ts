@@ -25,7 +25,7 @@ function standBack({ log }: Life): void {
   try {
     setPriority(constants.priority.PRIORITY_BELOW_NORMAL)
   } catch (error) {
-    log('warn', 'runs with the priority of all others', { reason: describe(error) })
+    log('warn', 'failed to lower the process priority', { reason: describe(error) })
   }
 }
 

@@ -59,7 +59,8 @@ async function start(life: Life): Promise<Running> {
       misfit,
       onEvents: untilKnown(config, () => {
         const reason = misfit()
-        if (reason !== null) life.log('error', 'will not start like this again', { reason })
+        if (reason !== null)
+          life.log('error', 'the next start with these flags will fail', { reason })
       }),
       addresses,
       isJoining: found !== null,

@@ -105,7 +105,7 @@ function stopOnSignal(foreman: ChildProcess): Promise<number> {
       clearInterval(watch)
       if (killer !== null) clearTimeout(killer)
       endGroup(foreman)
-      console.log(isStopping ? 'stopped' : 'the cluster ended by itself; see above')
+      console.log(isStopping ? 'stopped' : 'the cluster exited unexpectedly; see above')
       resolve(isStopping ? 0 : 1)
     })
   })

@@ -69,7 +69,7 @@ end_child() {
     sleep 0.1
     left=$((left - 1))
   done
-  if kill -KILL "$child" 2>/dev/null; then say 'it did not end within 4 s: killed'; fi
+  if kill -KILL "$child" 2>/dev/null; then say 'killed: it did not exit within 4 s'; fi
   wait "$child" 2>/dev/null
 }
 
@@ -92,7 +92,7 @@ while [ -z "$is_stopping" ]; do
   code=$?
   if [ -n "$is_stopping" ]; then end_child; break; fi
   child=
-  if starter_is_gone; then say 'the one that started it is gone'; break; fi
+  if starter_is_gone; then say 'the parent process is gone'; break; fi
   [ $(($(date +%s) - started)) -lt 10 ] || attempt=0
   if [ $code -eq 78 ]; then # it refuses to start: no use in hurrying
     attempt=9
@@ -109,7 +109,7 @@ while [ -z "$is_stopping" ]; do
   esac
   if [ $refusals -gt 3 ]; then fifths=150 delay=30; fi
   attempt=$((attempt + 1))
-  say "ended with code $code; starts again in $delay s"
+  say "exited with code $code; restarting in $delay s"
   pause $fifths
 done
 say stopped

@@ -11,10 +11,10 @@ export type ArchiveAppOptions = GateOptions & ArchiveRoutesOptions & { readonly 
 export function createArchiveApp(options: ArchiveAppOptions): HttpApp {
   const { archive, version, moreRoutes = [] } = options
   const routes: Route[] = [...archiveRoutes(options), ...moreRoutes]
-  const title = 'Shardglass archive of traces'
+  const title = 'Shardglass trace archive'
   routes.push(
     ...healthRoutes({
-      summary: 'It takes what is sent; 503 otherwise',
+      summary: 'The archive accepts spans; 503 otherwise',
       unready: () => archive.status().refusing,
     }),
     ...apiRoutes(version, {

@@ -31,13 +31,13 @@ const PARAMETERS: Readonly<Record<string, object>> = {
   gid: { schema: { type: 'integer', minimum: 0 }, description: 'group; 0: the shardmasters' },
   shard: { schema: { type: 'integer', minimum: 0 } },
   config: { schema: { type: 'integer', minimum: 0 } },
-  minMicros: { schema: { type: 'integer', minimum: 0 }, description: 'at least so long, µs' },
+  minMicros: { schema: { type: 'integer', minimum: 0 }, description: 'minimum duration, µs' },
   origin: { schema: { enum: ['own', 'inherited', 'noop'] } },
   outcome: { schema: { type: 'string' }, description: 'ok, or a reason' },
   name: { schema: { type: 'string' }, description: 'name of the span, such as paxos.instance' },
   order: { schema: { enum: ['newest', 'slowest'], default: 'newest' } },
   limit: { schema: { type: 'integer', minimum: 1, maximum: LIMIT_MAX, default: 100 } },
-  before: { schema: { type: 'string' }, description: '`next` of the page before' },
+  before: { schema: { type: 'string' }, description: '`next` of the previous page' },
   from: {
     schema: { type: 'string' },
     description: `ms since 1970, ${TIME_FORMS}`,
@@ -64,7 +64,7 @@ export function oneDoc(
   const parameters = Object.entries(inPath).map(([name, of]) => {
     return { name, in: 'path', required: true, schema: of }
   })
-  const absent = { description: 'there is nothing of it: never seen, or not kept any more' }
+  const absent = { description: 'not found: never received, or no longer retained' }
   return { operationId, summary, parameters, responses: { 200: ok(schema), 404: absent } }
 }
 
@@ -73,7 +73,7 @@ export const TRACE_ID = { type: 'string', pattern: '^[0-9a-fA-F]{32}$' }
 
 export const STATUS_DOC: OperationDoc = {
   operationId: 'archive-status',
-  summary: 'What the archive holds, and what became of what came in',
+  summary: 'Archive contents and ingestion counters',
   responses: { 200: ok('ArchiveStatus') },
 }
 
@@ -93,9 +93,9 @@ export const EXPORT_DOC: OperationDoc = {
   operationId: 'export',
   summary: 'OTLP/HTTP: spans of any exporter',
   description:
-    'ExportTraceServiceRequest in JSON or protobuf, plain or gzip. The answer comes when the batch ' +
-    'is written: kill -9 loses nothing of it. A span that is there already (trace and span id) ' +
-    'is not stored again, so a batch may be repeated. partialSuccess counts what was refused.',
+    'ExportTraceServiceRequest in JSON or protobuf, plain or gzip. The response is sent ' +
+    'once the batch is written, so it survives kill -9. Spans are deduplicated by trace ' +
+    'and span id, so a batch is safe to retry. partialSuccess counts the rejected spans.',
   requestBody: {
     required: true,
     content: { 'application/json': { schema: {} }, 'application/x-protobuf': binary },
@@ -106,7 +106,7 @@ export const EXPORT_DOC: OperationDoc = {
       content: { 'application/json': { schema: {} }, 'application/x-protobuf': binary },
     },
     400: exportError('the body does not match its content type'),
-    413: exportError('too large, before or after inflating'),
+    413: exportError('too large, before or after decompression'),
     503: exportError('no-room: the disk is full; overloaded: too much is waiting. Retry later'),
     default: exportError('errors are a Status in the encoding of the request'),
   },

@@ -35,7 +35,7 @@ export function listingOf(query: Query, nowMs: number): Listing | Problem {
   const cursor = query.get('before')
   const before = cursor === undefined ? null : cursorPlace(cursor)
   if (cursor !== undefined && before === null) {
-    return problem('bad-request', 'before must be the next of an answer')
+    return problem('bad-request', 'before must be the next cursor of a previous response')
   }
   const { name, outcome, origin } = texts
   const rest = { gid, shard, config, minMicros, outcome, origin }
@@ -105,7 +105,7 @@ function names<Name extends string>(
   for (const name of wanted) {
     const text = query.get(name)
     if (text === undefined) continue
-    if (!NAME.test(text)) return problem('bad-request', `${name} is not one that a span can have`)
+    if (!NAME.test(text)) return problem('bad-request', `${name} is not a valid value for a span`)
     found[name] = text
   }
   return found

@@ -174,12 +174,12 @@ function lists(options: ArchiveRoutesOptions): readonly Route[] {
   const { instances, handoffs, timeline, spans } = QUERY
   return [
     list('instances', listDoc('instances', 'Paxos instances', 'Instances', instances)),
-    list('handoffs', listDoc('handoffs', 'Moves of shards', 'Handoffs', handoffs)),
+    list('handoffs', listDoc('handoffs', 'Shard handoffs', 'Handoffs', handoffs)),
     list(
       'timeline',
       listDoc('timeline', 'Elections, configurations, starts, snapshots', 'Timeline', timeline),
     ),
-    list('spans', listDoc('spans', 'Any spans', 'Spans', spans)),
+    list('spans', listDoc('spans', 'Search all spans', 'Spans', spans)),
   ]
 }
 
@@ -189,7 +189,7 @@ async function asked(
 ): Promise<Answer | Problem> {
   if (question.type === 'problem') return question
   const found = await archive.ask(question)
-  if (found.type === 'overloaded') return problem('overloaded', 'too many questions are waiting')
-  if (found.json === null) return problem('not-found', 'the archive has nothing of it')
+  if (found.type === 'overloaded') return problem('overloaded', 'too many queries are queued')
+  if (found.json === null) return problem('not-found', 'not found in the archive')
   return { ...jsonAnswer(null), body: found.json }
 }

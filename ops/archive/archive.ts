@@ -92,7 +92,7 @@ export class Archive {
       this.asks.set(id, resolve)
       this.tellReader({ type: 'ask', id, question })
     })
-    if (found.type === 'failed') throw new Error(`a question failed: ${found.reason}`)
+    if (found.type === 'failed') throw new Error(`query failed: ${found.reason}`)
     return { type: 'answer', json: found.json }
   }
 
@@ -136,7 +136,7 @@ export class Archive {
       for (const worker of [this.writer, this.reader]) {
         worker.on('error', fail)
         worker.on('exit', () => {
-          if (!this.isClosing) fail(new Error('a thread of the archive has ended'))
+          if (!this.isClosing) fail(new Error('an archive thread exited'))
         })
       }
       this.writer.on('message', (message: FromWriter) => {
@@ -196,7 +196,7 @@ export class Archive {
     // How many spans it was meant to hold, nobody knows.
     if (result.type === 'bad') this.fates.rejected += 1
     if (result.type !== 'stored') return
-    if (this.isFull) this.options.onNote('there is room again')
+    if (this.isFull) this.options.onNote('disk space is available again')
     this.isFull = false
     for (const fate of ['stored', 'duplicate', 'rejected', 'expired'] as const) {
       this.fates[fate] += result[fate]

@@ -137,7 +137,7 @@ export class ArchiveClient {
     const answer = await this.connections.exchange(this.url, request, { timeoutMs: this.timeoutMs })
     if (answer.type === 'failed') {
       const isLate = answer.reason === 'timeout'
-      const reason = isLate ? 'the archive did not answer in time' : 'the archive is not there'
+      const reason = isLate ? 'the archive did not respond in time' : 'the archive is unreachable'
       return { type: 'failed', code: isLate ? 'timeout' : 'unreachable', reason }
     }
     if (answer.status === 200) return decoded(answer.body, schema)
@@ -159,11 +159,11 @@ function decoded<T extends z.ZodType>(body: Buffer, schema: T): Found<z.output<T
   try {
     value = JSON.parse(body.toString('utf8'))
   } catch {
-    return { type: 'failed', code: 'odd', reason: 'the archive answered with something not JSON' }
+    return { type: 'failed', code: 'odd', reason: "the archive's response is not JSON" }
   }
   const result = schema.safeParse(value)
   if (result.success) return { type: 'found', value: result.data }
   const place = result.error.issues[0]?.path.join('.') ?? ''
-  const reason = `the archive answered in another shape than expected, at ${place}`
+  const reason = `the archive's response has an unexpected shape at ${place}`
   return { type: 'failed', code: 'odd', reason }
 }

@@ -81,7 +81,7 @@ export class Search {
   span(place: Place): OtlpSpan {
     const segment = this.segments.find(({ number }) => number === place.segment)
     const reader = segment === undefined ? null : this.reader(segment)
-    if (reader === null) throw new Error('a span was asked for in a segment that is gone')
+    if (reader === null) throw new Error('the segment of the requested span was removed')
     return reader.span(place.id)
   }
 

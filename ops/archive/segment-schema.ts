@@ -110,7 +110,9 @@ export function openForReading(path: string): Db {
 function migrate(db: Db, steps: readonly string[]): void {
   const version = versionOf(db)
   if (version > steps.length) {
-    throw new NewerSegment(`${db.name} has version ${version}, this release knows ${steps.length}`)
+    throw new NewerSegment(
+      `${db.name} has version ${version}, this release supports ${steps.length}`,
+    )
   }
   for (let next = version; next < steps.length; next++) {
     db.transaction(() => {

@@ -184,7 +184,7 @@ export class Shelf {
   private setAside(path: string, error: Error): void {
     const suffix = error instanceof NewerSegment ? 'newer' : 'damaged'
     for (const file of filesOf(path)) if (existsSync(file)) renameSync(file, `${file}.${suffix}`)
-    this.options.onNote?.(`a segment was set aside as ${path}.${suffix}: ${error.message}`)
+    this.options.onNote?.(`quarantined a segment as ${path}.${suffix}: ${error.message}`)
   }
 
   /** Where the active segment turns out to be damaged, into a new one. */
@@ -329,7 +329,7 @@ function lockOf(folder: string): Db {
     return lockFolder(join(folder, 'lock.db'))
   } catch (cause) {
     if (!codeOf(cause).startsWith('SQLITE_BUSY')) throw cause
-    throw new Error(`another archive has the folder ${folder}`, { cause })
+    throw new Error(`another archive is using the directory ${folder}`, { cause })
   }
 }
 
@@ -345,7 +345,7 @@ function attempt(work: () => void): void {
 function asNoRoom(error: unknown): unknown {
   const code = codeOf(error)
   const isRoom = /^(?:SQLITE_FULL|SQLITE_IOERR|SQLITE_CANTOPEN|ENOSPC|EDQUOT)/.test(code)
-  return isRoom ? new NoRoom('the disk takes nothing more', { cause: error }) : error
+  return isRoom ? new NoRoom('the disk is full', { cause: error }) : error
 }
 
 function isDamage(error: unknown): error is Error {

@@ -12,7 +12,7 @@ const TRY_MS = 250
 const STILL: Found<never> = {
   type: 'failed',
   code: 'timeout',
-  reason: 'the archive did not answer in time',
+  reason: 'the archive did not respond in time',
 }
 
 export class Silence {

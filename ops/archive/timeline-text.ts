@@ -15,7 +15,7 @@ export function timelineText(span: ArchivedSpan): string {
       return electionText(span, known, outcome)
     case SPAN.leadership: {
       const ballot = known(ATTR.ballot, ' with ballot ')
-      return `replica ${span.replica ?? '?'} ceased to lead${ballot}: ${outcome}`
+      return `replica ${span.replica ?? '?'} stepped down${ballot}: ${outcome}`
     }
     case SPAN.members: {
       const before = known(ATTR.votersBefore, '; before: ')
@@ -27,7 +27,7 @@ export function timelineText(span: ArchivedSpan): string {
         return `${known(ATTR.op)} was refused: ${outcome}${known(ATTR.reason, ', ')}${by}`
       }
       const moved = known(ATTR.moved, ', ', ' shards move')
-      return `${known(ATTR.op)} made configuration ${known(ATTR.config)}${moved}${by}`
+      return `${known(ATTR.op)} created configuration ${known(ATTR.config)}${moved}${by}`
     }
     case SPAN.reconfiguration: {
       const changed = known(ATTR.gained, ', gained ') + known(ATTR.lost, ', lost ')

@@ -5,8 +5,8 @@ import { DAY, durationOf, HOUR, MINUTE, SECOND } from '../../server/base/duratio
 
 /** What can be said where a text is none of them. */
 export const TIME_FORMS =
-  'a time in UTC (2026-11-25 10:42, 10:42) or with its zone (2026-11-25T10:42+01:00), ' +
-  'or one ago (30m, 1h 30min, 2 days)'
+  'a time in UTC (2026-11-25 10:42, 10:42) or with its zone (2026-11-25T10:42+01:00), or ' +
+  'a duration ago (30m, 1h 30min, 2 days)'
 
 const TEXT_MAX = 64
 const CLOCK = String.raw`(\d{1,2}):(\d{2})(?::(\d{2})(?:[.,](\d{1,9}))?)?`

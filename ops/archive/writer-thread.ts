@@ -142,7 +142,7 @@ function isMuch(decoded: readonly Decoded[]): boolean {
 
 function reasonOf({ expired, rejected }: Stored): string {
   if (rejected > 0) return 'a span starts too far in the future: is the clock right?'
-  return expired > 0 ? 'a span is older than what the archive keeps' : ''
+  return expired > 0 ? 'a span is older than the retention period' : ''
 }
 
 /** Never more than the bound, however small it came. */
@@ -152,7 +152,7 @@ function inflated(body: Uint8Array, bytesMax: number): Buffer {
   } catch (error) {
     const code = error instanceof Error && 'code' in error ? error.code : ''
     if (code === 'ERR_BUFFER_TOO_LARGE') {
-      throw new BadBody(`the body exceeds ${bytesMax} bytes when inflated`, true)
+      throw new BadBody(`the body exceeds ${bytesMax} bytes when decompressed`, true)
     }
     throw new BadBody('the body is not gzip, as its Content-Encoding says')
   }

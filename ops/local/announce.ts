@@ -54,7 +54,7 @@ export async function announce(
       }
       if (nowMs < nextWordMs) continue
       const seconds = Math.round(nowMs / 1000)
-      console.log(`${command} waits for ${missing.join(', ')} (${seconds} s)`)
+      console.log(`${command} is waiting for ${missing.join(', ')} (${seconds} s)`)
       nextWordMs += Math.min(nextWordMs, WORDS_MS_MAX)
     }
   } finally {
@@ -68,7 +68,7 @@ async function progressNow(cluster: LocalCluster, client: ShardmasterClient): Pr
   const masters = nodes.filter(({ gid }) => gid === 0)
   if (masters.every(({ name }) => unready.includes(name))) return { config: null, missing: unready }
   const config = await client.query(-1, { timeoutMs: 2_000 }).catch(() => null)
-  if (config === null) return { config, missing: [...unready, 'a leader of the shardmasters'] }
+  if (config === null) return { config, missing: [...unready, 'a shardmaster leader'] }
   if (config.num < FIRST_CONFIG) {
     return { config: null, missing: [...unready, 'groups 1 and 2 to join'] }
   }
@@ -80,7 +80,7 @@ async function progressNow(cluster: LocalCluster, client: ShardmasterClient): Pr
     return { config: null, missing: [...unready, `leaders of groups ${gids.join(', ')}`] }
   }
   const isCalm = progress.moving === 0 && haveAdopted(views, config.num)
-  return { config, missing: isCalm ? unready : [...unready, 'shards on their way'] }
+  return { config, missing: isCalm ? unready : [...unready, 'shard handoffs'] }
 }
 
 /** A link that logs in once, from the dashboard itself; null while it does not serve. */
@@ -121,7 +121,7 @@ function welcome({ cluster, config, missing, link, run }: Welcome): string {
 Shardglass is up: 3 shardmasters, ${listed(serving)} of 3 replicas each${
     spare.length === 0 ? '' : `, ${listed(spare)} running as a spare`
   }.${missing.length === 0 ? '' : `\nStill missing: ${missing.join(', ')}; see the lines above.`}
-  dashboard     ${link ?? `does not answer yet; its link will be in ${file(cluster.loginLink)}`}
+  dashboard     ${link ?? `is not responding yet; its link will be in ${file(cluster.loginLink)}`}
                 (this link logs in once; the next one is then in ${file(cluster.loginLink)})
   keys          ${serving.map(gid => urls(gid).join(' ')).join('\n                ')}
                 (any node answers for any key)

@@ -18,7 +18,9 @@ export async function refuseIfTaken(cluster: LocalCluster, command: string): Pro
   const runs = await Promise.all(nodes.map(({ name }) => isLocked(join(folder, name))))
   if (runs.includes(true)) {
     const another = await elsewhere(cluster, command, true)
-    throw new Refusal(`the cluster in ${folder}/ runs already. Another one beside it: ${another}`)
+    throw new Refusal(
+      `the cluster in ${folder}/ is already running. To start a second one: ${another}`,
+    )
   }
   const taken = await takenPorts([...nodes, ...services])
   if (taken.length === 0) return
@@ -26,7 +28,7 @@ export async function refuseIfTaken(cluster: LocalCluster, command: string): Pro
   // Data stays with the ports under which its groups know each other.
   const hasData = nodes.some(({ name }) => existsSync(join(folder, name)))
   const another = await elsewhere(cluster, command, hasData)
-  throw new Refusal(`other programs have these ports: ${names}. On free ones: ${another}`)
+  throw new Refusal(`these ports are in use: ${names}. To use free ports: ${another}`)
 }
 
 /** The command that starts a cluster on ports that are free, with a folder of its own if wanted. */

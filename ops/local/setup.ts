@@ -42,18 +42,18 @@ function openFolder(folder: string): void {
   try {
     mkdirSync(folder, { recursive: true, mode: 0o700 })
   } catch (error) {
-    throw new Error(`${folder} cannot be made: ${whyNotMade(folder, error)}`)
+    throw new Error(`${folder} cannot be created: ${whyNotMade(folder, error)}`)
   }
   const held = statSync(folder)
   if (isWritableByOthers(held)) {
     const mode = shownMode(held)
     throw new Error(
-      `${folder} can be changed by other users (mode ${mode}); run: chmod go-w ${folder}`,
+      `${folder} is writable by other users (mode ${mode}); run: chmod go-w ${folder}`,
     )
   }
   const problem = accessProblem(folder) ?? foreignFile(folder)
   if (problem === null) return
-  throw new Error(`${folder} cannot be used: ${problem}; give it to this user (chown -R)`)
+  throw new Error(`${folder} cannot be used: ${problem}; change its owner to this user (chown -R)`)
 }
 
 /** The groups are known under the ports of the first start: on others they would not find each other. */
@@ -61,8 +61,8 @@ function refuseOtherPorts({ basePort, folder, files }: LocalCluster): void {
   const first = createOnce(files.basePort, () => String(basePort))
   if (first === String(basePort)) return
   throw new Error(
-    `the cluster in ${folder} has its ports from ${first} on, not ${basePort}: ` +
-      `start it with SHARDGLASS_BASE_PORT=${first}, or another with SHARDGLASS_DATA=data-${basePort}`,
+    `the cluster in ${folder} uses base port ${first}, not ${basePort}: start it with ` +
+      `SHARDGLASS_BASE_PORT=${first}, or another with SHARDGLASS_DATA=data-${basePort}`,
   )
 }
 

@@ -23,7 +23,8 @@ type Change = {
 }
 export type AtomicFlags = { readonly results?: boolean }
 
-const FORM = 'the change is to be JSON: { "checks": [{ key, version }], "ops": [{ op, key, … }] }'
+const FORM =
+  'the transaction must be JSON: { "checks": [{ key, version }], "ops": [{ op, key, … }] }'
 /** The transaction, its list of operations, an operation, and its value. */
 const DEPTH = 4
 
@@ -54,7 +55,7 @@ function resultLine({ key, version, sum, existed }: OperationResult): string {
 async function readText(): Promise<string> {
   const bytes = await readInput(BATCH_REQUEST_BYTES_MAX)
   if (bytes.length > BATCH_REQUEST_BYTES_MAX) {
-    throw new UsageError(`a change has at most ${BATCH_REQUEST_BYTES_MAX} bytes`)
+    throw new UsageError(`a transaction is limited to ${BATCH_REQUEST_BYTES_MAX} bytes`)
   }
   const decoder = decoderFor(bytes)
   try {
@@ -88,7 +89,7 @@ function isRecords(list: unknown): list is readonly object[] {
 function refuseOthers(given: object, known: readonly string[]): void {
   const other = Object.keys(given).find(name => !known.includes(name))
   if (other === undefined) return
-  throw new UsageError(`there is no "${other}", only "${known.join('", "')}"`)
+  throw new UsageError(`unknown field "${other}"; expected "${known.join('", "')}"`)
 }
 
 /** JSON has the TTL in seconds, bytes as `{ base64 }`, and conditions beside the key. The Clerk has none of these. */
@@ -98,7 +99,9 @@ function operationOf(
 ): AtomicOperation {
   const where = `op ${index + 1}`
   if (ttl !== undefined && (rest.op === 'delete' || typeof ttl !== 'number' || 'ttlMs' in rest)) {
-    throw new UsageError(`${where}: only a put or an add has a "ttl": one number of seconds`)
+    throw new UsageError(
+      `${where}: "ttl" must be a number of seconds, and applies only to put and add`,
+    )
   }
   if ('condition' in rest) throw new UsageError(`${where}: a condition is "version" or "ifPresent"`)
   const operation = {

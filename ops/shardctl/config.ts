@@ -50,11 +50,11 @@ export async function change(
 }
 
 function nothingNew(wanted: Change): string {
-  if (wanted.op === 'address') return `group ${wanted.gid} is there already: nothing changes`
-  if (wanted.op === 'moves') return 'these shards are there already: nothing changes'
+  if (wanted.op === 'address') return `group ${wanted.gid} has already joined: nothing changes`
+  if (wanted.op === 'moves') return 'these shards are already in place: nothing changes'
   const { op, gid } = wanted
-  if (op === 'move') return `group ${gid} has shard ${wanted.shard} already: nothing changes`
-  return `group ${gid} has ${op === 'join' ? 'joined' : 'left'} already: nothing changes`
+  if (op === 'move') return `group ${gid} already owns shard ${wanted.shard}: nothing changes`
+  return `group ${gid} already has ${op === 'join' ? 'joined' : 'left'}: nothing changes`
 }
 
 export async function plan(session: Session, wanted: Change): Promise<number> {
@@ -83,7 +83,7 @@ export async function balance(session: Session, flags: BalanceFlags): Promise<nu
 
 function weightOf({ by = 'load' }: BalanceFlags): 'load' | 'bytes' {
   if (by === 'load' || by === 'bytes') return by
-  throw new UsageError('--by is load or bytes')
+  throw new UsageError('--by must be load or bytes')
 }
 
 function movesOf(found: PlanView): readonly ShardMove[] {
@@ -108,7 +108,7 @@ export async function history(session: Session, flags: { limit: string }): Promi
 export async function status(session: Session): Promise<number> {
   const { latest, views: known } = await allNodes(session)
   const views = [...known, ...(await leaverViews(session, latest, known))]
-  const head = latest === null ? 'no shardmaster answers\n' : `${configText(latest)}\n\n`
+  const head = latest === null ? 'no shardmaster is reachable\n' : `${configText(latest)}\n\n`
   const upgrade = upgradeLine(views)
   const last = upgrade === null ? '' : `\n\n${upgrade}`
   const nodes = views.map(({ url, json = null, error }) => ({ url, status: json, error }))
@@ -165,7 +165,7 @@ async function settled(
     if (progress !== null) patience.note(`${text} ${bytesComing(views)}`)
     await sleep(WAIT_POLL_MS)
   }
-  const detail = 'the change is made, but its shards have not all arrived in time'
+  const detail = 'the change was applied, but its shards did not finish moving in time'
   if (session.isJson) say(JSON.stringify({ code: 'not-arrived', detail }))
   else say(`shardctl: ${detail}`)
   return false

@@ -19,7 +19,7 @@ export async function deleteKeys(
   prefix: string,
   { yes = false, fast = false }: PrefixFlags,
 ): Promise<number> {
-  if (prefix === '') throw new UsageError('--prefix: every key begins with nothing')
+  if (prefix === '') throw new UsageError('--prefix must not be empty')
   if (!yes && !(await confirmed(session, prefix))) return CODE.usage
   const batches = new Batches(session.clerk, { isGentle: !fast })
   try {
@@ -75,7 +75,7 @@ async function* inTurns(clerk: Clerk, lists: readonly ListOptions[]): AsyncGener
 
 async function confirmed(session: Session, prefix: string): Promise<boolean> {
   if (!process.stdin.isTTY) {
-    throw new UsageError('--prefix deletes many keys: say --yes where nobody can be asked')
+    throw new UsageError('--prefix deletes many keys: pass --yes when not running in a terminal')
   }
   const count = await session.clerk.count({ prefix })
   const lines = createInterface({ input: process.stdin, output: process.stderr })

@@ -21,8 +21,8 @@ export function addKeyCommands(program: Command, run: Run): void {
 function addSingle(program: Command, run: Run): void {
   program
     .command('get <key>')
-    .description('the value of a key, as raw bytes')
-    .option('--stale', 'from any replica, without asking a quorum')
+    .description('print the value of a key as raw bytes')
+    .option('--stale', 'read from any replica, without a quorum')
     .option('--ttl', 'print the remaining TTL in seconds, or none, in place of the value')
     .action(run(keys.get))
 
@@ -43,9 +43,9 @@ function addSingle(program: Command, run: Run): void {
   withConditions(
     program.command('del [key]').description('delete a key, or all that begin with --prefix'),
   )
-    .option('--prefix <text>', 'all keys that begin so')
-    .option('--yes', 'with --prefix: do not ask')
-    .option('--fast', 'with --prefix: do not rest for other clients')
+    .option('--prefix <text>', 'delete all keys with this prefix')
+    .option('--yes', 'with --prefix: do not ask for confirmation')
+    .option('--fast', 'with --prefix: do not throttle')
     .action(run((session, key: string | undefined, flags: DeleteFlags) => del(session, key, flags)))
 
   withConditions(program.command('puthash <key> <value>'))
@@ -57,9 +57,7 @@ function addSingle(program: Command, run: Run): void {
 function addCommon(program: Command, run: Run): void {
   program
     .command('atomic <change>')
-    .description(
-      'several keys at once, or none: { "checks": [{ key, version }], "ops": [{ op, key, … }] }',
-    )
+    .description('run a transaction: { "checks": [{ key, version }], "ops": [{ op, key, … }] }')
     .option('--results', 'print the new version, and sum, of each operation')
     .action(run((session, change: string, flags: AtomicFlags) => atomic(session, change, flags)))
 
@@ -77,8 +75,8 @@ function addCommon(program: Command, run: Run): void {
 
 function addLists(program: Command, run: Run): void {
   withRange(program.command('list [prefix]'))
-    .description('keys in the order of their bytes, all or those that begin so')
-    .option('--count', 'only how many there are')
+    .description('list keys in byte order, optionally by prefix')
+    .option('--count', 'print only the number of keys')
     .action(
       run((session, prefix: string | undefined, flags: lists.RangeFlags & { count?: boolean }) =>
         lists.list(session, prefix, flags),
@@ -94,7 +92,7 @@ function addLists(program: Command, run: Run): void {
     .action(run((session, prefix: string | undefined, flags) => watch(session, prefix, flags)))
 
   withRange(program.command('export [prefix]'))
-    .description('keys with their values, as lines of JSON')
+    .description('export keys and values as JSON lines')
     .action(
       run((session, prefix: string | undefined, flags: lists.RangeFlags) =>
         lists.exportKeys(session, prefix, flags),
@@ -104,15 +102,15 @@ function addLists(program: Command, run: Run): void {
 
 function withRange(command: Command): Command {
   return command
-    .option('--from <key>', 'only keys from this one on')
-    .option('--to <key>', 'only keys before this one')
+    .option('--from <key>', 'start of the key range (inclusive)')
+    .option('--to <key>', 'end of the key range (exclusive)')
 }
 
 function withConditions(command: Command): Command {
   return command
-    .option('--if-version <n>', 'only over this version')
-    .option('--if-absent', 'only if there is no such key')
-    .option('--if-present', 'only if there is one')
+    .option('--if-version <n>', 'only if the key has this version')
+    .option('--if-absent', 'only if the key does not exist')
+    .option('--if-present', 'only if the key exists')
 }
 
 type DeleteFlags = keys.ConditionFlags & PrefixFlags & { readonly prefix?: string }

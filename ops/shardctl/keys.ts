@@ -67,7 +67,7 @@ export async function add(
 
 /** Seconds, or a duration. */
 export function ttlMsOf(text: string, what: string): number {
-  return Math.ceil(microsOf(text, SECOND, `${what} is to be seconds`) / 1000)
+  return Math.ceil(microsOf(text, SECOND, `${what} must be seconds`) / 1000)
 }
 
 export async function putHash(
@@ -105,7 +105,7 @@ async function readValue(argument: string): Promise<Buffer> {
   const value = argument === '-' ? await readInput(VALUE_BYTES_MAX) : Buffer.from(argument, 'utf8')
   if (value.length <= VALUE_BYTES_MAX) return value
   // As the cluster would say it after the whole of it had been sent.
-  const detail = `a value has at most ${VALUE_BYTES_MAX} bytes, and this one has more`
+  const detail = `the value exceeds the limit of ${VALUE_BYTES_MAX} bytes`
   throw new ShardglassError({ code: 'too-large', detail, outcome: 'not_applied', status: 413 })
 }
 

@@ -27,23 +27,23 @@ function rowsOf(gid: string, servers: readonly string[], views: readonly NodeVie
     return url === '' ? [] : [[nameOf(gid), String(id), url, stateOf(view, leader)]]
   })
   const leaving = (standingOf(gid, servers, views).voters ?? []).filter(id => !servers[id])
-  return [...rows, ...leaving.map(id => [nameOf(gid), String(id), '-', 'is to go, and votes yet'])]
+  return [...rows, ...leaving.map(id => [nameOf(gid), String(id), '-', 'voter, pending removal'])]
 }
 
 const STATES: Readonly<Record<string, string>> = {
   leader: 'leads',
   follower: 'votes',
   candidate: 'votes',
-  forming: 'waits for its group',
+  forming: 'bootstrapping',
 }
 
 function stateOf(view: NodeView | undefined, leader: NodeView | undefined): string {
   const role = String(view?.status?.role)
   if (role !== 'stranger') return STATES[role] ?? `silent (${view?.error ?? 'unknown'})`
   const snapshot = view?.status?.snapshot
-  if (snapshot) return `learns, without a vote: ${copied(snapshot, leader)}`
+  if (snapshot) return `learner: ${copied(snapshot, leader)}`
   const behind = slotOf(leader, 'decided') - slotOf(view, 'decided')
-  return `learns, without a vote${behind > 0 ? `: ${behind} slots to go` : ''}`
+  return `learner${behind > 0 ? `: ${behind} slots behind` : ''}`
 }
 
 /** A group counts keys and values, and a snapshot holds a little more. Of a file the size is known. */
@@ -57,7 +57,7 @@ function copied({ bytes, total }: Snapshot, leader: NodeView | undefined): strin
 function survivalOf(gid: string, servers: readonly string[], views: readonly NodeView[]): string {
   const name = gid === '0' ? 'the shardmasters' : `group ${gid}`
   const { voters, leavers } = standingOf(gid, servers, views)
-  if (voters === null) return `${name}: no leader, it serves nothing`
+  if (voters === null) return `${name}: no leader, unavailable`
   const well = voters.filter(id => {
     if (!servers[id]) return leavers.includes(id)
     return views.some(({ status }) => {
@@ -66,7 +66,7 @@ function survivalOf(gid: string, servers: readonly string[], views: readonly Nod
   })
   const spare = spareOf(well.length, voters.length)
   const head = `${name}: ${well.length} of ${voters.length} vote`
-  if (spare < 0) return `${head}: no majority, it serves nothing`
+  if (spare < 0) return `${head}: no majority, unavailable`
   return `${head}: ${spare === 0 ? 'the next failure stops it' : `${spare} more may fail`}`
 }
 

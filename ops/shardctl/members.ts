@@ -50,7 +50,7 @@ export async function add(
     return withReplica(servers, replica, url)
   })
   const isOver = forGood(gid, voters => voters.includes(replica))
-  const todo = `start it with --join: ${gid}/${replica} votes once it has learned`
+  const todo = `start it with --join: ${gid}/${replica} is promoted to voter once it has caught up`
   return (await awaited(session, flags, { todo, isOver })) ? code : CODE.unavailable
 }
 
@@ -60,12 +60,12 @@ export async function remove(session: Session, place: string, flags: MemberFlags
   const { code } = await regroup(session, gid, flags, servers => {
     if (!servers[replica]) throw new UsageError(`there is no replica ${place}`)
     if (servers.filter(Boolean).length === 1) {
-      throw new UsageError(`${place} is the last one: shardctl leave ${gid}`)
+      throw new UsageError(`${place} is the last replica: use shardctl leave ${gid}`)
     }
     return servers.with(replica, '')
   })
   const isOver = forGood(gid, voters => !voters.includes(replica))
-  const todo = `${place} votes until the others go on without it: see shardctl members`
+  const todo = `${place} remains a voter until its removal is committed: see shardctl members`
   return (await awaited(session, flags, { todo, isOver, gone: place })) ? code : CODE.unavailable
 }
 
@@ -81,16 +81,18 @@ export async function replace(
   const { code } = await regroup(session, gid, flags, async servers => {
     if (!servers[replica]) throw new UsageError(`there is no replica ${place}`)
     if (parseBaseUrl(url)?.identity === parseBaseUrl(servers[replica])?.identity) {
-      throw new UsageError(`${place} is at that address: start it there with an empty directory`)
+      throw new UsageError(
+        `${place} already has that address: start it there with an empty directory`,
+      )
     }
     if (servers.filter(Boolean).length === 1) {
-      throw new UsageError(`${place} is the only one: add the new replica first, then remove it`)
+      throw new UsageError(`${place} is the only replica: add the new one first, then remove it`)
     }
     successor = await freeIdIn(servers, session.token)
     return withReplica(servers, successor, url).with(replica, '')
   })
   const isOver = forGood(gid, voters => voters.includes(successor) && !voters.includes(replica))
-  const todo = `start it with --join: ${gid}/${successor} votes in place of ${place} once it has learned`
+  const todo = `start it with --join: ${gid}/${successor} replaces ${place} once it has caught up`
   return (await awaited(session, flags, { todo, isOver, gone: place })) ? code : CODE.unavailable
 }
 
@@ -166,7 +168,7 @@ async function regroup(
 
 async function groupNow(session: Session, gid: string) {
   if (!/^\d{1,10}$/.test(gid))
-    throw new UsageError('a group is named by its number; 0: the shardmasters')
+    throw new UsageError('the group must be a number (0: the shardmasters)')
   const config = await session.shardmasters.query()
   const name = String(Number(gid))
   // Of the configuration that the change will name: one shardmaster's own word may be older, and would undo a change.
@@ -197,7 +199,7 @@ async function awaited(
     const urls = Object.values(groups).flat().filter(Boolean)
     const views = await nodeViews(urls, session.token)
     if (isOver(views)) {
-      if (gone !== undefined && !session.isJson) say(`${gone} may be switched off`)
+      if (gone !== undefined && !session.isJson) say(`${gone} can be shut down`)
       return true
     }
     patience.note(String(bytesComing(views)))
@@ -205,7 +207,8 @@ async function awaited(
       for (const line of learnerLines(views)) say(line)
     await sleep(POLL_MS)
   }
-  if (!session.isJson) say('shardctl: the group has not changed in time; it goes on trying')
+  if (!session.isJson)
+    say('shardctl: timed out waiting for the membership change, which is still in progress')
   return false
 }
 

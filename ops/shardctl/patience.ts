@@ -13,7 +13,7 @@ export class Patience {
   private state = ''
 
   constructor(waitSeconds: string | undefined, nowMs = () => performance.now()) {
-    const why = '--wait-seconds is to be seconds'
+    const why = '--wait-seconds must be seconds'
     this.givenMs = waitSeconds === undefined ? null : microsOf(waitSeconds, 1e6, why) / 1e3
     this.nowMs = nowMs
   }

@@ -34,23 +34,25 @@ export async function recover(session: Session, gid: string, flags: RecoverFlags
   const well = left.length + standingOf(gid, places, views).leavers.length
   if (well * 2 > chosen.voters) {
     throw new UsageError(
-      `${well} of ${chosen.voters} replicas answer: nothing is lost, they elect a leader`,
+      `${well} of ${chosen.voters} replicas are reachable: nothing is lost, they will elect a leader`,
     )
   }
-  const how = flags.yes === true ? '' : '\nTo do so: the same command with --yes'
+  const how = flags.yes === true ? '' : '\nTo proceed, run the same command with --yes'
   show(session, { chosen, left }, textOf(gid, { chosen, left, missing }) + how)
   if (flags.yes !== true) return CODE.usage
   await begin(session, chosen)
   session.hasChanged = true
   const isBack = await serves(session, chosen.url)
   if (!isBack) {
-    if (!session.isJson) say(`shardctl: ${chosen.url} does not lead yet: is it started again?`)
+    if (!session.isJson)
+      say(`shardctl: ${chosen.url} is not the leader yet: has it been restarted?`)
     return CODE.unavailable
   }
   // From here on the group knows whom it is to have: new disks get their votes.
   const reason = `recovered from ${gid}/${chosen.replica}: ${missing} of ${chosen.voters} were lost`
   await session.shardmasters.address(Number(gid), places, { reason })
-  if (!session.isJson) say(`group ${gid} serves again: start its other replicas with empty folders`)
+  if (!session.isJson)
+    say(`group ${gid} is available again: start its other replicas with empty directories`)
   return CODE.ok
 }
 
@@ -71,7 +73,7 @@ function choose(left: readonly Survivor[], from: string | undefined): Survivor {
   const chosen = from === undefined ? most : left.find(({ replica }) => String(replica) === from)
   if (chosen !== undefined) return chosen
   throw new UsageError(
-    from === undefined ? 'none of its replicas answers' : `replica ${from} does not answer`,
+    from === undefined ? 'none of its replicas is reachable' : `replica ${from} is unreachable`,
   )
 }
 
@@ -88,8 +90,11 @@ function textOf(
   })
   return [
     columns([['REPLICA', 'ADDRESS', 'DECIDED', 'ACCEPTED'], ...rows]),
-    `${missing} of ${chosen.voters} replicas of group ${gid} do not answer. If their disks exist, start them instead: nothing is lost then.`,
-    `Otherwise ${gid}/${chosen.replica} can go on alone, with all that it accepted, up to slot ${chosen.accepted}. What was acknowledged behind that is lost, and what others kept of it is set aside when they come back.`,
+    `${missing} of ${chosen.voters} replicas of group ${gid} are unreachable. If their ` +
+      'disks exist, start them instead: nothing is lost then.',
+    `Otherwise the group can be recovered from ${gid}/${chosen.replica}, with everything ` +
+      `it accepted up to slot ${chosen.accepted}. Later acknowledged writes are lost, and ` +
+      'the data of the other replicas is quarantined if they return.',
   ].join('\n')
 }
 

@@ -153,12 +153,12 @@ export function sayFailure(
   say(JSON.stringify({ code, outcome, status: null, detail }))
 }
 
-const UNKNOWN = ' (it may take effect yet: look before you repeat it)'
+const UNKNOWN = ' (it may still take effect: check before you retry)'
 
 export function wholeNumber(text: string, what: string, least = 0): number {
   const number = Number(text)
   if (/^-?\d{1,16}$/.test(text) && Number.isSafeInteger(number) && number >= least) return number
-  throw new UsageError(`${what} is to be a whole number from ${least} on, not "${text}"`)
+  throw new UsageError(`${what} must be a whole number of at least ${least}, not "${text}"`)
 }
 
 /** A number in `unit`s of µs, or a duration as people write it, such as `1.5 s`. */
@@ -171,7 +171,7 @@ export function microsOf(text: string, unit: number, what: string): number {
 const TIMEOUT_SECONDS_MAX = 3_600
 
 function timeoutOf(text: string): number {
-  const wanted = `--timeout is to be seconds from 0 to ${TIMEOUT_SECONDS_MAX}`
+  const wanted = `--timeout must be seconds from 0 to ${TIMEOUT_SECONDS_MAX}`
   const micros = microsOf(text, SECOND, wanted)
   if (micros > 0 && micros <= TIMEOUT_SECONDS_MAX * SECOND) return micros / 1e3
   throw new UsageError(`${wanted}, not "${text}"`)
@@ -182,7 +182,7 @@ function listOf(text: string | undefined, flag: string): readonly string[] | nul
   const urls = text.split(',').map(url => url.trim().replace(/\/+$/, ''))
   const bad = urls.find(url => !/^https?:$/.test(URL.canParse(url) ? new URL(url).protocol : ''))
   if (bad === undefined) return urls
-  throw new UsageError(`${flag} is to be http(s) addresses with commas between, not "${bad}"`)
+  throw new UsageError(`${flag} must be comma-separated http(s) addresses, not "${bad}"`)
 }
 
 function tokenOf(options: GlobalOptions, local: LocalCluster): string {
@@ -204,10 +204,10 @@ function tokenOf(options: GlobalOptions, local: LocalCluster): string {
  */
 function sendable(text: string, source: string): string {
   const token = text.trim()
-  if (token === '') throw new UsageError(`${source} is empty: it is to be a bearer token`)
+  if (token === '') throw new UsageError(`${source} is empty: it must be a bearer token`)
   if (/^[\x20-\x7e]+$/.test(token)) return token
   const hint = 'one line of letters, digits and -._~+/= in UTF-8'
-  throw new UsageError(`${source} has characters that no token has: it is to be ${hint}`)
+  throw new UsageError(`${source} has invalid characters: a token must be ${hint}`)
 }
 
 const TRACE_PARENT = /^[\da-f]{2}-[\da-f]{32}-[\da-f]{16}-[\da-f]{2}(?:-.*)?$/

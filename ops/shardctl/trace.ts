@@ -72,7 +72,7 @@ export async function slow(
   session: Session,
   flags: SinceFlags & { readonly minMs?: string },
 ): Promise<number> {
-  const minMicros = microsOf(flags.minMs ?? '0', 1e3, '--min-ms is to be milliseconds')
+  const minMicros = microsOf(flags.minMs ?? '0', 1e3, '--min-ms must be milliseconds')
   return asked(session, async archive => {
     const query = {
       ...intervalOf(flags),
@@ -96,8 +96,8 @@ export async function request(session: Session, id: string): Promise<number> {
     const found = await archive.request(traceId)
     if (found.type === 'absent') {
       const text = `the archive has no trace ${traceId}
-Requests leave a trace when they were slow or failed, when their caller's traceparent says so (flag
-01), and otherwise one in so many by draw. Exporters write every second or so: it may be on its way.`
+Requests leave a trace when they were slow or failed, when their caller's traceparent is sampled (flag
+01), and otherwise by random sampling. Exporters write every second or so: it may still arrive.`
       return absent(session, text)
     }
     return shown(session, found, value => requestText(value, width()))
@@ -134,7 +134,7 @@ function intervalOf(flags: SinceFlags) {
   for (const [name, text] of Object.entries({ since, until })) {
     // The archive counts from its own clock; here it is only judged.
     if (text === undefined || timeOf(text, Date.now() * 1e3) !== null) continue
-    throw new UsageError(`--${name} is to be ${TIME_FORMS}, not "${text}"`)
+    throw new UsageError(`--${name} must be ${TIME_FORMS}, not "${text}"`)
   }
   return {
     from: since,

@@ -26,11 +26,11 @@ export async function upgrade(session: Session): Promise<number> {
 }
 
 export async function finish(session: Session, flags: FinishFlags): Promise<number> {
-  const waitMs = microsOf(flags.waitSeconds, 1e6, '--wait-seconds is to be seconds') / 1e3
+  const waitMs = microsOf(flags.waitSeconds, 1e6, '--wait-seconds must be seconds') / 1e3
   const without = (flags.without ?? []).flatMap(names => names.split(',')).map(replicaName)
   const { state, views } = await look(session)
   if (isFinished(state)) {
-    show(session, state, `the cluster goes by rules ${state.rules} already: nothing is to be done`)
+    show(session, state, `the cluster is already at version ${state.rules}: nothing to do`)
     return CODE.ok
   }
   const missing = state.waitsFor.filter(name => !without.includes(name))
@@ -41,7 +41,7 @@ export async function finish(session: Session, flags: FinishFlags): Promise<numb
   }
   const isBegun = state.rules === state.newest && without.length === 0
   if (isBegun) return untilFinished(session, state, waitMs)
-  if (!session.isJson) say(`rules ${state.newest} begin: ${NO_WAY_BACK}`)
+  if (!session.isJson) say(`upgrading to cluster version ${state.newest}: ${NO_WAY_BACK}`)
   return untilFinished(session, await session.shardmasters.finishUpgrade(without), waitMs)
 }
 
@@ -62,12 +62,16 @@ async function untilFinished(
     state = await session.shardmasters.upgrade()
   }
   if (isFinished(state)) {
-    show(session, state, `all groups go by rules ${state.newest}: the upgrade is finished`)
+    show(
+      session,
+      state,
+      `all groups are at cluster version ${state.newest}: the upgrade is finished`,
+    )
     return CODE.ok
   }
   const { views } = await look(session)
   const next = nextLines(state, views).join('; ')
-  const detail = `the upgrade has begun and goes on, but is not finished in time: ${next}`
+  const detail = `timed out waiting for the upgrade, which is still in progress: ${next}`
   sayFailure({ code: 'not-finished', detail, outcome: 'unknown' }, session.isJson)
   return CODE.unavailable
 }
@@ -78,7 +82,9 @@ async function look(
   const { views } = await allNodes(session)
   const old = oldLeader(views)
   if (old !== null) {
-    const detail = `${old} leads the shardmasters and runs the first release, which knows nothing of upgrades: start this release there`
+    const detail =
+      `the shardmaster leader ${old} runs the first release, which does not support ` +
+      'upgrades: start this release there'
     throw new ShardglassError({ code: 'conflict', detail, outcome: 'not_applied', status: 409 })
   }
   return { state: await session.shardmasters.upgrade(), views }
@@ -86,5 +92,5 @@ async function look(
 
 function replicaName(text: string): string {
   if (/^\d{1,10}\/\d$/.test(text)) return text
-  throw new UsageError(`--without is to be GROUP/REPLICA, such as 2/1, not "${text}"`)
+  throw new UsageError(`--without must be GROUP/REPLICA, such as 2/1, not "${text}"`)
 }

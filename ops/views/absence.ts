@@ -12,11 +12,11 @@ export async function absentInstance(
     archive.status(),
     archive.instances({ gid, limit: 1 }),
   ])
-  const lines = [`the archive has nothing of slot ${slot} of group ${gid}. It may be that`]
+  const lines = [`the archive has no trace of slot ${slot} of group ${gid}. Possible causes:`]
   const known = newest.type === 'found' ? newest.value.instances[0] : undefined
   if (newest.type === 'found' && known === undefined) {
     lines.push(
-      `  - there is no such group, or none of its nodes sends here: it has no instance at all`,
+      '  - there is no such group, or none of its nodes exports here: no instance of it is archived',
     )
   } else if (known !== undefined && slot > known.slot) {
     const when = timeText(known.startMicros)
@@ -28,12 +28,11 @@ export async function absentInstance(
     const { oldestMicros, bytes, bounds } = status.value
     const age = durationText(bounds.ageMsMax * 1000)
     lines.push(
-      `  - it is older than what is kept: since ${timeText(oldestMicros)}, now ${bytesText(bytes)}` +
-        ` (at most ${bytesText(bounds.bytesMax)}, ${age})`,
+      `  - it is past retention: the archive starts at ${timeText(oldestMicros)} and holds ${bytesText(bytes)} (at most ${bytesText(bounds.bytesMax)}, ${age})`,
     )
   }
   lines.push(
-    '  - its span was dropped while the archive was away: then the node counted it in',
+    '  - its span was dropped while the archive was unreachable, which the node counts in',
     '    shardglass_trace_spans_total{result="dropped"} or {result="failed"}',
   )
   return lines.join('\n')

@@ -7,10 +7,10 @@ export function shardsIn(words: readonly string[], most: number): readonly numbe
     const match = /^(\d{1,7})(?:[-–](\d{1,7}))?$/.exec(word)
     if (match === null) return 'Shards are numbers, or ranges such as 3-7.'
     const [first, last] = [Number(match[1]), Number(match[2] ?? match[1])]
-    if (last < first || last - first >= most) return `At most ${most} shards are moved in one go.`
+    if (last < first || last - first >= most) return `At most ${most} shards can be moved at once.`
     for (let shard = first; shard <= last; shard++) found.add(shard)
   }
   if (found.size === 0) return 'Choose at least one shard.'
-  if (found.size > most) return `At most ${most} shards are moved in one go.`
+  if (found.size > most) return `At most ${most} shards can be moved at once.`
   return [...found].sort((one, other) => one - other)
 }

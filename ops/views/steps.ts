@@ -69,7 +69,7 @@ function instanceText(span: ArchivedSpan, event: Event, sinceMicros: number): st
   const who = acceptor === span.replica ? `acceptor ${acceptor} (leader)` : `acceptor ${acceptor}`
   switch (event.name) {
     case EVENT.queued:
-      return 'the oldest command of the batch came in'
+      return 'the oldest command of the batch arrived'
     case EVENT.prepare:
       return 'prepares sent: phase 1, for what the new leader inherits'
     case EVENT.promise:
@@ -77,7 +77,7 @@ function instanceText(span: ArchivedSpan, event: Event, sinceMicros: number): st
     case EVENT.proposed: {
       const took = event.atMicros - sinceMicros
       const batch = plural(Number(of[ATTR.commands] ?? 0), 'command')
-      const gathered = took > 0 ? `, gathered over ${durationText(took)}` : ''
+      const gathered = took > 0 ? `, batched over ${durationText(took)}` : ''
       return `accepts sent: a batch of ${batch}${gathered}`
     }
     case EVENT.resent:
@@ -90,7 +90,7 @@ function instanceText(span: ArchivedSpan, event: Event, sinceMicros: number): st
     case EVENT.refused:
       return `${who} refused: ${String(event.attributes[ATTR.reason] ?? of[ATTR.outcome] ?? '?')}`
     case EVENT.abandoned:
-      return `given up here (${textIn(event, ATTR.reason)}); the next leader's span tells the end`
+      return `abandoned (${textIn(event, ATTR.reason)}); the next leader's span has the outcome`
     case EVENT.decided:
       return 'decided'
     case EVENT.applied:
@@ -163,21 +163,21 @@ function handoffText(span: ArchivedSpan, event: Event, part: number): string {
   const whole = size(of[ATTR.keys], of[ATTR.shardBytes])
   switch (event.name) {
     case EVENT.planned:
-      return `has configuration ${String(of[ATTR.config])} in its log and serves on meanwhile`
+      return `applied configuration ${String(of[ATTR.config])} and keeps serving`
     case EVENT.frozen:
       return `froze shard ${String(of[ATTR.shard])} (${whole}): clients wait`
     case EVENT.awaited:
-      return `has configuration ${String(of[ATTR.config])} in its log and waits for the shard`
+      return `applied configuration ${String(of[ATTR.config])} and waits for the shard`
     case EVENT.chunk: {
       const what = size(event.attributes[ATTR.keys], event.attributes[ATTR.bytes])
-      return isGiver ? `part ${part} sent (${what})` : `part ${part} in its log (${what})`
+      return isGiver ? `part ${part} sent (${what})` : `part ${part} committed (${what})`
     }
     case EVENT.installed:
-      return 'serves the shard: clients go on'
+      return 'serves the shard: clients resume'
     case EVENT.acknowledged:
-      return 'was told that the other group serves'
+      return 'learned that the destination is serving'
     case EVENT.released:
-      return 'let go of the shard'
+      return 'released the shard'
     case EVENT.swept:
       return 'deleted the last of its keys'
     default:
@@ -201,9 +201,9 @@ function atomicSteps(span: ArchivedSpan): readonly Step[] {
     }
   })
   function text(name: string): string {
-    if (name === EVENT.held) return 'holds its keys'
-    if (name === EVENT.decided) return `decides for all: ${String(of[ATTR.outcome] ?? '?')}`
-    return of[ATTR.outcome] === 'done' ? 'changes its keys' : 'lets its keys go, unchanged'
+    if (name === EVENT.held) return 'locks its keys'
+    if (name === EVENT.decided) return `coordinator decision: ${String(of[ATTR.outcome] ?? '?')}`
+    return of[ATTR.outcome] === 'done' ? 'commits its writes' : 'unlocks its keys, unchanged'
   }
 }
 

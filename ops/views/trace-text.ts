@@ -42,7 +42,7 @@ export function instanceText(
     const picture = waterfall(orphans.map(acceptanceStep), { width, isWhoShown: true })
     parts.push(title, '', picture)
   }
-  if (logs.size > 1) parts.push(`\n(${logs.size} formations of the group had this slot)`)
+  if (logs.size > 1) parts.push(`\n(${logs.size} incarnations of the group had this slot)`)
   return parts.join('\n')
 }
 
@@ -63,7 +63,7 @@ function oneInstance(
   )
   const picture =
     steps.length === 0
-      ? '(no events: the span was cut)'
+      ? '(no events: the span was truncated)'
       : waterfall(steps, { width, isWhoShown: false })
   const commands = plural(Number(of[ATTR.commands] ?? 0), 'command')
   const facts = [
@@ -138,7 +138,7 @@ function quorumText({ acceptors }: InstanceLine, took: number): string {
 
 function lateText({ acceptors }: InstanceLine, decidedMicros: number): string {
   const late = acceptors.at(-1)?.acceptor ?? '?'
-  return `a late answer, of acceptor ${late}; decided after ${durationText(decidedMicros)}`
+  return `a late response from acceptor ${late}; decided after ${durationText(decidedMicros)}`
 }
 
 export function handoffText(
@@ -150,14 +150,14 @@ export function handoffText(
   const pause =
     line.pauseMicros === null ? 'pause unknown' : `clients waited ${durationText(line.pauseMicros)}`
   const sides = [
-    line.giver === null ? 'the giver' : '',
-    line.taker === null ? 'the taker' : '',
+    line.giver === null ? 'the source' : '',
+    line.taker === null ? 'the destination' : '',
   ].filter(side => side !== '')
   const missing =
     sides.length === 0 ? [] : [`(no span of ${sides.join(' and ')}: dropped, or not ended yet)`]
   const way = `shard ${shard} from group ${from ?? '?'} to group ${to ?? '?'}`
   const parts = plural(line.chunks ?? 0, 'part')
-  const took = `${durationText(line.durationMicros)} in all`
+  const took = `${durationText(line.durationMicros)} in total`
   return [
     `${way} at configuration ${config}: ${escaped(line.outcome ?? '?')}, ${pause}`,
     `${plural(keys ?? 0, 'key')}, ${bytesText(bytes ?? 0)}, ${parts}, ${took}`,
@@ -197,7 +197,7 @@ export function requestText(answer: RequestAnswer, width: Width): string {
     const slot = `slot ${String(span.attributes[ATTR.slot] ?? '?')} of group ${span.gid ?? '?'}`
     parts.push('', oneInstance(`decided in ${slot}`, span, [], width))
   }
-  if (isPartial) parts.push('', 'the archive had no time to look for all instances of it')
+  if (isPartial) parts.push('', "the archive's search timed out: some instances may be missing")
   return parts.join('\n')
 }
 

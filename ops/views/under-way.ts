@@ -33,7 +33,7 @@ function movesOf({ gid, machine }: NodeStatus): readonly UnderWay[] {
 
 /** One line for each, what each side waits for; '' for none. */
 export function underWayText(moves: readonly UnderWay[]): string {
-  return moves.map(move => `on its way now: ${lineOf(move)}\n`).join('')
+  return moves.map(move => `handoff in progress: ${lineOf(move)}\n`).join('')
 }
 
 function lineOf({ shard, config, gid, phase, peer, keys, bytes }: UnderWay): string {
@@ -49,6 +49,6 @@ function lineOf({ shard, config, gid, phase, peer, keys, bytes }: UnderWay): str
         ? `${head} keeps it frozen (${size}): no group owns it`
         : `${head} has frozen it (${size}) and waits until group ${peer} has it`
     case 'releasing':
-      return `${head} deletes what it gave to group ${peer} (${size} left)`
+      return `${head} is deleting what it sent to group ${peer} (${size} left)`
   }
 }

@@ -5,7 +5,7 @@ import { isFinished, type UpgradeState } from '../../server/client/upgrade-state
 import { columns, type NodeView } from './cluster-view.ts'
 
 export const NO_WAY_BACK =
-  'older releases do not start on this data afterwards, and there is no way back'
+  'older releases cannot open this data afterwards, so rollback is impossible'
 
 /** All of it: `shardctl upgrade`. */
 export function upgradeText(state: UpgradeState, views: readonly NodeView[]): string {
@@ -21,8 +21,8 @@ export function upgradeText(state: UpgradeState, views: readonly NodeView[]): st
   ])
   const head =
     rules < newest
-      ? `the cluster goes by rules ${rules}; this release has rules ${newest}`
-      : `the cluster goes by rules ${rules}, the newest of this release`
+      ? `the cluster is at version ${rules}; this release supports version ${newest}`
+      : `the cluster is at version ${rules}, the latest that this release supports`
   const lost = without.length === 0 ? [] : [`not waited for: ${without.join(', ')}`]
   const table = columns([['GROUP', 'RULES', ...places], ...rows])
   return [head, '', table, '', ...lost, ...nextLines(state, views)].join('\n')
@@ -31,20 +31,20 @@ export function upgradeText(state: UpgradeState, views: readonly NodeView[]): st
 /** What it waits for, and what to type next. */
 export function nextLines(state: UpgradeState, views: readonly NodeView[]): readonly string[] {
   const { rules, newest, waitsFor, isHeld, startsInMs } = state
-  if (isFinished(state)) return ['nothing is to be done']
+  if (isFinished(state)) return ['nothing to do']
   if (rules === newest)
-    return [`${progressText(state)}; the others follow once their leaders answer`]
+    return [`${progressText(state)}; the others follow once their leaders respond`]
   if (waitsFor.length > 0) return waitingLines(waitsFor, newest, views)
-  const start = isHeld ? 'they are held back (--hold-upgrade)' : startText(startsInMs)
+  const start = isHeld ? 'the upgrade is on hold (--hold-upgrade)' : startText(startsInMs)
   return [
-    `all replicas know rules ${newest}: ${start}. At once: shardctl upgrade finish`,
-    'until then the former release starts on this data as well',
+    `all replicas support cluster version ${newest}: ${start}. To upgrade now: shardctl upgrade finish`,
+    'until then you can roll back to the previous release',
   ]
 }
 
 export function progressText({ groups, newest }: UpgradeState): string {
   const done = groups.filter(({ rules }) => rules !== null && rules >= newest).length
-  return `${done} of ${groups.length} groups (the shardmasters are one) go by rules ${newest}`
+  return `${done} of ${groups.length} groups (including the shardmasters) are at cluster version ${newest}`
 }
 
 const NAMED_MAX = 20
@@ -61,21 +61,21 @@ export function waitingLines(
     return { name, stand: standOf(address, newest, views), url: viewOf(address, views)?.url }
   })
   const lines = shown.map(({ name, stand, url }) => {
-    return `waits for ${name}${url === undefined ? '' : ` (${url})`}: ${STANDS[stand]}`
+    return `waiting for ${name}${url === undefined ? '' : ` (${url})`}: ${STANDS[stand]}`
   })
   const more = waitsFor.length - shown.length
-  if (more > 0) lines.push(`waits for ${more} more`)
+  if (more > 0) lines.push(`waiting for ${more} more`)
   const silent = shown.filter(({ stand }) => stand === 'silent').map(({ name }) => name)
   if (silent.length === 0) return lines
   const command = `shardctl upgrade finish --without ${silent.join(' ')}`
-  return [...lines, `if what is silent is lost for good: ${command}`]
+  return [...lines, `if the unreachable replicas are permanently lost: ${command}`]
 }
 
 /** Of a replica of which its leader knows no rules. */
 const STANDS = {
-  silent: 'it does not answer',
+  silent: 'it is unreachable',
   older: 'it runs an older release; start this one there',
-  new: 'it has just started this release, which is known within seconds',
+  new: 'it has just started this release, which is detected within seconds',
 } as const
 
 /** One line for `shardctl status`; null: there is nothing to say. */
@@ -86,10 +86,10 @@ export function upgradeLine(views: readonly NodeView[]): string | null {
   const old = known.filter(view => rulesOf(view).newest < rules).map(({ url }) => url)
   if (old.length > 0) {
     const verb = old.length === 1 ? 'runs a release' : 'run releases'
-    return `${old.join(', ')} ${verb} without rules ${rules}, by which the cluster goes: start a newer one there`
+    return `${old.join(', ')} ${verb} without support for cluster version ${rules}: start a newer one there`
   }
   return newest > rules
-    ? `an upgrade to rules ${newest} waits: shardctl upgrade says for what`
+    ? `an upgrade to cluster version ${newest} is pending: see shardctl upgrade`
     : null
 }
 
@@ -100,9 +100,9 @@ export function oldLeader(views: readonly NodeView[]): string | null {
 }
 
 function startText(ms: number | null): string {
-  if (ms === null) return 'the hour after which they begin by themselves starts now'
+  if (ms === null) return 'the upgrade starts automatically in an hour'
   const minutes = Math.ceil(ms / 60_000)
-  return `they begin by themselves in ${minutes} min`
+  return `the upgrade starts automatically in ${minutes} min`
 }
 
 function standOf(

@@ -26,20 +26,20 @@ export const NO_OPTIONS = Object.freeze({})
 /** Undefined stands for an option that is not given. */
 export function checkOptions(given: unknown, checks: OptionChecks): void {
   if (given === NO_OPTIONS) return
-  if (!isObject(given)) throw new ArgumentError(`options are to be an object, not ${kindOf(given)}`)
+  if (!isObject(given)) throw new ArgumentError(`options must be an object, not ${kindOf(given)}`)
   for (const name in given) {
     if (!checks.has(name)) throw new ArgumentError(unknownText(name, checks))
   }
   for (const [name, check] of checks) {
     const value = given[name]
     const wanted = value === undefined ? null : check(value)
-    if (wanted !== null) throw new ArgumentError(`${name} is to be ${wanted}, not ${kindOf(value)}`)
+    if (wanted !== null) throw new ArgumentError(`${name} must be ${wanted}, not ${kindOf(value)}`)
   }
 }
 
 export function checkArgument(name: string, value: unknown, check: Check): void {
   const wanted = check(value)
-  if (wanted !== null) throw new ArgumentError(`${name} is to be ${wanted}, not ${kindOf(value)}`)
+  if (wanted !== null) throw new ArgumentError(`${name} must be ${wanted}, not ${kindOf(value)}`)
 }
 
 export const isText: Check = value =>
@@ -51,7 +51,7 @@ export const isWhole: Check = value => (Number.isSafeInteger(value) ? null : 'a 
 
 /** Versions and numbers of configurations. */
 export const isCount: Check = value =>
-  Number.isSafeInteger(value) && Number(value) >= 0 ? null : 'a whole number from 0 on'
+  Number.isSafeInteger(value) && Number(value) >= 0 ? null : 'a non-negative whole number'
 
 /** What is left of a budget may be nothing: such a call ends at once. Infinity: no limit. */
 export const isMs: Check = value =>

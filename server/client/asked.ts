@@ -67,7 +67,7 @@ export function operationOf<Op extends Operation['op']>(
 export function operationOf(given: Given, options: Terms): Operation {
   const { op, key, value, ttlMs, amount = 1 } = given
   checkOptions(options, OPTIONS[op] ?? WRITE_OPTIONS)
-  if (typeof key !== 'string') throw new ArgumentError(`a key is a string, not ${kindOf(key)}`)
+  if (typeof key !== 'string') throw new ArgumentError(`a key must be a string, not ${kindOf(key)}`)
   if (op === 'get') return { op, key, consistency: options.consistency ?? 'linearizable' }
   const condition = conditionOf(options.condition)
   switch (op) {
@@ -109,11 +109,12 @@ const ARGUMENTS: Readonly<Record<string, string>> = {
 
 /** One operation of a batch, which has its options beside its key. Times and signals are the batch's. */
 export function operationOfBatch(given: Operation): Operation {
-  if (!isObject(given)) throw new ArgumentError(`an operation is an object, not ${kindOf(given)}`)
+  if (!isObject(given))
+    throw new ArgumentError(`an operation must be an object, not ${kindOf(given)}`)
   const { op } = given
   if (!OPS.includes(op)) {
     throw new ArgumentError(
-      "an operation's op is 'get', 'put', 'puthash', 'delete', 'touch' or 'add'",
+      "an operation's op must be 'get', 'put', 'puthash', 'delete', 'touch' or 'add'",
     )
   }
   const fields: Readonly<Record<string, unknown>> = given
@@ -130,7 +131,7 @@ function ownValue(value: unknown): Uint8Array | string {
   if (typeof value === 'string') return checkedText(value)
   const bytes = bytesOf(value)
   if (bytes === null) {
-    throw new ArgumentError(`a value is a string or a Uint8Array, not ${kindOf(value)}`)
+    throw new ArgumentError(`a value must be a string or a Uint8Array, not ${kindOf(value)}`)
   }
   checkLength(bytes.length)
   return Buffer.from(bytes)
@@ -157,7 +158,7 @@ function checkLength(bytes: number): void {
   if (bytes <= VALUE_BYTES_MAX) return
   throw refusal(
     'too-large',
-    `a value has up to ${VALUE_BYTES_MAX} bytes; this one has ${bytes}`,
+    `a value is limited to ${VALUE_BYTES_MAX} bytes; this one has ${bytes}`,
     413,
   )
 }

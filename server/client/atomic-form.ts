@@ -22,7 +22,7 @@ type Json = Readonly<Record<string, unknown>>
 export function checkOf(given: Check): Check {
   const { key, version } = isObject(given) ? given : { key: null, version: null }
   if (typeof key === 'string' && isCount(version) === null) return { key, version: Number(version) }
-  throw new ArgumentError(`a check is { key, version }, not ${kindOf(given)}`)
+  throw new ArgumentError(`a check must be { key, version }, not ${kindOf(given)}`)
 }
 
 /** Members that are undefined are left out when it is serialized. */
@@ -30,7 +30,7 @@ export function jsonOf(given: AtomicOperation): Json & { readonly key: string } 
   const operation = operationOfBatch(given)
   const { op, key } = operation
   if (op !== 'put' && op !== 'delete' && op !== 'add') {
-    throw new ArgumentError("op of an atomic change is 'put', 'delete' or 'add'")
+    throw new ArgumentError("op in a transaction must be 'put', 'delete' or 'add'")
   }
   const common = { op, key, ...conditionJson(operation.condition) }
   if (op === 'delete') return common

@@ -55,7 +55,7 @@ export async function changeAll(
 ): Promise<AtomicResult> {
   checkOptions(options, ATOMIC_OPTIONS)
   if (![checks, operations].every(Array.isArray)) {
-    throw new ArgumentError('checks and operations are to be arrays')
+    throw new ArgumentError('checks and operations must be arrays')
   }
   const { results = false } = options
   const asked = {
@@ -202,7 +202,7 @@ export async function transact<T>(
       if (result.isDone) return result.value
       const pauseMs = backoffMs(tries, BACKOFF_MS_MAX)
       if (performance.now() + pauseMs >= retryUntil) {
-        const detail = `others changed ${JSON.stringify(result.key)} each time`
+        const detail = `every attempt conflicted on ${JSON.stringify(result.key)}`
         throw new ShardglassError({ code: 'timeout', detail, outcome: 'not_applied' })
       }
       await sleep(pauseMs)

@@ -243,7 +243,7 @@ export class Clerk {
     options: CallOptions = NO_OPTIONS,
   ): Promise<readonly BatchResult[]> {
     checkOptions(options, CALL_OPTIONS)
-    if (!Array.isArray(operations)) throw new ArgumentError('operations are to be an array')
+    if (!Array.isArray(operations)) throw new ArgumentError('operations must be an array')
     const given: readonly Operation[] = operations
     const results = new Array<BatchResult>(given.length)
     let left = results.length

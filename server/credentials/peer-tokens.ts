@@ -28,9 +28,9 @@ export function followPeerTokens(
   onReread(() => {
     try {
       tokens = read()
-      log('info', 'peer token read again', { event: 'peerTokenRead', tokens: tokens.length })
+      log('info', 'reloaded the peer token', { event: 'peerTokenRead', tokens: tokens.length })
     } catch (error) {
-      log('error', 'the peer token file cannot be used: the former token stays', {
+      log('error', 'failed to reload the peer token file: keeping the previous token', {
         event: 'peerTokenUnreadable',
         error: describe(error),
       })

@@ -32,9 +32,9 @@ export function followTokens(
     try {
       const tokens = readTokens(path, warning => log('warn', warning, { path }))
       auth.replaceTokens(tokens)
-      if (isTold) log('info', 'tokens read again', { event: 'tokensRead', tokens: tokens.length })
+      if (isTold) log('info', 'reloaded tokens', { event: 'tokensRead', tokens: tokens.length })
     } catch (error) {
-      log('error', 'the tokens file is not readable: the former tokens stay', {
+      log('error', 'failed to reload the tokens file: keeping the previous tokens', {
         event: 'tokensUnreadable',
         error: describe(error),
       })

@@ -202,7 +202,7 @@ function grantFor(
   const grant = auth.authenticate(exchange)
   if (isProblem(grant)) return grant
   if (route.scope !== 'key' && grant.keyPrefix !== '') {
-    return problem('forbidden', 'the token is for keys of one prefix alone')
+    return problem('forbidden', 'the token is restricted to a key prefix')
   }
   return roleProblem(grant, route.role) ?? grant
 }
@@ -213,7 +213,7 @@ function originProblem({ cors }: ExchangeShared, exchange: Exchange): Problem | 
   if (site === undefined || site === 'same-origin' || site === 'none') return null
   const origin = exchange.header('origin')
   if (origin !== undefined && cors.allows(origin)) return null
-  return problem('forbidden', 'requests of other sites are refused: see --cors-origin')
+  return problem('forbidden', 'cross-origin requests are not allowed: see --cors-origin')
 }
 
 /** The answer where no route is: what else the path knows, if anything. */

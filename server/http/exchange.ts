@@ -42,7 +42,7 @@ export const EMPTY = Buffer.alloc(0)
 const NO_HEADERS: readonly string[] = []
 
 /** What failed unexpectedly may have had its effect before. */
-const FAULT = problem('internal', 'an unexpected error; the log of the node tells more', {
+const FAULT = problem('internal', "an unexpected error; see the node's log", {
   outcome: 'unknown',
 })
 

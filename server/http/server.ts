@@ -83,7 +83,7 @@ export async function startHttpServer(options: HttpServerOptions): Promise<HttpS
   // The body is asked for when it is read: after the token and its length were looked at.
   server.on('checkContinue', serve)
   server.on('checkExpectation', (incoming, outgoing) => {
-    const refusal = problem('expectation-failed', 'only 100-continue can be expected')
+    const refusal = problem('expectation-failed', 'Expect supports only 100-continue')
     refuse(new NodeExchange({ incoming, outgoing }, shared), refusal)
   })
   server.on('clientError', (error: NodeJS.ErrnoException, socket) => {
@@ -105,7 +105,10 @@ export async function startHttpServer(options: HttpServerOptions): Promise<HttpS
   })
   server.on('connect', (_, socket) => {
     socket.on('error', ignored)
-    connections.refuse(socket, problem('bad-request', 'this is no proxy: ask it directly'))
+    connections.refuse(
+      socket,
+      problem('bad-request', 'this node is not a proxy: connect to it directly'),
+    )
   })
   const router = options.isPlainServed === false ? null : app.router
   const isPlain = router !== null && (await trySockets()).type === 'trusted'

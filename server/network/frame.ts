@@ -81,7 +81,7 @@ export function decodeFrameOf<T>(
   const reading = { bytes: take, isStrict: onSkipped === null, further: 0 }
   const value = read(schema, raw, reading, onSkipped)
   const isWhole = at === attached.length || value === null || reading.further > 0
-  if (!isWhole) throw new DecodeError('bytes behind the last attachment')
+  if (!isWhole) throw new DecodeError('bytes after the last attachment')
   return value
 }
 

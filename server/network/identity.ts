@@ -175,11 +175,17 @@ function senderOf({ self, leastRules }: PeerIdentity, headers: PeerHeaders): Che
   const versions = versionsOf(headers)
   if (versions === null) {
     const own = `${WIRES.from} to ${WIRES.to}`
-    return refused(426, `messages of versions ${headers['shardglass-wire']}, and here of ${own}`)
+    return refused(
+      426,
+      `the sender supports wire formats ${headers['shardglass-wire']}, the receiver ${own}`,
+    )
   }
   if (versions.rules.to < leastRules()) {
-    const known = `it knows rules ${versions.rules.from} to ${versions.rules.to}`
-    return refused(426, `${known}, and the cluster goes by ${leastRules()}: start a newer release`)
+    const known = `it supports cluster versions ${versions.rules.from} to ${versions.rules.to}`
+    return refused(
+      426,
+      `${known}, but the cluster is at version ${leastRules()}: start a newer release`,
+    )
   }
   const count = wholeNumber(headers['shardglass-count'], COUNT_MAX) ?? 0
   return {

@@ -23,7 +23,7 @@ export const NO_PASTS: Pasts = { count: 0, recall: () => null, remember: () => u
 
 /** The status with which a process is turned away because its directory is an old one. */
 export const OLD_STATUS = 410
-export const OLD = { status: OLD_STATUS, detail: 'its data directory is an old copy' } as const
+export const OLD = { status: OLD_STATUS, detail: 'its data directory was rolled back' } as const
 
 /** Notes the speaker's start, if it is new; false: its directory is older than its own past. */
 export function admits(pasts: Pasts, { from, start, count }: Speaker): boolean {

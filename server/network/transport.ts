@@ -86,7 +86,10 @@ export type Shared = Pick<
   'identity' | 'tls' | 'counters' | 'reach' | 'starts' | 'pasts' | 'onNote' | 'onTwin' | 'onOld'
 >
 
-const OTHER_FRAMES = { status: 400, detail: `frames of version ${FRAMES_VERSION} are spoken here` }
+const OTHER_FRAMES = {
+  status: 400,
+  detail: `this node supports frames of version ${FRAMES_VERSION}`,
+}
 /** What every release understands by POST. */
 const POSTED_WIRE = 3
 
@@ -214,9 +217,9 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
     socket.on('error', onError) // it may have to wait
     starts.admit(checked, entered => {
       if (entered === 'there')
-        return this.refuse(socket, TWIN_STATUS, 'its data directory is used twice')
+        return this.refuse(socket, TWIN_STATUS, 'its data directory is in use by two processes')
       if (typeof entered === 'string')
-        return this.refuse(socket, 503, 'its former process may be there')
+        return this.refuse(socket, 503, 'its previous process may still be running')
       if (this.isOld(checked)) {
         starts.leave(entered, null)
         return refuse(OLD)

@@ -74,7 +74,7 @@ export function accessProblem(file: string, rights = fs.constants.R_OK | fs.cons
   } catch (error) {
     const code = error instanceof Error && 'code' in error ? error.code : null
     if (code === 'ENOENT') return null // removed meanwhile
-    if (code === 'EROFS') return `${file} is on a file system that can only be read`
+    if (code === 'EROFS') return `${file} is on a read-only file system`
     const self = userName(ownAccount().uid)
     const mode = shownMode(fs.statSync(file))
     return `${file} belongs to ${ownerOf(file)} (mode ${mode}), and this process runs as ${self}`

@@ -93,7 +93,10 @@ async function makePrivate(dir: string): Promise<void> {
   refuseShared(dir)
   const foreign = accessProblem(dir) ?? foreignFile(dir)
   if (foreign === null) return
-  refuse(dir, `cannot be used: ${foreign}; give it to this user (chown -R), or use another`)
+  refuse(
+    dir,
+    `cannot be used: ${foreign}; change its owner to this user (chown -R), or use another`,
+  )
 }
 
 /** The topmost folder that had to be made for it, if any. */
@@ -101,7 +104,7 @@ function makeFolder(dir: string): string | undefined {
   try {
     return fs.mkdirSync(dir, { recursive: true, mode: 0o700 })
   } catch (error) {
-    return refuse(dir, `cannot be made: ${whyNotMade(dir, error)}`)
+    return refuse(dir, `cannot be created: ${whyNotMade(dir, error)}`)
   }
 }
 
@@ -114,8 +117,8 @@ function refuseShared(dir: string): void {
     fs.chmodSync(dir, found.mode & 0o7755)
     return
   }
-  const advice = 'chmod go-w it, or give a folder below it, which is then made'
-  refuse(dir, `can be changed by other users (mode ${shownMode(found)}): ${advice}`)
+  const advice = 'chmod go-w it, or name a subdirectory, which will be created'
+  refuse(dir, `is writable by other users (mode ${shownMode(found)}): ${advice}`)
 }
 
 /** Null in a directory without data. */

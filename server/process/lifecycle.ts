@@ -60,7 +60,7 @@ const HANGUP_MS = 200
 export async function live(name: string, start: (life: Life) => Promise<Running>): Promise<void> {
   const { log, always } = createLogs(name)
   const onFatal = (error: unknown): void => {
-    always('error', 'stops: what it holds is not to be trusted any more', {
+    always('error', 'exiting after a fatal error', {
       error: describe(error),
     })
     process.exit(EXIT.failed)
@@ -89,7 +89,7 @@ export async function live(name: string, start: (life: Life) => Promise<Running>
   const reason = await stopping
   always('info', 'stopping', { reason })
   setTimeout(() => {
-    always('warn', 'did not stop in time: ends anyway')
+    always('warn', 'shutdown timed out: exiting')
     process.exit(EXIT.stopped)
   }, STOP_MS_MAX).unref()
   await running.stop()
@@ -119,7 +119,7 @@ function onceTold(log: Log, reread: () => void): Promise<string> {
     const timer = setInterval(() => {
       if (watched.every(isAlive)) return
       clearInterval(timer)
-      resolve('the process that started this one is gone')
+      resolve('the parent process exited')
     }, WATCH_MS)
     timer.unref()
     log('info', 'starting', { pid: process.pid })

@@ -41,7 +41,7 @@ export function createLogs(
     if (isShown(of)) process.stdout.write(`${toText({ time, name, level: of, text, fields })}\n`)
   }
   const bound = new LineBound<Level>((of, lines, seconds) => {
-    always('warn', 'lines were left out', { event: 'linesLeftOut', lines, of, seconds })
+    always('warn', 'dropped log lines', { event: 'linesLeftOut', lines, of, seconds })
   })
   const log: Log = (of, text, fields) => {
     if (isShown(of) && bound.admits(of)) always(of, text, fields)

@@ -36,14 +36,17 @@ export function recoveryRoute({ dir, status, reached, end }: RecoveryOptions): R
     query: ['formation'],
     doc: {
       operationId: 'recover',
-      summary:
-        'This replica goes on without the others of its group, whose majority is lost for good',
+      summary: 'Force recovery from this replica after its group has permanently lost its majority',
       description:
-        'What only they had is lost. `formation` is that of /v1/status: repeated, it changes nothing. The process ends, and does it at its next start.',
+        'Writes that only the other replicas had are lost. `formation` comes from /v1/status ' +
+        'and makes retries safe. The process exits and recovers at its next start.',
       parameters: [{ name: 'formation', in: 'query', required: true, schema: { type: 'string' } }],
       responses: {
-        200: { description: 'it ends now', ...jsonWith({ formation: { type: 'string' } }) },
-        409: { description: 'the group has a leader, or is another one by now' },
+        200: {
+          description: 'the process is exiting',
+          ...jsonWith({ formation: { type: 'string' } }),
+        },
+        409: { description: 'the group has a leader, or its formation has changed' },
       },
     },
     handle: ({ query }) => {
@@ -51,7 +54,7 @@ export function recoveryRoute({ dir, status, reached, end }: RecoveryOptions): R
       const isLed =
         role === 'leader' || (leader !== null && (leaderSilentMicros ?? 0) < SILENT_MICROS)
       if (query.get('formation') !== formation || dir === undefined) {
-        return problem('conflict', 'its group goes by another log by now')
+        return problem('conflict', 'the formation of its group has changed')
       }
       const there = new Set([replica, ...reached()])
       if (members.filter(member => there.has(member.replica)).length * 2 > members.length) {
@@ -59,10 +62,13 @@ export function recoveryRoute({ dir, status, reached, end }: RecoveryOptions): R
       }
       if (isLed) return problem('conflict', 'its group has a leader: nothing is lost')
       if (rules.current === 0) {
-        return problem('conflict', 'its group goes by the first rules, which know no other members')
+        return problem(
+          'conflict',
+          'its group is at cluster version 0, which does not support membership changes',
+        )
       }
       writeFileSync(join(dir, FILE), `${formation}\n`, { mode: 0o600, flush: true })
-      setTimeout(end, ANSWER_MS, 'it starts again, to go on without the others of its group')
+      setTimeout(end, ANSWER_MS, 'restarting for forced recovery')
       return jsonAnswer({ formation })
     },
   }

@@ -60,7 +60,8 @@ export class NodeProcess {
   async prepare(): Promise<void> {
     const [sockets] = await Promise.all([trySockets(), this.startTracing()])
     if (sockets.type !== 'failed') return
-    const message = 'sockets work otherwise in this version of Node: each request costs more'
+    const message =
+      'the socket fast path is unavailable in this version of Node: requests will be slower'
     this.life.log('warn', message, { reason: sockets.why })
   }
 

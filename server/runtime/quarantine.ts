@@ -39,8 +39,8 @@ export function refuseIfAgain(storeDir: string, nowMs = Date.now()): void {
   if (newest === undefined || before === undefined) return
   if (newest.at - before.at > AGAIN_MS || nowMs - newest.at > AGAIN_MS) return
   throw new Refusal(
-    'held another state than its group twice within an hour: its disk or memory may be broken. ' +
-      `The two states are ${before.path} and ${newest.path}; remove one of them to try again`,
+    'diverged from its group twice within an hour: its disk or memory may be faulty. The ' +
+      `two states are ${before.path} and ${newest.path}; remove one of them to try again`,
   )
 }
 

@@ -29,8 +29,8 @@ export function planBalance(latest: Config, by: Weight, facts: PlanFacts): Plan 
   const known = latest.shards.map((_, shard) => facts.sizes.of(shard)?.[by] ?? 0)
   const all = known.reduce((sum, weight) => sum + weight, 0)
   if (all === 0) {
-    const why = by === 'load' ? 'no request was counted lately' : 'the groups hold no data'
-    return { type: 'refused', kind: 'conflict', detail: `there is nothing to even out: ${why}` }
+    const why = by === 'load' ? 'no recent requests were counted' : 'the groups hold no data'
+    return { type: 'refused', kind: 'conflict', detail: `there is nothing to balance: ${why}` }
   }
   const idle = (IDLE_PART * all) / known.length
   const weights = known.map(weight => weight + idle)
@@ -107,7 +107,7 @@ function groupsOf(latest: Config, weights: readonly number[]): readonly Group[] 
 
 function unchanged(latest: Config, by: Weight, isEven: boolean): Plan {
   const why = isEven
-    ? `the groups bear about the same ${by} already`
+    ? `the groups already have about the same ${by}`
     : `the groups differ in ${by}, by shards that are pinned or too heavy for any other group`
   return {
     base: latest.num,

@@ -295,7 +295,10 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
 }
 
 function missing({ gid, config }: { readonly gid: number; readonly config: number }): string {
-  return `group ${gid} knows configuration ${config}, and there is none here: the shardmasters' data is missing, give them back their data directories`
+  return (
+    `group ${gid} is at configuration ${config}, which is unknown here: the shardmasters' ` +
+    'data is missing, restore their data directories'
+  )
 }
 
 /** Definite: nothing was done. A leader without a configuration has not begun its work. */
@@ -314,9 +317,9 @@ function problemOfAsking({ session, ifConfig, actor, reason }: ChangeRequest): s
   if (!CLIENT.test(session.client)) {
     return `client must be 1 to ${CLIENT_ID_LENGTH_MAX} of A-Za-z0-9._-`
   }
-  if (!isCounting(session.number) || session.number < 1) return 'request number must be from 1 on'
-  if (!isCounting(session.acked)) return 'acknowledged number must be from 0 on'
-  if (ifConfig !== null && !isCounting(ifConfig)) return 'no number of a configuration: If-Match'
+  if (!isCounting(session.number) || session.number < 1) return 'request number must be at least 1'
+  if (!isCounting(session.acked)) return 'acknowledged number must be at least 0'
+  if (ifConfig !== null && !isCounting(ifConfig)) return 'If-Match is not a configuration number'
   if (actor.length > ACTOR_LENGTH_MAX) return `actor: at most ${ACTOR_LENGTH_MAX} characters`
   const isTooLong = reason.length > REASON_LENGTH_MAX
   return isTooLong ? `reason: at most ${REASON_LENGTH_MAX} characters` : null

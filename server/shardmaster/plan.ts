@@ -87,7 +87,7 @@ function warningsOf(isUnchanged: boolean, seen: Seen): string[] {
 }
 
 function whyUnchanged(change: Change): string {
-  if (change.op === 'join') return `group ${change.gid} is there already, with these servers`
+  if (change.op === 'join') return `group ${change.gid} has already joined with these servers`
   if (change.op === 'leave') return `group ${change.gid} has left already`
   if (change.op === 'address') return 'these are its addresses already'
   if (change.op === 'move') return `group ${change.gid} owns shard ${change.shard} already`
@@ -99,8 +99,7 @@ function warningsOfLeave(gid: number, { moves, rows }: Seen): string[] {
     const keys = sumOf(moves, 'keys')
     if (keys === 0 || moves.length === 0) return []
     return [
-      `group ${gid} holds ${keys === null ? 'data of unknown size' : `${keys} keys`}: ` +
-        'it must run on until its shards have moved',
+      `group ${gid} holds ${keys === null ? 'data of unknown size' : `${keys} keys`}: keep it running until its shards have moved`,
     ]
   }
   const isUnknown = moves.some(move => move.keys === null)

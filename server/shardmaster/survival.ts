@@ -55,9 +55,9 @@ export function survivalOf({ before, after, voters, leavers = [], roleAt }: Regr
 export function survivalText(gid: number, { now, during, after, silent }: Survival): string {
   const counts = `now ${wordOf(now)}, during the change ${wordOf(during)}, afterwards ${wordOf(after)}`
   const names = silent.map(id => `${gid}/${id}`).join(', ')
-  const parts = [`further failures that it survives: ${counts}`]
-  if (silent.length > 0) parts.push(`${names} ${silent.length === 1 ? 'does' : 'do'} not answer`)
-  if (now >= 0 && after < 0) parts.push('the group waits with a change that would stop it')
+  const parts = [`further failures tolerated: ${counts}`]
+  if (silent.length > 0) parts.push(`${names} ${silent.length === 1 ? 'does' : 'do'} not respond`)
+  if (now >= 0 && after < 0) parts.push('the group defers a change that would cost it its quorum')
   return parts.join('; ')
 }
 
@@ -94,9 +94,12 @@ export function previewSteps(
 function wordsOfOne(name: string, before: string | null, after: string | null): readonly string[] {
   if (before === after) return []
   if (before === null)
-    return [`${name} comes: start it at ${after} with --join; it votes once it has learned`]
-  if (after === null) return [`${name} goes: it votes until the others go on without it`]
-  return [`${name} is looked for at ${after}`]
+    return [
+      `${name} is added: start it at ${after} with --join; it is promoted to voter once it has caught up`,
+    ]
+  if (after === null)
+    return [`${name} is removed: it remains a voter until its removal is committed`]
+  return [`${name} moves to ${after}`]
 }
 
 function wordOf(spare: number): string {

@@ -25,7 +25,7 @@ function found<T>(look: () => T | null): T | null {
 
 /** Nobody knows how much was read or written by what threw: the connection ends, and its client asks anew. */
 function distrust(socket: Socket | Writable, error: unknown): void {
-  if (trust.isGiven) process.emitWarning(`sockets are used as documented from now on: ${error}`)
+  if (trust.isGiven) process.emitWarning(`disabled the socket fast path: ${error}`)
   trust.isGiven = false
   socket.destroy()
 }
@@ -136,7 +136,7 @@ export class DirectWriter {
     if (handle.writeQueueSize === 0) return true
     this.hasLeft = true
     const left = typeof said === 'object' ? said : rest
-    if (left === null) throw new Error('nothing stands for the rest of a write')
+    if (left === null) throw new Error('a partial write cannot be tracked')
     const oncomplete = (status: number): void => {
       if (status < 0) socket.destroy()
     }

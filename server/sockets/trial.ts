@@ -59,7 +59,7 @@ async function holdTrial(open: Socket[], fail: Fail): Promise<void> {
   const near = new Client(fail)
   const far = await connected(near, open, fail)
   let writer = new DirectWriter(far, true)
-  if (!writer.isDirect) throw new Error('there is only the stream to write to')
+  if (!writer.isDirect) throw new Error('direct writes are unavailable')
   let onBytes = (bytes: Buffer): unknown => writer.write(bytes.toString('latin1'))
   const onEvent = (): void => fail(new Error('bytes came as events'))
   far.on('data', onEvent)
@@ -70,7 +70,7 @@ async function holdTrial(open: Socket[], fail: Fail): Promise<void> {
   }
   near.socket.pause()
   for (let count = 0; writer.write(near.next(MUCH).toString('latin1')); count++) {
-    if (count === MUCH_TIMES) throw new Error('nobody notices who does not read')
+    if (count === MUCH_TIMES) throw new Error('backpressure is not detected')
     // One that does not notice would use something of Node's again, for which that ends the process.
     writer = new DirectWriter(far, true)
   }

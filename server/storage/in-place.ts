@@ -18,5 +18,5 @@ export function writeInPlace(folder: string): void {
   const { status } = spawnSync('chattr', ['+C', folder], { stdio: 'ignore' })
   if (status === 0) fs.rmSync(path.join(folder, LOCK), { force: true })
   else
-    process.emitWarning(`chattr +C ${folder} failed: should this disk be full, the process may end`)
+    process.emitWarning(`chattr +C ${folder} failed: the process may crash if this disk fills up`)
 }

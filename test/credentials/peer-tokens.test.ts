@@ -30,7 +30,9 @@ async function reread(name: string): Promise<void> {
   const node = cluster.node(name)
   const { length } = node.output
   process.kill(node.pid ?? 0, 'SIGHUP')
-  await until(`${name} to read`, () => node.output.slice(length).includes('peer token read again'))
+  await until(`${name} to read`, () =>
+    node.output.slice(length).includes('reloaded the peer token'),
+  )
 }
 
 test('replicas that know the new token and those that do not yet go on together', async () => {
@@ -69,7 +71,7 @@ test('a file that cannot be used leaves the former tokens, and one line', () => 
     for (const read of readers) read()
     assert.equal(tokens(), [OLD, NEW])
     assert.is(lines.length, 1)
-    assert.match(lines[0] ?? '', /^error the peer token file cannot be used: .*peer\.token/)
+    assert.match(lines[0] ?? '', /^error failed to reload the peer token file: .*peer\.token/)
   }
   write(NEW)
   for (const read of readers) read()

@@ -184,7 +184,7 @@ test('an archive that hangs holds up one page once, whoever asks', async () => {
   const lookAt = async (path: string, headers: { readonly cookie: string }) => {
     const startedAt = performance.now()
     const text = await (await other.get(path, { cookie: headers.cookie })).text()
-    assert.match(text, /The archive did not answer in time/, path)
+    assert.match(text, /The archive did not respond in time/, path)
     return performance.now() - startedAt
   }
   await lookAt('/handoffs', cookies[0]!)

@@ -385,7 +385,7 @@ test('an archive that is away is reported, and blocks nothing', async () => {
     const startedAt = performance.now()
     await page.goto(site.url + path)
     benchmark(`${path} without an archive, ms`, performance.now() - startedAt, 2_000)
-    if (path !== '/') assert.match(await bodyText(), /The archive is not there/, path)
+    if (path !== '/') assert.match(await bodyText(), /The archive is unreachable/, path)
   }
 })
 

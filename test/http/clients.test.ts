@@ -29,7 +29,7 @@ test('a part of a value is never taken for the whole', async () => {
     const targets = [...bothForms('/v1/kv', 'file')]
     for (const target of targets) {
       const found = await ask({ ...PUT, target, headers: part })
-      refused(found, '400 bad-request', /Content-Range: send the whole/, way)
+      refused(found, '400 bad-request', /Content-Range is not supported: send the whole/, way)
     }
     const hashed = await ask({ ...PUT, method: 'POST', target: '/v1/puthash/file', headers: part })
     refused(hashed, '400 bad-request', /Content-Range/, way)
@@ -132,7 +132,7 @@ test('a write holds its If-Match if one of the versions is there; 0 means absent
       assert.match(two, /^"\d+"$/, name)
       assert.is(await put(`${one}, "987654"`), Number(two.slice(1, -1)), name)
       const weak = await ask({ ...PUT, target, headers: { 'if-match': `W/${two}` } })
-      refused(weak, '412 condition-failed', /weak tag/, name)
+      refused(weak, '412 condition-failed', /weak ETag/, name)
       assert.is(JSON.parse(weak.body).version, Number(two.slice(1, -1)), name)
       const gone = await ask({ method: 'DELETE', target, headers: { 'if-match': '"0"' } })
       assert.is(gone.status, 412, name)
@@ -222,7 +222,7 @@ test('a drawn Idempotency-Key makes any write happen once, whoever repeats it', 
     assert.equal([second.status, second.body, second.headers.etag], [200, '', first.headers.etag])
     assert.is(node.backend.runs, before + 1, way)
     const other = await ask({ ...hash, body: 'y', headers })
-    refused(other, '422 request-mismatch', /Idempotency-Key was used before/, way)
+    refused(other, '422 request-mismatch', /Idempotency-Key was already used/, way)
     const ops = ['a', 'b', 'a'].map(key => ({ op: 'puthash', key, value: 'v' }))
     const batch = { ...BATCH, body: JSON.stringify({ ops }) }
     const drawn = { ...JSON_TYPE, 'idempotency-key': '"another one"' }

@@ -118,7 +118,11 @@ if (has('curl')) {
       assert.is(await curl('-T', file, '-H', 'Transfer-Encoding: chunked', key), '204')
       for (const from of ['6', '-']) {
         const found = await curl('-C', from, '-T', file, key)
-        assert.match(found, /Content-Range: send the whole.*400$/, `${url}: ${found}`)
+        assert.match(
+          found,
+          /Content-Range is not supported: send the whole.*400$/,
+          `${url}: ${found}`,
+        )
       }
       assert.is(await curl(key), `${value}200`, 'nothing of it was written')
       assert.match(

@@ -191,7 +191,7 @@ test('who takes a node for a proxy is told so, and HTTP/1.0 needs no Host', asyn
   await withServer(node.app, async ({ port }) => {
     const connected = await rawExchange(port, 'CONNECT db:443 HTTP/1.1\r\nHost: db:443\r\n\r\n')
     assert.is(problemIn(connected).code, 'bad-request')
-    assert.match(parsed(connected).body, /this is no proxy/)
+    assert.match(parsed(connected).body, /this node is not a proxy/)
     const asked = await rawExchange(port, 'GET /healthz HTTP/1.0\r\n\r\n')
     assert.equal([parsed(asked).status, parsed(asked).body], [200, '{"status":"ok"}'])
     const read = await rawExchange(port, `GET /v1/status HTTP/1.0\r\n${AUTH}\r\n\r\n`)

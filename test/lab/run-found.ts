@@ -76,7 +76,7 @@ async function secondsUntilFound(cluster: TestCluster, node: ClusterNode): Promi
   await until('it is found', () => !node.isRunning, PATIENCE_MS)
   const seconds = (performance.now() - from) / 1000
   const why = node.output.slice(-2_000)
-  if (!why.includes('holds another state')) throw new Error(`${name} ended:\n${why}`)
+  if (!why.includes('state diverged from the majority')) throw new Error(`${name} ended:\n${why}`)
   // Whoever differs twice within an hour stays out.
   const kept = readdirSync(node.folder).filter(entry => entry.startsWith('store-differed-'))
   for (const entry of kept) rmSync(join(node.folder, entry), { recursive: true })

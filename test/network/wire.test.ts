@@ -395,7 +395,7 @@ test('who knows no common version is turned away, with both ranges', () => {
     assert.is(answer.type === 'refused' && answer.status, 426, wire)
   }
   const refused = answerTo('5-7')
-  assert.match(refused.type === 'refused' ? refused.detail : '', /5-7, and here of 3 to 4/)
+  assert.match(refused.type === 'refused' ? refused.detail : '', /5-7, the receiver 3 to 4/)
 })
 
 test.run()

@@ -97,7 +97,7 @@ test('others may look at the names in a directory, and change nothing', async ()
   fs.mkdirSync(dir, { recursive: true, mode: 0o700 })
   for (const mode of [0o702, 0o707, 0o777]) {
     fs.chmodSync(dir, mode)
-    assert.match(await refusal(open(dir)), /changed by other users \(mode 07\d\d\): chmod go-w it/)
+    assert.match(await refusal(open(dir)), /writable by other users \(mode 07\d\d\): chmod go-w it/)
   }
   for (const mode of [0o755, 0o750, 0o701]) {
     fs.chmodSync(dir, mode) // as systemd makes a StateDirectory
@@ -121,7 +121,10 @@ test('a folder that cannot be made is refused with what is in the way', async ()
   const file = fresh('file')
   fs.mkdirSync(path.dirname(file), { recursive: true })
   fs.writeFileSync(file, '')
-  assert.match(await refusal(open(path.join(file, 'data'))), /cannot be made: .*\/file is a file/)
+  assert.match(
+    await refusal(open(path.join(file, 'data'))),
+    /cannot be created: .*\/file is a file/,
+  )
 })
 
 if (process.getuid?.() === 0) {
@@ -134,7 +137,10 @@ if (process.getuid?.() === 0) {
       fs.chmodSync(above, 0o755)
     }
     const unmade = await hold(path.join(dir, 'below'), NOBODY)
-    assert.match(unmade.line, /cannot be made: .* belongs to root \(mode 0755\).* runs as nobody/)
+    assert.match(
+      unmade.line,
+      /cannot be created: .* belongs to root \(mode 0755\).* runs as nobody/,
+    )
     fs.chownSync(dir, Number(NOBODY), Number(NOBODY))
     const { line } = await hold(dir, NOBODY)
     assert.match(line, /cannot be used: .*\/identity\.json belongs to root \(mode 0600\)/)

@@ -127,7 +127,7 @@ test('shardctl takes a change as HTTP does, also from a file that an editor has 
   assert.equal([(await shardctl()).code, (await shardctl()).code], [0, 1])
   assert.equal((await cluster.clerk().get('bytes'))?.value, Buffer.from([255]))
   const { err } = await runShardctl(['atomic', '{"ops":{}}'], cluster.shardctlEnv, null)
-  assert.match(err, 'the change is to be JSON')
+  assert.match(err, 'the transaction must be JSON')
 })
 
 test('shardctl reads a transaction in UTF-16, and refuses a repeated member', async () => {

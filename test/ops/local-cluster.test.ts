@@ -133,7 +133,7 @@ test('npm start comes up, says what to try, survives kill -9, and Ctrl-C twice e
   const joined = shell(join.replace('npx shardctl', 'node dist/ops/shardctl.js'))
   assert.match(joined, /join of group 3 by admin/)
   await survivesKill('kv1b')
-  assert.match(started.output, /kv1b supervisor: ended with code 137; starts again in 0\.2 s/)
+  assert.match(started.output, /kv1b supervisor: exited with code 137; restarting in 0\.2 s/)
   await stopsClean('SIGINT', 2)
   assert.is(runner?.child.exitCode, 0)
   const again = npmStart()
@@ -146,7 +146,7 @@ test('npm start says that the cluster runs already, and reset spares a running c
   const started = npmStart()
   await welcomed(started)
   const second = await ended(run(process.execPath, ['dist/ops/start.js']))
-  assert.match(second, /the cluster in .* runs already.*SHARDGLASS_DATA=data-\d+ npm start/)
+  assert.match(second, /the cluster in .* is already running.*SHARDGLASS_DATA=data-\d+ npm start/)
   assert.match(await ended(run(process.execPath, ['dist/ops/reset.js'])), /stop it first/)
   runner = started
   await stopsClean('SIGINT', 1)

@@ -39,7 +39,7 @@ test('every replica of a group loses its disk in turn, and nothing is lost', asy
   for (const key of KEYS) assert.is((await clerk.get(key))?.value.toString(), `${key}'s`)
   assert.is((await clerk.get('last to lose its disk'))?.value.toString(), 'kv1-2')
   for (const name of ['kv1-1', 'kv1-2']) {
-    assert.match(cluster.node(name).output, /others vote in the group from now on/)
+    assert.match(cluster.node(name).output, /membership changed/)
   }
   cluster.restart('kv1-0')
   await cluster.ready(['kv1-0'])
@@ -58,7 +58,7 @@ test('a group that comes back without its data serves nothing, until it may begi
     const machine = (await cluster.status('kv2-0'))?.machine as { isDataMissing?: boolean }
     return machine?.isDataMissing === true
   })
-  assert.match(cluster.node('kv2-0').output, /its data is missing/)
+  assert.match(cluster.node('kv2-0').output, /the group's data is missing/)
   assert.ok(await clerk.get(kept))
   const outcome = await clerk.get(lost, { timeoutMs: 1_000 }).catch(({ code }) => code)
   assert.ok(typeof outcome === 'string', `it is not said to be absent: ${outcome}`)

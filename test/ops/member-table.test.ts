@@ -22,13 +22,10 @@ function saidOf(learner: object): string {
 }
 
 test('a learner is said to be so far in its snapshot, and then in the log', () => {
-  assert.is(
-    saidOf({ snapshot: { bytes: 250e6 } }),
-    'b learns, without a vote: 250 of about 1000 MB copied',
-  )
-  assert.is(saidOf({ snapshot: { bytes: 1010e6 } }), 'b learns, without a vote: 1010 MB copied')
+  assert.is(saidOf({ snapshot: { bytes: 250e6 } }), 'b learner: 250 of about 1000 MB copied')
+  assert.is(saidOf({ snapshot: { bytes: 1010e6 } }), 'b learner: 1010 MB copied')
   assert.match(saidOf({ snapshot: { bytes: 1010e6, total: 2e9 } }), '1010 of about 2000 MB copied')
-  assert.is(saidOf({ slots: { decided: 50 } }), 'b learns, without a vote: 40 slots to go')
+  assert.is(saidOf({ slots: { decided: 50 } }), 'b learner: 40 slots behind')
 })
 
 test('one that is to go counts for as long as its leader hears it', () => {
@@ -56,7 +53,7 @@ test('one that is to go and leads counts for as long as its followers are ready'
     })
     return memberTable({ 1: ['at 0', 'at 1', third] }, views)
   }
-  assert.match(said(true), /2 +- +is to go.*\ngroup 1: 3 of 3 vote: 1 more may fail/)
+  assert.match(said(true), /2 +- +voter, pending removal.*\ngroup 1: 3 of 3 vote: 1 more may fail/)
   assert.match(said(false), 'group 1: no leader')
   assert.match(said(true, 'at 2'), 'group 1: no leader')
 })

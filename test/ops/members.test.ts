@@ -34,7 +34,7 @@ async function exchangeFirst(gid: number): Promise<void> {
   await shardctl('members', 'add', String(gid), url, '--wait')
   assert.match(await shardctl('members'), '4 of 4 vote: 1 more may fail')
   const said = await shardctl('members', 'remove', `${gid}/0`, '--wait')
-  assert.match(said, `${gid}/0 may be switched off`)
+  assert.match(said, `${gid}/0 can be shut down`)
   assert.not.match(said, new RegExp(`${first?.url}\\b`), 'the configuration is shown without it')
   await cluster.kill(first?.name ?? '')
 }
@@ -90,9 +90,9 @@ test('one command replaces the leader by a new replica', async () => {
   try {
     const newcomer = await cluster.grow(1, leader.url)
     const said = await shardctl('members', 'replace', place, newcomer.url, '--wait')
-    assert.match(said, `${place} may be switched off`)
+    assert.match(said, `${place} can be shut down`)
     await cluster.kill(leader.name)
-    const autoJoined = /is in the configuration|join by itself.*/
+    const autoJoined = /is in the configuration|skipping auto-join.*/
     await until('the end of --auto-join', () => autoJoined.test(newcomer.output))
     assert.is(autoJoined.exec(newcomer.output)?.[0], 'is in the configuration')
   } finally {

@@ -47,7 +47,7 @@ test('ports of others: free ones are named, and a folder where there is data alr
   const server = await holdPort(cluster.nodes[0]?.port ?? 0)
   try {
     const [text, data] = await wayOut()
-    assert.match(text ?? '', /^other programs have these ports: sm1 \d+\. /)
+    assert.match(text ?? '', /^these ports are in use: sm1 \d+\. /)
     assert.is(data, '')
     mkdirSync(join(folder, 'sm1'))
     assert.match((await wayOut())[1] ?? '', /^SHARDGLASS_DATA=data-\d+ $/)
@@ -60,7 +60,7 @@ test('its own processes: another cluster gets ports and a folder of its own', as
   mkdirSync(join(folder, 'kv2b'))
   const release = await lockFolder(join(folder, 'kv2b'))
   const [text, data] = await wayOut()
-  assert.match(text ?? '', /^the cluster in .* runs already\. /)
+  assert.match(text ?? '', /^the cluster in .* is already running\. /)
   assert.match(data ?? '', /^SHARDGLASS_DATA=data-\d+ $/)
   await release?.()
   await refuseIfTaken(cluster, 'npm start')

@@ -36,7 +36,7 @@ test('it has no vote: nothing acknowledged is lost, and it learns again', async 
   cluster.restart(three.name)
   await until('it ends', () => !three.isRunning)
   assert.match(three.output, 'its data directory is an old copy')
-  assert.match(two.output, 'turned away a replica whose data directory is an old copy')
+  assert.match(two.output, 'rejected a replica whose data directory was rolled back')
   assert.ok(readdirSync(three.folder).some(name => name.startsWith('old-')))
   cluster.restart(three.name)
   cluster.restart(one.name)
@@ -55,7 +55,10 @@ test('ordinary restarts, and that of a whole cluster, are none', async () => {
     await cluster.ready()
   }
   for (const { name, output } of cluster.nodes) {
-    assert.not.match(output.slice(before.get(name)), /turned away|old copy/)
+    assert.not.match(
+      output.slice(before.get(name)),
+      /rejected a (node|replica|connection)|rolled back/,
+    )
   }
 })
 

@@ -30,7 +30,7 @@ async function decidedAt({ name }: ClusterNode): Promise<number> {
 
 test('nothing is given up while a majority is there', async () => {
   const said = await recover('--yes')
-  assert.match(textOf(said), '3 of 3 replicas answer: nothing is lost')
+  assert.match(textOf(said), '3 of 3 replicas are reachable: nothing is lost')
   assert.is(said.code, 2)
 })
 
@@ -51,7 +51,7 @@ test('what is left serves again, and new disks get their votes', async () => {
     return Number(status?.leaderSilentMicros) > 5_000_000
   })
   plan = textOf(await recover())
-  assert.match(plan, '2 of 3 replicas of group 1 do not answer')
+  assert.match(plan, '2 of 3 replicas of group 1 are unreachable')
   const startedAt = performance.now()
   const recovering = recover('--yes')
   await until('it ends', () => !three.isRunning)

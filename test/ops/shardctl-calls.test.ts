@@ -113,9 +113,12 @@ test('a token that cannot be sent is an error at once, and names where it came f
   writeFileSync(join(folder, 'two.token'), `${TOKEN}\n${TOKEN}\n`, { mode: 0o600 })
   const env = { SHARDGLASS_TOKEN: '' }
   const rows = [
-    [sh("shardctl --token 'tökén' get k"), /--token .*no token has/],
+    [sh("shardctl --token 'tökén' get k"), /--token .*has invalid characters/],
     [sh("shardctl --token '' get k"), /--token .*is empty/],
-    [sh('shardctl --token-file "$1/two.token" get k', { env }), /two\.token has characters/],
+    [
+      sh('shardctl --token-file "$1/two.token" get k', { env }),
+      /two\.token has invalid characters/,
+    ],
   ] as const
   for (const [running, reason] of rows) {
     const { code, err } = await running
@@ -166,12 +169,12 @@ test('a result that nobody reads is fine, and one that cannot be written is not'
 })
 
 test('a duration has units, or the one that its flag names', () => {
-  const seconds = (text: string): number => microsOf(text, 1e6, '--timeout is to be seconds') / 1e6
+  const seconds = (text: string): number => microsOf(text, 1e6, '--timeout must be seconds') / 1e6
   for (const text of ['90', '90s', '1.5 min', '1min 30s', '90000 ms']) {
     assert.is(seconds(text), 90, text)
   }
   for (const text of ['', 'soon', '-5', '5x', 'Infinity']) {
-    assert.throws(() => seconds(text), /is to be seconds, or a duration such as/)
+    assert.throws(() => seconds(text), /must be seconds, or a duration such as/)
   }
 })
 

@@ -174,7 +174,7 @@ test('who waits for a replacement is told how far the new replica is', async () 
     process.stderr.write = write
     await Promise.all([learner, ...nodes].map(node => node.close()))
   }
-  assert.match(said, `${learner.url} learns, without a vote: 5 of about 9 MB copied`)
+  assert.match(said, `${learner.url} learner: 5 of about 9 MB copied`)
 })
 
 test('a group that has its majority with one that is to go is not taken for lost', async () => {
@@ -194,7 +194,7 @@ test('a group that has its majority with one that is to go is not taken for lost
   try {
     assert.is((await survivalIn(session, servers, { op: 'address', gid: 1, servers })).now, 0)
     const said = await recover(session, '1', {}).then(String, String)
-    assert.match(said, '2 of 3 replicas answer: nothing is lost')
+    assert.match(said, '2 of 3 replicas are reachable: nothing is lost')
   } finally {
     await Promise.all([node.close(), dead.close()])
   }

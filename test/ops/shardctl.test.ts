@@ -138,7 +138,7 @@ test('a change that changes nothing says so', async () => {
   const shard = shards.indexOf(2)
   const moved = await shardctl(['move', String(shard), '2', '--wait'])
   assert.is(moved.code, 0, moved.err)
-  assert.match(moved.out.toString(), `group 2 has shard ${shard} already: nothing changes\n`)
+  assert.match(moved.out.toString(), `group 2 already owns shard ${shard}: nothing changes\n`)
   const joined = await shardctl(['join', '1', ...cluster.group(1).map(({ url }) => url)])
   assert.match(joined.out.toString(), 'group 1 has joined already: nothing changes\n')
 })

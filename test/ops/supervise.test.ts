@@ -86,20 +86,20 @@ test('a process that dies is started again', async () => {
   await until('the first start', () => one.pids().length === 1)
   end(one.pids()[0]!)
   await until('the second start', () => one.pids().length === 2)
-  assert.match(one.output(), /ended with code 137; starts again in 0\.2 s/)
+  assert.match(one.output(), /exited with code 137; restarting in 0\.2 s/)
 })
 
 test('one that dies at once is started again ever more slowly', async () => {
   const one = supervise('process.exit(3)')
   await until('four starts', () => one.pids().length === 4)
-  const delays = [...one.output().matchAll(/starts again in ([\d.]+) s/g)].map(match => match[1])
+  const delays = [...one.output().matchAll(/restarting in ([\d.]+) s/g)].map(match => match[1])
   assert.equal(delays.slice(0, 3), ['0.2', '0.6', '1'])
 })
 
 test('one that refuses to start is not hurried', async () => {
   const one = supervise('process.exit(78)')
-  await until('the announcement', () => one.output().includes('again'))
-  assert.match(one.output(), /ended with code 78; starts again in 5 s/)
+  await until('the announcement', () => one.output().includes('restarting'))
+  assert.match(one.output(), /exited with code 78; restarting in 5 s/)
 })
 
 for (const signal of ['SIGTERM', 'SIGINT', 'SIGHUP'] as const) {
@@ -135,7 +135,7 @@ test('a process that does not stop is killed after a grace period', async () => 
 
 test('a signal during the pause between two starts ends it without another start', async () => {
   const one = supervise('process.exit(78)')
-  await until('the pause', () => one.output().includes('again in 5 s'))
+  await until('the pause', () => one.output().includes('restarting in 5 s'))
   const at = performance.now()
   one.child.kill('SIGTERM')
   const { code, ms } = await one.ended

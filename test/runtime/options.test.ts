@@ -254,13 +254,13 @@ test('secrets that others can read are refused', () => {
   chmodSync(folder, 0o755)
   ensureSecrets(cluster) // names are no secrets
   chmodSync(folder, 0o757)
-  assert.throws(() => ensureSecrets(cluster), /can be changed by other users.*run: chmod go-w/)
+  assert.throws(() => ensureSecrets(cluster), /is writable by other users.*run: chmod go-w/)
 })
 
 test('the data of a cluster stays with its ports', () => {
   const at = (base: string) => localCluster({ SHARDGLASS_DATA: folder, SHARDGLASS_BASE_PORT: base })
   ensureSecrets(at('9100'))
-  assert.throws(() => ensureSecrets(at('9200')), /ports from 9100 on.*SHARDGLASS_BASE_PORT=9100/)
+  assert.throws(() => ensureSecrets(at('9200')), /base port 9100.*SHARDGLASS_BASE_PORT=9100/)
   ensureSecrets(at('9100'))
 })
 
@@ -268,7 +268,10 @@ test('a folder that cannot be made is refused with what is in the way', () => {
   const file = join(folder, 'file')
   writeFileSync(file, '')
   const cluster = localCluster({ SHARDGLASS_DATA: join(file, 'data') })
-  assert.throws(() => ensureSecrets(cluster), /data cannot be made: .*file is a file, not a folder/)
+  assert.throws(
+    () => ensureSecrets(cluster),
+    /data cannot be created: .*file is a file, not a folder/,
+  )
 })
 
 test('a node with bad flags says one sentence and ends with the code for a refusal', async () => {

@@ -40,7 +40,7 @@ test('a changed value is found, named, kept for inspection and put right', async
   await damage(follower, 'key7')
   started.restart(follower.name)
   await until('its end', () => !follower.isRunning)
-  assert.match(follower.output, /holds another state than most replicas of its group/)
+  assert.match(follower.output, /state diverged from the majority of the group/)
   assert.ok(readdirSync(follower.folder).some(name => name.startsWith('store-differed-')))
   started.restart(follower.name)
   await started.ready()

@@ -157,7 +157,7 @@ test('groups that bear about the same are left alone, and nothing is evened out 
   const even = balance(config, 'bytes', Object.fromEntries(config.shards.map((_, at) => [at, 7])))
   assert.equal('type' in even ? even.detail : even.moves, [])
   const unknown = balance(config, 'load', {})
-  assert.match('type' in unknown ? unknown.detail : '', /no request was counted/)
+  assert.match('type' in unknown ? unknown.detail : '', /no recent requests were counted/)
   const few = balance(config, 'bytes', { 0: 5_000, 1: 5_000 })
   assert.equal('type' in few ? few.detail : few.moves, [])
   const lone = balance(config, 'bytes', { 0: 5e6, 1: 5e6, 2: 5e6, 3: 5e6 })

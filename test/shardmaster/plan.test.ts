@@ -42,7 +42,7 @@ test('of a leave names every move, its size and who must run on', () => {
     movesMin: 2,
     forecast: { seconds: 1, pauseMs: 30 },
     warnings: [
-      'group 1 holds 30 keys: it must run on until its shards have moved',
+      'group 1 holds 30 keys: keep it running until its shards have moved',
       'moves 2 shards (30 keys, 60 bytes) from group 1 to group 2',
     ],
   })
@@ -73,10 +73,10 @@ test('warns in words of what an operator should know', () => {
     {
       join: ['moves 1 shard (40 keys, 80 bytes) from group 2 to group 4'],
       joinUnknown: ['moves 1 shard (size not fully known) from group 2 to group 4'],
-      joinAgain: ['nothing changes: group 1 is there already, with these servers'],
+      joinAgain: ['nothing changes: group 1 has already joined with these servers'],
       joinOfNone: ['fetches 3 shards from groups that have left: 1, 3'],
       leaveUnknown: [
-        'group 1 holds data of unknown size: it must run on until its shards have moved',
+        'group 1 holds data of unknown size: keep it running until its shards have moved',
         'moves 2 shards (size not fully known) from group 1 to group 2',
       ],
       leaveAgain: ['nothing changes: group 3 has left already'],

@@ -40,7 +40,7 @@ test('who is named, and does not vote yet, counts only afterwards', () => {
 
 test('who does not answer is named, and a change that would stop the group is said to wait', () => {
   const text = survivalText(7, survival('abx', '-bx'))
-  assert.match(text, 'afterwards no majority; 7/2 does not answer; the group waits')
+  assert.match(text, 'afterwards no majority; 7/2 does not respond; the group defers')
 })
 
 test('a preview names each step, and a differently spelled URL is no move', () => {

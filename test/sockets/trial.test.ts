@@ -129,7 +129,7 @@ test('what throws later ends its connection alone, and the next one is served', 
     await next.closed
   })
   delete prototype.writeLatin1String
-  assert.match(String(await warned), /as documented from now on/)
+  assert.match(String(await warned), /disabled the socket fast path/)
   assert.equal(node.faults, [])
 })
 

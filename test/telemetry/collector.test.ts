@@ -97,7 +97,7 @@ for (const status of [301, 307, 400, 401, 403, 404, 408, 413, 500, 501]) {
     assert.equal(fates(out), [1, 2])
     assert.is(collector.asked.length, 2)
     assert.is(lines.length, 1, lines.join('\n'))
-    assert.match(lines[0] ?? '', `traces are refused, and lost`)
+    assert.match(lines[0] ?? '', `trace export was rejected: dropping spans`)
     assert.match(lines[0] ?? '', `${status} no such tenant`)
   })
 }
@@ -126,7 +126,7 @@ for (const [name, reply] of [
     assert.equal(fates(out), [2, 0])
     const [first, second] = collector.asked
     assert.equal(second?.body, first?.body)
-    assert.match(lines.join('\n'), /traces wait.*\n.*taken again/)
+    assert.match(lines.join('\n'), /trace export failed.*\n.*export resumed/)
   })
 }
 
@@ -158,14 +158,14 @@ test('certificates are read again; one that cannot be used leaves the former', a
     await reread('no certificate')
     assert.match(
       lines.join('\n'),
-      /^the collector's certificates cannot be used: the former ones stay/,
+      /^failed to reload the collector's certificates: keeping the previous ones/,
     )
     end(out)
     await until('the second batch', () => taken.length === 2)
     server.setSecureContext(second)
     server.closeAllConnections()
     await reread(second.cert)
-    assert.equal(lines, ["the collector's certificates read again certificatesRead"])
+    assert.equal(lines, ["reloaded the collector's certificates certificatesRead"])
     end(out)
     await until('the third batch', () => taken.length === 3)
   } finally {

@@ -73,7 +73,7 @@ export function traceStateOf(exchange: Exchange): string | null {
  */
 export function partProblem(exchange: Exchange): Problem | null {
   if (exchange.header('content-range') !== undefined) {
-    const detail = 'Content-Range: send the whole, not a part of it (curl: leave out -C)'
+    const detail = 'Content-Range is not supported: send the whole value (curl: leave out -C)'
     return problem('bad-request', detail)
   }
   const transfer = exchange.header('transfer-encoding') ?? 'chunked'

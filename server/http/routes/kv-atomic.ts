@@ -170,7 +170,7 @@ function itemsOf(found: z.output<typeof ATOMIC_SCHEMA>): readonly Item[] | Probl
   for (const op of found.ops) {
     const key = Buffer.from(op.key, 'utf8').toString('latin1')
     const write = writeOf(op)
-    if (items.has(key)) return problem('bad-request', 'a key comes twice in ops')
+    if (items.has(key)) return problem('bad-request', 'a key appears twice in ops')
     if (write.op === 'touch' || write.op === 'puthash') continue // the schema has none
     items.set(key, { key, condition: conditionFor(op), write })
   }
@@ -179,7 +179,7 @@ function itemsOf(found: z.output<typeof ATOMIC_SCHEMA>): readonly Item[] | Probl
     const key = Buffer.from(check.key, 'utf8').toString('latin1')
     const { condition = NO_CONDITION, write = null } = items.get(key) ?? {}
     if (checked.has(key) || condition !== NO_CONDITION) {
-      return problem('bad-request', 'a key comes twice with a version')
+      return problem('bad-request', 'a key appears twice with a version')
     }
     checked.add(key)
     items.set(key, { key, condition: conditionFor(check), write })
@@ -190,5 +190,5 @@ function itemsOf(found: z.output<typeof ATOMIC_SCHEMA>): readonly Item[] | Probl
   }
   if (items.size === 0) return problem('bad-request', 'there is nothing to check or to change')
   if (items.size <= ATOMIC_KEYS_MAX) return [...items.values()]
-  return problem('too-large', `an atomic change has up to ${ATOMIC_KEYS_MAX} keys`)
+  return problem('too-large', `a transaction is limited to ${ATOMIC_KEYS_MAX} keys`)
 }

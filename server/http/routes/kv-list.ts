@@ -49,7 +49,10 @@ async function handleList(
   if (isProblem(terms)) return terms
   const isLines = ASKS_FOR_LINES.test(exchange.header('accept') ?? '')
   if (isLines && exchange.query.has('limit')) {
-    return problem('bad-request', 'limit is for pages: lines go on to the last key, or to ?to=')
+    return problem(
+      'bad-request',
+      'limit applies only to pages: a stream continues to the last key, or to ?to=',
+    )
   }
   const asked = askedBy(exchange, isLines ? LIST_KEYS_MAX : LIMIT)
   if (isProblem(asked)) return asked
@@ -148,6 +151,6 @@ function askedBy({ query, grant }: Exchange, usualLimit: number): Asked | Proble
   const asked = { ...rangeOf(bounds), limit, hasValues: query.get('values') === 'true' }
   const shard = query.get('shard')
   if (shard === undefined) return asked
-  if (!/^\d{1,9}$/.test(shard)) return problem('bad-request', 'shard must be the number of one')
+  if (!/^\d{1,9}$/.test(shard)) return problem('bad-request', 'shard must be a shard number')
   return { ...asked, shard: Number(shard) }
 }

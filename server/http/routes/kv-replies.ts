@@ -205,7 +205,7 @@ function placed(found: Problem, place: KeyPlace, trace: readonly string[]): Prob
 }
 
 const WEAK =
-  'a weak tag (W/, as proxies make them that compress) allows no write: send the version alone'
+  'a write cannot use a weak ETag (W/, added by compressing proxies): send the version alone'
 
 /** Null stands for the deadline, without any reply. */
 export function replyProblem(
@@ -216,7 +216,7 @@ export function replyProblem(
   const outcome: Outcome = isDefinite ? 'not_applied' : 'unknown'
   const { isRead, isDirect, place } = context
   if (reply === null) {
-    if (isRead) return problem('timeout', 'no replica answered in time')
+    if (isRead) return problem('timeout', 'no replica responded in time')
     return refusalProblem({ type: 'silence' }, isDefinite, WORDS)
   }
   if (isRun(reply)) return outcomeProblem(reply)
@@ -258,7 +258,7 @@ function outcomeProblem(reply: Exclude<RunReply, { type: 'ok' }>): Problem {
     case 'conditionFailed': {
       const { version } = reply
       const headers = version === 0 ? [] : ['ETag', `"${version}"`]
-      const detail = version === 0 ? 'the key is absent' : 'the key has another version'
+      const detail = version === 0 ? 'the key is absent' : 'the key has a different version'
       const members = { version }
       return problem('condition-failed', detail, { outcome: 'not_applied', members, headers })
     }
@@ -266,7 +266,7 @@ function outcomeProblem(reply: Exclude<RunReply, { type: 'ok' }>): Problem {
       return problem('conflict', NOT_NUMBER, { outcome: 'not_applied' })
     case 'checkFailed': {
       const { version } = reply
-      const detail = version === 0 ? 'a key is absent' : 'a key has another version'
+      const detail = version === 0 ? 'a key is absent' : 'a key has a different version'
       const members = { key: textOf(reply.key), version }
       return problem('condition-failed', detail, { outcome: 'not_applied', members })
     }
@@ -278,7 +278,7 @@ function outcomeProblem(reply: Exclude<RunReply, { type: 'ok' }>): Problem {
 }
 
 export const KEY_LOCKED = 'a transaction has not released its lock yet: retry the request'
-const NOT_NUMBER = 'the value, or the sum, is no whole number up to 2^53 - 1: nothing was added'
+const NOT_NUMBER = 'the value or the sum is not a whole number up to 2^53 - 1: nothing was added'
 const GIVEN_UP = 'its keys were locked for too long: retry with a new Idempotency-Key'
 const CATCHING_UP = 'the group is still adopting the cluster version: retry the request'
 const OLDER_RULES = 'this operation needs a newer cluster version: see shardctl upgrade'
@@ -286,7 +286,7 @@ const OLDER_RULES = 'this operation needs a newer cluster version: see shardctl 
 const WORDS: RefusalWords = {
   unreached: 'no leader of the group that serves this key could be reached',
   repeat: 'retry with the same Idempotency-Key',
-  mismatch: 'this Idempotency-Key was used before with other content',
+  mismatch: 'this Idempotency-Key was already used for a different request',
   expired: 'it may have been applied before; a retry cannot tell: read the key',
   lost: 'the leadership was lost while the request was in progress',
 }

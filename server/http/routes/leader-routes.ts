@@ -19,21 +19,22 @@ export function leaderRoutes({ status, handOver }: LeaderRoutesOptions): readonl
       role: 'admin',
       doc: {
         operationId: 'stepDown',
-        summary: 'This replica gives its leadership to another one of its group',
+        summary: 'Transfer leadership to another replica of the group',
         responses: {
           200: {
-            description: 'It is given up; which ballot it led under',
+            description: 'The replica stepped down; returns the ballot it led with',
             ...jsonOf('SteppedDown'),
           },
-          409: { description: 'This replica does not lead; `leader` is the one that does' },
+          409: { description: 'This replica is not the leader; `leader` names the one that is' },
         },
       },
       handle: () => {
         const { role, leader, ballot, members } = status()
         if (role !== 'leader') {
-          return problem('conflict', 'this replica does not lead', { members: { leader } })
+          return problem('conflict', 'this replica is not the leader', { members: { leader } })
         }
-        if (members.length < 2) return problem('conflict', 'there is no other replica to lead')
+        if (members.length < 2)
+          return problem('conflict', 'there is no other replica to transfer leadership to')
         handOver()
         return jsonAnswer({ ballot })
       },

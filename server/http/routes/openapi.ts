@@ -35,7 +35,7 @@ export function openApiDocument(
     openapi: '3.1.0',
     info: { ...info, description: DESCRIPTION },
     // Relative: whatever address the description was read at.
-    servers: [{ url: '/', description: 'the node that this comes from' }],
+    servers: [{ url: '/', description: 'the node that served this document' }],
     paths,
     components: {
       securitySchemes: { bearer: { type: 'http', scheme: 'bearer' } },
@@ -45,9 +45,9 @@ export function openApiDocument(
 }
 
 const DESCRIPTION =
-  'Errors are application/problem+json with a type urn:shardglass:<code>. On every error of a ' +
-  'request that could change something, outcome is not_applied (certainly no effect) or unknown ' +
-  '(it may take effect yet: repeat it with the same Idempotency-Key).'
+  'Errors are application/problem+json with a type urn:shardglass:<code>. On every error ' +
+  'of a mutating request, outcome is not_applied (certainly no effect) or unknown (it ' +
+  'may still take effect: retry with the same Idempotency-Key).'
 
 function operation(route: Route, idSuffix = ''): Operation {
   const { doc, role, query = [], path } = route

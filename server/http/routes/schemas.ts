@@ -35,7 +35,7 @@ const MORE_OF_PROBLEMS = {
   outcome: {
     type: 'string',
     enum: ['not_applied', 'unknown'],
-    description: 'of what could change something',
+    description: 'present for mutating requests',
   },
   version: { ...whole, description: "the key's present version; 0: it is absent" },
   key: { ...text, description: 'in a transaction, the key whose condition failed' },
@@ -65,9 +65,9 @@ const RESULT = {
   outcome: {
     type: 'string',
     enum: ['applied', 'not_applied', 'unknown'],
-    description: 'of writes',
+    description: 'present for writes',
   },
-  version: { ...whole, description: 'of the key from now on; 0: it is absent' },
+  version: { ...whole, description: "the key's version after the operation; 0: it is absent" },
   slot: whole,
   value: {
     description:
@@ -75,7 +75,10 @@ const RESULT = {
     oneOf: [text, object({ base64: text })],
   },
   ttl: { type: 'number', description: 'remaining TTL in seconds, if the key expires' },
-  isValueOmitted: { type: 'boolean', description: 'the values of this batch exceed one answer' },
+  isValueOmitted: {
+    type: 'boolean',
+    description: 'the values of this batch exceed the response size limit',
+  },
   type: text,
   title: text,
   detail: text,
@@ -106,8 +109,8 @@ const STATUS_MEMBERS = {
   ballot: text,
   formation: { type: ['string', 'null'] },
   rules: object({
-    current: { ...whole, description: 'by which the next slot is applied' },
-    newest: { ...whole, description: 'that this release knows' },
+    current: { ...whole, description: 'cluster version at which the next slot is applied' },
+    newest: { ...whole, description: 'latest cluster version that this release supports' },
   }),
   slots: object({ first: whole, decided: whole, applied: whole, durable: whole }),
   members: {
@@ -131,7 +134,9 @@ const STATUS_MEMBERS = {
       roundTripMicros: { type: ['number', 'null'] },
       versions: {
         type: ['object', 'null'],
-        description: 'of the messages: spoken (wire) and known there (wires); rules known there',
+        description:
+          'wire format in use (wire), and the wire formats (wires) and cluster versions (rules) ' +
+          'that the peer supports',
       },
     }),
   },
@@ -139,10 +144,14 @@ const STATUS_MEMBERS = {
   log: object({ entries: whole, bytes: whole, inFlight: whole }),
   snapshot: {
     ...object({ from: whole, bytes: whole, total: whole }, ['total']),
-    description: 'while it fetches the whole state of another replica: what has come, of how much',
+    description: 'progress while it copies the state of another replica',
   },
   waiting: object({ commands: whole, reads: whole }),
-  machine: { type: 'object', additionalProperties: true, description: 'of this kind of node' },
+  machine: {
+    type: 'object',
+    additionalProperties: true,
+    description: 'specific to the kind of node',
+  },
 }
 const STATUS = object(STATUS_MEMBERS, ['peers', 'snapshot'])
 
@@ -193,7 +202,7 @@ export const SHARDKV_SCHEMAS = {
           RESULT,
           Object.keys(RESULT).filter(name => name !== 'status'),
         ),
-        description: 'what the operation alone would have got, or the members of its problem',
+        description: 'the result of the operation, or the fields of its problem',
       },
     },
   }),
@@ -209,12 +218,12 @@ const CONFIG = {
     shards: { ...wholes, description: 'shard to owning gid, 0 for none' },
     groups: { type: 'object', additionalProperties: texts, description: 'gid to base URLs' },
     partitioner: { type: 'string', enum: ['hash', 'first-byte'] },
-    pinned: { ...wholes, description: 'shards that joins and leaves leave where they are' },
+    pinned: { ...wholes, description: 'pinned shards, which joins and leaves do not move' },
     addresses: {
       type: 'object',
       additionalProperties: texts,
       description:
-        "gid to base URLs, where replicas have moved, come or gone ('': removed); 0: the shardmasters",
+        "gid to base URLs, for groups whose membership or addresses changed ('': removed); 0: the shardmasters",
     },
     cause: {
       type: 'object',
@@ -241,43 +250,45 @@ const PLAN_MEMBERS = {
   warnings: texts,
   forecast: {
     ...object({ seconds: whole, pauseMs: whole }),
-    description:
-      'how long it will take, and the longest pause of a shard; missing where nobody knows',
+    description: 'estimated duration and longest pause of a shard; omitted if unknown',
   },
   weights: {
     type: 'array',
     items: object({ gid: whole, before: whole, after: whole }),
-    description: 'of a plan that evens out: requests a second, or bytes',
+    description: 'for a balancing plan: requests per second, or bytes',
   },
 }
 const PLAN = object(PLAN_MEMBERS, ['forecast', 'weights'])
 
 const UPGRADE = object({
-  rules: { ...whole, description: 'that the cluster goes by' },
-  newest: { ...whole, description: 'that this release knows' },
+  rules: { ...whole, description: 'current cluster version' },
+  newest: { ...whole, description: 'latest cluster version that this release supports' },
   groups: {
     type: 'array',
-    description: 'group 0 are the shardmasters',
+    description: 'group 0 is the shardmasters',
     items: object({
       gid: whole,
-      rules: { ...orNull, description: 'null: the group has not told' },
+      rules: { ...orNull, description: 'null: the group has not reported it' },
       members: {
         type: 'array',
         items: object({
           replica: whole,
-          knows: { ...orNull, description: 'null: it is silent, or of the first release' },
+          knows: { ...orNull, description: 'null: it is unreachable, or runs the first release' },
           marked: {
             ...whole,
-            description: 'no release starts on its data that does not know these',
+            description: 'cluster version that a release must support to open its data',
           },
         }),
       },
     }),
   },
-  waitsFor: { ...texts, description: 'replicas (GROUP/REPLICA) without the newest rules' },
-  without: { ...texts, description: 'replicas that were given up' },
-  isHeld: { type: 'boolean', description: 'the newest rules begin at your word alone' },
-  startsInMs: { ...orNull, description: 'until they begin by themselves; null: not yet, or never' },
+  waitsFor: {
+    ...texts,
+    description: 'replicas (GROUP/REPLICA) not known to support the latest cluster version',
+  },
+  without: { ...texts, description: 'replicas declared lost' },
+  isHeld: { type: 'boolean', description: 'the upgrade starts only on request' },
+  startsInMs: { ...orNull, description: 'time until the automatic upgrade; null: not scheduled' },
 })
 
 export const SHARDMASTER_SCHEMAS = {

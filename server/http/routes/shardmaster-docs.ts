@@ -9,7 +9,7 @@ const CONFIG_ANSWER = {
 }
 
 const EXAMPLES: Readonly<Record<string, object>> = {
-  join: { gid: 3, servers: ['http://127.0.0.1:4231'], reason: 'more room' },
+  join: { gid: 3, servers: ['http://127.0.0.1:4231'], reason: 'add capacity' },
   leave: { gid: 3 },
   move: { shard: 0, gid: 1 },
   moves: {
@@ -27,14 +27,15 @@ function changeDoc(op: string, schema: string, summary: string): OperationDoc {
     operationId: op,
     summary,
     description:
-      'Kept in the configuration with the name of the token and the reason. With dryRun=true ' +
-      'nothing is changed: the answer is the plan, whose ETag is the If-Match to apply it with.',
+      "Recorded in the configuration with the token's name and the reason. With dryRun=true " +
+      'nothing is changed: the response is the plan, whose ETag is the If-Match to apply it ' +
+      'with.',
     parameters: [
       { name: 'dryRun', in: 'query', schema: { type: 'string', enum: ['true', 'false'] } },
       header('If-Match', '"config-N": 412 unless it is the latest'),
       header(
         'Idempotency-Key',
-        'a UUID, a string in quotes, or client/number: repeated with it, a change is made once',
+        'a UUID, a quoted string, or client/number: a change retried with it is applied once',
       ),
     ],
     requestBody: { required: true, ...jsonOf(schema, { example: EXAMPLES[op] }) },
@@ -52,44 +53,48 @@ function changeDoc(op: string, schema: string, summary: string): OperationDoc {
 }
 
 export const CHANGE_DOC = {
-  join: changeDoc('join', 'Join', 'A new group takes its share of the shards'),
-  leave: changeDoc('leave', 'Leave', 'A group gives its shards to the others'),
-  move: changeDoc('move', 'Move', 'One shard goes to a group; nothing else is rebalanced'),
+  join: changeDoc('join', 'Join', 'Add a group and assign it a share of the shards'),
+  leave: changeDoc('leave', 'Leave', 'Remove a group and reassign its shards'),
+  move: changeDoc('move', 'Move', 'Move one shard to a group, without rebalancing'),
   moves: changeDoc(
     'moves',
     'Moves',
-    'Several shards go to their groups at once. pin: later joins and leaves leave them there (false: no more)',
+    'Move several shards at once. pin: true keeps joins and leaves from moving them, false unpins',
   ),
   address: changeDoc(
     'address',
     'Address',
-    "The replicas of a group are at these addresses from now on, in the order of their ids; '' removes one, and more at the end are new ones. 0: the shardmasters",
+    "Set the addresses of a group's replicas, in order of id; '' removes a replica, and " +
+      'extra entries add replicas. Group 0 is the shardmasters',
   ),
 } as const
 
 export const BALANCE_DOC: OperationDoc = {
   operationId: 'balance',
-  summary: 'A plan of moves that even out what the groups bear',
+  summary: 'Plan moves that balance the groups',
   description:
     'Nothing is changed. Its change is the body for POST /v1/config/moves, its ETag the If-Match.',
   parameters: [
     {
       name: 'by',
       in: 'query',
-      description: 'requests a second, or bytes held',
+      description: 'requests per second, or bytes stored',
       schema: { type: 'string', enum: ['load', 'bytes'], default: 'load' },
     },
   ],
   responses: {
     200: { description: 'the plan', ...jsonOf('Plan') },
-    409: { description: 'conflict: there is nothing to even out' },
+    409: { description: 'conflict: there is nothing to balance' },
   },
 }
 
 export const CONFIG_DOC: OperationDoc = {
   operationId: 'latest-config',
   summary: 'The latest configuration (linearizable)',
-  responses: { 200: CONFIG_ANSWER, 304: { description: 'still the one of If-None-Match' } },
+  responses: {
+    200: CONFIG_ANSWER,
+    304: { description: 'not modified: If-None-Match names the latest' },
+  },
 }
 
 export const QUERY_DOC: OperationDoc = {

@@ -208,7 +208,7 @@ async function applyOver(
   { change, reason = '', ifConfig, given }: Terms,
 ): Promise<Answer | Problem> {
   const numbered = numberedBy(options.numbering, given)
-  if (numbered === null) return problem('overloaded', 'too many changes are under way')
+  if (numbered === null) return problem('overloaded', 'too many changes are in progress')
   const { session } = numbered
   const actor = exchange.grant?.name ?? ''
   const request = { type: 'change', change, actor, reason, ifConfig, session } as const
@@ -219,7 +219,7 @@ function queryByNumber(options: ShardmasterRoutesOptions, exchange: Exchange) {
   const text = exchange.path.slice('/v1/config/'.length)
   const num = /^(?:-1|\d{1,15})$/.test(text) ? Number(text) : null
   if (num !== null) return execute(options, exchange, { type: 'query', num })
-  return problem('bad-request', 'a configuration has a number from 0 on; -1 is the latest')
+  return problem('bad-request', 'a configuration number must be 0 or more, or -1 for the latest')
 }
 
 function balance(options: ShardmasterRoutesOptions, exchange: Exchange) {
@@ -312,9 +312,9 @@ function replyProblem(reply: NotDone | null, isDefinite: boolean): Problem {
 const WORDS: RefusalWords = {
   unreached: 'no leader of the shardmasters could be reached',
   repeat: 'retry with the same Idempotency-Key',
-  mismatch: 'this number was used before with another change',
-  expired: 'it may have been made before: look at the latest configuration',
-  lost: 'the leadership was lost while the change was under way',
+  mismatch: 'this Idempotency-Key was already used for a different change',
+  expired: 'it may have been applied: check the latest configuration',
+  lost: 'leadership was lost while the change was in progress',
 }
 const REFUSED_CODES = {
   'unknown-group': 'not-found',

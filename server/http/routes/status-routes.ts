@@ -23,17 +23,17 @@ const OPEN = { method: 'GET' } as const
 
 /** Health tells nothing but ok; the description of the API is public as its source is. */
 export function statusRoutes(options: StatusRoutesOptions, api: ApiDescription): readonly Route[] {
-  const unready = 'the leader is silent or unknown, or this replica is not caught up'
+  const unready = 'the leader is unreachable or unknown, or this replica is not caught up'
   return [
     ...healthRoutes({
-      summary: 'It hears its leader and is caught up; 503 otherwise',
+      summary: 'The replica has a leader and is caught up; 503 otherwise',
       unready: () => (options.status().isReady ? null : unready),
     }),
     {
       ...OPEN,
       path: '/v1/status',
       role: 'reader',
-      doc: described('status', 'How this replica and its group stand', 'role, slots, members, …', {
+      doc: described('status', 'Status of this replica and its group', 'role, slots, members, …', {
         $ref: '#/components/schemas/Status',
       }),
       handle: () => jsonAnswer(options.status()),
@@ -54,7 +54,7 @@ export function apiRoutes(version: string, api: ApiDescription): readonly Route[
       ...OPEN,
       path: '/openapi.json',
       role: 'public',
-      doc: described('openapi', 'This description', 'OpenAPI 3.1', { type: 'object' }),
+      doc: described('openapi', 'This OpenAPI document', 'OpenAPI 3.1', { type: 'object' }),
       handle: () => jsonAnswer(document()),
     },
     {
@@ -63,7 +63,7 @@ export function apiRoutes(version: string, api: ApiDescription): readonly Route[
       role: 'public',
       doc: {
         operationId: 'docs',
-        summary: 'This description for people',
+        summary: 'This API reference as HTML',
         responses: {
           200: { description: 'a page', content: { 'text/html': { schema: { type: 'string' } } } },
         },
@@ -85,14 +85,14 @@ export function healthRoutes({ summary, unready }: Readiness): readonly Route[] 
       ...OPEN,
       path: '/healthz',
       role: 'public',
-      doc: described('healthz', 'The process is up', 'it is', HEALTH),
+      doc: described('healthz', 'The process is up', 'the check passed', HEALTH),
       handle: () => jsonAnswer({ status: 'ok' }),
     },
     {
       ...OPEN,
       path: '/readyz',
       role: 'public',
-      doc: described('readyz', summary, 'it is', HEALTH),
+      doc: described('readyz', summary, 'the check passed', HEALTH),
       handle: () => {
         const reason = unready()
         return reason === null ? jsonAnswer({ status: 'ready' }) : problem('not-ready', reason)

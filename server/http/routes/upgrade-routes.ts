@@ -26,7 +26,7 @@ export function upgradeRoutes(execute: Execute): readonly Route[] {
       role: 'reader',
       doc: {
         operationId: 'upgrade',
-        summary: 'Which rules the cluster goes by, who knows newer ones, and what these wait for',
+        summary: 'The cluster version, what each replica supports, and what blocks an upgrade',
         responses: { 200: VIEW },
       },
       handle: exchange => execute(exchange, { type: 'upgrade' }),
@@ -37,14 +37,15 @@ export function upgradeRoutes(execute: Execute): readonly Route[] {
       role: 'admin',
       doc: {
         operationId: 'finish-upgrade',
-        summary: 'The newest rules begin now; older releases do not start on this data any more',
+        summary: 'Raise the cluster version now; older releases cannot open the data afterwards',
         description:
-          'Answers when it has begun: the groups follow within seconds, as the state of the upgrade ' +
-          'shows. Replicas in `without` are lost, and not waited for. Repeating it does no harm.',
+          'Responds once the upgrade has started; the groups follow within seconds, as the ' +
+          'upgrade state shows. Replicas in `without` are treated as lost and not waited for. ' +
+          'Safe to retry.',
         requestBody: { required: false, ...jsonOf('FinishUpgrade', { example: {} }) },
         responses: {
           200: VIEW,
-          409: { description: 'conflict: a replica is silent, or runs an older release' },
+          409: { description: 'conflict: a replica is unreachable, or runs an older release' },
         },
       },
       handle: async exchange => {

@@ -63,5 +63,5 @@ function addOf(text: string, expiry: Expiry): Write | Problem {
   const amount = text === '' ? 1 : Number(text)
   const isWhole = text === '' || (NUMBER.test(text) && Number.isSafeInteger(amount))
   if (isWhole) return { op: 'add', value: Buffer.from(String(amount)), ...expiry }
-  return problem('bad-request', 'the body is to be a whole number, such as 1 or -5')
+  return problem('bad-request', 'the body must be a whole number, such as 1 or -5')
 }

@@ -182,5 +182,5 @@ function stallOf({ shard, stalledShards }: Follower): string | null {
   if (stalledShards === 0) return null
   const what =
     shard === null ? `${stalledShards} of the shards` : `shard ${shard}, which has the key`
-  return `no group answers for ${what}`
+  return `no group is responding for ${what}`
 }

@@ -112,7 +112,7 @@ export class PostReceiver<Request, Reply> {
   ): Promise<PostAnswer> {
     const { calls: schema, counters, onCall } = this.shared
     const request = decodeJson(schema.request, text, skippingOf(counters, speaker.versions, 'call'))
-    if (request === null) return refusal(400, 'only a later release knows this request')
+    if (request === null) return refusal(400, 'this request needs a newer release')
     countReceived(counters, 'call', text.length)
     const timeoutMs = timeoutOf(headers['shardglass-timeout'])
     const reply = await this.calls.run(timeoutMs, request, speaker.from, onCall)

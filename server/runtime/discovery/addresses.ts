@@ -85,7 +85,7 @@ export class Addresses {
       moved: {
         type: 'object',
         additionalProperties: texts,
-        description: 'of groups of which a replica has moved, come or gone',
+        description: 'only groups whose membership or addresses changed',
       },
     }
     const schema = { type: 'object', required: Object.keys(properties), properties }

@@ -62,13 +62,13 @@ export function startAutoJoin(join: AutoJoinOptions): { stop(): void } {
 function outcomeOf(reply: { readonly type: string; readonly [field: string]: unknown }) {
   switch (reply.type) {
     case 'config':
-      return reply.isNew === true ? 'joined' : 'is in the configuration'
+      return reply.isNew === true ? 'joined' : 'group is in the configuration'
     case 'refused':
-      return `does not join by itself: ${String(reply.detail)}`
+      return `skipping auto-join: ${String(reply.detail)}`
     case 'sessionExpired':
-      return 'joined long ago'
+      return 'group has joined before'
     case 'requestMismatch':
-      return 'does not join by itself: it joined with other addresses'
+      return 'skipping auto-join: the group joined with different addresses'
     default:
       return null
   }

@@ -31,7 +31,7 @@ export function followHosts(
     try {
       hosts = readHosts(given, log)
     } catch (error) {
-      log('error', 'the file of --join-hosts cannot be read: the former hosts stay', {
+      log('error', 'failed to reload the --join-hosts file: keeping the previous hosts', {
         error: describe(error),
       })
     }

@@ -47,8 +47,8 @@ export async function findGroup(gid: number, options: JoinOptions, log: Log): Pr
   const found =
     (await untilKnown(wait, isKnown => {
       const how = `shardctl members add ${gid} ${url}`
-      if (isKnown) log('info', 'waits until its group is told of it', { how })
-      else log('info', 'waits for a node that knows its group', { urls: urls.join(' ') })
+      if (isKnown) log('info', 'waiting to be added to the group', { how })
+      else log('info', 'waiting for a node that knows the group', { urls: urls.join(' ') })
     })) ?? kept
   if (found === null) {
     const why = [...reasons].map(([url, reason]) => `${url} ${reason}`).join('; ')

@@ -44,12 +44,12 @@ export function startTellingAddress(telling: TellingOptions): { stop(): void } {
     const reply = await tell(telling, number)
     if (isStopped) return
     if (reply?.type === 'known') return
-    if (reply?.type === 'config') return log('info', 'is known at its address', { gid, url })
+    if (reply?.type === 'config') return log('info', 'address is registered', { gid, url })
     if (reply !== null) number += 1
     const isRefused = reply?.type === 'refused'
     if (isRefused && reply.detail !== refusal) {
       refusal = reply.detail
-      log('warn', 'cannot tell its address', { gid, url, reason: refusal })
+      log('warn', 'failed to register address', { gid, url, reason: refusal })
     }
     timer = setTimeout(() => void look(), isRefused ? REFUSED_MS : LOOK_MS)
   }

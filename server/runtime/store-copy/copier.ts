@@ -30,7 +30,7 @@ export type CopierOptions = Pick<Wish, 'cluster' | 'gid' | 'replica'> & {
 export type Progress = { readonly from: number; readonly bytes: number; readonly total: number }
 
 const COLLECT_PIECES = 4
-const WITHOUT = 'cannot copy the store of another replica: it learns by a snapshot'
+const WITHOUT = 'cannot copy the store of another replica: falling back to a snapshot'
 
 /** Null: the store is as it was. */
 export async function copyStore(options: CopierOptions): Promise<CopiedFrom | null> {
@@ -60,7 +60,7 @@ async function copyFromGroup(source: Source, options: CopierOptions): Promise<Co
     } catch (error) {
       if (!(error instanceof SourceError) || tries === COPY_TRIES) throw error
       const fields = { event: 'copyBroken', reason: error.message }
-      options.log('warn', 'the copy of a store broke off: it begins anew', fields)
+      options.log('warn', 'store copy was interrupted: starting over', fields)
     }
   }
 }
@@ -74,7 +74,7 @@ async function copyFrom(
   const { replica: from } = giver
   const loan = await source.begin(giver)
   refuseWithoutRoom(folders, loan)
-  log('info', 'copies the store of another replica', {
+  log('info', 'copying the store of another replica', {
     event: 'copyBegun',
     from,
     bytes: loan.bytes,
@@ -107,5 +107,5 @@ async function copyFrom(
 /** A snapshot has no free pages, and may fit. */
 function refuseWithoutRoom({ storeDir }: Folders, { bytes }: Loan): void {
   const { bavail, bsize } = statfsSync(storeDir)
-  if (bavail * bsize < bytes) throw new Error(`its disk has no room for ${bytes} bytes`)
+  if (bavail * bsize < bytes) throw new Error(`not enough free disk space for ${bytes} bytes`)
 }

@@ -87,17 +87,18 @@ export class Lender {
   }
 
   private async serve(type: string, wish: Wish | null): Promise<PeerAnswer> {
-    if (wish === null) return refusal(400, 'the question is not understood')
+    if (wish === null) return refusal(400, 'the request is malformed')
     if (type === PIECE || type === END) {
       const lent = this.loans.get(wish.replica)
-      if (lent === undefined || lent.id !== wish.loan) return refusal(410, 'the loan is over')
+      if (lent === undefined || lent.id !== wish.loan)
+        return refusal(410, 'the copy session has ended')
       return type === END ? json(this.finish(wish.replica, lent)) : await this.piece(lent, wish)
     }
     const { gid, role, isReady } = this.options.host.status()
     if (wish.cluster !== this.options.cluster || wish.gid !== gid) {
       return refusal(421, 'it belongs to another group')
     }
-    if (!isReady || this.isClosed) return refusal(409, 'it does not serve')
+    if (!isReady || this.isClosed) return refusal(409, 'it is not ready')
     const offer = this.offer(wish)
     if (type === OFFER) return json({ ...offer, isLeader: role === 'leader' })
     return offer.unfit === null ? await this.begin(wish) : refusal(409, offer.unfit)
@@ -108,9 +109,11 @@ export class Lender {
     const offer = (unfit: string | null) => ({ unfit, isLarge: usedBytes >= COPY_BYTES_MIN })
     if (usedBytes < COPY_BYTES_MIN) return offer('it is small')
     if (usedBytes < COPY_USED_SHARE_MIN * fileBytes) return offer('most of its file is free')
-    if (form !== FILE_FORM) return offer(`its file has the form ${FILE_FORM}, not ${form}`)
+    if (form !== FILE_FORM) return offer(`its file has format ${FILE_FORM}, not ${form}`)
     const { marked } = this.options.core
-    return offer(rules < marked ? `it goes by rules ${marked}: start a newer release` : null)
+    return offer(
+      rules < marked ? `it is at cluster version ${marked}: start a newer release` : null,
+    )
   }
 
   private async begin(wish: Wish): Promise<PeerAnswer> {
@@ -124,7 +127,7 @@ export class Lender {
       return lent.image
     })
     // Once more: newer rules may have begun meanwhile, and be in the file.
-    const { unfit } = this.isClosed ? { unfit: 'it stops' } : this.offer(wish)
+    const { unfit } = this.isClosed ? { unfit: 'it is stopping' } : this.offer(wish)
     if (unfit !== null) {
       if (this.loans.get(replica) === lent) this.end(replica)
       return refusal(409, unfit)
@@ -152,8 +155,8 @@ export class Lender {
 
   private async piece(lent: Lent, { at = 0 }: Wish): Promise<PeerAnswer> {
     const { image, buffer } = lent
-    if (image === null || lent.work !== null) return refusal(409, 'it reads another piece')
-    if (at >= image.bytes) return refusal(400, 'the file is not that long')
+    if (image === null || lent.work !== null) return refusal(409, 'another read is in progress')
+    if (at >= image.bytes) return refusal(400, 'the range is past the end of the file')
     lent.idle.refresh()
     const body = await this.working(lent, () => image.read(at, buffer))
     const isBusy = this.served > lent.served

@@ -71,12 +71,13 @@ export class Source {
         offerSchema,
         bodyOf(await this.ask(url, OFFER, {}, { timeoutMs: OFFER_MS })),
       )
-      if (offer === null) throw new SourceError('its offer is not understood')
+      if (offer === null) throw new SourceError('its offer is malformed')
       return { replica, url, offer }
     })
     const final = offers.map(async offered => {
       const giver = await offered
-      if (giver.offer.isLarge && !giver.offer.isLeader) throw new SourceError('it does not lead')
+      if (giver.offer.isLarge && !giver.offer.isLeader)
+        throw new SourceError('it is not the leader')
       return giver
     })
     return await Promise.any(final)
@@ -90,7 +91,7 @@ export class Source {
       loanSchema,
       bodyOf(await this.ask(url, BEGIN, {}, { timeoutMs: COPY_IDLE_MS })),
     )
-    if (loan === null) throw new SourceError('its answer is not understood')
+    if (loan === null) throw new SourceError('its response is malformed')
     return loan
   }
 
@@ -104,7 +105,7 @@ export class Source {
         const isWhole = fits && headers[SUM_HEADER] === sumOf(body, at)
         if (isWhole) return { bytes: body, isBusy: BUSY_HEADER in headers }
       }
-      if (tries === PIECE_TRIES) throw new SourceError(faultOf(answer) ?? 'a piece comes damaged')
+      if (tries === PIECE_TRIES) throw new SourceError(faultOf(answer) ?? 'a chunk arrived damaged')
       await sleep(PAUSE_MS)
     }
   }
@@ -139,7 +140,7 @@ function bodyOf(answer: Answer): Buffer {
 
 /** Null: it was answered well. */
 function faultOf(answer: Answer): string | null {
-  if (answer.type === 'failed') return `it does not answer: ${answer.cause.message}`
+  if (answer.type === 'failed') return `it is unreachable: ${answer.cause.message}`
   if (answer.status === 200) return null
   try {
     const value: unknown = JSON.parse(answer.body.toString())
@@ -147,5 +148,5 @@ function faultOf(answer: Answer): string | null {
   } catch {
     // a proxy's page
   }
-  return `it answers with status ${answer.status}`
+  return `it responded with status ${answer.status}`
 }

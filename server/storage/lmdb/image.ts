@@ -31,7 +31,7 @@ export class FileImage {
     const piece = buffer.subarray(0, Math.min(buffer.length, this.bytes - at))
     for (let done = 0; done < piece.length; ) {
       const { bytesRead } = await read(this.fd, piece, done, piece.length - done, at + done)
-      if (bytesRead === 0) throw new Error('the file of the store has become shorter')
+      if (bytesRead === 0) throw new Error('the store file was truncated')
       done += bytesRead
     }
     piece.set(this.head.subarray(at, at + piece.length))

@@ -183,7 +183,7 @@ export function statsOf(tree: Pick<Tree, 'getStats'>): Record<keyof typeof STATS
   }
   for (const name of Object.keys(STATS) as (keyof typeof STATS)[]) {
     const value = stats[STATS[name]]
-    if (typeof value !== 'number') throw new Error(`LMDB does not tell ${STATS[name]}`)
+    if (typeof value !== 'number') throw new Error(`LMDB does not report ${STATS[name]}`)
     numbers[name] = value
   }
   return numbers

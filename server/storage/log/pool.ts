@@ -154,7 +154,7 @@ export class SegmentPool {
     } catch (error) {
       this.isWorking = false
       if (!isOutOfRoom(error)) {
-        this.options.onFailure(new Error('the log cannot make a segment', { cause: error }))
+        this.options.onFailure(new Error('the log cannot create a segment', { cause: error }))
       } else if (!this.isClosed) {
         this.isFull = true
         this.retry = setTimeout(() => {

@@ -172,9 +172,9 @@ function refuseMisplacedFirst(segment: LoadedSegment | undefined, found: Walked 
   const [hidden] = scan(segment, found.end, upToFirst)
   if (hidden === undefined) return
   throw new WalDamageError(
-    `${at([segment], 0)}: it begins with record ${first.sequence}, but record ${hidden.sequence} ` +
-      'stands behind it: its first record is damaged. Restore the data directory, or start this ' +
-      'replica with an empty one.',
+    `${at([segment], 0)}: it begins with record ${first.sequence}, but record ` +
+      `${hidden.sequence} follows: its first record is damaged. Restore the data directory, ` +
+      'or start this replica with an empty one.',
   )
 }
 

@@ -7,20 +7,20 @@ import { info, type Line, warn } from './line.ts'
 export function compareLine(event: CompareEvent): Line | null {
   const { slot } = event
   if (event.type === 'stateDiffers') {
-    return warn('holds another state than most replicas of its group: it learns again', { slot })
+    return warn('state diverged from the majority of the group: resynchronizing', { slot })
   }
   const { answered, different } = event
   if (different === null) {
     const compared = answered.join(', ')
-    return warn('replicas hold different states, and no majority the same', { slot, compared })
+    return warn('replica states diverged, and no majority agrees', { slot, compared })
   }
   if (different.length === 0) return null
   const replicas = different.join(', ')
-  return warn('replicas hold another state than most: they learn again', { slot, replicas })
+  return warn('replicas diverged from the majority and will resynchronize', { slot, replicas })
 }
 
 export function rulesLine({ slot, rules }: RulesEvent): Line {
-  return info('goes by newer rules: older releases do not start on this data any more', {
+  return info('raised the cluster version: older releases can no longer open this data', {
     slot,
     rules,
   })

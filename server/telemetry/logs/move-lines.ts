@@ -61,12 +61,11 @@ export class MoveLines {
       const shards = ranges(move.shards)
       if (peer !== 0 && peer !== this.gid) {
         const fields = { event: 'moveBegun', ...peerOf(move), config, shards }
-        lines.push(byLeader({ isLeader }, `shards begin to move ${way}`, fields))
+        lines.push(byLeader({ isLeader }, `started moving shards ${way}`, fields))
         continue
       }
       this.moves.delete(key)
-      const text =
-        peer === 0 ? 'keeps shards that no group owns' : 'serves shards again that it kept'
+      const text = peer === 0 ? 'keeping shards that no group owns' : 'resumed kept shards'
       const event = peer === 0 ? 'shardsKept' : 'shardsResumed'
       lines.push(byLeader({ isLeader }, text, { event, config, shards }))
     }
@@ -75,7 +74,7 @@ export class MoveLines {
 
   private onInstalled(event: Of<'handoffInstalled'>, now: number): Line | null {
     const { isFirst, shard, config, from } = event
-    if (isFirst) return debug('serves a new shard', { shard, config })
+    if (isFirst) return debug('initialized a new shard', { shard, config })
     const move = this.moveOf(event, 'here', from, now)
     return from === this.gid ? this.begin(move, shard) : this.end(move, event, now)
   }
@@ -105,7 +104,7 @@ export class MoveLines {
     const count = Math.max(1, move.shards.length) // it began before this process
     const took = { count, keys, bytes, ms: ms(now - begunAt) }
     const fields = { event: 'moveEnded', ...peerOf(move), config: move.config, ...took }
-    return byLeader(event, `shards have moved ${move.way}`, fields)
+    return byLeader(event, `finished moving shards ${move.way}`, fields)
   }
 
   private moveOf(

@@ -16,17 +16,15 @@ const VAIN_AGAIN_MICROS = 60e6
 const BEHIND_MICROS = 1e6
 
 const STEPPED_DOWN: Readonly<Record<StepDownReason, Line>> = {
-  ballot: info('leads no more: another replica was elected'),
-  members: info('the members have changed: it has itself elected by the new ones'),
-  handedOver: info('leads no more: it gave the leadership away'),
-  noQuorum: warn('leads no more: it hears no majority of its group'),
-  unreachable: warn('leads no more: the others answer it, but cannot reach it themselves'),
-  slowDisk: warn('leads no more: its disk has written nothing for too long'),
+  ballot: info('stepped down: another replica was elected'),
+  members: info('stepped down: seeking re-election under the new membership'),
+  handedOver: info('stepped down: transferred leadership'),
+  noQuorum: warn('stepped down: lost contact with the majority'),
+  unreachable: warn('stepped down: peers respond, but cannot connect to this node'),
+  slowDisk: warn('stepped down: disk writes stalled'),
 }
 
-const OUTDATED = error(
-  'its group went on without this replica and its majority: it is to learn again',
-)
+const OUTDATED = error('the group was recovered without this replica: resynchronizing')
 
 export class PaxosLines {
   private readonly self: { readonly replica: number; readonly incarnation: string }
@@ -58,9 +56,9 @@ export class PaxosLines {
         this.startsUntil = now + PEER_START_MS * 1_000
         return this.onRecovered(event)
       case 'ready':
-        return info('is ready: it has a leader and all that was decided')
+        return info('ready to serve requests')
       case 'formed':
-        return info('the group has formed', { members: event.formation.members.length })
+        return info('bootstrapped the group', { members: event.formation.members.length })
       case 'outdated':
         return OUTDATED
       case 'membersChanged':
@@ -68,7 +66,7 @@ export class PaxosLines {
       case 'suspected':
         return onSuspected(event, now)
       case 'electionStarted':
-        return debug('asks for the leadership', { ballot: formatBallot(event.ballot) })
+        return debug('starting an election', { ballot: formatBallot(event.ballot) })
       case 'electionWon':
         return onWon(event, now)
       case 'electionLost':
@@ -93,16 +91,17 @@ export class PaxosLines {
 
   private onMembers({ formation: { members } }: Of<'membersChanged'>): Line {
     const isMember = members.some(one => one.incarnation === this.self.incarnation)
-    return info('others vote in the group from now on', { members: members.length, isMember })
+    return info('membership changed', { members: members.length, isMember })
   }
 
   private onRecovered({ formation, applied, decided }: Of<'recovered'>): Line {
-    if (formation === null) return info('is new: its group forms when all its replicas have met')
+    if (formation === null) return info('new replica: waiting for all peers to bootstrap the group')
     const { replica, incarnation } = this.self
     const known = formation.members.find(member => member.replica === replica)
-    if (known?.incarnation === incarnation) return info('took up its data', { applied, decided })
-    if (known === undefined) return info('is no member of its group: it learns, without a vote')
-    return warn('has no vote: its group knows it with other data, which was lost')
+    if (known?.incarnation === incarnation)
+      return info('recovered state from disk', { applied, decided })
+    if (known === undefined) return info('not a voting member: running as a learner')
+    return warn('cannot vote: the data of its previous incarnation was lost')
   }
 
   private onLost({ ballot, reason }: Of<'electionLost'>, now: number): Line {
@@ -110,10 +109,10 @@ export class PaxosLines {
     if (reason === 'timeout') this.vain += 1
     const isEarly = this.vain < VAIN_MIN || now < this.startsUntil
     if (isEarly || now - this.vainToldAt < VAIN_AGAIN_MICROS) {
-      return debug('was not elected', fields)
+      return debug('lost the election', fields)
     }
     this.vainToldAt = now
-    return warn('no leader can be elected: no majority of its group answers', fields)
+    return warn('cannot elect a leader: no majority is reachable', fields)
   }
 
   private onLeader({ leader, ballot }: Of<'leaderChanged'>): Line | null {
@@ -121,19 +120,20 @@ export class PaxosLines {
     this.vainToldAt = Number.NEGATIVE_INFINITY
     this.startsUntil = Number.NEGATIVE_INFINITY
     if (leader === this.self.replica || leader === null) return null
-    return info('has a new leader', { leader, ballot: formatBallot(ballot) })
+    return info('leader changed', { leader, ballot: formatBallot(ballot) })
   }
 }
 
 function onSuspected({ leader, heardAt }: Of<'suspected'>, now: number): Line {
   const fields = { leader: leader.replica }
-  if (heardAt === Number.NEGATIVE_INFINITY) return info('its leader leaves: an election', fields)
-  return info('its leader is silent: an election', { ...fields, silentMs: ms(now - heardAt) })
+  if (heardAt === Number.NEGATIVE_INFINITY)
+    return info('leader is stepping down: election needed', fields)
+  return info('leader timed out: election needed', { ...fields, silentMs: ms(now - heardAt) })
 }
 
 function onWon({ ballot, startedAt, inherited }: Of<'electionWon'>, now: number): Line {
   const fields = { ballot: formatBallot(ballot), ms: ms(now - startedAt), inherited }
-  return info('leads its group', fields)
+  return info('elected leader', fields)
 }
 
 function onCaughtUp(event: Of<'caughtUp'>, now: number): Line | null {

@@ -55,7 +55,7 @@ function lineOf(note: PeerNote): Line | null {
     case 'peerLost':
       return warn('cannot reach a peer', { peer: nameOf(note.peer), reason: note.failure })
     case 'peerBack':
-      return info('reaches a peer again', { peer: nameOf(note.peer), afterMs: note.afterMs })
+      return info('peer is reachable again', { peer: nameOf(note.peer), afterMs: note.afterMs })
     case 'peerRefused':
       return note.says === '?/?' ? null : refusedLine(note)
     case 'refusedByPeer':
@@ -66,29 +66,29 @@ function lineOf(note: PeerNote): Line | null {
 }
 
 const SAME_TOKEN = 'all nodes of a cluster need the same --peer-token-file'
-const ADDRESSES = 'look at the addresses in --peers and --shardmasters'
+const ADDRESSES = 'check the addresses in --peers and --shardmasters'
 
 function refusedLine({ status, detail, says, wanted, from }: Of<'peerRefused'>): Line {
   const fields = { peer: says, ...(from === null ? {} : { from }) }
   switch (status) {
     case 401:
-      return error(`turned away a node with another peer token: ${SAME_TOKEN}`, fields)
+      return error(`rejected a node with a different peer token: ${SAME_TOKEN}`, fields)
     case 403:
-      return error(`turned away a node of another cluster: ${ADDRESSES} there`, fields)
+      return error(`rejected a node of another cluster: ${ADDRESSES} there`, fields)
     case 409:
-      return error('turned away a node that has the --gid and --replica of this one', fields)
+      return error('rejected a node with the same --gid and --replica as this one', fields)
     case 410:
       return error(
-        'turned away a replica whose data directory is an old copy: it is to learn again',
+        'rejected a replica whose data directory was rolled back: it must resynchronize',
         fields,
       )
     case 421:
-      return error(`turned away a node that looks for another one here: ${ADDRESSES} there`, {
+      return error(`rejected a connection meant for another node: ${ADDRESSES} there`, {
         ...fields,
         wanted,
       })
     default:
-      return error('turned away a node', { ...fields, reason: detail })
+      return error('rejected a node', { ...fields, reason: detail })
   }
 }
 
@@ -101,27 +101,27 @@ function refusedByLine({ status, detail, peer, url }: Of<'refusedByPeer'>): Line
       return null
     case 401:
     case 429:
-      return error(`its peer token is refused: ${SAME_TOKEN}`, fields)
+      return error(`peer token was rejected: ${SAME_TOKEN}`, fields)
     case 403:
-      return error(`a node of another cluster answers: ${ADDRESSES}`, fields)
+      return error(`peer belongs to another cluster: ${ADDRESSES}`, fields)
     case 409:
-      return error('a node with the same --gid and --replica answers', fields)
+      return error('peer has the same --gid and --replica as this node', fields)
     case 421:
-      return error(`another node answers: ${ADDRESSES}`, { ...fields, answer: detail })
+      return error(`reached the wrong node: ${ADDRESSES}`, { ...fields, answer: detail })
     case 426:
       return error('this node and a peer run incompatible releases: upgrade the older one', {
         ...fields,
         answer: detail,
       })
     default:
-      return error(`no replica answers: ${ADDRESSES}`, { ...fields, status, answer: detail })
+      return error(`peer is not a replica: ${ADDRESSES}`, { ...fields, status, answer: detail })
   }
 }
 
 /** Whoever copied a data directory must hear of it. */
 function twinLine(peer: Sender | null): Line {
   const who = peer === null ? 'this replica' : `replica ${nameOf(peer)}`
-  const text = `${who} runs twice: its data directory was copied and started, stop one of the two`
+  const text = `${who} is running twice: its data directory was copied and started, stop one of the two`
   return error(text, peer === null ? {} : { incarnation: peer.incarnation })
 }
 

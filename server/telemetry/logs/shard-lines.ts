@@ -17,42 +17,43 @@ export function shardkvLine(event: Exclude<ShardkvEvent, MoveEvent>): Line | nul
     case 'atomicFinished':
       return null
     case 'configHeard':
-      return debug('heard of a configuration', { config: event.config })
+      return debug('received a configuration', { config: event.config })
     case 'configAdopted': {
       const { config, gained, lost } = event
       const isOurs = event.isLeader && gained + lost > 0
-      return byLeader({ isLeader: isOurs }, 'adopts a configuration', { config, gained, lost })
+      return byLeader({ isLeader: isOurs }, 'adopted a configuration', { config, gained, lost })
     }
     case 'configSettled':
-      return debug('all its shards are where they belong', { config: event.config })
+      return debug('all shard handoffs are complete', { config: event.config })
     case 'dataMissing':
       return error(
-        'its data is missing: the shardmasters know this group by other data. Give all its replicas back their data directories, or start them with --begin-empty to go on without',
+        "the group's data is missing: the shardmasters know a different incarnation of it. " +
+          'Restore the data directories of all its replicas, or start them with --begin-empty to ' +
+          'accept the loss',
       )
     case 'copyDiffers': {
       const { shard, from } = event
-      return warn('the copy of a shard came to other counts than its owner has: it is made anew', {
+      return warn("shard copy does not match the source's counts: copying again", {
         shard,
         from,
       })
     }
     case 'shardCompared': {
       const { shard, to, isEqual } = event
-      if (isEqual) return debug('the next owner of a shard holds what was given', { shard, to })
-      const text =
-        'the next owner of a shard holds something else than was given: its data stays here'
+      if (isEqual) return debug('verified the shard at its destination', { shard, to })
+      const text = 'shard differs at its destination: keeping the local data'
       return warn(text, { shard, to })
     }
     case 'shardSwept':
-      return debug('removed what was left of a shard', { shard: event.shard })
+      return debug('deleted a released shard', { shard: event.shard })
     case 'sessionsRetired':
       return debug('retired idle sessions', { shard: event.shard, sessions: event.count })
     case 'atomicDecided': {
       const { outcome, slot, shard, others } = event
-      return debug('decided about several keys at once', { outcome, slot, shard, others })
+      return debug('decided a transaction', { outcome, slot, shard, others })
     }
     case 'keysExpired':
-      return debug('deleted keys whose time was over', { shard: event.shard, keys: event.count })
+      return debug('deleted expired keys', { shard: event.shard, keys: event.count })
     default:
       return unreachable(event)
   }
@@ -63,32 +64,33 @@ export function shardmasterLine(event: ShardmasterEvent): Line {
   if (event.type === 'historyMissing') {
     const { gid, config, latest } = event
     const text =
-      'the data of the shardmasters is missing: a group knows a later configuration. Give them back their data directories; until then nothing is changed'
+      'the data of the shardmasters is missing: a group has a later configuration. Restore ' +
+      'their data directories; changes are rejected until then'
     return error(text, { gid, config, latest })
   }
   const { op, kind, actor, config } = event
   const level = event.isLeader ? warn : debug
-  return level('refused to change the configuration', { op, kind, actor, config })
+  return level('rejected a configuration change', { op, kind, actor, config })
 }
 
 function onDecided(event: Extract<ShardmasterEvent, { type: 'configDecided' }>): Line {
   const { num: config, cause, movedShards, groups } = event
-  if (cause.op === 'init') return byLeader(event, 'the cluster has its first configuration', {})
+  if (cause.op === 'init') return byLeader(event, 'created the initial configuration', {})
   const { actor, reason } = cause
   const by = { config, groups, actor, reason }
   switch (cause.op) {
     case 'join':
-      return byLeader(event, 'a group joins', { gid: cause.gid, movedShards, ...by })
+      return byLeader(event, 'group joined', { gid: cause.gid, movedShards, ...by })
     case 'leave':
-      return byLeader(event, 'a group leaves', { gid: cause.gid, movedShards, ...by })
+      return byLeader(event, 'group left', { gid: cause.gid, movedShards, ...by })
     case 'move':
-      return byLeader(event, 'a shard is to move', { shard: cause.shard, to: cause.gid, ...by })
+      return byLeader(event, 'shard reassigned', { shard: cause.shard, to: cause.gid, ...by })
     case 'moves': {
       const shards = ranges(cause.moves.map(({ shard }) => shard))
-      return byLeader(event, 'shards are to move', { shards, movedShards, ...by })
+      return byLeader(event, 'shards reassigned', { shards, movedShards, ...by })
     }
     case 'address':
-      return byLeader(event, 'replicas have moved', {
+      return byLeader(event, 'replica addresses changed', {
         gid: cause.gid,
         servers: cause.servers.join(' '),
         ...by,

@@ -22,7 +22,7 @@ export class StorageLines {
   onFull(part: 'log' | 'store'): void {
     if (this.fullSince.has(part)) return
     if (this.fullSince.size === 0) {
-      const text = 'the disk is full: writes wait until there is room in its data directory'
+      const text = 'the disk is full: writes are blocked until space is freed in the data directory'
       this.log('error', text, { event: 'diskFull', part })
     }
     this.fullSince.set(part, this.nowMs())
@@ -53,6 +53,6 @@ export class StorageLines {
     this.fullSince.delete(part)
     if (this.fullSince.size > 0) return
     const seconds = Math.round((this.nowMs() - since) / 1000)
-    this.log('info', 'the disk has room again', { event: 'diskRoom', seconds })
+    this.log('info', 'disk space is available again', { event: 'diskRoom', seconds })
   }
 }

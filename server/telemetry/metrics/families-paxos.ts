@@ -23,56 +23,59 @@ export const PAXOS_FAMILIES = {
   paxos_is_leader: gauge(NODES, '1 when this replica leads its group'),
   paxos_has_leader: gauge(NODES, '1 when this replica leads or knows who does'),
   paxos_is_ready: gauge(NODES, '1 when this replica has a leader and is caught up (as /readyz)'),
-  paxos_is_voter: gauge(NODES, '1 unless the group is forming or this replica is no member of it'),
-  paxos_members: gauge(NODES, 'Voters of the group, as this replica knows'),
-  rules_current: gauge(NODES, 'Rules by which this replica applies its next slot'),
-  rules_newest: gauge(NODES, 'Newest rules that the release of this replica knows'),
+  paxos_is_voter: gauge(
+    NODES,
+    '1 unless the group is bootstrapping or this replica is not a voter',
+  ),
+  paxos_members: gauge(NODES, 'Voters in the group, as known to this replica'),
+  rules_current: gauge(NODES, 'Cluster version at which this replica applies its next slot'),
+  rules_newest: gauge(NODES, 'Latest cluster version that this replica supports'),
   paxos_leader_contact_age_seconds: gauge(
     NODES,
-    'Since this replica last heard from its leader; 0 on the leader',
+    'Time since this replica last heard from its leader; 0 on the leader',
   ),
   paxos_ballot_round: gauge(NODES, 'Round of the highest ballot promised here'),
-  paxos_leader_changes_total: counter(NODES, 'Times that another leader than before was heard of'),
-  paxos_suspicions_total: counter(NODES, 'Times that this replica missed its leader'),
-  paxos_elections_total: counter(NODES, 'Elections in which this replica stood', {
+  paxos_leader_changes_total: counter(NODES, 'Leader changes seen'),
+  paxos_suspicions_total: counter(NODES, 'Times this replica suspected that its leader had failed'),
+  paxos_elections_total: counter(NODES, 'Elections in which this replica was a candidate', {
     result: ['won', 'lost', 'timeout'],
   }),
   paxos_election_duration_seconds: histogram(
     NODES,
     LONG,
-    'From asking for votes to a quorum of promises, on the winner',
+    'Time from requesting votes to a quorum of promises, on the winner',
   ),
-  paxos_step_downs_total: counter(NODES, 'Leaderships that this replica gave up', {
+  paxos_step_downs_total: counter(NODES, 'Times this replica stepped down as leader', {
     reason: STEP_DOWN_REASONS,
   }),
   state_comparisons_total: counter(
     NODES,
-    'On the leader: comparisons of a part of the state between the replicas of its group',
+    'On the leader: consistency checks of part of the state across replicas',
     { result: ['equal', 'different', 'undecided'] },
   ),
   paxos_instances_total: counter(
     NODES,
-    'Instances proposed here, by how they ended; learned: another replica told that it is decided',
+    'Instances proposed here, by outcome; learned: another replica reported the decision',
     { origin: ['own', 'inherited', 'noop'], outcome: ['decided', 'learned', 'abandoned'] },
   ),
   paxos_instance_duration_seconds: withExemplars(
     histogram(
       NODES,
       LATENCY,
-      'From proposing to a quorum, on the leader; full: slots that an election had to settle',
+      'Time from proposal to quorum, on the leader; full: slots recovered by an election',
       { path: ['accept_only', 'full'] },
     ),
   ),
   paxos_phase_duration_seconds: histogram(
     NODES,
     LATENCY,
-    'Around an instance, on the leader: its oldest command waits before it; after it, it is applied and answered',
+    "On the leader: time an instance's oldest command was queued, and time to apply it and respond",
     { phase: ['queue', 'apply'] },
   ),
   paxos_peer_answer_seconds: histogram(
     NODES,
     ROUND_TRIP,
-    'On the leader: from asking each acceptor to its answer; its own is its record made durable',
+    'On the leader: accept round trip per acceptor; for the leader itself, its log sync',
     PEER,
   ),
   paxos_peer_durable_seconds: histogram(
@@ -84,21 +87,21 @@ export const PAXOS_FAMILIES = {
   paxos_acceptor_answer_seconds: histogram(
     NODES,
     ROUND_TRIP,
-    'On an acceptor: from an accept received until its answer left',
+    'On an acceptor: time from receiving an accept to sending the response',
   ),
-  paxos_batch_commands: histogram(NODES, COUNT, 'Commands in one decided instance, noops left out'),
-  paxos_batch_bytes: histogram(NODES, SIZE, 'Bytes of one decided value, noops left out'),
+  paxos_batch_commands: histogram(NODES, COUNT, 'Commands per decided instance, excluding no-ops'),
+  paxos_batch_bytes: histogram(NODES, SIZE, 'Bytes per decided value, excluding no-ops'),
   paxos_in_flight_instances: gauge(NODES, 'Instances proposed here and not decided yet'),
-  paxos_queue_commands: gauge(NODES, 'Commands that wait here for an instance'),
-  paxos_waiting_reads: gauge(NODES, 'Reads that wait here for a confirmation'),
-  paxos_rejections_total: counter(NODES, "This replica's messages that others refused", {
+  paxos_queue_commands: gauge(NODES, 'Commands queued for an instance'),
+  paxos_waiting_reads: gauge(NODES, 'Reads waiting for leadership confirmation'),
+  paxos_rejections_total: counter(NODES, 'Messages from this replica that peers rejected', {
     phase: PHASES,
   }),
-  paxos_refusals_total: counter(NODES, "Others' messages that this replica refused", {
+  paxos_refusals_total: counter(NODES, 'Messages from peers that this replica rejected', {
     phase: PHASES,
     reason: ['ballot', 'lease', 'behind'],
   }),
-  paxos_resends_total: counter(NODES, 'Accepts sent again to an acceptor that did not answer'),
+  paxos_resends_total: counter(NODES, 'Accepts resent to an acceptor that did not respond'),
   paxos_first_slot: gauge(NODES, 'Lowest slot held in memory'),
   paxos_decided_slot: gauge(NODES, 'Slot up to which all are known to be decided'),
   paxos_applied_slot: gauge(NODES, 'Last slot applied to the state machine'),
@@ -106,28 +109,35 @@ export const PAXOS_FAMILIES = {
   paxos_trimmed_slot: gauge(NODES, 'The log on disk need not hold slots below this one'),
   paxos_log_entries: gauge(NODES, 'Slots held in memory'),
   paxos_log_bytes: gauge(NODES, 'Bytes of the values held in memory'),
-  paxos_peer_lag_slots: gauge(NODES, 'On the leader: slots decided and not applied there', PEER),
-  paxos_peer_silence_seconds: gauge(NODES, 'On the leader: since that replica last answered', PEER),
-  paxos_catch_ups_total: counter(NODES, 'Times that another replica gave slots, or its store', {
+  paxos_peer_lag_slots: gauge(
+    NODES,
+    'On the leader: decided slots that each replica has not applied',
+    PEER,
+  ),
+  paxos_peer_silence_seconds: gauge(
+    NODES,
+    'On the leader: time since each replica last responded',
+    PEER,
+  ),
+  paxos_catch_ups_total: counter(NODES, 'Catch-ups from another replica, by log or snapshot', {
     source: ['log', 'snapshot'],
   }),
-  paxos_catch_up_slots_total: counter(NODES, 'Slots learned that way', {
+  paxos_catch_up_slots_total: counter(NODES, 'Slots learned through catch-up', {
     source: ['log', 'snapshot'],
   }),
   paxos_catch_up_duration_seconds: histogram(
     NODES,
     LONG,
-    'From falling behind until everything known to be decided was here',
+    'Time from falling behind to having caught up',
   ),
-  paxos_ready_after_seconds: gauge(
-    NODES,
-    'From the start of the process until it had a leader and was caught up; 0 before that',
-  ),
-  snapshots_total: counter(NODES, 'Snapshots of a store given to another replica, or taken over', {
+  paxos_ready_after_seconds: gauge(NODES, 'Time from process start to readiness; 0 until ready'),
+  snapshots_total: counter(NODES, 'Snapshots sent or installed', {
     op: SNAPSHOT_OPS,
   }),
-  snapshot_bytes_total: counter(NODES, 'Bytes of these snapshots', { op: SNAPSHOT_OPS }),
-  snapshot_duration_seconds: histogram(NODES, LONG, 'From the first part to the last', {
+  snapshot_bytes_total: counter(NODES, 'Bytes of snapshots sent or installed', {
+    op: SNAPSHOT_OPS,
+  }),
+  snapshot_duration_seconds: histogram(NODES, LONG, 'Duration of snapshot transfers', {
     op: SNAPSHOT_OPS,
   }),
 } as const

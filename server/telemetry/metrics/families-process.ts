@@ -24,8 +24,8 @@ const one = (bound: string): LabelValues => ({ bound, max: 1 })
 
 export const PROCESS_FAMILIES = {
   host_steps_total: counter(NODES, 'Steps of the replica'),
-  host_inputs_total: counter(NODES, 'Inputs taken by these steps'),
-  host_step_seconds_total: counter(NODES, 'Time spent in these steps'),
+  host_inputs_total: counter(NODES, 'Inputs processed by replica steps'),
+  host_step_seconds_total: counter(NODES, 'Time spent in replica steps'),
   host_waiting_requests: gauge(
     NODES,
     "Requests of clients and peers that wait for the replica's reply",
@@ -36,18 +36,26 @@ export const PROCESS_FAMILIES = {
   }),
   transport_skipped_total: counter(
     NODES,
-    'Messages that were left out, in whole or in part, since only a later release knows them',
+    'Messages ignored in whole or in part because they need a newer release',
     { type: { bound: 'types that peers name, as the transport bounds them', max: 40 } },
   ),
-  transport_bytes_total: counter(NODES, 'Bytes of these messages', {
+  transport_bytes_total: counter(NODES, 'Bytes of messages between nodes', {
     direction: ['sent', 'received'],
   }),
-  transport_round_trip_seconds: histogram(NODES, ROUND_TRIP, 'Pings and calls answered by a node'),
+  transport_round_trip_seconds: histogram(
+    NODES,
+    ROUND_TRIP,
+    'Round-trip time of pings and calls to a peer',
+  ),
   transport_dials_total: counter(NODES, 'Connections opened to other nodes'),
-  transport_failures_total: counter(NODES, 'What did not reach a node or was refused from one', {
-    reason: FAILURES,
-  }),
-  transport_queue_bytes: gauge(NODES, 'Bytes that wait for other nodes to take them'),
+  transport_failures_total: counter(
+    NODES,
+    'Failed deliveries to peers and rejected traffic from peers',
+    {
+      reason: FAILURES,
+    },
+  ),
+  transport_queue_bytes: gauge(NODES, 'Bytes queued for sending to peers'),
   event_loop_utilization_ratio: gauge(
     ALL,
     'Share of time that the event loop was busy since the last scrape',
@@ -55,29 +63,33 @@ export const PROCESS_FAMILIES = {
   event_loop_lag_seconds: histogram(
     ALL,
     LATENCY,
-    'How late a timer fired, tried four times a second: what any callback may have to wait',
+    'Event loop delay, sampled four times per second',
   ),
-  node_info: gauge(NODES, 'Always 1; which node this is, and which life of its data', {
+  node_info: gauge(NODES, 'Always 1; labels identify the node and its incarnation', {
     name: one('name in log lines'),
     kind: ['shardmaster', 'shardkv'],
     gid: one('group id'),
     id: one('replica id'),
     incarnation: one('incarnation'),
   }),
-  build_info: gauge(ALL, 'Always 1; what runs here', {
+  build_info: gauge(ALL, 'Always 1; labels identify the build', {
     version: one('release'),
     node_version: one('release of Node'),
   }),
   trace_spans_total: withZeros(
-    counter(NODES, 'Finished spans by what became of them', {
+    counter(NODES, 'Finished spans, by result', {
       span: Object.values(SPAN),
       result: ['exported', 'thinned', 'dropped', 'failed'],
     }),
     { shardkv: LOST, shardmaster: LOST },
   ),
-  trace_queue_spans: gauge(NODES, 'Spans that wait for export'),
-  trace_export_duration_seconds: histogram(NODES, LATENCY, 'One export of spans, failed ones too'),
-  archive_spans_total: counter(ARCHIVE, 'Spans that came in or left, by what became of them', {
+  trace_queue_spans: gauge(NODES, 'Spans queued for export'),
+  trace_export_duration_seconds: histogram(
+    NODES,
+    LATENCY,
+    'Duration of span exports, including failed ones',
+  ),
+  archive_spans_total: counter(ARCHIVE, 'Spans received or removed, by result', {
     result: ['stored', 'duplicate', 'rejected', 'expired'],
   }),
   archive_requests_total: counter(ARCHIVE, 'Exports received, by status code', {
@@ -86,5 +98,5 @@ export const PROCESS_FAMILIES = {
   archive_bytes: gauge(ARCHIVE, 'Size of the archive on disk'),
   archive_stored_spans: gauge(ARCHIVE, 'Spans in the archive'),
   archive_oldest_timestamp_seconds: gauge(ARCHIVE, 'Unix time of the oldest span'),
-  archive_write_duration_seconds: histogram(ARCHIVE, LATENCY, 'One transaction of inserts'),
+  archive_write_duration_seconds: histogram(ARCHIVE, LATENCY, 'Duration of insert transactions'),
 } as const

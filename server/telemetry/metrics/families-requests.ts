@@ -36,7 +36,7 @@ export const REQUEST_FAMILIES = {
   requests_total: withZeros(
     counter(
       NODES,
-      'Requests answered, by operation and outcome: ok, or the code as in urn:shardglass:CODE',
+      'Requests completed, by operation and outcome: ok, or the code as in urn:shardglass:CODE',
       { op: REQUEST_OPS, code: ANSWER_CODES },
     ),
     {
@@ -45,39 +45,31 @@ export const REQUEST_FAMILIES = {
     },
   ),
   request_duration_seconds: withExemplars(
-    histogram(
-      NODES,
-      LATENCY,
-      'From a request received to its answer; requests that were run: ok, absent, or condition not met',
-      { op: TIMED },
-    ),
+    histogram(NODES, LATENCY, 'Latency of executed requests: ok, absent, or condition not met', {
+      op: TIMED,
+    }),
   ),
-  requests_in_flight: gauge(NODES, 'Requests received and not answered yet, without event streams'),
-  request_streams: gauge(NODES, 'Event streams that are open: of keys, and of configurations'),
-  request_bytes_total: counter(NODES, 'Bytes of bodies in requests and answers', {
+  requests_in_flight: gauge(NODES, 'Requests in flight, excluding event streams'),
+  request_streams: gauge(NODES, 'Open key and configuration watches'),
+  request_bytes_total: counter(NODES, 'Bytes of request and response bodies', {
     direction: ['in', 'out'],
   }),
   batch_operations_total: counter(GROUPS, 'Operations inside batch requests, by outcome', {
     op: BATCH_OPS,
     code: ANSWER_CODES,
   }),
-  operations_total: counter(GROUPS, 'Key operations that this node answered its clients', {
+  operations_total: counter(GROUPS, "Key operations completed for this node's clients", {
     kind: ['read', 'write'],
   }),
-  shard_operations_total: counter(
-    GROUPS,
-    'The same by shard; not where there are over 256 shards',
-    { shard: SHARDS },
-  ),
+  shard_operations_total: counter(GROUPS, 'Key operations by shard; omitted above 256 shards', {
+    shard: SHARDS,
+  }),
   duplicate_requests_total: counter(
     GROUPS,
-    'Repeated writes in the log that were answered from their session and not run again',
+    'Retried writes that were deduplicated by their session',
   ),
-  client_sessions: gauge(
-    NODES,
-    "Clients' sessions held here, by which repeated requests are known",
-  ),
-  reads_total: counter(NODES, 'Reads by what made them safe; stale ones ask for no safety', {
+  client_sessions: gauge(NODES, 'Client sessions held for deduplication'),
+  reads_total: counter(NODES, 'Reads by consistency mechanism; stale reads use none', {
     path: ['quorum', 'lease', 'stale'],
   }),
   read_wait_seconds: histogram(

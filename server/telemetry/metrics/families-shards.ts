@@ -23,7 +23,7 @@ export const SHARD_FAMILIES = {
   }),
   shard_serving: gauge(
     GROUPS,
-    '1 when this replica would serve the shard, 0 otherwise; not where there are over 256 shards',
+    '1 when this replica would serve the shard, 0 otherwise; omitted above 256 shards',
     SHARD,
   ),
   shard_keys: gauge(
@@ -44,63 +44,65 @@ export const SHARD_FAMILIES = {
     GROUPS,
     'Newest configuration that this replica heard of as leader; -1: none',
   ),
-  config_settled_number: gauge(
-    GROUPS,
-    'Newest configuration whose shards are all where they belong',
-  ),
+  config_settled_number: gauge(GROUPS, 'Latest configuration whose handoffs are complete'),
   config_poll_age_seconds: gauge(
     GROUPS,
-    'On the leader: since a shardmaster last answered; 0 on others',
+    'On the leader: time since a shardmaster last responded; 0 on other replicas',
   ),
-  handoffs_in_progress: gauge(GROUPS, 'Shards on their way to or from this group', DIRECTION),
+  handoffs_in_progress: gauge(GROUPS, 'Shards moving to or from this group', DIRECTION),
   handoff_oldest_age_seconds: gauge(
     GROUPS,
-    'Age of the oldest of these that has not arrived, since this process first saw it; 0 when there is none',
+    'Age of the oldest unfinished handoff, since this process first saw it; 0 when there is none',
   ),
-  handoffs_total: counter(GROUPS, 'Handoffs done: taken over, or given away', DIRECTION),
+  handoffs_total: counter(GROUPS, 'Completed handoffs, incoming and outgoing', DIRECTION),
   handoffs_compared_total: counter(
     GROUPS,
-    'Shards given away whose taker was asked whether it holds the same',
+    'Outgoing shards checked against their copy at the destination',
     { result: ['equal', 'different'] },
   ),
   handoff_phase_duration_seconds: histogram(
     GROUPS,
     LONG,
-    'Taker: awaited to serving. Giver: frozen to released (send), released to deleted (sweep)',
+    'Handoff duration. Destination: awaited to serving. Source: frozen to released (send), ' +
+      'released to deleted (sweep)',
     { phase: ['receive', 'send', 'sweep'] },
   ),
-  handoff_bytes_total: counter(GROUPS, 'Bytes of parts of shards, repeats included', DIRECTION),
-  handoff_keys_total: counter(GROUPS, 'Keys in parts of shards, repeats included', DIRECTION),
+  handoff_bytes_total: counter(
+    GROUPS,
+    'Bytes transferred in handoffs, including retries',
+    DIRECTION,
+  ),
+  handoff_keys_total: counter(GROUPS, 'Keys transferred in handoffs, including retries', DIRECTION),
   reconfiguration_duration_seconds: histogram(
     GROUPS,
     LONG,
-    'From adopting a configuration until all its shards are where they belong',
+    'Time from adopting a configuration until its handoffs are complete',
   ),
-  sessions_retired_total: counter(
-    GROUPS,
-    'Sessions that gave up their replies after long idleness',
-  ),
+  sessions_retired_total: counter(GROUPS, 'Idle sessions whose cached responses were discarded'),
   atomic_changes_total: counter(
     GROUPS,
-    'Changes of several keys that were decided here; late: others held them for too long',
+    'Transactions decided here; late: timed out waiting for locks',
     { outcome: ['done', 'failed', 'late'] },
   ),
   watch_resets_total: counter(GROUPS, 'Watches that started or had to start over, by reason', {
     reason: RESET_REASONS,
   }),
-  keys_expired_total: counter(GROUPS, 'Keys deleted since their time was over'),
+  keys_expired_total: counter(GROUPS, 'Keys deleted because their TTL expired'),
   master_config_number: gauge(MASTERS, 'Newest configuration applied here; -1 when there is none'),
-  master_config_timestamp_seconds: gauge(MASTERS, 'Unix time at which it was decided'),
-  master_groups: gauge(MASTERS, 'Groups in it'),
+  master_config_timestamp_seconds: gauge(
+    MASTERS,
+    'Unix time at which the latest configuration was decided',
+  ),
+  master_groups: gauge(MASTERS, 'Groups in the latest configuration'),
   master_group_shards: gauge(
     MASTERS,
-    'Shards of each group in it; 0 is no group; not where there are over 64 groups',
+    'Shards per group in the latest configuration; group 0 is unassigned; omitted above 64 groups',
     { owner: { bound: `group ids, of ${GROUPS_MAX} at most`, max: OWNER_SERIES_MAX + 1 } },
   ),
   master_shard_spread: gauge(MASTERS, 'Most shards of a group minus fewest; 0 or 1 when balanced'),
-  master_changes_total: counter(MASTERS, 'Changes in the log, by outcome', {
+  master_changes_total: counter(MASTERS, 'Configuration changes, by outcome', {
     op: ['join', 'leave', 'move', 'moves', 'address'],
     result: ['decided', 'unknown-group', 'conflict', 'bad-request', 'condition-failed'],
   }),
-  master_shards_moved_total: counter(MASTERS, 'Shards given to another group by changes'),
+  master_shards_moved_total: counter(MASTERS, 'Shards reassigned by configuration changes'),
 } as const

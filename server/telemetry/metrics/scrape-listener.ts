@@ -21,7 +21,9 @@ export async function openScrapes(
   try {
     const listener = await listenForScrapes(registry, address)
     const host = address.host.includes(':') ? `[${address.host}]` : address.host
-    log('info', 'metrics without a token', { url: `http://${host}:${listener.port}` })
+    log('info', 'exposing metrics without authentication', {
+      url: `http://${host}:${listener.port}`,
+    })
     return listener
   } catch (cause) {
     const { host, port } = address
@@ -65,7 +67,9 @@ async function answer(
   incoming.resume()
   const isAsked = incoming.url === '/metrics' && ['GET', 'HEAD'].includes(incoming.method ?? '')
   if (!isAsked) {
-    outgoing.writeHead(404, { 'Content-Type': 'text/plain' }).end('only GET /metrics is here\n')
+    outgoing
+      .writeHead(404, { 'Content-Type': 'text/plain' })
+      .end('only GET /metrics is served here\n')
     return
   }
   const format = formatFor(incoming.headers.accept)

@@ -38,7 +38,7 @@ export function postSpans(options: OtlpRequest): Promise<Sent> {
       resolve(answer === null ? { type: 'away', reason, isSilent, retryMs: null } : sentBy(answer))
       outgoing.destroy()
     }
-    const deadline = setTimeout(() => end(`no answer in ${timeoutMs / 1000} s`), timeoutMs)
+    const deadline = setTimeout(() => end(`no response in ${timeoutMs / 1000} s`), timeoutMs)
     outgoing.on('error', (error: NodeJS.ErrnoException) => end(error.code ?? error.message))
     outgoing.on('response', response => {
       answer = { response, body: Buffer.alloc(0) }
@@ -56,7 +56,7 @@ export function postSpans(options: OtlpRequest): Promise<Sent> {
     })
     outgoing.end(body)
   })
-  return sent.catch(error => ({ type: 'refused', reason: `cannot be asked: ${error}` }))
+  return sent.catch(error => ({ type: 'refused', reason: `request failed: ${error}` }))
 }
 
 type Answer = { readonly response: IncomingMessage; readonly body: Buffer }
@@ -66,7 +66,7 @@ function sentBy(answer: Answer): Sent {
   const said = messageOf(answer)
   if (status >= 200 && status < 300) return said
   const text = said.reason === '' ? statusMessage : said.reason
-  const to = headers.location === undefined ? '' : `, and names ${headers.location}`
+  const to = headers.location === undefined ? '' : `, redirecting to ${headers.location}`
   const reason = `${status} ${text}${to}`.slice(0, REASON_LENGTH_MAX)
   if (![429, 502, 503, 504].includes(status)) return { type: 'refused', reason }
   const retryMs = retryAfterMs(headers['retry-after'], Date.now())
@@ -95,7 +95,7 @@ function messageOf({ response, body }: Answer): Taken {
   } catch {
     // What it is cannot be told: see below.
   }
-  return isGood ? { ...WHOLE, reason: 'its answer is not one of OTLP: is it a collector?' } : WHOLE
+  return isGood ? { ...WHOLE, reason: 'the response is not OTLP: is it a collector?' } : WHOLE
 }
 
 function fromJson(answer: unknown): Taken {

@@ -88,7 +88,7 @@ export class ProtobufReader {
     const length = this.varint()
     const outer = this.end
     const end = this.at + length
-    if (end > outer) throw new BadBody('a message is longer than what it is in')
+    if (end > outer) throw new BadBody('a message is longer than its container')
     this.end = end
     return outer
   }
@@ -142,7 +142,7 @@ export class ProtobufReader {
   }
 
   private expect(wire: number): void {
-    if (this.wire !== wire) throw new BadBody(`field ${this.field} has another wire type`)
+    if (this.wire !== wire) throw new BadBody(`field ${this.field} has the wrong wire type`)
   }
 
   private skipped(length: number): number {

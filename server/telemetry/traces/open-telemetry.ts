@@ -86,10 +86,10 @@ async function agentAgain(protocol: string, log: Log): Promise<Agent | null> {
     problems.push(describe(error))
   }
   if (problems.length === 0) {
-    log('info', "the collector's certificates read again", { event: 'certificatesRead' })
+    log('info', "reloaded the collector's certificates", { event: 'certificatesRead' })
     return agent
   }
-  log('error', "the collector's certificates cannot be used: the former ones stay", {
+  log('error', "failed to reload the collector's certificates: keeping the previous ones", {
     event: 'certificatesUnreadable',
     error: problems.join('; '),
   })

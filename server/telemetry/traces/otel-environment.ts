@@ -13,7 +13,7 @@ type Warn = (text: string) => void
 export function isDisabled(env: Environment, warn: Warn): boolean {
   const value = read(env, 'OTEL_SDK_DISABLED')?.toLowerCase() ?? 'false'
   if (value !== 'true' && value !== 'false')
-    warn('OTEL_SDK_DISABLED is true or false: taken as false')
+    warn('OTEL_SDK_DISABLED must be true or false: using false')
   return value === 'true'
 }
 
@@ -27,7 +27,7 @@ export function collectorIn(env: Environment, warn: Warn): Encoding | null {
   // The specification has an address for whoever asks for the exporter and names none.
   if (name === undefined && exporter === null) return null
   if (name !== undefined && !isAddress(read(env, name) ?? '')) {
-    warn(`${name} is no address that begins with http:// or https://: no collector gets traces`)
+    warn(`${name} must begin with http:// or https://: no collector gets traces`)
     return null
   }
   return encodingIn(env, warn)
@@ -38,7 +38,7 @@ function exporterIn(env: Environment, warn: Warn): 'otlp' | 'none' | null {
   const names = (read(env, 'OTEL_TRACES_EXPORTER') ?? '').toLowerCase().split(',')
   const wanted = names.map(name => name.trim()).filter(name => name !== '')
   const isStrange = wanted.some(name => name !== 'otlp' && name !== 'none')
-  if (isStrange) warn('OTEL_TRACES_EXPORTER is otlp or none: other names in it are left out')
+  if (isStrange) warn('OTEL_TRACES_EXPORTER must be otlp or none: ignoring other names')
   if (wanted.includes('otlp')) return 'otlp'
   return wanted.includes('none') ? 'none' : null
 }
@@ -58,7 +58,7 @@ function encodingIn(env: Environment, warn: Warn): Encoding {
       )
       return 'protobuf'
     default:
-      warn(`${name} is http/protobuf or http/json: taken as http/protobuf`)
+      warn(`${name} must be http/protobuf or http/json: using http/protobuf`)
       return 'protobuf'
   }
 }
@@ -94,7 +94,7 @@ export function allowedHeaders(
       validateHeaderValue(name, value)
       return true
     } catch {
-      warn('OTEL_EXPORTER_OTLP_HEADERS has a header that HTTP does not allow: it is left out')
+      warn('OTEL_EXPORTER_OTLP_HEADERS has a header that HTTP does not allow: ignoring it')
       return false
     }
   }

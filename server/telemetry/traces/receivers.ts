@@ -73,11 +73,14 @@ function notesOn(log: Log, to: string): Pick<ExportOptions, 'onAway' | 'onRefuse
   const quietUntil = new Map<string, number>()
   return {
     onAway: reason => {
-      if (reason === null) log('info', 'traces are taken again', { by: to })
-      else log('warn', 'traces wait: they cannot be sent', { to, reason })
+      if (reason === null) log('info', 'trace export resumed', { by: to })
+      else log('warn', 'trace export failed: queueing spans', { to, reason })
     },
     onRefused: (reason, spans) => {
-      const text = spans > 0 ? 'traces are refused, and lost' : 'who takes traces has a remark'
+      const text =
+        spans > 0
+          ? 'trace export was rejected: dropping spans'
+          : 'trace receiver returned a warning'
       if (performance.now() < (quietUntil.get(text) ?? 0)) return
       quietUntil.set(text, performance.now() + REFUSED_AGAIN_MS)
       log('warn', text, { by: to, reason, spans })

@@ -51,13 +51,17 @@ export function traceRoutes(options: TraceRoutesOptions): readonly Route[] {
     {
       ...reader,
       path: '/v1/instances/{slot}',
-      doc: described('instance', 'One of them, as its span', INSTANCE),
+      doc: described('instance', 'The span of a recent instance', INSTANCE),
       handle: exchange => instance(options, exchange),
     },
     {
       ...switched,
       path: '/v1/deep-trace',
-      doc: described('deepTrace', "Spans of this acceptor's every answer, for a while", UNTIL),
+      doc: described(
+        'deepTrace',
+        'Temporarily record a span for every response of this acceptor',
+        UNTIL,
+      ),
       handle: exchange => forSeconds(exchange, 1, options.lookDeep),
     },
     {
@@ -65,7 +69,7 @@ export function traceRoutes(options: TraceRoutesOptions): readonly Route[] {
       path: '/v1/trace-pause',
       doc: described(
         'pauseTraces',
-        'No traces of instances and requests, for a while; 0 seconds end it',
+        'Pause tracing of instances and requests; 0 seconds resumes it',
         UNTIL,
       ),
       handle: exchange => forSeconds(exchange, 0, options.pause),
@@ -86,10 +90,10 @@ function instances({ events, resource }: TraceRoutesOptions, exchange: Exchange)
 
 function instance({ events, resource }: TraceRoutesOptions, exchange: Exchange) {
   const slot = wholeNumber(exchange.path.slice('/v1/instances/'.length), Number.MAX_SAFE_INTEGER)
-  if (slot === null) return problem('bad-request', 'a slot is a number from 1 on')
+  if (slot === null) return problem('bad-request', 'the slot must be a number of at least 1')
   const record = events.instances.of(slot)
   if (record === null) {
-    return problem('not-found', 'this node did not lead that instance of late: ask the archive')
+    return problem('not-found', 'this node did not lead that instance recently: query the archive')
   }
   const span = archivedForm(record.span(false), resource)
   return jsonAnswer({ gid: resource.gid, slot, spans: [span] })

@@ -76,8 +76,8 @@ export async function startTracing(options: TracingOptions): Promise<Tracing> {
   const pause = (seconds: number): void => {
     events.pausedUntil = context.clock() + seconds * 1e6
     requests.pausedUntil = requests.now() + seconds * 1000
-    if (seconds > 0) options.log('warn', 'instances and requests leave no traces', { seconds })
-    else options.log('info', 'instances and requests leave traces again')
+    if (seconds > 0) options.log('warn', 'paused tracing of instances and requests', { seconds })
+    else options.log('info', 'resumed tracing of instances and requests')
   }
   return {
     onEvents: (told, now) => events.onEvents(told, now),

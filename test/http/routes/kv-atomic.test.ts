@@ -55,7 +55,7 @@ test('what cannot be meant is refused, with the reason', async () => {
   const put = { op: 'put', key: 'a', value: '1' }
   const rows: readonly [object, RegExp][] = [
     [{}, /nothing to check/],
-    [{ ops: [put, put] }, /a key comes twice in ops/],
+    [{ ops: [put, put] }, /a key appears twice in ops/],
     [{ ops: [{ ...put, version: 1 }], checks: [{ key: 'a', version: 2 }] }, /twice with a version/],
     [{ checks: [1, 2].map(version => ({ key: 'a', version })) }, /twice with a version/],
     [{ ops: [{ op: 'get', key: 'a' }] }, /op/],

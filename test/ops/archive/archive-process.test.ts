@@ -149,7 +149,7 @@ test('a second archive in the same folder refuses to start, and the first goes o
     await second.start()
     assert.unreachable('it started')
   } catch (error) {
-    assert.match(String(error), /refuses to start .*another archive has the folder/)
+    assert.match(String(error), /refuses to start .*another archive is using the directory/)
   } finally {
     await second.close()
   }

@@ -288,7 +288,7 @@ test('the description names every route, and the page shows it', async () => {
     parameters.map(({ name }) => name),
     ['gid', 'slot'],
   )
-  assert.match(await (await got('/docs', null)).text(), /archive of traces/)
+  assert.match(await (await got('/docs', null)).text(), /trace archive/)
 })
 
 test('what was answered waits no more: any number of large batches is taken one after the other', async () => {

@@ -97,12 +97,12 @@ test('the timeline says in words what happened', () => {
     [
       SPAN.leadership,
       { [ATTR.ballot]: '4.2', [ATTR.outcome]: 'ballot' },
-      'replica 2 ceased to lead with ballot 4.2: ballot',
+      'replica 2 stepped down with ballot 4.2: ballot',
     ],
     [
       SPAN.change,
       { [ATTR.op]: 'join', [ATTR.config]: 4, [ATTR.moved]: 16, [ATTR.actor]: 'admin' },
-      'join made configuration 4, 16 shards move, by admin',
+      'join created configuration 4, 16 shards move, by admin',
     ],
     [
       SPAN.change,

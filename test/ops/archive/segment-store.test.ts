@@ -165,7 +165,7 @@ test('an older file is brought up to date with its spans, a newer one left alone
   const notes: string[] = []
   const again = opened({ onNote: text => notes.push(text) })
   assert.is(count(again), 0)
-  assert.match(notes.join(), /set aside as .*spans-00000001\.db\.newer/)
+  assert.match(notes.join(), /quarantined a segment as .*spans-00000001\.db\.newer/)
   assert.ok(existsSync(`${path}.newer`))
   assert.equal(again.store([spans(1, 5)]), [{ ...NONE, stored: 5 }])
   assert.is(again.segments()[0]?.number, 2, 'its number is not used again')
@@ -242,7 +242,7 @@ test('a newest segment with damage behind its first pages is set aside at a star
     spoil(path)
     const notes: string[] = []
     const again = opened({ onNote: text => notes.push(text) })
-    assert.match(notes.join(), /set aside as .*\.damaged/)
+    assert.match(notes.join(), /quarantined a segment as .*\.damaged/)
     assert.equal(again.store([spans(1, 100)]), [{ ...NONE, stored: 100 }])
   }
 })
@@ -257,7 +257,7 @@ test('a newest segment with a damaged index makes room for another one', () => {
   const notes: string[] = []
   const again = opened({ onNote: text => notes.push(text) })
   assert.equal(again.store([spans(1, 100)]), [{ ...NONE, stored: 100 }])
-  assert.match(notes.join(), /set aside as .*\.damaged/)
+  assert.match(notes.join(), /quarantined a segment as .*\.damaged/)
   assert.equal(again.store([spans(1, 100)]), [{ ...NONE, duplicate: 100 }])
 })
 

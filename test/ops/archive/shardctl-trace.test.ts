@@ -101,9 +101,9 @@ test('an instance is told, or why there is none', async () => {
   const later = await trace('instance 1/4711')
   assert.is(later.code, 1)
   assert.is(later.out, '')
-  assert.match(later.err, /nothing of slot 4711 of group 1/)
+  assert.match(later.err, /no trace of slot 4711 of group 1/)
   assert.match(later.err, /not decided yet: the newest here is slot 40/)
-  assert.match(later.err, /older than what is kept: since .* \(at most 2\.00 GB, 7 days\)/)
+  assert.match(later.err, /past retention: the archive starts at .* \(at most 2\.00 GB, 7 days\)/)
   assert.match(later.err, /shardglass_trace_spans_total/)
   assert.match((await trace('instance 9/1')).err, /no such group/)
 })
@@ -150,7 +150,7 @@ test('a request leads to the instance that decided it', async () => {
 
 test('what is absent is JSON for those who asked for JSON', async () => {
   const rows = [
-    ['instance 1/4711', /nothing of slot 4711/],
+    ['instance 1/4711', /no trace of slot 4711/],
     ['handoff 99', /no handoff of shard 99/],
     [`request ${'9'.repeat(32)}`, /no trace 9{32}/],
   ] as const

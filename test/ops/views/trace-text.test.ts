@@ -84,8 +84,8 @@ test('an instance is told step by step, in words and to scale', () => {
 12 commands (3.40 KB), its own, ballot 3.0, phase 1 done before, quorum 2 of 3
 2026-11-25 10:42:01.123456 UTC, led by kv1a (replica 0), trace ${'a'.repeat(32)}
 
-   0 µs  the oldest command of the batch came in                                    |*             |
-3.00 ms  accepts sent: a batch of 12 commands, gathered over 3.00 ms                |----*         |
+   0 µs  the oldest command of the batch arrived                                    |*             |
+3.00 ms  accepts sent: a batch of 12 commands, batched over 3.00 ms                 |----*         |
 5.00 ms  acceptor 2: durable in 1.50 ms, answered in 1.55 ms                        |    ---*      |
 6.00 ms  acceptor 0 (leader): durable in 2.90 ms, answered in 2.95 ms; quorum of 2  |    -----*    |
 6.00 ms  decided                                                                    |    -----*    |
@@ -160,7 +160,7 @@ test('every leader that proposed in a slot is told, and logs of other formations
   const text = instanceText(1, 9, archived(first, second, other), 100)
   assert.match(text, /ballot 3\.0[\s\S]*inherited from an earlier leader, ballot 4\.1/)
   assert.match(text, /an older log of group 1, slot 9/)
-  assert.match(text, /2 formations/)
+  assert.match(text, /2 incarnations/)
 })
 
 test('lines stay within the width, whatever the span says, and nothing escapes to the terminal', () => {
@@ -185,7 +185,7 @@ test('lines stay within the width, whatever the span says, and nothing escapes t
       isPartial: true,
     }
     const text = requestText(answer, width)
-    assert.match(text, /no time to look for all instances/)
+    assert.match(text, /search timed out: some instances may be missing/)
     assert.not(text.includes('\u001b'))
     const picture = text.split('\n').slice(4)
     const longest = Math.max(...picture.map(line => line.length))
@@ -217,9 +217,9 @@ test('a request that changed keys in several groups shows what each of them did'
     return requestText({ traceId: ids.traceId, spans, instances, isPartial: false }, 120)
   }
   const done =
-    /shard 9 holds its keys in slot 72[\s\S]*shard 3 decides for all: done in slot 71[\s\S]*shard 9 changes its keys in slot 72/
+    /shard 9 locks its keys in slot 72[\s\S]*shard 3 coordinator decision: done in slot 71[\s\S]*shard 9 commits its writes in slot 72/
   assert.match(textOf('done'), done)
-  assert.match(textOf('failed'), /shard 9 lets its keys go, unchanged in slot 72/)
+  assert.match(textOf('failed'), /shard 9 unlocks its keys, unchanged in slot 72/)
 })
 
 test('a picture of no length, or of far too many steps, is one all the same', () => {
@@ -243,7 +243,13 @@ test("a handoff is one story of both sides, and says which side's span is missin
     text,
     /^shard 17 from group 1 to group 2 at configuration 3: ok, clients waited 21\.0 ms/,
   )
-  const order = ['froze shard 17', 'part 1 sent', 'part 1 in its log', 'serves the shard', 'let go']
+  const order = [
+    'froze shard 17',
+    'part 1 sent',
+    'part 1 committed',
+    'serves the shard',
+    'released the shard',
+  ]
   const places = order.map(words => text.indexOf(words))
   assert.equal(
     places,
@@ -252,7 +258,7 @@ test("a handoff is one story of both sides, and says which side's span is missin
   assert.ok(places.every(place => place > 0))
   const [giver] = spans
   const half = handoffText(handoffLine(3, 17, [giver!]), [archivedSpan(giver!)], 110)
-  assert.match(half, /ok, pause unknown\n[\s\S]*no span of the taker/)
+  assert.match(half, /ok, pause unknown\n[\s\S]*no span of the destination/)
 })
 
 test('clients wait from the freeze until the taker serves, whenever the giver hears of it', () => {
@@ -287,7 +293,7 @@ test('what took most of an instance is named', () => {
   assert.match(of(answer(1, 100, 50, true), decided(100), applied(8_900)), /^applying, 8\.80 ms/)
   assert.match(
     of(answer(1, 100, 50, true), decided(100), applied(200), answer(2, 9_000, 1)),
-    /late answer, of acceptor 2; decided after 100 µs/,
+    /late response from acceptor 2; decided after 100 µs/,
   )
   const sent = event(EVENT.proposed, MICROS + 7_000)
   assert.match(

@@ -29,10 +29,10 @@ test('each side says what it waits for; followers and shards that serve say noth
   ])
   assert.is(
     underWayText(moves),
-    `on its way now: shard 4, configuration 5: group 1 keeps it frozen (3 keys, 2.00 KB): no group owns it
-on its way now: shard 9, configuration 5: group 1 deletes what it gave to group 3 (3 keys, 2.00 KB left)
-on its way now: shard 17, configuration 5: group 1 has frozen it (3 keys, 2.00 KB) and waits until group 2 has it
-on its way now: shard 17, configuration 5: group 2 waits for it from group 1 (has 3 keys, 2.00 KB of it)
+    `handoff in progress: shard 4, configuration 5: group 1 keeps it frozen (3 keys, 2.00 KB): no group owns it
+handoff in progress: shard 9, configuration 5: group 1 is deleting what it sent to group 3 (3 keys, 2.00 KB left)
+handoff in progress: shard 17, configuration 5: group 1 has frozen it (3 keys, 2.00 KB) and waits until group 2 has it
+handoff in progress: shard 17, configuration 5: group 2 waits for it from group 1 (has 3 keys, 2.00 KB of it)
 `,
   )
   assert.is(underWayText([]), '')

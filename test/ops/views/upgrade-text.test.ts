@@ -40,33 +40,39 @@ test('says of each replica that is waited for what is to be done', () => {
   const lines = upgradeText(state([null, null, null]), views).split('\n')
   assert.match(lines.find(line => line.startsWith('1 ')) ?? '', /^1 +0 +new +older +silent$/)
   assert.equal(lines.slice(-4), [
-    'waits for 1/0 (http://1-0): it has just started this release, which is known within seconds',
-    'waits for 1/1 (http://1-1): it runs an older release; start this one there',
-    'waits for 1/2: it does not answer',
-    'if what is silent is lost for good: shardctl upgrade finish --without 1/2',
+    'waiting for 1/0 (http://1-0): it has just started this release, which is detected within seconds',
+    'waiting for 1/1 (http://1-1): it runs an older release; start this one there',
+    'waiting for 1/2: it is unreachable',
+    'if the unreachable replicas are permanently lost: shardctl upgrade finish --without 1/2',
   ])
 })
 
 test('says when the newest rules begin by themselves, or that they are held back', () => {
   const ready = state([1, 1, 1], { startsInMs: 59.5 * 60_000 })
-  assert.match(upgradeText(ready, []), 'by themselves in 60 min. At once: shardctl upgrade finish')
-  assert.match(upgradeText({ ...ready, isHeld: true }, []), 'held back (--hold-upgrade)')
+  assert.match(
+    upgradeText(ready, []),
+    'automatically in 60 min. To upgrade now: shardctl upgrade finish',
+  )
+  assert.match(upgradeText({ ...ready, isHeld: true }, []), 'on hold (--hold-upgrade)')
 })
 
 test('says how many groups have changed, and when nothing is left to do', () => {
   const all = state([1, 1, 1], { rules: 1 })
   const [masters, one] = all.groups
   const begun = { ...all, groups: [{ ...masters!, rules: 1 }, one!] }
-  assert.match(upgradeText(begun, []), '1 of 2 groups (the shardmasters are one) go by rules 1')
+  assert.match(
+    upgradeText(begun, []),
+    '1 of 2 groups (including the shardmasters) are at cluster version 1',
+  )
   const finished = { ...all, groups: all.groups.map(group => ({ ...group, rules: 1 })) }
-  assert.match(upgradeText(finished, []), 'nothing is to be done')
+  assert.match(upgradeText(finished, []), 'nothing to do')
 })
 
 test('shardctl status has a line for a release that is too old, and for an upgrade that waits', () => {
   const waiting = [node(0, 0, [0, 1]), node(1, 0, null)]
-  assert.match(upgradeLine(waiting) ?? '', 'an upgrade to rules 1 waits')
+  assert.match(upgradeLine(waiting) ?? '', 'an upgrade to cluster version 1 is pending')
   const late = upgradeLine([node(0, 0, [1, 1]), node(1, 0, null)]) ?? ''
-  assert.match(late, 'http://1-0 runs a release without rules 1')
+  assert.match(late, 'http://1-0 runs a release without support for cluster version 1')
   assert.is(upgradeLine([node(0, 0, [1, 1]), node(1, 0, [1, 1])]), null)
   assert.is(upgradeLine([]), null)
 })

@@ -32,7 +32,7 @@ test('the new machine copies the file once, votes, and serves all of it after a 
   const gone = cluster.group(1).find(node => node !== leader)?.name ?? ''
   const name = await replaced(cluster, gone, cluster.shardmasterUrls).finally(() => writers.stop())
   const { output, url } = cluster.node(name)
-  assert.match(output, 'copies the store of another replica')
+  assert.match(output, 'copying the store of another replica')
   const installed = output.split('\n').filter(line => line.includes('installed a snapshot'))
   assert.ok(installed.length === 1 && !installed.join().includes('keys='), output)
   const metrics = await (await fetch(`${url}/metrics`, { headers })).text()

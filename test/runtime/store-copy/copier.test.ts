@@ -203,7 +203,7 @@ test('where its leader dies, it begins anew with the next one', async () => {
   }
   const node = newcomer()
   assert.is((await node.copy())?.from, 1)
-  assert.match(node.warnings.join(), /^it does not answer[^,]*$/)
+  assert.match(node.warnings.join(), /^it is unreachable[^,]*$/)
   await assertWhole(node)
 })
 
@@ -212,7 +212,7 @@ test('where it never gets all, nothing is left, and it says why', async () => {
   leader.tamper = (answer, { at = 0 }) => (at > 0 ? { ...answer, body: 'odd' } : answer)
   const node = newcomer()
   assert.is(await node.copy(), null)
-  assert.equal([node.files(), node.warnings], [[], Array(3).fill('a piece comes damaged')])
+  assert.equal([node.files(), node.warnings], [[], Array(3).fill('a chunk arrived damaged')])
 })
 
 test('a store is not copied that is small, mostly free, of newer rules, or too large for the disk', async () => {
@@ -220,8 +220,8 @@ test('a store is not copied that is small, mostly free, of newer rules, or too l
   const cases: readonly [Partial<ReturnType<LmdbStore['usage']>>, number, RegExp][] = [
     [{ usedBytes: 1e6 }, 1, /^$/],
     [{ fileBytes: 5 * usedBytes }, 1, /most of its file is free/],
-    [{}, 99, /it goes by rules 99/],
-    [{}, 1, /no room for/],
+    [{}, 99, /it is at cluster version 99/],
+    [{}, 1, /not enough free disk space for/],
   ]
   const leader = await leaderWith({ image: () => store.image(), usage: () => usage })
   let usage = { fileBytes, usedBytes }
@@ -264,7 +264,7 @@ test('nothing is lent to another group or kind of machine, or by rules that bega
   }
   assert.equal([statuses, leader.calls], [[421, 421, 409, 400, 400], []])
   assert.is((await ask(leader, OFFER)).status, 200)
-  assert.match(String((await ask(leader, BEGIN)).body), 'it goes by rules 3')
+  assert.match(String((await ask(leader, BEGIN)).body), 'it is at cluster version 3')
 })
 
 test('pieces are of the last loan alone, one at a time, and say whether there are clients', async () => {

@@ -76,7 +76,7 @@ test('it lives, is not ready, and tells shardctl, the dashboard and Prometheus o
   const statusOf = async (path: string) => (await fetch(url + path, { headers })).status
   assert.equal([await statusOf('/healthz'), await statusOf('/readyz')], [200, 503])
   const views = await nodeViews([url], TOKEN)
-  assert.match(learnerLines(views).join(), /learns, without a vote: 2 of about \d\d MB copied/)
+  assert.match(learnerLines(views).join(), /learner: 2 of about \d\d MB copied/)
   assert.is(views[0]?.status?.role, 'stranger')
   assert.match(await (await fetch(`${url}/metrics`, { headers })).text(), 'shardglass_build_info')
   assert.is((await nodeViews([url], 'another token'))[0]?.error, 'http-401')

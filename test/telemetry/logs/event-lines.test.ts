@@ -42,16 +42,16 @@ test('a change of leaders is told on every side, writes are not', () => {
   const [first, second] = readers.map(({ lines }) => lines.join('\n').replaceAll(/ms=\d+/g, 'ms='))
   assert.is(
     first,
-    `info took up its data applied=0 decided=0
-info has a new leader leader=1 ballot=1.1
-info is ready: it has a leader and all that was decided`,
+    `info recovered state from disk applied=0 decided=0
+info leader changed leader=1 ballot=1.1
+info ready to serve requests`,
   )
   assert.is(
     second,
-    `info took up its data applied=0 decided=0
-debug asks for the leadership ballot=1.1
-info leads its group ballot=1.1 ms= inherited=0
-info is ready: it has a leader and all that was decided`,
+    `info recovered state from disk applied=0 decided=0
+debug starting an election ballot=1.1
+info elected leader ballot=1.1 ms= inherited=0
+info ready to serve requests`,
   )
 })
 
@@ -64,7 +64,7 @@ test('a lost majority is told once a minute, until there is a leader', () => {
   const warnings = () => {
     let count = 0
     for (let ms = 0; ms < 120_000; ms += 700) {
-      count += tell([lost], ms).filter(line => line.startsWith('warn no leader can')).length
+      count += tell([lost], ms).filter(line => line.startsWith('warn cannot elect a')).length
     }
     return count
   }
@@ -90,10 +90,7 @@ test('why a leader leads no more tells whether something is wrong', () => {
   const levels = { ballot: 'info', handedOver: 'info', noQuorum: 'warn', unreachable: 'warn' }
   for (const [reason, level] of Object.entries({ ...levels, slowDisk: 'warn' })) {
     const event: Event = { type: 'steppedDown', ballot, reason: reason as StepDownReason }
-    assert.match(
-      reader().tell([event])[0] ?? '',
-      new RegExp(`^${level} leads no more: .*${reason}`),
-    )
+    assert.match(reader().tell([event])[0] ?? '', new RegExp(`^${level} stepped down: .*${reason}`))
   }
 })
 
@@ -101,8 +98,10 @@ test('a replica whose data was lost is told that it has no vote', () => {
   const members = [{ replica: 0, incarnation: 'a0' }]
   const recovered = { type: 'recovered', promised: ballot, applied: 5, decided: 7, entries: 2 }
   const event = { ...recovered, formation: { id: 'f', members } } as Event
-  assert.equal(reader(0, 'a0').tell([event]), ['info took up its data applied=5 decided=7'])
-  assert.match(reader(0, 'b0').tell([event])[0] ?? '', /^warn has no vote/)
+  assert.equal(reader(0, 'a0').tell([event]), [
+    'info recovered state from disk applied=5 decided=7',
+  ])
+  assert.match(reader(0, 'b0').tell([event])[0] ?? '', /^warn cannot vote/)
 })
 
 const about = { config: 4, slot: 9, loggedMs: 0 }
@@ -118,15 +117,15 @@ test('a move is two lines, however many shards it has', () => {
     })
     const level = isLeader ? 'info' : 'debug'
     assert.equal(tell([...frozen, { ...adopted, isLeader }], 1_000), [
-      `${level} adopts a configuration config=4 gained=0 lost=3`,
-      `${level} shards begin to move away to=2 config=4 shards=3-5`,
+      `${level} adopted a configuration config=4 gained=0 lost=3`,
+      `${level} started moving shards away to=2 config=4 shards=3-5`,
     ])
     const released = [3, 5, 4].map((shard): Event => {
       return { type: 'handoffReleased', ...of, shard, to: 2 }
     })
     assert.equal(tell(released.slice(0, 2), 2_000), [])
     assert.equal(tell(released.slice(2), 3_000), [
-      `${level} shards have moved away to=2 config=4 count=3 keys=30 bytes=300 ms=2000`,
+      `${level} finished moving shards away to=2 config=4 count=3 keys=30 bytes=300 ms=2000`,
     ])
   }
 })
@@ -142,12 +141,12 @@ test('shards that are copied one after the other are one move, by all rules', ()
     world.onTold = (gid, events, now) => void (gid === 1 && sink(events, now))
     world.configure(2, 2, 2, 2)
     world.pass(2_000)
-    const told = lines.filter(line => line.startsWith('info shards'))
+    const told = lines.filter(line => /^info \w+ moving shards/.test(line))
     assert.equal(
       told.map(line => line.replace(/ ms=\d+/, '')),
       [
-        'info shards begin to move away to=2 config=2 shards=0-2',
-        'info shards have moved away to=2 config=2 count=3 keys=3 bytes=18',
+        'info started moving shards away to=2 config=2 shards=0-2',
+        'info finished moving shards away to=2 config=2 count=3 keys=3 bytes=18',
       ],
     )
   }
@@ -159,7 +158,7 @@ test('a move that began before this replica started is told at its end', () => {
     ...{ ...about, ...size, shard: 7, from: 2, isFirst: false, isLeader: true },
   }
   assert.equal(reader().tell([event]), [
-    'info shards have moved here from=2 config=4 count=1 keys=10 bytes=100 ms=0',
+    'info finished moving shards here from=2 config=4 count=1 keys=10 bytes=100 ms=0',
   ])
 })
 
@@ -171,15 +170,15 @@ test('shards that are left without a group, and taken up again, move nowhere', (
     return { type: 'handoffInstalled', ...of, shard, from: 1, isFirst: false }
   })
   const adoption: Event = { ...adopted, isLeader: true }
-  assert.match(tell([...frozen, adoption])[1] ?? '', /^info keeps shards .* shards=0-1$/)
-  assert.match(tell([...resumed, adoption])[1] ?? '', /^info serves shards again .* shards=0-1$/)
+  assert.match(tell([...frozen, adoption])[1] ?? '', /^info keeping shards .* shards=0-1$/)
+  assert.match(tell([...resumed, adoption])[1] ?? '', /^info resumed kept shards .* shards=0-1$/)
 })
 
 test('who changed the configuration, and why, is in its line', () => {
   const cause = { op: 'join', gid: 3, servers: [], actor: 'ann', reason: 'more room' } as const
   const decided = { type: 'configDecided', num: 5, cause, movedShards: 21, groups: 3 } as const
   assert.equal(reader().tell([{ ...decided, ...about, isLeader: true }]), [
-    'info a group joins gid=3 movedShards=21 config=5 groups=3 actor=ann reason=more room',
+    'info group joined gid=3 movedShards=21 config=5 groups=3 actor=ann reason=more room',
   ])
 })
 

@@ -39,30 +39,30 @@ async function misfit(flags: readonly string[], own: RegExp, theirs: RegExp): Pr
 test('another peer token', async () => {
   const file = join(cluster.folder, 'other.token')
   writeFileSync(file, 'peer-token-of-another-cluster-0123456789', { mode: 0o600 })
-  const own = / error its peer token is refused: .*--peer-token-file url=http\S+ wanted=1\/0/
-  const theirs = / error turned away a node with another peer token: .* peer=1\/2 from=127/
+  const own = / error peer token was rejected: .*--peer-token-file url=http\S+ wanted=1\/0/
+  const theirs = / error rejected a node with a different peer token: .* peer=1\/2 from=127/
   await misfit(['--peer-token-file', file], own, theirs)
 })
 
 test('another cluster', async () => {
   const data = join(cluster.folder, 'elsewhere')
-  const own = / error a node of another cluster answers: .* url=http\S+ wanted=1\/0/
-  const theirs = / error turned away a node of another cluster: .* peer=1\/2/
+  const own = / error peer belongs to another cluster: .* url=http\S+ wanted=1\/0/
+  const theirs = / error rejected a node of another cluster: .* peer=1\/2/
   await misfit(['--cluster', 'other', '--data', data], own, theirs)
 })
 
 test('swapped addresses', async () => {
   const [a, b, c] = cluster.group(1).map(({ url }) => url)
-  const own = / error another node answers: .*--peers.* wanted=1\/0 answer=this is replica 1\/1/
-  const theirs = / error turned away a node that looks for another one here: .* wanted=1\/[01]/
+  const own = / error reached the wrong node: .*--peers.* wanted=1\/0 answer=this is replica 1\/1/
+  const theirs = / error rejected a connection meant for another node: .* wanted=1\/[01]/
   await misfit(['--peers', `0=${b},1=${a},2=${c}`], own, theirs)
 })
 
 test('a replica in place of the shardmasters', async () => {
   const [{ url = '' } = {}] = cluster.group(1)
   const own =
-    / error another node answers: .*--shardmasters.* wanted=0\/0 answer=this is replica 1\/0/
-  const theirs = / error turned away a node that looks for another one here: .* wanted=0\/0/
+    / error reached the wrong node: .*--shardmasters.* wanted=0\/0 answer=this is replica 1\/0/
+  const theirs = / error rejected a connection meant for another node: .* wanted=0\/0/
   await misfit(['--shardmasters', url], own, theirs)
 })
 
@@ -101,9 +101,9 @@ test('a peer that is lost and comes back, while another one stands still', async
       .group(1)
       .map(({ output }) => output)
       .join('')
-  await until('it is back', () => / info reaches a peer again peer=1\/2/.test(said()))
+  await until('it is back', () => / info peer is reachable again peer=1\/2/.test(said()))
   assert.match(said(), / warn cannot reach a peer peer=1\/2/)
-  assert.not.match(said(), /runs twice/)
+  assert.not.match(said(), /is running twice/)
 })
 
 test('SIGHUP reads tokens again and stops nothing; lines as JSON are all JSON', async () => {

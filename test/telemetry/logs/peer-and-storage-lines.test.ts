@@ -60,7 +60,7 @@ test('a disk that fills says so once, and once when it has room', () => {
   assert.is(lines.length, 1, 'the store still waits')
   disk.onRound()
   disk.onRound()
-  assert.equal(lines.slice(1), ['info the disk has room again'])
+  assert.equal(lines.slice(1), ['info disk space is available again'])
 })
 
 test('a slow disk is named once a minute', () => {

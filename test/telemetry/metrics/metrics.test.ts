@@ -301,7 +301,9 @@ test('readers alone may scrape, except on a listener of its own', async () => {
   assert.is((await fetch(`${url}/metrics`)).status, 401)
   const response = await get(`${url}/metrics`)
   assert.is(response.headers.get('content-type'), 'text/plain; version=0.0.4; charset=utf-8')
-  const open = /metrics without a token url=(\S+)/.exec(cluster.node('kv2-0').output)?.[1] ?? ''
+  const open =
+    /exposing metrics without authentication url=(\S+)/.exec(cluster.node('kv2-0').output)?.[1] ??
+    ''
   assert.match(open, /^http:\/\/127\.0\.0\.1:\d+$/)
   const answer = await fetch(`${open}/metrics`, { headers: OPEN_METRICS })
   assert.match(answer.headers.get('content-type') ?? '', /^application\/openmetrics-text/)
