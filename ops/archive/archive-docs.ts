@@ -107,7 +107,7 @@ export const EXPORT_DOC: OperationDoc = {
     },
     400: exportError('the body does not match its content type'),
     413: exportError('too large, before or after decompression'),
-    503: exportError('no-room: the disk is full; overloaded: too much is waiting. Retry later'),
+    503: exportError('no-room: the disk is full; overloaded: the queue is full. Retry later'),
     default: exportError('errors are a Status in the encoding of the request'),
   },
 }

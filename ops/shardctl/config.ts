@@ -50,11 +50,12 @@ export async function change(
 }
 
 function nothingNew(wanted: Change): string {
-  if (wanted.op === 'address') return `group ${wanted.gid} has already joined: nothing changes`
+  if (wanted.op === 'address')
+    return `group ${wanted.gid} already has these addresses: nothing changes`
   if (wanted.op === 'moves') return 'these shards are already in place: nothing changes'
   const { op, gid } = wanted
   if (op === 'move') return `group ${gid} already owns shard ${wanted.shard}: nothing changes`
-  return `group ${gid} already has ${op === 'join' ? 'joined' : 'left'}: nothing changes`
+  return `group ${gid} has already ${op === 'join' ? 'joined' : 'left'}: nothing changes`
 }
 
 export async function plan(session: Session, wanted: Change): Promise<number> {

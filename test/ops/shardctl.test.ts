@@ -140,7 +140,7 @@ test('a change that changes nothing says so', async () => {
   assert.is(moved.code, 0, moved.err)
   assert.match(moved.out.toString(), `group 2 already owns shard ${shard}: nothing changes\n`)
   const joined = await shardctl(['join', '1', ...cluster.group(1).map(({ url }) => url)])
-  assert.match(joined.out.toString(), 'group 1 has joined already: nothing changes\n')
+  assert.match(joined.out.toString(), 'group 1 has already joined: nothing changes\n')
 })
 
 test('history tells who did what and why, newest first', async () => {
