@@ -3,7 +3,7 @@
 import { createReadStream, fstatSync } from 'node:fs'
 import { type Command, Option } from 'commander'
 import { NO_OPTIONS } from '../../server/client/arguments.ts'
-import { operationOf } from '../../server/client/asked.ts'
+import { operationOf } from '../../server/client/build-operation.ts'
 import { ArgumentError, type Operation, ShardglassError } from '../../server/client/clerk.ts'
 import { keyBytes } from '../../server/client/operation.ts'
 import { escaped } from '../../server/process/log.ts'

@@ -1,7 +1,7 @@
 // The JSON of `POST /v1/atomic`, built from the arguments of `Clerk.atomic`, and the results in its response.
 
 import { ArgumentError, isCount, isObject, kindOf } from './arguments.ts'
-import { operationOfBatch } from './asked.ts'
+import { operationOfBatch } from './build-operation.ts'
 import type { Operation, WriteCondition } from './operation.ts'
 import type { Check } from './transaction.ts'
 

@@ -12,7 +12,6 @@ import {
   isUrls,
   NO_OPTIONS,
 } from './arguments.ts'
-import { casOf, operationOf, operationOfBatch } from './asked.ts'
 import {
   type AtomicOperation,
   type AtomicOptions,
@@ -23,9 +22,9 @@ import {
   transact,
 } from './atomic.ts'
 import { Attempts } from './attempts.ts'
+import { casOf, operationOf, operationOfBatch } from './build-operation.ts'
 import type { ConfigView } from './config-decode.ts'
 import { Connections } from './connections.ts'
-import { type Entry, entryOf, versionOf, wasThere, writtenOf } from './given.ts'
 import {
   type CountOptions,
   countKeys,
@@ -43,6 +42,7 @@ import { ShardglassError } from './problem.ts'
 import type { CallOptions } from './retry.ts'
 import { Router } from './router.ts'
 import { ShardmasterClient } from './shardmaster-client.ts'
+import { type Entry, entryOf, versionOf, wasThere, writtenOf } from './unwrap-result.ts'
 import { type KeyEvent, type KeyWatchOptions, watchKeys } from './watch-keys.ts'
 
 export { nodesOf, placesOf } from '../shardmaster/config.ts'
@@ -56,7 +56,6 @@ export type {
   Transaction,
 } from './atomic.ts'
 export type { ConfigView, PlanView } from './config-decode.ts'
-export type { Entry } from './given.ts'
 export type { CountOptions, ListedKey, ListOptions } from './list.ts'
 export type { Lock, LockOptions } from './lock.ts'
 export type { Operation, Result, WriteCondition } from './operation.ts'
@@ -67,6 +66,7 @@ export {
   ShardmasterClient,
   type ShardmasterClientOptions,
 } from './shardmaster-client.ts'
+export type { Entry } from './unwrap-result.ts'
 export type { KeyEvent, KeyWatchOptions } from './watch-keys.ts'
 
 export type ClerkOptions = {

@@ -5,7 +5,7 @@
 import { randomUUID } from 'node:crypto'
 import { clearTimeout, setTimeout } from 'node:timers'
 import { CALL_OPTIONS, checkArgument, checkOptions, isText } from './arguments.ts'
-import { isTtl } from './asked.ts'
+import { isTtl } from './build-operation.ts'
 import { TIMER_MS_MAX } from './deadline-list.ts'
 import type { LockStore } from './lock-store.ts'
 import { LockWaiter } from './lock-waiter.ts'

@@ -29,9 +29,9 @@ import { type Answer, Connections, type Exchange, failure } from './connections.
 import { Numbering, sessionHeaders } from './numbering.ts'
 import { errorOf, notUnderstood, readProblem } from './problem.ts'
 import { type Attempt, type CallOptions, CallTime, untilDone } from './retry.ts'
+import { Whereabouts } from './shardmaster-discovery.ts'
 import { decodeUpgrade, type UpgradeState } from './upgrade-state.ts'
 import { watchConfigs } from './watch.ts'
-import { Whereabouts } from './whereabouts.ts'
 
 export type ShardmasterClientOptions = {
   /** Base URLs of all shardmasters, or of some. */

@@ -2,10 +2,10 @@
 // those of single calls, so an option means the same inside a transaction as outside.
 
 import { ArgumentError, CALL_OPTIONS, isObject, NO_OPTIONS } from './arguments.ts'
-import { operationOf } from './asked.ts'
-import { conditionError, type Entry } from './given.ts'
+import { operationOf } from './build-operation.ts'
 import { keyBytes, type Operation, type WriteCondition } from './operation.ts'
 import type { ShardglassError } from './problem.ts'
+import { conditionError, type Entry } from './unwrap-result.ts'
 
 /** The version that a key must have; 0: it must be absent. */
 export type Check = { readonly key: string; readonly version: number }

@@ -33,7 +33,7 @@ import {
   type PeerHandlers,
   servePeerPost,
   servePeerUpgrade,
-} from './peer-door.ts'
+} from './peer-endpoint.ts'
 import type { Traffic } from './traffic.ts'
 
 export type HttpServerOptions = PeerHandlers & {

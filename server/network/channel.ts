@@ -17,7 +17,7 @@ import {
 import { type Dialled, type DialTarget, dial } from './dial.ts'
 import type { Versions } from './identity.ts'
 import { type LinkHandlers, type Outgoing, PeerLink, PeerQueue } from './link.ts'
-import { admits, OLD_STATUS } from './pasts.ts'
+import { admits, OLD_STATUS } from './rollback-detection.ts'
 import type { Shared } from './transport.ts'
 
 /** One peer in the eyes of this process. */

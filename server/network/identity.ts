@@ -12,7 +12,7 @@ export type PeerIdentity = {
   readonly start: string
   readonly cluster: string
   readonly peerTokens: PeerTokens
-  /** Starts of its data directory: see pasts.ts. */
+  /** Starts of its data directory: see rollback-detection.ts. */
   readonly count: number
   /** Rules that may come to hold here: whoever does not know them is turned away. */
   readonly leastRules: () => number

@@ -25,15 +25,15 @@ import {
   TWIN_STATUS,
 } from './identity.ts'
 import { wireOf } from './messages.ts'
-import { admits, NO_PASTS, OLD, type Pasts } from './pasts.ts'
 import { PeerPosts } from './post/posts.ts'
 import { type PostAnswer, PostReceiver, refusal } from './post/receiver.ts'
 import { type PeerNote, Reach, type Refused, refusedNote } from './reach.ts'
+import { admits, NO_PASTS, OLD, type Pasts } from './rollback-detection.ts'
 import { OWN_START, PeerStarts } from './starts.ts'
 
 export type { PeerTokens } from './identity.ts'
-export { type KnownStart, NO_PASTS, type Pasts } from './pasts.ts'
 export { type PeerNote, refusedNote } from './reach.ts'
+export { type KnownStart, NO_PASTS, type Pasts } from './rollback-detection.ts'
 
 export type TransportMode = 'channel' | 'post'
 
@@ -66,7 +66,7 @@ export type TransportOptions<Request, Reply> = {
    * with null, this process's own, which a peer turned away.
    */
   onTwin?(peer: Sender | null): void
-  /** What is known of starts: see pasts.ts. */
+  /** What is known of starts: see rollback-detection.ts. */
   readonly pasts?: Pasts
   /** A peer remembers more of this process's data directory than that holds: it must not vote. */
   onOld?(): void

@@ -45,7 +45,7 @@ export class Follow {
   private heardAt: number | null = null
   private onAt = 0
 
-  /** The shardmasters know this group by other data: see shardmaster/lives.ts. */
+  /** The shardmasters know this group by other data: see shardmaster/incarnations.ts. */
   isDataMissing = false
   private readonly mayBeginEmpty: boolean
 
@@ -203,7 +203,7 @@ export class Follow {
  */
 export function canAdopt(state: GroupState, next: Config, { movesMany }: Rules): boolean {
   const { config, gid } = state
-  // Which one a group begins with is the shardmasters' word: see history.ts and lives.ts.
+  // Which one a group begins with is the shardmasters' word: see history.ts and incarnations.ts.
   if (config === null) return next.num === 0 || movesMany
   if (next.num !== config.num + 1) return false
   for (let shard = 0; shard < next.shards.length; shard++) {

@@ -74,7 +74,7 @@ export type ReceiveResult =
   /** The receiver's group still goes by rules that know no copies of served shards. */
   | { readonly type: 'freezeFirst' }
   /**
-   * The receiver's log holds the whole shard: the sender may release it. `sum`: of what came (shard-sum.ts);
+   * The receiver's log holds the whole shard: the sender may release it. `sum`: of what came (shard-checksum.ts);
    * missing where the receiver can't tell.
    */
   | { readonly type: 'installed'; readonly sum?: number }
@@ -112,7 +112,7 @@ type Poll = {
   readonly pace?: Pace
   /** Whose it is, where one shardmaster passes it to another. */
   readonly gid?: number
-  /** Of the group's data: shardmaster/lives.ts. */
+  /** Of the group's data: shardmaster/incarnations.ts. */
   readonly life?: string
   /** It may begin empty where it is known by other data. */
   readonly isNew?: boolean
@@ -143,7 +143,7 @@ export const SHARDKV_MESSAGES = {
   ),
   /**
    * Without gaps from `after` + 1 on; `latest` is the newest that the answerer has applied. `data`: what the
-   * group has is not what it is known by (shardmaster/lives.ts). `other`: so there is none for it; `lost`: it
+   * group has is not what it is known by (shardmaster/incarnations.ts). `other`: so there is none for it; `lost`: it
    * begins with this one, and without what that one gives it.
    */
   configs: message<Configs>({

@@ -1,6 +1,6 @@
 // How a group's state machine stands, for `/v1/status` and for metrics.
 
-import type { Giver } from './handoff/give.ts'
+import type { Giver } from './handoff/source.ts'
 import type { Phase } from './shard.ts'
 import type { GroupState } from './state.ts'
 

@@ -6,7 +6,7 @@ import type { Address, Message } from '../base/contract.ts'
 import { CONFIG_POLLS_MAX, WATCHES_MAX } from '../base/limits.ts'
 import type { MachineContext } from '../base/machine.ts'
 import type { ConfigHistory } from './history.ts'
-import { readLife } from './lives.ts'
+import { readLife } from './incarnations.ts'
 import type { ShardmasterReply } from './operation.ts'
 import { type Waiter, Waiting } from './waiting.ts'
 

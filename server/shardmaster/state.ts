@@ -20,7 +20,7 @@ import {
 import { type Config, initialConfig } from './config.ts'
 import type { ShardmasterEvent } from './event.ts'
 import { ConfigHistory } from './history.ts'
-import { applyMeet, forgetLife } from './lives.ts'
+import { applyMeet, forgetLife } from './incarnations.ts'
 import type { ShardmasterReply } from './operation.ts'
 import { countMoves } from './rebalance.ts'
 import { countSessions, expireSessions, readSession, writeSession } from './sessions.ts'

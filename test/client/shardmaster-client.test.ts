@@ -2,7 +2,7 @@ import '../support/steady-clock.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ShardglassError, ShardmasterClient } from '../../server/client/clerk.ts'
-import { Whereabouts } from '../../server/client/whereabouts.ts'
+import { Whereabouts } from '../../server/client/shardmaster-discovery.ts'
 import { configOf, refusal, type ScriptedNode, scriptedNode } from './scripted-node.ts'
 
 const test = suite('shardmaster client')

@@ -69,7 +69,7 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
   {
     name: 'address-of-shardmasters-ignored',
     row: 'C4',
-    file: 'server/client/whereabouts.ts',
+    file: 'server/client/shardmaster-discovery.ts',
     find: "this.goTo(config.addresses?.['0'] ?? [])",
     replace: "this.goTo(config.addresses?.['1'] ?? [])",
     by: asked('shardmasters that have moved'),
@@ -149,7 +149,7 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
   {
     name: 'nodes-of-a-configuration-forgotten',
     row: 'C4',
-    file: 'server/client/whereabouts.ts',
+    file: 'server/client/shardmaster-discovery.ts',
     find: 'this.nodes = nodesOf(config)',
     replace: '',
     by: { file: 'test/client/shardmaster-client.test.ts', test: 'when all shardmasters are gone' },

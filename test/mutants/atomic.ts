@@ -101,7 +101,7 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
   {
     name: 'atomic-holds-not-counted-where-they-arrive',
     row: 'H1',
-    file: 'server/shardkv/handoff/take.ts',
+    file: 'server/shardkv/handoff/destination.ts',
     find: 'counts.underWay += (value === null ? 0 : 1) - (before === undefined ? 0 : 1)',
     replace: '',
     by: by('a key that is held while its shard is copied'),
@@ -133,7 +133,7 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
   {
     name: 'atomic-held-key-never-expires',
     row: 'shards',
-    file: 'server/shardkv/due-keys.ts',
+    file: 'server/shardkv/expiry.ts',
     find: 'this.note(shard, dueAt - state.ahead)',
     replace: '',
     by: by('a key whose time is over while it is held'),

@@ -9,7 +9,7 @@ const HANDOFF = 'server/shardkv/handoff'
 const LMDB = 'server/storage/lmdb'
 
 const chunks = (test: string) => ({ file: 'test/paxos/snapshot-chunks.test.ts', test })
-const rests = (test: string) => ({ file: 'test/shardkv/handoff/rest.test.ts', test })
+const rests = (test: string) => ({ file: 'test/shardkv/handoff/throttle.test.ts', test })
 const straggles = (test: string) => ({ file: 'test/paxos/stragglers.test.ts', test })
 const scans = (test: string) => ({ file: 'test/storage/lmdb/tree-scan.test.ts', test })
 
@@ -57,7 +57,7 @@ export const BULK_MUTANTS: readonly Mutant[] = [
   {
     name: 'copy-does-not-rest-for-its-taker',
     row: 'H6',
-    file: `${HANDOFF}/give.ts`,
+    file: `${HANDOFF}/source.ts`,
     find: 'if (result.hasClients === true) this.rest.onTakerAsked(micros)',
     replace: '',
     by: rests('for the clients of its taker'),
@@ -121,7 +121,7 @@ export const BULK_MUTANTS: readonly Mutant[] = [
   {
     name: 'large-steps-beside-clients',
     row: 'H6',
-    file: `${HANDOFF}/rest.ts`,
+    file: `${HANDOFF}/throttle.ts`,
     find: 'this.isIdle(micros) ? IDLE_STRIDE : 1',
     replace: 'IDLE_STRIDE',
     by: rests('deleted in larger steps'),

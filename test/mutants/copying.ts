@@ -4,9 +4,9 @@ import type { Mutant } from './mutant.ts'
 
 const COPY = 'server/shardkv/handoff/copy.ts'
 const CHANGES = 'server/shardkv/handoff/changes.ts'
-const HANDOFF = 'server/shardkv/handoff/give.ts'
+const HANDOFF = 'server/shardkv/handoff/source.ts'
 const MOVES = 'server/shardkv/handoff/moves.ts'
-const RECEIVE = 'server/shardkv/handoff/take.ts'
+const RECEIVE = 'server/shardkv/handoff/destination.ts'
 
 const directly = (test: string) => ({ file: 'test/shardkv/handoff/copying.test.ts', test })
 const deposed = (test: string) => ({ file: 'test/shardkv/handoff/deposed-giver.test.ts', test })
@@ -187,7 +187,7 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
   {
     name: 'copy-rests-without-clients',
     row: 'H6',
-    file: 'server/shardkv/handoff/rest.ts',
+    file: 'server/shardkv/handoff/throttle.ts',
     find: 'if (this.isIdle(micros)) return micros',
     replace: '',
     by: { file: 'test/shardkv/handoff/copying.test.ts', test: 'rests only in a group' },
@@ -235,7 +235,7 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
   {
     name: 'late-question-clears-copy',
     row: 'H5',
-    file: 'server/shardkv/handoff/take.ts',
+    file: 'server/shardkv/handoff/destination.ts',
     find: 'if (after === COPY_END && part.total === null) return',
     replace: '',
     by: { file: 'test/shardkv/handoff/copying.test.ts', test: 'which comes late' },

@@ -2,8 +2,8 @@
 
 import type { Mutant } from './mutant.ts'
 
-const due = (test: string) => ({ file: 'test/shardkv/due-keys.test.ts', test })
-const DUE_KEYS = 'server/shardkv/due-keys.ts'
+const due = (test: string) => ({ file: 'test/shardkv/expiry.test.ts', test })
+const DUE_KEYS = 'server/shardkv/expiry.ts'
 const REQUESTS = 'server/shardkv/requests.ts'
 
 export const EXPIRY_MUTANTS: readonly Mutant[] = [
@@ -18,7 +18,7 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
   {
     name: 'expiry-time-stays-when-a-shard-moves',
     row: 'T3',
-    file: 'server/shardkv/handoff/take.ts',
+    file: 'server/shardkv/handoff/destination.ts',
     find: 'time === undefined ? 0 : time - this.state.time.latest',
     replace: '0',
     by: due('a shard takes the time'),
@@ -26,7 +26,7 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
   {
     name: 'expiry-beside-an-old-time-after-a-move',
     row: 'T3',
-    file: 'server/shardkv/handoff/take.ts',
+    file: 'server/shardkv/handoff/destination.ts',
     find: 'this.state.time.pass(now, context)',
     replace: '',
     by: due('a shard takes the time'),

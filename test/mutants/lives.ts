@@ -2,8 +2,8 @@
 
 import type { Mutant } from './mutant.ts'
 
-const LIVES = 'server/shardmaster/lives.ts'
-const there = (test: string) => ({ file: 'test/shardmaster/lives.test.ts', test })
+const LIVES = 'server/shardmaster/incarnations.ts'
+const there = (test: string) => ({ file: 'test/shardmaster/incarnations.test.ts', test })
 
 const alone = (test: string) => ({ file: 'test/paxos/forced-recovery.test.ts', test })
 
@@ -59,10 +59,13 @@ export const LIFE_MUTANTS: readonly Mutant[] = [
   {
     name: 'old-copy-votes',
     row: 'C1',
-    file: 'server/network/pasts.ts',
+    file: 'server/network/rollback-detection.ts',
     find: 'if (isSameLife && count <= known.count) return false',
     replace: '',
-    by: { file: 'test/network/pasts.test.ts', test: 'a start that somebody knows already' },
+    by: {
+      file: 'test/network/rollback-detection.test.ts',
+      test: 'a start that somebody knows already',
+    },
   },
   {
     name: 'old-copy-by-its-own-word',
@@ -70,7 +73,10 @@ export const LIFE_MUTANTS: readonly Mutant[] = [
     file: 'server/network/channel.ts',
     find: 'if (dialled.refused?.status === OLD_STATUS) shared.onOld()',
     replace: '',
-    by: { file: 'test/network/pasts.test.ts', test: 'it is turned away, and hears why' },
+    by: {
+      file: 'test/network/rollback-detection.test.ts',
+      test: 'it is turned away, and hears why',
+    },
   },
   {
     name: 'alone-without-what-it-accepted',

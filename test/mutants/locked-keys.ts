@@ -69,7 +69,7 @@ export const LOCKED_KEY_MUTANTS: readonly Mutant[] = [
   {
     name: 'expiry-skips-locks-at-version-2',
     row: 'rules',
-    file: 'server/shardkv/due-keys.ts',
+    file: 'server/shardkv/expiry.ts',
     find: '!rules.expirySkipsLocked || ',
     replace: '',
     by: by('many locked keys'),

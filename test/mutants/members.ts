@@ -198,7 +198,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   {
     name: 'only-known-takers-asked',
     row: 'C4',
-    file: 'server/shardkv/handoff/give.ts',
+    file: 'server/shardkv/handoff/source.ts',
     find: '[to, ...unknown]',
     replace: '[to]',
     by: { file: 'test/shardkv/handoff/finding-takers.test.ts', test: 'are gone' },

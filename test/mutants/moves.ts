@@ -5,7 +5,7 @@ import type { Mutant } from './mutant.ts'
 const CHANGE = 'server/shardmaster/change.ts'
 const REBALANCE = 'server/shardmaster/rebalance.ts'
 const DEPARTURES = 'server/shardkv/handoff/departures.ts'
-const HANDOFF = 'server/shardkv/handoff/give.ts'
+const HANDOFF = 'server/shardkv/handoff/source.ts'
 
 const compared = (test: string) => ({ file: 'test/shardkv/handoff/compared-shards.test.ts', test })
 const moves = (test: string) => ({ file: 'test/shardmaster/moves.test.ts', test })
@@ -31,7 +31,7 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
   {
     name: 'moved-shard-summed-with-what-was-replaced',
     row: 'H6',
-    file: 'server/shardkv/handoff/take.ts',
+    file: 'server/shardkv/handoff/destination.ts',
     find: 'if (before !== undefined) sum?.remove(key, asBytes(before))',
     replace: '',
     by: compared('a key that came twice'),
@@ -127,7 +127,7 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
   {
     name: 'compared-with-another-replica',
     row: 'H4',
-    file: 'server/shardkv/handoff/give.ts',
+    file: 'server/shardkv/handoff/source.ts',
     find: 'const replica = this.takers.get(gid) ?? 0',
     replace: 'const replica = 1',
     by: { file: 'test/shardkv/handoff/finding-takers.test.ts', test: 'compared with who took it' },

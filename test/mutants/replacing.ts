@@ -89,7 +89,7 @@ export const REPLACING_MUTANTS: readonly Mutant[] = [
   {
     name: 'zeros-left-to-the-commit',
     row: 'C4',
-    file: 'server/storage/lmdb/room.ts',
+    file: 'server/storage/lmdb/reserve-space.ts',
     find: 'fs.fdatasyncSync(this.fd)',
     replace: '',
     by: { file: APPEND, test: 'a few MB at a time' },

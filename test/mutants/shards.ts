@@ -133,10 +133,10 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'repeated-part-logged-again',
     row: 'H6',
-    file: 'server/shardkv/handoff/take.ts',
+    file: 'server/shardkv/handoff/destination.ts',
     find: 'if (isQueued) return',
     replace: '',
-    by: { file: 'test/shardkv/handoff/take.test.ts', test: 'in the log once' },
+    by: { file: 'test/shardkv/handoff/destination.test.ts', test: 'in the log once' },
   },
   {
     name: 'slow-receiver-not-believed',
@@ -149,7 +149,7 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'sessions-stay-behind',
     row: 'H1',
-    file: 'server/shardkv/handoff/give.ts',
+    file: 'server/shardkv/handoff/source.ts',
     find: 'entries.push([relativeKey(key), value])',
     replace: 'if (isData(relativeKey(key))) entries.push([relativeKey(key), value])',
     by: { file: HANDOFF, test: 'H1' },
@@ -157,7 +157,7 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'versions-begin-again',
     row: 'H1',
-    file: 'server/shardkv/handoff/take.ts',
+    file: 'server/shardkv/handoff/destination.ts',
     find: 'installed: config, version, ahead }',
     replace: 'installed: config, version: 0 * version, ahead }',
     by: { file: HANDOFF, test: 'H1' },
@@ -197,7 +197,7 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'installed-before-logged',
     row: 'H4',
-    file: 'server/shardkv/handoff/take.ts',
+    file: 'server/shardkv/handoff/destination.ts',
     find: "if (context.propose(encodeCommand(command), null) !== 'taken') this.asking.delete(shard)",
     replace:
       "if (context.propose(encodeCommand(command), null) === 'taken') answer(from, { config, shard }, { type: 'installed' }, context)",
@@ -223,7 +223,7 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'part-taken-twice',
     row: 'H6',
-    file: 'server/shardkv/handoff/take.ts',
+    file: 'server/shardkv/handoff/destination.ts',
     find: 'state.config !== config || state.cursor !== after) return',
     replace: 'state.config !== config) return',
     by: { file: HANDOFF, test: 'H6' },
@@ -231,7 +231,7 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'late-part-of-another-config',
     row: 'H6',
-    file: 'server/shardkv/handoff/take.ts',
+    file: 'server/shardkv/handoff/destination.ts',
     find: "state.phase !== 'awaited' || state.config !== config || state.cursor !== after",
     replace: "state.phase !== 'awaited' || state.cursor !== after",
     by: { file: HANDOFF, test: 'H6' },
@@ -239,7 +239,7 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'second-install-not-acknowledged',
     row: 'H6',
-    file: 'server/shardkv/handoff/take.ts',
+    file: 'server/shardkv/handoff/destination.ts',
     find: 'if (state.installed >= config) return',
     replace: 'if (state.installed > config) return',
     by: { file: HANDOFF, test: 'H6' },
@@ -328,7 +328,7 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'late-answer-of-another-config',
     row: 'H6',
-    file: 'server/shardkv/handoff/give.ts',
+    file: 'server/shardkv/handoff/source.ts',
     find: 'transfer === undefined || transfer.config !== config ||',
     replace: 'transfer === undefined ||',
     by: { file: HANDOFF, test: 'H6: the late answer' },
@@ -379,12 +379,12 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/command.ts',
     find: 'kind === 2 ? SAMPLE_BEFORE : 1',
     replace: '1',
-    by: { file: 'test/shardkv/handoff/take.test.ts', test: 'older logs say only' },
+    by: { file: 'test/shardkv/handoff/destination.test.ts', test: 'older logs say only' },
   },
   {
     name: 'estimate-handed-over-as-exact',
     row: 'shards',
-    file: 'server/shardkv/handoff/give.ts',
+    file: 'server/shardkv/handoff/source.ts',
     find: "sample: counting === 'sample' ? sample : 1",
     replace: 'sample: 1',
     by: { simulation: '--from 9 --seeds 2' },

@@ -34,7 +34,7 @@ export const STORE_MUTANTS: readonly Mutant[] = [
   {
     name: 'pages-taken-for-small-ones',
     row: 'S7',
-    file: 'server/storage/lmdb/room.ts',
+    file: 'server/storage/lmdb/reserve-space.ts',
     find: "pageBytes: 'pageSize'",
     replace: "pageBytes: 'treeDepth'",
     by: { file: FULL, test: 'room made for a round' },
@@ -42,7 +42,7 @@ export const STORE_MUTANTS: readonly Mutant[] = [
   {
     name: 'room-for-copied-pages-forgotten',
     row: 'S7',
-    file: 'server/storage/lmdb/room.ts',
+    file: 'server/storage/lmdb/reserve-space.ts',
     find: 'const pages = copied + 2 * split',
     replace: 'const pages = split',
     by: { file: FULL, test: 'room made for a round' },
@@ -50,7 +50,7 @@ export const STORE_MUTANTS: readonly Mutant[] = [
   {
     name: 'room-for-appended-branches-forgotten',
     row: 'S7',
-    file: 'server/storage/lmdb/room.ts',
+    file: 'server/storage/lmdb/reserve-space.ts',
     find: 'return leaves + branches + ownPages',
     replace: 'return leaves + ownPages',
     by: { file: APPEND, test: 'room made for appending' },

@@ -1,4 +1,4 @@
-// A group whose disks were all emptied, as its leader sees it: shardmaster/lives.ts has the other side.
+// A group whose disks were all emptied, as its leader sees it: shardmaster/incarnations.ts has the other side.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

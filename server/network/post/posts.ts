@@ -19,8 +19,8 @@ import { decodeJson, encodeJson } from '../frame.ts'
 import { addressKey, peerHeaders, senderSchema, versionsOf } from '../identity.ts'
 import { PeerQueue } from '../link.ts'
 import { messageSchema } from '../messages.ts'
-import { OLD_STATUS } from '../pasts.ts'
 import { detailOf } from '../reach.ts'
+import { OLD_STATUS } from '../rollback-detection.ts'
 import type { SharedBy } from '../transport.ts'
 
 /** The longest body: bytes in base64, and room for the rest. */

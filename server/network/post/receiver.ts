@@ -18,8 +18,8 @@ import {
   VERSION_HEADERS,
 } from '../identity.ts'
 import { answersTo, messageSchema } from '../messages.ts'
-import { admits, OLD } from '../pasts.ts'
 import { refusedNote } from '../reach.ts'
+import { admits, OLD } from '../rollback-detection.ts'
 import type { SharedBy } from '../transport.ts'
 import { POST_BODY_BYTES_MAX, postedAnswerSchema } from './posts.ts'
 

@@ -10,7 +10,7 @@ import {
   COPY_USED_SHARE_MIN,
   SNAPSHOT_IDLE_MS,
 } from '../../base/limits.ts'
-import type { PeerAnswer } from '../../http/peer-door.ts'
+import type { PeerAnswer } from '../../http/peer-endpoint.ts'
 import { systemClock } from '../../node/clock.ts'
 import type { HostCounters } from '../../node/host.ts'
 import { encodeRecord } from '../../paxos/record.ts'

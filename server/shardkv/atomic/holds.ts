@@ -5,8 +5,8 @@ import { unreachable } from '../../base/assert.ts'
 import type { ByteString } from '../../base/bytes.ts'
 import type { Applied, MachineContext } from '../../base/machine.ts'
 import type { StoreReader, StoreTransaction } from '../../base/store.ts'
-import type { DueKeys } from '../due-keys.ts'
 import type { ShardkvEvent } from '../event.ts'
+import type { DueKeys } from '../expiry.ts'
 import type { Changes } from '../handoff/changes.ts'
 import {
   dataKey,

@@ -3,7 +3,7 @@
 // can't tell.
 
 import type { ReceiveResult } from '../message.ts'
-import { ShardSum } from './shard-sum.ts'
+import { ShardSum } from './shard-checksum.ts'
 
 type Arrival = { readonly config: number; readonly sum: ShardSum }
 

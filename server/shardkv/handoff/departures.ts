@@ -8,8 +8,8 @@ import type { MachineContext } from '../../base/machine.ts'
 import { encodeCommand } from '../command.ts'
 import { COPY_END, type ReceiveResult } from '../message.ts'
 import type { ShardkvReply } from '../reply.ts'
-import type { Rest } from './rest.ts'
-import { ShardSum } from './shard-sum.ts'
+import { ShardSum } from './shard-checksum.ts'
+import type { Rest } from './throttle.ts'
 
 type Context = MachineContext<ShardkvReply>
 type Departure = {

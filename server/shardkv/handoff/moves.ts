@@ -1,5 +1,5 @@
 // What the log's commands do to where a shard stands: a configuration, and on the giver's side each step of
-// a move. The taker's: take.ts.
+// a move. The taker's: destination.ts.
 
 import type { ByteString } from '../../base/bytes.ts'
 import type { Applied, MachineContext } from '../../base/machine.ts'

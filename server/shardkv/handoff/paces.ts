@@ -3,7 +3,7 @@
 
 import { COPY_PART_BYTES, USUAL_PACES } from '../../base/limits.ts'
 import type { Pace } from '../message.ts'
-import { type Rest, restAfter } from './rest.ts'
+import { type Rest, restAfter } from './throttle.ts'
 
 type Mood = keyof typeof USUAL_PACES
 

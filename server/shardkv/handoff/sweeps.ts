@@ -4,7 +4,7 @@
 import type { MachineContext } from '../../base/machine.ts'
 import { encodeCommand } from '../command.ts'
 import type { ShardkvReply } from '../reply.ts'
-import type { Rest } from './rest.ts'
+import type { Rest } from './throttle.ts'
 
 type Context = MachineContext<ShardkvReply>
 

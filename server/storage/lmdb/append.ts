@@ -1,6 +1,6 @@
 // Changes that go behind the last key of a tree, as the rounds of a snapshot do. Told so, LMDB fills each page and
 // begins the next, where it would split it in halves; and how many pages that takes is known nearly to the page
-// (room.ts). A replica that is copied writes about half as much by it.
+// (reserve-space.ts). A replica that is copied writes about half as much by it.
 
 import { assert } from '../../base/assert.ts'
 import type { Changes } from './change.ts'

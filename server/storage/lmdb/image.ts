@@ -1,6 +1,6 @@
 // The store's file as of one commit, byte for byte, while later ones are written. LMDB changes no page that a
 // commit uses as long as a reader of that commit, or of an earlier one, is there. Only the two pages at the file's
-// head, which say where a commit begins, are written in place: the thread that writes them has read them (room.ts).
+// head, which say where a commit begins, are written in place: the thread that writes them has read them (reserve-space.ts).
 
 import fs from 'node:fs'
 import { endianness } from 'node:os'

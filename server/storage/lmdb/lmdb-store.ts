@@ -16,10 +16,10 @@ import {
   type RunOptions,
   type StateNumber,
 } from './file.ts'
+import { type Round, RoundWriter } from './flushes.ts'
 import { FileImage } from './image.ts'
 import { Layers } from './layers.ts'
-import { pagesOf } from './room.ts'
-import { type Round, RoundWriter } from './rounds.ts'
+import { pagesOf } from './reserve-space.ts'
 import { RunIndex } from './run-index.ts'
 
 export { DATA_FILE } from './file.ts'

@@ -16,7 +16,7 @@ import {
   type Tree,
 } from './file.ts'
 import { type PackedChanges, unpacked } from './piece.ts'
-import { statsOf } from './room.ts'
+import { statsOf } from './reserve-space.ts'
 import { changesOfRuns, type Marks } from './run-scan.ts'
 import type { Run, RunList } from './runs.ts'
 import { splitOffStretches } from './stretches.ts'

@@ -1,6 +1,6 @@
 // A tree that a snapshot fills is not the state yet, so a crash may find any part of a round in it. Its rounds are
 // written in portions: they grow to 32 MB where the network is quicker than the disk, and as one transaction such a
-// round keeps the disk from every log on it for up to a second, with the room that is made for it (room.ts).
+// round keeps the disk from every log on it for up to a second, with the room that is made for it (reserve-space.ts).
 
 import { type PackedChanges, unpacked } from './piece.ts'
 

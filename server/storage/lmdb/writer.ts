@@ -1,5 +1,5 @@
 // The thread that writes the file of lmdb-store.ts: it takes a round of changes in pieces and commits
-// them in one synced transaction, for which there is room (room.ts). Meanwhile, in small
+// them in one synced transaction, for which there is room (reserve-space.ts). Meanwhile, in small
 // steps, it clears what is not in use and merges runs into their tree (merge.ts).
 
 import { constants, getPriority, setPriority } from 'node:os'
@@ -25,7 +25,7 @@ import {
 import { Merger, type TreeChanges } from './merge.ts'
 import { Gathered, packedChanges } from './piece.ts'
 import { portionsOf } from './portions.ts'
-import { FileRoom } from './room.ts'
+import { FileRoom } from './reserve-space.ts'
 import { RunIndex } from './run-index.ts'
 
 type Commit = Extract<WriterMessage, { readonly type: 'commit' }>
@@ -286,7 +286,7 @@ function putNumber(tree: Tree, key: ByteString, value: number): void {
   tree.putSync(key, Buffer.from(String(value), 'latin1'))
 }
 
-/** A write that the disk refused has done harm (room.ts); a full map is refused before. */
+/** A write that the disk refused has done harm (reserve-space.ts); a full map is refused before. */
 function described(error: unknown): Pick<Failed, 'message' | 'isFull'> {
   const code = error instanceof Error && 'code' in error ? error.code : null
   const message = error instanceof Error ? error.message : String(error)

@@ -6,7 +6,7 @@ import type { Address, Sender } from '../../base/contract.ts'
 import type { PeerNote } from '../../network/transport.ts'
 import type { Log } from '../../process/log.ts'
 import { error, info, type Line, warn } from './line.ts'
-import { Rarely } from './rarely.ts'
+import { Rarely } from './repeat-filter.ts'
 
 type Of<Type extends PeerNote['type']> = Extract<PeerNote, { type: Type }>
 

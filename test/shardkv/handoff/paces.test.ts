@@ -4,7 +4,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { USUAL_PACES } from '../../../server/base/limits.ts'
 import { Paces } from '../../../server/shardkv/handoff/paces.ts'
-import { Rest } from '../../../server/shardkv/handoff/rest.ts'
+import { Rest } from '../../../server/shardkv/handoff/throttle.ts'
 
 const test = suite('paces of moves')
 const SECOND = 1e6

@@ -9,7 +9,7 @@ import { append, areBehindAll } from '../../../server/storage/lmdb/append.ts'
 import { type Change, listed } from '../../../server/storage/lmdb/change.ts'
 import { type LmdbFile, openLmdbFile } from '../../../server/storage/lmdb/file.ts'
 import { openLmdbStore } from '../../../server/storage/lmdb/lmdb-store.ts'
-import { FileRoom, statsOf } from '../../../server/storage/lmdb/room.ts'
+import { FileRoom, statsOf } from '../../../server/storage/lmdb/reserve-space.ts'
 import { Random } from '../../support/random.ts'
 
 const test = suite('appending to the store')

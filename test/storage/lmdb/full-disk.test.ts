@@ -1,4 +1,4 @@
-// LMDB must never meet a full disk: it does not survive that (room.ts). The room that is
+// LMDB must never meet a full disk: it does not survive that (reserve-space.ts). The room that is
 // made for a round is enough for whatever LMDB then writes, and a disk with too little room, to the
 // page, refuses the round and nothing else.
 
@@ -12,7 +12,7 @@ import { openLmdbFile } from '../../../server/storage/lmdb/file.ts'
 import { Layer } from '../../../server/storage/lmdb/layer.ts'
 import { openLmdbStore } from '../../../server/storage/lmdb/lmdb-store.ts'
 import { packedChanges, packPieces, unpacked } from '../../../server/storage/lmdb/piece.ts'
-import { FileRoom } from '../../../server/storage/lmdb/room.ts'
+import { FileRoom } from '../../../server/storage/lmdb/reserve-space.ts'
 import { Random } from '../../support/random.ts'
 
 const test = suite('store on a full disk')

@@ -5,7 +5,7 @@ import * as assert from 'uvu/assert'
 import type { PeerNote } from '../../../server/network/transport.ts'
 import type { Log } from '../../../server/process/log.ts'
 import { peerLines } from '../../../server/telemetry/logs/peer-lines.ts'
-import { Rarely } from '../../../server/telemetry/logs/rarely.ts'
+import { Rarely } from '../../../server/telemetry/logs/repeat-filter.ts'
 import { StorageLines } from '../../../server/telemetry/logs/storage-lines.ts'
 
 const test = suite('lines about peers and disks')

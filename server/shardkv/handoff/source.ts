@@ -25,8 +25,8 @@ import type { Changes } from './changes.ts'
 import { readCopyPart } from './copy.ts'
 import { Departures, QUESTION } from './departures.ts'
 import { Paces } from './paces.ts'
-import { Rest } from './rest.ts'
 import { Sweeps } from './sweeps.ts'
+import { Rest } from './throttle.ts'
 import { START, Transfer } from './transfer.ts'
 
 type Context = MachineContext<ShardkvReply>

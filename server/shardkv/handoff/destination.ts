@@ -22,8 +22,8 @@ import type { ShardState } from '../shard.ts'
 import { countChange, isAsMuch } from '../shard-counts.ts'
 import type { GroupState } from '../state.ts'
 import type { Arrivals } from './arrivals.ts'
-import type { Rest } from './rest.ts'
-import type { ShardSum } from './shard-sum.ts'
+import type { ShardSum } from './shard-checksum.ts'
+import type { Rest } from './throttle.ts'
 
 type Context = MachineContext<ShardkvReply>
 type Part = Extract<ShardkvMessage, { type: 'receiveShard' }>

@@ -4,7 +4,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { HANDOFF_CHUNK_BYTES, IDLE_STRIDE } from '../../../server/base/limits.ts'
 import { RULES } from '../../../server/base/rules.ts'
-import { Rest } from '../../../server/shardkv/handoff/rest.ts'
+import { Rest } from '../../../server/shardkv/handoff/throttle.ts'
 import { DirectedShards, ofKind } from '../../support/directed-shards.ts'
 
 const test = suite('moves and clients')
