@@ -119,7 +119,7 @@ export class Dashboard {
       return this.loginForm(
         request,
         403,
-        'This link was used before, or is not of this cluster. Log in with a token.',
+        'This link has already been used or belongs to another cluster. Log in with a token.',
       )
     }
     return this.opened(request, token, '/')
@@ -141,8 +141,8 @@ export class Dashboard {
     if ('code' in grant) {
       const isTooMany = grant.code === 'too-many-requests'
       const text = isTooMany
-        ? 'Too many tokens were refused from this address: wait a minute.'
-        : 'This token is not known.'
+        ? 'Too many failed logins from this address. Try again in a minute.'
+        : 'Invalid token.'
       const response = await this.loginForm(request, isTooMany ? 429 : 403, text)
       if (isTooMany) response.headers.set('retry-after', '60')
       return response
@@ -150,7 +150,7 @@ export class Dashboard {
     const { sessions, services, cookie } = this.options
     if (cookie.isSecure && request.req.header('origin')?.startsWith('http:') === true) {
       // The browser would drop the cookie without a word, and show the login again.
-      const text = 'Over plain http nobody stays logged in here: open this page with https.'
+      const text = 'Login requires a secure connection: open this page with https.'
       return this.loginForm(request, 403, text)
     }
     const session = sessions.open(token, grant)
@@ -258,7 +258,7 @@ export class Dashboard {
     if (action === null) {
       if (this.pageOf(targetOf(path).path) !== null)
         return this.answers.notAllowed(request, session, 'GET, HEAD')
-      return this.answers.refusal(request, session, 404, 'There is nothing of that name to do.')
+      return this.answers.refusal(request, session, 404, 'There is no such action.')
     }
     const refused = accessProblem(session, action)
     if (refused !== null) return this.answers.refusal(request, session, 403, refused)
@@ -289,7 +289,7 @@ export class Dashboard {
         type: 'show',
         status: error.status ?? 503,
         section: 'overview',
-        title: 'Not done',
+        title: 'Request failed',
         body,
       }
     }
@@ -322,7 +322,7 @@ export class Dashboard {
 }
 
 const FAULT =
-  'Something went wrong in the dashboard itself; its log tells more. The cluster is not concerned.'
+  'Internal dashboard error. See the dashboard log for details. The cluster is not affected.'
 const LOGOUT: Action = {
   path: '/logout',
   role: 'reader',

@@ -38,7 +38,7 @@ export function isTextEncoded(text: string): boolean {
   }
 }
 
-export const NOT_UTF8 = 'This is not UTF-8, and keys and names are.'
+export const NOT_UTF8 = 'Keys and names must be valid UTF-8.'
 
 /** Only places of our own: what comes after the login must not lead elsewhere. */
 export function safeTarget(to: string | null): string {
@@ -55,7 +55,7 @@ export async function formOf(
   const tooLarge: NoForm = { status: 413, problem: `The form is larger than ${bytesMax} bytes.` }
   const type = request.headers.get('content-type') ?? ''
   if (!/^application\/x-www-form-urlencoded\b/i.test(type))
-    return { status: 415, problem: 'Forms are sent url-encoded.' }
+    return { status: 415, problem: 'Forms must be URL-encoded.' }
   const length = Number(request.headers.get('content-length') ?? '0')
   if (length > bytesMax) return tooLarge
   let size = 0

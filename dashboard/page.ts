@@ -130,7 +130,7 @@ export async function loaded(page: AnyPage, context: PageContext): Promise<Loade
 /** A refusal or silence of the cluster, and what to do about it. */
 export function sentenceOf(error: ShardglassError): string {
   const advice =
-    error.outcome === 'unknown' ? ' It may take effect yet: look before you repeat it.' : ''
+    error.outcome === 'unknown' ? ' It may still take effect: check before you retry.' : ''
   return `${error.detail}.${advice}`
 }
 

@@ -22,7 +22,7 @@ export const SECURITY_HEADERS: Readonly<Record<string, string>> = {
 export function hostProblem(host: string | undefined, own: ReadonlySet<string>): string | null {
   const name = (host ?? '').toLowerCase()
   if (own.has(name) || isLoopback(name)) return null
-  return 'This dashboard is not served under that name: its address is the one that --advertise names.'
+  return 'Unknown host name. Open the dashboard at the address set with --advertise.'
 }
 
 function isLoopback(host: string): boolean {
@@ -53,11 +53,11 @@ export function originProblem(headers: Headers, own: ReadonlySet<string>): strin
   return `${FOREIGN} If ${origin} is where this dashboard is reached, start it with --advertise ${origin}`
 }
 
-const FOREIGN = 'Requests of other sites are refused.'
+const FOREIGN = 'Cross-site requests are not allowed.'
 
 export function csrfProblem(session: Session, form: URLSearchParams): string | null {
   if (isSame(form.get('csrf') ?? '', session.csrf)) return null
-  return 'This form is not of this session. Load the page again and repeat it.'
+  return 'This form belongs to another session. Reload the page and try again.'
 }
 
 /** What keeps this session from a page or action, in words. */
@@ -67,7 +67,7 @@ export function accessProblem(
 ): string | null {
   const { grant } = session
   if (grant.keyPrefix !== '' && wanted.scope !== 'key') {
-    return `The token ${grant.name} is for keys of one prefix alone: it opens the page Keys.`
+    return `The token ${grant.name} is restricted to a key prefix and can only open the Keys page.`
   }
   if (roleProblem(grant, wanted.role) === null) return null
   return `This needs a token with the role ${wanted.role}; ${grant.name} has the role ${grant.role}.`

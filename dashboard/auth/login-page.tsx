@@ -10,7 +10,7 @@ export function LoginForm({
   return (
     <div class="login">
       <h1>Shardglass</h1>
-      <p>Log in with a token of the cluster. What the dashboard does, it does in its name.</p>
+      <p>Log in with a cluster token. The dashboard makes its requests with that token.</p>
       {problem === null ? null : (
         <p class="problem" role="alert">
           {problem}
@@ -28,8 +28,8 @@ export function LoginForm({
         </button>
       </form>
       <p class="dim">
-        Of a local cluster it is in <code>data/admin.token</code>; <code>npm start</code> prints a
-        link that logs in once.
+        A local cluster keeps its token in <code>data/admin.token</code>; <code>npm start</code>{' '}
+        prints a one-time login link.
       </p>
     </div>
   )
@@ -38,10 +38,10 @@ export function LoginForm({
 export function Refused({ text }: { readonly text: string }) {
   return (
     <div class="refused">
-      <h1>That did not work</h1>
+      <h1>Request failed</h1>
       <p role="alert">{text}</p>
       <p>
-        <a href="/">To the start</a>
+        <a href="/">Back to the home page</a>
       </p>
     </div>
   )

@@ -53,27 +53,27 @@ function ofNode(span: Span): readonly Finding[] {
   }
   const sync = slowest(span, 'sync')
   const isFull = value(span, 'logFull') > 0 || growth(span, 'storeFull') > 0
-  told(isFull, 'has no room left on its disk')
+  told(isFull, 'has no space left on its disk')
   const free = disk === null ? 1 : disk.free / disk.size
   told(!isFull && free < 0.1, `has ${short(free * 100)} % of its disk free`)
-  told(sync > 0.1, `waits ${micros(sync * 1e6)} for its disk, once in a hundred writes`)
+  told(sync > 0.1, `has a p99 fsync latency of ${micros(sync * 1e6)}`)
   const busy = Math.min(value(span, 'busy'), span.before.scrape.signs.get('busy') ?? 0)
   told(busy > 0.95, `is busy ${short(busy * 100)} % of its time`)
-  told(value(span, 'files') > 0.8 * value(span, 'filesMax'), 'has nearly no files left to open')
+  told(value(span, 'files') > 0.8 * value(span, 'filesMax'), 'is running out of file descriptors')
   told(
     value(span, 'pollAge') > 10,
-    `has reached no shardmaster for ${short(value(span, 'pollAge'))} s`,
+    `has not reached a shardmaster for ${short(value(span, 'pollAge'))} s`,
   )
-  told(perSecond(span, 'overloaded') > 1, 'refuses requests: too much is waiting')
-  told(perSecond(span, 'refused') > 5, 'has its proposals refused: replicas outbid each other')
+  told(perSecond(span, 'overloaded') > 1, 'is overloaded and rejecting requests')
+  told(
+    perSecond(span, 'refused') > 5,
+    'is having proposals rejected: replicas are competing for leadership',
+  )
   const lost = growth(span, 'spansLost')
   told(lost > 0, `lost ${plural(lost, 'span')} of its traces`)
   for (const [peer, after] of now.scrape.peers) {
     const late = quantile(0.99, [[span.before.scrape.peers.get(peer) ?? new Map(), after]]) ?? 0
-    told(
-      late > 0.15,
-      `gets answers from replica ${peer} after ${micros(late * 1e6)}, once in a hundred`,
-    )
+    told(late > 0.15, `sees a p99 accept latency of ${micros(late * 1e6)} from replica ${peer}`)
   }
   const href = `/groups/${node.status?.gid ?? 0}`
   return found.map(text => ({ level: 'warn', text: `${node.name} ${text}.`, href }))
@@ -88,7 +88,7 @@ function ofAll(spans: readonly Span[]): readonly Finding[] {
   const [failed, asked] = [sum('failed'), sum('asked')]
   const found: Finding[] = []
   if (asked > 0 && failed / asked > FAILED_SHARE) {
-    const text = `${short((failed / asked) * 100)} % of the last requests failed.`
+    const text = `${short((failed / asked) * 100)} % of recent requests failed.`
     found.push({ level: 'warn', text, href: '/charts' })
   }
   const late = quantile(
@@ -96,7 +96,7 @@ function ofAll(spans: readonly Span[]): readonly Finding[] {
     spans.map(({ before, now }) => [before.scrape.latency, now.scrape.latency]),
   )
   if (late !== null && late > SLOW_SECONDS) {
-    const text = `One request in a hundred takes over ${micros(late * 1e6)}.`
+    const text = `The p99 request latency is ${micros(late * 1e6)}.`
     found.push({ level: 'warn', text, href: '/charts' })
   }
   return found

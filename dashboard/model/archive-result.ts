@@ -15,15 +15,17 @@ export async function said<T>(
   ask: (archive: ArchiveClient) => Promise<Found<T>>,
 ): Promise<ArchiveSaid<T>> {
   if (archive === null) {
-    return { value: null, problem: 'No archive was given to this dashboard.', isAbsent: false }
+    return {
+      value: null,
+      problem: 'No trace archive is configured for this dashboard.',
+      isAbsent: false,
+    }
   }
   const found = await ask(archive)
   if (found.type === 'found') return { value: found.value, problem: null, isAbsent: false }
   if (found.type === 'absent') return { value: null, problem: null, isAbsent: true }
   const advice =
-    found.code === 'unreachable'
-      ? ' Start it; what the nodes tell meanwhile waits there for it.'
-      : ''
+    found.code === 'unreachable' ? ' Start it; nodes queue their spans until it is back.' : ''
   return { value: null, problem: `${sentence(found.reason)}${advice}`, isAbsent: false }
 }
 

@@ -15,7 +15,7 @@ const START_MS = 30_000
 const SILENT_MS = 240_000
 const REJECTED_MS = 300_000
 
-const NOT_YET = 'The archive of traces has not answered yet.'
+const NOT_YET = 'The trace archive has not responded yet.'
 
 export class ArchiveWatch {
   private readonly nowMs: () => number
@@ -62,19 +62,21 @@ export class ArchiveWatch {
   private textsOf(decided: number): readonly string[] {
     const { last, stored, rejected } = this
     if (last === null) return [NOT_YET]
-    const loss = 'keys are served as before, and traces are lost in time'
+    const loss = 'client requests are not affected, but traces will eventually be dropped'
     if (last.type !== 'found') {
       const why = last.type === 'failed' && last.code === 'unreachable' ? '' : ` (${last.reason})`
-      return [`The archive of traces is away${why}: ${loss}.`]
+      return [`The trace archive is unavailable${why}: ${loss}.`]
     }
     const { refusing } = last.value
-    if (refusing !== null) return [`The archive of traces takes nothing (${refusing}): ${loss}.`]
+    if (refusing !== null)
+      return [`The trace archive is rejecting all spans (${refusing}): ${loss}.`]
     const found: string[] = []
     const now = this.nowMs()
     const isSilent = now - stored.at > SILENT_MS && decided > stored.decided
-    if (isSilent) found.push('Slots are decided, and the archive of traces is sent nothing.')
+    if (isSilent)
+      found.push('Slots are being decided, but the trace archive is receiving no spans.')
     if (now - rejected.at < REJECTED_MS)
-      found.push(`The archive of traces refused spans: ${plural(rejected.count, 'span')} so far.`)
+      found.push(`The trace archive rejected spans: ${plural(rejected.count, 'span')} so far.`)
     return found
   }
 }

@@ -22,12 +22,12 @@ export function wishOf(fields: URLSearchParams): Asked | string {
   const text = fields.get('gid') ?? ''
   const gid = /^\d{1,10}$/.test(text.trim()) ? Number(text) : 0
   if (op === 'address') return { op, gid, servers: placesIn(fields) }
-  if (gid < 1) return 'Give the number of a group, 1 or more.'
+  if (gid < 1) return 'Enter the number of a group, 1 or more.'
   if (op === 'leave') return { op, gid }
   if (op === 'join') {
     const servers = (fields.get('servers') ?? '').split(/[\s,]+/).filter(Boolean)
     if (servers.length === 0)
-      return 'Give the address of each replica of the group, in order of replica id.'
+      return 'Enter the address of each replica of the group, in order of replica id.'
     return { op, gid, servers: servers.map(url => url.replace(/\/+$/, '')) }
   }
   if (op !== 'move') return 'Choose what to do: join, leave or move.'
@@ -74,7 +74,7 @@ export function changeOf(wish: Wish): Change {
 
 export function wishText(wish: Wish): string {
   if (wish.op === 'join') return `join group ${wish.gid}`
-  if (wish.op === 'leave') return `let group ${wish.gid} leave`
+  if (wish.op === 'leave') return `remove group ${wish.gid}`
   if (wish.op === 'address') return `change the replicas of ${groupName(wish.gid)}`
   const { moves, pin } = wish
   const shards = moves.map(({ shard }) => shard)

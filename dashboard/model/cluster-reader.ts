@@ -245,17 +245,17 @@ export class ClusterReader {
       timeoutMs,
     })
     if (status !== null) return { status }
-    return { error: FAILED[error] ?? error.replace('http-', 'it answers with status ') }
+    return { error: FAILED[error] ?? error.replace('http-', 'HTTP status ') }
   }
 }
 
 const FAILED: Readonly<Record<string, string>> = {
-  timeout: 'no answer within a second',
-  aborted: 'not asked',
+  timeout: 'no response within 1 s',
+  aborted: 'not polled',
   unreachable: 'not reachable',
-  'http-401': 'it does not know this token',
-  'not-json': 'its answer is not understood',
-  odd: 'its answer is not understood',
+  'http-401': 'token rejected',
+  'not-json': 'invalid response',
+  odd: 'invalid response',
 }
 
 function urlsOf(options: ClusterReaderOptions, config: ConfigView | null): readonly string[] {

@@ -121,7 +121,7 @@ function unknownNode(url: string): NodeView {
     name: url.replace(/^https?:\/\//, ''),
     status: null,
     seenAt: null,
-    error: 'not asked yet',
+    error: 'not polled yet',
   }
 }
 
@@ -161,7 +161,7 @@ function groupOf(
 
 /** In words, also before anything is known of it. */
 export function memberText({ gid, isPlaced, isMember, hasLeft, isSafeToStop }: GroupView): string {
-  if (gid === 0) return 'keeps it'
+  if (gid === 0) return 'stores it'
   if (!isPlaced) return 'not known yet'
   if (isMember) return 'yes'
   if (!hasLeft) return 'no: a spare'

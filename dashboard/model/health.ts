@@ -35,14 +35,14 @@ export function healthOf(
   known: Known,
 ): readonly Finding[] {
   if (view.version === 0)
-    return [{ level: 'note', text: 'The first look at the cluster is under way.', href: null }]
+    return [{ level: 'note', text: 'Loading the cluster status.', href: null }]
   const found: Finding[] = [...known.others, ...stuckFindings(view, groups, known)]
   if (view.configError !== null) {
     const known =
       view.config === null ? '' : `; configuration ${view.config.num} is shown, the last one seen`
     found.push({
       level: 'bad',
-      text: `No shardmaster tells the configuration (${view.configError})${known}.`,
+      text: `Cannot read the configuration from any shardmaster (${view.configError})${known}.`,
       href: '/groups/0',
     })
   }
@@ -68,7 +68,7 @@ export function healthOf(
 }
 
 function oldText(ageMs: number): string {
-  return `This is how it was ${seconds(Math.round(ageMs / 1000))} ago; a new look is under way.`
+  return `This status is from ${seconds(Math.round(ageMs / 1000))} ago; refreshing.`
 }
 
 /** As the alert has it: shares that a join or leave would even out. */
@@ -76,7 +76,7 @@ function unevenText(members: readonly GroupView[]): string | null {
   const counts = members.filter(({ gid }) => gid > 0).map(({ assigned }) => assigned.length)
   const [least, most] = [Math.min(...counts), Math.max(...counts)]
   if (counts.length === 0 || most - least <= 1) return null
-  return `The groups have uneven shares, ${least} to ${most} shards; the next join or leave evens out those that are not pinned.`
+  return `The groups are unbalanced, with ${least} to ${most} shards; the next join or leave rebalances unpinned shards.`
 }
 
 function stuckFindings(
@@ -89,14 +89,14 @@ function stuckFindings(
   const found: Finding[] = []
   if (stuck.length > 0) {
     const shards = stuck.length > 20 ? '' : ` (${ranges(stuck.map(({ shard }) => shard))})`
-    const text = `${plural(stuck.length, 'shard')}${shards} on the way, and nothing has arrived for a minute: look after giver and taker.`
+    const text = `${plural(stuck.length, 'shard')}${shards} in transit with no progress for a minute: check the source and destination groups.`
     found.push({ level: 'bad', text, href: '/handoffs' })
   }
   const isSettling = config === null || at - config.at < BEHIND_MS
   for (const group of groups) {
     if (isSettling || !group.isMember || group.gid === 0 || group.configNum === null) continue
     if (group.configNum >= config.num) continue
-    const text = `${titleOf(group)} follows configuration ${group.configNum}, and ${config.num} is the latest.`
+    const text = `${titleOf(group)} is still at configuration ${group.configNum}, and ${config.num} is the latest.`
     found.push({ level: 'bad', text, href: hrefOf(group) })
   }
   return found
@@ -107,8 +107,8 @@ function allWell(groups: readonly GroupView[]): string {
   const spared = Math.min(...members.map(({ voting, majority }) => voting - majority))
   const margin = spared === 1 ? 'any one replica' : `any ${spared} replicas`
   const served = plural(members.length - 1, 'group')
-  const well = `The shardmasters and ${served} serve, and every replica answers.`
-  return spared > 0 ? `${well} Each of them can lose ${margin}.` : well
+  const well = `The shardmasters and ${served} are serving, and all replicas are up.`
+  return spared > 0 ? `${well} Each group can lose ${margin}.` : well
 }
 
 /** What there is to say about one group; nothing when all is well. */
@@ -127,16 +127,16 @@ function lostMajority(group: GroupView): Finding {
   const { gid, replicas, answering, assigned } = group
   const shards = plural(assigned.length, 'shard')
   const its = group.isPlaced ? `its ${shards}` : 'its keys'
-  const loss = gid === 0 ? 'no change can be made' : `${its} cannot be used`
-  const count = `${answering} of ${replicas.length} answer`
+  const loss = gid === 0 ? 'the configuration cannot be changed' : `${its} cannot be served`
+  const count = `${answering} of ${replicas.length} replicas are up`
   const advice = `Start ${silentOf(group).join(', ')} again.`
-  const text = `${titleOf(group)} ${hasOf(group)} lost the majority: ${count}, and ${loss}. ${advice}`
+  const text = `${titleOf(group)} ${hasOf(group)} lost quorum: ${count}, and ${loss}. ${advice}`
   return { level: 'bad', text, href: hrefOf(group) }
 }
 
 function missingData(group: GroupView): Finding {
-  const folders = 'Give its replicas back their data directories'
-  const text = `${titleOf(group)} came back without its data, and serves nothing. ${folders}, or start them with --begin-empty to go on without.`
+  const folders = 'Restore its replicas’ data directories'
+  const text = `${titleOf(group)} restarted without its data and is not serving. ${folders}, or start them with --begin-empty to accept the data loss.`
   return { level: 'bad', text, href: hrefOf(group) }
 }
 
@@ -145,10 +145,9 @@ function silentFindings(group: GroupView): readonly Finding[] {
   const silent = silentOf(group)
   if (silent.length === 0) return []
   const who = gid === 0 ? 'them' : 'it'
-  const margin =
-    voting === majority ? `, and ${hasOf(group)} no margin: one more failure stops ${who}` : ''
+  const margin = voting === majority ? `, leaving no margin: one more failure stops ${who}` : ''
   const verb = silent.length === 1 ? 'does' : 'do'
-  const text = `${titleOf(group)}: ${silent.join(', ')} ${verb} not answer${margin}.`
+  const text = `${titleOf(group)}: ${silent.join(', ')} ${verb} not respond${margin}.`
   return [{ level: 'warn', text, href: hrefOf(group) }]
 }
 
@@ -164,18 +163,22 @@ function laggingFindings(group: GroupView): readonly Finding[] {
   }
   const live = group.replicas.filter(answers)
   const leaders = live.filter(({ status }) => status?.role === 'leader')
-  if (leaders.length > 1) warn(leaders, 'each say that they lead; the older one is to step down.')
+  if (leaders.length > 1)
+    warn(leaders, 'each claim to be the leader; the older one should step down.')
   const unready = live.filter(({ status }) => status?.isReady === false)
   if (group.leader !== null)
-    warn(unready, 'is up and not ready: it hears no leader, or is not caught up.')
+    warn(unready, 'is up but not ready: it has no leader or has not caught up.')
   const silent = group.leader?.status?.members.filter(isSilent) ?? []
   const unheard = live.filter(({ status }) =>
     silent.some(({ replica }) => replica === status?.replica),
   )
-  warn(unheard, 'answers here, and not its leader.')
-  warn(live.filter(isUnkept), 'is far behind with its store on disk.')
+  warn(unheard, 'responds to the dashboard but not to its leader.')
+  warn(live.filter(isUnkept), 'is far behind in flushing to its store on disk.')
   const strangers = live.filter(({ status }) => status?.role === 'stranger')
-  warn(strangers, 'is new or lost its disk; it learns from the others, and then gets a vote.')
+  warn(
+    strangers,
+    'is new or lost its disk; it is a learner and will be promoted once it has caught up.',
+  )
   const decided = group.decided ?? 0
   const behind = live.filter(node => decided - appliedOf(node) > LAG_SLOTS)
   warn(behind, `is more than ${whole(LAG_SLOTS)} slots behind.`)
@@ -218,19 +221,19 @@ function spareFindings(group: GroupView): readonly Finding[] {
   const title = titleOf(group)
   if (isSafeToStop && hasLeft) {
     const names = replicas.map(({ name }) => name).join(', ')
-    const text = `${title} has left and holds nothing any more: it is safe to stop ${names}.`
+    const text = `${title} has left and no longer holds any shards: it is safe to stop ${names}.`
     return note(text, hrefOf(group))
   }
   if (held.length > 0) {
     const shards = plural(held.length, 'shard')
     return note(`${title} has left and still holds ${shards}: do not stop it yet.`, hrefOf(group))
   }
-  return note(`${title} runs as a spare: it can join.`, '/reconfigure')
+  return note(`${title} is a spare and can join.`, '/reconfigure')
 }
 
 function shardFindings(config: ConfigView): readonly Finding[] {
   const lost = config.shards.flatMap((gid, shard) => (gid === 0 ? [shard] : []))
   if (lost.length === 0) return []
   const which = lost.length > 20 ? plural(lost.length, 'shard') : `shards ${ranges(lost)}`
-  return [{ level: 'bad', text: `No group owns ${which}: let a group join.`, href: '/reconfigure' }]
+  return [{ level: 'bad', text: `No group owns ${which}: add a group.`, href: '/reconfigure' }]
 }

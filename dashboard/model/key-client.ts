@@ -65,7 +65,7 @@ export async function runKey(
     const isOver = node !== null || answer.type === 'answer' || !answer.isDefinite
     if (isOver) return answerOf(operation, answer)
   }
-  return failed('No node of a group answers. See the overview.', false)
+  return failed('No shardkv node is responding. See the overview.', false)
 }
 
 /** Whom to ask, one after the other. */
@@ -103,7 +103,7 @@ function answerOf({ op }: KeyOperation, answer: Answer): KeyAnswer {
   const isWrite = op !== 'get'
   if (answer.type === 'failed') {
     const isUnknown = isWrite && !answer.isDefinite
-    return failed('The node that was asked did not answer in time.', isUnknown)
+    return failed('The node did not respond in time.', isUnknown)
   }
   const { status, headers, body } = answer
   const version = textOf(headers.etag)?.replaceAll('"', '') ?? null

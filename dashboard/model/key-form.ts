@@ -42,7 +42,7 @@ export function keyOf(fields: URLSearchParams): string | NoKey | null {
   if (key === null)
     return { problem: 'This key is not percent-encoded UTF-8; a % itself is written %25.' }
   if (Buffer.byteLength(key) > KEY_BYTES_MAX)
-    return { problem: `A key has 1 to ${KEY_BYTES_MAX} bytes; this one has ${sizeOf(key)}.` }
+    return { problem: `A key must have 1 to ${KEY_BYTES_MAX} bytes; this one has ${sizeOf(key)}.` }
   return key
 }
 
@@ -95,22 +95,23 @@ export function operationOf(key: string, fields: URLSearchParams): KeyOperation 
   const chosen = fields.get('condition') ?? ''
   const condition = chosen === 'any' ? '' : chosen
   if (chosen === '') {
-    const problem = 'Choose the condition; “whatever is there” replaces what is there, seen or not.'
+    const problem =
+      'Choose a condition. “always” overwrites the current value, even one you have not seen.'
     return { problem }
   }
   if (condition !== '' && condition !== '*' && !/^\d{1,16}$/.test(condition))
-    return { problem: 'The condition is not understood.' }
+    return { problem: 'Invalid condition.' }
   if (op !== 'put' && op !== 'puthash' && op !== 'add' && op !== 'delete') {
     return { problem: 'Choose put, puthash, add or delete.' }
   }
   const expiry = expiryOf(op, fields)
   if ('problem' in expiry) return expiry
   if (op === 'delete') {
-    if (condition === '*') return { problem: 'What is absent cannot be deleted.' }
+    if (condition === '*') return { problem: 'Delete cannot require that the key is absent.' }
     return { op, key, condition }
   }
   const value = op === 'add' ? Buffer.from(fields.get('amount') ?? '') : valueIn(fields)
-  if (value === null) return { problem: 'This is not hexadecimal: two digits a byte.' }
+  if (value === null) return { problem: 'The value is not hexadecimal: use two digits per byte.' }
   return { op, key, value, condition, ...expiry }
 }
 

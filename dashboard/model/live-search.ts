@@ -31,8 +31,8 @@ export async function searchLive(
     fields,
   ).slice(0, limit)
   const left = wanted.length - asked.length
-  const groupsText = left > 0 ? ` of ${asked.length} groups, and not of ${left} others` : ''
-  const reach = `Only the newest instances that leaders remember were looked through: ${all.length}${groupsText}.`
+  const groupsText = left > 0 ? ` from ${asked.length} groups (${left} more not searched)` : ''
+  const reach = `Only the newest instances in the leaders’ memory were searched: ${all.length}${groupsText}.`
   return { rows, reach }
 }
 

@@ -47,11 +47,11 @@ export class Observations {
     return [...counts.values()].flatMap(({ last, count }): Finding[] => {
       const { kind, subject, href } = last
       if (kind === 'leader' && count >= 4) {
-        const text = `The leader of ${subject} changed ${count} times in a quarter of an hour.`
+        const text = `The leader of ${subject} changed ${count} times in 15 minutes.`
         return [{ level: 'warn', text, href }]
       }
       if (kind !== 'node' || count < 2) return []
-      const text = `${subject} comes and goes: ${count} times in five minutes it did not answer.`
+      const text = `${subject} is flapping: ${count} outages in 5 minutes.`
       return [{ level: 'warn', text, href }]
     })
   }
@@ -64,7 +64,7 @@ export class Observations {
       const known = this.leaders.get(status.gid)
       this.leaders.set(status.gid, name)
       if (known === undefined || known === name) continue
-      const text = `${name} leads ${groupOfText(status.gid)} now, after ${known}`
+      const text = `${name} became leader of ${groupOfText(status.gid)}, replacing ${known}`
       const subject = groupOfText(status.gid)
       this.add({ at: after.at, kind: 'leader', text, href: `/groups/${status.gid}`, subject })
     }
@@ -85,8 +85,8 @@ export class Observations {
     const gid = node.status?.gid ?? 0
     const text =
       node.error === null
-        ? `${node.name} answers again`
-        : `${node.name} does not answer: ${node.error}`
+        ? `${node.name} is back up`
+        : `${node.name} does not respond: ${node.error}`
     const subject = node.error === null ? {} : { subject: node.name }
     this.add({ at, kind: 'node', text, href: `/groups/${gid}`, ...subject })
   }
@@ -109,9 +109,9 @@ export function causeText(config: ConfigView): string {
     : op === 'move'
       ? `move of shard ${shard} to group ${gid}`
       : gid === undefined
-        ? 'the beginning'
+        ? 'initial configuration'
         : op === 'address'
-          ? `other replicas of ${groupOfText(Number(gid))}`
+          ? `membership change of ${groupOfText(Number(gid))}`
           : `${op} of group ${gid}`
   const who = typeof actor === 'string' && actor !== '' ? ` by ${actor}` : ''
   const why = typeof reason === 'string' && reason !== '' ? ` (${reason})` : ''

@@ -84,14 +84,14 @@ async function checks(wish: Wish, parts: PreviewParts, moved: number): Promise<F
     warnings.push(...found.warnings)
   }
   for (const gid of takersOf(wish, groups))
-    obstacles.push(...weakness(byGid.get(gid), 'takes shards'))
+    obstacles.push(...weakness(byGid.get(gid), 'would receive shards'))
   for (const gid of giversOf(wish, parts.view, groups)) {
-    if (moved > 0) obstacles.push(...weakness(byGid.get(gid), 'gives shards away'))
+    if (moved > 0) obstacles.push(...weakness(byGid.get(gid), 'would hand off shards'))
   }
   const open = groups.flatMap(({ held }) => held.filter(({ phase }) => phase === 'awaited'))
   if (open.length > 0) {
     warnings.push(
-      `${open.length} shards of an earlier configuration are still on their way; those that this change moves again wait for it.`,
+      `${open.length} shards of an earlier configuration are still in transit; any that this change moves again must arrive first.`,
     )
   }
   return { obstacles, warnings }
@@ -118,7 +118,7 @@ function weakness(group: GroupView | undefined, role: string): readonly string[]
   if (group === undefined || group.answering >= group.majority) return []
   const { gid, answering, replicas } = group
   return [
-    `${groupName(gid)} ${role} and has no majority: ${answering} of ${replicas.length} replicas answer. The shards concerned could not be used until it has one; start its replicas first.`,
+    `${groupName(gid)} ${role} but has no quorum: ${answering} of ${replicas.length} replicas are up. The affected shards would be unavailable until it has one; start its replicas first.`,
   ]
 }
 
@@ -157,21 +157,21 @@ async function joinFindings(
     if (status.kind !== 'shardkv')
       obstacles.push(`${url} is a shardmaster, not a replica of a group.`)
     else if (cluster !== null && status.cluster !== cluster)
-      obstacles.push(`${url} is of another cluster (${status.cluster}).`)
+      obstacles.push(`${url} belongs to another cluster (${status.cluster}).`)
     else if (status.gid !== wish.gid)
-      obstacles.push(`${url} is of group ${status.gid}, not of group ${wish.gid}.`)
+      obstacles.push(`${url} belongs to group ${status.gid}, not to group ${wish.gid}.`)
     else if (status.replica !== replica)
-      obstacles.push(`${url} is replica ${status.replica}; its place in the list is ${replica}.`)
+      obstacles.push(`${url} is replica ${status.replica}; its position in the list is ${replica}.`)
   }
   const silent = wish.servers.filter((_, replica) => found[replica] === null)
   const majority = Math.floor(wish.servers.length / 2) + 1
   if (wish.servers.length - silent.length < majority) {
     obstacles.push(
-      `Only ${wish.servers.length - silent.length} of ${wish.servers.length} servers answer, and a majority is needed: ${silent.join(', ')} ${silent.length === 1 ? 'does' : 'do'} not.`,
+      `Only ${wish.servers.length - silent.length} of ${wish.servers.length} servers respond, but a majority is required: ${silent.join(', ')} ${silent.length === 1 ? 'does' : 'do'} not.`,
     )
   } else if (silent.length > 0) {
     warnings.push(
-      `${silent.join(', ')} does not answer: the group would begin with fewer replicas to spare.`,
+      `${silent.join(', ')} does not respond: the group would start with reduced fault tolerance.`,
     )
   }
   return { obstacles, warnings }

@@ -110,15 +110,15 @@ function gistOf({ attributes }: ArchivedSpan): readonly Told[] {
 }
 
 const TEXTS: Readonly<Record<string, readonly [StepKind, string]>> = {
-  queued: ['queued', 'The first command of the batch came in and waited for the next slot'],
-  prepare: ['prepare', 'The leader asked all acceptors for their promise (phase 1)'],
-  promise: ['promise', 'promised to take nothing of a lower ballot, and told what it had accepted'],
-  proposed: ['proposed', 'The leader sent its accept (phase 2)'],
-  resent: ['resent', 'The leader sent its accept again: the answer was late'],
-  refused: ['refused', 'refused: it had promised a higher ballot'],
-  abandoned: ['abandoned', 'The leader ceased to lead; the next one decides what is in this slot'],
-  decided: ['decided', 'A quorum has it: the value is decided for ever'],
-  applied: ['applied', 'The leader ran the commands; their clients get their answers'],
+  queued: ['queued', 'The first command of the batch arrived and waited for the next slot'],
+  prepare: ['prepare', 'The leader sent prepare to all acceptors (phase 1)'],
+  promise: ['promise', 'promised to reject lower ballots and reported what it had accepted'],
+  proposed: ['proposed', 'The leader sent the accept request (phase 2)'],
+  resent: ['resent', 'The leader resent the accept request: the response was late'],
+  refused: ['refused', 'rejected the request: it had promised a higher ballot'],
+  abandoned: ['abandoned', 'The leader lost leadership; the next leader decides this slot'],
+  decided: ['decided', 'A quorum has accepted: the value is decided'],
+  applied: ['applied', 'The leader applied the commands and responded to the clients'],
 }
 
 /** Null: an event of another version, which tells nothing here. */
@@ -156,13 +156,13 @@ function acceptedSteps(
   const step = (kind: StepKind, moment: number, text: string, isEstimate = !isOwn): Step => {
     return { kind, at: Math.round(moment), acceptor, isEstimate, text: `${who} ${text}` }
   }
-  const count = facts.makesQuorum ? `: with ${facts.answers} of them a quorum has it` : ''
+  const count = facts.makesQuorum ? `: quorum reached with ${facts.answers} acceptors` : ''
   return [
-    ...(isOwn ? [] : [step('received', receipt, `got the accept${later}`)]),
+    ...(isOwn ? [] : [step('received', receipt, `received the accept request${later}`)]),
     step(
       'durable',
       Math.min(at, receipt + durable),
-      `had it on its disk, ${durable} µs after receipt`,
+      `synced it to disk, ${durable} µs after receipt`,
     ),
     ...(isOwn
       ? []
@@ -170,10 +170,10 @@ function acceptedSteps(
           step(
             'answered',
             Math.min(at, receipt + answered),
-            `sent its answer, ${answered} µs after receipt`,
+            `sent its response, ${answered} µs after receipt`,
           ),
         ]),
-    step(facts.makesQuorum ? 'quorum' : 'accepted', at, `is known to have accepted${count}`, false),
+    step(facts.makesQuorum ? 'quorum' : 'accepted', at, `acknowledged${count}`, false),
   ]
 }
 

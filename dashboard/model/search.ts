@@ -52,13 +52,13 @@ export function ignoredOf(query: URLSearchParams): readonly string[] {
   const typed = (name: string) => (query.get(name) ?? '').trim()
   const numbers = (['gid', 'shard', 'config'] as const)
     .filter(name => typed(name) !== '' && fields[name] === undefined)
-    .map(name => `${NUMBERS[name]} “${typed(name).slice(0, 40)}”: a whole number is meant`)
+    .map(name => `${NUMBERS[name]} “${typed(name).slice(0, 40)}”: expected an integer`)
   const times = (['from', 'to'] as const)
     .filter(name => typed(name) !== '' && timeOf(typed(name), 0) === null)
-    .map(name => `${name} “${typed(name).slice(0, 40)}”: a time is meant, or one ago such as 1h`)
+    .map(name => `${name} “${typed(name).slice(0, 40)}”: expected a timestamp or an age such as 1h`)
   const least = typed('minMs')
   const isNumber = least === '' || Number(least) >= 0
-  const text = `at least “${least.slice(0, 40)}”: milliseconds are meant, as a number`
+  const text = `min. duration “${least.slice(0, 40)}”: expected a number of milliseconds`
   return [...numbers, ...times, ...(isNumber ? [] : [text])]
 }
 

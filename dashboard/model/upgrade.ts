@@ -25,11 +25,14 @@ export function upgradeFindings(nodes: readonly NodeView[]): readonly Finding[] 
   const href = '/upgrade'
   const old = nodes.filter(node => (knownBy(node) ?? current) < current)
   const found: Finding[] = old.map(({ name }) => {
-    const text = `${name} runs a release without rules ${current}, by which the cluster goes: start a newer one there.`
+    const text = `${name} runs a release that does not support cluster version ${current}: upgrade it.`
     return { level: 'warn', text, href }
   })
   if (newest === current) return found
-  return [...found, { level: 'note', text: `An upgrade to rules ${newest} is not finished.`, href }]
+  return [
+    ...found,
+    { level: 'note', text: `An upgrade to cluster version ${newest} is not finished.`, href },
+  ]
 }
 
 /** The leading shardmaster where it is of the first release, which cannot be asked about upgrades. */

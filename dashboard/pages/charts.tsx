@@ -45,13 +45,14 @@ export const charts = page<ChartsModel>({
     <>
       <h1>Metrics</h1>
       <p class="dim">
-        The last quarter of an hour, while somebody was logged in here. Prometheus keeps more;{' '}
+        The last 15 minutes, collected only while a user is logged in. Prometheus keeps a longer
+        history;{' '}
         {grafana === null ? (
           'Grafana’s dashboards are in grafana/.'
         ) : (
-          <a href={grafana}>Grafana draws it.</a>
+          <a href={grafana}>view it in Grafana.</a>
         )}{' '}
-        What to do about it is in the <a href="/runbook">runbook</a>.
+        For troubleshooting, see the <a href="/runbook">runbook</a>.
       </p>
       {part('charts')}
       {part('heat')}
@@ -140,11 +141,11 @@ const CHARTS: readonly Chart[] = [
 
 function Charts({ series, more }: ChartsModel) {
   if (series.every(({ points }) => points.length === 0))
-    return <Empty>The first points come within ten seconds.</Empty>
+    return <Empty>The first data points appear within ten seconds.</Empty>
   return (
     <>
       {more > 0 ? (
-        <Notice level="note">{`The ${GROUPS_DRAWN} busiest groups are drawn; ${more} are not.`}</Notice>
+        <Notice level="note">{`The ${GROUPS_DRAWN} busiest groups are shown; ${more} are not.`}</Notice>
       ) : null}
       <ul class="legend">
         {series.map(({ gid }) => (

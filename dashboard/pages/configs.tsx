@@ -36,7 +36,7 @@ export const configs = page<HistoryModel>({
     if (latest === null)
       return new Missing(
         503,
-        'No shardmaster tells the configuration. See the group of the shardmasters.',
+        'Cannot read the configuration from any shardmaster. Check the shardmasters on the Groups page.',
       )
     const count = latest.shards.length > 1_000 ? PAGE_LARGE : PAGE
     const top = Math.min(
@@ -81,7 +81,7 @@ export const configs = page<HistoryModel>({
           <input name="b" inputmode="numeric" required value={model.latest} size={6} />
         </label>
         <button type="submit">Compare</button>
-        <a href={`/configs/${model.latest}`}>Travel in time from the latest on</a>
+        <a href={`/configs/${model.latest}`}>Browse the history</a>
       </form>
       {part('history')}
     </>
@@ -91,7 +91,7 @@ export const configs = page<HistoryModel>({
 
 function History({ lines, older, newer }: HistoryModel) {
   return (
-    <Panel title="Time line" note="newest first">
+    <Panel title="Timeline" note="newest first">
       <Table
         label="Configurations"
         head={[
@@ -159,7 +159,7 @@ function what({ cause, num }: ConfigView): string {
   if (Array.isArray(cause.moves)) return plural(cause.moves.length, 'shard')
   if (cause.op === 'join' || cause.op === 'leave') return `group ${text(cause.gid)} ${cause.op}s`
   if (cause.op === 'address') return `replicas of group ${text(cause.gid)}`
-  return num === 0 ? 'the beginning' : text(cause.op)
+  return num === 0 ? 'initial configuration' : text(cause.op)
 }
 
 function text(value: unknown): string {
@@ -185,7 +185,7 @@ export const configPage = page<ConfigModel>({
   title: ({ config }) => `Configuration ${config.num}`,
   async load(context) {
     const num = wholeParam(numberOf(context), 0, Number.MAX_SAFE_INTEGER)
-    if (num === null) return new Missing(404, 'A configuration has a number from 0 on.')
+    if (num === null) return new Missing(404, 'The configuration number must be 0 or greater.')
     const view = await context.services.reader.current()
     const [config, before] = await byNumber(context, num === 0 ? [0] : [num, num - 1])
     // For a number beyond the latest, a shardmaster tells the latest.
@@ -216,13 +216,13 @@ export const configPage = page<ConfigModel>({
       {part('progress')}
       <Facts {...model} />
       <Panel
-        title="The map at this configuration"
-        note={model.diff === null ? undefined : `framed: changed by it`}
+        title="Shard map"
+        note={model.diff === null ? undefined : `outlined shards moved in this configuration`}
       >
         <MapAt config={model.config} diff={model.diff} />
       </Panel>
       {model.diff === null ? null : (
-        <Panel title="What it changed">
+        <Panel title="Changes">
           <DiffTable diff={model.diff} />
         </Panel>
       )}
@@ -260,7 +260,7 @@ function Progress({ config, moving, behind, unsettled, safe }: ConfigModel) {
     <>
       {behind === null ? null : <Settled behind={behind} unsettled={unsettled} num={config.num} />}
       {safe.map(name => (
-        <Notice level="note">{`${name} has left and holds nothing any more: it is safe to stop its processes.`}</Notice>
+        <Notice level="note">{`${name} has left and no longer holds any shards: it is safe to stop its processes.`}</Notice>
       ))}
       {moving.length === 0 ? null : (
         <Panel
@@ -296,7 +296,7 @@ function Settled({
   }
   if (unsettled > 0)
     return (
-      <Notice level="note">{`${plural(unsettled, 'shard is', 'shards are')} on the way.`}</Notice>
+      <Notice level="note">{`${plural(unsettled, 'shard is', 'shards are')} in transit.`}</Notice>
     )
   return <Notice level="ok">Settled: every shard is where this configuration puts it.</Notice>
 }
@@ -320,12 +320,13 @@ export const comparePage = page<CompareModel>({
   section: 'configs',
   title: ({ diff }) => `Configurations ${diff.from} and ${diff.to}`,
   load: async context =>
-    (await comparison(context)) ?? new Missing(404, 'Two configurations are compared as 3..7.'),
+    (await comparison(context)) ??
+    new Missing(404, 'Specify two configurations, for example 3..7.'),
   json: ({ diff }) => diff,
   view: ({ before, after, diff }) => (
     <>
       <h1>{`Configurations ${diff.from} and ${diff.to}`}</h1>
-      <Panel title="Difference" note={`${plural(diff.moved.length, 'shard')} in other places`}>
+      <Panel title="Difference" note={`${plural(diff.moved.length, 'shard')} moved`}>
         <DiffTable diff={diff} />
       </Panel>
       <div class="halves">
@@ -349,7 +350,7 @@ async function comparison(context: PageContext): Promise<CompareModel | Missing 
   const [low, high] = [Number(match[1]), Number(match[2])].sort((one, other) => one - other)
   const [before, after] = await byNumber(context, [low ?? 0, high ?? 0])
   if (before === undefined || after === undefined)
-    return new Missing(404, 'There is no configuration of one of these numbers.')
+    return new Missing(404, 'One of these configurations does not exist.')
   return { before, after, diff: diffOf(before, after) }
 }
 

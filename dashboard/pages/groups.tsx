@@ -101,7 +101,7 @@ export const groupPage = page<GroupModel>({
     const view = await services.reader.current()
     const group = groupsOf(view).find(found => found.gid === gid)
     if (group === undefined)
-      return new Missing(404, 'No group of that number is in the configuration or known to run.')
+      return new Missing(404, 'No group with that number is in the configuration or known to run.')
     const { archive } = services.clients.of(session.token)
     const asker = { connections: services.connections, token: session.token }
     const [instances, timeline] = await Promise.all([
@@ -135,9 +135,9 @@ export const groupPage = page<GroupModel>({
     replicas: model => <ReplicaTable {...model} />,
     shards: ({ group }) => (group.gid === 0 ? null : <ShardTable group={group} />),
     tail: ({ group, instances }) => (
-      <Panel title="Last instances" note={<a href={`/instances?gid=${group.gid}`}>search all</a>}>
+      <Panel title="Recent instances" note={<a href={`/instances?gid=${group.gid}`}>search all</a>}>
         {instances.length === 0 ? (
-          <Empty>No node tells of its newest instances.</Empty>
+          <Empty>No node reported recent instances.</Empty>
         ) : (
           <InstanceTable rows={instances} />
         )}
@@ -147,7 +147,7 @@ export const groupPage = page<GroupModel>({
       <div class="halves">
         <Panel title="Seen by this dashboard">
           {events.length === 0 ? (
-            <Empty>Nothing has changed since it looks.</Empty>
+            <Empty>No changes observed yet.</Empty>
           ) : (
             <Events events={events} />
           )}
@@ -174,14 +174,15 @@ function StepDown({
 }) {
   const { group } = model
   return (
-    <Panel title="Act">
+    <Panel title="Leadership">
       <form class="row" method="post" action={`/groups/${group.gid}/step-down`}>
         <Csrf session={context.session} />
         <button type="submit" disabled={group.leader === null}>
-          Let the leader step down
+          Transfer leadership
         </button>
         <span class="dim">
-          Another replica takes over in well under a second; requests under way are repeated inside.
+          Another replica takes over in well under a second; in-flight requests are retried
+          automatically.
         </span>
       </form>
     </Panel>
@@ -191,13 +192,13 @@ function StepDown({
 /** The whole list, as the configuration has it: what is changed in it is planned, and shown before it happens. */
 function Members({ group: { gid, places } }: { readonly group: GroupView }) {
   return (
-    <Panel title="Come, go, move" note="the group changes one replica after the other, and goes on">
+    <Panel title="Membership" note="replicas change one at a time while the group keeps serving">
       <form class="stack" method="get" action="/reconfigure/plan">
         <input type="hidden" name="op" value="address" />
         <input type="hidden" name="gid" value={gid} />
         <label>
-          Addresses of its replicas in order of their ids: a line more for a new one, - for one that
-          is to go
+          Replica addresses in id order. Add a line to add a replica; replace a line with - to
+          remove one.
           <textarea name="servers" required rows={places.length + 1} spellcheck={false}>
             {placesText(places)}
           </textarea>
@@ -216,17 +217,14 @@ function ShardTable({ group }: { readonly group: GroupView }) {
   const { held, assigned } = group
   const shown = [...held].sort((one, other) => rank(one) - rank(other) || one.shard - other.shard)
   return (
-    <Panel
-      title="Shards"
-      note={`${whole(shardsOf(group))} by the configuration, ${whole(held.length)} held`}
-    >
+    <Panel title="Shards" note={`${whole(shardsOf(group))} assigned, ${whole(held.length)} held`}>
       {held.length === 0 ? (
         <Empty>
           {assigned.length === 0
             ? group.isPlaced
-              ? 'It has none.'
-              : 'No configuration was seen yet.'
-            : `It is to have ${ranges(assigned.slice(0, 100))}; it does not say that it holds them.`}
+              ? 'No shards assigned.'
+              : 'No configuration loaded yet.'
+            : `Assigned shards: ${ranges(assigned.slice(0, 100))}; the group does not report holding them.`}
         </Empty>
       ) : (
         <Table
@@ -260,11 +258,11 @@ function rank({ phase, peer }: HeldShard): number {
 }
 
 function phaseText(phase: string, peer: number): string {
-  if (phase === 'awaited') return `awaited from ${groupName(peer)}`
-  if (phase === 'serving' && peer !== 0) return `serving, and copied to ${groupName(peer)}`
-  if (phase === 'kept') return `kept: ${groupName(peer)} holds something else`
+  if (phase === 'awaited') return `waiting for data from ${groupName(peer)}`
+  if (phase === 'serving' && peer !== 0) return `serving, being copied to ${groupName(peer)}`
+  if (phase === 'kept') return `kept: the copy in ${groupName(peer)} differs`
   if (phase !== 'leaving') return phase
-  return peer === 0 ? 'frozen until a group joins' : `frozen, on its way to ${groupName(peer)}`
+  return peer === 0 ? 'frozen until a group joins' : `frozen, moving to ${groupName(peer)}`
 }
 
 function Timeline({ said: { value } }: { readonly said: ArchiveSaid<TimelineAnswer> }) {
@@ -296,7 +294,7 @@ export const stepDownAction: Action = {
         type: 'show',
         status: 409,
         section: 'groups',
-        title: 'Not done',
+        title: 'Request failed',
         body: (
           <Notice level="warn">The group has no leader at the moment; nothing was done.</Notice>
         ),
@@ -315,7 +313,7 @@ export const stepDownAction: Action = {
       type: 'show',
       status: 502,
       section: 'groups',
-      title: 'Not done',
+      title: 'Request failed',
       body: (
         <Notice level="warn">
           {`${leader.name} did not step down: ${resultOf(answer)}.`}{' '}

@@ -17,7 +17,7 @@ import { HandoffList } from '../views/handoff-list.tsx'
 import { visible } from '../views/html.ts'
 import { Empty, GroupTag, Notice, Panel, Table, Time } from '../views/layout.tsx'
 import { Ignored } from '../views/search-fields.tsx'
-import { SpanFigure } from '../views/span-figure.tsx'
+import { SpanFigure, sideText } from '../views/span-figure.tsx'
 
 type HandoffsModel = {
   readonly fields: SearchFields
@@ -56,9 +56,9 @@ export const handoffs = page<HandoffsModel>({
   ),
   parts: {
     open: ({ open }) => (
-      <Panel title="Under way" note={plural(open.length, 'shard')}>
+      <Panel title="In progress" note={plural(open.length, 'shard')}>
         {open.length === 0 ? (
-          <Empty>Every shard is where it belongs.</Empty>
+          <Empty>No handoffs in progress.</Empty>
         ) : (
           <HandoffList moving={open.slice(0, OPEN_SHOWN)} />
         )}
@@ -98,7 +98,7 @@ function Past({ said: found, fields }: HandoffsModel) {
   return (
     <Panel title="In the archive" note="newest first">
       <ArchiveNote said={found} />
-      {found.value !== null && lines.length === 0 ? <Empty>None is like that.</Empty> : null}
+      {found.value !== null && lines.length === 0 ? <Empty>No matches.</Empty> : null}
       {lines.length === 0 ? null : (
         <Table
           label="Handoffs"
@@ -107,8 +107,8 @@ function Past({ said: found, fields }: HandoffsModel) {
             ['Config', 'num'],
             'From',
             'To',
-            'Began (UTC)',
-            ['Took', 'num'],
+            'Started (UTC)',
+            ['Duration', 'num'],
             ['Pause', 'num'],
             ['Keys', 'num'],
             ['Size', 'num'],
@@ -169,7 +169,10 @@ export const handoffPage = page<HandoffModel>({
     const config = wholeParam(params.config, 0, Number.MAX_SAFE_INTEGER)
     const shard = wholeParam(params.shard, 0, 10_000_000)
     if (config === null || shard === null)
-      return new Missing(404, 'A handoff is named by its configuration and its shard.')
+      return new Missing(
+        404,
+        'A handoff is identified by a configuration number and a shard number.',
+      )
     await services.reader.current()
     const { archive } = services.clients.of(session.token)
     const found = await said(archive, client => client.handoff(config, shard))
@@ -194,7 +197,7 @@ function Handoff({ moving, spans, said: found }: HandoffModel) {
   return (
     <>
       {moving === null ? null : (
-        <Panel title="As the groups tell it">
+        <Panel title="Status reported by the groups">
           <HandoffList moving={[moving]} />
         </Panel>
       )}
@@ -202,7 +205,7 @@ function Handoff({ moving, spans, said: found }: HandoffModel) {
       {spans.length > 0 ? <Waterfall spans={spans} /> : null}
       {spans.length === 0 && found.problem === null ? (
         <Notice level="note">
-          The archive has nothing of this move, or not yet: a span comes when its side is done.
+          The archive has no spans for this handoff. Each side exports its span when it finishes.
         </Notice>
       ) : null}
     </>
@@ -219,12 +222,12 @@ function Waterfall({ spans }: { readonly spans: readonly ArchivedSpan[] }) {
       >
         <SpanFigure spans={spans} />
       </Panel>
-      <Panel title="What happened when">
+      <Panel title="Timeline">
         <Table label="Events" head={['At (UTC)', 'Side', 'Node', 'What']}>
           {eventsOf(spans).map(({ at, side, node, text }) => (
             <tr>
               <td>{clock(at / 1000)}</td>
-              <td>{visible(side)}</td>
+              <td>{visible(sideText(side))}</td>
               <td>{visible(node)}</td>
               <td class="wrap">{visible(text)}</td>
             </tr>
@@ -236,14 +239,14 @@ function Waterfall({ spans }: { readonly spans: readonly ArchivedSpan[] }) {
 }
 
 const WORDS: Readonly<Record<string, string>> = {
-  planned: 'the shard is to go: it is served here until it is copied',
-  frozen: 'the shard is frozen: clients wait from here on',
-  awaited: 'the shard is awaited',
-  chunk: 'a part of its keys',
-  installed: 'all of it is in the log of a majority: it is served here from now on',
-  acknowledged: 'heard that the taker serves it',
-  released: 'its own copy is given up',
-  swept: 'the last of its copy is deleted',
+  planned: 'handoff planned: the source keeps serving during the copy',
+  frozen: 'the shard is frozen: client requests start to wait',
+  awaited: 'the destination is waiting for the shard',
+  chunk: 'chunk transferred',
+  installed: 'shard committed by a quorum: the destination now serves it',
+  acknowledged: 'the destination confirmed that it serves the shard',
+  released: 'the source released its copy',
+  swept: 'the source finished deleting its copy',
 }
 
 const EVENTS_SHOWN = 200

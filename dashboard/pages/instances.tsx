@@ -57,18 +57,18 @@ export const instances = page<SearchModel>({
       <Ignored fields={ignored} />
       <ArchiveNote said={found} />
       {found.value === null ? (
-        <Panel title="Told by the leaders themselves" note={orderText(fields)}>
+        <Panel title="Reported by the leaders" note={orderText(fields)}>
           <p>{live?.reach}</p>
           {live === null || live.rows.length === 0 ? (
-            <Empty>None of them is like that.</Empty>
+            <Empty>No matches.</Empty>
           ) : (
             <InstanceTable rows={live.rows} hasGroup />
           )}
         </Panel>
       ) : (
-        <Panel title={orderText(fields)} note="* made the quorum">
+        <Panel title={orderText(fields)} note="* completed the quorum">
           {found.value.instances.length === 0 ? (
-            <Empty>None is like that.</Empty>
+            <Empty>No matches.</Empty>
           ) : (
             <InstanceTable rows={found.value.instances} hasGroup />
           )}
@@ -84,7 +84,7 @@ export const instances = page<SearchModel>({
 })
 
 function orderText({ order }: SearchFields): string {
-  return order === 'slowest' ? 'Slowest first, by what each took' : 'Newest first'
+  return order === 'slowest' ? 'Slowest first, by duration' : 'Newest first'
 }
 
 function SearchForm({
@@ -167,7 +167,8 @@ async function instanceModel(context: PageContext): Promise<InstanceModel | Miss
   const { services, session, params, query } = context
   const gid = wholeParam(params.gid, 0, 2 ** 31)
   const slot = wholeParam(params.slot, 1, Number.MAX_SAFE_INTEGER)
-  if (gid === null || slot === null) return new Missing(404, 'A slot is a number from 1 on.')
+  if (gid === null || slot === null)
+    return new Missing(404, 'The slot number must be 1 or greater.')
   const view = await services.reader.current()
   const group = groupsOf(view).find(found => found.gid === gid)
   const { archive } = services.clients.of(session.token)
@@ -198,7 +199,7 @@ function absentText(
   if (decided !== null && slot > decided)
     return `${groupName(gid)} has decided up to slot ${decided}.`
   const why = found.problem ?? 'The archive has no trace of it.'
-  return `${why} The nodes themselves remember only their newest instances, and slot ${slot} is not among them.`
+  return `${why} Nodes keep only their newest instances, and slot ${slot} is not among them.`
 }
 
 function Neighbours({ gid, slot, decided }: InstanceModel) {
@@ -212,7 +213,7 @@ function Neighbours({ gid, slot, decided }: InstanceModel) {
         <a id="slot-on" class="button" rel="next" href={of(slot + 1)}>{`slot ${slot + 1} →`}</a>
       ) : null}
       <a href={`/groups/${gid}`}>{groupName(gid)}</a>
-      <a href={`/instances?gid=${gid}&order=slowest`}>its slowest</a>
+      <a href={`/instances?gid=${gid}&order=slowest`}>slowest instances</a>
     </p>
   )
 }
@@ -221,17 +222,14 @@ function Player(model: InstanceModel) {
   const { step, replay } = model
   const now = replay.steps[step]
   return (
-    <Panel
-      title="Replay"
-      note={replay.isThin ? 'kept in short form: the main times alone' : undefined}
-    >
+    <Panel title="Replay" note={replay.isThin ? 'summary span: main timings only' : undefined}>
       <Buttons {...model} />
       <p class="now" role="status">
         {now === undefined
-          ? 'No step is known.'
+          ? 'No steps recorded.'
           : `${micros(now.at)}: ${now.text}${now.isEstimate ? ' (time estimated)' : ''}.`}
       </p>
-      <section class="scroll" tabindex={0} aria-label="Picture of the instance">
+      <section class="scroll" tabindex={0} aria-label="Instance timeline">
         {lanes(replay, step)}
       </section>
     </Panel>
@@ -275,7 +273,7 @@ function Buttons({ gid, slot, step, replay, span, others }: InstanceModel) {
       ) : null}
       {step > 0 ? (
         <a class="button" href={at(0)}>
-          Begin
+          First step
         </a>
       ) : null}
     </form>
@@ -310,18 +308,18 @@ function Facts({ gid, slot, span, others }: InstanceModel) {
   const facts: readonly (readonly [string, Html])[] = [
     ['Leader', visible(span.node)],
     ['Ballot', attributeOf(span, ATTR.ballot)],
-    ['Began (UTC)', `${time(start).slice(0, 10)} ${clock(start)}`],
-    ['Took', micros(span.durationMicros)],
+    ['Started (UTC)', `${time(start).slice(0, 10)} ${clock(start)}`],
+    ['Duration', micros(span.durationMicros)],
     ['Value', valueText(span)],
     ['Phases', span.attributes[ATTR.path] === 'full' ? 'prepare and accept' : ONE_PHASE],
     ['Quorum', `${attributeOf(span, ATTR.quorum)} of ${attributeOf(span, ATTR.members)}`],
     ['Outcome', attributeOf(span, ATTR.outcome)],
     ['Trace', <TraceLink traceId={span.traceId} />],
-    ...(span.links.length === 0 ? [] : [['Requests in it', <Requests span={span} />] as const]),
-    ...others.map(other => ['Also there', <Other gid={gid} slot={slot} span={other} />] as const),
+    ...(span.links.length === 0 ? [] : [['Requests', <Requests span={span} />] as const]),
+    ...others.map(other => ['Related span', <Other gid={gid} slot={slot} span={other} />] as const),
   ]
   return (
-    <Panel title="Facts">
+    <Panel title="Details">
       <dl class="facts">
         {facts.map(([name, value]) => (
           <>
@@ -334,7 +332,7 @@ function Facts({ gid, slot, span, others }: InstanceModel) {
   )
 }
 
-const ONE_PHASE = 'accept alone: one prepare was for all later slots'
+const ONE_PHASE = 'accept only: an earlier prepare covers this slot'
 const REQUESTS_SHOWN = 20
 
 function attributeOf(span: ArchivedSpan, name: string): string {

@@ -27,7 +27,7 @@ export const writeAction: Action = {
   async run(context, form) {
     const { services, session } = context
     const key = keyOf(form)
-    if (key === null) return shown(context, null, { text: 'Give a key.', status: 400 })
+    if (key === null) return shown(context, null, { text: 'Enter a key.', status: 400 })
     if (typeof key !== 'string') return shown(context, null, { text: key.problem, status: 400 })
     const operation = operationOf(key, form)
     const draft = draftOf(form)
@@ -43,7 +43,7 @@ export const writeAction: Action = {
       return { type: 'go', to: `${to}&did=${operation.op}` }
     }
     const open = answer.isUnknown
-      ? ' It may take effect yet: look before you repeat it.'
+      ? ' It may still take effect: check before you retry.'
       : ' Nothing was changed.'
     return shown(context, key, { text: answer.problem + open, status: 409, draft })
   },
@@ -69,13 +69,13 @@ async function asked(context: PageContext, operation: KeyOperation): Promise<Out
       title="Delete this key?"
       action="/keys"
       fields={[...keyFields(key), ['op', 'delete'], ['condition', condition || 'any']]}
-      yes="Delete it"
+      yes="Delete key"
       back={keyUrl(key)}
       session={context.session}
     >
       <p>
         <code class="key">{cut(visible(key), 400)}</code>
-        {` goes, with ${value}.`}
+        {` will be deleted, with ${value}.`}
       </p>
     </Question>
   )

@@ -139,7 +139,7 @@ function LookUp({ model, session }: { readonly model: KeysModel; readonly sessio
       {prefix === '' ? null : (
         <p>
           {`The token ${session.grant.name} is for keys that begin with `}
-          <code class="key">{visible(prefix)}</code>, and for nothing else.
+          <code class="key">{visible(prefix)}</code> only.
         </p>
       )}
       <form class="row" method="get" action="/keys">
@@ -190,7 +190,7 @@ function Found({ model, hasLinks }: Shown) {
   const { key, found, form } = model
   return (
     <Panel title={cut(visible(key), 200)}>
-      {found.isAbsent ? <p>This key is absent.</p> : null}
+      {found.isAbsent ? <p>Key not found.</p> : null}
       {found.problem !== null && !found.isAbsent ? (
         <Notice level="bad">{visible(found.problem)}</Notice>
       ) : null}
@@ -234,7 +234,7 @@ function Place({ model, hasLinks }: Shown) {
           <dt>Written in slot</dt>
           <dd>
             {written === null
-              ? 'not known: it was not written through this dashboard, and nodes keep no slots of values'
+              ? 'not known: it was not written through this dashboard, and nodes do not record which slot wrote a value'
               : link(written.slot, `/groups/${written.group}/instances/${written.slot}`)}
           </dd>
         </>
@@ -246,9 +246,9 @@ function Place({ model, hasLinks }: Shown) {
 /** Why the text field does not begin with what is there; null: it does. */
 function unseenReason({ value, isAbsent }: KeyAnswer): string | null {
   if (isAbsent) return null
-  if (value === null) return 'What is there now is not known; what you put replaces it whole.'
+  if (value === null) return 'The current value is not known; Put replaces the entire value.'
   if (value.length <= PREFILL_BYTES_MAX) return null
-  return `The value, of ${bytes(value.length)}, is too large to be edited here; what you put replaces it whole.`
+  return `The value, of ${bytes(value.length)}, is too large to be edited here; Put replaces the entire value.`
 }
 
 function Write({ model, session }: { readonly model: Opened; readonly session: Session }) {
@@ -257,7 +257,7 @@ function Write({ model, session }: { readonly model: Opened; readonly session: S
   const known = reason === null ? valueInField(found.value ?? Buffer.alloc(0), form) : null
   const field = draft ?? known ?? { text: '', form }
   return (
-    <Panel title="Change it">
+    <Panel title="Edit">
       {reason === null ? null : <Notice level="warn">{reason}</Notice>}
       <form class="stack" method="post" action="/keys">
         <Csrf session={session} />
@@ -272,7 +272,7 @@ function Write({ model, session }: { readonly model: Opened; readonly session: S
         <label>
           Written as
           <select name="as">
-            <option value="text">text (line ends are stored as LF)</option>
+            <option value="text">text (line endings are stored as LF)</option>
             <option value="hex" selected={field.form === 'hex'}>
               hexadecimal
             </option>
@@ -302,21 +302,21 @@ function Condition({ found, isOpen }: { readonly found: KeyAnswer; readonly isOp
   const { version, isAbsent } = found
   return (
     <label>
-      Only if
+      Condition
       <select name="condition" required>
         {isOpen ? (
           <option value="" selected>
             choose one
           </option>
         ) : null}
-        <option value="any">whatever is there</option>
+        <option value="any">always</option>
         {version !== null && !isAbsent ? (
           <option value={version} selected={!isOpen}>
-            {`it is still at version ${version}`}
+            {`if still at version ${version}`}
           </option>
         ) : null}
         <option value="*" selected={isAbsent}>
-          it is absent
+          if the key does not exist
         </option>
       </select>
     </label>

@@ -90,7 +90,7 @@ export const overview = page<OverviewModel>({
         note={config === null ? undefined : `${whole(config.shards.length)}, one cell each`}
       >
         {config === null ? (
-          <Empty>No configuration was seen yet.</Empty>
+          <Empty>No configuration loaded yet.</Empty>
         ) : (
           shardMap({
             cells: cellsOf(config.shards, groups),
@@ -102,14 +102,14 @@ export const overview = page<OverviewModel>({
     groups: model => <Groups {...model} />,
     moving: ({ moving }) =>
       moving.length === 0 ? null : (
-        <Panel title="On the way" note={plural(moving.length, 'shard')}>
+        <Panel title="In transit" note={plural(moving.length, 'shard')}>
           <HandoffList moving={moving.slice(0, 12)} />
         </Panel>
       ),
     config: ({ config }) => (
       <Panel title="Configuration">
         {config === null ? (
-          <Empty>None was seen yet.</Empty>
+          <Empty>Not loaded yet.</Empty>
         ) : (
           <p>
             <a class="big" href={`/configs/${config.num}`}>
@@ -121,12 +121,11 @@ export const overview = page<OverviewModel>({
       </Panel>
     ),
     events: ({ events }) => (
-      <Panel title="Last events" note="configurations, and what this dashboard saw">
-        {events.length === 0 ? (
-          <Empty>No configuration was made yet, and nothing has changed since it looks.</Empty>
-        ) : (
-          <Events events={events} />
-        )}
+      <Panel
+        title="Recent events"
+        note="configuration changes and events observed by this dashboard"
+      >
+        {events.length === 0 ? <Empty>No events yet.</Empty> : <Events events={events} />}
       </Panel>
     ),
   },
@@ -222,9 +221,9 @@ export function toneOf(node: NodeView): string {
 
 export function stateText(node: NodeView, at: number): string {
   if (!answers(node)) {
-    const since = node.seenAt === null ? 'never answered' : `last answered ${ago(node.seenAt, at)}`
-    return `${node.error ?? 'not asked yet'}, ${since}`
+    const since = node.seenAt === null ? 'never seen' : `last seen ${ago(node.seenAt, at)}`
+    return `${node.error ?? 'not polled yet'}, ${since}`
   }
   const ready = node.status?.isReady === true ? '' : ', not ready'
-  return `${node.status?.role}${ready}`
+  return `${node.status?.role === 'stranger' ? 'learner' : node.status?.role}${ready}`
 }

@@ -72,19 +72,16 @@ export const reconfigure = page<ReconfigureModel>({
     <>
       <h1>Reconfigure</h1>
       {session.grant.role === 'admin' ? null : (
-        <Notice level="note">
-          To plan and to apply a change takes a token with the role admin.
-        </Notice>
+        <Notice level="note">Planning or applying a change requires an admin token.</Notice>
       )}
       {model.config === null ? (
         <Notice level="warn">
-          No configuration was seen yet: no shardmaster answers, and without them nothing can
-          change.
+          No configuration loaded yet: no shardmaster is responding, so no changes can be made.
         </Notice>
       ) : null}
       <p class="dim">
-        Every change is planned first and shown; nothing moves before you apply it. Clients go on
-        meanwhile.
+        Every change is previewed first; nothing moves until you apply it. The cluster keeps serving
+        during a change.
       </p>
       <div class="halves">
         <Join {...model} />
@@ -104,7 +101,7 @@ function spareOf(group: GroupView) {
 function Join({ spares }: ReconfigureModel) {
   const [spare] = spares
   return (
-    <Panel title="Join a group" note="it takes its share of the shards">
+    <Panel title="Add a group" note="it takes its share of the shards">
       <form class="stack" method="get" action="/reconfigure/plan">
         <input type="hidden" name="op" value="join" />
         <label>
@@ -112,7 +109,7 @@ function Join({ spares }: ReconfigureModel) {
           <input name="gid" inputmode="numeric" required value={spare?.gid ?? ''} />
         </label>
         <label>
-          Servers, one a line in order of replica id
+          Servers, one per line in order of replica id
           <textarea name="servers" required rows={3} spellcheck={false}>
             {spare?.servers.join('\n') ?? ''}
           </textarea>
@@ -123,7 +120,7 @@ function Join({ spares }: ReconfigureModel) {
           </button>
           <span class="dim">
             {spares.length === 0
-              ? 'No spare group is known to run.'
+              ? 'No running spare group found.'
               : `Running as spare: ${spares.map(({ gid }) => `group ${gid}`).join(', ')}.`}
           </span>
         </div>
@@ -135,7 +132,7 @@ function Join({ spares }: ReconfigureModel) {
 function Leave({ groups }: ReconfigureModel) {
   const members = groups.filter(({ gid, isMember }) => gid > 0 && isMember)
   return (
-    <Panel title="Let a group leave" note="its shards go to the others first">
+    <Panel title="Remove a group" note="its shards go to the others first">
       <form class="stack" method="get" action="/reconfigure/plan">
         <input type="hidden" name="op" value="leave" />
         <label>
@@ -150,7 +147,7 @@ function Leave({ groups }: ReconfigureModel) {
         </label>
         <div class="buttons">
           <button class="primary" type="submit" disabled={members.length === 0}>
-            Plan the leave
+            Plan the removal
           </button>
         </div>
       </form>
@@ -159,8 +156,8 @@ function Leave({ groups }: ReconfigureModel) {
         .map(group => (
           <p class="dim">
             {group.isSafeToStop
-              ? `Group ${group.gid} has left; it holds nothing any more and is safe to stop.`
-              : `Group ${group.gid} has left and holds ${plural(group.held.length, 'shard')} yet: do not stop it.`}
+              ? `Group ${group.gid} has left; it no longer holds any shards and is safe to stop.`
+              : `Group ${group.gid} has left but still holds ${plural(group.held.length, 'shard')}: do not stop it.`}
           </p>
         ))}
     </Panel>
@@ -172,7 +169,7 @@ function Move({ groups, shards, chosen }: ReconfigureModel) {
   return (
     <Panel
       title="Move shards"
-      note={`up to ${whole(MOVES_MAX)} in one go; a later join or leave evens out again, but for those that are pinned`}
+      note={`up to ${whole(MOVES_MAX)} at a time; a later join or leave rebalances unpinned shards`}
     >
       <form method="get" action="/reconfigure/plan">
         <input type="hidden" name="op" value="move" />
@@ -214,16 +211,13 @@ function Move({ groups, shards, chosen }: ReconfigureModel) {
 function Balance({ groups }: ReconfigureModel) {
   const members = groups.filter(({ gid, isMember }) => gid > 0 && isMember)
   return (
-    <Panel
-      title="Even out"
-      note="the fewest moves after which no group bears much more than others"
-    >
+    <Panel title="Rebalance" note="the fewest moves that roughly balance the groups">
       <form class="row" method="get" action="/reconfigure/plan">
         <input type="hidden" name="op" value="balance" />
         <label>
-          What they bear
+          Balance by
           <select name="by">
-            <option value="load">requests a second</option>
+            <option value="load">requests per second</option>
             <option value="bytes">data</option>
           </select>
         </label>
@@ -374,13 +368,13 @@ async function applied(
   } catch (error) {
     if (!(error instanceof ShardglassError)) throw error
     const isOpen = error.outcome === 'unknown'
-    const done = isOpen ? 'It may take effect yet' : 'Nothing was changed'
+    const done = isOpen ? 'It may still take effect' : 'Nothing was changed'
     return shown(error.status ?? 503, <NoPlan problem={`${error.detail}. ${done}.`} />)
   }
 }
 
 function moved(fresh: Preview, base: number, session: Session): Outcome {
-  const notice = `The plan was made on configuration ${base}, and ${fresh.base} is the latest now. Nothing was changed; this is the plan as of now.`
+  const notice = `The plan was made on configuration ${base}, and ${fresh.base} is the latest now. Nothing was changed; the updated plan is shown below.`
   return shown(412, <PreviewView preview={fresh} session={session} notice={notice} />)
 }
 

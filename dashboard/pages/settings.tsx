@@ -65,8 +65,8 @@ function Settings({ model, session, made, problem }: Shown) {
         <AuditTable entries={model.audit} />
       </Panel>
       <Panel
-        title="Changes of the configuration"
-        note="from everywhere, kept in the configurations themselves"
+        title="Configuration changes"
+        note="from all clients, as recorded in the configuration history"
       >
         <ul class="events">
           {model.configs.map(({ num, at, text }) => (
@@ -84,7 +84,7 @@ function Settings({ model, session, made, problem }: Shown) {
 function NewToken({ name, token }: Made) {
   return (
     <Notice level="ok">
-      <p>{`The token ${name} is made. It is shown this once; only its hash is kept:`}</p>
+      <p>{`The token ${name} was created. It is shown only once; only its hash is stored:`}</p>
       <pre tabindex={0}>{token}</pre>
     </Notice>
   )
@@ -92,7 +92,7 @@ function NewToken({ name, token }: Made) {
 
 function Tokens({ model, session }: Shown) {
   return (
-    <Panel title="Tokens" note="nodes take note of a change within a moment">
+    <Panel title="Tokens" note="nodes pick up changes automatically">
       <Table label="Tokens" head={['Name', 'Role', 'Keys', '']}>
         {model.tokens.map(({ name, role, prefix }) => (
           <tr>
@@ -122,11 +122,11 @@ function Tokens({ model, session }: Shown) {
 
 function CreateToken({ session }: { readonly session: Session }) {
   return (
-    <Panel title="Make a token">
+    <Panel title="Create a token">
       <form class="stack" method="post" action="/settings/tokens">
         <Csrf session={session} />
         <label>
-          Name, kept as the actor of changes
+          Name, recorded as the actor of changes
           <input
             name="name"
             required
@@ -138,9 +138,9 @@ function CreateToken({ session }: { readonly session: Session }) {
         <label>
           Role
           <select name="role">
-            <option value="reader">reader: sees everything, changes nothing</option>
-            <option value="writer">writer: keys as well</option>
-            <option value="admin">admin: configurations, leaders and tokens as well</option>
+            <option value="reader">reader: read-only access</option>
+            <option value="writer">writer: can also write keys</option>
+            <option value="admin">admin: can also manage configurations, leaders and tokens</option>
           </select>
         </label>
         <label>
@@ -149,7 +149,7 @@ function CreateToken({ session }: { readonly session: Session }) {
         </label>
         <div class="buttons">
           <button class="primary" type="submit">
-            Make it
+            Create token
           </button>
         </div>
       </form>
@@ -168,9 +168,7 @@ function AuditTable({ entries }: { readonly entries: readonly AuditEntry[] }) {
           </td>
           <td>{visible(who)}</td>
           <td class="wrap">{visible(what)}</td>
-          <td class="wrap">
-            {result === 'begun' ? 'begun; its end was not seen' : visible(result)}
-          </td>
+          <td class="wrap">{result === 'begun' ? 'started; outcome unknown' : visible(result)}</td>
         </tr>
       ))}
     </Table>
@@ -189,15 +187,17 @@ export const createTokenAction: Action = {
     const role = form.get('role')
     const prefix = form.get('prefix') ?? ''
     if (!/^[A-Za-z0-9._@-]{1,64}$/.test(name))
-      return shown(context, 400, { problem: 'A name is 1 to 64 of A–Z a–z 0–9 . _ @ -' })
+      return shown(context, 400, {
+        problem: 'A name must have 1 to 64 characters from A–Z a–z 0–9 . _ @ -',
+      })
     if (role !== 'reader' && role !== 'writer' && role !== 'admin')
       return shown(context, 400, { problem: 'Choose a role.' })
     if (prefix !== '' && role === 'admin')
       return shown(context, 400, {
-        problem: 'An admin’s token is for everything: leave the prefix empty.',
+        problem: 'An admin token cannot be restricted: leave the prefix empty.',
       })
     if (readTokens(file).some(token => token.name === name))
-      return shown(context, 409, { problem: `There is a token ${name} already.` })
+      return shown(context, 409, { problem: `A token named ${name} already exists.` })
     const token = newToken()
     const record: TokenRecord = {
       name,
@@ -233,7 +233,7 @@ export const revokeTokenAction: Action = {
       })
     if (!left.some(({ role }) => role === 'admin'))
       return shown(context, 409, {
-        problem: 'This is the last token of an admin: nobody could make another one.',
+        problem: 'The last admin token cannot be revoked.',
       })
     if (!isSure(form)) return asked(gone, session)
     await services.audit.around(session.grant.name, `revoke the token ${name}`, async () =>
@@ -256,7 +256,7 @@ function asked({ name, role, prefix }: TokenRecord, session: Session): Outcome {
     >
       <p>
         <b>{name}</b>
-        {`, with the role ${role}${keys}. Every program and person that uses it is refused from then on; a new token has to be made and given to them.`}
+        {`, with the role ${role}${keys}. Every client that uses it will be rejected and will need a new token.`}
       </p>
     </Question>
   )

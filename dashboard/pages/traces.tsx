@@ -115,14 +115,14 @@ function Found({
 }) {
   return (
     <Panel title={fields.order === 'slowest' ? 'Slowest first' : 'Newest first'}>
-      {answer.spans.length === 0 ? <Empty>None is like that.</Empty> : null}
+      {answer.spans.length === 0 ? <Empty>No matches.</Empty> : null}
       {answer.spans.length === 0 ? null : (
         <Table
           label="Spans"
           head={[
             'Kind',
-            'Began (UTC)',
-            ['Took', 'num'],
+            'Started (UTC)',
+            ['Duration', 'num'],
             'Node',
             ['Group', 'num'],
             ['Slot', 'num'],
@@ -181,13 +181,13 @@ export const tracePage = page<TraceModel>({
     const given = params.id === 'find' ? (query.get('id') ?? '') : (params.id ?? '')
     const traceId = given.trim().toLowerCase()
     if (!/^[0-9a-f]{32}$/.test(traceId))
-      return new Missing(400, 'A trace has an id of 32 hexadecimal digits.')
+      return new Missing(400, 'A trace id must have 32 hexadecimal digits.')
     const { archive } = services.clients.of(session.token)
     const found = await said(archive, client => client.trace(traceId))
     if (found.value === null)
       return new Missing(
         found.problem === null ? 404 : 503,
-        found.problem ?? 'The archive has no trace of this id (any more).',
+        found.problem ?? 'The archive has no trace with this id. It may have expired.',
       )
     const { spans } = found.value
     const hasLinks = spans.some(({ name }) => name === SPAN.request || name === SPAN.atomic)
@@ -199,7 +199,7 @@ export const tracePage = page<TraceModel>({
       <h1>
         Trace <span class="mono">{traceId}</span>
       </h1>
-      <Panel title="In time" note={plural(spans.length + instances.length, 'span')}>
+      <Panel title="Timeline" note={plural(spans.length + instances.length, 'span')}>
         <SpanFigure spans={[...spans, ...instances]} />
       </Panel>
       {[...spans, ...instances].slice(0, SPANS_SHOWN).map(span => (

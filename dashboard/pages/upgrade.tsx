@@ -51,7 +51,7 @@ export const upgradePage = page<UpgradeModel>({
 async function standOf({ services, session }: PageContext, view: ClusterView): Promise<Stand> {
   const first = firstReleaseLeader(view.nodes)
   if (first !== null) {
-    const problem = `${first.name} leads the shardmasters and runs the first release, which knows nothing of upgrades: start the new release there.`
+    const problem = `${first.name} leads the shardmasters and runs the first release, which does not support cluster versions: start the new release there.`
     return { state: null, problem }
   }
   try {
@@ -69,8 +69,11 @@ function State({ state, nodes }: { readonly state: UpgradeState; readonly nodes:
   return (
     <>
       <Notice level={isFinished(state) ? 'ok' : 'note'}>{visible(standText(state))}</Notice>
-      <Panel title="Who knows which rules?" note="a release knows rules up to a number">
-        <Table label="Rules by group" head={['Group', ['Goes by', 'num'], ...places]}>
+      <Panel title="Cluster versions" note="the highest version that each replica supports">
+        <Table
+          label="Cluster version by group"
+          head={['Group', ['Active version', 'num'], ...places]}
+        >
           {state.groups.map(({ gid, rules, members }) => (
             <tr>
               <th scope="row">
@@ -92,22 +95,23 @@ type Nodes = readonly NodeView[]
 
 function standText(state: UpgradeState): string {
   const { rules, newest, waitsFor, isHeld, startsInMs } = state
-  if (isFinished(state)) return `All groups go by rules ${rules}, the newest of this release.`
-  if (rules === newest) return `Rules ${newest} have begun; groups follow within seconds.`
-  const head = `The cluster goes by rules ${rules}; this release has rules ${newest}.`
+  if (isFinished(state))
+    return `All groups are at cluster version ${rules}, the newest that this release supports.`
+  if (rules === newest) return `Cluster version ${newest} is active; groups follow within seconds.`
+  const head = `The cluster is at version ${rules}; this release supports version ${newest}.`
   if (waitsFor.length > 0)
-    return `${head} They wait for ${plural(waitsFor.length, 'replica')}: start the new release there.`
-  if (isHeld) return `${head} All replicas know them; they are held back (--hold-upgrade).`
+    return `${head} The upgrade is waiting for ${plural(waitsFor.length, 'replica')}: start the new release there.`
+  if (isHeld) return `${head} All replicas support it; the upgrade is on hold (--hold-upgrade).`
   const when = startsInMs === null ? 'an hour' : `${Math.ceil(startsInMs / 60_000)} min`
-  return `${head} All replicas know them; they begin by themselves in ${when}.`
+  return `${head} All replicas support it; it activates automatically in ${when}.`
 }
 
 function memberText(name: string, knows: number | null, nodes: Nodes): string {
   const node = nodeOf(name, nodes)
   const title = node?.name ?? name
   if (knows !== null) return `${title}: ${knows}`
-  if (node === null || node.error !== null) return `${title}: silent`
-  return `${title}: ${knownBy(node) ?? 'silent'}, heard soon`
+  if (node === null || node.error !== null) return `${title}: not responding`
+  return `${title}: ${knownBy(node) ?? 'unknown'}, not confirmed yet`
 }
 
 function nodeOf(name: string, nodes: Nodes): NodeView | null {
@@ -117,7 +121,12 @@ function nodeOf(name: string, nodes: Nodes): NodeView | null {
 
 /** What has to be typed. */
 function wordOf({ newest }: UpgradeState): string {
-  return `rules ${newest}`
+  return `version ${newest}`
+}
+
+/** Also accepts "rules N", the confirmation that earlier releases asked for. */
+function isConfirmed(form: URLSearchParams, state: UpgradeState): boolean {
+  return [wordOf(state), `rules ${state.newest}`].includes((form.get('confirm') ?? '').trim())
 }
 
 function Finish(props: {
@@ -136,10 +145,10 @@ function Finish(props: {
   return (
     <Panel title="Finish the upgrade" class="danger">
       <ul>
-        <li>{`All groups take up rules ${newest} within seconds; requests go on meanwhile.`}</li>
+        <li>{`All groups switch to cluster version ${newest} within seconds and keep serving requests.`}</li>
         <li>
-          Older releases do not start on this data afterwards: this cannot be undone. Until then the
-          former release can be started again on every replica.
+          Older releases do not start on this data afterwards: this cannot be undone. Until then,
+          every replica can be rolled back to the previous release.
         </li>
       </ul>
       <form class="stack" method="post" action="/upgrade/finish">
@@ -147,7 +156,9 @@ function Finish(props: {
         {waitsFor.map(name => (
           <label>
             <input type="checkbox" name="without" value={name} />
-            {visible(` ${nodeOf(name, nodes)?.name ?? name} is lost for good: do not wait for it`)}
+            {visible(
+              ` ${nodeOf(name, nodes)?.name ?? name} is permanently lost: do not wait for it`,
+            )}
           </label>
         ))}
         <label>
@@ -171,15 +182,14 @@ export const finishUpgradeAction: Action = {
     const { services, session } = context
     const { state, problem } = await standOf(context, await services.reader.current())
     if (state === null) return notDone(503, problem ?? '')
-    if ((form.get('confirm') ?? '').trim() !== wordOf(state))
-      return notDone(400, `Type “${wordOf(state)}” to confirm.`)
+    if (!isConfirmed(form, state)) return notDone(400, `Type “${wordOf(state)}” to confirm.`)
     const without = form.getAll('without')
     const lost = without.length === 0 ? '' : ` without ${without.join(', ')}`
     const { shardmasters } = services.clients.of(session.token)
     try {
       await services.audit.around(
         session.grant.name,
-        `finish the upgrade to ${wordOf(state)}${lost}`,
+        `finish the upgrade to cluster ${wordOf(state)}${lost}`,
         () => shardmasters.finishUpgrade(without),
       )
     } catch (error) {
@@ -201,5 +211,5 @@ function notDone(status: number, text: string): Outcome {
       </p>
     </>
   )
-  return { type: 'show', status, section: 'groups', title: 'Not done', body }
+  return { type: 'show', status, section: 'groups', title: 'Request failed', body }
 }

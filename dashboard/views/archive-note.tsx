@@ -19,8 +19,7 @@ function isPartial(value: unknown): boolean {
 function Partial() {
   return (
     <Notice level="note">
-      The search ended before everything was looked at: there may be more. Narrow the time to see
-      all.
+      The search stopped early, so results may be incomplete. Narrow the time range.
     </Notice>
   )
 }

@@ -31,7 +31,7 @@ const LISTED = 400
 
 export function DiffTable({ diff }: { readonly diff: ConfigDiff }) {
   if (diff.moved.length === 0 && diff.joined.length === 0 && diff.left.length === 0) {
-    return <Empty>Nothing differs.</Empty>
+    return <Empty>No differences.</Empty>
   }
   return (
     <Table
@@ -42,7 +42,7 @@ export function DiffTable({ diff }: { readonly diff: ConfigDiff }) {
         ['Before', 'num'],
         ['After', 'num'],
         'Shards gained',
-        'Shards given away',
+        'Shards handed off',
       ]}
     >
       {diff.counts.map(({ gid, before, after }) => (
@@ -72,7 +72,7 @@ export function Slider({ num, latest }: { readonly num: number; readonly latest:
   return (
     <form class="row travel" method="get" action="/configs/at" data-steps="1">
       <label class="grow">
-        {`Time travel: 0 to ${latest}`}
+        {`Configurations 0 to ${latest}`}
         <input
           id="config-slider"
           type="range"

@@ -27,7 +27,7 @@ export function Question(props: {
   return (
     <>
       <h1>{title}</h1>
-      <Panel title="There is no way back" class="danger">
+      <Panel title="This cannot be undone" class="danger">
         {children}
         <form method="post" action={action}>
           <Csrf session={session} />
@@ -39,7 +39,7 @@ export function Question(props: {
               {yes}
             </button>
             <a class="button" href={back}>
-              No, go back
+              Cancel
             </a>
           </div>
         </form>

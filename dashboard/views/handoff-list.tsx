@@ -7,7 +7,7 @@ import { GroupTag, Table } from './layout.tsx'
 export function HandoffList({ moving }: { readonly moving: readonly Moving[] }) {
   return (
     <Table
-      label="Shards on their way"
+      label="Shards in transit"
       head={['Shard', 'From', 'To', 'Phase', 'Sent', ['Rate', 'num']]}
     >
       {moving.map(entry => (

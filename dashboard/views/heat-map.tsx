@@ -31,7 +31,10 @@ export function HeatMap({
   }
   const hottest = [...last.rates].sort((one, other) => other[1] - one[1]).slice(0, HOTTEST)
   return (
-    <Panel title="Hot shards" note={`darker is more; at most ${short(max)} operations per second`}>
+    <Panel
+      title="Hot shards"
+      note={`darker is busier; the peak is ${short(max)} operations per second`}
+    >
       {markup(picture(heat, shards, max))}
       <p class="dim">{`${clock(first.since).slice(0, 8)} to ${clock(last.at).slice(0, 8)}, shard 0 at the top.`}</p>
       <p>

@@ -8,13 +8,13 @@ import { Table, Time } from './layout.tsx'
 const HEAD = [
   ['Slot', 'num'],
   'At (UTC)',
-  ['Took', 'num'],
+  ['Duration', 'num'],
   ['Decided in', 'num'],
   ['Applied in', 'num'],
   'Value',
   ['Commands', 'num'],
   ['Size', 'num'],
-  'Answers',
+  'Acceptors',
   'Leader',
 ] as const
 

@@ -39,26 +39,26 @@ export async function listed(
     const { status, body } = answer
     if (status !== 200) return { ...none, problem: readProblem(status, body).detail }
     const found = decodePage(body)
-    if (found === null) return { ...none, problem: 'the answer of the node is not understood' }
+    if (found === null) return { ...none, problem: 'the node sent an invalid response' }
     return { prefix, ...found, problem: null }
   }
-  return { ...none, problem: 'no node of a group answers' }
+  return { ...none, problem: 'no shardkv node is responding' }
 }
 
 export function KeyBrowser({ list }: { readonly list: KeyList }) {
   const { prefix, keys, next, problem } = list
   const more = `/keys?prefix=${encodeURIComponent(prefix)}&after=${encodeURIComponent(next ?? '')}`
   return (
-    <Panel title="All keys" note="in the order of their bytes">
+    <Panel title="All keys" note="in byte order">
       <form class="row" method="get" action="/keys">
         <label class="grow">
-          That begin with
+          Prefix
           <input name="prefix" value={prefix} spellcheck={false} autocomplete="off" />
         </label>
         <button type="submit">List</button>
       </form>
       {problem === null ? null : <p class="dim">{visible(problem)}</p>}
-      {problem === null && keys.length === 0 ? <p class="dim">There are none.</p> : null}
+      {problem === null && keys.length === 0 ? <p class="dim">No keys found.</p> : null}
       {keys.length === 0 ? null : (
         <Table label="Keys" head={['Key', ['Version', 'num'], ['Expires in', 'num']]}>
           {keys.map(({ key, version, ttlMs }) => (

@@ -38,7 +38,7 @@ export function lanes(replay: Replay, chosen: number): Html {
     `<text x="${LEFT}" y="12">0</text>` +
     `<text x="${RIGHT}" y="12" text-anchor="end">${escapeText(micros(total))}</text>`
   return markup(
-    `<svg class="lanes" viewBox="0 0 ${WIDTH} ${height}" role="img" aria-label="The instance in time: ${names.length} lanes, ${steps.length} steps; they are listed below">` +
+    `<svg class="lanes" viewBox="0 0 ${WIDTH} ${height}" role="img" aria-label="Instance timeline: ${names.length} lanes, ${steps.length} steps; they are listed below">` +
       `${axis}${rails.join('')}${cursor}${marks.join('')}</svg>`,
   )
 }

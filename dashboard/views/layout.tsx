@@ -72,7 +72,7 @@ export function Frame(options: FrameOptions) {
       </head>
       <body>
         <a class="skip" href="#main">
-          Skip to the page
+          Skip to content
         </a>
         {session === null ? null : <Head {...options} session={session} />}
         <main id="main" tabindex={-1}>
@@ -170,7 +170,7 @@ export function Findings({ findings }: { readonly findings: readonly Finding[] }
       {findings.map(({ level, text, href }) => (
         <li class={`finding ${level}`}>
           <b class="mark">{LEVEL_WORDS[level]}</b> <span>{visible(text)}</span>{' '}
-          {href === null ? null : <a href={href}>look</a>}
+          {href === null ? null : <a href={href}>details</a>}
         </li>
       ))}
     </ul>
@@ -181,7 +181,7 @@ const LEVEL_WORDS: Readonly<Record<Level, string>> = {
   ok: 'Good',
   note: 'Note',
   warn: 'Warning',
-  bad: 'Trouble',
+  bad: 'Critical',
 }
 
 export function Notice(props: { readonly level: Level; readonly children?: Child }) {

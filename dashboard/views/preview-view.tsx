@@ -19,7 +19,7 @@ export function PreviewView({ preview, session, notice }: Props) {
       {notice === undefined ? null : <Notice level="warn">{notice}</Notice>}
       {obstacles.length === 0 ? null : (
         <Notice level="bad">
-          <p>This is not done, because:</p>
+          <p>This plan cannot be applied:</p>
           <ul>
             {obstacles.map(text => (
               <li>{visible(sentence(text))}</li>
@@ -85,11 +85,11 @@ function Effect({ preview }: { readonly preview: Preview }) {
   const none =
     wish.op === 'address'
       ? 'no shard'
-      : 'no shard: what is asked for holds already, or nothing is owned'
+      : 'no shard: the requested layout is already in place, or no shard is assigned'
   const fewest =
     movesMin === null || moves.length === 0
       ? ''
-      : `; fewer than ${movesMin} cannot even out the groups`
+      : `; fewer than ${movesMin} cannot balance the groups`
   const unknown = unknownSizes === 0 ? '' : `, and ${plural(unknownSizes, 'shard')} of unknown size`
   return (
     <dl class="facts">
@@ -101,10 +101,10 @@ function Effect({ preview }: { readonly preview: Preview }) {
       <dd>
         {forecast === null || forecast === undefined
           ? 'not known: no size was reported, or nothing moves'
-          : `about ${plural(forecast.seconds, 'second')}, while clients go on; requests for one shard wait for up to ${forecast.pauseMs} ms, as in the last moves`}
+          : `about ${plural(forecast.seconds, 'second')}, with the cluster online; requests for one shard wait for up to ${forecast.pauseMs} ms, based on recent moves`}
       </dd>
-      <dt>Made on</dt>
-      <dd>{`configuration ${base}; it is refused if that has moved on`}</dd>
+      <dt>Based on</dt>
+      <dd>{`configuration ${base}; the plan is rejected if the configuration changes first`}</dd>
     </dl>
   )
 }
@@ -120,7 +120,7 @@ function Balance({ preview }: { readonly preview: Preview }) {
         'Group',
         ['Before', 'num'],
         ['After', 'num'],
-        borne.size === 0 ? '' : 'Bears',
+        borne.size === 0 ? '' : 'Weight',
         'Shards that move',
       ]}
     >
@@ -140,7 +140,7 @@ function Balance({ preview }: { readonly preview: Preview }) {
               )}
             </td>
             <td class="wrap">
-              {gone.length === 0 ? '' : `away: ${ranges(gone.slice(0, 500))} `}
+              {gone.length === 0 ? '' : `out: ${ranges(gone.slice(0, 500))} `}
               {come.length === 0 ? '' : `in: ${ranges(come.slice(0, 500))}`}
             </td>
           </tr>
@@ -153,7 +153,7 @@ function Balance({ preview }: { readonly preview: Preview }) {
 function Apply({ preview, session }: { readonly preview: Preview; readonly session: Session }) {
   const { wish, moves, base } = preview
   if (session.grant.role !== 'admin') {
-    return <Notice level="note">Applying it takes a token with the role admin.</Notice>
+    return <Notice level="note">Applying this plan requires an admin token.</Notice>
   }
   const isFinal = wish.op === 'leave'
   const effect =
@@ -169,12 +169,12 @@ function Apply({ preview, session }: { readonly preview: Preview; readonly sessi
         ))}
         <input type="hidden" name="base" value={base} />
         <label>
-          Reason, kept in the configuration
+          Reason, recorded in the configuration
           <input name="reason" maxlength={200} autocomplete="off" />
         </label>
         {isFinal ? (
           <label>
-            {`Its shards move to the others, and it serves nothing any more. Type “group ${wish.gid}” to confirm`}
+            {`Its shards move to the other groups and it stops serving. Type “group ${wish.gid}” to confirm`}
             <input
               name="confirm"
               required

@@ -32,7 +32,7 @@ const REPLICA_HEAD = [
   ['Applied', 'num'],
   ['Durable', 'num'],
   ['Lag', 'num'],
-  ['Silent', 'num'],
+  ['Last contact', 'num'],
   ['Log', 'num'],
   ['Disk', 'num'],
   ['Config', 'num'],
@@ -51,7 +51,7 @@ export function ReplicaTable({ group, disks, at }: ReplicaTableProps) {
   return (
     <Panel
       title="Replicas"
-      note={`${group.answering} of ${group.replicas.length} answer; ${group.majority} are needed`}
+      note={`${group.answering} of ${group.replicas.length} up; quorum is ${group.majority}`}
     >
       <Table label="Replicas" head={REPLICA_HEAD}>
         {group.replicas.map(node => (
@@ -84,7 +84,7 @@ function ReplicaRow({
       </th>
       <td class={answers(node) ? '' : 'bad'}>
         {visible(stateText(node, at))}
-        {group.leavers.includes(node.url) ? '; is to go' : ''}
+        {group.leavers.includes(node.url) ? '; pending removal' : ''}
       </td>
       <td class="mono">{status?.ballot ?? '–'}</td>
       <td class="num">{whole(status?.slots.first)}</td>

@@ -44,7 +44,7 @@ export class Answers {
   }
 
   async notAllowed(request: Request, session: Session | null, allow: string): Promise<Response> {
-    const text = `This takes ${allow.replaceAll(', ', ' or ')} alone.`
+    const text = `Method not allowed: use ${allow.replaceAll(', ', ' or ')}.`
     const response = await this.refusal(request, session, 405, text)
     response.headers.set('allow', allow)
     return response
@@ -99,5 +99,5 @@ export class Answers {
 function titleOf(status: number): string {
   if (status === 404) return 'Not found'
   if (status === 403) return 'Not allowed'
-  return status >= 500 ? 'Not available' : 'Not done'
+  return status >= 500 ? 'Not available' : 'Request failed'
 }

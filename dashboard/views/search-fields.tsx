@@ -7,7 +7,7 @@ import { Notice } from './layout.tsx'
 export function LeastField({ fields }: { readonly fields: SearchFields }) {
   return (
     <label>
-      At least ms
+      Min. duration (ms)
       <input
         name="minMs"
         size={6}
@@ -20,7 +20,7 @@ export function LeastField({ fields }: { readonly fields: SearchFields }) {
 
 export function Ignored({ fields }: { readonly fields: readonly string[] }) {
   if (fields.length === 0) return null
-  return <Notice level="warn">{visible(`Not searched by: ${fields.join('; ')}.`)}</Notice>
+  return <Notice level="warn">{visible(`Ignored filters: ${fields.join('; ')}.`)}</Notice>
 }
 
 /** The order of what is found, and the button. */

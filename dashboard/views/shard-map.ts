@@ -77,7 +77,7 @@ function titleOf({ shard, gid, phase, from, keys, bytes: size }: Cell): string {
   const way =
     phase === 'steady'
       ? ''
-      : `, ${phase === 'moving' ? 'on its way' : 'waiting'} from group ${from ?? '?'}`
+      : `, ${phase === 'moving' ? 'in transit' : 'waiting'} from group ${from ?? '?'}`
   const about = keys !== null && keys >= SHARD_EXACT_KEYS ? 'about ' : ''
   const amount = keys === null ? '' : `, ${about}${plural(keys, 'key')}, ${bytes(size)}`
   return `shard ${shard}: ${owner}${way}${amount}`
@@ -102,7 +102,7 @@ function picture(cells: readonly Cell[]): string {
   }
   const drawn = [...paths].map(([tone, path]) => `<path class="${tone}" d="${path}"/>`)
   const moving = cells.filter(({ phase }) => phase !== 'steady').length
-  const label = `${whole(cells.length)} shards by group, ${whole(moving)} on their way`
+  const label = `${whole(cells.length)} shards by group, ${whole(moving)} in transit`
   return `<svg class="bigmap" viewBox="0 0 ${columns} ${rows}" role="img" aria-label="${label}">${drawn.join('')}</svg>`
 }
 

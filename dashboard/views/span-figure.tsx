@@ -27,16 +27,16 @@ export function SpanFigure({ spans }: { readonly spans: readonly ArchivedSpan[] 
   })
   const label = `${ordered.length} spans over ${micros(end - start)}; they are listed below`
   return (
-    <section class="scroll" tabindex={0} aria-label="Spans in time">
+    <section class="scroll" tabindex={0} aria-label="Span timeline">
       {waterfall(bars, end - start, label)}
-      <p class="dim">{`0 to ${micros(end - start)}; strokes are events.`}</p>
+      <p class="dim">{`0 to ${micros(end - start)}; ticks mark events.`}</p>
     </section>
   )
 }
 
 export function labelOf({ name, node, attributes }: ArchivedSpan): string {
   const side = attributes[ATTR.side]
-  return `${side === undefined ? name : `${String(side)}`} ${node}`
+  return `${side === undefined ? name : sideText(String(side))} ${node}`
 }
 
 function toneOf({ name, status, attributes }: ArchivedSpan): string {
@@ -72,4 +72,10 @@ export function inTree(spans: readonly ArchivedSpan[]): readonly Placed[] {
   }
   for (const span of sorted) if (!seen.has(span)) placed.push({ span, depth: 0 })
   return placed
+}
+
+/** The display name of a handoff span's side attribute. */
+export function sideText(side: string): string {
+  if (side === 'giver') return 'source'
+  return side === 'taker' ? 'destination' : side
 }

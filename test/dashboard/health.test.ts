@@ -59,13 +59,13 @@ test('nothing is said about membership before a configuration was seen', async (
   const pages = ['/', '/groups', '/groups/1', '/reconfigure', '/groups/0']
   for (const path of pages) {
     const page = await textOf(path)
-    assert.not.match(page, /has left|a spare|as a spare|It has none|safe to stop|Good/, path)
+    assert.not.match(page, /has left|a spare|as a spare|No shards assigned|safe to stop|Good/, path)
   }
-  assert.match(await told(), /Trouble No shardmaster tells the configuration/)
+  assert.match(await told(), /Critical Cannot read the configuration from any shardmaster/)
   assert.match(await textOf('/groups'), /g1 not known yet .* 3\/3 – /)
   rig.cluster.isMasterAway = false
   await later()
-  assert.match(await told(), /Good The shardmasters and 2 groups serve/)
+  assert.match(await told(), /Good The shardmasters and 2 groups are serving/)
 })
 
 test('what an alert is about is never called good', async () => {
@@ -76,11 +76,11 @@ test('what an alert is about is never called good', async () => {
     void rig.cluster.statuses.set(url, { ...(url === leader ? head : good), ...change })
   const silent = head.members.map(member => ({ ...member, silentMicros: 11_000_000 }))
   const cases: [string, Partial<typeof good>, RegExp][] = [
-    [follower, { isReady: false }, /is up and not ready/],
-    [follower, { role: 'leader' }, /each say that they lead/],
+    [follower, { isReady: false }, /is up but not ready/],
+    [follower, { role: 'leader' }, /each claim to be the leader/],
     [follower, { role: 'stranger' }, /lost its disk/],
     [follower, { slots: { ...good.slots, decided: 0, applied: 0 } }, /is up|slots behind/],
-    [leader, { members: silent }, /answers here, and not its leader/],
+    [leader, { members: silent }, /responds to the dashboard but not to its leader/],
     [leader, { slots: { ...head.slots, applied: 900_000, decided: 900_000 } }, /store on disk/],
   ]
   for (const [url, change, text] of cases) {
@@ -103,9 +103,9 @@ test('what an alert is about is never called good', async () => {
     at: rig.nowMs,
   }
   await later()
-  assert.match(await told(), /^ Note The shardmasters.* uneven shares, 6 to 10 shards/)
+  assert.match(await told(), /^ Note The shardmasters.* unbalanced, with 6 to 10 shards/)
   await later(130_000)
-  assert.match(await told(), /Trouble Group 1 follows configuration 1, and 3 is the latest/)
+  assert.match(await told(), /Critical Group 1 is still at configuration 1, and 3 is the latest/)
 })
 
 /** Shards 0 and 2 are to go from group 1 to group 2, which has so many bytes of the first; the giver has sent more. */
@@ -132,15 +132,15 @@ test('a long move shows how much is left, and is trouble only when nothing arriv
   for (const bytes of [100, 200, 300, 400]) {
     copy(bytes, bytes)
     await later(50_000)
-    assert.not.match(await told(), /Trouble/)
+    assert.not.match(await told(), /Critical/)
   }
   const page = await textOf('/handoffs')
   assert.match(page, /0 g1 g2 being copied 400 B of 1000 B, 10 keys/)
   assert.match(page, /2 g1 g2 waiting 0 B of 1000 B, 10 keys/)
   copy(400, 900)
   await later(70_000)
-  assert.match(await told(), /Trouble 2 shards \(0, 2\) on the way, and nothing has arrived/)
-  assert.match(await told(), /Trouble Group 1 follows configuration 3, and 4 is the latest/)
+  assert.match(await told(), /Critical 2 shards \(0, 2\) in transit with no progress/)
+  assert.match(await told(), /Critical Group 1 is still at configuration 3, and 4 is the latest/)
 })
 
 test('a group that left before anybody looked is found while its shards are awaited', async () => {
@@ -169,7 +169,7 @@ test('a majority, and what can be lost, is counted among those who vote', async 
   statuses.set(leader, { ...alone, members: alone.members.slice(0, 1) })
   for (const added of urlsOf(1).slice(1)) statuses.delete(added)
   await later()
-  assert.match(await told(), /^ Warning Group 1: \S+ \S+ do not answer, and has no margin/)
+  assert.match(await told(), /^ Warning Group 1: \S+ \S+ do not respond, leaving no margin/)
 })
 
 /** Its leader is to make way for a replica that does not run yet. */
@@ -187,14 +187,14 @@ for (const [gid, urls] of [MASTERS, urlsOf(1)].entries()) {
     replaceLeader(gid, urls)
     for (let looks = 0; looks < 2; looks++) {
       await later()
-      assert.match(await textOf(`/groups/${gid}`), /3 of 4 answer; 2 are needed.*; is to go/)
+      assert.match(await textOf(`/groups/${gid}`), /3 of 4 up; quorum is 2.*; pending removal/)
       assert.not.match(await told(), /no margin|no leader/)
     }
     const next = statusOf(gid, 1, [])
     const newer = { members: next.members.slice(1), slots: { ...next.slots, applied: 600 } }
     rig.cluster.statuses.set(urls[1]!, { ...next, ...newer })
     await later()
-    assert.match(await textOf(`/groups/${gid}`), '2 of 3 answer')
+    assert.match(await textOf(`/groups/${gid}`), '2 of 3 up')
   })
 }
 
@@ -205,7 +205,7 @@ test('one that was to go before anybody looked is found by an earlier configurat
   cookie = (await rig.login(TOKEN.admin)).cookie
   await later()
   await later()
-  assert.match(await textOf('/groups/1'), /3 of 4 answer.*; is to go/)
+  assert.match(await textOf('/groups/1'), /3 of 4 up.*; pending removal/)
 })
 
 test('a replica that stands still again and again is told, also while it answers', async () => {
@@ -219,10 +219,13 @@ test('a replica that stands still again and again is told, also while it answers
     await later()
     if (times === 0) assert.match(await told(), /^ Good/, 'one restart is none')
   }
-  assert.match(await told(), /Warning 127\.0\.1\.2:4000 comes and goes: 2 times/)
-  assert.match(await told(), /Note The shardmasters and 2 groups serve, and every replica answers/)
+  assert.match(await told(), /Warning 127\.0\.1\.2:4000 is flapping: 2 outages/)
+  assert.match(
+    await told(),
+    /Note The shardmasters and 2 groups are serving, and all replicas are up/,
+  )
   await later(310_000)
-  assert.not.match(await told(), /comes and goes/)
+  assert.not.match(await told(), /is flapping/)
 })
 
 test('an archive that is away, full or silent is told, and one that hangs holds nothing up', async () => {
@@ -235,10 +238,10 @@ test('an archive that is away, full or silent is told, and one that hangs holds 
   await new Promise<void>(done => server.listen(0, '127.0.0.1', done))
   await begin(`http://127.0.0.1:${(server.address() as AddressInfo).port}`)
   const startedAt = performance.now()
-  assert.match(await told(), /^ Good.* Note The archive of traces has not answered yet/)
+  assert.match(await told(), /^ Good.* Note The trace archive has not responded yet/)
   assert.ok(performance.now() - startedAt < 1_500)
   await later(30_000)
-  assert.match(await told(), /Warning The archive of traces has not answered yet/)
+  assert.match(await told(), /Warning The trace archive has not responded yet/)
   await rig.stop()
   const fates = { stored: 5, duplicate: 0, rejected: 0, expired: 0 }
   const status = {
@@ -255,12 +258,12 @@ test('an archive that is away, full or silent is told, and one that hangs holds 
     })
   }
   answer = { ...status, refusing: 'the disk is full' }
-  await tells(/Warning The archive of traces takes nothing \(the disk is full\)/)
+  await tells(/Warning The trace archive is rejecting all spans \(the disk is full\)/)
   answer = { ...status, fates: { ...fates, rejected: 3 } }
-  await tells(/refused spans: 3 spans so far/)
+  await tells(/rejected spans: 3 spans so far/)
   server.close()
   server.closeAllConnections()
-  await tells(/Warning The archive of traces is away/)
+  await tells(/Warning The trace archive is unavailable/)
 })
 
 test('metrics are judged by the limits of the alerts', () => {
@@ -275,31 +278,39 @@ test('metrics are judged by the limits of the alerts', () => {
     return alarms.findings([node]).map(({ text }) => text)
   }
   const cases: [string, string, RegExp][] = [
-    ['shardglass_wal_is_full 0', 'shardglass_wal_is_full 1', /no room left/],
+    ['shardglass_wal_is_full 0', 'shardglass_wal_is_full 1', /no space left/],
     [
       'shardglass_store_full_rounds_total 1',
       'shardglass_store_full_rounds_total 2',
-      /no room left/,
+      /no space left/,
     ],
     ['', 'shardglass_disk_free_bytes 5\nshardglass_disk_size_bytes 100', /5 % of its disk free/],
-    ['', 'shardglass_config_poll_age_seconds 12', /reached no shardmaster for 12 s/],
-    ['', 'process_open_fds 90\nprocess_max_fds 100', /no files left/],
+    ['', 'shardglass_config_poll_age_seconds 12', /not reached a shardmaster for 12 s/],
+    ['', 'process_open_fds 90\nprocess_max_fds 100', /running out of file descriptors/],
     [
       'shardglass_event_loop_utilization_ratio 0.97',
       'shardglass_event_loop_utilization_ratio 0.99',
       /busy 97 % of its time/,
     ],
     ['', 'shardglass_trace_spans_total{result="dropped"} 4', /lost 4 spans/],
-    ['', 'shardglass_paxos_rejections_total{phase="accept"} 400', /outbid each other/],
-    ['', 'shardglass_requests_total{op="put",code="overloaded"} 90', /too much is waiting/],
+    ['', 'shardglass_paxos_rejections_total{phase="accept"} 400', /competing for leadership/],
+    [
+      '',
+      'shardglass_requests_total{op="put",code="overloaded"} 90',
+      /overloaded and rejecting requests/,
+    ],
     [
       '',
       'shardglass_requests_total{op="put",code="ok"} 99\nshardglass_requests_total{op="put",code="timeout"} 1',
-      /1 % of the last requests failed/,
+      /1 % of recent requests failed/,
     ],
-    ['', histogram('wal_sync_duration_seconds', ''), /for its disk, once in a hundred writes/],
-    ['', histogram('paxos_peer_answer_seconds', 'peer="2",'), /answers from replica 2 after/],
-    ['', histogram('request_duration_seconds', 'op="put",'), /One request in a hundred takes over/],
+    ['', histogram('wal_sync_duration_seconds', ''), /has a p99 fsync latency of/],
+    [
+      '',
+      histogram('paxos_peer_answer_seconds', 'peer="2",'),
+      /p99 accept latency of .* from replica 2/,
+    ],
+    ['', histogram('request_duration_seconds', 'op="put",'), /The p99 request latency is/],
   ]
   for (const [before, now, text] of cases) assert.match(judged(before, now).join(' '), text)
   const calm = [

@@ -161,7 +161,7 @@ test('an odd key is seen and looked up again in the form, encoded', async () => 
   }
   assert.is((await rig.get('/keys?key=%ff', { cookie })).status, 400)
   const twin = await rig.get(`/keys.json?key=${'a'.repeat(1_025)}`, { cookie })
-  assert.match(await twin.text(), /"problem":"A key has 1 to 1024 bytes/)
+  assert.match(await twin.text(), /"problem":"A key must have 1 to 1024 bytes/)
 })
 
 test('a value that was not edited keeps its bytes, whatever it is said to be written as', async () => {
@@ -244,11 +244,11 @@ test('what is not shown is not replaced before a condition is chosen', async () 
   const large = await formFor(cookie)
   assert.is(large.chosen, '')
   assert.is(large.text, '')
-  assert.match(large.page, /too large to be edited here; what you put replaces it whole/)
+  assert.match(large.page, /too large to be edited here; Put replaces the entire value/)
   status = 503
   const unknown = await formFor(cookie)
   assert.is(unknown.chosen, '')
-  assert.match(unknown.page, /is not known; what you put replaces it whole/)
+  assert.match(unknown.page, /is not known; Put replaces the entire value/)
   status = 200
   const put = { csrf, key: 'a', op: 'put', value: '', as: 'text' }
   assert.is((await rig.post('/keys', { ...put, condition: '' }, { cookie })).status, 400)

@@ -37,7 +37,7 @@ test('the overview tells in words that all is well, and its twin says the same',
   const page = textOf(await html('/'))
   assert.match(
     page,
-    /The shardmasters and 2 groups serve, and every replica answers\. Each of them can lose any one replica/,
+    /The shardmasters and 2 groups are serving, and all replicas are up\. Each group can lose any one replica/,
   )
   const twin = await json('/overview.json')
   assert.is((twin.findings as { text: string }[])[0]?.text.slice(0, 16), 'The shardmasters')
@@ -58,26 +58,26 @@ test('a replica that is away, a lost majority and a silent shardmaster are said'
   rig.cluster.statuses.delete(first)
   await later()
   const margin =
-    /Group 1: 127\.0\.1\.1:4000 does not answer, and has no margin: one more failure stops it/
+    /Group 1: 127\.0\.1\.1:4000 does not respond, leaving no margin: one more failure stops it/
   assert.match(textOf(await html('/')), margin)
-  assert.match(textOf(await html('/groups/1')), /not reachable, last answered 2 s ago/)
+  assert.match(textOf(await html('/groups/1')), /not reachable, last seen 2 s ago/)
   assert.match(
     textOf(await html('/')),
-    /127\.0\.1\.1:4000 does not answer: not reachable/,
+    /127\.0\.1\.1:4000 does not respond: not reachable/,
     'an event',
   )
   rig.cluster.statuses.delete(second)
   await later()
   assert.match(
     textOf(await html('/')),
-    /Group 1 has lost the majority: 1 of 3 answer, and its 8 shards cannot be used/,
+    /Group 1 has lost quorum: 1 of 3 replicas are up, and its 8 shards cannot be served/,
   )
   rig.cluster.isMasterAway = true
   await later()
   const page = textOf(await html('/'))
   assert.match(
     page,
-    /No shardmaster tells the configuration \(none answers\); configuration 2 is shown/,
+    /Cannot read the configuration from any shardmaster \(none answers\); configuration 2 is shown/,
   )
   assert.match(page, /Shards 16, one cell each/)
 })
@@ -162,14 +162,11 @@ test('without the archive every filter and order still holds, or the page says t
   assert.equal(await slots('&order=slowest&minMs=1000&origin=own'), [2, 3])
   assert.equal(await slots('&from=1h'), [], 'they are of 1970')
   const page = textOf(await html('/instances?gid=1&order=slowest'))
-  assert.match(
-    page,
-    /Slowest first, by what each took .*Only the newest instances .* looked through: 4/,
-  )
-  assert.match(page, /Took .* 7 s/)
+  assert.match(page, /Slowest first, by duration .*Only the newest instances .* searched: 4/)
+  assert.match(page, /Duration .* 7 s/)
   for (const path of ['/instances', '/traces', '/handoffs']) {
     const odd = textOf(await html(`${path}?gid=one&minMs=1s&from=yesterday`))
-    assert.match(odd, /Not searched by: group “one”.*from “yesterday”.*at least “1s”/, path)
+    assert.match(odd, /Ignored filters: group “one”.*from “yesterday”.*min\. duration “1s”/, path)
   }
   node.close()
   node.closeAllConnections()
@@ -220,7 +217,7 @@ test('a new leader is an event', async () => {
   await later()
   assert.match(
     textOf(await html('/')),
-    /127\.0\.2\.2:4000 leads group 2 now, after 127\.0\.2\.1:4000/,
+    /127\.0\.2\.2:4000 became leader of group 2, replacing 127\.0\.2\.1:4000/,
   )
 })
 
@@ -271,7 +268,7 @@ test('a shard on its way is shown with what was sent, and arrives', async () => 
   put(2, [serving(0), ...others(2)])
   await later()
   assert.match(await html('/overview/-/map'), /<b>0<\/b><i>g2<\/i>/)
-  assert.match(textOf(await html('/handoffs')), /Every shard is where it belongs/)
+  assert.match(textOf(await html('/handoffs')), /No handoffs in progress/)
   const [moved] = rig.dashboard.services.reader.handoffs.list(3)
   assert.is(moved?.phase, 'arrived')
   assert.is(moved?.sentBytes, 1_000)
@@ -330,7 +327,7 @@ test('what is not there is said in a sentence, as a page, as JSON and as a part'
     assert.match(await response.text(), /role="alert"/)
   }
   assert.is((await rig.get('/groups/77.json', { cookie })).status, 404)
-  assert.match(await html('/groups/77.json'), /^\{"error":"No group of that number/)
+  assert.match(await html('/groups/77.json'), /^\{"error":"No group with that number/)
 })
 
 test('ten thousand shards and three hundred groups stay a page, below a megabyte', async () => {
@@ -344,7 +341,7 @@ test('ten thousand shards and three hundred groups stay a page, below a megabyte
     assert.ok(page.length < 1_000_000, `${path}: ${page.length} bytes`)
     benchmark(`${path} with 10,000 shards, ms`, Date.now() - startedAt, 500)
   }
-  assert.match(await html('/'), /10,000 shards by group, 0 on their way/)
+  assert.match(await html('/'), /10,000 shards by group, 0 in transit/)
 })
 
 test('at 64 shards the overview is small', async () => {

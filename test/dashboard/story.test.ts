@@ -55,13 +55,13 @@ const settled = () => sees(/Settled: every shard is where this configuration put
 all('the dashboard of a real cluster asks for a token', async () => {
   const response = await fetch(`${site.url}/login`)
   assert.is(response.status, 200)
-  assert.match(await response.text(), /Log in with a token of the cluster/)
+  assert.match(await response.text(), /Log in with a cluster token/)
 })
 
 test('the link logs in, and the overview is live', async () => {
   await page.goto(site.loginLink)
-  await sees(/The shardmasters and 2 groups serve, and every replica answers/)
-  await sees(/Group 3 runs as a spare: it can join/)
+  await sees(/The shardmasters and 2 groups are serving, and all replicas are up/)
+  await sees(/Group 3 is a spare and can join/)
   await page.locator('#pulse[data-state=live]').waitFor()
   assert.is(await page.locator('.map .cell').count(), 64)
 })
@@ -69,7 +69,7 @@ test('the link logs in, and the overview is live', async () => {
 test('group 3 joins after a preview, and its shards arrive', async () => {
   await page.getByRole('link', { name: 'Reconfigure' }).click()
   await press(/Plan the join/)
-  await sees(/21 shards; fewer than 21 cannot even out the groups/)
+  await sees(/21 shards; fewer than 21 cannot balance the groups/)
   await page.getByLabel(/Reason/).fill('more room')
   await press(/Join group 3: 21 shards move/)
   await page.waitForURL(/\/configs\/3$/)
@@ -107,10 +107,10 @@ test('what would lose data is refused, saying why', async () => {
   await page.goto(
     `${site.url}/reconfigure/plan?op=join&gid=9&servers=${encodeURIComponent(servers)}`,
   )
-  await sees(/is of group 2, not of group 9/)
+  await sees(/belongs to group 2, not to group 9/)
   assert.is(await page.getByRole('button', { name: /Join group 9/ }).count(), 0)
   await page.goto(`${site.url}/reconfigure/plan?op=join&gid=9&servers=http://127.0.0.1:1`)
-  await sees(/Only 0 of 1 servers answer, and a majority is needed/)
+  await sees(/Only 0 of 1 servers respond, but a majority is required/)
   await page.goto(`${site.url}/reconfigure/plan?op=move&gid=77&shard=1`)
   await sees(/This cannot be planned.*there is no group 77/s)
 })
@@ -119,7 +119,7 @@ test('keys and values of any kind are characters on the page', async () => {
   await page.goto(`${site.url}/keys`)
   await page.getByLabel('Key', { exact: true }).fill(EVIL)
   await press(/Look up/)
-  await sees(/This key is absent/)
+  await sees(/Key not found/)
   await page.locator('textarea[name=value]').fill(`${EVIL}\nsecond line`)
   await press(/^Put$/)
   await sees(/Written\./)
@@ -135,8 +135,8 @@ test('keys and values of any kind are characters on the page', async () => {
   await sees(/000000 {2}66 72 6f 6d/)
   await press(/^Delete$/)
   await sees(/Delete this key\?.*its value of 14 B/s)
-  await press(/Delete it/)
-  await sees(/This key is absent/)
+  await press(/Delete key/)
+  await sees(/Key not found/)
 })
 
 test('the browser writes and deletes the very key that was opened', async () => {
@@ -152,8 +152,8 @@ test('the browser writes and deletes the very key that was opened', async () => 
     await press(/Look up/)
     await sees(/one\s+two/)
     await press(/^Delete$/)
-    await press(/Delete it/)
-    await sees(/This key is absent/)
+    await press(/Delete key/)
+    await sees(/Key not found/)
     assert.is(await clerk.get(key), null)
   }
 })
@@ -167,7 +167,7 @@ test('a handoff is opened, and an instance replayed step by step with the keyboa
   await page.locator('tbody th a').first().waitFor()
   await page.locator('tbody th a').first().click()
   await sees(/clients waited for/)
-  await sees(/all of it is in the log of a majority/)
+  await sees(/shard committed by a quorum/)
   handoffPath = new URL(page.url()).pathname
   await page.goto(`${site.url}/instances?gid=2&origin=own`)
   await page.locator('tbody th a').first().click()
@@ -184,11 +184,11 @@ test('a handoff is opened, and an instance replayed step by step with the keyboa
     seen.push(await page.locator('p.now').innerText())
   }
   const told = seen.join('\n')
-  assert.match(told, /The leader sent its accept/)
-  assert.ok(seen.filter(text => /had it on its disk/.test(text)).length >= 2, told)
-  assert.match(told, /with 2 of them a quorum has it/)
-  assert.match(told, /the value is decided for ever/)
-  assert.match(told, /ran the commands/)
+  assert.match(told, /The leader sent the accept request/)
+  assert.ok(seen.filter(text => /synced it to disk/.test(text)).length >= 2, told)
+  assert.match(told, /quorum reached with 2 acceptors/)
+  assert.match(told, /the value is decided/)
+  assert.match(told, /applied the commands/)
 })
 
 test('a killed leader is seen within two seconds, and its successor', async () => {
@@ -197,29 +197,29 @@ test('a killed leader is seen within two seconds, and its successor', async () =
   const leader = await site.cluster.leader(2)
   await site.cluster.kill(leader.name)
   await sees(
-    new RegExp(`Group 2: ${leader.name} does not answer, and has no margin`),
+    new RegExp(`Group 2: ${leader.name} does not respond, leaving no margin`),
     isBenchmark ? 2_000 : undefined,
   )
-  await sees(new RegExp(`leads group 2 now, after ${leader.name}`))
+  await sees(new RegExp(`became leader of group 2, replacing ${leader.name}`))
   site.cluster.restart(leader.name)
   await site.cluster.ready([leader.name])
-  await sees(/every replica answers/)
+  await sees(/all replicas are up/)
 })
 
 test('the leader steps down on request, on a page that tells the disk of each replica', async () => {
   const before = await site.cluster.leader(3)
   await page.goto(`${site.url}/groups/3`)
   await sees(/(?:[\d.]+ [KMGT]iB · [\d.]+ [KMGT]iB free of [\d.]+ [KMGT]iB.*){3}/s)
-  await press(/Let the leader step down/)
+  await press(/Transfer leadership/)
   await until('another leader', async () => (await site.cluster.leader(3)).name !== before.name)
 })
 
 test('one travels in time, and compares', async () => {
   await page.goto(`${site.url}/configs`)
-  await page.getByRole('link', { name: 'Travel in time' }).click()
+  await page.getByRole('link', { name: 'Browse the history' }).click()
   await page.locator('input[type=range]').focus()
   await Promise.all([page.waitForURL(/num=0/), page.keyboard.press('Home')])
-  await sees(/the beginning/)
+  await sees(/initial configuration/)
   for (const num of [1, 2])
     await Promise.all([
       page.waitForURL(`**/configs/at?num=${num}`),
@@ -231,15 +231,15 @@ test('one travels in time, and compares', async () => {
   await page.goto(`${site.url}/configs/at?num=0`)
   assert.is(await page.locator('.map .cell.g0').count(), 64)
   await page.goto(`${site.url}/configs/2..3`)
-  await sees(/21 shards in other places/)
+  await sees(/21 shards moved/)
   assert.is(await page.locator('.cell.marked').count(), 21)
 })
 
 test('a token is made, works at once, and is revoked', async () => {
   await page.goto(`${site.url}/settings`)
   await page.getByLabel(/Name/).fill('night-shift')
-  await press(/Make it/)
-  await sees(/The token night-shift is made/)
+  await press(/Create token/)
+  await sees(/The token night-shift was created/)
   const token = await page.locator('.notice pre').innerText()
   const other = await watchedPage(browser, site.url)
   await other.page.goto(`${site.url}/login`)
@@ -257,20 +257,20 @@ test('a token is made, works at once, and is revoked', async () => {
 
 test('group 1 leaves after its name was typed, and is then safe to stop', async () => {
   await page.goto(`${site.url}/reconfigure/plan?op=leave&gid=1`)
-  const apply = page.getByRole('button', { name: /Let group 1 leave/ })
+  const apply = page.getByRole('button', { name: /Remove group 1/ })
   await apply.click()
   assert.match(page.url(), /plan/, 'the browser asks for the word')
   await page.getByLabel(/to confirm/).fill('group 1')
   await apply.click()
   await page.waitForURL(/\/configs\/6$/)
   await settled()
-  await sees(/group 1 has left and holds nothing any more: it is safe to stop/i, 30_000)
+  await sees(/group 1 has left and no longer holds any shards: it is safe to stop/i, 30_000)
 })
 
 test('the whole change of a shard by keyboard alone', async () => {
   await page.goto(`${site.url}/`)
   await page.keyboard.press('Tab')
-  assert.is(await page.evaluate('document.activeElement.textContent.trim()'), 'Skip to the page')
+  assert.is(await page.evaluate('document.activeElement.textContent.trim()'), 'Skip to content')
   await tabTo(page, 'nav a[href="/reconfigure"]')
   await page.keyboard.press('Enter')
   await page.waitForURL(/\/reconfigure$/)

@@ -62,18 +62,24 @@ const finish = (fields: Readonly<Record<string, string>>) =>
   rig.post('/upgrade/finish', { csrf: session.csrf, ...fields }, { cookie: session.cookie })
 
 test('the overview tells of an upgrade that waits, and of a release that is too old', async () => {
-  assert.match(await textOf('/overview/-/health'), /Note An upgrade to rules 2 is not finished/)
+  assert.match(
+    await textOf('/overview/-/health'),
+    /Note An upgrade to cluster version 2 is not finished/,
+  )
   for (const url of rig.cluster.statuses.keys()) setRules(url, { current: 2, newest: 2 })
   await look()
-  assert.not.match(await textOf('/overview/-/health'), /rules/)
+  assert.not.match(await textOf('/overview/-/health'), /cluster version/)
   setRules(urlsOf(1)[1] ?? '', null)
   await look()
-  assert.match(await textOf('/overview/-/health'), /Warning \S+ runs a release without rules 2/)
+  assert.match(
+    await textOf('/overview/-/health'),
+    /Warning \S+ runs a release that does not support cluster version 2/,
+  )
 })
 
 test('a page says who knows what, and before the button what cannot be undone', async () => {
   const page = await textOf('/upgrade')
-  assert.match(page, /All replicas know them; they begin by themselves in 10 min/)
+  assert.match(page, /All replicas support it; it activates automatically in 10 min/)
   assert.match(page, /Older releases do not start on this data afterwards: this cannot be undone/)
   const reader = await rig.login(TOKEN.reader)
   stand(READY, TOKEN.reader)
@@ -84,13 +90,13 @@ test('an admin finishes it with a word, and the log of changes has it', async ()
   assert.is((await finish({})).status, 400)
   assert.is((await finish({ confirm: 'rules 2', csrf: 'x' })).status, 403)
   assert.equal(asked, [])
-  const done = await finish({ confirm: ' rules 2 ' })
+  const done = await finish({ confirm: ' version 2 ' })
   assert.equal([done.status, done.headers.get('location')], [303, '/upgrade'])
   assert.equal(asked, [[]])
   const [entry] = rig.dashboard.services.audit.newest(1)
   assert.equal(
     [entry?.who, entry?.what, entry?.result],
-    ['boss', 'finish the upgrade to rules 2', 'done'],
+    ['boss', 'finish the upgrade to cluster version 2', 'done'],
   )
 })
 
@@ -99,7 +105,7 @@ test('only what is silent can be given up', async () => {
   assert.match(await textOf('/upgrade'), /can be finished once the new release runs on/)
   rig.cluster.statuses.delete(urlsOf(1)[2] ?? '')
   await look()
-  assert.match(await textOf('/upgrade'), /is lost for good: do not wait for it/)
+  assert.match(await textOf('/upgrade'), /is permanently lost: do not wait for it/)
   assert.is((await finish({ confirm: 'rules 2' })).status, 503)
   assert.is((await finish({ confirm: 'rules 2', without: '1/2' })).status, 303)
   assert.equal(asked, [[], ['1/2']])
@@ -108,7 +114,10 @@ test('only what is silent can be given up', async () => {
 test('shardmasters led by the first release are not asked', async () => {
   setRules(MASTERS[0] ?? '', null)
   await look()
-  assert.match(await textOf('/upgrade'), /runs the first release, which knows nothing of upgrades/)
+  assert.match(
+    await textOf('/upgrade'),
+    /runs the first release, which does not support cluster versions/,
+  )
 })
 
 test.run()

@@ -143,7 +143,7 @@ async function takePictures(browser: Browser, site: DashboardSite, slot: number)
 async function openQuorum(page: Page, site: DashboardSite): Promise<void> {
   const step = page
     .locator('tr')
-    .filter({ hasText: /a quorum has it/ })
+    .filter({ hasText: /quorum reached/ })
     .locator('a')
   await page.goto(`${site.url}${await step.first().getAttribute('href')}`)
 }
