@@ -11,7 +11,7 @@ export const QUORUM_ALERTS: readonly Alert[] = [
     severity: 'warning',
     summary: '{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} is down',
     description:
-      'Prometheus cannot scrape it. Its group goes on while a majority is up, and clients notice nothing but one pause if it led.',
+      'Prometheus cannot scrape the replica. Its group stays available while a majority is up; clients see one short pause if it was the leader.',
     panel: ['overview', 'Replicas that are down'],
   },
   {
@@ -19,20 +19,19 @@ export const QUORUM_ALERTS: readonly Alert[] = [
     expr: 'group:shardglass_failures_survived:min == 0 and group:shardglass_voters:sum < group:shardglass_members:min',
     forSeconds: 300,
     severity: 'warning',
-    summary: '{{ $labels.role }} {{ $labels.group }} is one failure from losing its majority',
-    description:
-      'So few replicas have a vote and are up that the next failure stops the group. Nothing is lost yet.',
-    panel: ['overview', 'Failures that the weakest group survives'],
+    summary: '{{ $labels.role }} {{ $labels.group }} is one failure away from losing quorum',
+    description: 'The next voter failure will make the group unavailable. No data has been lost.',
+    panel: ['overview', 'Fault tolerance of the weakest group'],
   },
   {
     name: 'ShardglassQuorumLost',
     expr: 'group:shardglass_failures_survived:min < 0',
     forSeconds: 15,
     severity: 'critical',
-    summary: '{{ $labels.role }} {{ $labels.group }} has lost its majority',
+    summary: '{{ $labels.role }} {{ $labels.group }} has lost quorum',
     description:
-      'Fewer than a majority of its replicas are up and have a vote. It decides nothing: its shards are neither read nor written, and what was acknowledged is safe on the disks.',
-    panel: ['overview', 'Failures that the weakest group survives'],
+      'Fewer than a majority of voters are up. The group cannot serve linearizable reads or writes. Acknowledged writes remain on disk.',
+    panel: ['overview', 'Fault tolerance of the weakest group'],
   },
   {
     name: 'ShardglassNoLeader',
@@ -41,18 +40,18 @@ export const QUORUM_ALERTS: readonly Alert[] = [
     severity: 'critical',
     summary: '{{ $labels.role }} {{ $labels.group }} has no leader',
     description:
-      'None of its replicas leads. An election takes about a second; one that does not end has no majority, or no way between the replicas.',
-    panel: ['paxos', 'Who leads?'],
+      'An election normally takes about a second. If none succeeds, the group has no quorum or its replicas cannot reach each other.',
+    panel: ['paxos', 'Leader by replica'],
   },
   {
     name: 'ShardglassTwoLeaders',
     expr: `sum by (${GROUP_LABELS}) (shardglass_paxos_is_leader) > 1`,
     forSeconds: 30,
     severity: 'warning',
-    summary: '{{ $labels.role }} {{ $labels.group }}: {{ $value }} replicas think that they lead',
+    summary: '{{ $labels.role }} {{ $labels.group }}: {{ $value }} replicas claim to be the leader',
     description:
-      'Safe, since only one of them has a majority’s promises; but the older one should have stepped down within an election timeout.',
-    panel: ['paxos', 'Who leads?'],
+      'This is safe, because only one holds promises from a majority, but the old leader should have stepped down within an election timeout.',
+    panel: ['paxos', 'Leader by replica'],
   },
   {
     name: 'ShardglassLeaderFlapping',
@@ -62,27 +61,27 @@ export const QUORUM_ALERTS: readonly Alert[] = [
     summary:
       '{{ $labels.role }} {{ $labels.group }} changed its leader {{ $value | humanize }} times',
     description:
-      'At least four changes in a quarter of an hour. Each is a pause of about a second for its shards. Mostly a slow disk, a saturated process or a bad network.',
-    panel: ['paxos', 'Elections and changes of leaders'],
+      'At least four leader changes in 15 minutes, each pausing requests for about a second. Usual causes are a slow disk, a saturated process or an unreliable network.',
+    panel: ['paxos', 'Elections and leader changes'],
   },
   {
     name: 'ShardglassReplicaNotReady',
     expr: `shardglass_paxos_is_ready == 0 ${BUT_LEFT}`,
     forSeconds: 60,
     severity: 'warning',
-    summary: '{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} is up and not ready',
-    description: 'It has no leader or is not caught up; its /readyz says 503.',
-    panel: ['paxos', 'Who is ready, and who has a vote?'],
+    summary: '{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} is up but not ready',
+    description: 'It has no leader or has not caught up; /readyz returns 503.',
+    panel: ['paxos', 'Readiness and voter status'],
   },
   {
     name: 'ShardglassReplicaHasNoVote',
     expr: `shardglass_paxos_is_voter == 0 ${BUT_LEFT}`,
     forSeconds: 300,
     severity: 'warning',
-    summary: '{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} has no vote',
+    summary: '{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} is not a voter',
     description:
-      'Its group is still forming; or it is new, or its disk was emptied: then it learns, and gets its vote when it has caught up.',
-    panel: ['paxos', 'Who is ready, and who has a vote?'],
+      'Either its group is still bootstrapping, or the replica is a learner (new, or restarted without data) and will be promoted once it has caught up.',
+    panel: ['paxos', 'Readiness and voter status'],
   },
 ]
 
@@ -92,10 +91,10 @@ export const REPLICA_ALERTS: readonly Alert[] = [
     expr: `sum by (${GROUP_LABELS}) (increase(shardglass_state_comparisons_total{result!="equal"}[15m])) > 0`,
     forSeconds: 0,
     severity: 'critical',
-    summary: '{{ $labels.role }} {{ $labels.group }}: replicas hold different states',
+    summary: '{{ $labels.role }} {{ $labels.group }}: replica states have diverged',
     description:
-      'They applied the same log, and one came to something else: a disk, memory or a build is at fault. Where a majority agrees, the replica that differs has stopped and learns again.',
-    panel: ['paxos', 'Do replicas hold the same?'],
+      'Replicas applied the same log but reached different states, which points to a faulty disk, memory or build. If a majority agrees, the divergent replica stops and rejoins as a learner.',
+    panel: ['paxos', 'Consistency checks'],
   },
   {
     name: 'ShardglassReplicaLagging',
@@ -105,8 +104,8 @@ export const REPLICA_ALERTS: readonly Alert[] = [
     summary:
       '{{ $labels.role }} {{ $labels.group }}-{{ $labels.peer }} is {{ $value }} slots behind',
     description:
-      'As its leader knows. It has to catch up from the log, or with a snapshot if the log does not reach back so far.',
-    panel: ['paxos', 'Who lags behind the leader?'],
+      'Reported by the leader. The replica must catch up from the log, or from a snapshot if the log has been truncated.',
+    panel: ['paxos', 'Replication lag'],
   },
   {
     name: 'ShardglassReplicaSilent',
@@ -114,10 +113,11 @@ export const REPLICA_ALERTS: readonly Alert[] = [
     // Not before ReplicaDown, which is the cause where both fire.
     forSeconds: 60,
     severity: 'warning',
-    summary: '{{ $labels.role }} {{ $labels.group }}-{{ $labels.peer }} does not answer its leader',
+    summary:
+      '{{ $labels.role }} {{ $labels.group }}-{{ $labels.peer }} is not responding to its leader',
     description:
-      'For {{ $value | humanizeDuration }}. Where Prometheus reaches it (ReplicaDown is silent), the way between the two is broken, or the process is stopped.',
-    panel: ['paxos', 'Who does not answer the leader?'],
+      'No response for {{ $value | humanizeDuration }}. If ReplicaDown is not firing, the network between them is broken or the process is suspended.',
+    panel: ['paxos', 'Time since last follower response'],
   },
   {
     name: 'ShardglassApplyBehind',
@@ -125,8 +125,9 @@ export const REPLICA_ALERTS: readonly Alert[] = [
     forSeconds: 30,
     severity: 'warning',
     summary: '{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} applies too slowly',
-    description: '{{ $value }} slots are decided and not run there. Reads there wait for them.',
-    panel: ['paxos', 'Decided, and not applied yet'],
+    description:
+      '{{ $value }} slots are decided but not yet applied. Reads on this replica wait for them.',
+    panel: ['paxos', 'Apply backlog'],
   },
   {
     name: 'ShardglassPeerSlow',
@@ -135,18 +136,18 @@ export const REPLICA_ALERTS: readonly Alert[] = [
     severity: 'warning',
     summary: '{{ $labels.role }} {{ $labels.group }}-{{ $labels.peer }} accepts slowly',
     description:
-      'One accept in a hundred takes over {{ $value | humanizeDuration }} there. Writes are slow when a quorum needs it.',
-    panel: ['paxos', 'Which acceptor answers late?'],
+      'Its p99 accept latency is {{ $value | humanizeDuration }}. Writes are slow whenever the quorum depends on it.',
+    panel: ['paxos', 'Accept latency by acceptor'],
   },
   {
     name: 'ShardglassDuellingProposers',
     expr: `sum by (${GROUP_LABELS}) (rate(shardglass_paxos_rejections_total{phase!="heartbeat"}[1m])) > 5`,
     forSeconds: 60,
     severity: 'warning',
-    summary: '{{ $labels.role }} {{ $labels.group }}: proposals are refused',
+    summary: '{{ $labels.role }} {{ $labels.group }}: proposals are being rejected',
     description:
-      '{{ $value | humanize }} prepares and accepts each second were refused for a higher ballot: two replicas outbid each other.',
-    panel: ['paxos', 'Who is refused?'],
+      '{{ $value | humanize }} prepares and accepts per second were rejected because of a higher ballot: two replicas are competing for leadership.',
+    panel: ['paxos', 'Rejected Paxos messages'],
   },
 ]
 
@@ -162,17 +163,17 @@ export const RELEASE_ALERTS: readonly Alert[] = [
     severity: 'warning',
     summary: 'Replicas of {{ $labels.cluster }} have run different releases for a day',
     description:
-      'An upgrade has stopped halfway. All keys are served; what the newer release adds waits for the replicas of the older one.',
-    panel: ['overview', 'Which rules does each replica know?'],
+      'A rolling upgrade is incomplete. All keys are served, but new features stay disabled until every replica is upgraded.',
+    panel: ['overview', 'Cluster version by replica'],
   },
   {
     name: 'ShardglassReleaseTooOld',
     expr: 'sum by (cluster) (increase(shardglass_transport_failures_total{reason="tooOld"}[10m])) > 0',
     forSeconds: 0,
     severity: 'warning',
-    summary: 'A replica of {{ $labels.cluster }} is turned away: its release is too old',
+    summary: 'A replica of {{ $labels.cluster }} is being rejected: its release is too old',
     description:
-      'It does not know the rules by which the cluster goes. Its group goes on without it, with one failure less to spare.',
-    panel: ['overview', 'Which rules does each replica know?'],
+      'It does not support the active cluster version. Its group continues without it and tolerates one failure fewer.',
+    panel: ['overview', 'Cluster version by replica'],
   },
 ]

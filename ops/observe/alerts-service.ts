@@ -23,10 +23,10 @@ export const CLIENT_ALERTS: readonly Alert[] = [
     forSeconds: 60,
     severity: 'critical',
     summary:
-      'Cluster {{ $labels.cluster }} fails {{ $value | humanizePercentage }} of its requests',
+      'Cluster {{ $labels.cluster }} is failing {{ $value | humanizePercentage }} of its requests',
     description:
-      'At this rate the errors of a month (0.1 % of all requests) are used up in two days. Burning over an hour, and in the last five minutes.',
-    panel: ['overview', 'How many requests does the cluster fail?'],
+      'At this rate the monthly error budget (0.1 % of requests) is exhausted in two days. Measured over both 1 hour and 5 minutes.',
+    panel: ['overview', 'Error rate'],
   },
   {
     name: 'ShardglassErrorBudgetBurns',
@@ -34,40 +34,39 @@ export const CLIENT_ALERTS: readonly Alert[] = [
     forSeconds: 300,
     severity: 'warning',
     summary:
-      'Cluster {{ $labels.cluster }} failed {{ $value | humanizePercentage }} over six hours',
+      'Cluster {{ $labels.cluster }} failed {{ $value | humanizePercentage }} of its requests over six hours',
     description:
-      'At this rate the errors of a month are used up in five days. Burning over six hours, and in the last half.',
-    panel: ['overview', 'How many requests does the cluster fail?'],
+      'At this rate the monthly error budget is exhausted in five days. Measured over both 6 hours and 30 minutes.',
+    panel: ['overview', 'Error rate'],
   },
   {
     name: 'ShardglassErrorBudgetLeaks',
     expr: burns(1, '3d', '6h'),
     forSeconds: 3600,
     severity: 'info',
-    summary: 'Cluster {{ $labels.cluster }} will not keep its error budget',
+    summary: 'Cluster {{ $labels.cluster }} is on course to exceed its error budget',
     description:
-      'Over three days it failed {{ $value | humanizePercentage }} of its requests, more than the 0.1 % that it may.',
-    panel: ['overview', 'How many requests does the cluster fail?'],
+      'Over three days it failed {{ $value | humanizePercentage }} of its requests, above the budget of 0.1 %.',
+    panel: ['overview', 'Error rate'],
   },
   {
     name: 'ShardglassSlowRequests',
     expr: 'cluster_op:shardglass_request_duration_seconds:p99_rate5m{op=~"get|put|puthash|delete"} > 0.25',
     forSeconds: 300,
     severity: 'warning',
-    summary: 'One {{ $labels.op }} in a hundred takes over {{ $value | humanizeDuration }}',
+    summary: 'The p99 latency of {{ $labels.op }} is {{ $value | humanizeDuration }}',
     description:
-      'The limit is 0.25 s. The parts of an instance tell whether it waits for a disk, a peer or the queue.',
-    panel: ['overview', 'Which operation is slow?'],
+      'The threshold is 0.25 s. Instance latency by phase shows whether the time goes to a disk, a peer or the queue.',
+    panel: ['overview', 'Latency by operation'],
   },
   {
     name: 'ShardglassOverloaded',
     expr: 'sum by (cluster, role, group) (rate(shardglass_requests_total{code="overloaded"}[1m])) > 1',
     forSeconds: 60,
     severity: 'warning',
-    summary: '{{ $labels.role }} {{ $labels.group }} refuses requests: too much is waiting',
-    description:
-      '{{ $value | humanize }} requests each second are refused before they change anything.',
-    panel: ['overview', 'Which errors are answered?'],
+    summary: '{{ $labels.role }} {{ $labels.group }} is overloaded and rejecting requests',
+    description: '{{ $value | humanize }} requests per second are rejected without taking effect.',
+    panel: ['overview', 'Errors by code'],
   },
 ]
 
@@ -79,38 +78,38 @@ export const PROCESS_ALERTS: readonly Alert[] = [
     expr: 'shardglass_event_loop_utilization_ratio > 0.95',
     forSeconds: 120,
     severity: 'warning',
-    summary: `${WHO} has no time left`,
+    summary: `${WHO} has a saturated event loop`,
     description:
-      'Its event loop is busy {{ $value | humanizePercentage }} of the time: everything waits, and soon others take it for dead.',
-    panel: ['runtime-and-tracing', 'How busy is each process?'],
+      'Its event loop is busy {{ $value | humanizePercentage }} of the time. All work is delayed, and its peers may soon consider it down.',
+    panel: ['runtime-and-tracing', 'Event loop utilization'],
   },
   {
     name: 'ShardglassProcessorStarved',
     expr: `${STARVED} ${BUT_LEFT}`,
     forSeconds: 120,
     severity: 'warning',
-    summary: `${WHO} does not get its turn on the processor`,
+    summary: `${WHO} is starved of CPU`,
     description:
-      'One timer in ten fires over {{ $value | humanizeDuration }} late. Others on the machine have the processor, and its disk, its peers and its clients only seem to be slow.',
-    panel: ['runtime-and-tracing', 'How late do timers fire?'],
+      'Its p90 event loop lag is {{ $value | humanizeDuration }}. Other processes are using the CPU, which makes its disk, peers and clients appear slow.',
+    panel: ['runtime-and-tracing', 'Event loop lag'],
   },
   {
     name: 'ShardglassRestarting',
     expr: 'changes(process_start_time_seconds{role=~"shardmaster|shardkv|archive"}[15m]) >= 3',
     forSeconds: 0,
     severity: 'critical',
-    summary: `${WHO} was started {{ $value }} times in a quarter of an hour`,
+    summary: `${WHO} restarted {{ $value }} times in 15 minutes`,
     description:
-      'Its supervisor starts it again and again. A broken invariant, damage in its log or a refusal to start ends a process on purpose; it prints why.',
-    panel: ['runtime-and-tracing', 'Which process started when?'],
+      'The process is in a crash loop. It exits deliberately on a failed invariant, a corrupt WAL or an invalid configuration, and logs the reason.',
+    panel: ['runtime-and-tracing', 'Uptime'],
   },
   {
     name: 'ShardglassFileDescriptors',
     expr: 'process_open_fds{role=~"shardmaster|shardkv|archive"} / process_max_fds > 0.8',
     forSeconds: 300,
     severity: 'warning',
-    summary: `${WHO} has {{ $value | humanizePercentage }} of its files and connections open`,
-    description: 'At the limit it accepts no connection and opens no segment of its log.',
+    summary: `${WHO} has {{ $value | humanizePercentage }} of its file descriptors in use`,
+    description: 'At the limit it cannot accept connections or open WAL segments.',
     panel: ['runtime-and-tracing', 'Open files and connections'],
   },
 ]
@@ -122,20 +121,20 @@ export const DISK_ALERTS: readonly Alert[] = [
     expr: `histogram_quantile(0.99, sum by (${REPLICA_LABELS}, le) (rate(shardglass_wal_sync_duration_seconds_bucket[5m]))) > 0.1\nunless on (${REPLICA_LABELS}) ${STARVED}\n${BUT_LEFT}`,
     forSeconds: 60,
     severity: 'warning',
-    summary: `${WHO}: the disk takes {{ $value | humanizeDuration }}`,
+    summary: `${WHO}: p99 fsync latency is {{ $value | humanizeDuration }}`,
     description:
-      'One write to the log in a hundred takes longer than 0.1 s. Every answer waits for a quorum of disks; a leader whose disk stands still steps down.',
-    panel: ['storage', 'How long does the disk take?'],
+      'The threshold is 0.1 s. Every write waits for a quorum of disks; a leader whose disk stalls steps down.',
+    panel: ['storage', 'WAL fsync latency'],
   },
   {
     name: 'ShardglassDiskFull',
     expr: 'shardglass_wal_is_full == 1 or increase(shardglass_store_full_rounds_total[5m]) > 0',
     forSeconds: 0,
     severity: 'critical',
-    summary: `${WHO} has no room left on its disk`,
+    summary: `${WHO} has no space left on its disk`,
     description:
-      'Its log or its store could not be written. It keeps what it has and tries again; it makes no promise that is not on disk.',
-    panel: ['storage', 'Has a disk no room left?'],
+      'A write to the WAL or the store failed. The replica keeps its data and retries; it acknowledges nothing that is not on disk.',
+    panel: ['storage', 'Disk full'],
   },
   {
     name: 'ShardglassDiskFilling',
@@ -151,8 +150,8 @@ export const DISK_ALERTS: readonly Alert[] = [
     severity: 'warning',
     summary: `${WHO}: {{ $value | humanizePercentage }} of its disk is free`,
     description:
-      'Less than a tenth is free, or less than four tenths and at the rate of the last hour it is full within four hours.',
-    panel: ['storage', 'How much room is left?'],
+      'Less than 10 % is free, or less than 40 % is free and the disk will fill within four hours at the rate of the last hour.',
+    panel: ['storage', 'Free disk space'],
   },
   {
     name: 'ShardglassStoreBehind',
@@ -161,7 +160,7 @@ export const DISK_ALERTS: readonly Alert[] = [
     severity: 'warning',
     summary: `${WHO}: the store is {{ $value }} slots behind the log`,
     description:
-      'Changes are in memory and in the log, and do not get into the store on disk. The log cannot be cut, and a restart would take long.',
-    panel: ['storage', 'Applied, and not durable in the store yet'],
+      'Changes are in memory and in the WAL but are not being flushed to the store. The WAL cannot be truncated, and a restart would be slow.',
+    panel: ['storage', 'Store flush backlog'],
   },
 ]

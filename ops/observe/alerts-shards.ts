@@ -20,18 +20,18 @@ export const SHARD_ALERTS: readonly Alert[] = [
     severity: 'critical',
     summary: 'Shard {{ $labels.shard }} is served by {{ $value }} groups',
     description:
-      'This must never be: the giver is frozen before the taker serves. A leader cut off from its group may claim it until it steps down, and no longer.',
-    panel: ['shards-and-handoff', 'Is every shard served, and by one group?'],
+      'This must never happen: the source freezes a shard before the destination serves it. A partitioned leader may claim the shard only until it steps down.',
+    panel: ['shards-and-handoff', 'Groups serving each shard'],
   },
   {
     name: 'ShardglassShardNoOwner',
     expr: 'max by (cluster, shard) (shardglass_shard_serving) == 0',
     forSeconds: 60,
     severity: 'critical',
-    summary: 'Nobody serves shard {{ $labels.shard }}',
+    summary: 'No group serves shard {{ $labels.shard }}',
     description:
-      'Its keys can neither be read nor written. Either its group is down, or its handoff does not end, or it belongs to no group.',
-    panel: ['shards-and-handoff', 'Is every shard served, and by one group?'],
+      'Its keys cannot be read or written. Its group is down, its handoff is stuck, or it is unassigned.',
+    panel: ['shards-and-handoff', 'Groups serving each shard'],
   },
   {
     name: 'ShardglassHandoffStuck',
@@ -39,20 +39,20 @@ export const SHARD_ALERTS: readonly Alert[] = [
     forSeconds: 15,
     severity: 'critical',
     summary:
-      'Group {{ $labels.group }}: a handoff has been under way for {{ $value | humanizeDuration }}, and nothing arrives',
+      'Group {{ $labels.group }}: a handoff has been running for {{ $value | humanizeDuration }} and is making no progress',
     description:
-      'Mostly the group at the other end has no majority or cannot be reached. The shard is not lost: the giver keeps it until the taker has it.',
-    panel: ['shards-and-handoff', 'How long have handoffs been under way?'],
+      'Usually the other group has no quorum or is unreachable. No data is lost: the source keeps the shard until the destination has it.',
+    panel: ['shards-and-handoff', 'Age of the oldest handoff'],
   },
   {
     name: 'ShardglassMovedShardDiffers',
     expr: 'max by (cluster, group) (shardglass_shards{phase="kept"}) > 0',
     forSeconds: 0,
     severity: 'critical',
-    summary: 'Group {{ $labels.group }} gave shards away that arrived as something else',
+    summary: 'Group {{ $labels.group }} handed off shards whose copies differ at the destination',
     description:
-      'The next owner serves what it has. The giver keeps its own data of {{ $value }} shards until they come back.',
-    panel: ['shards-and-handoff', 'In which phase are the shards?'],
+      'The destination serves its copy. The source keeps its own copy of {{ $value }} shards until they are moved back.',
+    panel: ['shards-and-handoff', 'Shards by phase'],
   },
   {
     name: 'ShardglassConfigBehind',
@@ -61,18 +61,18 @@ export const SHARD_ALERTS: readonly Alert[] = [
     severity: 'critical',
     summary: 'Group {{ $labels.group }} is {{ $value }} configurations behind',
     description:
-      'It has not adopted the newest configuration: it waits for shards of an earlier one, has no majority, or reaches no shardmaster.',
-    panel: ['shards-and-handoff', 'Does every group follow the configuration?'],
+      'It has not adopted the newest configuration: it is waiting for shards from an earlier one, has no quorum, or cannot reach a shardmaster.',
+    panel: ['shards-and-handoff', 'Configuration by group'],
   },
   {
     name: 'ShardglassMasterUnreachable',
     expr: 'max by (cluster, group) (shardglass_config_poll_age_seconds) > 10 unless on (cluster, group) group:shardglass_left:max',
     forSeconds: 30,
     severity: 'warning',
-    summary: 'Group {{ $labels.group }} reaches no shardmaster',
+    summary: 'Group {{ $labels.group }} cannot reach any shardmaster',
     description:
-      'Not for {{ $value | humanizeDuration }}. It goes on serving what it has, and follows no change.',
-    panel: ['shards-and-handoff', 'How long ago did a shardmaster answer?'],
+      'No response for {{ $value | humanizeDuration }}. The group keeps serving its shards but sees no configuration changes.',
+    panel: ['shards-and-handoff', 'Time since last shardmaster response'],
   },
   {
     name: 'ShardglassShardsUnassigned',
@@ -80,18 +80,17 @@ export const SHARD_ALERTS: readonly Alert[] = [
     forSeconds: 60,
     severity: 'critical',
     summary: '{{ $value }} shards belong to no group',
-    description: 'All groups left. The last holders keep the data frozen until a group joins.',
-    panel: ['shards-and-handoff', 'How many shards does each group have?'],
+    description: 'All groups have left. The last owners keep the data frozen until a group joins.',
+    panel: ['shards-and-handoff', 'Shards per group'],
   },
   {
     name: 'ShardglassUnbalanced',
     expr: 'max by (cluster) (shardglass_master_shard_spread) > 1',
     forSeconds: 900,
     severity: 'info',
-    summary: 'The groups’ shares of shards differ by {{ $value }}',
-    description:
-      'Shards were moved by hand. The next join or leave evens out those that are not pinned.',
-    panel: ['shards-and-handoff', 'Groups, and how even their shares are'],
+    summary: 'Shard counts per group differ by {{ $value }}',
+    description: 'Shards were moved manually. The next join or leave rebalances unpinned shards.',
+    panel: ['shards-and-handoff', 'Group count and shard imbalance'],
   },
 ]
 
@@ -104,8 +103,8 @@ export const TRACE_ALERTS: readonly Alert[] = [
     summary:
       '{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} lost {{ $value | humanize }} spans ({{ $labels.result }})',
     description:
-      'Some instances or handoffs of the last five minutes have no trace. The archive was away for longer than the queue reaches, or it refuses spans, or somebody paused tracing.',
-    panel: ['runtime-and-tracing', 'Is every span exported?'],
+      'Some instances or handoffs of the last five minutes have no trace. The export queue overflowed while the archive was down, the archive rejected spans, or tracing was paused.',
+    panel: ['runtime-and-tracing', 'Span export results'],
   },
   {
     name: 'ShardglassArchiveDown',
@@ -114,25 +113,26 @@ export const TRACE_ALERTS: readonly Alert[] = [
     severity: 'warning',
     summary: 'The trace archive is down',
     description:
-      'Keys are served as before. Nodes keep their spans up to a bound, and lose them from then on.',
-    panel: ['runtime-and-tracing', 'Spans that wait for export'],
+      'Client requests are not affected. Nodes queue spans up to a limit and then drop them.',
+    panel: ['runtime-and-tracing', 'Span export queue'],
   },
   {
     name: 'ShardglassArchiveSilent',
     expr: 'sum by (cluster) (rate(shardglass_archive_spans_total{result="stored"}[5m])) == 0 and sum by (cluster) (rate(shardglass_paxos_instances_total[5m])) > 0',
     forSeconds: 120,
     severity: 'warning',
-    summary: 'Instances are decided, and the archive stores nothing',
+    summary: 'Instances are being decided, but the archive is storing no spans',
     description: 'Nodes export elsewhere (OTEL_ variables), or cannot reach the archive.',
-    panel: ['runtime-and-tracing', 'What does the archive take in?'],
+    panel: ['runtime-and-tracing', 'Archive ingestion'],
   },
   {
     name: 'ShardglassArchiveRejects',
     expr: 'sum by (cluster) (increase(shardglass_archive_spans_total{result="rejected"}[5m])) > 0',
     forSeconds: 60,
     severity: 'warning',
-    summary: 'The archive refused {{ $value | humanize }} spans',
-    description: 'They were malformed or over a bound. Nodes of another version, or a stranger.',
-    panel: ['runtime-and-tracing', 'How does the archive answer exports?'],
+    summary: 'The archive rejected {{ $value | humanize }} spans',
+    description:
+      'The spans were malformed or exceeded a limit. They may come from another release or an unknown sender.',
+    panel: ['runtime-and-tracing', 'Archive responses by status'],
   },
 ]

@@ -98,7 +98,7 @@ function target(
 function panelLinks(panel: Panel): sdk.DashboardLinkBuilder[] {
   const entries = (panel.alerts ?? []).map(alert => `/runbook#${alert.toLowerCase()}`)
   return [
-    outside('See it in the cluster’s own dashboard', `\${pages}${withInterval(panel.page)}`),
+    outside('Open in the admin dashboard', `\${pages}${withInterval(panel.page)}`),
     ...entries.map(path => outside(`Runbook: ${path.split('#')[1]}`, `\${pages}${path}`)),
   ]
 }
@@ -117,7 +117,7 @@ function boardLinks(): sdk.DashboardLinkBuilder[] {
     .includeVars(true)
     .keepTime(true)
   const runbook = outside('Runbook', `\${pages}/runbook`)
-  return [others, outside('The cluster’s own dashboard', `\${pages}/`), runbook]
+  return [others, outside('Admin dashboard', `\${pages}/`), runbook]
 }
 
 function outside(title: string, url: string): sdk.DashboardLinkBuilder {
@@ -132,8 +132,8 @@ function variables(address: string): Parameters<sdk.DashboardBuilder['variables'
   const narrowed = (name: string, label: string, query: string): sdk.QueryVariableBuilder =>
     labelVariable(name, label, query).multi(true).includeAll(true).allValue('.*').current(all)
   const pages = new sdk.TextBoxVariableBuilder('pages')
-    .label('Dashboard of the cluster')
-    .description('Address of the cluster’s own dashboard, to which the links go.')
+    .label('Admin dashboard URL')
+    .description('Base URL for links to the admin dashboard.')
     .defaultValue(address)
     .current({ text: address, value: address })
   return [
@@ -170,7 +170,7 @@ function annotations(): sdk.AnnotationQueryBuilder[] {
       name: 'Leaders',
       color: 'orange',
       expr: LEADER_CHANGES,
-      text: 'Group {{group}} has another leader.',
+      text: 'Group {{group}} has a new leader.',
     }),
   ]
 }

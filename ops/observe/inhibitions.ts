@@ -24,7 +24,7 @@ const ERRORS: readonly Name[] = [
 
 export const INHIBITIONS: readonly Inhibition[] = [
   {
-    why: 'A group without a majority has no leader, and replicas that are away or not ready.',
+    why: 'A group without quorum also has no leader, and replicas that are down or not voting.',
     causes: ['ShardglassQuorumLost'],
     effects: [
       'ShardglassNoLeader',
@@ -35,7 +35,7 @@ export const INHIBITIONS: readonly Inhibition[] = [
     equal: GROUP,
   },
   {
-    why: 'Nobody leads: replicas are not ready, and miss each other.',
+    why: 'Without a leader, replicas are not ready and replication stalls.',
     causes: ['ShardglassQuorumLost', 'ShardglassNoLeader'],
     effects: [
       'ShardglassReplicaNotReady',
@@ -48,7 +48,7 @@ export const INHIBITIONS: readonly Inhibition[] = [
     equal: GROUP,
   },
   {
-    why: 'Its shards are not served, requests for them fail, and what moves to or from it waits.',
+    why: 'The shards of an unavailable group are not served, so requests fail and handoffs stall.',
     causes: ['ShardglassQuorumLost', 'ShardglassNoLeader'],
     effects: [
       ...ERRORS,
@@ -61,7 +61,7 @@ export const INHIBITIONS: readonly Inhibition[] = [
     equal: CLUSTER,
   },
   {
-    why: 'Of three replicas one is down: it is silent, it lags, and the next failure counts.',
+    why: 'A replica that is down also stops responding, lags and reduces fault tolerance.',
     causes: ['ShardglassReplicaDown'],
     effects: [
       'ShardglassReplicaSilent',
@@ -71,25 +71,25 @@ export const INHIBITIONS: readonly Inhibition[] = [
     equal: GROUP,
   },
   {
-    why: 'A process that ends again and again is down in between.',
+    why: 'A process in a crash loop is down between restarts.',
     causes: ['ShardglassRestarting'],
     effects: ['ShardglassReplicaDown', 'ShardglassReplicaNotReady'],
     equal: REPLICA,
   },
   {
-    why: 'Shards of no group are served by none.',
+    why: 'Unassigned shards are not served.',
     causes: ['ShardglassShardsUnassigned'],
     effects: [...ERRORS, 'ShardglassShardNoOwner'],
     equal: CLUSTER,
   },
   {
-    why: 'A shard that does not arrive is not served, and its group waits for it.',
+    why: 'A stuck handoff leaves its shard unserved and holds back its group.',
     causes: ['ShardglassHandoffStuck'],
     effects: [...ERRORS, 'ShardglassShardNoOwner', 'ShardglassConfigBehind'],
     equal: CLUSTER,
   },
   {
-    why: 'A full disk was filling, and keeps its store behind.',
+    why: 'A full disk is also low on space and blocks writes and flushes.',
     causes: ['ShardglassDiskFull'],
     effects: [
       'ShardglassDiskFilling',
@@ -100,7 +100,7 @@ export const INHIBITIONS: readonly Inhibition[] = [
     equal: REPLICA,
   },
   {
-    why: 'Without processor time all else seems slow.',
+    why: 'CPU starvation makes everything else appear slow.',
     causes: ['ShardglassProcessorStarved', 'ShardglassEventLoopSaturated'],
     effects: [
       'ShardglassSlowRequests',
@@ -119,19 +119,19 @@ export const INHIBITIONS: readonly Inhibition[] = [
     equal: CLUSTER,
   },
   {
-    why: 'Spans have nowhere to go.',
+    why: 'Spans cannot be stored while the archive is down.',
     causes: ['ShardglassArchiveDown'],
     effects: ['ShardglassSpansLost', 'ShardglassArchiveSilent'],
     equal: CLUSTER,
   },
   {
-    why: 'The same errors, over a longer time.',
+    why: 'The same errors, over a longer window.',
     causes: ['ShardglassErrorBudgetBurnsFast'],
     effects: ['ShardglassErrorBudgetBurns', 'ShardglassErrorBudgetLeaks', 'ShardglassOverloaded'],
     equal: CLUSTER,
   },
   {
-    why: 'The same errors, over a longer time.',
+    why: 'The same errors, over a longer window.',
     causes: ['ShardglassErrorBudgetBurns'],
     effects: ['ShardglassErrorBudgetLeaks'],
     equal: CLUSTER,

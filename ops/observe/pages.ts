@@ -9,7 +9,6 @@ export const PAGES = 'http://127.0.0.1:4400'
 export function pagesIn(env: NodeJS.ProcessEnv, other: string): string {
   const given = env.SHARDGLASS_PAGES?.trim() || other
   const isAddress = URL.canParse(given) && /^https?:$/.test(new URL(given).protocol)
-  if (!isAddress)
-    throw new Refusal('SHARDGLASS_PAGES is to be an address such as https://keys.example')
+  if (!isAddress) throw new Refusal('SHARDGLASS_PAGES must be a URL such as https://keys.example')
   return given.replace(/\/+$/, '')
 }

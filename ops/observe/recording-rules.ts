@@ -51,7 +51,7 @@ const PROMPT: readonly Recording[] = [
   {
     record: 'cluster:shardglass_requests:rate5m',
     expr: ANSWERED,
-    why: 'Requests answered each second.',
+    why: 'Requests completed per second.',
   },
   {
     record: 'cluster:shardglass_request_errors:rate5m',
@@ -67,12 +67,12 @@ const PROMPT: readonly Recording[] = [
   {
     record: 'cluster_op:shardglass_request_duration_seconds:p99_rate5m',
     expr: 'histogram_quantile(0.99, sum by (cluster, op, le) (rate(shardglass_request_duration_seconds_bucket[5m])))',
-    why: '99 of 100 requests of each kind are answered faster.',
+    why: 'p99 request latency by operation.',
   },
   {
     record: 'replica:shardglass_event_loop_lag_seconds:p90_rate5m',
     expr: `histogram_quantile(0.9, sum by (${REPLICA_LABELS}, le) (rate(shardglass_event_loop_lag_seconds_bucket[5m])))`,
-    why: 'One timer in ten fires later than this: the process did not get its turn.',
+    why: 'p90 event loop lag; high values indicate CPU starvation.',
   },
   {
     record: 'group:shardglass_configured:max',
@@ -85,7 +85,7 @@ const PROMPT: readonly Recording[] = [
       '  "group", "$1", "owner", "(.+)"',
       '))',
     ].join('\n'),
-    why: 'Groups in the newest configuration that a shardmaster which answers has; their shards.',
+    why: 'Groups in the newest configuration known to a reachable shardmaster, with their shard counts.',
   },
   {
     record: 'group:shardglass_left:max',
@@ -95,7 +95,7 @@ const PROMPT: readonly Recording[] = [
       'unless on (cluster, group) group:shardglass_configured:max',
       'unless on (cluster, group) max by (cluster, group) (shardglass_shards) > 0',
     ].join('\n'),
-    why: 'Groups that are scraped, are not in it, and hold no shard: spares, and those that left.',
+    why: 'Scraped groups outside the configuration that hold no shards: spares and removed groups.',
     emptyWhile: 'every group is in the configuration',
   },
   {
@@ -106,22 +106,22 @@ const PROMPT: readonly Recording[] = [
   {
     record: 'group:shardglass_replicas_up:count',
     expr: `sum by (${GROUP_LABELS}) (max by (${REPLICA_LABELS}) (${REPLICAS}))\n${BUT_LEFT}`,
-    why: 'Of these, replicas that answer.',
+    why: 'Of these, replicas that are up.',
   },
   {
     record: 'group:shardglass_voters:sum',
     expr: `sum by (${GROUP_LABELS}) (shardglass_paxos_is_voter or 0 * ${REPLICAS})\n${BUT_LEFT}`,
-    why: 'Replicas that are up and have a vote; one that does not answer has none.',
+    why: 'Voters that are up.',
   },
   {
     record: 'group:shardglass_members:min',
     expr: `max by (${GROUP_LABELS}) (shardglass_paxos_members > 0) < group:shardglass_replicas:count\nor group:shardglass_replicas:count`,
-    why: 'Replicas of which a majority is needed: not those that were added and still learn.',
+    why: 'Replicas that count towards quorum; newly added learners are excluded.',
   },
   {
     record: 'group:shardglass_failures_survived:min',
     expr: 'group:shardglass_voters:sum - floor(group:shardglass_members:min / 2) - 1',
-    why: 'Voters that may fail before the majority is lost; below 0 it is.',
+    why: 'Voter failures the group can tolerate; negative once quorum is lost.',
   },
 ]
 

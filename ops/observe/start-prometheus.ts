@@ -41,7 +41,7 @@ async function start({ log, onFatal }: Life): Promise<Running> {
   const child = startPrometheus(place, address)
   const ended = new Promise<void>(done => child.on('close', () => done()))
   const onEnd = (code: number | null): void => {
-    onFatal(new Error(`Prometheus ended with code ${code}; see the lines above`))
+    onFatal(new Error(`Prometheus exited with code ${code}; see the lines above`))
   }
   child.on('error', onFatal)
   child.on('close', onEnd)

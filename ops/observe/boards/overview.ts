@@ -8,7 +8,7 @@ const health: readonly Panel[] = [
   {
     kind: 'number',
     title: 'Groups without a leader',
-    description: 'Groups in which no replica leads. Such a group answers nothing; 0 is well.',
+    description: 'Groups with no leader, which cannot serve requests. Should be 0.',
     unit: 'count',
     width: 4,
     page: '/',
@@ -25,7 +25,7 @@ const health: readonly Panel[] = [
     kind: 'number',
     title: 'Replicas that are down',
     description:
-      'Replicas that Prometheus cannot scrape, of groups in the configuration; 0 is well.',
+      'Replicas that Prometheus cannot scrape, among groups in the configuration. Should be 0.',
     unit: 'count',
     width: 4,
     page: '/',
@@ -41,9 +41,9 @@ const health: readonly Panel[] = [
   },
   {
     kind: 'number',
-    title: 'Failures that the weakest group survives',
+    title: 'Fault tolerance of the weakest group',
     description:
-      'Voters that the worst-off group could lose and still have a majority. 0: the next failure stops it. Below 0 it has stopped.',
+      'Voters the weakest group can lose and keep quorum. At 0 the next failure stops it; below 0 it has lost quorum.',
     unit: 'count',
     width: 4,
     page: '/',
@@ -67,8 +67,8 @@ const health: readonly Panel[] = [
   },
   {
     kind: 'number',
-    title: 'Shards on their way',
-    description: 'Handoffs that have begun and not ended, counted at the takers.',
+    title: 'Shards in transit',
+    description: 'Handoffs in progress, counted at the destination.',
     unit: 'count',
     width: 4,
     page: '/handoffs',
@@ -84,7 +84,7 @@ const health: readonly Panel[] = [
     kind: 'number',
     title: 'Error budget used in the last hour',
     description:
-      'Share of requests that the cluster failed in the last hour, over the 0.1 % that it may fail. 1: as fast as it may be used in the long run.',
+      'Error rate of the last hour divided by the 0.1 % budget. 1 (100 %) is the highest sustainable burn rate.',
     unit: 'ratio',
     width: 4,
     page: '/runbook',
@@ -103,8 +103,8 @@ const health: readonly Panel[] = [
 const requests: readonly Panel[] = [
   {
     kind: 'stacked',
-    title: 'How much is asked?',
-    description: 'Requests answered each second, by operation. A batch counts as one.',
+    title: 'Request rate',
+    description: 'Requests completed per second, by operation. A batch counts as one.',
     unit: 'operationsPerSecond',
     width: 12,
     page: '/',
@@ -112,9 +112,9 @@ const requests: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'How many requests does the cluster fail?',
+    title: 'Error rate',
     description:
-      'Share of requests answered with an error of ours: no leader, no group, shard moving, overloaded, timeout, full disk, internal. Refused and wrong requests do not count.',
+      'Share of requests that failed with a server error: no leader, no group, shard moving, overloaded, timeout, full disk, internal. Client errors are excluded.',
     unit: 'ratio',
     width: 12,
     page: '/',
@@ -138,9 +138,8 @@ const requests: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'How long does an answer take?',
-    description:
-      'Half of all requests are answered faster than the first line, 99 of 100 faster than the second. Dots are requests whose trace is kept: a click opens it.',
+    title: 'Request latency',
+    description: 'p50 and p99 request latency. Dots are exemplars: click one to open its trace.',
     unit: 'seconds',
     width: 12,
     page: '/traces?name=request&order=slowest',
@@ -154,8 +153,8 @@ const requests: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'Which operation is slow?',
-    description: '99 of 100 requests of each kind are answered faster than this.',
+    title: 'Latency by operation',
+    description: 'p99 request latency by operation.',
     unit: 'seconds',
     width: 12,
     page: '/traces?name=request&order=slowest',
@@ -166,8 +165,8 @@ const requests: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'Which errors are answered?',
-    description: 'Requests each second that were not answered with ok, by the code of the problem.',
+    title: 'Errors by code',
+    description: 'Unsuccessful requests per second, by error code.',
     unit: 'operationsPerSecond',
     width: 8,
     page: '/',
@@ -181,8 +180,8 @@ const requests: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'Which group has the work?',
-    description: 'Requests answered each second by the replicas of each group.',
+    title: 'Request rate by group',
+    description: 'Requests completed per second by the replicas of each group.',
     unit: 'operationsPerSecond',
     width: 8,
     page: '/',
@@ -195,9 +194,8 @@ const requests: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'Requests being worked on',
-    description:
-      'Requests received and not answered yet; event streams, which stay open, by themselves.',
+    title: 'Requests in flight',
+    description: 'Requests awaiting a response. Long-lived event streams are shown separately.',
     unit: 'count',
     width: 8,
     page: '/',
@@ -215,9 +213,9 @@ const requests: readonly Panel[] = [
 const more: readonly Panel[] = [
   {
     kind: 'lines',
-    title: 'What made reads safe?',
+    title: 'Reads by consistency path',
     description:
-      'quorum: a majority confirmed the leader. lease: kept votes stood for it. stale: no safety was asked for.',
+      'quorum: a majority confirmed the leader. lease: the leader held a valid lease. stale: the client allowed a stale read.',
     unit: 'operationsPerSecond',
     width: 8,
     page: '/',
@@ -225,9 +223,8 @@ const more: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'How long do reads wait for that?',
-    description:
-      'For each confirmation, how long the oldest read waited that it released: 99 of 100 were shorter.',
+    title: 'Read confirmation latency',
+    description: 'p99 wait of the oldest read released by each leadership confirmation.',
     unit: 'seconds',
     width: 8,
     page: '/',
@@ -235,8 +232,8 @@ const more: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'Bytes of requests and answers',
-    description: 'Bytes of bodies each second, from clients and to them.',
+    title: 'Client traffic',
+    description: 'Request and response body bytes per second.',
     unit: 'bytesPerSecond',
     width: 8,
     page: '/',
@@ -245,7 +242,7 @@ const more: readonly Panel[] = [
   {
     kind: 'lines',
     title: 'Operations inside batches',
-    description: 'Operations of batch requests each second, by kind and outcome.',
+    description: 'Operations of batch requests per second, by kind and outcome.',
     unit: 'operationsPerSecond',
     width: 8,
     page: '/',
@@ -255,9 +252,9 @@ const more: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'Repeated writes that were not run again',
+    title: 'Deduplicated retries',
     description:
-      'Repeats answered from their session each second. Some come with every leader change.',
+      'Retries per second served from the session’s cached response. A few follow every leader change.',
     unit: 'operationsPerSecond',
     width: 8,
     page: '/',
@@ -267,8 +264,8 @@ const more: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'Sessions of clients',
-    description: 'By which repeated requests are known; they travel with their shard.',
+    title: 'Client sessions',
+    description: 'Sessions deduplicate retries and move with their shard.',
     unit: 'count',
     width: 8,
     page: '/',
@@ -281,23 +278,23 @@ const more: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'Which rules does each replica know?',
+    title: 'Cluster version by replica',
     description:
-      'The newest that its release has, and those by which its group goes. Who has no line is of the first release.',
+      'The highest version each replica supports, and the active version of each group. Replicas on the first release report none.',
     unit: 'count',
     width: 12,
     page: '/groups',
     alerts: ['ShardglassReleasesDiffer', 'ShardglassReleaseTooOld'],
     queries: [
-      { expr: chosen('rules_newest'), legend: '{{role}} {{group}}-{{replica}} knows' },
-      { expr: maxBy('role, group', chosen('rules_current')), legend: '{{role}} {{group}} goes by' },
+      { expr: chosen('rules_newest'), legend: '{{role}} {{group}}-{{replica}} supported' },
+      { expr: maxBy('role, group', chosen('rules_current')), legend: '{{role}} {{group}} active' },
     ],
   },
   {
     kind: 'lines',
-    title: 'What is left out of messages of a later release?',
+    title: 'Unknown message parts skipped',
     description:
-      'Parts that the receiver does not know, each second, by type of message. Usual during an upgrade.',
+      'Message parts per second that the receiver does not recognize, by message type. Normal during an upgrade.',
     unit: 'perSecond',
     width: 12,
     page: '/groups',
@@ -305,8 +302,8 @@ const more: readonly Panel[] = [
   },
   {
     kind: 'table',
-    title: 'What runs where?',
-    description: 'Version of the program and of Node in each process.',
+    title: 'Build versions',
+    description: 'Shardglass and Node.js version of each process.',
     unit: 'state',
     width: 24,
     page: '/',
@@ -322,9 +319,9 @@ const more: readonly Panel[] = [
 export const OVERVIEW: Board = {
   name: 'overview',
   title: 'Shardglass: overview',
-  description: 'Is the cluster well, how fast does it answer, and what is going on in it?',
+  description: 'Cluster health, request rates, errors and latency.',
   rows: [
-    { title: 'Is it well?', panels: health },
+    { title: 'Health', panels: health },
     { title: 'Requests', panels: requests },
     { title: 'Reads, batches, versions', panels: more },
   ],

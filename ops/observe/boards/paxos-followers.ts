@@ -9,8 +9,8 @@ const GROUP = '{{role}} {{group}}'
 export const FOLLOWERS: readonly Panel[] = [
   {
     kind: 'lines',
-    title: 'Who lags behind the leader?',
-    description: 'Slots decided and not applied at each replica, as its leader knows.',
+    title: 'Replication lag',
+    description: 'Decided slots that each replica has not applied, as reported by its leader.',
     unit: 'count',
     width: 8,
     page: '/groups',
@@ -25,8 +25,9 @@ export const FOLLOWERS: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'Who does not answer the leader?',
-    description: 'Since each replica last answered its leader. Above 2 s it counts for nothing.',
+    title: 'Time since last follower response',
+    description:
+      'Time since each replica last responded to its leader. After 2 s it is considered unavailable.',
     unit: 'seconds',
     width: 8,
     page: '/groups',
@@ -41,8 +42,9 @@ export const FOLLOWERS: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'Decided, and not applied yet',
-    description: 'Slots that a replica knows to be decided and has not run yet. Near 0 when well.',
+    title: 'Apply backlog',
+    description:
+      'Slots that a replica knows to be decided and has not applied yet. Normally near 0.',
     unit: 'count',
     width: 8,
     page: '/groups',
@@ -57,8 +59,8 @@ export const FOLLOWERS: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'Slots caught up from others',
-    description: 'Slots each second that were learned from another replica’s log or store.',
+    title: 'Catch-up rate',
+    description: 'Slots per second that were learned from another replica’s log or store.',
     unit: 'perSecond',
     width: 8,
     page: '/traces?name=paxos.catch_up',
@@ -73,7 +75,7 @@ export const FOLLOWERS: readonly Panel[] = [
   {
     kind: 'lines',
     title: 'Catch-ups and snapshots',
-    description: 'In ten minutes: how often a replica caught up, and snapshots given to others.',
+    description: 'Per 10 minutes: catch-ups, and snapshots sent to other replicas.',
     unit: 'count',
     width: 8,
     page: '/traces?name=paxos.snapshot',
@@ -91,8 +93,8 @@ export const FOLLOWERS: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'Bytes of snapshots',
-    description: 'Bytes each second of stores given to replicas that are too far behind.',
+    title: 'Snapshot traffic',
+    description: 'Snapshot bytes per second for replicas too far behind to catch up from the log.',
     unit: 'bytesPerSecond',
     width: 8,
     page: '/traces?name=paxos.snapshot',
@@ -106,9 +108,9 @@ export const FOLLOWERS: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'How long do catch-ups and snapshots take?',
+    title: 'Catch-up and snapshot duration',
     description:
-      'From falling behind until level with the group, and from the first to the last part of a snapshot (p99 of the last hour).',
+      'From falling behind until caught up, and from the first to the last part of a snapshot (p99 of the last hour).',
     unit: 'seconds',
     width: 8,
     page: '/traces?name=paxos.catch_up',
@@ -126,9 +128,9 @@ export const FOLLOWERS: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'How long did a start take?',
+    title: 'Startup time',
     description:
-      'From the start of the process until the replica had a leader and was caught up; 0 while it is not yet.',
+      'From the start of the process until the replica had a leader and was caught up; 0 until then.',
     unit: 'seconds',
     width: 8,
     page: '/traces?name=node.recovery',
@@ -141,8 +143,8 @@ export const FOLLOWERS: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'Accepts sent again',
-    description: 'To acceptors that did not answer in the usual time: lost messages, mostly.',
+    title: 'Accept retransmissions',
+    description: 'Accept requests resent after a timeout, usually because a message was lost.',
     unit: 'perSecond',
     width: 8,
     page: '/instances',
@@ -150,9 +152,8 @@ export const FOLLOWERS: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'Do replicas hold the same?',
-    description:
-      'Each second: parts of the state that a leader had compared between its replicas, by what came of it.',
+    title: 'Consistency checks',
+    description: 'Parts of the state compared across replicas per second, by result.',
     unit: 'perSecond',
     width: 8,
     page: '/groups',

@@ -19,16 +19,16 @@ const GROUP = '{{role}} {{group}}'
 const leaders: readonly Panel[] = [
   {
     kind: 'states',
-    title: 'Who leads?',
-    description: 'One row per replica; a group is well when exactly one of its rows says leader.',
+    title: 'Leader by replica',
+    description: 'One row per replica. A healthy group has exactly one leader.',
     unit: 'state',
     width: 12,
     page: '/groups',
     alerts: ['ShardglassNoLeader', 'ShardglassTwoLeaders', 'ShardglassLeaderFlapping'],
     words: [
-      [0, 'follows', 'blue'],
-      [1, 'leads', 'green'],
-      [-1, 'knows no leader', 'red'],
+      [0, 'follower', 'blue'],
+      [1, 'leader', 'green'],
+      [-1, 'no known leader', 'red'],
     ],
     queries: [
       {
@@ -39,17 +39,17 @@ const leaders: readonly Panel[] = [
   },
   {
     kind: 'states',
-    title: 'Who is ready, and who has a vote?',
+    title: 'Readiness and voter status',
     description:
-      'Ready: has a leader and is caught up. A replica whose disk was emptied learns, and has no vote until its group takes it back.',
+      'Ready: has a leader and is caught up. A replica that lost its data is a learner until it is promoted.',
     unit: 'state',
     width: 12,
     page: '/groups',
     alerts: ['ShardglassReplicaNotReady', 'ShardglassReplicaHasNoVote'],
     words: [
-      [0, 'no vote, not ready', 'red'],
-      [1, 'ready, no vote', 'orange'],
-      [2, 'votes, not ready', 'yellow'],
+      [0, 'non-voter, not ready', 'red'],
+      [1, 'non-voter, ready', 'orange'],
+      [2, 'voter, not ready', 'yellow'],
       [3, 'ready', 'green'],
     ],
     queries: [
@@ -58,9 +58,9 @@ const leaders: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'Elections and changes of leaders',
+    title: 'Elections and leader changes',
     description:
-      'In ten minutes: elections by result, and how often a replica heard of another leader. Silence is good.',
+      'Per 10 minutes: elections by result, and leader changes seen by a replica. Normally 0.',
     unit: 'count',
     width: 8,
     page: '/traces?name=paxos.election',
@@ -78,9 +78,8 @@ const leaders: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'Why were leaders missed or given up?',
-    description:
-      'In ten minutes: times that a replica missed its leader, and leaderships given up by reason.',
+    title: 'Leader timeouts and step-downs',
+    description: 'Per 10 minutes: leader timeouts on followers, and step-downs by reason.',
     unit: 'count',
     width: 8,
     page: '/traces?name=paxos.election',
@@ -88,7 +87,7 @@ const leaders: readonly Panel[] = [
     queries: [
       {
         expr: `sum by (role, group) (increase(${chosen('paxos_suspicions_total')}[10m]))`,
-        legend: `${GROUP} missed its leader`,
+        legend: `${GROUP} leader timeouts`,
       },
       {
         expr: `sum by (role, group, reason) (increase(${chosen('paxos_step_downs_total')}[10m]))`,
@@ -98,8 +97,8 @@ const leaders: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'How long do elections take?',
-    description: 'On the winner, from asking for votes to a quorum: 99 of 100 were faster.',
+    title: 'Election duration',
+    description: 'p99 time from requesting votes to reaching a quorum, measured on the winner.',
     unit: 'seconds',
     width: 8,
     page: '/traces?name=paxos.election&order=slowest',
@@ -112,8 +111,8 @@ const leaders: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'How long ago was the leader heard?',
-    description: 'Grows where the way from the leader is broken, up to the election timeout.',
+    title: 'Time since last leader contact',
+    description: 'Rises up to the election timeout when messages from the leader do not arrive.',
     unit: 'seconds',
     width: 8,
     page: '/groups',
@@ -123,8 +122,8 @@ const leaders: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'Round of the ballot, and members',
-    description: 'Each election raises the round. Members are the voters of the group as formed.',
+    title: 'Ballot round and member count',
+    description: 'Each election raises the round. Members are the voters of the group.',
     unit: 'count',
     width: 8,
     page: '/groups',
@@ -135,9 +134,9 @@ const leaders: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'Who is refused?',
+    title: 'Rejected Paxos messages',
     description:
-      'Each second: own messages that others refused (rejected), and others’ that were refused here, by reason.',
+      'Messages per second that peers rejected (rejected, by phase) and that this replica rejected (refused, by reason).',
     unit: 'perSecond',
     width: 8,
     page: '/traces?name=paxos.accept',
@@ -160,8 +159,8 @@ const leaders: readonly Panel[] = [
 const instances: readonly Panel[] = [
   {
     kind: 'stacked',
-    title: 'How many instances are decided?',
-    description: 'Each second, by origin: own values, values of earlier leaders, and noops.',
+    title: 'Instance rate',
+    description: 'Per second, by origin: own values, values of earlier leaders, and noops.',
     unit: 'perSecond',
     width: 8,
     page: '/instances',
@@ -174,9 +173,9 @@ const instances: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'How long does an instance take?',
+    title: 'Instance latency',
     description:
-      'From proposing to a quorum, on the leader: 99 of 100 are faster. Dots are instances; a click opens the trace.',
+      'p99 time from proposal to quorum on the leader. Dots are exemplars: click one to open its trace.',
     unit: 'seconds',
     width: 8,
     page: '/instances?order=slowest',
@@ -192,7 +191,7 @@ const instances: readonly Panel[] = [
   {
     kind: 'heat',
     title: 'Instances by duration',
-    description: 'How many instances took how long. Two bands mean two kinds of instances.',
+    description: 'Distribution of instance latency. Two bands mean two kinds of instances.',
     unit: 'seconds',
     width: 8,
     page: '/instances?order=slowest',
@@ -202,9 +201,9 @@ const instances: readonly Panel[] = [
   },
   {
     kind: 'stacked',
-    title: 'Where does the time of an instance go?',
+    title: 'Instance latency by phase',
     description:
-      'Means of its parts: the oldest command waits in the queue, a quorum accepts, the state machine applies.',
+      'Mean time per phase: queueing of the oldest command, acceptance by a quorum, and apply.',
     unit: 'seconds',
     width: 8,
     page: '/instances?order=slowest',
@@ -216,9 +215,9 @@ const instances: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'Which acceptor answers late?',
+    title: 'Accept latency by acceptor',
     description:
-      'From proposing to the answer of each acceptor, late ones too: 99 of 100 were faster.',
+      'p99 time from proposal to each acceptor’s response, including responses after the quorum.',
     unit: 'seconds',
     width: 8,
     page: '/groups',
@@ -231,13 +230,13 @@ const instances: readonly Panel[] = [
       },
       {
         expr: quantileOf(0.99, 'paxos_acceptor_answer_seconds', { by: 'role, group, replica' }),
-        legend: `${GROUP}, by acceptor {{replica}} itself`,
+        legend: `${GROUP}, measured on acceptor {{replica}}`,
       },
     ],
   },
   {
     kind: 'lines',
-    title: 'Which acceptor’s disk is slow?',
+    title: 'Disk latency by acceptor',
     description: 'How long each acceptor took to make its record durable, by its own clock (p99).',
     unit: 'seconds',
     width: 8,
@@ -252,8 +251,8 @@ const instances: readonly Panel[] = [
   },
   {
     kind: 'heat',
-    title: 'Commands in one instance',
-    description: 'Batches grow by themselves under load: what waits goes into the next instance.',
+    title: 'Commands per instance',
+    description: 'Batches grow under load, because queued commands share the next instance.',
     unit: 'count',
     width: 8,
     page: '/instances',
@@ -261,8 +260,8 @@ const instances: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'Bytes of one instance',
-    description: 'Half of the values are smaller than the first line, 99 of 100 than the second.',
+    title: 'Bytes per instance',
+    description: 'p50 and p99 size of a proposed value.',
     unit: 'bytes',
     width: 8,
     page: '/instances',
@@ -273,7 +272,7 @@ const instances: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'What is under way, and what waits?',
+    title: 'In-flight and queued work',
     description:
       'On the leader: instances proposed and not decided, commands waiting for one, reads waiting for a confirmation.',
     unit: 'count',
@@ -294,7 +293,7 @@ const instances: readonly Panel[] = [
 export const PAXOS: Board = {
   name: 'paxos',
   title: 'Shardglass: Paxos',
-  description: 'Who leads, how long an instance takes and which part of it, and who lags behind.',
+  description: 'Leadership, consensus latency and replication lag.',
   rows: [
     { title: 'Leaders', panels: leaders },
     { title: 'Instances', panels: instances },

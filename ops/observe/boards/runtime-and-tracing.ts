@@ -10,7 +10,7 @@ const BY_WHO = 'role, group, replica'
 const loop: readonly Panel[] = [
   {
     kind: 'lines',
-    title: 'How busy is each process?',
+    title: 'Event loop utilization',
     description: 'Share of time that the event loop was busy. Near 1 everything waits for it.',
     unit: 'ratio',
     width: 8,
@@ -22,8 +22,8 @@ const loop: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'How late do timers fire?',
-    description: 'What any callback may have to wait (p99). Long pauses look like failures.',
+    title: 'Event loop lag',
+    description: 'p99 delay before a callback runs. Peers can mistake long pauses for a failure.',
     unit: 'seconds',
     width: 8,
     page: '/charts',
@@ -33,9 +33,8 @@ const loop: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'Time in the replica’s steps',
-    description:
-      'Seconds of each second spent inside the core. The rest is disk, network and HTTP.',
+    title: 'Time in the replica core',
+    description: 'Share of time spent inside the core. The rest is disk, network and HTTP.',
     unit: 'ratio',
     width: 8,
     page: '/charts',
@@ -43,8 +42,8 @@ const loop: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'Inputs in one step',
-    description: 'What came in during one turn of the event loop is one step. Grows under load.',
+    title: 'Inputs per step',
+    description: 'A step processes all inputs from one event loop iteration. Grows under load.',
     unit: 'count',
     width: 8,
     page: '/charts',
@@ -57,7 +56,7 @@ const loop: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'Requests that wait for the replica',
+    title: 'Pending replica requests',
     description: 'Requests of clients and peers that the replica has not replied to yet.',
     unit: 'count',
     width: 8,
@@ -68,7 +67,7 @@ const loop: readonly Panel[] = [
   {
     kind: 'lines',
     title: 'CPU',
-    description: 'Seconds of CPU each second, all threads of the process.',
+    description: 'Seconds of CPU per second, all threads of the process.',
     unit: 'ratio',
     width: 8,
     page: '/charts',
@@ -77,7 +76,7 @@ const loop: readonly Panel[] = [
   {
     kind: 'lines',
     title: 'Memory',
-    description: 'Resident memory of the process, and its part that is the JavaScript heap.',
+    description: 'Resident memory of the process, and JavaScript heap in use.',
     unit: 'bytes',
     width: 8,
     page: '/charts',
@@ -89,7 +88,7 @@ const loop: readonly Panel[] = [
   {
     kind: 'lines',
     title: 'Garbage collection',
-    description: 'Seconds of each second spent on it, by kind.',
+    description: 'Share of time spent in garbage collection, by kind.',
     unit: 'ratio',
     width: 8,
     page: '/charts',
@@ -103,7 +102,7 @@ const loop: readonly Panel[] = [
   {
     kind: 'lines',
     title: 'Open files and connections',
-    description: 'File descriptors in use over those allowed.',
+    description: 'File descriptors in use, as a share of the limit.',
     unit: 'ratio',
     width: 8,
     page: '/charts',
@@ -115,8 +114,8 @@ const loop: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'Which process started when?',
-    description: 'How long each has been up; a line that falls is a restart.',
+    title: 'Uptime',
+    description: 'Process uptime. A drop indicates a restart.',
     unit: 'age',
     width: 12,
     page: '/charts',
@@ -125,7 +124,7 @@ const loop: readonly Panel[] = [
   },
   {
     kind: 'table',
-    title: 'Which node is which?',
+    title: 'Node identities',
     description: 'Names in log lines, ids, and the incarnation of the data directory.',
     unit: 'state',
     width: 12,
@@ -140,7 +139,7 @@ const transport: readonly Panel[] = [
   {
     kind: 'lines',
     title: 'Messages between nodes',
-    description: 'Sent each second, by type.',
+    description: 'Sent per second, by type.',
     unit: 'perSecond',
     width: 8,
     page: '/charts',
@@ -154,7 +153,7 @@ const transport: readonly Panel[] = [
   {
     kind: 'lines',
     title: 'Bytes between nodes',
-    description: 'Each second, by direction, over the chosen nodes.',
+    description: 'Per second, by direction, for the selected nodes.',
     unit: 'bytesPerSecond',
     width: 8,
     page: '/charts',
@@ -167,8 +166,8 @@ const transport: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'How long does a call to another node take?',
-    description: 'Pings and calls that were answered: 99 of 100 were faster.',
+    title: 'Peer round-trip time',
+    description: 'p99 round-trip time of completed pings and calls.',
     unit: 'seconds',
     width: 8,
     page: '/charts',
@@ -179,8 +178,8 @@ const transport: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'What did not reach another node?',
-    description: 'Each second, by reason. A stopped node is dialled again and again.',
+    title: 'Peer send failures',
+    description: 'Per second, by reason. Connections to a stopped node are retried continually.',
     unit: 'perSecond',
     width: 8,
     page: '/charts',
@@ -190,7 +189,7 @@ const transport: readonly Panel[] = [
   {
     kind: 'lines',
     title: 'Connections opened to other nodes',
-    description: 'Each second. They are kept, so this is 0 when all is well.',
+    description: 'Per second. Connections are persistent, so this is normally 0.',
     unit: 'perSecond',
     width: 8,
     page: '/charts',
@@ -199,9 +198,8 @@ const transport: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'Bytes that wait for other nodes',
-    description:
-      'What others have not taken yet. Grows towards a bound, then messages are dropped.',
+    title: 'Peer send queue',
+    description: 'Bytes queued for peers. Messages are dropped when the queue is full.',
     unit: 'bytes',
     width: 8,
     page: '/charts',
@@ -213,9 +211,9 @@ const transport: readonly Panel[] = [
 const traces: readonly Panel[] = [
   {
     kind: 'lines',
-    title: 'Is every span exported?',
+    title: 'Span export results',
     description:
-      'Finished spans each second, by what became of them. Every instance and handoff is one; dropped and failed are to be 0.',
+      'Finished spans per second, by result. Every instance and handoff produces one. Dropped and failed should be 0.',
     unit: 'perSecond',
     width: 8,
     page: '/traces',
@@ -224,8 +222,8 @@ const traces: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'Which spans are written?',
-    description: 'Finished spans each second, by name.',
+    title: 'Spans by name',
+    description: 'Finished spans per second, by name.',
     unit: 'perSecond',
     width: 8,
     page: '/traces',
@@ -233,8 +231,9 @@ const traces: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'Spans that wait for export',
-    description: 'Kept while the archive is away, up to a bound; then spans are lost, and counted.',
+    title: 'Span export queue',
+    description:
+      'Spans queue while the archive is down. When the queue is full they are dropped and counted.',
     unit: 'count',
     width: 8,
     page: '/traces',
@@ -243,8 +242,8 @@ const traces: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'How long does an export take?',
-    description: 'One export of spans, failed ones too (p99).',
+    title: 'Export latency',
+    description: 'p99 duration of a span export, including failed exports.',
     unit: 'seconds',
     width: 8,
     page: '/traces',
@@ -254,8 +253,8 @@ const traces: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'What does the archive take in?',
-    description: 'Spans each second: stored, come twice, refused, and deleted for age or size.',
+    title: 'Archive ingestion',
+    description: 'Spans per second: stored, duplicate, rejected, and deleted for age or size.',
     unit: 'perSecond',
     width: 8,
     page: '/traces',
@@ -269,8 +268,8 @@ const traces: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'How does the archive answer exports?',
-    description: 'Exports received each second, by status code. 200 is good.',
+    title: 'Archive responses by status',
+    description: 'Exports received per second, by status code. 200 means success.',
     unit: 'perSecond',
     width: 8,
     page: '/traces',
@@ -284,8 +283,8 @@ const traces: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'How long does the archive write?',
-    description: 'One transaction of inserts: 99 of 100 were faster.',
+    title: 'Archive write latency',
+    description: 'p99 duration of an insert transaction.',
     unit: 'seconds',
     width: 8,
     page: '/traces',
@@ -298,8 +297,8 @@ const traces: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'Size of the archive',
-    description: 'On disk. Old spans leave when it comes near its bound.',
+    title: 'Archive size',
+    description: 'Size on disk. The oldest spans are deleted as it nears its limit.',
     unit: 'bytes',
     width: 8,
     page: '/traces',
@@ -308,7 +307,7 @@ const traces: readonly Panel[] = [
   {
     kind: 'number',
     title: 'Spans in the archive',
-    description: 'All that can be asked for.',
+    description: 'Spans available to queries.',
     unit: 'count',
     width: 4,
     height: 8,
@@ -317,8 +316,8 @@ const traces: readonly Panel[] = [
   },
   {
     kind: 'number',
-    title: 'How far back does the archive reach?',
-    description: 'When its oldest span began.',
+    title: 'Oldest archived span',
+    description: 'Start time of the oldest stored span.',
     unit: 'instant',
     width: 4,
     height: 8,
@@ -335,7 +334,7 @@ const traces: readonly Panel[] = [
 export const RUNTIME_AND_TRACING: Board = {
   name: 'runtime-and-tracing',
   title: 'Shardglass: runtime and tracing',
-  description: 'Event loops, memory, what passes between processes, and the traces they write.',
+  description: 'Event loops, memory, peer traffic and tracing.',
   rows: [
     { title: 'Processes', panels: loop },
     { title: 'Between nodes', panels: transport },

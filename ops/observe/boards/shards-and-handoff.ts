@@ -11,9 +11,9 @@ const onLeaders = (expr: string): string =>
 const configurations: readonly Panel[] = [
   {
     kind: 'lines',
-    title: 'Does every group follow the configuration?',
+    title: 'Configuration by group',
     description:
-      'The newest configuration, and those that each group has heard of, adopted and settled. Lines lie on each other when all shards are where they belong.',
+      'The newest configuration, and those that each group has heard of, adopted and settled. The lines coincide when no shards are moving.',
     unit: 'state',
     width: 8,
     page: '/configs',
@@ -27,7 +27,7 @@ const configurations: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'How many shards does each group have?',
+    title: 'Shards per group',
     description: 'Shards assigned to each group by the newest configuration; 0 is no group.',
     unit: 'count',
     width: 8,
@@ -42,22 +42,22 @@ const configurations: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'Groups, and how even their shares are',
-    description: 'Groups in the newest configuration; most shards of a group minus fewest.',
+    title: 'Group count and shard imbalance',
+    description:
+      'Groups in the newest configuration, and the difference between the largest and smallest shard count.',
     unit: 'count',
     width: 8,
     page: '/configs',
     alerts: ['ShardglassUnbalanced'],
     queries: [
       { expr: `max(${inCluster('master_groups')})`, legend: 'groups' },
-      { expr: `max(${inCluster('master_shard_spread')})`, legend: 'most minus fewest' },
+      { expr: `max(${inCluster('master_shard_spread')})`, legend: 'imbalance' },
     ],
   },
   {
     kind: 'lines',
-    title: 'What was asked of the shardmasters?',
-    description:
-      'In ten minutes: joins, leaves and moves by outcome, and shards that changed hands.',
+    title: 'Configuration changes',
+    description: 'Per 10 minutes: joins, leaves and moves by outcome, and shards reassigned.',
     unit: 'count',
     width: 8,
     page: '/configs',
@@ -74,8 +74,8 @@ const configurations: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'How long ago did a shardmaster answer?',
-    description: 'As the leader of each group knows. Polls are kept open for a second.',
+    title: 'Time since last shardmaster response',
+    description: 'Reported by each group’s leader. A long poll lasts up to a second.',
     unit: 'seconds',
     width: 8,
     page: '/configs',
@@ -85,8 +85,8 @@ const configurations: readonly Panel[] = [
   },
   {
     kind: 'number',
-    title: 'When was the newest configuration decided?',
-    description: 'Since then nothing was moved, joined or left.',
+    title: 'Last configuration change',
+    description: 'When the newest configuration was decided.',
     unit: 'instant',
     width: 8,
     height: 8,
@@ -103,9 +103,9 @@ const configurations: readonly Panel[] = [
 const handoffs: readonly Panel[] = [
   {
     kind: 'stacked',
-    title: 'In which phase are the shards?',
+    title: 'Shards by phase',
     description:
-      'awaited: on its way here. serving. leaving: frozen, given away. releasing: being deleted. kept: its next owner came to hold something else.',
+      'awaited: incoming. serving: active. leaving: frozen for handoff. releasing: being deleted. kept: retained because the destination’s copy differs.',
     unit: 'count',
     width: 8,
     page: '/handoffs',
@@ -114,9 +114,9 @@ const handoffs: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'How long have handoffs been under way?',
+    title: 'Age of the oldest handoff',
     description:
-      'Age of the oldest that has not arrived. Shards are copied one by one: the last of a large move waits long.',
+      'Age of the oldest unfinished handoff. Shards are copied one at a time, so it grows during a large move.',
     unit: 'seconds',
     width: 8,
     page: '/handoffs',
@@ -125,8 +125,8 @@ const handoffs: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'Handoffs under way',
-    description: 'Shards on their way to a group (in) or from it (out).',
+    title: 'Handoffs in progress',
+    description: 'Shards moving to a group (in) or from it (out).',
     unit: 'count',
     width: 8,
     page: '/handoffs',
@@ -139,9 +139,9 @@ const handoffs: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'Handoffs done',
+    title: 'Completed handoffs',
     description:
-      'In ten minutes: shards taken over (in) and given away (out), by group, and whether what arrived is what was given.',
+      'Per 10 minutes: shards received (in) and sent (out) by group, and whether the copies matched.',
     unit: 'count',
     width: 8,
     page: '/handoffs',
@@ -152,15 +152,15 @@ const handoffs: readonly Panel[] = [
       },
       {
         expr: `max by (group, result) (increase(${chosen('handoffs_compared_total')}[10m]))`,
-        legend: `${GROUP} arrived as given: {{result}}`,
+        legend: `${GROUP} verification: {{result}}`,
       },
     ],
   },
   {
     kind: 'lines',
-    title: 'How long does each part of a handoff take?',
+    title: 'Handoff duration by phase',
     description:
-      'receive: until the taker serves, its turn and its copy included. send: frozen until released, about as long as clients wait. sweep: deleting. 95 of 100 in the last hour were faster.',
+      'p95 over the last hour. receive: until the destination serves, including queueing and copying. send: from freeze to release, roughly the client pause. sweep: deletion.',
     unit: 'seconds',
     width: 8,
     page: '/traces?name=shardkv.handoff&order=slowest',
@@ -174,7 +174,7 @@ const handoffs: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'How long does a configuration take to settle?',
+    title: 'Reconfiguration duration',
     description:
       'In each group, from adopting it until its shards are in place (p95 of the last hour).',
     unit: 'seconds',
@@ -189,8 +189,9 @@ const handoffs: readonly Panel[] = [
   },
   {
     kind: 'heat',
-    title: 'Handoffs by the time that clients waited',
-    description: 'How many shards were received in which time; during it the shard is refused.',
+    title: 'Handoffs by receive duration',
+    description:
+      'Distribution of the time until the destination serves a shard, including queueing and copying.',
     unit: 'seconds',
     width: 8,
     page: '/traces?name=shardkv.handoff&order=slowest',
@@ -200,8 +201,8 @@ const handoffs: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'Bytes of handoffs',
-    description: 'Bytes of parts of shards each second, repeats included.',
+    title: 'Handoff traffic',
+    description: 'Shard data transferred per second, including retries.',
     unit: 'bytesPerSecond',
     width: 8,
     page: '/handoffs',
@@ -214,8 +215,8 @@ const handoffs: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'Keys of handoffs',
-    description: 'Keys in these parts each second.',
+    title: 'Handoff key rate',
+    description: 'Keys transferred by handoffs per second.',
     unit: 'perSecond',
     width: 8,
     page: '/handoffs',
@@ -231,16 +232,16 @@ const handoffs: readonly Panel[] = [
 const shards: readonly Panel[] = [
   {
     kind: 'states',
-    title: 'Is every shard served, and by one group?',
+    title: 'Groups serving each shard',
     description:
-      'One row per shard: how many groups’ leaders would serve it now. One is right, none is a pause or an outage, two must never be.',
+      'One row per shard: how many groups’ leaders would serve it now. One is normal, zero is a pause or an outage, and two must never happen.',
     unit: 'state',
     width: 24,
     height: 16,
     page: '/',
     alerts: ['ShardglassShardNoOwner', 'ShardglassShardTwoOwners'],
     words: [
-      [0, 'nobody', 'red'],
+      [0, 'no group', 'red'],
       [1, 'one group', 'green'],
       [2, 'two groups', 'dark-purple'],
     ],
@@ -253,8 +254,8 @@ const shards: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'Which shards are hot?',
-    description: 'The ten shards with the most operations each second, as answered to clients.',
+    title: 'Hottest shards',
+    description: 'The ten shards with the most client operations per second.',
     unit: 'operationsPerSecond',
     width: 12,
     page: '/',
@@ -268,7 +269,7 @@ const shards: readonly Panel[] = [
   {
     kind: 'lines',
     title: 'Reads and writes of keys',
-    description: 'Operations on keys each second, by kind.',
+    description: 'Operations on keys per second, by kind.',
     unit: 'operationsPerSecond',
     width: 12,
     page: '/',
@@ -278,7 +279,7 @@ const shards: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'Which shards are large?',
+    title: 'Largest shards by size',
     description: 'The ten shards with the most bytes of keys and values.',
     unit: 'bytes',
     width: 8,
@@ -289,7 +290,7 @@ const shards: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'Which shards have many keys?',
+    title: 'Largest shards by key count',
     description: 'The ten shards with the most keys.',
     unit: 'count',
     width: 8,
@@ -301,7 +302,7 @@ const shards: readonly Panel[] = [
   {
     kind: 'lines',
     title: 'Sessions retired',
-    description: 'In an hour: sessions that gave up their replies after long idleness.',
+    description: 'Idle sessions whose cached responses were discarded, per hour.',
     unit: 'count',
     width: 8,
     page: '/',
@@ -314,8 +315,9 @@ const shards: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'Changes of several keys at once',
-    description: 'A second, by outcome: done, a check failed, or late, since others held the keys.',
+    title: 'Transactions',
+    description:
+      'Transactions per second, by outcome: committed, failed a check, or timed out on locked keys (late).',
     unit: 'count',
     width: 8,
     page: '/keys',
@@ -329,7 +331,7 @@ const shards: readonly Panel[] = [
   {
     kind: 'lines',
     title: 'Keys expired',
-    description: 'In a minute: keys that were deleted since their time was over.',
+    description: 'Keys deleted per minute because their TTL expired.',
     unit: 'count',
     width: 8,
     page: '/keys',
@@ -344,7 +346,7 @@ const shards: readonly Panel[] = [
     kind: 'lines',
     title: 'Watch resets',
     description:
-      'Watches that list their keys anew. Any reason but start means that a client missed changes.',
+      'Watches that list their keys again. Any reason but start means that a client missed changes.',
     unit: 'operationsPerSecond',
     width: 24,
     page: '/keys',
@@ -355,7 +357,7 @@ const shards: readonly Panel[] = [
 export const SHARDS_AND_HANDOFF: Board = {
   name: 'shards-and-handoff',
   title: 'Shardglass: shards and handoff',
-  description: 'Where the shards are, how they move, and the configurations behind that.',
+  description: 'Shard placement, handoffs and configuration changes.',
   rows: [
     { title: 'Configurations', panels: configurations },
     { title: 'Handoffs', panels: handoffs },

@@ -9,9 +9,9 @@ const BY_WHO = 'role, group, replica'
 const log: readonly Panel[] = [
   {
     kind: 'lines',
-    title: 'How long does the disk take?',
+    title: 'WAL fsync latency',
     description:
-      'One write to the log with its fdatasync: 99 of 100 were faster. Every answer waits for one on a quorum of disks. Empty with --storage memory.',
+      'p99 latency of a WAL write with its fdatasync. Every client write waits for one on a quorum of disks. Empty with --storage memory.',
     unit: 'seconds',
     width: 12,
     page: '/groups',
@@ -21,8 +21,9 @@ const log: readonly Panel[] = [
   },
   {
     kind: 'heat',
-    title: 'Writes to the log by duration',
-    description: 'How many took how long. A second band means that something shares the disk.',
+    title: 'WAL fsyncs by duration',
+    description:
+      'Distribution of fsync latency. A second band means that something shares the disk.',
     unit: 'seconds',
     width: 12,
     page: '/groups',
@@ -31,8 +32,8 @@ const log: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'Bytes written to the log',
-    description: 'Bytes each second that are made durable before anything is answered.',
+    title: 'WAL write throughput',
+    description: 'Bytes per second that are made durable before they are acknowledged.',
     unit: 'bytesPerSecond',
     width: 8,
     page: '/groups',
@@ -40,8 +41,8 @@ const log: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'How many records does one sync carry?',
-    description: 'Records made durable over writes with fdatasync; more under load is good.',
+    title: 'Records per fsync',
+    description: 'Average records per fdatasync. Batching should raise it under load.',
     unit: 'count',
     width: 8,
     page: '/groups',
@@ -54,7 +55,7 @@ const log: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'Records that wait for the disk',
+    title: 'Records awaiting fsync',
     description: 'Written and not durable yet. Grows when the disk does not keep up.',
     unit: 'count',
     width: 8,
@@ -64,22 +65,22 @@ const log: readonly Panel[] = [
   },
   {
     kind: 'states',
-    title: 'Has a disk no room left?',
+    title: 'Disk full',
     description:
-      'Full: records are kept in memory and tried again; the replica answers nothing that needs its disk.',
+      'While the disk is full, records stay in memory and are retried, and the replica acknowledges nothing that needs its disk.',
     unit: 'state',
     width: 8,
     page: '/groups',
     alerts: ['ShardglassDiskFull'],
     words: [
-      [0, 'has room', 'green'],
+      [0, 'ok', 'green'],
       [1, 'full', 'red'],
     ],
     queries: [{ expr: chosen('wal_is_full'), legend: WHO }],
   },
   {
     kind: 'lines',
-    title: 'How much room is left?',
+    title: 'Free disk space',
     description: 'Free share of the disk with the data directory. Replicas may share a disk.',
     unit: 'ratio',
     width: 8,
@@ -89,8 +90,9 @@ const log: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'Size of the log',
-    description: 'All files of the log, those made ahead included. Cut behind the durable store.',
+    title: 'WAL size',
+    description:
+      'All WAL files, including preallocated ones. The WAL is truncated after the store is flushed.',
     unit: 'bytes',
     width: 8,
     page: '/groups',
@@ -99,7 +101,7 @@ const log: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'Files of the log',
+    title: 'WAL segments',
     description: 'Segments that hold records which are still needed.',
     unit: 'count',
     width: 8,
@@ -111,9 +113,9 @@ const log: readonly Panel[] = [
 const slots: readonly Panel[] = [
   {
     kind: 'lines',
-    title: 'Applied, and not durable in the store yet',
+    title: 'Store flush backlog',
     description:
-      'Slots whose effect would be read from the log again after a crash. Falls with each round of the store.',
+      'Applied slots that would be replayed from the WAL after a crash. Drops with each store flush.',
     unit: 'count',
     width: 8,
     page: '/groups',
@@ -124,8 +126,8 @@ const slots: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'Durable, and still in the log on disk',
-    description: 'Slots that the log need not hold any more once others have them.',
+    title: 'Flushed slots still in the WAL',
+    description: 'Slots that can be truncated once the other replicas have them.',
     unit: 'count',
     width: 8,
     page: '/groups',
@@ -137,7 +139,7 @@ const slots: readonly Panel[] = [
   {
     kind: 'lines',
     title: 'Log in memory: bytes',
-    description: 'Values kept for replicas that ask for them.',
+    description: 'Values cached for replicas that need to catch up.',
     unit: 'bytes',
     width: 8,
     page: '/groups',
@@ -147,7 +149,7 @@ const slots: readonly Panel[] = [
     kind: 'lines',
     title: 'Log in memory: slots',
     description:
-      'Slots held, and how far back they reach. Who is further behind than that gets a snapshot.',
+      'Slots held, and how far back they reach. A replica that is further behind gets a snapshot.',
     unit: 'count',
     width: 8,
     page: '/groups',
@@ -164,9 +166,8 @@ const slots: readonly Panel[] = [
 const store: readonly Panel[] = [
   {
     kind: 'lines',
-    title: 'How long does a round of the store take?',
-    description:
-      'Changes are written in rounds, one disk transaction each, beside everything else (p99).',
+    title: 'Store flush duration',
+    description: 'p99 duration of a background flush, which is one disk transaction.',
     unit: 'seconds',
     width: 8,
     page: '/groups',
@@ -177,8 +178,8 @@ const store: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'How long until the store is durable?',
-    description: 'From asking for it up to a slot until it is there (p99).',
+    title: 'Store flush wait',
+    description: 'p99 time from requesting a flush up to a slot until that slot is durable.',
     unit: 'seconds',
     width: 8,
     page: '/groups',
@@ -190,7 +191,7 @@ const store: readonly Panel[] = [
   {
     kind: 'lines',
     title: 'Bytes written by the store',
-    description: 'Bytes of changes each second in these rounds.',
+    description: 'Bytes of changes flushed per second.',
     unit: 'bytesPerSecond',
     width: 8,
     page: '/groups',
@@ -198,8 +199,8 @@ const store: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'Changes in memory',
-    description: 'Bytes of changes that the store has not on disk yet.',
+    title: 'Unflushed changes',
+    description: 'Bytes of changes that the store has not written to disk yet.',
     unit: 'bytes',
     width: 8,
     page: '/groups',
@@ -208,9 +209,9 @@ const store: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'Changes beside the tree',
+    title: 'Changes awaiting compaction',
     description:
-      'What changed here and there among many keys is written by itself, and merged into the tree when about four changes share a page. 0 for small states.',
+      'Scattered changes are written separately and compacted into the tree once about four share a page. 0 for small stores.',
     unit: 'count',
     width: 8,
     page: '/groups',
@@ -218,8 +219,8 @@ const store: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'Size of the store',
-    description: 'Of each replica, changes in memory included.',
+    title: 'Store size',
+    description: 'Store size per replica, including unflushed changes.',
     unit: 'bytes',
     width: 8,
     page: '/groups',
@@ -227,8 +228,8 @@ const store: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'Rounds that found the disk full',
-    description: 'In ten minutes: rounds that had no room and were tried again. 0 when well.',
+    title: 'Flushes failed on a full disk',
+    description: 'Per 10 minutes: flushes retried because the disk was full. Should be 0.',
     unit: 'count',
     width: 8,
     page: '/groups',

@@ -96,7 +96,7 @@ test('the numbers of health say what is good and what is not', () => {
     const { steps } = panel.fieldConfig.defaults.thresholds
     return steps.filter(step => step.value === null || step.value <= value).at(-1)?.color
   }
-  const survived = 'Failures that the weakest group survives'
+  const survived = 'Fault tolerance of the weakest group'
   assert.equal(
     [-1, 0, 1].map(value => colorOf(survived, value)),
     ['red', 'yellow', 'green'],

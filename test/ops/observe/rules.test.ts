@@ -74,7 +74,7 @@ test('each alert has an entry in the runbook that says four things, and no entry
   assert.equal([...entries.keys()].sort(), ALERTS.map(({ name }) => name as string).sort())
   for (const [name, text] of entries) {
     const parts = [...text.matchAll(/^- \*\*(\w+)\.\*\*/gm)].map(match => match[1])
-    assert.equal(parts, ['Means', 'Panel', 'Ask', 'Do'], name)
+    assert.equal(parts, ['Meaning', 'Panel', 'Diagnosis', 'Action'], name)
   }
 })
 
