@@ -3,6 +3,7 @@
 // any node, and the rest of a page can be dropped when a slow client would keep it in memory.
 
 import type { ByteString } from '../../base/bytes.ts'
+import type { Change } from '../../shardkv/recent.ts'
 import type { Page } from '../routes/key-pages.ts'
 import type { Follower } from './follower.ts'
 import type { Permits } from './permits.ts'
@@ -23,6 +24,9 @@ export type CursorAt = (listedTo: ByteString | null) => string | null
 /** An event, perhaps '', and how far the listing has come with it; null: to its end. */
 type Unsent = { readonly text: string; readonly lastKey: ByteString | null }
 
+/** A key of a page, or a newer change of it. */
+type Entry = Change | Told
+
 /** An event ends with the key that reaches either limit. */
 const EVENT_BYTES = 32 * 1024
 const EVENT_KEYS = 100
@@ -37,8 +41,8 @@ export class Listing {
   private readonly sources: ListingSources
   private readonly follower: Follower
   private readonly cursorNow: () => CursorAt
-  /** The rest of the page in memory. */
-  private unsent: Unsent[] = []
+  /** The rest of the page. Texts are made as they are sent: all at once, they would outlive the young generation. */
+  private unsent: (() => Unsent)[] = []
 
   constructor(sources: ListingSources, follower: Follower, cursorNow: () => CursorAt) {
     this.sources = sources
@@ -73,7 +77,7 @@ export class Listing {
         this.unsent = []
         release()
       }, HOLD_MS)
-      for (let next = this.unsent.shift(); next !== undefined; next = this.unsent.shift()) {
+      for (let next = this.unsent.shift()?.(); next !== undefined; next = this.unsent.shift()?.()) {
         lastKey = next.lastKey
         yield next.text
       }
@@ -89,9 +93,7 @@ export class Listing {
     const page = await sources.page(after)
     this.problem = typeof page === 'string' ? page : null
     if (typeof page === 'string') return
-    const listed = page.entries.map(entry =>
-      toldOf({ ...entry, shard: sources.shardOf(entry.key) }),
-    )
+    const listed = page.entries.map(entry => ({ ...entry, shard: sources.shardOf(entry.key) }))
     // A cursor behind the page would deliver some of its versions a second time.
     const isLevel = () => listed.every(({ shard, version }) => follower.versionOf(shard) >= version)
     const deadline = performance.now() + LEVEL_MS_MAX
@@ -102,10 +104,11 @@ export class Listing {
     follower.limitTo(next)
     const within = changes.filter(({ key }) => key > after && (next === null || key <= next))
     const cursorAt = this.cursorNow()
+    const earlier = this.changesUpTo(after, changes)
     this.unsent = [
-      { text: this.changesUpTo(after, changes), lastKey: after },
-      ...slices(merged(listed, within)).map(keys => keysEvent(keys, cursorAt)),
-      { text: '', lastKey: next },
+      () => ({ text: earlier, lastKey: after }),
+      ...slices(merged(listed, within)).map(keys => () => keysEvent(keys, cursorAt)),
+      () => ({ text: '', lastKey: next }),
     ]
   }
 
@@ -116,30 +119,31 @@ export class Listing {
   }
 }
 
-function keysEvent(keys: readonly Told[], cursorAt: CursorAt): Unsent {
+function keysEvent(keys: readonly Entry[], cursorAt: CursorAt): Unsent {
   const lastKey = keys.at(-1)?.key ?? ''
-  return { text: eventOfAll('keys', keys, cursorAt(lastKey)), lastKey }
+  const told = keys.map(entry => ('text' in entry ? entry : toldOf(entry)))
+  return { text: eventOfAll('keys', told, cursorAt(lastKey)), lastKey }
 }
 
 /** The newest version of each key that exists, in the order of the keys. */
-function merged(listed: readonly Told[], changes: readonly Told[]): readonly Told[] {
+function merged(listed: readonly Entry[], changes: readonly Told[]): readonly Entry[] {
   if (changes.length === 0) return listed
   const newest = new Map(listed.map(entry => [entry.key, entry]))
   for (const change of changes) {
     if (change.version > (newest.get(change.key)?.version ?? 0)) newest.set(change.key, change)
   }
-  const present = [...newest.values()].filter(({ isDeleted }) => !isDeleted)
+  const present = [...newest.values()].filter(entry => !('text' in entry && entry.isDeleted))
   return present.sort((one, other) => (one.key < other.key ? -1 : 1))
 }
 
-function slices(keys: readonly Told[]): readonly (readonly Told[])[] {
-  const all: Told[][] = []
-  let slice: Told[] = []
+function slices(keys: readonly Entry[]): readonly (readonly Entry[])[] {
+  const all: Entry[][] = []
+  let slice: Entry[] = []
   let bytes = 0
-  for (const key of keys) {
+  for (const entry of keys) {
     if (slice.length === 0) all.push(slice)
-    slice.push(key)
-    bytes += key.text.length
+    slice.push(entry)
+    bytes += 'text' in entry ? entry.bytes : entry.key.length + (entry.value?.length ?? 0)
     if (bytes < EVENT_BYTES && slice.length < EVENT_KEYS) continue
     slice = []
     bytes = 0
