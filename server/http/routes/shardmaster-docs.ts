@@ -1,6 +1,7 @@
 // What openapi.json says about the routes of a shardmaster.
 
 import { header, jsonOf, jsonOfEither, type OperationDoc } from '../route.ts'
+import { PING_PARAMETER } from '../watch/ticks.ts'
 
 const CONFIG_ANSWER = {
   description: 'the configuration',
@@ -125,6 +126,7 @@ export const WATCH_DOC: OperationDoc = {
   parameters: [
     { name: 'after', in: 'query', schema: { type: 'integer', minimum: 0 } },
     { name: 'Last-Event-ID', in: 'header', schema: { type: 'integer', minimum: 0 } },
+    PING_PARAMETER,
   ],
   responses: {
     200: {

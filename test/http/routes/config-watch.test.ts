@@ -94,6 +94,15 @@ test('an idle stream gets a comment now and then', async () => {
   await events.close()
 })
 
+test('a stream that asks for pings gets them, and ends when its shardmaster has no leader', async () => {
+  const node = new ShardmasterNode(0, { tickMs: 5 })
+  const events = await watch(node, '?after=0', { 'shardglass-ping': '1' })
+  for (let count = 0; count < 6; count++) assert.ok(await events.next(block => block === ': ping'))
+  const status = node.backend.status()
+  node.backend.status = () => ({ ...status, leader: null })
+  assert.is(await events.next(), null)
+})
+
 test('a refusal in between is survived', async () => {
   const node = new ShardmasterNode()
   let refusals = 0

@@ -40,7 +40,13 @@ async function assertHeard(
   assert.ok(hasHeard, `${heard} changes`)
 }
 
-test('a watch finds it, and hears it for as long as it serves', () => assertHeard(CHANGES, replyTo))
+test('a watch finds it, and hears it for as long as it serves', () => {
+  // It is named only once: from then on its own replies must keep it polled.
+  let lists = 0
+  return assertHeard(CHANGES, request =>
+    request.type === 'list' && lists++ > 0 ? null : replyTo(request),
+  )
+})
 
 test('it is heard again after a long silence, since its shard is still awaited', async () => {
   let silentUntil: number | null = null

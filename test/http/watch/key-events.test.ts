@@ -181,7 +181,7 @@ test('changes that only a stopped group had reset the watch without waiting for 
 
 test('a long backlog is fetched as the client reads it, and a full reply is not taken for a gap', async () => {
   const groups = new Groups()
-  groups.owners = [1, 1]
+  Object.assign(groups, { gids: [1], owners: [1, 1] })
   for (let count = 0; count < 12; count++) groups.write('a', MEGABYTE)
   groups.write('b', 'last')
   const sizes = []
