@@ -48,8 +48,11 @@ test('a release that is too old refuses to start in one sentence, and is not hur
   const { code, output } = await cluster.startWith(name, [])
   assert.is(code, 78, 'which the supervisor takes for a refusal')
   const last = output.trim().split('\n').at(-1) ?? ''
-  const why = `this log goes by rules ${NEWEST + 1}, and this release knows none above ${NEWEST}`
-  assert.ok(last.includes(`refuses to start`) && last.includes(`${why}: start a newer one`), output)
+  assert.match(
+    last,
+    new RegExp(`reason=.*\\b${NEWEST + 1}\\b.*\\b${NEWEST}\\b`),
+    'it names both versions',
+  )
   assert.not.match(output, / at /)
 })
 

@@ -1,12 +1,13 @@
-// What a command of the log does, and which bytes it leaves, is the same in the first release and here:
+// What a command of the log does, and which bytes it leaves, is the same in earlier releases and here:
 // else the replicas of one group would differ while it is upgraded. Two builds apply the logs of a small
 // cluster, and either writes them. SEEDS=N tries more, from SEED on.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { RULES } from '../../server/base/rules.ts'
 import { decodeCommand } from '../../server/shardkv/command.ts'
 import { decodeCommand as decodeMasters } from '../../server/shardmaster/command.ts'
-import { firstReleaseCore, today } from '../support/core-build.ts'
+import { releaseCore, today } from '../support/core-build.ts'
 import { DrawnCommands } from '../support/drawn-commands.ts'
 import { Random } from '../support/random.ts'
 import { TwinCluster } from '../support/twin-cluster.ts'
@@ -18,29 +19,51 @@ const STEPS = 400
 const KINDS = ['config', 'expire', 'receive', 'release', 'sweep', 'write', 'writes']
 const MASTERS_KINDS = ['change', 'expire', 'init']
 
-test('each slot leaves the same bytes and answers in the first release and here', async () => {
-  const builds = [await firstReleaseCore(), today]
-  const [kinds, mastersKinds] = [new Map<string, number>(), new Map<string, number>()]
-  for (let seed = FIRST; seed < FIRST + SEEDS; seed++) {
-    const onCommand = (gid: number, command: Uint8Array): void => {
-      const [seen, decode] = gid === 0 ? [mastersKinds, decodeMasters] : [kinds, decodeCommand]
-      const { type } = decode(command)
-      seen.set(type, (seen.get(type) ?? 0) + 1)
+const COPY_KINDS = [
+  'config',
+  'copy',
+  'expire',
+  'give',
+  'release',
+  'sweep',
+  'take',
+  'write',
+  'writes',
+]
+const CASES = [
+  { release: '5bd4582', rules: RULES[0], expected: KINDS },
+  { release: 'fa4d86b', rules: RULES[2], expected: [...COPY_KINDS, 'forget', 'lapse', 'task'] },
+] as const
+
+for (const { release, rules, expected } of CASES) {
+  test(`each slot leaves the same bytes and answers in ${release} and here`, async () => {
+    const builds = [await releaseCore(release), today]
+    const [kinds, mastersKinds] = [new Map<string, number>(), new Map<string, number>()]
+    for (let seed = FIRST; seed < FIRST + SEEDS; seed++) {
+      const onCommand = (gid: number, command: Uint8Array): void => {
+        const [seen, decode] = gid === 0 ? [mastersKinds, decodeMasters] : [kinds, decodeCommand]
+        const { type } = decode(command)
+        seen.set(type, (seen.get(type) ?? 0) + 1)
+      }
+      try {
+        run(seed, { builds, rules, onCommand })
+      } catch (cause) {
+        throw new Error(`SEED=${seed} SEEDS=1: ${cause}`, { cause })
+      }
     }
-    try {
-      run(seed, { builds, onCommand })
-    } catch (cause) {
-      throw new Error(`SEED=${seed} SEEDS=1: ${cause}`, { cause })
-    }
-  }
-  assert.equal([...kinds.keys()].sort(), KINDS)
-  assert.equal([...mastersKinds.keys()].sort(), MASTERS_KINDS)
-  if (process.env.SEEDS !== undefined) console.log(kinds, mastersKinds)
-})
+    assert.equal(
+      expected.filter(kind => !kinds.has(kind)),
+      [],
+      'kinds of commands that never occurred',
+    )
+    assert.equal([...mastersKinds.keys()].sort(), MASTERS_KINDS)
+    if (process.env.SEEDS !== undefined) console.log(kinds, mastersKinds)
+  })
+}
 
 function run(
   seed: number,
-  given: Pick<ConstructorParameters<typeof TwinCluster>[0], 'builds' | 'onCommand'>,
+  given: Pick<ConstructorParameters<typeof TwinCluster>[0], 'builds' | 'rules' | 'onCommand'>,
 ): void {
   const random = new Random(seed, 'one log')
   const partitioner = seed % 2 === 0 ? 'hash' : 'first-byte'

@@ -4,14 +4,17 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { RULES } from '../../server/base/rules.ts'
+import { RELEASES } from '../support/releases.ts'
 import { upgradeUnderLoad } from '../support/rolling-upgrade.ts'
 
 const test = suite('upgrade')
 
-test('no request fails while a cluster of the first release is upgraded, partly taken back, and finished', async () => {
-  const { failed, acknowledged, moves, entries, rules } = await upgradeUnderLoad(1)
-  assert.equal([failed, rules], [0, RULES.length - 1])
-  assert.ok(acknowledged > 0 && moves > 0 && entries > 0)
-})
+for (const release of RELEASES) {
+  test(`no request fails while a cluster of ${release} is upgraded, partly rolled back, and finished`, async () => {
+    const { failed, acknowledged, moves, entries, rules } = await upgradeUnderLoad(release, 1)
+    assert.equal([failed, rules], [0, RULES.length - 1])
+    assert.ok(acknowledged > 0 && moves > 0 && entries > 0)
+  })
+}
 
 test.run()

@@ -1,7 +1,6 @@
 // The state machines of a build, with the store in memory that it has for them: those of the sources
-// here, and those of the first release.
+// here, and those of earlier releases.
 
-import { join } from 'node:path'
 import type { Machine } from '../../server/base/machine.ts'
 import * as todaysKv from '../../server/shardkv/machine.ts'
 import type { ShardkvRequest } from '../../server/shardkv/operation.ts'
@@ -9,7 +8,7 @@ import type { ShardkvReply } from '../../server/shardkv/reply.ts'
 import * as todaysMaster from '../../server/shardmaster/machine.ts'
 import type { ShardmasterReply, ShardmasterRequest } from '../../server/shardmaster/operation.ts'
 import * as todaysStore from '../../server/storage/memory.ts'
-import { releaseRoot } from './releases.ts'
+import { importRelease, type Release } from './releases.ts'
 
 export type CoreBuild = {
   readonly name: string
@@ -43,11 +42,11 @@ export const today = buildOf('today', {
   store: todaysStore,
 })
 
-export async function firstReleaseCore(): Promise<CoreBuild> {
-  const from = (file: string) => import(join(releaseRoot('5bd4582'), 'dist/server', file))
-  return buildOf('the first release', {
+export async function releaseCore(release: Release): Promise<CoreBuild> {
+  const from = (file: string) => importRelease(release, `server/${file}`)
+  return buildOf(release, {
     kv: await from('shardkv/machine.js'),
     master: await from('shardmaster/machine.js'),
-    store: await from('host/store-memory.js'),
+    store: await from(release === '5bd4582' ? 'host/store-memory.js' : 'storage/memory.js'),
   })
 }

@@ -48,7 +48,8 @@ export class DrawnCommands {
   next(): void {
     const { random, cluster } = this
     const drawn = random.next()
-    if (drawn < 0.5) this.write()
+    if (drawn < 0.15 && cluster.rules.keysExpire) this.transaction()
+    else if (drawn < 0.5) this.write()
     else if (drawn < 0.7) this.writes(random.between(1, BATCH_MOST))
     else if (drawn < 0.84) this.change()
     else if (drawn < 0.88) random.pick(cluster.all()).lead(random.between(0, 1))
@@ -94,6 +95,20 @@ export class DrawnCommands {
     this.ask(this.key(), this.drawWrite(), { client: client.name, number, acked: client.acked })
   }
 
+  private transaction(): void {
+    const client = this.random.pick(this.clients)
+    const session = { client: client.name, number: this.numberOf(client), acked: client.acked }
+    const keys = new Set(Array.from({ length: this.random.between(1, 4) }, () => this.key()))
+    const items = [...keys].map(key => {
+      const write = this.drawWrite()
+      const isCheck = write.op === 'puthash' || write.op === 'touch'
+      return { key, condition: this.condition(), write: isCheck ? null : write }
+    })
+    // All but the coordinator refuse it.
+    for (const group of this.cluster.groups.values()) group.ask({ type: 'atomic', session, items })
+    this.cluster.settle()
+  }
+
   private ask(key: string, write: Write, session: RequestId): void {
     this.owner(key)?.ask({ type: 'write', key, write, condition: this.condition(), session })
     this.cluster.settle()
@@ -130,6 +145,17 @@ export class DrawnCommands {
 
   private drawWrite(): Write {
     const { random } = this
+    if (this.cluster.rules.keysExpire && random.chance(0.5)) {
+      const [value, ttlMs] = [
+        Buffer.from(`${random.between(0, 20) - 10}`),
+        random.between(1, 9_000),
+      ]
+      return random.pick<Write>([
+        { op: 'add', value },
+        { op: 'put', value, ttlMs },
+        { op: 'touch', ttlMs },
+      ])
+    }
     const length = random.chance(0.01) ? random.between(0, 300_000) : random.skewed(0, 300)
     const value = Buffer.alloc(length, random.between(0, 255))
     const drawn = random.next()
@@ -187,6 +213,13 @@ export class DrawnCommands {
     }
     if (drawn < 0.3) return this.joinOf(known)
     if (drawn < 0.45) return { op: 'leave', gid: known }
+    if (drawn < 0.6 && this.cluster.rules.movesMany) {
+      const moves = random
+        .shuffled([...shards.keys()])
+        .slice(0, 3)
+        .map(shard => ({ shard, gid: known }))
+      return { op: 'moves', moves, pin: random.pick([true, false, null]) }
+    }
     return { op: 'move', shard: random.between(0, shards.length - 1), gid: known }
   }
 

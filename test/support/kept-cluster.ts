@@ -1,20 +1,22 @@
-// The cluster whose directories are kept as the first release wrote them: one shardmaster, groups of
+// The cluster whose directories are kept as earlier releases wrote them: one shardmaster, groups of
 // three and of one, an archive and a dashboard. Its configurations name its nodes' addresses, so it
 // always has the same ones; nobody else uses that part of the loopback network.
 
-import { join, resolve } from 'node:path'
+import { resolve } from 'node:path'
 import { reservePort } from '../../ops/local/ports.ts'
 import { TestCluster, TOKEN, until } from './cluster.ts'
 import type { Child } from './rig/child.ts'
 
 const ROOT = resolve(import.meta.dirname, '../..')
-export const KEPT_FILE = join(ROOT, 'test/releases/5bd4582/data.tar.br')
 const HOST = '127.77.0.1'
 const NODES_PORT = 4200
 const ARCHIVE = `${HOST}:4210`
 const DASHBOARD = `${HOST}:4211`
 /** Spans of any age are shown. */
 const KEEP = ['--keep-days', '36500']
+
+/** Lasts until this process ends. */
+let reservation: Promise<void> | undefined
 
 export class KeptCluster {
   readonly cluster: TestCluster
@@ -28,7 +30,8 @@ export class KeptCluster {
 
   /** Waits while another test on this machine has it. `root`: the folder of a build, default this one. */
   static async start(folder: string, root = ROOT): Promise<KeptCluster> {
-    await until('the addresses free', () => reservePort(NODES_PORT, HOST), 240_000)
+    reservation ??= until('the addresses free', () => reservePort(NODES_PORT, HOST), 240_000)
+    await reservation
     const cluster = await TestCluster.start({
       ...{ groups: [3, 1], shardmasters: 1, root, shardmasterFlags: ['--shards', '8'] },
       ...{ place: { folder, host: HOST, port: NODES_PORT } },

@@ -45,6 +45,21 @@ export async function factsOf(kept: KeptCluster, keys: readonly string[]): Promi
   }
 }
 
+/** Counters in both groups, which one transaction has set to 5. */
+export const SUMS = Array.from({ length: 12 }, (_, at) => `sums/${at}`)
+
+/** That transaction, or a retry of it. Returns the status. */
+export async function addToSums({ cluster }: KeptCluster): Promise<number> {
+  const headers = {
+    'content-type': 'application/json',
+    'idempotency-key': 'sums/1',
+    'shardglass-timeout-ms': '60000',
+  }
+  const body = JSON.stringify({ ops: SUMS.map(key => ({ op: 'add', key, amount: 5 })) })
+  const site = { url: cluster.node('kv1-0').url, token: TOKEN }
+  return (await asked(site, '/v1/atomic', { method: 'POST', headers, body })).status
+}
+
 async function tracesOf(archive: ArchiveClient): Promise<Pick<Facts, 'instance' | 'handoffs'>> {
   const [instance, handoffs] = [await archive.instance(1, 20), await archive.handoffs()]
   if (instance.type !== 'found' || handoffs.type !== 'found') {

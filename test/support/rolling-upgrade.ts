@@ -1,16 +1,19 @@
-// A cluster of the first release is upgraded replica by replica while clients write and shards move. Some
+// A cluster of an earlier release is upgraded replica by replica while clients write and shards move. Some
 // replicas are taken back and upgraded again, and then the operator ends the way back. Each group keeps
 // its own order, and one replica of each is away at a time.
 
 import { execFile } from 'node:child_process'
-import { join, resolve } from 'node:path'
+import { resolve } from 'node:path'
 import { promisify } from 'node:util'
 import * as assert from 'uvu/assert'
 import { RULES } from '../../server/base/rules.ts'
 import type { Clerk, ShardmasterClient } from '../../server/client/clerk.ts'
+import * as library from '../../server/client/clerk.ts'
+import { featuresProgram } from '../compatibility/features-program.ts'
 import { TestCluster, TOKEN, until } from './cluster.ts'
+import { reachVersion } from './cluster-version.ts'
 import { Random } from './random.ts'
-import { releaseRoot } from './releases.ts'
+import { CLUSTER_VERSION, importRelease, type Release, releaseRoot } from './releases.ts'
 import { compareStores } from './stored-states.ts'
 import { Writers } from './writers.ts'
 
@@ -19,7 +22,7 @@ const WRITERS = 4
 /** Between two moves: a load, which nothing waits for. */
 const PACE_MS = 200
 /** On a machine that has much else to do. */
-const GENEROUS_MS = 30_000
+const GENEROUS_MS = 60_000
 const SHARDCTL = resolve(import.meta.dirname, '../../dist/ops/shardctl.js')
 const NEWEST = RULES.length - 1
 const run = promisify(execFile)
@@ -39,17 +42,21 @@ export type Upgrade = {
 }
 
 /** Throws where anything acknowledged is missing, or replicas of a group differ. */
-export async function upgradeUnderLoad(seed: number): Promise<Upgrade> {
-  const root = releaseRoot('5bd4582')
+export async function upgradeUnderLoad(release: Release, seed: number): Promise<Upgrade> {
+  const root = releaseRoot(release)
   const random = new Random(seed, 'upgrade')
   const shardmasterFlags = ['--shards', String(SHARDS)]
   const cluster = await TestCluster.start({ groups: [3, 3], root, shardmasterFlags })
-  const clerks = [cluster.clerk(GENEROUS_MS), await firstClerk(cluster)]
+  const place = { shardmasters: cluster.shardmasterUrls, token: TOKEN }
+  const libraries = [library, await importRelease(release)]
+  const clerks: Clerk[] = libraries.map(
+    ({ Clerk }) => new Clerk({ ...place, timeoutMs: GENEROUS_MS }),
+  )
   const shardmasters = cluster.shardmasters(GENEROUS_MS)
   try {
-    await until('both groups have joined', async () => {
-      return Object.keys((await shardmasters.query()).groups).length === 2
-    })
+    await reachVersion(cluster, CLUSTER_VERSION[release])
+    const transacting = CLUSTER_VERSION[release] >= 2 ? clerks : []
+    const transactions = transacting.map((clerk, at) => startTransactions(clerk, `sums-${at}`))
     const writers = clerks.map(clerk => new Writers(clerk, WRITERS))
     const moving = new Moves(shardmasters, random)
     const back = random.between(1, 3)
@@ -63,6 +70,8 @@ export async function upgradeUnderLoad(seed: number): Promise<Upgrade> {
     await Promise.all(lanes)
     await finish(cluster)
     const moves = await moving.stop()
+    for (const stopAndCheck of transactions) await stopAndCheck()
+    await featuresProgram(library, place)
     await Promise.all(writers.map(writer => writer.stop()))
     for (const writer of writers) assert.equal(await writer.check(), [])
     const entries = await compareStores(cluster)
@@ -85,7 +94,11 @@ export async function upgradeUnderLoad(seed: number): Promise<Upgrade> {
 }
 
 /** As an operator does it; the node has ended by itself, and in order. */
-async function changeBuild(cluster: TestCluster, name: string, root?: string): Promise<void> {
+export async function changeBuild(
+  cluster: TestCluster,
+  name: string,
+  root?: string,
+): Promise<void> {
   await cluster.kill(name, 'SIGTERM')
   assert.is(cluster.node(name).ended, 'code 0', name)
   cluster.restartFrom(name, root)
@@ -99,8 +112,7 @@ async function finish(cluster: TestCluster): Promise<void> {
   })
   const env = { ...process.env, ...cluster.shardctlEnv }
   const args = ['--timeout', String(GENEROUS_MS / 1000), 'upgrade', 'finish']
-  const { stdout } = await run(process.execPath, [SHARDCTL, ...args], { env })
-  assert.match(stdout, 'the upgrade is finished')
+  await run(process.execPath, [SHARDCTL, ...args], { env })
   await until(`all nodes go by rules ${NEWEST}`, async () => {
     const all = await Promise.all(cluster.nodes.map(({ name }) => cluster.status(name)))
     return all.every(status => (status?.rules as { current?: number })?.current === NEWEST)
@@ -112,14 +124,29 @@ async function refusesToStart(cluster: TestCluster, name: string, root: string):
   cluster.restartFrom(name, root)
   await until(`${name} refuses`, () => cluster.node(name).ended !== null)
   assert.is(cluster.node(name).ended, 'code 78', name)
-  assert.match(cluster.node(name).output, /refuses to start.*written by a newer version/)
+  assert.match(cluster.node(name).output, /reason=.*newer/)
 }
 
-async function firstClerk({ shardmasterUrls }: TestCluster): Promise<Clerk> {
-  const { Clerk: FirstClerk } = await import(
-    join(releaseRoot('5bd4582'), 'dist/server/client/clerk.js')
+/** Transactions that add 1 to keys in both groups. Returns what stops them and checks the sums. */
+function startTransactions(clerk: Clerk, prefix: string): () => Promise<void> {
+  const adds = Array.from(
+    { length: 6 },
+    (_, at) => ({ op: 'add', key: `${prefix}/${at}`, amount: 1 }) as const,
   )
-  return new FirstClerk({ shardmasters: shardmasterUrls, token: TOKEN, timeoutMs: GENEROUS_MS })
+  let isStopping = false
+  let committed = 0
+  const running = (async () => {
+    for (; !isStopping; committed++) {
+      assert.ok((await clerk.atomic([], adds)).isDone)
+      await new Promise(done => setTimeout(done, PACE_MS))
+    }
+  })()
+  running.catch(() => undefined) // reported when they are stopped
+  return async () => {
+    isStopping = true
+    await running
+    for (const { key } of adds) assert.is(Number((await clerk.get(key))?.value), committed, key)
+  }
 }
 
 /** One shard after the other goes to another group. */

@@ -2,6 +2,7 @@
 // apply (twin-group.ts). Messages may come twice or not at all; groups are made as they join.
 
 import type { Now } from '../../server/base/contract.ts'
+import type { Rules } from '../../server/base/rules.ts'
 import type { ShardkvRequest } from '../../server/shardkv/operation.ts'
 import type { ShardkvReply } from '../../server/shardkv/reply.ts'
 import type { Config, Partitioner } from '../../server/shardmaster/config.ts'
@@ -13,6 +14,7 @@ import { type Sent, TwinGroup } from './twin-group.ts'
 
 export type TwinClusterOptions = {
   readonly builds: readonly CoreBuild[]
+  readonly rules: Rules
   readonly random: Random
   readonly shardCount: number
   readonly partitioner: Partitioner
@@ -42,6 +44,10 @@ export class TwinCluster {
       make: build => build.newShardmaster({ shardCount, partitioner }),
     })
     this.settle()
+  }
+
+  get rules(): Rules {
+    return this.options.rules
   }
 
   get config(): Config {
@@ -86,7 +92,7 @@ export class TwinCluster {
 
   private common(gid: number) {
     return {
-      ...{ gid, builds: this.options.builds, now: () => this.now },
+      ...{ gid, rules: this.rules, builds: this.options.builds, now: () => this.now },
       send: (sent: Sent) => void this.sent.push(sent),
       onCommand: (command: Uint8Array) => this.options.onCommand(gid, command),
     }

@@ -5,15 +5,13 @@ import assert from 'node:assert/strict'
 import { ByteReader, type ByteString } from '../../server/base/bytes.ts'
 import type { Address, Message, Now, Sender } from '../../server/base/contract.ts'
 import type { Machine, MachineContext } from '../../server/base/machine.ts'
-import { RULES } from '../../server/base/rules.ts'
+import type { Rules } from '../../server/base/rules.ts'
 import type { StoreEntry, StoreTransaction } from '../../server/base/store.ts'
 import type { MemoryStore } from '../../server/storage/memory.ts'
 import type { CoreBuild } from './core-build.ts'
 import { fixedRules } from './fixed-rules.ts'
 
 const ALL = { from: '', to: '\xff' }
-/** What the first release goes by. */
-const rules = RULES[0]
 
 export type Sent = { readonly from: Address; readonly to: Address; readonly message: Message }
 
@@ -28,6 +26,7 @@ type Copy<Request, Reply> = {
 
 export type TwinOptions<Request, Reply> = {
   readonly gid: number
+  readonly rules: Rules
   readonly builds: readonly CoreBuild[]
   readonly make: (build: CoreBuild) => Machine<Request, Reply>
   readonly now: () => Now
@@ -131,7 +130,11 @@ export class TwinGroup<Request, Reply> {
   }
 
   private apply({ machine, store, touched, context }: Copy<Request, Reply>, command: Uint8Array) {
-    const applied = { slot: this.slot, wallMs: this.options.now().wallMs, rules }
+    const applied = {
+      slot: this.slot,
+      wallMs: this.options.now().wallMs,
+      rules: this.options.rules,
+    }
     touched.clear()
     let reply: Reply | null = null
     store.transact(transaction => {
@@ -177,7 +180,14 @@ export class TwinGroup<Request, Reply> {
       get isLeader() {
         return isLeader()
       },
-      ...{ self, store, rules: fixedRules(rules), leader: 0, leaderSilentMicros: 0, life: null },
+      ...{
+        self,
+        store,
+        rules: fixedRules(options.rules),
+        leader: 0,
+        leaderSilentMicros: 0,
+        life: null,
+      },
       hasStraggler: false,
       answerMicros: 0,
       propose: command => {
