@@ -4,7 +4,7 @@ import { isRecord } from '../../base/json.ts'
 import { callNode, jsonOf } from '../../client/call-node.ts'
 import { decodeMembers } from '../../client/config-decode.ts'
 import type { Answer } from '../../client/connections.ts'
-import { readSecret } from '../../credentials/secrets.ts'
+import { readPeerTokens } from '../../credentials/peer-tokens.ts'
 import type { Places } from './addresses.ts'
 
 export type Asker = { readonly cluster: string; readonly peerTokenFile: string }
@@ -24,7 +24,7 @@ export async function askMembers(
 ): Promise<Places | null> {
   const call = {
     path: '/v1/members',
-    token: readSecret(asker.peerTokenFile),
+    token: readPeerTokens(asker.peerTokenFile)[0],
     timeoutMs: ATTEMPT_MS,
   }
   const ask = async (url: string): Promise<Places | null> => {
