@@ -20,6 +20,7 @@ export type NodeStatus = ReplicaStatus & {
   readonly kind: 'shardmaster' | 'shardkv'
   readonly cluster: string
   readonly version: string
+  readonly commit: string
   readonly uptimeSeconds: number
   readonly storage: 'disk' | 'memory'
   /** How this node is connected to others; what exactly is the transport's. */

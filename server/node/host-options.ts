@@ -35,7 +35,7 @@ export type HostOptions<Request, Reply> = {
   /** … or the replica has stopped. */
   notLeader(leader: number | null): Reply
   /** The process's part of `/v1/status`. */
-  readonly node: Pick<NodeStatus, 'kind' | 'cluster' | 'version'>
+  readonly node: Pick<NodeStatus, 'kind' | 'cluster' | 'version' | 'commit'>
   /** The last slot in the store. Asked once a step at most. */
   appliedSlot(): Slot
   encodeHead(record: LogRecord): Uint8Array

@@ -14,7 +14,7 @@ import { Host } from '../node/host.ts'
 import { encodeHead, encodeRecord, slotOf, tailOf } from '../paxos/record.ts'
 import { DEFAULT_SETTINGS } from '../paxos/settings.ts'
 import { describe } from '../process/lifecycle.ts'
-import { version } from '../process/version.ts'
+import { commit, version } from '../process/version.ts'
 import { createReplica, type GroupReplica } from '../replica/replica.ts'
 import { eventLines } from '../telemetry/logs/event-lines.ts'
 import type { MetricRegistry } from '../telemetry/metrics/metric-registry.ts'
@@ -146,7 +146,7 @@ export class HostedReplica<Request, Reply> {
       clock: systemClock,
       overloaded,
       notLeader: leader => ({ type: 'notLeader', leader }),
-      node: { kind, cluster: options.cluster, version },
+      node: { kind, cluster: options.cluster, version, commit },
       appliedSlot: () => core.applied,
       encodeHead,
       tailOf,

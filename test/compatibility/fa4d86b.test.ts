@@ -281,4 +281,13 @@ test('shardctl keeps every command and flag', async () => {
   assert.ok(commands.includes(' members add'), commands.join())
 })
 
+test('--version and the status tell this release from the old one', async () => {
+  const { version, commit } = (await request(current, 'kv1-0', 'GET /v1/status')).body
+  assert.notEqual(version, (await request(old, 'kv1-0', 'GET /v1/status')).body.version)
+  assert.match(commit, /^([\da-f]{7,}(-dirty)?|unknown)$/)
+  for (const program of ['ops/shardctl', 'ops/start-shardkv']) {
+    assert.ok((await run(current, program, '--version')).out.startsWith(`${version} (commit `))
+  }
+})
+
 test.run()

@@ -198,6 +198,7 @@ export const STATUS: NodeStatus = {
   kind: 'shardkv',
   cluster: 'test',
   version: '0.1.0',
+  commit: 'unknown',
   uptimeSeconds: 1,
   storage: 'memory',
 }

@@ -14,7 +14,7 @@ import { formatBallot, ZERO_BALLOT } from '../../paxos/ballot.ts'
 import type { Running } from '../../process/lifecycle.ts'
 import { listen } from '../../process/listen.ts'
 import type { Log } from '../../process/log.ts'
-import { version } from '../../process/version.ts'
+import { commit, version } from '../../process/version.ts'
 import { registryOfSome } from '../../telemetry/metrics/metric-registry.ts'
 import { metricsRoute } from '../../telemetry/metrics/metrics-route.ts'
 import { watchProcess } from '../../telemetry/metrics/process-metrics.ts'
@@ -92,7 +92,7 @@ function orElsewhere(app: HttpApp): HttpApp {
 /** As a replica has it that knows nothing yet. */
 function statusOf(identity: Identity, snapshot: Progress): NodeStatus {
   return {
-    ...{ ...identity, version, uptimeSeconds: process.uptime(), storage: 'disk' },
+    ...{ ...identity, version, commit, uptimeSeconds: process.uptime(), storage: 'disk' },
     ...{ role: 'stranger', isReady: false, snapshot },
     ...{ leader: null, leaderSilentMicros: null, ballot: formatBallot(ZERO_BALLOT) },
     ...{ formation: null, members: [], machine: {} },
