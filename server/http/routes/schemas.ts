@@ -98,6 +98,7 @@ const STATUS_MEMBERS = {
   kind: { type: 'string', enum: ['shardmaster', 'shardkv'] },
   cluster: text,
   version: text,
+  commit: text,
   uptimeSeconds: { type: 'number' },
   storage: { type: 'string', enum: ['disk', 'memory'] },
   gid: whole,
