@@ -14,18 +14,14 @@ import { reachVersion } from '../support/cluster-version.ts'
 import { KeptCluster } from '../support/kept-cluster.ts'
 import { addToSums, type Facts, factsOf } from '../support/kept-facts.ts'
 import { unpack } from '../support/packed.ts'
-import { prepare } from '../support/prepare.ts'
-import {
-  CLUSTER_VERSION,
-  RELEASES,
-  type Release,
-  releaseFile,
-  releaseRoot,
-} from '../support/releases.ts'
+import { CLUSTER_VERSION, RELEASES, releaseFile, releaseRoot } from '../support/releases.ts'
 
+const test = suite('directories of earlier releases')
 const MORE = Array.from({ length: 40 }, (_, at) => `more/${at}`)
 
-for (const release of RELEASES) testDirectories(release)
+let kept: KeptCluster
+
+test.after(() => kept?.stop())
 
 /** Sessions expire by the wall clock, so the nodes run shortly after their data was written. */
 function setClockOfChildren(wallMs: number): void {
@@ -33,14 +29,13 @@ function setClockOfChildren(wallMs: number): void {
   process.env.NODE_OPTIONS = `--import=data:text/javascript,${encodeURIComponent(shift)}`
 }
 
-function testDirectories(release: Release): void {
-  const test = suite(`directories of ${release}`)
+for (const release of RELEASES) {
   const hasTransactions = CLUSTER_VERSION[release] >= 2
-  let kept: KeptCluster
   let before: Facts & { readonly locked: readonly string[] }
   let keys: readonly string[]
 
-  prepare(test, async () => {
+  test(`${release}: the cluster starts on its directories`, async () => {
+    await kept?.stop()
     const folder = mkdtempSync(join(tmpdir(), 'kept-'))
     unpack(releaseFile(release, 'data'), folder)
     before = JSON.parse(readFileSync(join(folder, 'facts.json'), 'utf8'))
@@ -48,8 +43,6 @@ function testDirectories(release: Release): void {
     setClockOfChildren(before.configs[0].at + 600_000)
     kept = await KeptCluster.start(folder)
   })
-
-  test.after(() => kept?.stop())
 
   /** Of the audit, what is new comes first. */
   function includes(now: Facts, then: Facts): void {
@@ -64,14 +57,14 @@ function testDirectories(release: Release): void {
     return JSON.parse(JSON.stringify(await factsOf(kept, keys)))
   }
 
-  test('keys, answers to repeats, configurations, traces and the audit are all there', async () => {
+  test(`${release}: keys, answers to repeats, configurations, traces and the audit are all there`, async () => {
     const now = await factsNow()
     includes(now, before)
     assert.equal(now.handoffs, before.handoffs)
   })
 
   if (hasTransactions) {
-    test('TTLs keep running, and an interrupted transaction ends whole and releases its locks', async () => {
+    test(`${release}: TTLs keep running, and an interrupted transaction ends whole and releases its locks`, async () => {
       const clerk = kept.cluster.clerk(60_000)
       await until('the key expires', async () => (await clerk.get('ttl/soon')) === null)
       const hours = []
@@ -83,7 +76,7 @@ function testDirectories(release: Release): void {
     })
   }
 
-  test('the old release goes on with what was written since', async () => {
+  test(`${release}: the old release goes on with what was written since`, async () => {
     const [clerk, shardmasters] = [kept.cluster.clerk(60_000), kept.cluster.shardmasters(60_000)]
     await Promise.all(MORE.map(key => clerk.put(key, Buffer.from(`${key}\0\xff`, 'latin1'))))
     await clerk.delete('versions')
@@ -96,7 +89,7 @@ function testDirectories(release: Release): void {
     includes(await factsNow(), then)
   })
 
-  test('after the upgrade has finished, retries still run once and every feature works', async () => {
+  test(`${release}: after the upgrade has finished, retries still run once and every feature works`, async () => {
     const then = await factsNow()
     await kept.changeBuild()
     await reachVersion(kept.cluster, RULES.length - 1)
@@ -104,6 +97,6 @@ function testDirectories(release: Release): void {
     includes(await factsNow(), then)
     await featuresProgram(library, { shardmasters: kept.cluster.shardmasterUrls, token: TOKEN })
   })
-
-  test.run()
 }
+
+test.run()
