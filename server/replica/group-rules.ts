@@ -57,7 +57,7 @@ export class GroupRules implements RulesView {
   private refuseUnknown(rules: number, what: string): void {
     if (rules <= this.newest) return
     throw new Error(
-      `${what} goes by rules ${rules}, and this release knows none above ${this.newest}: start a newer one`,
+      `${what} needs cluster version ${rules}, but this release supports only up to ${this.newest}: start a newer one`,
     )
   }
 

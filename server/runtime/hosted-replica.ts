@@ -123,7 +123,7 @@ export class HostedReplica<Request, Reply> {
       onCall: (request, done) => this.host.submit(request, done),
       onRoundTrip: (_, micros) => telemetry.onRoundTrip(micros),
       // A rolled-back directory has forgotten promises, so its vote could undo a decision.
-      onOld: () => this.quarantine('its data directory is an old copy'),
+      onOld: () => this.quarantine('its data directory was rolled back'),
     })
   }
 
@@ -239,10 +239,10 @@ export class HostedReplica<Request, Reply> {
     return events => {
       for (const { type } of events) {
         if (type === 'electionWon' && storage.isAlone && data !== undefined) hasGoneOn(data)
-        if (type === 'outdated') this.quarantine('its group goes on by another log')
+        if (type === 'outdated') this.quarantine('its group was recovered with a different log')
         if (type !== 'stateDiffers') continue
         storage.setStateAside()
-        this.host.fail(new Error('its state is not that of its group: it starts again, and learns'))
+        this.host.fail(new Error('state diverged from the group: restarting as a learner'))
       }
     }
   }
@@ -251,7 +251,7 @@ export class HostedReplica<Request, Reply> {
     if (this.isQuarantined) return
     this.isQuarantined = true
     this.storage.setLifeAside()
-    this.host.fail(new Error(`${why}: it starts again without, and learns`))
+    this.host.fail(new Error(`${why}: restarting empty, as a learner`))
   }
 
   private resolve(address: Address): string | null {

@@ -35,7 +35,7 @@ test('it has no vote: nothing acknowledged is lost, and it learns again', async 
   cluster.restart(two.name)
   cluster.restart(three.name)
   await until('it ends', () => !three.isRunning)
-  assert.match(three.output, 'its data directory is an old copy')
+  assert.match(three.output, 'its data directory was rolled back')
   assert.match(two.output, 'rejected a replica whose data directory was rolled back')
   assert.ok(readdirSync(three.folder).some(name => name.startsWith('old-')))
   cluster.restart(three.name)

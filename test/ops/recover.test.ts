@@ -74,7 +74,7 @@ test('a disk that comes back after all is set aside, and its replica learns', as
   renameSync(`${two.folder}.lost`, two.folder)
   cluster.restart(two.name)
   await until('it ends', () => !two.isRunning)
-  assert.match(two.output, 'its group goes on by another log')
+  assert.match(two.output, 'its group was recovered with a different log')
   assert.ok(readdirSync(two.folder).some(name => name.startsWith('old-')))
   assert.not.ok(existsSync(`${two.folder}/identity.json`))
   cluster.restart(two.name)

@@ -113,7 +113,7 @@ test('a marked log is not opened by an older release, and keeps its mark in each
   made.older.add(2)
   assert.throws(
     () => made.restart(2),
-    new RegExp(`this log goes by rules ${NEWEST}, and this release knows none above 0`),
+    new RegExp(`this log needs cluster version ${NEWEST}, but this release supports only up to 0`),
   )
 })
 

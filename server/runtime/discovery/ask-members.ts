@@ -46,13 +46,13 @@ export async function askMembers(
 
 /** Or why there are none: somebody else may be there by now. */
 function placesIn(answer: Answer, cluster: string): Places | string {
-  if (answer.type === 'failed') return 'does not answer'
+  if (answer.type === 'failed') return 'is unreachable'
   const { status, body } = answer
-  if (status === 401) return 'has another peer token'
-  if (status !== 200) return `is no node of this release (status ${status})`
+  if (status === 401) return 'has a different peer token'
+  if (status !== 200) return `is not a node of this release (status ${status})`
   const value = jsonOf(body)
   const groups = decodeMembers(value)
-  if (!isRecord(value) || groups === null) return 'is no node'
+  if (!isRecord(value) || groups === null) return 'is not a Shardglass node'
   const { config, cluster: other = cluster } = value
   if (other !== cluster) return `belongs to the cluster ${String(other)}`
   const moved = decodeMembers({ groups: value.moved }) ?? {}

@@ -28,8 +28,8 @@ export type AnteroomOptions = Pick<GateOptions, 'auth' | 'onFault'> & {
   readonly log: Log
 }
 
-const WHY = 'this node copies the data of its group: ask another one'
-const STATUS_DOC = { operationId: 'status', summary: 'How far the copy is' }
+const WHY = "this node is copying its group's data: try another node"
+const STATUS_DOC = { operationId: 'status', summary: 'Progress of the store copy' }
 
 /** It listens from when there is something to show. */
 export class Anteroom {
@@ -58,7 +58,7 @@ async function open(anteroom: AnteroomOptions, progress: () => Progress): Promis
   const registry = registryOfSome(identity.kind, watched.sources)
   const status = () => jsonAnswer(statusOf(identity, progress()))
   const routes: readonly Route[] = [
-    ...healthRoutes({ summary: 'It is not', unready: () => WHY }),
+    ...healthRoutes({ summary: 'Not ready during the store copy', unready: () => WHY }),
     metricsRoute(registry),
     { method: 'GET', path: '/v1/status', role: 'reader', doc: STATUS_DOC, handle: status },
   ]
