@@ -5,10 +5,10 @@
 import { createHash, randomBytes } from 'node:crypto'
 import { fnv1a } from '../base/bytes.ts'
 import { KEY_BYTES_MAX } from '../base/limits.ts'
+import { hashSuffix, QUEUE_INFIX } from '../base/lock-entries.ts'
 import { keyBytes } from './operation.ts'
 
-const INFIX = '/.waiters/'
-/** Leaves space for a digest, the infix, an id and the padding. */
+/** Leaves space for a digest, a hash, the infix, an id and the padding. */
 const NAME_BYTES_MAX = KEY_BYTES_MAX - 64
 const DIGITS = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_'
 const PAIRS = [...DIGITS].flatMap(first => [...DIGITS].map(second => first + second))
@@ -18,11 +18,12 @@ const PRIME_INVERSE = 0x359c449b
 /** The backward half of the last search: it is the slower one, and a busy lock needs the same one again. */
 let latest: { readonly target: number; readonly endings: ReadonlyMap<number, string> } | null = null
 
-/** The prefix of all queue entries of a lock. A very long name is shortened and followed by its digest. */
+/** The prefix of all queue entries of a lock. A very long name is shortened and followed by its digest and hash. */
 export function queuePrefix(name: string): string {
   const { read } = new TextEncoder().encodeInto(name, new Uint8Array(NAME_BYTES_MAX))
-  if (read === name.length) return name + INFIX
-  return name.slice(0, read) + createHash('sha256').update(name).digest('hex').slice(0, 16) + INFIX
+  if (read === name.length) return name + QUEUE_INFIX
+  const digest = createHash('sha256').update(name).digest('hex').slice(0, 16)
+  return name.slice(0, read) + digest + hashSuffix(fnv1a(keyBytes(name))) + QUEUE_INFIX
 }
 
 /** Whether a key below the queue's prefix is an entry, as opposed to a key of the application. */

@@ -2,7 +2,8 @@
 // is whole when every shard has been covered by one of them.
 
 import type { ByteString } from '../../base/bytes.ts'
-import { LIST_SHARDS } from '../../base/limits.ts'
+import { LIST_BYTES_MAX, LIST_KEYS_MAX, LIST_SHARDS } from '../../base/limits.ts'
+import { isHiddenEntry } from '../../base/lock-entries.ts'
 import { prefixRange } from '../../base/store.ts'
 import type { ListRequest } from '../../shardkv/operation.ts'
 import type { ListedEntry, ListedReply } from '../../shardkv/reply.ts'
@@ -11,9 +12,11 @@ import type { KvRoutesOptions } from './kv-replies.ts'
 import { ShardLists } from './shard-lists.ts'
 
 /** What is asked for: keys from `from` on, before `to` ('': no end); of one shard, or of all. */
-export type Asked = Pick<ListRequest, 'from' | 'to' | 'limit' | 'hasValues'> & {
+type Range = Pick<ListRequest, 'from' | 'to' | 'limit' | 'hasValues'> & {
   readonly shard?: number
 }
+/** `prefix` is already part of the range. It decides whether the entries of a lock's queue are listed. */
+export type Asked = Range & { readonly prefix: ByteString }
 /** From `first` to before `end`. */
 type Shards = Pick<ListRequest, 'first' | 'end'>
 /** `next`: the last key of the page; null: there are no more. */
@@ -39,10 +42,33 @@ export function rangeOf({ prefix, after, from, to }: Bounds): Pick<Asked, 'from'
   return { from: starts.sort().at(-1) ?? '', to: ends.sort().at(0) ?? '' }
 }
 
-/** One page, of all groups. */
+/** One page, of all groups. Later keys take the place of hidden queue entries. */
 export async function readPage(
   options: KvRoutesOptions,
-  { shard, ...asked }: Asked,
+  { prefix, ...asked }: Asked,
+  deadlineAt: number,
+): Promise<Page | Problem> {
+  const found: ListedEntry[] = []
+  let bytes = 0
+  for (let range = asked; ; ) {
+    const page = await readRange(options, range, deadlineAt)
+    if (isProblem(page)) return page
+    const visible = page.entries.filter(({ key }) => !isHiddenEntry(key, prefix))
+    if (range === asked && visible.length === page.entries.length) return page
+    found.push(...visible)
+    for (const { key, value } of visible) bytes += key.length + value.length
+    if (page.next === null && found.length <= asked.limit) return { entries: found, next: null }
+    if (found.length >= asked.limit || bytes >= LIST_BYTES_MAX) {
+      const entries = found.slice(0, asked.limit)
+      return { entries, next: entries.at(-1)?.key ?? null }
+    }
+    range = { ...asked, from: `${page.next}\0`, limit: LIST_KEYS_MAX }
+  }
+}
+
+async function readRange(
+  options: KvRoutesOptions,
+  { shard, ...asked }: Range,
   deadlineAt: number,
 ): Promise<Page | Problem> {
   const { shards: count, gids } = options.cluster()
@@ -59,7 +85,7 @@ export async function readPage(
  */
 async function askAll(
   options: KvRoutesOptions,
-  asked: Asked,
+  asked: Range,
   of: { readonly gids: readonly number[]; readonly shards: Shards; readonly deadlineAt: number },
 ): Promise<readonly ListedReply[] | Problem> {
   const { gids, shards, deadlineAt } = of
@@ -82,7 +108,7 @@ async function askAll(
 /** A shard that moved meanwhile may be there twice: then the first to say so counts. */
 function joined(
   { describe }: KvRoutesOptions,
-  { limit }: Asked,
+  { limit }: Range,
   replies: readonly ListedReply[],
 ): Page {
   const covered = new Set<number>()

@@ -148,7 +148,7 @@ function askedBy({ query, grant }: Exchange, usualLimit: number): Asked | Proble
     if (/^(true|false)$/.test(query.get(name) ?? 'false')) continue
     return problem('bad-request', `${name} must be true or false`)
   }
-  const asked = { ...rangeOf(bounds), limit, hasValues: query.get('values') === 'true' }
+  const asked = { ...rangeOf(bounds), prefix, limit, hasValues: query.get('values') === 'true' }
   const shard = query.get('shard')
   if (shard === undefined) return asked
   if (!/^\d{1,9}$/.test(shard)) return problem('bad-request', 'shard must be a shard number')

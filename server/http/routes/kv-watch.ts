@@ -147,7 +147,7 @@ async function pageOfPrefix(
   after: ByteString,
 ): Promise<Page | string> {
   const range = rangeOf({ prefix, after, from: '', to: '' })
-  const asked = { ...range, limit: LIST_KEYS_MAX, hasValues: true }
+  const asked = { ...range, prefix, limit: LIST_KEYS_MAX, hasValues: true }
   const page = await readPage(options, asked, performance.now() + REQUEST_TIMEOUT_MS)
   return isProblem(page) ? `the keys cannot be listed: ${page.detail}` : page
 }

@@ -2,6 +2,7 @@
 // has asked for, however many have.
 
 import type { ByteString } from '../../base/bytes.ts'
+import { isHiddenEntry } from '../../base/lock-entries.ts'
 import type { Change } from '../../shardkv/recent.ts'
 import type { ResetReason } from './reset.ts'
 import { type Told, toldOf } from './told.ts'
@@ -15,7 +16,11 @@ export type Listener = {
 }
 
 /** Those of one prefix, and what was found for them among the changes that are being told. */
-type Circle = { readonly listeners: Set<Listener>; found: Told[] | null }
+type Circle = {
+  readonly prefix: ByteString
+  readonly listeners: Set<Listener>
+  found: Told[] | null
+}
 
 export class Audience {
   private readonly byPrefix = new Map<ByteString, Circle>()
@@ -32,7 +37,7 @@ export class Audience {
     if (known === undefined) {
       // A copy: it is a slice of its request, and each comparison with one is a call into V8's runtime.
       const own = Buffer.from(prefix, 'latin1').toString('latin1')
-      this.byPrefix.set(own, { listeners: new Set([listener]), found: null })
+      this.byPrefix.set(own, { prefix: own, listeners: new Set([listener]), found: null })
       this.lengths.set(prefix.length, (this.lengths.get(prefix.length) ?? 0) + 1)
     } else known.listeners.add(listener)
   }
@@ -54,7 +59,7 @@ export class Audience {
       let told: Told | null = null
       for (const length of this.lengths.keys()) {
         const circle = length > key.length ? undefined : this.byPrefix.get(key.slice(0, length))
-        if (circle === undefined) continue
+        if (circle === undefined || isHiddenEntry(key, circle.prefix)) continue
         told ??= toldOf(change)
         if (circle.found === null) {
           circle.found = [told]

@@ -2,6 +2,7 @@
 // nobody, so a client that falls too far behind loses its buffer and is reset.
 
 import type { ByteString } from '../../base/bytes.ts'
+import { isHiddenEntry } from '../../base/lock-entries.ts'
 import type { Change } from '../../shardkv/recent.ts'
 import type { Listener } from './audience.ts'
 import { CatchUp, type CatchUpClient } from './catch-up.ts'
@@ -160,7 +161,8 @@ export class Follower implements Listener, CatchUpClient {
 
   private concerns(key: ByteString): boolean {
     if (this.lastKey !== null && key > this.lastKey) return false
-    return this.shard === null ? key.startsWith(this.prefix) : key === this.prefix
+    if (this.shard !== null) return key === this.prefix
+    return key.startsWith(this.prefix) && !isHiddenEntry(key, this.prefix)
   }
 
   private isNews({ shard, version, key }: Told): boolean {
