@@ -8,6 +8,7 @@ import type {
   KeyRequest,
   ListRequest,
   Write,
+  WriteRequest,
 } from '../../server/shardkv/operation.ts'
 import type { ListedReply, ShardkvReply } from '../../server/shardkv/reply.ts'
 import { shardOf } from '../../server/shardmaster/config.ts'
@@ -128,6 +129,21 @@ export class Clerk {
       .sort((a, b) => this.shardOf(a) - this.shardOf(b))
     const session = { client: this.name, number: this.number, acked: this.number - 1 }
     this.attempt(this.begin(first, { type: 'atomic', items, session }, done))
+  }
+
+  /** Not in the history: the caller checks the reply. */
+  write(
+    { key, write, condition }: Omit<WriteRequest, 'type' | 'session'>,
+    done: Attempted['done'],
+  ): void {
+    this.number += 1
+    const session = { client: this.name, number: this.number, acked: this.number - 1 }
+    this.attempt(this.begin(key, { type: 'write', key, write, condition, session }, done))
+  }
+
+  /** Not in the history either. */
+  get(key: string, done: Attempted['done']): void {
+    this.attempt(this.begin(key, this.requestFor(key, { op: 'get' }), done))
   }
 
   /** All keys of the group that serves `key`. */

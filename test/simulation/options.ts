@@ -22,6 +22,8 @@ export type RunOptions = {
   readonly groups: number
   readonly shardCount: number
   readonly clients: number
+  /** A further client uses the writes of cluster version 3: counters.ts. */
+  readonly hasCounters: boolean
   readonly keys: readonly string[]
   /** µs between a clerk's operations. */
   readonly thinkMax: number
@@ -79,6 +81,7 @@ export function drawOptions(seed: number, shape: RunShape): RunOptions {
     groups,
     shardCount: 10,
     clients: random.between(2, 6),
+    hasCounters: !isSingle && new Random(seed, 'has counters').chance(0.3),
     keys: random.shuffled(KEYS).slice(0, random.between(1, isSingle ? 4 : 8)),
     thinkMax: random.pick(isSingle ? [10_000, 60_000, 200_000] : [20_000, 150_000, 400_000]),
     warmUp,

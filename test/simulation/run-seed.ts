@@ -10,6 +10,7 @@ import { Admin } from './admin.ts'
 import { Bank } from './bank.ts'
 import { Clerk, randomAction } from './clerk.ts'
 import { Cluster } from './cluster.ts'
+import { Counters } from './counters.ts'
 import { Editor } from './editor.ts'
 import { Healing } from './healing.ts'
 import { inject } from './inject.ts'
@@ -80,6 +81,7 @@ class Run {
   private readonly admin: Admin | null
   private readonly banks: readonly Bank[]
   private readonly editors: readonly Editor[]
+  private readonly counters: readonly Counters[]
   private readonly transactions: TransactionRecord[] = []
   private readonly scans: ScanRecord[] = []
   private readonly healing: Healing
@@ -96,6 +98,7 @@ class Run {
     this.admin = options.isSingle ? null : new Admin(this.cluster, new Random(seed, 'admin'))
     this.banks = options.isSingle ? [] : ['bank1', 'bank2'].map(name => this.newBank(name))
     this.editors = options.isSingle ? [] : ['editor1', 'editor2'].map(name => this.newEditor(name))
+    this.counters = options.hasCounters ? [this.newCounters('counters')] : []
     this.healing = new Healing(this.cluster, new Random(seed, 'healing'))
   }
 
@@ -110,7 +113,7 @@ class Run {
       this.next(clerk, new Random(options.seed, `workload ${clerk.name}`))
     }
     for (const bank of this.banks) bank.open()
-    for (const editor of this.editors) editor.next()
+    for (const client of [...this.editors, ...this.counters]) client.next()
     world.runTo(options.warmUp)
     network.weather = options.weather
     if (options.upgradesFrom !== null) {
@@ -137,6 +140,11 @@ class Run {
   private newBank(name: string): Bank {
     const random = new Random(this.options.seed, name)
     return new Bank(this.cluster.world, random, this.newClerk(name, []))
+  }
+
+  private newCounters(name: string): Counters {
+    const random = new Random(this.options.seed, name)
+    return new Counters(this.cluster.world, random, this.newClerk(name, []))
   }
 
   private newEditor(name: string): Editor {
@@ -234,7 +242,7 @@ class Run {
     )
     this.isOver = true
     for (const bank of this.banks) bank.isOver = true
-    for (const editor of this.editors) editor.stop()
+    for (const client of [...this.editors, ...this.counters]) client.stop()
     this.must(
       world.runWhile(() => this.clerks.every(clerk => !clerk.isBusy), world.now + SERVED_WITHIN),
       'I12: every operation ends',
@@ -270,7 +278,7 @@ class Run {
   private audit(): void {
     const { banks, editors } = this
     const { world } = this.cluster
-    const isAtRest = () => [...banks, ...editors].every(({ isBusy }) => !isBusy)
+    const isAtRest = () => [...banks, ...editors, ...this.counters].every(({ isBusy }) => !isBusy)
     this.must(world.runWhile(isAtRest, world.now + SERVED_WITHIN), 'I12: every change ends')
     const audits = banks.map(bank => bank.audits)
     for (const bank of banks) bank.open()

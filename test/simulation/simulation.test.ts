@@ -124,6 +124,9 @@ const FOUND: readonly { readonly shape: RunShape; readonly seed: number; readonl
 const COMMON = new Set([
   'caughtUp: log',
   'caughtUp: snapshot',
+  'counters: TTL kept by add',
+  'counters: TTL kept by put',
+  'counters: transaction results',
   'crash: leader',
   'disk: damage refused',
   'disk: untold records found',
