@@ -263,6 +263,8 @@ export type CallSchema<Request, Reply> = {
   readonly since4?: readonly string[]
   /** The request without optional fields that the first release would reject; null if it has none. */
   readonly forWire3?: (request: Request) => Request | null
+  /** The reply to a request with options that a peer of this cluster version would skip; null if it has none. */
+  readonly refusalAt?: (version: number, request: Request) => Reply | null
 }
 
 /** One type of message: its fields, and the types that may answer it where it came by POST. */

@@ -167,6 +167,9 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
     timeoutMs: number,
   ): Promise<Reply | Unreachable> {
     const { leastRules, calls, mode } = this.shared
+    // A stopping node forwards requests that its own replica has not checked.
+    const refusal = calls.refusalAt?.(leastRules(), request) ?? null
+    if (refusal !== null) return refusal
     // Only at cluster version 0 can a peer run the first release.
     const plain = leastRules() === 0 ? (calls.forWire3?.(request) ?? null) : null
     if (plain === null) return this.callOnce(target, request, timeoutMs)

@@ -33,7 +33,15 @@ import { LABEL_LENGTH_MAX, LABEL_PATTERN } from '../replica/session-label.ts'
 import { client, label, leader, number, session } from '../shardmaster/calls.ts'
 import { gid, servers } from '../shardmaster/config-schema.ts'
 import { labelledOf, unlabelled } from './labelled-requests.ts'
-import type { Condition, Item, NumberedWrite, ShardkvRequest, Write } from './operation.ts'
+import {
+  type Condition,
+  type Item,
+  keepsTtl,
+  type NumberedWrite,
+  needsVersion3,
+  type ShardkvRequest,
+  type Write,
+} from './operation.ts'
 import type { Change } from './recent.ts'
 import type { KeyReply, ListedEntry, RunReply, ServedShard, ShardkvReply } from './reply.ts'
 
@@ -115,9 +123,21 @@ const CHANGES_MAX = LIST_BYTES_MAX + 1
 
 const many = <T>(inner: Schema<T>): Schema<readonly T[]> => list(inner, BATCH_REQUEST_OPS_MAX)
 
+function refusalAt(version: number, request: ShardkvRequest): ShardkvReply | null {
+  if (version >= 3 || !needsVersion3(request)) return null
+  if (request.type !== 'writes') return { type: 'olderRules' }
+  // The other writes of a batch are retried on their own.
+  const replies = request.writes.map(
+    ({ write }): KeyReply =>
+      keepsTtl(write) ? { type: 'olderRules' } : { type: 'notLeader', leader: null },
+  )
+  return { type: 'each', replies }
+}
+
 export const shardkvCalls: CallSchema<ShardkvRequest, ShardkvReply> = {
   since4: ['list', 'changes', 'atomic'] satisfies ShardkvRequest['type'][],
   forWire3: request => (labelledOf(request) === null ? null : unlabelled(request)),
+  refusalAt,
   request: union<ShardkvRequest, 'type'>('type', {
     get: variant({ key, consistency: oneOf('linearizable', 'stale') }),
     write: variant({ key, write, condition, session }),

@@ -136,6 +136,12 @@ export function isNewInVersion3({ write, resultIndex }: Item): boolean {
 
 export type ShardkvRequest = KeyRequest | ManyRequest | ListRequest | ChangesRequest | AtomicRequest
 
+export function needsVersion3(request: ShardkvRequest): boolean {
+  if (request.type === 'write') return keepsTtl(request.write)
+  if (request.type === 'writes') return request.writes.some(({ write }) => keepsTtl(write))
+  return request.type === 'atomic' && request.items.some(isNewInVersion3)
+}
+
 /** The same requests one by one. */
 export function singly(many: ManyRequest): readonly KeyRequest[] {
   if (many.type === 'gets') {

@@ -19,10 +19,10 @@ import type { OpenSessions } from './open-sessions.ts'
 import {
   type AtomicRequest,
   isKnown,
-  isNewInVersion3,
   isRead,
   type KeyRequest,
   type ManyRequest,
+  needsVersion3,
   type ShardkvRequest,
   singly,
   ttlOf,
@@ -77,7 +77,9 @@ export class Requests {
     if (request.type === 'atomic') return this.onAtomic(id, request, context)
     const refusal = this.refusalOf(request, context)
     if (refusal !== null) {
-      if (this.holds(id, this.parts.state.shardOfKey(request.key), context)) return
+      // A request that waits for a move is forwarded afterwards, perhaps to an older release.
+      const mayWait = refusal.type !== 'olderRules'
+      if (mayWait && this.holds(id, state.shardOfKey(request.key), context)) return
       return context.reply(id, this.refuse(refusal, request, context))
     }
     if (request.type === 'get' && request.consistency === 'stale') {
@@ -109,7 +111,7 @@ export class Requests {
   private onAtomic(id: number, request: AtomicRequest, context: Context): void {
     const { state, transactions } = this.parts
     const { keysExpire, extendsWrites } = context.rules.current
-    const isSupported = extendsWrites || (keysExpire && !request.items.some(isNewInVersion3))
+    const isSupported = extendsWrites || (keysExpire && !needsVersion3(request))
     if (!isSupported) return context.reply(id, this.versionLag.refusal(context))
     const shards = request.items.map(({ key }) => state.shardOfKey(key))
     const home = shards.includes(null) ? null : Math.min(...shards.map(Number))
@@ -170,7 +172,7 @@ export class Requests {
     const [shard = null, other] = new Set(
       requests.map(({ key }) => this.parts.state.shardOfKey(key)),
     )
-    if (other === undefined && this.holds(id, shard, context)) return
+    if (isEachKnown(many, context) && other === undefined && this.holds(id, shard, context)) return
     const replies = requests.map(request => {
       const refusal = this.refusalOf(request, context)
       if (refusal !== null) return this.refuse(refusal, request, context)
@@ -181,9 +183,7 @@ export class Requests {
 
   private isForHere(many: ManyRequest, context: Context): boolean {
     if (many.type === 'gets') return many.keys.some(key => this.isServed(key, context))
-    const { current } = context.rules
-    const isEachKnown = many.writes.every(({ write }) => isKnown(write, current))
-    return isEachKnown && many.writes.some(({ key }) => this.isServed(key, context))
+    return isEachKnown(many, context) && many.writes.some(({ key }) => this.isServed(key, context))
   }
 
   private takeMany(id: number, many: ManyRequest, context: Context): Taken {
@@ -256,6 +256,10 @@ export class Requests {
     this.reads.readWhenReleased(id, request, context)
     return true
   }
+}
+
+function isEachKnown(many: ManyRequest, { rules }: Context): boolean {
+  return many.type === 'gets' || many.writes.every(({ write }) => isKnown(write, rules.current))
 }
 
 function isTimed(request: Writing): boolean {

@@ -171,4 +171,24 @@ test('a participant still at cluster version 2 logs nothing of version 3', () =>
   assert.equal([world.said(id), world.held(2, 3)], ['givenUp', 0])
 })
 
+test('at cluster version 2 a new write does not follow its moving shard, whose next leader may be older', () => {
+  const world = cluster(() => 2)
+  world.configure(1, 1, 2, 1)
+  for (let turn = 0; turn < 500 && world.phases(2)[3] !== 'leaving'; turn++) {
+    world.skip(2)
+    world.deliver()
+    for (const gid of world.gids) {
+      world.sync(gid)
+      world.tell(gid)
+    }
+  }
+  const writes = [{ number: 1, key: 'g', write: KEEP, condition }]
+  const batch = world.request(2, { type: 'writes', client: 'c', acked: 0, writes })
+  const [plain, single] = [put(), KEEP].map(write => world.write(2, 'g', write))
+  assert.is(world.said(plain), 'nothing', 'waits for the move')
+  world.pass(500)
+  assert.equal([world.said(plain), world.said(single)], ['wrongGroup', 'olderRules'])
+  assert.equal(world.replies.get(batch), { type: 'each', replies: [{ type: 'olderRules' }] })
+})
+
 test.run()
