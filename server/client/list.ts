@@ -43,6 +43,8 @@ export type ListSources = {
   readonly connections: Connections
   readonly headers: Readonly<Record<string, string>>
   readonly timeoutMs: number
+  /** For short lists: leave the first silent node after this long. It doubles with each attempt. */
+  readonly silenceMs?: number
   /** Base URLs, the newest that are known. */
   nodes(options: NodesOptions): Promise<readonly string[]>
   /** One of them has failed: its group may have left. */
@@ -148,6 +150,7 @@ function fetched<T>(
   decode: (body: Buffer) => T | null,
 ): Promise<T> {
   const { connections, headers } = sources
+  let { silenceMs: silenceMsMax = Number.POSITIVE_INFINITY } = sources
   let patienceMs = 0
   let turn = firstTurn
   return untilDone(time, async (): Promise<Attempt<T>> => {
@@ -159,7 +162,9 @@ function fetched<T>(
       return { type: 'again', error: NO_GROUP }
     }
     patienceMs = Math.min(timeoutMs, patienceMs + PATIENCE_MS, PATIENCE_MS_MAX)
-    const limits = { timeoutMs, silenceMs: patienceMs + PATIENCE_MS / 4, signal: time.signal }
+    const silenceMs = Math.min(silenceMsMax, patienceMs + PATIENCE_MS / 4)
+    silenceMsMax *= 2
+    const limits = { timeoutMs, silenceMs, signal: time.signal }
     const own = { ...headers, 'shardglass-timeout-ms': String(Math.ceil(patienceMs)) }
     const answer = await connections.exchange(base, { method: 'GET', path, headers: own }, limits)
     const step = judge(answer, base, decode)

@@ -17,7 +17,7 @@ export type LockStore = {
   watch(key: string, signal: AbortSignal): AsyncIterable<KeyEvent>
 }
 
-/** A node answers a stale read at once, so after this long the next endpoint is tried. */
+/** A node answers a stale read at once, so after this long at most the next endpoint is tried. */
 const SHARD_LOOKUP_MS = 2_000
 
 export function lockStore(
@@ -28,8 +28,11 @@ export function lockStore(
 ): LockStore {
   let target: Target | null = null
   let shard: number | null = null
+  let lookups = 0
   const routed: ListSources = {
     ...sources,
+    // As for a write: `timeoutMs: 0` has one second to get past a frozen replica.
+    silenceMs: router.patienceMs,
     async nodes(options) {
       await router.latest(options)
       target = router.target(keyBytes(name))
@@ -42,8 +45,9 @@ export function lockStore(
   }
   async function findShard(signal: AbortSignal): Promise<number> {
     const config = await router.latest({ signal })
-    if (config === null) return lookUpShard(name, routed, signal)
-    return shardOf(keyBytes(name), config.partitioner, config.shards.length)
+    if (config !== null) return shardOf(keyBytes(name), config.partitioner, config.shards.length)
+    const silenceMs = router.patienceMs * 2 ** lookups++
+    return lookUpShard(name, { ...routed, silenceMs }, signal)
   }
   return {
     clerk,
@@ -61,10 +65,10 @@ async function lookUpShard(
   sources: ListSources,
   signal: AbortSignal,
 ): Promise<number> {
-  const { connections, headers } = sources
+  const { connections, headers, silenceMs = SHARD_LOOKUP_MS } = sources
   const [base = ''] = await sources.nodes({ signal })
   const path = `/v1/kv?${queryOf({ key, consistency: 'stale' })}`
-  const limits = { timeoutMs: SHARD_LOOKUP_MS, signal }
+  const limits = { timeoutMs: SHARD_LOOKUP_MS, silenceMs, signal }
   const response = await connections.exchange(base, { method: 'GET', path, headers }, limits)
   if (response.type === 'answer' && [200, 404].includes(response.status)) {
     const shard = Number(response.headers['shardglass-shard'])

@@ -198,7 +198,13 @@ export class NodeQueue {
       silences = Math.max(silences, call.silences)
       if (calls.length > 1) endsAt = Math.min(endsAt, call.endsAt())
     }
-    const attemptMs = Math.min(2 ** silences * NODE_TIMEOUT_MS, 0.9 * this.options.patienceMsMax)
+    // Or, at a slow node, a stream of short deadlines would end every attempt of a longer call.
+    for (const call of calls) if (call.isStalled) endsAt = Math.max(endsAt, call.endsAt())
+    const { patienceMs, patienceMsMax } = this.options
+    // It delays no other call, and there is no other node to try.
+    const mayWait = calls.length === 1 && this.underWay === 1 && !Number.isFinite(patienceMs)
+    const firstMs = mayWait ? patienceMsMax : NODE_TIMEOUT_MS
+    const attemptMs = Math.min(2 ** silences * firstMs, 0.9 * patienceMsMax)
     // Most of the shortest deadline: the rest is for the response, and to follow a redirect.
     const shareMs = Math.max(NODE_TIMEOUT_MS_MIN, 0.7 * (endsAt - performance.now()))
     const bodyMs = bytes / BYTES_PER_MS_MIN

@@ -158,7 +158,11 @@ export class Router {
     const { servers } = target
     const position = this.turnOf(target)
     if (servers[position] !== target.base) return
-    const turn = (this.turns.get(target.gid) ?? position) + 1
+    let turn = (this.turns.get(target.gid) ?? position) + 1
+    // A leader was named out of turn, so the next turn may be its own.
+    const last = turn + servers.length
+    while (turn < last && ['', target.base].includes(servers[turn % servers.length] ?? ''))
+      turn += 1
     this.turns.set(target.gid, turn)
     this.leaders.set(target.gid, turn % servers.length)
   }
