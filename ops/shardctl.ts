@@ -16,6 +16,7 @@ import { type RecoverFlags, recover } from './shardctl/recover.ts'
 import {
   CODE,
   type GlobalOptions,
+  type Offline,
   openSession,
   reportAfterChange,
   reportFailure,
@@ -245,13 +246,18 @@ async function main(): Promise<void> {
 /** Commander hands over arguments, then flags, as they are declared beside each command. */
 function run<Parts extends readonly unknown[]>(
   work: (session: Session, ...parts: Parts) => Promise<number>,
+  offline?: Offline<Parts>,
 ) {
   return async (...parts: Parts): Promise<void> => {
     const options = program.opts<GlobalOptions>()
     let session: Session | null = null
     try {
-      session = openSession(options)
-      exitCode = await work(session, ...parts)
+      let running = offline?.({ isJson: options.json === true }, ...parts) ?? null
+      if (running === null) {
+        session = openSession(options)
+        running = work(session, ...parts)
+      }
+      exitCode = await running
     } catch (error) {
       const report = session?.hasChanged ? reportAfterChange : reportFailure
       exitCode = report(error, options.json === true)

@@ -14,6 +14,7 @@ import { jsonValue } from './keys.ts'
 import {
   CODE,
   codeOf,
+  type Output,
   type Run,
   type Session,
   say,
@@ -45,8 +46,8 @@ export function addImportCommand(program: Command, run: Run): void {
     .option('--allow-empty-values', 'accept an etcd dump in which no key has a value')
     .option('--prefix <text>', 'prepend this to each key')
     .action(
-      run((session, file: string, flags: ImportFlags) =>
-        flags.dryRun === true ? dryRun(session, file, flags) : importKeys(session, file, flags),
+      run(importKeys, (output, file, flags) =>
+        flags.dryRun === true ? dryRun(output, file, flags) : null,
       ),
     )
 }
@@ -80,7 +81,7 @@ async function importKeys(session: Session, file: string, flags: ImportFlags): P
   return CODE.ok
 }
 
-async function dryRun(session: Session, file: string, flags: ImportFlags): Promise<number> {
+async function dryRun(output: Output, file: string, flags: ImportFlags): Promise<number> {
   const first: Put[] = []
   let count = 0
   try {
@@ -91,7 +92,7 @@ async function dryRun(session: Session, file: string, flags: ImportFlags): Promi
       }
     }
   } catch (error) {
-    sayFailure({ code: 'not-imported', detail: messageOf(error) }, session.isJson)
+    sayFailure({ code: 'not-imported', detail: messageOf(error) }, output.isJson)
     return CODE.usage
   }
   const sample = first.map(({ key, value, ttlMs }) => {
@@ -107,7 +108,7 @@ async function dryRun(session: Session, file: string, flags: ImportFlags): Promi
       .join(', '),
   )
   const text = [...lines.map(escaped), `${count} keys would be imported`].join('\n')
-  show(session, { imported: 0, wouldImport: count, sample }, text)
+  show(output, { imported: 0, wouldImport: count, sample }, text)
   return CODE.ok
 }
 

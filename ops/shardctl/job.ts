@@ -29,9 +29,14 @@ export class Job {
   constructor(command: string, args: readonly string[], env: NodeJS.ProcessEnv) {
     // The job also runs on a system without a shell.
     this.watchdog.on('error', () => undefined).stdin?.on('error', () => undefined)
-    const child = spawn(command, args, { stdio: 'inherit', env, detached: this.isGroup })
-    this.exited = exitCodeOf(child)
-    if (child.pid !== undefined) this.targets = [this.isGroup ? -child.pid : child.pid]
+    try {
+      const child = spawn(command, args, { stdio: 'inherit', env, detached: this.isGroup })
+      this.exited = exitCodeOf(child)
+      if (child.pid !== undefined) this.targets = [this.isGroup ? -child.pid : child.pid]
+    } catch (error) {
+      // Node emits only the most common errors as events, and throws the others.
+      this.exited = Promise.resolve(notStarted(error))
+    }
     this.watchdog.stdin?.write(`${this.targets.join()}\n`)
   }
 
@@ -61,14 +66,17 @@ export function exitCodeOfSignal(signal: NodeJS.Signals): number {
 
 function exitCodeOf(child: ChildProcess): Promise<number> {
   return new Promise(resolve => {
-    child.on('error', error => {
-      say(`shardctl: the command could not be started: ${error.message}`)
-      resolve(NOT_STARTED)
-    })
+    child.on('error', error => resolve(notStarted(error)))
     child.on('exit', (code, signal) =>
       resolve(signal === null ? (code ?? 0) : exitCodeOfSignal(signal)),
     )
   })
+}
+
+function notStarted(error: unknown): number {
+  const reason = error instanceof Error ? error.message : String(error)
+  say(`shardctl: the command could not be started: ${reason}`)
+  return NOT_STARTED
 }
 
 function hasTerminal(): boolean {

@@ -53,9 +53,18 @@ export type Session = {
   close(): Promise<void>
 }
 
+export type Output = Pick<Session, 'isJson'>
+
+/** Runs a command without a token or a cluster; null if its arguments need them. */
+export type Offline<Parts extends readonly unknown[]> = (
+  output: Output,
+  ...parts: Parts
+) => Promise<number> | null
+
 /** Makes an action for commander of a command's work. */
 export type Run = <Parts extends readonly unknown[]>(
   work: (session: Session, ...parts: Parts) => Promise<number>,
+  offline?: Offline<Parts>,
 ) => (...parts: Parts) => Promise<void>
 
 /** Opens nothing yet: connections are made when a command needs them. */
@@ -94,7 +103,7 @@ export function openSession(options: GlobalOptions): Session {
 }
 
 /** One line of text, or the value as JSON under `--json`. */
-export function show(session: Session, value: unknown, text: string): void {
+export function show(session: Output, value: unknown, text: string): void {
   process.stdout.write(`${session.isJson ? JSON.stringify(value) : text}\n`)
 }
 
