@@ -173,7 +173,10 @@ test('a stalled watch says so, delivers the healthy shards, and is current only 
 
 test('changes that only a stopped group had reset the watch without waiting for that group', async () => {
   const groups = new Groups({ stallMs: 600, departedMs: 3_600_000 })
-  const { cursor } = await caughtUp(groups)
+  const { cursor, end, done } = await caughtUp(groups)
+  // A running feed would find the same gap, and might reset the new watch a second time.
+  end()
+  await done
   groups.write('b', 'old')
   Object.assign(groups, { gids: [1], owners: [1, 1], down: new Set([2]) })
   assert.equal((await caughtUp(groups, { after: cursor })).texts, ['reset:expired', 'b=old'])
