@@ -1,11 +1,10 @@
-// One program of several works, and another goes on when it dies. In the folder of `npm start`, in terminals of their
-// own; end the one that works:
+// Leader election: one process works, and another takes over when it dies. Run it in several terminals, in the
+// folder of `npm start`, then stop the leader:
 //   node --import tsx docs/examples/leader.ts
 
 import { readFileSync } from 'node:fs'
 import { hostname } from 'node:os'
-// In a project of your own: from 'shardglass'.
-import { Clerk, type Lock, type LockOptions } from '../../server/client/clerk.ts'
+import { Clerk, type Lock, type LockOptions } from 'shardglass'
 
 /**
  * Runs `work` whenever this program leads. `work` must stop when `lock.isHeld` turns false or `lock.signal` is

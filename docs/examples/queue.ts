@@ -1,22 +1,20 @@
-// A queue: each job is a key, and whoever deletes it has it. In the folder of `npm start`, workers in terminals of
-// their own:
+// A work queue: each job is a key, and a worker claims it by deleting it. In the folder of `npm start`:
 //   node --import tsx docs/examples/queue.ts work
 //   node --import tsx docs/examples/queue.ts add "wash the dishes"
 
 import { randomUUID } from 'node:crypto'
 import { readFileSync } from 'node:fs'
-// In a project of your own: from 'shardglass'.
-import { Clerk, type KeyWatchOptions, ShardglassError } from '../../server/client/clerk.ts'
+import { Clerk, type KeyWatchOptions, ShardglassError } from 'shardglass'
 
 const JOBS = 'jobs/'
 
-/** Keys are told in their order: with the time in front, older jobs are done first. */
+/** A watch lists keys in order, so a leading timestamp puts older jobs first. */
 export async function add(clerk: Clerk, job: string): Promise<void> {
   const time = String(Date.now()).padStart(15, '0')
   await clerk.put(`${JOBS}${time} ${randomUUID()}`, job)
 }
 
-/** The jobs that wait, and all that come: each for one worker, which has lost it if it dies. */
+/** Yields waiting and future jobs. Each goes to one worker, and is lost if that worker dies. */
 export async function* jobs(clerk: Clerk, options: KeyWatchOptions = {}): AsyncGenerator<string> {
   for await (const event of clerk.watch({ ...options, prefix: JOBS })) {
     if (event.type !== 'put') continue
@@ -24,7 +22,7 @@ export async function* jobs(clerk: Clerk, options: KeyWatchOptions = {}): AsyncG
   }
 }
 
-/** Whether this worker has it. A delete that has to be repeated happens once, and gets its first answer. */
+/** Whether this worker claimed it. A retried delete runs once and returns its first result. */
 async function isTaken(clerk: Clerk, key: string, version: number): Promise<boolean> {
   try {
     return await clerk.delete(key, { condition: { ifVersion: version } })

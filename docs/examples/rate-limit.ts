@@ -2,8 +2,7 @@
 //   node --import tsx docs/examples/rate-limit.ts ada
 
 import { readFileSync } from 'node:fs'
-// In a project of your own: from 'shardglass'.
-import { Clerk } from '../../server/client/clerk.ts'
+import { Clerk } from 'shardglass'
 
 export type Quota = { readonly limit: number; readonly windowMs: number }
 

@@ -1,11 +1,10 @@
-// Sessions of a website: each ends by itself half an hour after it was used last. In the folder of `npm start`:
+// Web sessions that expire half an hour after their last use. In the folder of `npm start`:
 //   node --import tsx docs/examples/sessions.ts begin ada
 //   node --import tsx docs/examples/sessions.ts find TOKEN
 
 import { randomUUID } from 'node:crypto'
 import { readFileSync } from 'node:fs'
-// In a project of your own: from 'shardglass'.
-import { Clerk } from '../../server/client/clerk.ts'
+import { Clerk } from 'shardglass'
 
 const SESSIONS = 'sessions/'
 const IDLE_MS = 30 * 60_000
@@ -17,7 +16,7 @@ export async function begin(clerk: Clerk, user: string, ttlMs = IDLE_MS): Promis
   return token
 }
 
-/** Whose session it is; null where it has ended. */
+/** Returns the session's user and renews its TTL; null if it has expired. */
 export async function find(clerk: Clerk, token: string, ttlMs = IDLE_MS): Promise<string | null> {
   const [entry] = await Promise.all([
     clerk.get(SESSIONS + token),

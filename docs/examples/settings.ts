@@ -4,8 +4,7 @@
 
 import { readFileSync } from 'node:fs'
 import { isDeepStrictEqual } from 'node:util'
-// In a project of your own: from 'shardglass'.
-import { Clerk, type KeyWatchOptions, ShardglassError } from '../../server/client/clerk.ts'
+import { Clerk, type KeyWatchOptions, ShardglassError } from 'shardglass'
 
 const SETTINGS = 'settings/'
 

@@ -18,13 +18,14 @@ prepare(test, async () => {
 test.after(() => cluster?.stop())
 
 test('each job of the queue is done once, by any of its workers', async () => {
-  const clerk = cluster.clerk()
+  const clerk = await cluster.packagedClerk()
   const names = Array.from({ length: 60 }, (_, index) => `job ${index}`)
   await Promise.all(names.slice(0, 30).map(name => add(clerk, name)))
   const ending = new AbortController()
   const done: string[] = []
   const workers = [1, 2, 3].map(async () => {
-    for await (const job of jobs(cluster.clerk(), { signal: ending.signal })) done.push(job)
+    for await (const job of jobs(await cluster.packagedClerk(), { signal: ending.signal }))
+      done.push(job)
   })
   await Promise.all(names.slice(30).map(name => add(clerk, name)))
   await until('all are done', () => done.length >= names.length)
@@ -34,7 +35,7 @@ test('each job of the queue is done once, by any of its workers', async () => {
 })
 
 test('settings are told whole, at first and after each change', async () => {
-  const clerk = cluster.clerk()
+  const clerk = await cluster.packagedClerk()
   await clerk.put('settings/colour', 'blue')
   await clerk.put('settings/size', '7')
   const told: object[] = []
@@ -52,7 +53,7 @@ test('settings are told whole, at first and after each change', async () => {
 })
 
 test('a session lives as long as it is used', async () => {
-  const clerk = cluster.clerk()
+  const clerk = await cluster.packagedClerk()
   const [used, idle, ended] = await Promise.all(
     ['ada', 'ben', 'eva'].map(user => begin(clerk, user, 1_500)),
   )

@@ -130,7 +130,7 @@ test('the settings example never serves half of a transaction over two groups', 
       keys.map(key => ({ op: 'put', key, value: String(round) })),
     )
   await write()
-  for await (const all of settings(clerk, names)) {
+  for await (const all of settings(await cluster.packagedClerk(), names)) {
     assert.equal([...all.values()], [String(round), String(round)])
     if (++round === 15) break
     await write()

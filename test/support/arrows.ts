@@ -38,7 +38,7 @@ const ARROWS: readonly (readonly [string, readonly string[]])[] = [
   ['server/', ['server/']],
   ...NODE_FILES.map(file => [file, ['server/', ...LOCAL_DEFAULTS]] as const),
   ['ops/', ['ops/', 'server/']],
-  ['docs/examples/', ['docs/examples/', 'server/client/clerk.ts']],
+  ['docs/examples/', ['docs/examples/']],
   [
     'dashboard/',
     ['dashboard/', 'ops/', 'server/client/', ...SERVED, ...PROCESS, ...GROUND, SURVIVAL],

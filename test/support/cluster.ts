@@ -245,6 +245,15 @@ export class TestCluster {
     return found
   }
 
+  /** From the built package, as the examples import it: their `instanceof` needs its error class. */
+  async packagedClerk(): Promise<Clerk> {
+    const { Clerk } = await import('shardglass')
+    const { shardmasterUrls: shardmasters } = this
+    const clerk = new Clerk({ shardmasters, token: TOKEN, timeoutMs: CALL_MS_MAX })
+    this.clients.push(clerk)
+    return clerk
+  }
+
   clerk(timeoutMs = CALL_MS_MAX, refreshMs = 60_000): Clerk {
     const { shardmasterUrls: shardmasters } = this
     const clerk = new Clerk({ shardmasters, token: TOKEN, timeoutMs, refreshMs })

@@ -4,7 +4,7 @@
 import { tmpdir } from 'node:os'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
-import { Clerk } from '../../../server/client/clerk.ts'
+import { Clerk } from 'shardglass'
 import { startEtcd } from './peers.ts'
 import { Shardglass } from './shardglass.ts'
 import type { System } from './system.ts'

@@ -1,6 +1,6 @@
 // The project's own client: all callers of one process share a Clerk, as the requests of a service do.
 
-import { Clerk } from '../../../server/client/clerk.ts'
+import { Clerk } from 'shardglass'
 import type { LoadOp, LoadPlan } from './plan.ts'
 import { type Caller, keyName, sampleValue, type Target } from './target.ts'
 
