@@ -5,7 +5,7 @@ import { shortChaos } from '../support/chaos-program.ts'
 
 const test = suite('chaos, processes')
 
-for (const fault of ['kill-leader', 'kill-all', 'pause-leader', 'grow-and-shrink', 'overtake']) {
+for (const fault of ['kill-all', 'pause-leader', 'grow-and-shrink', 'overtake']) {
   test(`nothing is lost or told wrong: ${fault}`, () => shortChaos(fault))
 }
 

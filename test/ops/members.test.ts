@@ -66,7 +66,7 @@ test('they start again without those that are gone', async () => {
 test('a plan says what the group would survive, and changes nothing', async () => {
   const before = await shardctl('members')
   const said = await shardctl('members', 'remove', '1/1', '--plan', '--wait')
-  assert.match(said, '1/1 goes')
+  assert.match(said, '1/1 is removed')
   assert.match(said, 'now 1, during the change 0, afterwards 0')
   const places = (text: string) => text.match(/http:\S+/g)
   assert.equal(places(await shardctl('members')), places(before))

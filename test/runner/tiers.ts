@@ -11,25 +11,22 @@ export type Tier = (typeof TIERS)[number]
 export const LISTED: Readonly<Record<Tier, readonly string[]>> = {
   // One small real cluster, and files whose only child processes are short runs of Node.
   quick: ['/ops/smoke.test', '/mutants/', '/runner/', '/tidy.test', '/lmdb-store.test'],
-  // One chaos run, one suite of the course, and the longest randomized tests.
-  ci: [
-    '-chance.test',
-    '/course/restarts.test',
-    '/lmdb/stretches.test',
-    '/chaos/processes.test',
-    '/course-real/shardmaster.test',
-  ],
+  // One chaos run, and the longest randomized tests.
+  ci: ['-chance.test', '/course/restarts.test', '/lmdb/stretches.test', '/chaos/kill-leader.test'],
   // Long runs, downloads of other runtimes, and tests of the benchmark tools.
   extended: [
     '/chaos/',
     '/course-real/',
     '/versions/',
     '/client/runtimes.test',
-    '/compare/compare.test',
+    '/compare/',
+    '/load/generator.test',
+    '/archive-process.test',
+    '/both-moved.test',
     '/real-prometheus.test',
     '/real-job.test',
     '/ops/idle.test',
-    '/simulation/many-seeds.test',
+    '/simulation/', // .ci/run simulates 120 seeds itself
   ],
 }
 
