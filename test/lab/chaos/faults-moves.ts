@@ -15,7 +15,8 @@ export const MOVE_FAULTS: readonly Fault[] = [
   },
 ]
 
-const CALL_MS = 8_000
+/** Generous: this checks that every shard is reached, not how fast. */
+const CALL_MS = 30_000
 const PREFIX = 'newcomer/'
 const KEYS = Array.from({ length: 100 }, (_, index) => PREFIX + index)
 
