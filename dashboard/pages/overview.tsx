@@ -121,10 +121,7 @@ export const overview = page<OverviewModel>({
       </Panel>
     ),
     events: ({ events }) => (
-      <Panel
-        title="Recent events"
-        note="configuration changes and events observed by this dashboard"
-      >
+      <Panel title="Recent events" note="as seen by this dashboard">
         {events.length === 0 ? <Empty>No events yet.</Empty> : <Events events={events} />}
       </Panel>
     ),
