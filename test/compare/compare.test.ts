@@ -59,10 +59,7 @@ test('the report says which rows had more pairs, and which fell short', () => {
   }))
   const text = markdownText({ machine: ['m', 'n'], outcomes, terms: { pairs: '7', seconds: '2' } })
   assert.match(text, /^m; n\.\n\nMedians of 7 pairs of 2 s each\. seen-64: 4 times as many/)
-  assert.match(
-    text,
-    'Short of what is wanted: get-16 (linearizable gets), get-64 (linearizable gets).',
-  )
+  assert.match(text, 'Below target: get-16 (linearizable gets), get-64 (linearizable gets).')
   assert.match(text, '| get-64 |')
   assert.not.match(text, '| get-16 |', 'a row that its neighbours speak for')
 })

@@ -31,7 +31,7 @@ export function markdownText({ machine, outcomes, terms }: Report): string {
     machineText(machine),
     '',
     `Medians of ${pairs} pairs of ${seconds} s each.${repeated.join('')}`,
-    ...(short.length === 0 ? [] : [`Short of what is wanted: ${short.join(', ')}.`]),
+    ...(short.length === 0 ? [] : [`Below target: ${short.join(', ')}.`]),
     '',
     pageTable(lines.filter(({ row }) => !leftOut.has(row))),
     '',
