@@ -50,6 +50,8 @@ export type ClerkOptions = {
   readonly stray: number
   /** Clocks may leap, and keys end early by as much. */
   readonly hasLeaps?: boolean
+  /** It pauses before each operation, and longer between retries. */
+  readonly isSlow?: boolean
 }
 
 /** What was run of a request: its first answer. */
@@ -86,6 +88,8 @@ type Attempted = {
 const NONE: Condition = { type: 'none' }
 /** µs of the world that pass at least in one ms of any clock. */
 const MS_AT_LEAST = 650
+/** µs. */
+const SLOW_PAUSE_MAX = 200_000
 
 export class Clerk {
   readonly name: string
@@ -118,7 +122,7 @@ export class Clerk {
       this.note(attempted, action, outcome)
       done(outcome)
     })
-    this.attempt(attempted)
+    this.start(attempted)
   }
 
   /** All of it at once, or nothing; not in the history, which is that of single keys. */
@@ -128,7 +132,7 @@ export class Clerk {
       .map(({ key }) => key)
       .sort((a, b) => this.shardOf(a) - this.shardOf(b))
     const session = { client: this.name, number: this.number, acked: this.number - 1 }
-    this.attempt(this.begin(first, { type: 'atomic', items, session }, done))
+    this.start(this.begin(first, { type: 'atomic', items, session }, done))
   }
 
   /** Not in the history: the caller checks the reply. */
@@ -138,19 +142,19 @@ export class Clerk {
   ): void {
     this.number += 1
     const session = { client: this.name, number: this.number, acked: this.number - 1 }
-    this.attempt(this.begin(key, { type: 'write', key, write, condition, session }, done))
+    this.start(this.begin(key, { type: 'write', key, write, condition, session }, done))
   }
 
   /** Not in the history either. */
   get(key: string, done: Attempted['done']): void {
-    this.attempt(this.begin(key, this.requestFor(key, { op: 'get' }), done))
+    this.start(this.begin(key, this.requestFor(key, { op: 'get' }), done))
   }
 
   /** All keys of the group that serves `key`. */
   list(key: string, hasValues: boolean, done: (page: ListedReply | null) => void): void {
     const range = { first: 0, end: this.options.shardCount, from: '', to: '' }
     const request = { type: 'list', gid: 0, ...range, limit: LIST_KEYS_MAX, hasValues } as const
-    this.attempt(this.begin(key, request, ended => done(ended?.type === 'listed' ? ended : null)))
+    this.start(this.begin(key, request, ended => done(ended?.type === 'listed' ? ended : null)))
   }
 
   private begin(key: string, request: Attempted['request'], done: Attempted['done']): Attempted {
@@ -159,6 +163,12 @@ export class Clerk {
     const attempted = { request, number, key, calledAt, done, locked: new Map<number, number>() }
     this.current = { ...attempted, attempts: 0, isIndefinite: false, isOver: false }
     return this.current
+  }
+
+  private start(operation: Attempted): void {
+    const { world, random, isSlow } = this.options
+    if (isSlow) world.after(random.between(0, SLOW_PAUSE_MAX), () => this.attempt(operation))
+    else this.attempt(operation)
   }
 
   private attempt(operation: Attempted): void {
@@ -216,7 +226,8 @@ export class Clerk {
     else if (!IN_A_MOMENT.has(reply?.type)) this.askNext(target)
     if (reply?.type === 'wrongGroup') this.owners.set(this.shardOf(operation.key), reply.gid)
     const longest = isNamed ? 5_000 : 20_000 + Math.min(100_000, attempt * 4_000)
-    world.after(random.between(1_000, longest), () => {
+    const slowdown = this.options.isSlow ? 3 : 1
+    world.after(random.between(1_000, longest) * slowdown, () => {
       if (operation.attempts === attempt) this.attempt(operation)
     })
   }

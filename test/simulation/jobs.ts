@@ -21,7 +21,10 @@ const WORKER_FLAGS = [
   '--heap-growing-percent=300',
 ]
 
-/** Results come in any order. `jobs` 1: in this process. */
+/** From so many seeds on, a bundled worker saves more than it costs to build. */
+const BUNDLED_SEEDS_MIN = 20
+
+/** Results come in any order. One job with few seeds runs in this process. */
 export async function runSeeds(
   { first, count }: Seeds,
   options: { readonly shape: RunShape; readonly jobs: number },
@@ -29,7 +32,7 @@ export async function runSeeds(
 ): Promise<void> {
   const { shape, jobs } = options
   const seeds = Array.from({ length: count }, (_, index) => first + index)
-  if (jobs <= 1) {
+  if (jobs <= 1 && count < BUNDLED_SEEDS_MIN) {
     for (const seed of seeds) onResult(runSeed(drawOptions(seed, shape)))
     return
   }

@@ -7,6 +7,7 @@ import type { ShardkvSettings } from '../../server/shardkv/settings.ts'
 import { Random } from '../support/random.ts'
 import { drawRules, drawSettings, drawShardkvSettings } from './buggify.ts'
 import { drawFaults, type Fault } from './faults.ts'
+import { lighten } from './light.ts'
 import { CALM, type NetworkWeather } from './network.ts'
 
 /** The newest cluster version of each earlier release. */
@@ -16,6 +17,8 @@ export type RunOptions = {
   readonly seed: number
   /** One group with the smallest state machine, in place of shardmasters and sharded groups. */
   readonly isSingle: boolean
+  /** See light.ts. */
+  readonly isLight?: boolean
   readonly replicas: number
   /** … beyond these, in runs in which members of groups come and go. */
   readonly spares: number
@@ -57,9 +60,18 @@ const SECOND = 1_000_000
 /** Two of them are in the sample of a large shard. */
 const KEYS = ['a1', 'b1', 'c1', 'd1', 'e1', 'f1', 'ga', 'h1', 'i1', 'j1', 'am', 'b2']
 
-export type RunShape = { readonly isSingle: boolean; readonly seconds: number }
+export type RunShape = {
+  readonly isSingle: boolean
+  readonly seconds: number
+  readonly isLight?: boolean
+}
 
 export function drawOptions(seed: number, shape: RunShape): RunOptions {
+  const options = drawFullOptions(seed, shape)
+  return shape.isLight ? lighten(options) : options
+}
+
+function drawFullOptions(seed: number, shape: RunShape): RunOptions {
   const random = new Random(seed, 'swarm')
   const { isSingle, seconds } = shape
   const replicas = random.chance(0.75) ? 3 : 5

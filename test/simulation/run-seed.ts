@@ -96,8 +96,10 @@ class Run {
     this.cluster = new Cluster({ ...options, kind, shardmasters: 3, weather: CALM })
     this.clerks = Array.from({ length: options.clients }, (_, index) => this.newClerk(`c${index}`))
     this.admin = options.isSingle ? null : new Admin(this.cluster, new Random(seed, 'admin'))
-    this.banks = options.isSingle ? [] : ['bank1', 'bank2'].map(name => this.newBank(name))
-    this.editors = options.isSingle ? [] : ['editor1', 'editor2'].map(name => this.newEditor(name))
+    if (options.isLight) this.cluster.world.pollEvery = 20_000
+    const numbers = options.isSingle ? [] : [1, 2].slice(0, options.isLight ? 1 : 2)
+    this.banks = numbers.map(number => this.newBank(`bank${number}`))
+    this.editors = numbers.map(number => this.newEditor(`editor${number}`))
     this.counters = options.hasCounters ? [this.newCounters('counters')] : []
     this.healing = new Healing(this.cluster, new Random(seed, 'healing'))
   }
@@ -169,6 +171,7 @@ class Run {
       attemptTimeout: 250_000,
       giveUpAfter: 6 * SECOND,
       stray: options.stray,
+      isSlow: options.isLight === true,
       hasLeaps: options.faults.some(({ type }) => type === 'clockLeap'),
     })
   }

@@ -5,6 +5,7 @@
 import { execFileSync } from 'node:child_process'
 import { flagsOf } from '../lab/usage.ts'
 import { runElsewhere, runSeeds } from './jobs.ts'
+import { LIGHT_SECONDS } from './light.ts'
 import { runPiece } from './long-run.ts'
 import { drawOptions } from './options.ts'
 import { runSeed } from './run-seed.ts'
@@ -15,6 +16,7 @@ import { addResult, noTotals, summary, type Totals } from './totals.ts'
 const USAGE = `npm run sim -- [flags]
 
   --seeds N --from N --seconds N --jobs N --single    which seeds, and how; --quiet: only the summary
+  --light                       small clusters and slow clients: cheap seeds
   --replay SEED [--messages]    one seed, everything that happens, a line each
   --shrink SEED                 the smallest schedule of faults that still fails
   --twice                       each seed again, and once more in another process: equal runs
@@ -24,7 +26,8 @@ const { values } = flagsOf(USAGE, {
   options: {
     seeds: { type: 'string', default: '100' },
     from: { type: 'string', default: '1' },
-    seconds: { type: 'string', default: '20' },
+    seconds: { type: 'string' },
+    light: { type: 'boolean', default: false },
     jobs: { type: 'string', default: '1' },
     single: { type: 'boolean', default: false },
     quiet: { type: 'boolean', default: false },
@@ -37,7 +40,9 @@ const { values } = flagsOf(USAGE, {
   },
 })
 
-const shape = { isSingle: values.single, seconds: Number(values.seconds) }
+const isLight = values.light
+const seconds = Number(values.seconds ?? (isLight ? LIGHT_SECONDS : 20))
+const shape = { isSingle: values.single, seconds, ...(isLight && { isLight }) }
 const seeds = { first: Number(values.from), count: Number(values.seeds) }
 const jobs = Number(values.jobs)
 
@@ -89,6 +94,7 @@ async function runLong(): Promise<boolean> {
 }
 
 function sawEverything(totals: Totals): boolean {
+  if (isLight) return true
   const never = neverSeen(totals, shape.isSingle)
   for (const name of never) console.log(`never seen: ${name}`)
   return never.length === 0 || totals.seeds < SEEDS_FOR_ALL
@@ -97,7 +103,6 @@ function sawEverything(totals: Totals): boolean {
 /** Runs are the same when the hashes of all that happened in them are. */
 async function runTwice(): Promise<boolean> {
   const hashes = new Map<number, number>()
-  const options = { shape, jobs: 1 }
   let differing = 0
   const compare = (result: { readonly seed: number; readonly traceHash: number }) => {
     const known = hashes.get(result.seed)
@@ -106,8 +111,9 @@ async function runTwice(): Promise<boolean> {
     differing += 1
     console.log(`seed ${result.seed}: another run`)
   }
-  await runSeeds(seeds, options, compare)
-  await runSeeds(seeds, options, compare)
+  for (let run = 0; run < 2 * seeds.count; run++) {
+    compare(runSeed(drawOptions(seeds.first + (run % seeds.count), shape)))
+  }
   await runElsewhere({ seeds: [...hashes.keys()], shape }, compare)
   console.log(`${hashes.size} seeds, three runs each: ${differing} differ`)
   return differing === 0 && hashes.size > 0
@@ -122,7 +128,8 @@ function printCounters(totals: Totals): void {
 }
 
 function describeShape(): string {
-  return `--seconds ${values.seconds}${values.single ? ' --single' : ''} (${commit()})`
+  const modes = (['single', 'light'] as const).filter(mode => values[mode])
+  return `--seconds ${seconds}${modes.map(mode => ` --${mode}`).join('')} (${commit()})`
 }
 
 function commit(): string {

@@ -17,6 +17,8 @@ export class World {
   eventCount = 0
   /** Says what happens, one line each; null: nobody listens. */
   trace: ((line: string) => void) | null = null
+  /** µs between two tests of the condition of `runWhile`; 0: after every event. */
+  pollEvery = 0
   readonly counters = new Map<string, number>()
   private hash = 0x811c9dc5
   private readonly queue = new EventQueue()
@@ -40,6 +42,7 @@ export class World {
         return isDone()
       }
       this.next()
+      if (this.pollEvery > 0) this.runTo(Math.min(deadline, this.now + this.pollEvery))
     }
     return true
   }
