@@ -1,0 +1,99 @@
+// Writes one backup file as a stream: header, blocks of records, cut. Blocks are compressed in the thread pool while
+// the caller fetches the next records.
+
+import { randomUUID } from 'node:crypto'
+import { realpathSync, statSync } from 'node:fs'
+import type { Writable } from 'node:stream'
+import { promisify } from 'node:util'
+import { brotliCompress, constants } from 'node:zlib'
+import { ByteWriter } from '../../server/base/bytes.ts'
+import { checksumOf, FIRST_LINE, FRAME, type Header, headOf } from './frames.ts'
+import { type BackupRecord, type Cut, type Origin, writeRecord } from './records.ts'
+import { deviceSink, fileSink, type Sink, streamSink } from './sink.ts'
+
+/** A block is closed once it has this many bytes. */
+const BLOCK_BYTES = 256 * 1024
+/** A low quality keeps compression from limiting the speed of a backup. */
+const BROTLI = { chunkSize: 64 * 1024, params: { [constants.BROTLI_PARAM_QUALITY]: 1 } }
+const compress = promisify(brotliCompress)
+
+export type Written = {
+  readonly bytes: number
+  readonly records: number
+  readonly checksum: string
+}
+
+export class BackupWriter {
+  private readonly sink: Sink
+  private block = new ByteWriter()
+  private checksum: Buffer = FIRST_LINE
+  private bytes = FIRST_LINE.length
+  private records = 0
+  /** Settles when all frames so far are written. After a failure nothing more is. */
+  private written: Promise<void>
+
+  /** `previous`: the checksum of the file that this one continues. */
+  constructor(sink: Sink, origin: Origin, previous: string | null = null) {
+    const { cluster, shards, partitioner } = origin
+    const header: Header = { id: randomUUID(), previous, cluster, shards, partitioner }
+    this.sink = sink
+    this.written = sink.write(FIRST_LINE)
+    this.enqueue(FRAME.header, Buffer.from(JSON.stringify(header)))
+  }
+
+  static async toFile(path: string, origin: Origin): Promise<BackupWriter> {
+    const existing = statSync(path, { throwIfNoEntry: false })
+    if (existing === undefined) return new BackupWriter(await fileSink(path), origin)
+    const sink = existing.isFile() ? fileSink(realpathSync(path)) : deviceSink(path)
+    return new BackupWriter(await sink, origin)
+  }
+
+  static toStream(stream: Writable, origin: Origin): BackupWriter {
+    return new BackupWriter(streamSink(stream), origin)
+  }
+
+  /** Copies the records at once, so calls may overlap. Resolves when the blocks of earlier calls are written. */
+  write(records: Iterable<BackupRecord>): Promise<void> {
+    const earlier = this.written
+    for (const record of records) {
+      writeRecord(this.block, record)
+      this.records += 1
+      if (this.block.size >= BLOCK_BYTES) this.closeBlock()
+    }
+    return earlier
+  }
+
+  /** The cut is the end mark: without it, readers refuse the file. */
+  async finish(cut: Cut): Promise<Written> {
+    const { at, config, version, times } = cut
+    if (this.block.size > 0) this.closeBlock()
+    this.enqueue(FRAME.cut, Buffer.from(JSON.stringify({ at, config, version, times })))
+    await this.written
+    const checksum = this.checksum.toString('hex')
+    await this.sink.commit(cut, checksum)
+    return { bytes: this.bytes, records: this.records, checksum }
+  }
+
+  /** Removes an unfinished file. Harmless after `finish`. */
+  async abort(): Promise<void> {
+    await Promise.allSettled([this.written])
+    await this.sink.discard()
+  }
+
+  private closeBlock(): void {
+    this.enqueue(FRAME.records, this.block.done())
+    this.block = new ByteWriter()
+  }
+
+  private enqueue(kind: number, content: Uint8Array): void {
+    this.written = this.written.then(async () => {
+      const payload = await compress(content, BROTLI)
+      const head = headOf(kind, payload.length)
+      this.checksum = checksumOf(this.checksum, head, payload)
+      const frame = Buffer.concat([head, payload, this.checksum])
+      this.bytes += frame.length
+      await this.sink.write(frame)
+    })
+    this.written.catch(() => undefined) // the next call reports it
+  }
+}

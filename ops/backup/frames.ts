@@ -1,0 +1,53 @@
+// The envelope of a backup file: a signature line, then frames. Each frame's checksum covers the one before it, so a
+// frame that is missing, repeated or taken from another file is noticed like a changed byte.
+
+import { createHash } from 'node:crypto'
+import type { Origin } from './records.ts'
+
+export const FORMAT = 1
+export const SIGNATURE = 'shardglass backup '
+export const FIRST_LINE = Buffer.from(`${SIGNATURE}${FORMAT}\n`)
+
+export const FRAME = { header: 1, records: 2, cut: 3 } as const
+/** Kind 1 | length 4 | its complement 4, which tells a damaged length from a truncated file. */
+export const HEAD_BYTES = 9
+export const CHECKSUM_BYTES = 32
+/** Compressed or not. The largest frame is the cut of a million shards. */
+export const PAYLOAD_BYTES_MAX = 32 * 1024 * 1024
+
+export type Header = Origin & {
+  /** Random, so that no two files have the same checksums. */
+  readonly id: string
+  /** The last checksum of the file that this one continues, in hex; null in a full backup. */
+  readonly previous: string | null
+}
+
+/** A backup that cannot be used, with the cause. */
+export class BackupError extends Error {
+  override readonly name = 'BackupError'
+  readonly code:
+    | 'not-a-backup'
+    | 'backup-truncated'
+    | 'backup-damaged'
+    | 'backup-too-new'
+    | 'backup-incomplete'
+    | 'no-backup'
+
+  constructor(code: BackupError['code'], message: string) {
+    super(message)
+    this.code = code
+  }
+}
+
+export function headOf(kind: number, length: number): Buffer {
+  const head = Buffer.alloc(HEAD_BYTES)
+  head.writeUInt8(kind, 0)
+  head.writeUInt32LE(length, 1)
+  head.writeUInt32LE(~length >>> 0, 5)
+  return head
+}
+
+/** `before`: the previous frame's checksum, or the file's first line. */
+export function checksumOf(before: Uint8Array, head: Uint8Array, payload: Uint8Array): Buffer {
+  return createHash('sha256').update(before).update(head).update(payload).digest()
+}

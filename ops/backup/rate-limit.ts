@@ -1,0 +1,34 @@
+// Holds a backup or a restore to a number of bytes per second.
+
+import { setTimeout as sleep } from 'node:timers/promises'
+
+const RATE = /^(\d+(?:\.\d+)?) *(?:([kmg])(i?)b?|b)?(?:\/s)?$/i
+const BYTES_PER_SECOND_MIN = 1000
+/** Time spent on other things counts up to this much, so that a stall is not followed by a long burst. */
+const CREDIT_MS = 250
+
+export class RateLimit {
+  private readonly bytesPerSecond: number
+  private paidUntil = performance.now()
+
+  /** `text`: as given to `--rate`, such as `20MB` or `512 KiB/s`. A bare number is in MB. Undefined: no limit. */
+  constructor(text: string | undefined) {
+    this.bytesPerSecond = text === undefined ? Number.POSITIVE_INFINITY : rateOf(text)
+  }
+
+  /** Waits until these bytes are within the rate. */
+  async take(bytes: number): Promise<void> {
+    const now = performance.now()
+    const costMs = (1000 * bytes) / this.bytesPerSecond
+    this.paidUntil = Math.max(this.paidUntil, now - CREDIT_MS) + costMs
+    if (this.paidUntil > now) await sleep(this.paidUntil - now)
+  }
+}
+
+export function rateOf(text: string): number {
+  const plain = text.trim()
+  const [, count, prefix = ' ', binary] = RATE.exec(/\d$/.test(plain) ? `${plain}M` : plain) ?? []
+  const rate = Number(count) * (binary ? 1024 : 1000) ** ' kmg'.indexOf(prefix.toLowerCase())
+  if (rate >= BYTES_PER_SECOND_MIN) return rate
+  throw new RangeError(`--rate must be at least 1kB per second, such as 20MB, not "${text}"`)
+}

@@ -1,0 +1,169 @@
+// The state at one cut, as a backup file or a chain of them holds it. Opening reads and verifies everything once, so
+// that a restore never begins with a backup that it cannot finish.
+
+import { createReadStream } from 'node:fs'
+import { stat } from 'node:fs/promises'
+import { readBackup } from './file-reader.ts'
+import { type Chain, chainAt, chainsIn } from './folder.ts'
+import { BackupError, type Header } from './frames.ts'
+import type { Cut, KeyRecord, Origin } from './records.ts'
+
+export type BackupFile = {
+  readonly name: string
+  /** The time of the cut according to the file's name. */
+  readonly at?: number
+  read(): AsyncIterable<Uint8Array>
+}
+
+export type Snapshot = {
+  /** The last checksum, which covers every byte of every file. */
+  readonly id: string
+  readonly origin: Origin
+  readonly cut: Cut
+  readonly files: number
+  readonly bytes: number
+  readonly records: number
+  /** Reads the files again. The last record of a key is its state at the cut. */
+  writes(onRead?: OnRead): AsyncIterable<readonly KeyRecord[]>
+}
+
+/** Is told how many more bytes were read. */
+type OnRead = (bytes: number) => void
+
+/** What the first reading found out for the second. */
+type Index = {
+  /** Of each file's header. */
+  readonly ids: string[]
+  /** shard → the number of its last `rescan` among all records. */
+  readonly rescans: Map<number, number>
+}
+
+const READ_BYTES = 256 * 1024
+
+/** Of a file, or of a folder's last cut that is not after `at`. */
+export async function openSnapshot(
+  path: string,
+  {
+    at = Number.POSITIVE_INFINITY,
+    onRead,
+  }: { readonly at?: number; readonly onRead?: OnRead } = {},
+): Promise<Snapshot> {
+  const isFolder = (await stat(path)).isDirectory()
+  const files = isFolder ? filesUpTo(await usableChains(path), at) : [fileAt(path)]
+  return notAfter(at, await verify(files, onRead))
+}
+
+export function notAfter(at: number, snapshot: Snapshot): Snapshot {
+  if (snapshot.cut.at > at) throw tooEarly(at, snapshot.cut.at)
+  return snapshot
+}
+
+/** At least one. The folder may itself be a chain. */
+export async function usableChains(folder: string): Promise<readonly Chain[]> {
+  const all = [await chainAt(folder), ...(await chainsIn(folder))]
+  const chains = all.filter(({ files }) => files.length > 0)
+  if (chains.length > 0) return chains
+  const hint = 'name a backup file, or a folder that backup --follow has written'
+  throw new BackupError('no-backup', `${folder} has no finished continuous backup: ${hint}`)
+}
+
+function filesUpTo(chains: readonly Chain[], at: number): readonly BackupFile[] {
+  let best: { readonly chain: Chain; readonly count: number; readonly at: number } | null = null
+  for (const chain of chains) {
+    const count = chain.files.findLastIndex(file => file.at <= at) + 1
+    const last = chain.files[count - 1]
+    if (last !== undefined && last.at >= (best?.at ?? 0)) best = { chain, count, at: last.at }
+  }
+  if (best === null) throw tooEarly(at, Math.min(...chains.map(({ files }) => files[0]?.at ?? at)))
+  // The wanted cut may be in a file that is missing. Reading past the gap reports that.
+  const isGapNext = best.at < at && (best.chain.files[best.count]?.sequence ?? 0) > best.count
+  return filesOf(best.chain).slice(0, best.count + Number(isGapNext))
+}
+
+export function filesOf({ files }: Chain): readonly BackupFile[] {
+  return files.map(({ path, at }) => ({ ...fileAt(path), at }))
+}
+
+export function fileAt(path: string): BackupFile {
+  return { name: path, read: () => createReadStream(path, { highWaterMark: READ_BYTES }) }
+}
+
+/** Reads each file once. They must be a full backup and the files that follow it. */
+export async function verify(files: readonly BackupFile[], onRead?: OnRead): Promise<Snapshot> {
+  const index: Index = { ids: [], rescans: new Map() }
+  const totals = { files: files.length, bytes: 0, records: 0 }
+  let origin: Origin | null = null
+  let last: { readonly id: string; readonly cut: Cut } | null = null
+  try {
+    for (const file of files) {
+      for await (const part of readBackup(file.read(), file.name)) {
+        totals.bytes += part.bytes
+        onRead?.(part.bytes)
+        if (part.type === 'header') {
+          origin = originOf(file, part.header, last?.id ?? null)
+          index.ids.push(part.header.id)
+        } else if (part.type === 'cut') last = { id: part.checksum, cut: asNamed(file, part.cut) }
+        else {
+          for (const { type, shard } of part.records) {
+            totals.records += 1
+            if (type === 'rescan') index.rescans.set(shard, totals.records)
+          }
+        }
+      }
+    }
+  } catch (error) {
+    if (!(error instanceof BackupError) || last === null) throw error
+    const hint = `the chain is intact up to --at ${isoOf(last.cut.at)}`
+    throw new BackupError(error.code, `${error.message}; ${hint}`)
+  }
+  if (origin === null || last === null) throw new BackupError('no-backup', 'there is no file')
+  return { ...last, ...totals, origin, writes: onAgain => writesIn(files, index, onAgain) }
+}
+
+function originOf({ name }: BackupFile, header: Header, previous: string | null): Origin {
+  const { cluster, shards, partitioner } = header
+  if (header.previous === previous) return { cluster, shards, partitioner }
+  const cause =
+    previous === null
+      ? `${name} holds only changes: it needs its folder, with the full backup 00000000-….backup`
+      : `the file before ${name} is missing, or belongs to another chain`
+  throw new BackupError('backup-incomplete', cause)
+}
+
+function asNamed({ name, at }: BackupFile, cut: Cut): Cut {
+  if (at === undefined || at === cut.at) return cut
+  throw new BackupError('backup-damaged', `${name} was renamed: its cut is at ${isoOf(cut.at)}`)
+}
+
+async function* writesIn(
+  files: readonly BackupFile[],
+  { ids, rescans }: Index,
+  onRead?: OnRead,
+): AsyncGenerator<readonly KeyRecord[]> {
+  let number = 0
+  for (const [position, file] of files.entries()) {
+    for await (const part of readBackup(file.read(), file.name)) {
+      onRead?.(part.bytes)
+      if (part.type === 'header' && part.header.id !== ids[position]) {
+        throw new BackupError('backup-damaged', `${file.name} was replaced while it was read`)
+      }
+      if (part.type !== 'records') continue
+      const writes: KeyRecord[] = []
+      for (const record of part.records) {
+        number += 1
+        if (record.type === 'rescan' || number < (rescans.get(record.shard) ?? 0)) continue
+        writes.push(record)
+      }
+      yield writes
+    }
+  }
+}
+
+function tooEarly(at: number, earliest: number): BackupError {
+  const message = `there is no backup as of ${isoOf(at)}: the earliest is of ${isoOf(earliest)}`
+  return new BackupError('no-backup', message)
+}
+
+export function isoOf(ms: number): string {
+  return new Date(ms).toISOString()
+}
