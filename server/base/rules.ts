@@ -44,6 +44,8 @@ export type Rules = {
   readonly expirySkipsLocked: boolean
   /** Client names in the log may carry a label: replica/session-label.ts. */
   readonly labelsSessions: boolean
+  /** Configurations may have an epoch, and a recovered group reconciles its shards: shardkv/recovery/. */
+  readonly recovers: boolean
 }
 
 export type SessionBounds = { readonly replies: number; readonly bytes: number }
@@ -71,6 +73,7 @@ const FIRST = {
   extendsWrites: false,
   expirySkipsLocked: false,
   labelsSessions: false,
+  recovers: false,
 } as const
 
 const SECOND = {
@@ -94,6 +97,7 @@ const FOURTH = {
   extendsWrites: true,
   expirySkipsLocked: true,
   labelsSessions: true,
+  recovers: true,
 } as const
 
 /** Row 0 was released with 5bd4582, rows 1 and 2 with fa4d86b. Row 3 may change until it is released. */

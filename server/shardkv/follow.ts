@@ -201,10 +201,12 @@ export class Follow {
  * Whether every shard that the configuration takes from or gives to this group is where that can
  * start. Shards that it does not concern may still be on their way: no more is held up than that.
  */
-export function canAdopt(state: GroupState, next: Config, { movesMany }: Rules): boolean {
+export function canAdopt(state: GroupState, next: Config, rules: Rules): boolean {
   const { config, gid } = state
+  // A replica of an older release would ignore the epoch.
+  if (next.epoch !== undefined && !rules.recovers) return false
   // Which one a group begins with is the shardmasters' word: see history.ts and incarnations.ts.
-  if (config === null) return next.num === 0 || movesMany
+  if (config === null) return next.num === 0 || rules.movesMany
   if (next.num !== config.num + 1) return false
   for (let shard = 0; shard < next.shards.length; shard++) {
     if (!isReadyFor(state.shard(shard), changeOf(gid, shard, config, next))) return false

@@ -22,6 +22,8 @@ export const CONFIG_KEY = 'c'
 export const GROUPS_KEY = 'g'
 /** What came of all writes: outcomes.ts. */
 export const OUTCOMES_KEY = 'o'
+/** The epoch and the last recovery: recovery/state.ts. */
+export const RECOVERY_KEY = 'v'
 /** The time by which keys end: group-time.ts. */
 export const TIME_KEY = 't'
 /** Shard records: phase, counters. */

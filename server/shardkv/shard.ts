@@ -112,6 +112,11 @@ export function isServed({ phase }: Pick<ShardState, 'phase'>): boolean {
   return phase === 'serving' || phase === 'copying'
 }
 
+/** All of its data is here, served or frozen. */
+export function isWhole({ phase }: Pick<ShardState, 'phase'>): boolean {
+  return phase === 'serving' || phase === 'copying' || phase === 'leaving'
+}
+
 /** It is frozen for its next owner. By the newer rules that has all of it in a moment. */
 export function isGiven({ phase, gid }: ShardState): boolean {
   return phase === 'leaving' && gid !== 0

@@ -11,11 +11,13 @@ import { GroupTime } from './group-time.ts'
 import {
   CONFIG_KEY,
   GROUPS_KEY,
+  RECOVERY_KEY,
   SHARD_RECORDS,
   shardOfStoreKey,
   shardRecordKey,
 } from './keyspace.ts'
 import { Outcomes } from './outcomes.ts'
+import { decodeRecovery, encodeRecovery, NEVER_RECOVERED } from './recovery/state.ts'
 import type { RefusedReply } from './reply.ts'
 import { SessionCounts } from './session-counts.ts'
 import { DEFAULT_SHARDKV_SETTINGS, type ShardkvSettings } from './settings.ts'
@@ -27,6 +29,7 @@ import {
   isGiven,
   isMoving,
   isServed,
+  isWhole,
   type ShardState,
 } from './shard.ts'
 
@@ -53,6 +56,8 @@ export class GroupState {
   readonly fresh = new Set<number>()
   /** Shards in which atomic changes are under way. */
   readonly busy = new Set<number>()
+  recovery = NEVER_RECOVERED
+  private storedRecovery = NEVER_RECOVERED
   private readonly dirty = new Set<number>()
 
   constructor(gid: number, settings = DEFAULT_SHARDKV_SETTINGS) {
@@ -84,6 +89,8 @@ export class GroupState {
     if (groups !== undefined) readGroups(groups, this.servers)
     this.outcomes.load(store)
     this.time.load(store)
+    this.recovery = decodeRecovery(store.get(RECOVERY_KEY))
+    this.storedRecovery = this.recovery
     this.slot = readApplied(store)
   }
 
@@ -93,8 +100,16 @@ export class GroupState {
 
   /** Written to the store at the end of the transaction. */
   setShard(shard: number, state: ShardState): void {
-    this.keep(shard, state)
+    const { epoch } = this.recovery
+    this.keep(shard, isWhole(state) && state.version < epoch ? { ...state, version: epoch } : state)
     this.dirty.add(shard)
+  }
+
+  /** All shards here, and all that arrive later, continue above this version. */
+  raiseEpoch(epoch: number): void {
+    if (epoch <= this.recovery.epoch) return
+    this.recovery = { ...this.recovery, epoch }
+    for (const [shard, state] of this.shards) if (isWhole(state)) this.setShard(shard, state)
   }
 
   /** The counters in the shard's record were changed in place. */
@@ -125,6 +140,7 @@ export class GroupState {
 
   setConfig(config: Config, transaction: StoreTransaction): void {
     this.config = config
+    this.raiseEpoch(config.epoch ?? 0)
     transaction.put(CONFIG_KEY, encodeConfig(config))
     let isGrown = false
     for (const [gid, servers] of Object.entries(config.groups)) {
@@ -138,6 +154,10 @@ export class GroupState {
   writeDirty(transaction: StoreTransaction): void {
     this.outcomes.write(transaction)
     this.time.write(transaction)
+    if (this.recovery !== this.storedRecovery) {
+      transaction.put(RECOVERY_KEY, encodeRecovery(this.recovery))
+      this.storedRecovery = this.recovery
+    }
     for (const shard of this.dirty)
       transaction.put(shardRecordKey(shard), encodeShard(this.shard(shard)))
     this.dirty.clear()

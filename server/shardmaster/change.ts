@@ -306,6 +306,7 @@ function following(
     partitioner: latest.partitioner,
     cause: made.cause,
     at: Math.max(latest.at, made.at),
+    ...(latest.epoch !== undefined && { epoch: latest.epoch }),
   }
 }
 

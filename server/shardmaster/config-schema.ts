@@ -57,6 +57,7 @@ const placementFields = {
   partitioner,
   pinned: optional(list(uint, SHARDS_MAX)),
   addresses: optional(addresses),
+  epoch: optional(uint),
 }
 
 export const placement = object<Placement>(placementFields)

@@ -61,6 +61,8 @@ export type Config = {
    * address there, for those who know no removed replicas.) Missing: there is no such group.
    */
   readonly addresses?: Readonly<Record<string, readonly string[]>>
+  /** A floor for versions: epoch.ts. Missing until the first recovery or restore. */
+  readonly epoch?: number
   readonly cause: Cause
   /** Wall time of the decision, in ms since 1970, as logged by the leader. */
   readonly at: number

@@ -36,6 +36,7 @@ export function decodeConfig(bytes: Uint8Array): Config {
     partitioner,
     cause: cause(json.cause),
     at: whole(json.at),
+    ...(json.epoch !== undefined && { epoch: whole(json.epoch) }),
   }
 }
 

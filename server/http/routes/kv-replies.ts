@@ -94,8 +94,8 @@ export class KeyPlaces {
   }
 
   cluster(): ClusterPlaces {
-    const { shards, groups } = this.config() ?? { shards: [], groups: {} }
-    return { shards: shards.length, gids: gidsOf(groups), owners: shards }
+    const { shards, groups, epoch = 0 } = this.config() ?? { shards: [], groups: {} }
+    return { shards: shards.length, gids: gidsOf(groups), owners: shards, epoch }
   }
 
   of(key: ByteString): KeyPlace {

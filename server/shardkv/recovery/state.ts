@@ -1,0 +1,24 @@
+// What a group stores about recoveries. A group that has never seen one stores nothing.
+
+import { ByteReader, ByteWriter } from '../../base/bytes.ts'
+
+export type RecoveryState = {
+  /** No shard here is at a lower version: shardmaster/epoch.ts. */
+  readonly epoch: number
+  /** The configuration that decided this group's last recovery; 0 if there was none. */
+  readonly config: number
+  /** A recovery has replaced this log by another. It serves nothing and hands nothing over. */
+  readonly isFenced: boolean
+}
+
+export const NEVER_RECOVERED: RecoveryState = { epoch: 0, config: 0, isFenced: false }
+
+export function encodeRecovery({ epoch, config, isFenced }: RecoveryState): Uint8Array {
+  return new ByteWriter().uint(epoch).uint(config).u8(Number(isFenced)).done()
+}
+
+export function decodeRecovery(bytes: Uint8Array | undefined): RecoveryState {
+  if (bytes === undefined) return NEVER_RECOVERED
+  const reader = new ByteReader(bytes)
+  return { epoch: reader.uint(), config: reader.uint(), isFenced: reader.u8() === 1 }
+}
