@@ -47,6 +47,8 @@ export type Input<Request> =
   | { readonly type: 'durable'; readonly upTo: number; readonly at?: number }
   /** The store is durable up to this slot: the log may be cut behind it. */
   | { readonly type: 'flushed'; readonly slot: Slot }
+  /** The disk is down to its reserve, or has space again. A new core assumes that it has space. */
+  | { readonly type: 'disk'; readonly isFull: boolean }
   /** Time has passed; comes at `wakeAt` at the latest. */
   | { readonly type: 'tick' }
   /** The process is about to stop: give the leadership away. */
@@ -129,6 +131,8 @@ export type ReplicaStatus = {
   readonly snapshot?: { readonly from: number; readonly bytes: number; readonly total?: number }
   /** What waits on the leader: commands for a slot, reads for a confirmation. */
   readonly waiting: { readonly commands: number; readonly reads: number }
+  /** Set on a leader that refuses writes because too many of its group's disks are full. */
+  readonly isGroupFull?: boolean
   /** The state machine's part. */
   readonly machine: Readonly<Record<string, unknown>>
 }

@@ -20,6 +20,9 @@ export type GroupReply =
 /** Whether a proposal or a read was taken on. */
 export type Taken = 'taken' | 'notLeader' | 'overloaded'
 
+/** Of a group's disks. `draining`: full, but writes that were admitted earlier are not all applied yet. */
+export type Space = 'free' | 'draining' | 'full'
+
 /** What a member of the group said of rules: base/rules.ts. */
 export type MemberRules = {
   readonly replica: number
@@ -55,6 +58,8 @@ export interface MachineContext<Reply> {
   readonly hasStraggler: boolean
   /** For how long followers have of late taken to accept a slot, µs; 0: it does not lead, or none has yet. */
   readonly answerMicros: number
+  /** Always `free` on a follower. It is not replicated: `apply` must not depend on it. */
+  readonly space: Space
   readonly store: Store
   readonly rules: RulesView
   /** Of the group's data: another one once all its disks were emptied. Null while it forms. */

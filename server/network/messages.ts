@@ -12,7 +12,7 @@ import {
   uint,
 } from '../base/schema.ts'
 import { PAXOS_MESSAGES } from '../paxos/message.ts'
-import { COMPARE_MESSAGES, RULES_MESSAGES } from '../replica/message.ts'
+import { COMPARE_MESSAGES, DISK_MESSAGES, RULES_MESSAGES } from '../replica/message.ts'
 import { ATOMIC_MESSAGES } from '../shardkv/atomic/messages.ts'
 import { COPY_MESSAGES, SHARDKV_MESSAGES } from '../shardkv/message.ts'
 import { UPGRADE_MESSAGES } from '../shardmaster/message.ts'
@@ -22,6 +22,7 @@ import type { Outgoing } from './link.ts'
 /** The first release does not know them. */
 const SINCE_4 = {
   ...COMPARE_MESSAGES,
+  ...DISK_MESSAGES,
   ...RULES_MESSAGES,
   ...UPGRADE_MESSAGES,
   ...COPY_MESSAGES,

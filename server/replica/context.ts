@@ -1,7 +1,7 @@
 // What a state machine sees of its replica. It is made once, and always tells the present.
 
 import type { Now } from '../base/contract.ts'
-import type { MachineContext } from '../base/machine.ts'
+import type { MachineContext, Space } from '../base/machine.ts'
 import { leaderOf } from '../paxos/peer-status.ts'
 import type { PeerState } from '../paxos/state.ts'
 import { hasStraggler } from '../paxos/stragglers.ts'
@@ -9,11 +9,14 @@ import { hasStraggler } from '../paxos/stragglers.ts'
 type Given = 'self' | 'rules' | 'propose' | 'read' | 'reply' | 'send'
 
 /** What the Paxos peer does not have. */
-type OfReplica<Reply> = Pick<MachineContext<Reply>, Given> & { readonly now: () => Now }
+type OfReplica<Reply> = Pick<MachineContext<Reply>, Given> & {
+  readonly now: () => Now
+  readonly space: () => Space
+}
 
 export function contextOf<Reply>(
   peer: PeerState,
-  { now, self, rules, propose, read, reply, send }: OfReplica<Reply>,
+  { now, space, self, rules, propose, read, reply, send }: OfReplica<Reply>,
 ): MachineContext<Reply> {
   return {
     self,
@@ -40,6 +43,9 @@ export function contextOf<Reply>(
     },
     get answerMicros() {
       return peer.leadership?.answerTime.mean ?? 0
+    },
+    get space() {
+      return space()
     },
     get store() {
       return peer.store

@@ -2,7 +2,7 @@
 // declared as in paxos/message.ts.
 
 import type { Message } from '../base/contract.ts'
-import { type MessageOf, message, uint, uint32 } from '../base/schema.ts'
+import { flag, type MessageOf, message, uint, uint32 } from '../base/schema.ts'
 import { storeKey } from '../paxos/message.ts'
 
 export const COMPARE_MESSAGES = {
@@ -23,6 +23,11 @@ export const RULES_MESSAGES = {
   rulesTold: message({ knows: uint, marked: uint }),
 }
 
+export const DISK_MESSAGES = {
+  /** Repeated while the sender's disk is full, and sent once when it has space again. */
+  diskSpace: message({ isFull: flag }),
+}
+
 export type CompareMessage = MessageOf<typeof COMPARE_MESSAGES>
 export type RulesMessage = MessageOf<typeof RULES_MESSAGES>
 
@@ -38,5 +43,6 @@ declare module '../base/contract.ts' {
   interface Messages {
     readonly compare: CompareMessage
     readonly rules: RulesMessage
+    readonly disk: MessageOf<typeof DISK_MESSAGES>
   }
 }

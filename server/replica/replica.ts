@@ -43,6 +43,7 @@ import type { PeerState } from '../paxos/state.ts'
 import { CommandQueue } from './command-queue.ts'
 import { Comparison } from './compare.ts'
 import { contextOf } from './context.ts'
+import { DiskSpace } from './disk-space.ts'
 import { GroupRules } from './group-rules.ts'
 import { type LogTime, logTimeOf } from './log-time.ts'
 import { isCompareMessage, isRulesMessage } from './message.ts'
@@ -75,6 +76,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
   private now: Now
   private readonly logTime: LogTime
   private readonly comparison: Comparison
+  private readonly disks: DiskSpace
   private leading: Leadership | null = null
   private isApplying = false
 
@@ -83,6 +85,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
     this.now = { micros: options.nowMicros, wallMs: 0 }
     this.peer = createPeer({ ...options, applied: readApplied(options.store) })
     this.comparison = new Comparison(this.peer, this.machine)
+    this.disks = new DiskSpace(this.peer)
     this.rules = new GroupRules(this.peer, options.rules ?? RULES)
     this.context = this.makeContext({ gid: options.gid, replica: options.self.replica })
     options.store.completeBy(transaction => this.complete(transaction))
@@ -107,6 +110,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
     tickPeer(this.peer)
     this.dropLost()
     this.proposeQueued()
+    this.disks.tick(this.queue.length)
     if (inputs.length > 0 && speaksFirst(this.peer)) return this.takeOutput(true)
     this.settle()
     if (now.micros >= this.machine.wakeAt()) {
@@ -134,6 +138,8 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
       case 'flushed':
         this.peer.flushed = Math.max(this.peer.flushed, input.slot)
         return
+      case 'disk':
+        return this.disks.onOwnDisk(input.isFull)
       case 'handOver':
         return handOver(this.peer)
       case 'lent':
@@ -151,6 +157,8 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
       if (isOwn) this.comparison.onMessage(from, message)
     } else if (isRulesMessage(message)) {
       if (isOwn) this.rules.onMessage(from, message)
+    } else if (message.type === 'diskSpace') {
+      if (isOwn) this.disks.onReport(from, message.isFull)
     } else this.machine.onMessage(from, message, this.context)
   }
 
@@ -295,8 +303,9 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
   }
 
   private wakeAt(): number {
-    const { peer, comparison, rules, machine } = this
-    return Math.min(peerWakeAt(peer), comparison.wakeAt(), rules.wakeAt(), machine.wakeAt())
+    const { peer, comparison, rules, disks, machine } = this
+    const own = Math.min(comparison.wakeAt(), rules.wakeAt(), disks.wakeAt())
+    return Math.min(peerWakeAt(peer), own, machine.wakeAt())
   }
 
   private takeOutput(hasMore: boolean): Output<Reply | GroupReply> {
@@ -326,6 +335,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
       self,
       rules: this.rules,
       now: () => this.now,
+      space: () => this.disks.space,
       propose: (command, waiter) => this.enqueue(command, waiter),
       read: (id, request, count) => this.enqueueRead(id, request, count),
       reply: (id, reply) => this.replies.push({ id, reply }),
@@ -366,6 +376,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
     const { waiting, confirming } = this.reads
     return {
       ...peerStatus(this.peer, now),
+      ...this.disks.status(),
       waiting: { commands: this.queue.length, reads: waiting.length + confirming.length },
       rules: { current: this.rules.current.number, newest: this.rules.newest },
       machine: this.machine.status(),

@@ -92,6 +92,7 @@ const keyReplies = {
   olderRules: variant({ isPending: optional(flag), staleMicros }),
   keyHeld: variant({ staleMicros }),
   notLeader: variant({ leader, staleMicros }),
+  diskFull: variant({ staleMicros }),
   overloaded: variant({ staleMicros }),
   unknown: variant({ staleMicros }),
 }

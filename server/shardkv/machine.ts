@@ -9,6 +9,7 @@ import type { Applied, Machine, MachineContext } from '../base/machine.ts'
 import type { Part, PartAsked } from '../base/part.ts'
 import type { StoreReader, StoreTransaction } from '../base/store.ts'
 import { type Config, idsOf } from '../shardmaster/config.ts'
+import { admitsMessage } from './admission.ts'
 import { HeldKeys } from './atomic/held-keys.ts'
 import { Holds } from './atomic/holds.ts'
 import { LockWaits } from './atomic/lock-waits.ts'
@@ -245,6 +246,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
   }
 
   onMessage(from: Sender, message: Message, context: Context): void {
+    if (!admitsMessage(message, this.state, context)) return
     if (message.type === 'receiveShard') return this.taker.onPart(from, message, context)
     if (message.type === 'copyPart') return this.taker.onCopyPart(from, message, context)
     if (message.type === 'task') return this.tasks.onTask(from, message.task, context)

@@ -60,6 +60,8 @@ export type RefusedReply =
   /** The group goes by rules that do not know such a write. `isPending`: it is about to adopt newer ones. */
   | { readonly type: 'olderRules'; readonly isPending?: boolean }
   | { readonly type: 'notLeader'; readonly leader: number | null }
+  /** It would add data, and the group's disks are full: admission.ts. */
+  | { readonly type: 'diskFull' }
   | { readonly type: 'overloaded' }
   | { readonly type: 'unknown' }
 
@@ -133,7 +135,7 @@ const RUN_TYPES = [
   'checkFailed',
   'givenUp',
 ] as const
-const FINAL_REFUSALS = new Set(['requestMismatch', 'sessionExpired'])
+const FINAL_REFUSALS = new Set(['requestMismatch', 'sessionExpired', 'diskFull'])
 
 /** The replies of writes as their sessions keep them. */
 export const RUN_REPLIES: ReplyForm<RunReply> = {

@@ -4,6 +4,7 @@
 import { assert } from '../base/assert.ts'
 import type { ByteString } from '../base/bytes.ts'
 import type { GroupReply, MachineContext, Taken } from '../base/machine.ts'
+import { addsData, admitsWrite, diskFullReply, UnadmittedWrite, type Writing } from './admission.ts'
 import type { HeldKeys, Lock } from './atomic/held-keys.ts'
 import type { LockWaits } from './atomic/lock-waits.ts'
 import type { Transactions } from './atomic/transactions.ts'
@@ -18,6 +19,7 @@ import type { Loads } from './loads.ts'
 import type { OpenSessions } from './open-sessions.ts'
 import {
   type AtomicRequest,
+  fingerprintOf,
   isKnown,
   isRead,
   type KeyRequest,
@@ -35,7 +37,6 @@ import { VersionLag } from './version-lag.ts'
 import { replyOfRun } from './write.ts'
 
 type Context = MachineContext<ShardkvReply>
-type Writing = Extract<ShardkvRequest, { type: 'write' | 'writes' }>
 
 type Parts = {
   readonly state: GroupState
@@ -155,6 +156,11 @@ export class Requests {
   private propose(id: number, request: Writing, context: Context): Taken {
     // Until all slots of earlier leaders are applied, what is measured here may count from a time that they have passed.
     if (!context.isLeader && isTimed(request)) return 'notLeader'
+    if (!admitsWrite(request, context)) {
+      // An earlier attempt of this write may be about to be applied.
+      if (context.space === 'draining') return 'overloaded'
+      return context.read(id, new UnadmittedWrite(request), 0)
+    }
     const time = this.parts.state.time.at(context.now.micros)
     const command: Command =
       request.type === 'write'
@@ -246,7 +252,26 @@ export class Requests {
     return isLeadersWord && !context.isLeader ? notLeader(context) : refusal
   }
 
+  /** The gateway resends the deletes of a refused batch on their own. */
+  private replyWhenFull(request: KeyRequest, context: Context): KeyReply {
+    const refusal = this.refusalOf(request, context)
+    if (refusal !== null) return refusal
+    if (request.type !== 'write' || !addsData(request.write)) return { type: 'overloaded' }
+    const { state, sessions } = this.parts
+    const shard = state.shardOfKey(request.key) ?? 0
+    const session = sessions.look(shard, request.session.client, context.store)
+    const known = session.lookUp(request.session, fingerprintOf(request))
+    if (known.type === 'repeated') return known.reply
+    if (known.type === 'new') return diskFullReply(context)
+    return { type: known.type === 'mismatch' ? 'requestMismatch' : 'sessionExpired' }
+  }
+
   read(request: unknown, context: Context): ShardkvReply {
+    if (request instanceof UnadmittedWrite) {
+      const writing = request.request
+      if (writing.type === 'write') return this.replyWhenFull(writing, context)
+      return { type: 'each', replies: singly(writing).map(one => this.replyWhenFull(one, context)) }
+    }
     assert(isRead(request), 'only reads wait for a confirmation')
     return this.reads.read(request, context)
   }

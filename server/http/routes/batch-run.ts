@@ -101,7 +101,9 @@ export class BatchRun {
         coming.push({ first, others })
         continue
       }
-      if (!isLast && (own === null || !isFinal(own))) {
+      // A delete that was batched with writes for which there is no space.
+      const isLeftOver = reply?.type === 'each' && own?.type === 'overloaded'
+      if (isLeftOver || (!isLast && (own === null || !isFinal(own)))) {
         running.push(this.runAlone([first, ...others], !isDefinite))
         continue
       }

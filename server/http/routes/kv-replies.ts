@@ -147,6 +147,7 @@ export function isFailed(reply: KeyReply | null, isDirect: boolean): boolean {
     case undefined:
     case 'shardMoving':
     case 'noGroup':
+    case 'diskFull':
     case 'overloaded':
     case 'unknown':
       return true
@@ -234,6 +235,8 @@ export function replyProblem(
       const members = { config, gid: group, servers, leader }
       return problem('wrong-group', `replica ${leader} leads this group`, { outcome, members })
     }
+    case 'diskFull':
+      return problem('disk-full', DISK_FULL, { outcome })
     case 'keyHeld':
       return problem('key-locked', KEY_LOCKED, { outcome })
     case 'olderRules':
@@ -278,8 +281,10 @@ function outcomeProblem(reply: Exclude<RunReply, { type: 'ok' }>): Problem {
 }
 
 export const KEY_LOCKED = 'a transaction has not released its lock yet: retry the request'
+const DISK_FULL = "the group's disks are full: delete keys, move shards away or add space"
 const NOT_NUMBER = 'the value or the sum is not a whole number up to 2^53 - 1: nothing was added'
-const GIVEN_UP = 'its keys were locked for too long: retry with a new Idempotency-Key'
+const GIVEN_UP =
+  'its keys were locked for too long, or a disk was full: retry with a new Idempotency-Key'
 const CATCHING_UP = 'the group is still adopting the cluster version: retry the request'
 const OLDER_RULES = 'this operation needs a newer cluster version: see shardctl upgrade'
 
@@ -315,6 +320,8 @@ function judgeShardkvReply(reply: ShardkvReply): Judgement {
       return FINAL
     case 'olderRules':
       return reply.isPending === true ? AGAIN : { type: 'rejected' }
+    case 'diskFull':
+      return { type: 'rejected' }
     case 'notLeader':
       return { type: 'leader', leader: reply.leader }
     case 'wrongGroup': {

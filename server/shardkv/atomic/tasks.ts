@@ -3,6 +3,7 @@
 
 import type { Address, Sender } from '../../base/contract.ts'
 import type { MachineContext } from '../../base/machine.ts'
+import { admitsTask, diskFullReply } from '../admission.ts'
 import { encodeCommand } from '../command.ts'
 import { isNewInVersion3 } from '../operation.ts'
 import { possibleReplicas } from '../possible-replicas.ts'
@@ -127,6 +128,7 @@ export class Tasks {
 
   private runHere(name: string, asked: Asked, context: Context): void {
     asked.gid = null
+    if (!admitsTask(asked.task, context)) return this.take(name, noSpace(context), context)
     if (this.isBusy(asked.task, context)) return this.later(asked, BUSY_MICROS, context)
     asked.nextAt = Number.POSITIVE_INFINITY
     this.propose(name, asked.task, null, context)
@@ -191,6 +193,7 @@ export class Tasks {
         gid: refusal.type === 'wrongGroup' ? refusal.gid : null,
       })
     }
+    if (!admitsTask(task, context)) return answer(noSpace(context))
     if (this.isBusy(task, context)) return answer({ type: 'busy' })
     this.propose(name, task, to, context)
   }
@@ -264,6 +267,12 @@ export class Tasks {
       else this.wake = Math.min(this.wake, nextAt)
     }
   }
+}
+
+/** An older coordinator does not abort on a refusal, but gives up on a participant that stays busy. */
+function noSpace(context: Context): TaskResult {
+  const reply = diskFullReply(context)
+  return reply.type === 'diskFull' ? { type: 'refused', reply } : { type: 'busy' }
 }
 
 function isExtended(task: Task): boolean {

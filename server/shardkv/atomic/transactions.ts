@@ -38,6 +38,8 @@ type Change = {
   task: Task | null
   /** A decision was requested: it may commit even if `task` is another one by now. */
   mayCommit?: true
+  /** It is being aborted because a group has no space for it. */
+  isDiskFull?: true
   readonly until: number
 }
 
@@ -135,7 +137,9 @@ export class Transactions {
             type: 'decide',
             txn,
             shard: txn.home,
-            items: parts.slice(others.length).flatMap(({ items }) => items),
+            items: change.isDiskFull
+              ? []
+              : parts.slice(others.length).flatMap(({ items }) => items),
             others: others.map(({ shard }) => shard),
             failure,
           }
@@ -154,6 +158,12 @@ export class Transactions {
 
   private onResult(change: Change, result: TaskResult, context: Context): void {
     change.task = null
+    if (result.type === 'refused' && result.reply.type === 'diskFull') {
+      // Aborting through the log releases the locks at once, and finds a commit of an earlier attempt.
+      change.isDiskFull = true
+      change.failure ??= { type: 'givenUp', slot: 0 }
+      return this.goOn(change, context)
+    }
     if (result.type === 'held') change.held += 1
     if (result.type === 'failed') change.failure = result.reply
     if (result.type === 'held' || result.type === 'failed' || result.type === 'elsewhere') {
@@ -166,7 +176,8 @@ export class Transactions {
       this.finish(txn, context)
       return this.collector.respond(change, result.reply, context)
     }
-    for (const id of ids) context.reply(id, result.reply)
+    const isDiskFull = change.isDiskFull && result.reply.type === 'givenUp'
+    for (const id of ids) context.reply(id, isDiskFull ? { type: 'diskFull' } : result.reply)
     // A refusal decides nothing: this may be a late repeat of what has happened. Who holds keys will ask home.
     if (result.type === 'refused') return
     for (const { shard } of parts.slice(0, held)) {

@@ -1,0 +1,88 @@
+// Whether a group has space for more data. Each replica reports a full disk to the others. The leader
+// stops growth when the reachable voters with space are no majority, so one full disk of three is
+// tolerated like any other failure. Nothing here is logged: it only decides what is proposed.
+
+import type { ReplicaStatus, Sender, Slot } from '../base/contract.ts'
+import type { Space } from '../base/machine.ts'
+import type { Leadership } from '../paxos/leadership.ts'
+import { type PeerState, quorumOf } from '../paxos/state.ts'
+
+const REPORT_MICROS = 500_000
+/** A report that is not repeated expires: its sender may have restarted with a larger disk. */
+const EXPIRY_MICROS = 6 * REPORT_MICROS
+
+export class DiskSpace {
+  private readonly peer: PeerState
+  /** Full replicas, this one included → when that expires, µs. */
+  private readonly fullUntil = new Map<number, number>()
+  private reportAt = Number.POSITIVE_INFINITY
+  /** While this replica leads a full group: the last slot that may hold an admitted write. */
+  private stop: { readonly leadership: Leadership; lastSlot: Slot } | null = null
+
+  constructor(peer: PeerState) {
+    this.peer = peer
+  }
+
+  get space(): Space {
+    if (this.stop === null) return 'free'
+    return this.peer.applied < this.stop.lastSlot ? 'draining' : 'full'
+  }
+
+  onOwnDisk(isFull: boolean): void {
+    const { self, now } = this.peer
+    if (isFull) this.fullUntil.set(self.replica, Number.POSITIVE_INFINITY)
+    else if (!this.fullUntil.delete(self.replica)) return
+    this.reportAt = now
+  }
+
+  onReport({ replica }: Sender, isFull: boolean): void {
+    if (isFull) this.fullUntil.set(replica, this.peer.now + EXPIRY_MICROS)
+    else this.fullUntil.delete(replica)
+  }
+
+  /** `queued`: commands that have no slot yet. */
+  tick(queued: number): void {
+    const { leadership, now } = this.peer
+    if (now >= this.reportAt) this.report()
+    if (this.fullUntil.size === 0 && this.stop === null) return
+    for (const [replica, until] of this.fullUntil) if (until <= now) this.fullUntil.delete(replica)
+    if (leadership === null || !this.isGroupFull(leadership)) {
+      this.stop = null
+      return
+    }
+    if (this.stop?.leadership !== leadership) {
+      this.stop = { leadership, lastSlot: Number.POSITIVE_INFINITY }
+    }
+    if (queued > 0) return
+    const proposed = Math.max(leadership.barrier, leadership.nextSlot - 1)
+    this.stop.lastSlot = Math.min(this.stop.lastSlot, proposed)
+  }
+
+  wakeAt(): number {
+    return this.reportAt
+  }
+
+  status(): Pick<ReplicaStatus, 'isGroupFull'> {
+    return this.stop === null ? {} : { isGroupFull: true }
+  }
+
+  private report(): void {
+    const { self, now, others, effects } = this.peer
+    const isFull = this.fullUntil.has(self.replica)
+    effects.broadcast(others, { type: 'diskSpace', isFull })
+    this.reportAt = isFull ? now + REPORT_MICROS : Number.POSITIVE_INFINITY
+  }
+
+  private isGroupFull({ followers }: Leadership): boolean {
+    const { formation, self, now } = this.peer
+    const voters = formation?.members ?? []
+    const withSpace = voters.filter(({ replica }) => !this.fullUntil.has(replica))
+    if (withSpace.length === voters.length) return false
+    const reachable = withSpace.filter(({ replica }) => {
+      const heardAt = replica === self.replica ? now : followers.get(replica)?.heardAt
+      // Sooner than a report expires, or a full replica that stops would count as one with space.
+      return heardAt !== undefined && now - heardAt < EXPIRY_MICROS / 2
+    })
+    return reachable.length < quorumOf(this.peer)
+  }
+}
