@@ -2,6 +2,8 @@
 
 import { createShardmasterApp } from '../server/http/app.ts'
 import { createShardmasterGateway } from '../server/http/routes/shardmaster-routes.ts'
+import { Roster } from '../server/http/tokens/roster.ts'
+import { tokenRoutes } from '../server/http/tokens/token-routes.ts'
 import { type Life, live, type Running, withDuties } from '../server/process/lifecycle.ts'
 import { Addresses } from '../server/runtime/discovery/addresses.ts'
 import { startHearingAddresses } from '../server/runtime/discovery/hear-addresses.ts'
@@ -45,6 +47,11 @@ async function start(life: Life): Promise<Running> {
   const masters = () => addresses.of(0) ?? []
   const allowedHosts = followHosts({ given: joinHosts, masters, config }, life)
   const misfit = () => misfitOf(config(), options)
+  const warnOfMisfit = untilKnown(config, () => {
+    const reason = misfit()
+    if (reason !== null) life.log('error', 'the next start with these flags will fail', { reason })
+  })
+  const roster = new Roster(machine.tokens, () => ({ ...leavers(), ...addresses.all().groups }))
   const node = await startNode<ShardmasterRequest, ShardmasterReply>(
     {
       kind: 'shardmaster',
@@ -57,19 +64,20 @@ async function start(life: Life): Promise<Running> {
         shardmasterSources({ config, sessions: () => machine.status().sessions, events }),
       moreRoutes: [targetsRoute({ cluster, shardmasters: masters, config, leavers })],
       misfit,
-      onEvents: untilKnown(config, () => {
-        const reason = misfit()
-        if (reason !== null)
-          life.log('error', 'the next start with these flags will fail', { reason })
-      }),
+      onEvents: () => {
+        warnOfMisfit()
+        roster.onStep()
+      },
       addresses,
       isJoining: found !== null,
-      createApp: parts =>
-        createShardmasterApp({
-          ...parts,
-          gateway: createShardmasterGateway(parts.gatewayOptions),
-          allowedHosts,
-        }),
+      createApp: parts => {
+        const gateway = createShardmasterGateway(parts.gatewayOptions)
+        const moreRoutes = [
+          ...(parts.moreRoutes ?? []),
+          ...tokenRoutes({ cluster, roster, gateway }),
+        ]
+        return createShardmasterApp({ ...parts, gateway, allowedHosts, moreRoutes })
+      },
     },
     life,
   )

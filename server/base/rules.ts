@@ -44,6 +44,10 @@ export type Rules = {
   readonly expirySkipsLocked: boolean
   /** Client names in the log may carry a label: replica/session-label.ts. */
   readonly labelsSessions: boolean
+  /** Valid tokens that the shardmasters hold; 0: they manage none. */
+  readonly validTokensMax: number
+  /** Beyond this many token entries, the oldest revoked and expired ones are forgotten. */
+  readonly tokenEntriesKept: number
   /** Configurations may have an epoch, and a recovered group reconciles its shards: shardkv/recovery/. */
   readonly recovers: boolean
 }
@@ -73,6 +77,8 @@ const FIRST = {
   extendsWrites: false,
   expirySkipsLocked: false,
   labelsSessions: false,
+  validTokensMax: 0,
+  tokenEntriesKept: 0,
   recovers: false,
 } as const
 
@@ -97,6 +103,8 @@ const FOURTH = {
   extendsWrites: true,
   expirySkipsLocked: true,
   labelsSessions: true,
+  validTokensMax: 1_000,
+  tokenEntriesKept: 5_000,
   recovers: true,
 } as const
 

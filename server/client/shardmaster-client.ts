@@ -15,6 +15,7 @@ import {
   isSignal,
   isText,
   isTexts,
+  isUrls,
   isWhole,
   NO_OPTIONS,
 } from './arguments.ts'
@@ -30,6 +31,7 @@ import { Numbering, sessionHeaders } from './numbering.ts'
 import { errorOf, notUnderstood, readProblem } from './problem.ts'
 import { type Attempt, type CallOptions, CallTime, untilDone } from './retry.ts'
 import { Whereabouts } from './shardmaster-discovery.ts'
+import { TokenCalls } from './token-calls.ts'
 import { decodeUpgrade, type UpgradeState } from './upgrade-state.ts'
 import { watchConfigs } from './watch.ts'
 
@@ -41,6 +43,8 @@ export type ShardmasterClientOptions = {
   readonly timeoutMs?: number
   /** One attempt at one shardmaster, in ms: a silent one must not use up the call's time. */
   readonly attemptTimeoutMs?: number
+  /** Other nodes, which are asked where the shardmasters are if none of the above responds. */
+  readonly endpoints?: readonly string[]
   /** W3C traceparent: all that this client asks for belongs to that trace. */
   readonly traceParent?: string
 }
@@ -64,6 +68,9 @@ const FIND_NODES_MAX = 9
 const RETRIED = new Set([408, 429, 500, 502, 503, 504])
 
 export class ShardmasterClient {
+  readonly tokens = new TokenCalls((request, options, decode) =>
+    this.call(request, options, decode),
+  )
   private readonly options: ShardmasterClientOptions
   /** Of all requests. */
   private readonly headers: Readonly<Record<string, string>>
@@ -72,12 +79,13 @@ export class ShardmasterClient {
   private readonly places: Whereabouts
 
   constructor(options: ShardmasterClientOptions) {
-    checkOptions(options, CLIENT_OPTIONS)
+    checkOptions(options, new Map([...CLIENT_OPTIONS, ['endpoints', isUrls]]))
     const { shardmasters = [], token, traceParent } = options
     if (shardmasters.length === 0) throw new ArgumentError('no shardmaster was given')
     if (token === undefined) throw new ArgumentError('no token was given')
     this.options = { ...options, shardmasters: [...shardmasters] }
     this.places = new Whereabouts(this.options.shardmasters)
+    this.places.nodes = options.endpoints ?? []
     const trace = traceParent === undefined ? {} : { traceparent: traceParent }
     this.headers = { ...trace, authorization: `Bearer ${token.trim()}` }
   }
@@ -232,13 +240,13 @@ export class ShardmasterClient {
 
   private async call<T>(
     request: Exchange,
-    options: CallOptions,
+    options: CallOptions & { readonly attemptMs?: number },
     decode: (value: unknown) => T | null,
   ): Promise<T> {
     const isWrite = request.method !== 'GET' && !request.path.includes('dryRun=true')
     const headers = { ...request.headers, ...this.headers }
     const timeoutMs = options.timeoutMs ?? this.options.timeoutMs ?? REQUEST_TIMEOUT_MS
-    const attemptMs = this.options.attemptTimeoutMs ?? ATTEMPT_TIMEOUT_MS
+    const attemptMs = options.attemptMs ?? this.options.attemptTimeoutMs ?? ATTEMPT_TIMEOUT_MS
     const time = new CallTime(timeoutMs, options.signal)
     return untilDone(time, async () => {
       const { places } = this

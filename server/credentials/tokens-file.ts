@@ -24,7 +24,7 @@ const SHAPE = '[{"name": "…", "role": "reader", "hash": "SHA-256 of the token 
 /** Keeps `auth` at what the file says, also since it was read for `auth`, until it is stopped. */
 export function followTokens(
   path: string,
-  auth: Auth,
+  auth: Pick<Auth, 'replaceTokens'>,
   { log, onReread }: Pick<Life, 'log' | 'onReread'>,
 ): { stop(): void } {
   let known: string | null = null

@@ -2,7 +2,7 @@
 // socket (fast/). Answers are plain values; an answer's body may be a stream.
 
 import { STATUS_CODES } from 'node:http'
-import type { Auth, Caller, Grant } from './gate/auth.ts'
+import { type Auth, type Caller, type Grant, roleProblem } from './gate/auth.ts'
 import { ANSWER_TIMEOUT_MS, BODIES_BYTES_MAX } from './gate/bounds.ts'
 import { Cors } from './gate/cors.ts'
 import { traceParentOf, traceStateOf } from './gate/headers.ts'
@@ -36,7 +36,11 @@ export type Answer = {
 export type HeaderBlock = { readonly list: readonly string[]; readonly text: string }
 
 /** Server-sent events or lines, already formatted; ends soon after the signal is aborted. */
-export type EventStream = { readonly events: (signal: AbortSignal) => AsyncIterable<string> }
+export type EventStream = {
+  readonly events: (signal: AbortSignal) => AsyncIterable<string>
+  /** Not counted among clients' watches. */
+  readonly isInternal?: true
+}
 
 export const EMPTY = Buffer.alloc(0)
 const NO_HEADERS: readonly string[] = []
@@ -159,8 +163,11 @@ export abstract class Exchange implements Caller {
   protected isStillGranted(): boolean {
     const { grant, shared } = this
     if (grant === null) return true
+    if (this.route?.isForPeers === true && shared.auth.isPeer(this)) return true
     const found = shared.auth.authenticate(this)
-    return 'code' in found ? shared.auth.isPeer(this) : found.keyPrefix === grant.keyPrefix
+    return (
+      !('code' in found) && found.keyPrefix === grant.keyPrefix && !roleProblem(found, grant.role)
+    )
   }
 
   /** Why a body of so many bytes is not taken; those that are held already are among them. */

@@ -100,6 +100,10 @@ export class NodeExchange extends Exchange {
     const { outgoing, shared } = this
     const control = new AbortController()
     shared.traffic.streams.add(control)
+    if (stream.isInternal) shared.traffic.internalStreams.add(control)
+    const unsubscribe = shared.auth.onChange(() => {
+      if (!this.isStillGranted()) outgoing.destroy()
+    })
     outgoing.on('close', () => control.abort())
     outgoing.writeHead(answer.status, headersOf(answer))
     outgoing.flushHeaders()
@@ -109,7 +113,9 @@ export class NodeExchange extends Exchange {
     )
       .catch(error => outgoing.destroy(error))
       .finally(() => {
+        unsubscribe()
         shared.traffic.streams.delete(control)
+        shared.traffic.internalStreams.delete(control)
         outgoing.end()
       })
   }

@@ -54,6 +54,8 @@ export class Traffic {
   ended = 0
   /** Event streams under way; aborting them ends them. */
   readonly streams = new Set<AbortController>()
+  /** Those of them that the cluster's own processes hold. */
+  readonly internalStreams = new Set<AbortController>()
   /** reason → `reset` events sent to watches. */
   readonly watchResets = new Map<string, number>()
   bytesIn = 0

@@ -1,10 +1,10 @@
 // What belongs to a node's process rather than to its replica (hosted-replica.ts): credentials,
 // telemetry and the listening ports.
 
+import { AcceptedTokens } from '../credentials/accepted-tokens.ts'
 import { followPeerTokens } from '../credentials/peer-tokens.ts'
-import { followTokens, readTokens } from '../credentials/tokens-file.ts'
+import { TokenFollower } from '../credentials/token-follower.ts'
 import type { AppOptions } from '../http/app.ts'
-import { createAuth } from '../http/gate/auth.ts'
 import type { HttpServer, HttpServerOptions } from '../http/server.ts'
 import { type PeerTokens, refusedNote } from '../network/transport.ts'
 import type { Life } from '../process/lifecycle.ts'
@@ -23,7 +23,7 @@ export type Service = Pick<HttpServerOptions, 'app' | 'onPeerPost' | 'onUpgrade'
   readonly registry: MetricRegistry
 }
 
-type ProcessParts = Pick<NodeParts<unknown, unknown>, 'kind' | 'gid' | 'options'>
+type ProcessParts = Pick<NodeParts<unknown, unknown>, 'kind' | 'gid' | 'options' | 'addresses'>
 
 /** Time at shutdown for requests in flight, and then for the last spans. */
 const REQUESTS_MS = 500
@@ -38,7 +38,8 @@ export class NodeProcess {
   /** Null until `prepare` is done, and with `--traces off`. */
   tracing: Tracing | null = null
   private readonly parts: ProcessParts
-  private readonly tokenWatch: { stop(): void }
+  private readonly tokens: AcceptedTokens
+  private tokenFollower: TokenFollower | null = null
   private server: HttpServer | null = null
   private scrapes: { close(): Promise<void> } | null = null
 
@@ -47,13 +48,27 @@ export class NodeProcess {
     const { tokensFile, peerTokenFile } = parts.options
     this.parts = parts
     this.life = life
-    const tokens = readTokens(tokensFile)
     this.peerTokens = followPeerTokens(peerTokenFile, life)
-    const auth = createAuth({ tokens, peerTokens: this.peerTokens })
-    this.auth = auth
-    this.tokenWatch = followTokens(tokensFile, auth, life)
+    this.tokens = new AcceptedTokens(tokensFile, this.peerTokens, life)
+    this.auth = this.tokens.auth
     this.peerLines = peerLines(life.log)
     this.telemetry = new NodeTelemetry(parts.gid)
+  }
+
+  /** Call it once the data directory is locked. Resolves after a first attempt to fetch them. */
+  followClusterTokens(): Promise<void> {
+    const { gid, options, addresses } = this.parts
+    if (options.storage === 'disk' && options.data !== undefined) this.tokens.keepIn(options.data)
+    this.tokenFollower = new TokenFollower({
+      process: `${gid}/${options.replica}`,
+      cluster: options.cluster,
+      usesArchive: options.archive !== undefined,
+      tokens: this.tokens,
+      shardmasters: () => addresses.of(0) ?? [],
+      credential: () => this.peerTokens()[0],
+      log: this.life.log,
+    })
+    return this.tokenFollower.start()
   }
 
   /** The slow part of the start: loads tracing and tests the fast socket path. */
@@ -81,7 +96,8 @@ export class NodeProcess {
   }
 
   async stop(): Promise<void> {
-    this.tokenWatch.stop()
+    this.tokenFollower?.stop()
+    this.tokens.stop()
     await this.server?.close({ graceMs: REQUESTS_MS })
     await this.tracing?.stop(SPANS_MS)
     this.telemetry.stop()

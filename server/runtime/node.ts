@@ -36,6 +36,7 @@ export async function startNode<Request, Reply>(
   const { kind, gid, options } = parts
   const process = new NodeProcess(parts, life)
   const directory = await openDirectory({ node: options, kind, gid })
+  const tokensFetched = process.followClusterTokens()
   const copied = await life.unlessStopped(copyIfNew(parts, directory, process))
   // Storage calls back into the replica, which is built from what storage has read.
   let replica: HostedReplica<Request, Reply> | null = null
@@ -49,6 +50,7 @@ export async function startNode<Request, Reply>(
       lines: new StorageLines(life.log),
     }),
     process.prepare(),
+    tokensFetched,
   ])
   replica = new HostedReplica(parts, process, storage, copied)
   const misfit = parts.misfit?.() ?? null

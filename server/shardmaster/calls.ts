@@ -29,6 +29,7 @@ import type {
   ShardmasterRequest,
   UpgradeView,
 } from './operation.ts'
+import { tokenAction } from './tokens.ts'
 
 export const client = text(CLIENT_ID_LENGTH_MAX, /^[A-Za-z0-9._-]+$/)
 export const number = integer(1, Number.MAX_SAFE_INTEGER)
@@ -83,7 +84,7 @@ const upgrade = object<UpgradeView>({
 })
 
 export const shardmasterCalls: CallSchema<ShardmasterRequest, ShardmasterReply> = {
-  since4: ['upgrade', 'finishUpgrade', 'balance'] satisfies ShardmasterRequest['type'][],
+  since4: ['upgrade', 'finishUpgrade', 'balance', 'tokens'] satisfies ShardmasterRequest['type'][],
   request: union<ShardmasterRequest, 'type'>('type', {
     change: variant({ change, actor: words, reason: words, ifConfig: nullable(uint), session }),
     plan: variant({ change }),
@@ -91,6 +92,7 @@ export const shardmasterCalls: CallSchema<ShardmasterRequest, ShardmasterReply> 
     query: variant({ num: integer(-1, Number.MAX_SAFE_INTEGER) }),
     history: variant({ limit: uint }),
     watch: variant({ after: uint }),
+    tokens: variant({ action: nullable(tokenAction) }),
     upgrade: variant({}),
     finishUpgrade: variant({ without: addresses }),
   }),
@@ -98,6 +100,7 @@ export const shardmasterCalls: CallSchema<ShardmasterRequest, ShardmasterReply> 
     config: variant({ config, isNew: flag }),
     history: variant({ configs: list(config, HISTORY_MAX) }),
     plan: variant({ plan }),
+    tokens: variant({ revision: uint }),
     upgrade: variant({ upgrade }),
     refused: variant({
       kind: oneOf('unknown-group', 'conflict', 'bad-request'),

@@ -10,6 +10,7 @@ import type { Partitioner } from './config.ts'
 import { fromJson, partitioner } from './config-schema.ts'
 import { decodeChange, record, text } from './decode.ts'
 import type { Change } from './operation.ts'
+import { type TokenAction, tokenAction } from './tokens.ts'
 
 export type Command =
   /** Makes configuration 0; the first one counts. */
@@ -25,6 +26,7 @@ export type Command =
       readonly isSettled: boolean
       readonly session: RequestId
     }
+  | { readonly type: 'tokens'; readonly action: TokenAction }
   /** Looks at `limit` sessions after client `after` ('' for the first). */
   | {
       readonly type: 'expire'
@@ -56,7 +58,7 @@ export type Outcome =
     }
   | { readonly type: 'conditionFailed'; readonly latest: number }
 
-const KINDS = ['init', 'change', 'expire', 'meet'] as const
+const KINDS = ['init', 'change', 'expire', 'meet', 'tokens'] as const
 const OUTCOMES = ['config', 'refused', 'conditionFailed'] as const
 const REFUSALS = ['unknown-group', 'conflict', 'bad-request'] as const
 
@@ -75,6 +77,8 @@ export function encodeCommand(command: Command): Uint8Array {
     case 'expire':
       writer.byteString(command.after).uint(command.limit)
       return writer.uint(command.idleMs).uint(command.forgetMs).done()
+    case 'tokens':
+      return writer.json(command.action).done()
     case 'meet':
       return writer.uint(command.gid).text(command.before).text(command.life).done()
     default:
@@ -167,6 +171,8 @@ function readCommand(reader: ByteReader, type: Command['type']): Command {
       const step = { after: reader.byteString(), limit: reader.uint() }
       return { type, ...step, idleMs: reader.uint(), forgetMs: reader.uint() }
     }
+    case 'tokens':
+      return { type, action: fromJson(tokenAction, reader.json()) }
     case 'meet':
       return { type, gid: reader.uint(), before: reader.text(), life: reader.text() }
     default:

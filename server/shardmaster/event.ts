@@ -26,6 +26,13 @@ export type ShardmasterEvent =
       readonly loggedMs: number
       readonly isLeader: boolean
     }
+  | {
+      readonly type: 'tokenChanged'
+      readonly name: string
+      readonly isRevoked: boolean
+      readonly actor: string
+      readonly isLeader: boolean
+    }
   /** On the leader: a group knows a later configuration than there is. The shardmasters' data is missing. */
   | {
       readonly type: 'historyMissing'

@@ -29,6 +29,7 @@ import type { ShardmasterReply, ShardmasterRequest } from './operation.ts'
 import { planChange } from './plan.ts'
 import { ReportedSizes } from './sizes.ts'
 import { ShardmasterState } from './state.ts'
+import type { TokenAction } from './tokens.ts'
 import { Upgrade } from './upgrade.ts'
 import { Witnesses } from './witnesses.ts'
 
@@ -63,6 +64,7 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
   private readonly audience = new Audience(this.state.history)
   private readonly sizes = new ReportedSizes()
   readonly leavers = new Leavers(this.state.history)
+  readonly tokens = this.state.tokens
   private readonly witnesses = new Witnesses()
   private readonly callers = new Callers()
   private readonly duties: Duties
@@ -93,6 +95,9 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
       case 'history':
         this.onRead(id, request, context)
         break
+      case 'tokens':
+        this.onTokens(id, request.action, context)
+        break
       case 'upgrade':
       case 'finishUpgrade':
         this.onUpgrade(id, request, context)
@@ -103,6 +108,7 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
   }
 
   read(request: unknown, context: Context): ShardmasterReply {
+    if (request === this.tokens) return { type: 'tokens', revision: this.tokens.revision }
     assert(isReadRequest(request), 'only reads wait for a confirmation')
     const { latest } = this.state.history
     assert(latest !== null, 'reads are taken only once there is a configuration')
@@ -249,6 +255,17 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
     const isKnown = this.state.history.latest !== null
     if (!context.isLeader || !isKnown) refuseAsFollower(id, context)
     else refuseUnlessTaken(id, context.read(id, request), context)
+  }
+
+  private onTokens(id: number, action: TokenAction | null, context: Context): void {
+    const { latest } = this.state.history
+    if (!context.isLeader || latest === null) return refuseAsFollower(id, context)
+    if (action === null) return refuseUnlessTaken(id, context.read(id, this.tokens), context)
+    if (context.rules.current.validTokensMax === 0) {
+      const detail = 'managing tokens needs cluster version 3: see shardctl upgrade'
+      return context.reply(id, { type: 'refused', kind: 'conflict', detail, latest: latest.num })
+    }
+    refuseUnlessTaken(id, context.propose(encodeCommand({ type: 'tokens', action }), id), context)
   }
 
   private onUpgrade(id: number, request: UpgradeRequest, context: Context): void {

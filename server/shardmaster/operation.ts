@@ -5,6 +5,7 @@ import type { Address } from '../base/contract.ts'
 import type { MemberRules } from '../base/machine.ts'
 import type { RequestId } from '../replica/session.ts'
 import type { Config, ShardMove } from './config.ts'
+import type { TokenAction } from './tokens.ts'
 
 export type Change =
   | { readonly op: 'join'; readonly gid: number; readonly servers: readonly string[] }
@@ -38,6 +39,8 @@ export type ShardmasterRequest =
   | { readonly type: 'history'; readonly limit: number }
   /** The next configuration after `after`, from this replica's own state, as soon as it has it. */
   | { readonly type: 'watch'; readonly after: number }
+  /** Null only asks for the table's revision. Linearizable. */
+  | { readonly type: 'tokens'; readonly action: TokenAction | null }
   /** Which rules the replicas know, and what newer ones wait for. */
   | { readonly type: 'upgrade' }
   /** Takes up the newest rules now, without waiting for these replicas. */
@@ -108,6 +111,7 @@ export type UpgradeView = {
 }
 
 export type ShardmasterReply =
+  | { readonly type: 'tokens'; readonly revision: number }
   | { readonly type: 'upgrade'; readonly upgrade: UpgradeView }
   | { readonly type: 'config'; readonly config: Config; readonly isNew: boolean }
   | { readonly type: 'history'; readonly configs: readonly Config[] }

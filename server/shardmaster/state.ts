@@ -24,6 +24,7 @@ import { applyMeet, forgetLife } from './incarnations.ts'
 import type { ShardmasterReply } from './operation.ts'
 import { countMoves } from './rebalance.ts'
 import { countSessions, expireSessions, readSession, writeSession } from './sessions.ts'
+import { type TokenAction, TokenTable } from './tokens.ts'
 
 /** Where a command stands and what it may write to and tell. */
 export type Place = {
@@ -35,6 +36,7 @@ export type Place = {
 
 export class ShardmasterState {
   readonly history = new ConfigHistory()
+  readonly tokens = new TokenTable()
   private sessions = 0
 
   get sessionCount(): number {
@@ -43,6 +45,7 @@ export class ShardmasterState {
 
   load(store: StoreReader): void {
     this.history.load(store)
+    this.tokens.load(store)
     this.sessions = countSessions(store)
   }
 
@@ -57,6 +60,8 @@ export class ShardmasterState {
       case 'expire':
         this.expire(command, place)
         return null
+      case 'tokens':
+        return this.changeTokens(command.action, place)
       case 'meet':
         applyMeet(place.transaction, command, this.history.latestNum)
         return null
@@ -123,6 +128,18 @@ export class ShardmasterState {
     const groups = Object.keys(config.groups).length
     const { slot, wallMs: loggedMs } = applied
     tell({ type: 'configDecided', num, slot, loggedMs, cause, movedShards, groups, isLeader })
+  }
+
+  private changeTokens(action: TokenAction, place: Place): ShardmasterReply {
+    const changed = this.tokens.apply(action, place.transaction, place.applied)
+    if (typeof changed === 'string') {
+      return { type: 'refused', kind: 'conflict', detail: changed, latest: this.history.latestNum }
+    }
+    for (const { name, created, revoked } of changed) {
+      const by = { actor: (revoked ?? created)?.by ?? '', isLeader: place.isLeader }
+      place.tell({ type: 'tokenChanged', name, isRevoked: revoked !== undefined, ...by })
+    }
+    return { type: 'tokens', revision: this.tokens.revision }
   }
 
   private expire(command: ExpireCommand, { transaction, applied }: Place): void {

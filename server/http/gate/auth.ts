@@ -1,25 +1,15 @@
-// Who may do what. Bearer tokens of at least 128 random bits, known by their SHA-256 alone; the
-// hashes are compared in constant time, all of them, whichever matches. Replicas have a credential
+// Who may do what. Bearer tokens of at least 128 random bits, known by their SHA-256 alone, so
+// the time of a lookup reveals nothing about a token itself. Replicas have a credential
 // of their own: a client's token opens no peer route, and a peer's no other.
 
 import { createHash, randomBytes, timingSafeEqual } from 'node:crypto'
 import * as z from 'zod'
+import { ROLES, type Role, type TokenRecord } from '../../base/tokens.ts'
+import { TOKEN_RECORD } from '../../credentials/token-sync.ts'
 import { REFUSAL_ADDRESSES_MAX, REFUSALS_PER_MINUTE } from './bounds.ts'
 import { type Problem, problem } from './problem.ts'
 
-/** Each role may do what the ones before it may. */
-const ROLES = ['reader', 'writer', 'admin'] as const
-export type Role = (typeof ROLES)[number]
-
-export type TokenRecord = {
-  /** Kept as the actor of changes. */
-  readonly name: string
-  readonly role: Role
-  /** SHA-256 of the token, hex. */
-  readonly hash: string
-  /** Set: only keys that begin with it, and nothing but keys. */
-  readonly prefix?: string | undefined
-}
+export type { Role, TokenRecord }
 
 /** What an accepted token allows. */
 export type Grant = {
@@ -35,8 +25,10 @@ export interface Auth {
   peerProblem(caller: Caller): Problem | null
   /** The same question where others may come too: nothing is counted. */
   isPeer(caller: Caller): boolean
-  /** Puts other tokens in place of the present ones, for connections that are open as well. */
-  replaceTokens(tokens: readonly TokenRecord[]): void
+  /** Also applies to open connections. `ended`: hash → why a former token is refused. */
+  replaceTokens(tokens: readonly TokenRecord[], ended?: ReadonlyMap<string, string>): void
+  /** Calls the listener after each replacement, until the returned function is called. */
+  onChange(listener: () => void): () => void
 }
 
 export type Caller = {
@@ -53,14 +45,7 @@ export type AuthOptions = {
   readonly nowMs?: () => number
 }
 
-const TOKEN_RECORDS = z.array(
-  z.strictObject({
-    name: z.string().regex(/^[A-Za-z0-9._@-]{1,64}$/),
-    role: z.enum(ROLES),
-    hash: z.string().regex(/^[0-9a-f]{64}$/),
-    prefix: z.string().min(1).max(1024).optional(),
-  }),
-)
+const TOKEN_RECORDS = z.array(TOKEN_RECORD)
 
 /** Reads a token file: a JSON array of records. Throws an Error that names the first fault. */
 export function decodeTokens(text: string): readonly TokenRecord[] {
@@ -80,15 +65,22 @@ export function hashToken(token: string): string {
 
 export function createAuth(options: AuthOptions): Auth {
   const refusals = new Refusals(options.nowMs ?? (() => performance.now()))
-  let known = options.tokens.map(toKnown)
+  const listeners = new Set<() => void>()
+  let known = grantsByHash(options.tokens)
+  let ended: ReadonlyMap<string, string> | undefined
   let proven = new WeakMap<object, { authorization: string; grant: Grant }>()
   const authenticate = (caller: Caller): Grant | Problem => {
     const { authorization, connection } = caller
     const before = connection === null ? undefined : proven.get(connection)
     if (before !== undefined && before.authorization === authorization) return before.grant
     const token = bearerToken(authorization)
-    const grant = token === null ? null : matching(known, token)
-    if (grant === null) return refusals.refuse(caller, token === null)
+    const hash = token === null ? '' : hashToken(token)
+    const grant = known.get(hash)
+    if (grant === undefined) {
+      // A former token is no guess, and a 429 would make its client retry.
+      const reason = ended?.get(hash)
+      return reason === undefined ? refusals.refuse(caller, token === null) : unauthorized(reason)
+    }
     if (connection !== null && authorization !== undefined) {
       proven.set(connection, { authorization, grant })
     }
@@ -103,11 +95,17 @@ export function createAuth(options: AuthOptions): Auth {
     if (isPeer(caller)) return null
     return refusals.refuse(caller, bearerToken(caller.authorization) === null)
   }
-  const replaceTokens = (tokens: readonly TokenRecord[]): void => {
-    known = tokens.map(toKnown)
+  const replaceTokens: Auth['replaceTokens'] = (tokens, reasons) => {
+    known = grantsByHash(tokens)
+    ended = reasons
     proven = new WeakMap()
+    for (const listener of listeners) listener()
   }
-  return { authenticate, peerProblem, isPeer, replaceTokens }
+  const onChange: Auth['onChange'] = listener => {
+    listeners.add(listener)
+    return () => void listeners.delete(listener)
+  }
+  return { authenticate, peerProblem, isPeer, replaceTokens, onChange }
 }
 
 /** Null when the grant includes the role. */
@@ -122,22 +120,17 @@ export function keyProblem(grant: Grant, key: string): Problem | null {
   return problem('forbidden', 'the key is outside the prefix of this token')
 }
 
-type Known = { readonly hash: Buffer; readonly grant: Grant }
-
-function toKnown(record: TokenRecord): Known {
-  const keyPrefix = Buffer.from(record.prefix ?? '', 'utf8').toString('latin1')
-  const { name, role, hash } = record
-  return { hash: Buffer.from(hash, 'hex'), grant: { name, role, keyPrefix } }
+function grantsByHash(records: readonly TokenRecord[]): ReadonlyMap<string, Grant> {
+  const grants = new Map<string, Grant>()
+  for (const { name, role, hash, prefix = '' } of records) {
+    grants.set(hash, { name, role, keyPrefix: Buffer.from(prefix, 'utf8').toString('latin1') })
+  }
+  return grants
 }
 
-/** Looks at every record, so that the time tells nothing. */
-function matching(known: readonly Known[], token: string): Grant | null {
-  const hash = digest(token)
-  let found: Grant | null = null
-  for (const candidate of known) {
-    if (timingSafeEqual(candidate.hash, hash)) found = candidate.grant
-  }
-  return found
+function unauthorized(detail: string, error = ', error="invalid_token"'): Problem {
+  const headers = ['WWW-Authenticate', `Bearer realm="shardglass"${error}`]
+  return problem('unauthorized', detail, { headers })
 }
 
 function digest(token: string): Buffer {
@@ -165,10 +158,9 @@ class Refusals {
       const headers = ['Retry-After', String(Math.ceil(leftMs / 1000))]
       return problem('too-many-requests', 'too many invalid tokens from this address', { headers })
     }
-    const error = isAbsent ? '' : ', error="invalid_token"'
-    const headers = ['WWW-Authenticate', `Bearer realm="shardglass"${error}`]
-    const detail = isAbsent ? 'no bearer token was given' : 'the token is not known'
-    return problem('unauthorized', detail, { headers })
+    return isAbsent
+      ? unauthorized('no bearer token was given', '')
+      : unauthorized('the token is not known')
   }
 
   /** Ms until the address may try again; 0 when it is within bounds. */

@@ -277,6 +277,8 @@ function answerOf(
       return jsonAnswer({ configs: reply.configs.map(configView) }, trace)
     case 'plan':
       return jsonAnswer(reply.plan, ['ETag', `"config-${reply.plan.base}"`, ...trace])
+    case 'tokens':
+      return jsonAnswer(reply, trace)
     case 'upgrade':
       return jsonAnswer(upgradeJson(reply.upgrade), trace)
     default:
@@ -290,7 +292,10 @@ function viewFor(grant: Grant | null, config: Config): Readonly<Record<string, u
   return grant === null || grant.keyPrefix === '' ? view : { ...view, cause: {} }
 }
 
-type NotDone = Exclude<ShardmasterReply, { type: 'config' | 'history' | 'plan' | 'upgrade' }>
+type NotDone = Exclude<
+  ShardmasterReply,
+  { type: 'config' | 'history' | 'plan' | 'upgrade' | 'tokens' }
+>
 
 function replyProblem(reply: NotDone | null, isDefinite: boolean): Problem {
   if (reply === null) return refusalProblem({ type: 'silence' }, isDefinite, WORDS)
@@ -355,7 +360,7 @@ export function createShardmasterGateway(
 }
 
 function mayChange({ type }: ShardmasterRequest): boolean {
-  return type === 'change' || type === 'finishUpgrade'
+  return type === 'change' || type === 'finishUpgrade' || type === 'tokens'
 }
 
 function judgeShardmasterReply(reply: ShardmasterReply): Judgement {
@@ -364,6 +369,7 @@ function judgeShardmasterReply(reply: ShardmasterReply): Judgement {
     case 'history':
     case 'plan':
     case 'upgrade':
+    case 'tokens':
     case 'refused':
     case 'conditionFailed':
     case 'requestMismatch':

@@ -65,6 +65,7 @@ function lineOf(event: Event, now: Now, { paxos, moves }: Makers): Line | null {
       return shardkvLine(event)
     case 'configDecided':
     case 'changeRefused':
+    case 'tokenChanged':
     case 'historyMissing':
       return shardmasterLine(event)
     case 'statesCompared':

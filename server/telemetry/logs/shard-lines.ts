@@ -61,6 +61,10 @@ export function shardkvLine(event: Exclude<ShardkvEvent, MoveEvent>): Line | nul
 
 export function shardmasterLine(event: ShardmasterEvent): Line {
   if (event.type === 'configDecided') return onDecided(event)
+  if (event.type === 'tokenChanged') {
+    const fields = { tokenName: event.name, actor: event.actor }
+    return byLeader(event, event.isRevoked ? 'revoked a token' : 'created a token', fields)
+  }
   if (event.type === 'historyMissing') {
     const { gid, config, latest } = event
     const text =

@@ -51,6 +51,7 @@ export class EventMetrics {
         return this.paxos.onCompared(event)
       case 'copyDiffers': // a line says it
       case 'dataMissing':
+      case 'tokenChanged':
       case 'historyMissing':
       case 'rulesChanged': // a gauge has it, from the status
         return

@@ -24,7 +24,7 @@ export function requestSources(numbers: NodeNumbers): SourcesOf<RequestName> {
       }
     },
     requests_in_flight: () => traffic.begun - traffic.ended,
-    request_streams: () => traffic.streams.size,
+    request_streams: () => traffic.streams.size - traffic.internalStreams.size,
     request_bytes_total: () =>
       by('direction', [
         ['in', traffic.bytesIn],

@@ -182,6 +182,7 @@ export class EventSpans {
       case 'rulesChanged':
       case 'copyDiffers':
       case 'dataMissing':
+      case 'tokenChanged':
       case 'historyMissing':
       case 'shardCompared':
         return

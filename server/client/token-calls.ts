@@ -1,0 +1,77 @@
+// The shardmasters' token routes, as `ShardmasterClient.tokens`. All need the admin role.
+
+import { createHash, randomBytes } from 'node:crypto'
+import { isRecord } from '../base/json.ts'
+import type { Role, TokenEntry, TokenState } from '../base/tokens.ts'
+import type { Exchange } from './connections.ts'
+import type { CallOptions } from './retry.ts'
+
+export type NewToken = {
+  readonly name: string
+  readonly role: Role
+  readonly prefix?: string | undefined
+  /** Without it the token does not expire. */
+  readonly ttlMs?: number | undefined
+}
+
+export type ListedToken = Omit<TokenEntry, 'hash'> & {
+  readonly state: TokenState
+  readonly source: 'cluster' | 'file'
+}
+
+/** Which processes have saved a change. The others apply it once they reach a shardmaster. */
+export type Delivery = {
+  readonly confirmed: readonly string[]
+  readonly unconfirmed: readonly string[]
+}
+
+type Call = <T>(
+  request: Exchange,
+  options: CallOptions & { readonly attemptMs?: number },
+  decode: (value: unknown) => T | null,
+) => Promise<T>
+
+/** A shardmaster waits up to 2 s for confirmations. */
+const ATTEMPT_MS = 4_000
+
+export class TokenCalls {
+  private readonly call: Call
+
+  constructor(call: Call) {
+    this.call = call
+  }
+
+  list(options: CallOptions = {}): Promise<readonly ListedToken[]> {
+    return this.call({ method: 'GET', path: '/v1/tokens', headers: {} }, options, value =>
+      isRecord(value) && Array.isArray(value.tokens) ? value.tokens : null,
+    )
+  }
+
+  /** The secret is generated here, and only its hash is sent. */
+  async create(
+    wanted: NewToken,
+    options: CallOptions = {},
+  ): Promise<Delivery & { readonly token: string }> {
+    const token = randomBytes(32).toString('hex')
+    const hash = createHash('sha256').update(token).digest('hex')
+    return { token, ...(await this.post('/v1/tokens', { ...wanted, hash }, options)) }
+  }
+
+  /** `force`: even if it is the last admin token. */
+  revoke(
+    name: string,
+    { force = false, ...options }: CallOptions & { readonly force?: boolean } = {},
+  ): Promise<Delivery> {
+    return this.post('/v1/tokens/revoke', { name, force }, options)
+  }
+
+  private post(path: string, body: object, options: CallOptions): Promise<Delivery> {
+    const headers = { 'content-type': 'application/json' }
+    const request = { method: 'POST', path, headers, body: JSON.stringify(body) } as const
+    return this.call(request, { ...options, attemptMs: ATTEMPT_MS }, value => {
+      const { confirmed, unconfirmed } = isRecord(value) ? value : {}
+      const isValid = Array.isArray(confirmed) && Array.isArray(unconfirmed)
+      return isValid ? { confirmed, unconfirmed } : null
+    })
+  }
+}

@@ -1,0 +1,124 @@
+// The tokens that this process accepts: those of its tokens file, and its copy of the cluster's,
+// which it keeps on disk so that it can restart while the shardmasters are down.
+
+import { existsSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import * as z from 'zod'
+import {
+  mergeTokens,
+  NO_TOKENS,
+  type TokenList,
+  type TokenRecord,
+  tokenState,
+  withFileTokens,
+} from '../base/tokens.ts'
+import { type Auth, createAuth } from '../http/gate/auth.ts'
+import { writeWhole } from '../node/whole-file.ts'
+import { describe, type Life, Refusal } from '../process/lifecycle.ts'
+import { TOKEN_LIST } from './token-sync.ts'
+import { followTokens, readTokens } from './tokens-file.ts'
+
+export const COPY_FILE = 'cluster-tokens.json'
+const COPY = z.object({ format: z.literal(1), cluster: z.string(), tokens: TOKEN_LIST })
+/** Expiry follows the wall clock, which may be set at any time. */
+const EXPIRY_CHECK_MS = 1_000
+
+export class AcceptedTokens {
+  readonly auth: Auth
+  fromFile: readonly TokenRecord[]
+  fromCluster: TokenList = NO_TOKENS
+  /** The cluster that the copy came from; null without a copy. */
+  cluster: string | null = null
+  isSaved = true
+  onFileChange: (() => void) | null = null
+  private folder: string | null = null
+  private expiryTimer: NodeJS.Timeout | undefined
+  private readonly log: Life['log']
+  private readonly fileWatch: { stop(): void }
+
+  /** Throws if the tokens file cannot be used. */
+  constructor(
+    tokensFile: string,
+    peerTokens: () => readonly string[],
+    life: Pick<Life, 'log' | 'onReread'>,
+  ) {
+    this.log = life.log
+    this.fromFile = readTokens(tokensFile)
+    this.auth = createAuth({ tokens: this.fromFile, peerTokens })
+    const replaceTokens = (records: readonly TokenRecord[]): void => {
+      this.fromFile = records
+      this.apply()
+      this.onFileChange?.()
+    }
+    this.fileWatch = followTokens(tokensFile, { replaceTokens }, life)
+  }
+
+  /** Loads the copy in this folder, and saves there from now on. Call it before listening. */
+  keepIn(folder: string): void {
+    this.folder = folder
+    const path = join(folder, COPY_FILE)
+    if (!existsSync(path)) return
+    const { cluster, tokens } = readCopy(path)
+    this.cluster = cluster
+    this.fromCluster = tokens
+    this.apply()
+  }
+
+  /** Also retries a save that has failed. */
+  merge(cluster: string, tokens: TokenList | null): void {
+    const merged = tokens === null ? null : mergeTokens(this.fromCluster, tokens)
+    if (merged !== null && JSON.stringify(merged) !== JSON.stringify(this.fromCluster)) {
+      this.cluster = cluster
+      this.fromCluster = merged
+      this.apply()
+    } else if (this.isSaved) return
+    this.save()
+  }
+
+  stop(): void {
+    this.fileWatch.stop()
+    clearInterval(this.expiryTimer)
+  }
+
+  private apply(): void {
+    const now = Date.now()
+    const all = withFileTokens(this.fromCluster.entries, this.fromFile)
+    const valid = all.filter(entry => tokenState(entry, now) === 'valid')
+    const refusals = new Map<string, string>()
+    for (const entry of all) {
+      const state = tokenState(entry, now)
+      if (state !== 'valid') refusals.set(entry.hash, `the token ${entry.name} is ${state}`)
+    }
+    this.auth.replaceTokens(valid, refusals)
+    clearInterval(this.expiryTimer)
+    const next = Math.min(...valid.flatMap(({ expiresAt }) => expiresAt ?? []))
+    if (!Number.isFinite(next)) return
+    const check = (): void => (Date.now() >= next ? this.apply() : undefined)
+    this.expiryTimer = setInterval(check, EXPIRY_CHECK_MS).unref()
+  }
+
+  private save(): void {
+    if (this.folder === null) return
+    const copy = { format: 1, cluster: this.cluster, tokens: this.fromCluster }
+    try {
+      writeWhole(this.folder, COPY_FILE, `${JSON.stringify(copy)}\n`)
+      this.isSaved = true
+    } catch (error) {
+      const text = "failed to save the cluster's tokens: changes apply only until a restart"
+      if (this.isSaved) this.log('error', text, { event: 'tokensUnsaved', error: describe(error) })
+      this.isSaved = false
+    }
+  }
+}
+
+/** Starting without it would accept revoked tokens. */
+function readCopy(path: string): z.infer<typeof COPY> {
+  const text = readFileSync(path, 'utf8')
+  try {
+    return COPY.parse(JSON.parse(text))
+  } catch {
+    throw new Refusal(
+      `${path} is damaged or from a newer release: delete it to fetch it from the shardmasters again`,
+    )
+  }
+}

@@ -1,0 +1,119 @@
+// The process's side of token-sync.ts: one polling loop for each shardmaster.
+
+import { setTimeout as sleep } from 'node:timers/promises'
+import { newsFor, TOKEN_BATCH_MAX } from '../base/tokens.ts'
+import { jsonOf } from '../client/call-node.ts'
+import { type Answer, Connections } from '../client/connections.ts'
+import { readProblem } from '../client/problem.ts'
+import type { Log } from '../process/log.ts'
+import type { AcceptedTokens } from './accepted-tokens.ts'
+import {
+  REPORTED_TOKENS_MAX,
+  SYNC_HOLD_MS,
+  SYNC_PATH,
+  SYNC_RESPONSE,
+  type SyncRequest,
+} from './token-sync.ts'
+
+export type FollowerOptions = Pick<SyncRequest, 'process' | 'cluster' | 'usesArchive'> & {
+  readonly tokens: AcceptedTokens
+  /** Base URLs; '' for a removed replica. */
+  readonly shardmasters: () => readonly string[]
+  /** The peer token or an admin's; null while there is none. */
+  readonly credential: () => string | null
+  readonly log: Log
+}
+
+type Progress = Pick<SyncRequest, 'position' | 'missing'>
+
+const RETRY_MS = 500
+/** After a refusal, or a 404 from an earlier release. */
+const REFUSED_RETRY_MS = 5_000
+const RESPONSE_MS = 3_000
+const FIRST_SYNC_MS = 1_000
+
+export class TokenFollower {
+  private readonly options: FollowerOptions
+  private readonly connections = new Connections({ perNode: 1 })
+  /** Base URL → cancels the request that is waiting there. */
+  private readonly loops = new Map<string, () => void>()
+  private timer: NodeJS.Timeout | undefined
+  private lastRefusal = ''
+
+  constructor(options: FollowerOptions) {
+    this.options = options
+    options.tokens.onFileChange = () => {
+      for (const cancel of this.loops.values()) cancel()
+    }
+  }
+
+  /** Resolves once each shardmaster has been tried, or after a second. */
+  async start(): Promise<void> {
+    this.timer = setInterval(() => this.followNew(), 2 * RETRY_MS)
+    await Promise.race([this.followNew(), sleep(FIRST_SYNC_MS, null, { ref: false })])
+  }
+
+  stop(): void {
+    clearInterval(this.timer)
+    void this.connections.close()
+  }
+
+  private followNew(): Promise<unknown> {
+    const urls = [...new Set(this.options.shardmasters())]
+    const added = urls.filter(url => url !== '' && !this.loops.has(url))
+    return Promise.all(added.map(url => new Promise<void>(tried => void this.follow(url, tried))))
+  }
+
+  private async follow(url: string, onTried: () => void): Promise<void> {
+    let progress: Progress = { position: null, missing: [] }
+    this.loops.set(url, () => undefined)
+    while (!this.connections.isClosed && this.options.shardmasters().includes(url)) {
+      const answer = await this.poll(url, progress)
+      const next = answer === null ? null : this.accept(answer)
+      onTried()
+      progress = next ?? progress
+      if (next === null) await sleep(this.pauseAfter(answer), null, { ref: false })
+    }
+    this.loops.delete(url)
+  }
+
+  private async poll(url: string, progress: Progress): Promise<Answer | null> {
+    const { tokens, process, cluster, usesArchive } = this.options
+    const credential = this.options.credential()
+    if (credential === null) return null
+    const request: SyncRequest = {
+      ...{ process, usesArchive, ...progress },
+      cluster: tokens.cluster ?? cluster,
+      isSaved: tokens.isSaved,
+      fileTokens: tokens.fromFile.slice(0, REPORTED_TOKENS_MAX),
+    }
+    const headers = { authorization: `Bearer ${credential}`, 'content-type': 'application/json' }
+    return this.connections.exchange(
+      url,
+      { method: 'POST', path: SYNC_PATH, headers, body: JSON.stringify(request) },
+      { timeoutMs: SYNC_HOLD_MS + RESPONSE_MS, onStart: cancel => this.loops.set(url, cancel) },
+    )
+  }
+
+  private accept(answer: Answer): Progress | null {
+    if (answer.type === 'failed' || answer.status !== 200) return null
+    const response = SYNC_RESPONSE.safeParse(jsonOf(answer.body)).data
+    if (response === undefined) return null
+    const { tokens } = this.options
+    tokens.merge(response.cluster, response.tokens)
+    const missing = response.tokens ? newsFor(response.tokens, tokens.fromCluster.entries) : []
+    return { position: response.position, missing: missing.slice(0, TOKEN_BATCH_MAX) }
+  }
+
+  private pauseAfter(answer: Answer | null): number {
+    if (answer?.type === 'failed' && answer.reason === 'aborted') return 0
+    if (answer?.type !== 'answer' || answer.status < 400 || answer.status >= 500) return RETRY_MS
+    const { detail } = readProblem(answer.status, answer.body)
+    if (answer.status !== 404 && detail !== this.lastRefusal) {
+      this.lastRefusal = detail
+      const fields = { event: 'tokenSyncRefused', reason: detail }
+      this.options.log('warn', "cannot fetch the cluster's tokens", fields)
+    }
+    return REFUSED_RETRY_MS
+  }
+}

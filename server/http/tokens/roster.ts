@@ -1,0 +1,107 @@
+// What one shardmaster knows of the processes that follow the cluster's tokens: which revision each
+// has confirmed, and what is in its tokens file. All of them report to every shardmaster, so this
+// needs no replication.
+
+import { randomBytes } from 'node:crypto'
+import { type TokenEntry, withFileTokens } from '../../base/tokens.ts'
+import type { SyncPosition, SyncRequest } from '../../credentials/token-sync.ts'
+import type { Config } from '../../shardmaster/config.ts'
+import type { TokenTable } from '../../shardmaster/tokens.ts'
+
+type Report = SyncRequest & { readonly heardAt: number }
+
+/** A silent process that is not in the configuration is assumed retired after this long. */
+const RETIRED_MS = 3_600_000
+
+export class Roster {
+  readonly table: Pick<TokenTable, 'revision' | 'list'>
+  private readonly members: () => Config['groups']
+  private readonly run = randomBytes(8).toString('hex')
+  private readonly reports = new Map<string, Report>()
+  private readonly waiters = new Set<() => void>()
+  private announced = 0
+
+  /** `members`: base URLs of all replicas by gid, including the shardmasters. */
+  constructor(table: Roster['table'], members: () => Config['groups']) {
+    this.table = table
+    this.members = members
+  }
+
+  get position(): SyncPosition {
+    return { run: this.run, revision: this.table.revision }
+  }
+
+  /** To be called after each step of the replica. */
+  onStep(): void {
+    if (this.announced === this.table.revision) return
+    this.announced = this.table.revision
+    this.wake()
+  }
+
+  report(request: SyncRequest): void {
+    this.reports.set(request.process, { ...request, heardAt: performance.now() })
+    this.wake()
+  }
+
+  includes(position: SyncPosition | null, revision: number): boolean {
+    return position?.run === this.run && position.revision >= revision
+  }
+
+  /** The cluster's tokens, and those of the files of all processes that `isWanted` selects. */
+  tokens(isWanted: (process: string) => boolean = () => true): readonly TokenEntry[] {
+    const reports = this.recentReports().filter(({ process }) => isWanted(process))
+    const fromFiles = reports.flatMap(({ fileTokens }) => fileTokens)
+    return withFileTokens(this.table.list().entries, fromFiles)
+  }
+
+  /** Which processes have this revision on disk. */
+  delivery(revision: number): { confirmed: string[]; unconfirmed: string[] } {
+    const labels = new Map<string, string>()
+    for (const { process, usesArchive } of this.recentReports()) {
+      labels.set(process, process)
+      if (usesArchive) labels.set('archive', 'archive')
+    }
+    for (const [gid, urls] of Object.entries(this.members())) {
+      for (const [replica, url] of urls.entries()) {
+        if (url !== '') labels.set(`${gid}/${replica}`, `${gid}/${replica} ${url}`)
+      }
+    }
+    const confirmed: string[] = []
+    const unconfirmed: string[] = []
+    for (const [process, label] of labels) {
+      const report = this.reports.get(process)
+      if (report === undefined || !this.includes(report.position, revision)) unconfirmed.push(label)
+      else if (report.isSaved) confirmed.push(label)
+      else unconfirmed.push(`${label} (cannot write its copy)`)
+    }
+    return { confirmed: confirmed.sort(), unconfirmed: unconfirmed.sort() }
+  }
+
+  /** Resolves to false if the time passes or the signal is aborted first. */
+  until(condition: () => boolean, timeoutMs: number, signal?: AbortSignal): Promise<boolean> {
+    return new Promise(resolve => {
+      const end = (): void => {
+        clearTimeout(timer)
+        signal?.removeEventListener('abort', end)
+        this.waiters.delete(check)
+        resolve(condition())
+      }
+      const check = (): void => (condition() || signal?.aborted ? end() : undefined)
+      const timer = setTimeout(end, timeoutMs)
+      signal?.addEventListener('abort', end)
+      this.waiters.add(check)
+      check()
+    })
+  }
+
+  private recentReports(): readonly Report[] {
+    for (const [process, { heardAt }] of this.reports) {
+      if (performance.now() - heardAt > RETIRED_MS) this.reports.delete(process)
+    }
+    return [...this.reports.values()]
+  }
+
+  private wake(): void {
+    for (const check of this.waiters) check()
+  }
+}

@@ -1,0 +1,96 @@
+// Request bodies and OpenAPI descriptions of the token routes.
+
+import * as z from 'zod'
+import { ROLES, TOKEN_NAME } from '../../base/tokens.ts'
+import { SYNC_RESPONSE, TOKEN_RECORD } from '../../credentials/token-sync.ts'
+import { jsonWith, type OperationDoc } from '../route.ts'
+
+const TEN_YEARS_MS = 3_653 * 86_400_000
+
+const name = z
+  .string()
+  .refine(text => TOKEN_NAME.test(text), 'must be 1 to 64 characters of A-Z a-z 0-9 . _ @ -')
+
+export const CREATE_BODY = z.strictObject({
+  name,
+  role: TOKEN_RECORD.shape.role,
+  prefix: TOKEN_RECORD.shape.prefix,
+  ttlMs: z
+    .int()
+    .refine(ms => ms >= 1_000 && ms <= TEN_YEARS_MS, 'must be from 1 second to 10 years')
+    .optional(),
+  hash: TOKEN_RECORD.shape.hash.optional(),
+})
+
+export const REVOKE_BODY = z.strictObject({ name, force: z.boolean().optional() })
+
+function json(shape: z.ZodType, more: object = {}) {
+  const { $schema: _, ...schema } = z.toJSONSchema(shape)
+  return { content: { 'application/json': { schema, ...more } } }
+}
+
+const string = { type: 'string' }
+const time = { type: 'integer', description: 'ms since 1970' }
+const signature = { type: 'object', properties: { at: time, by: string } }
+const delivery = {
+  confirmed: { type: 'array', items: string, description: 'processes that have saved the change' },
+  unconfirmed: { type: 'array', items: string, description: 'processes that have not, after 2 s' },
+}
+const listed = {
+  type: 'object',
+  required: ['name', 'role', 'state', 'source'],
+  properties: {
+    name: string,
+    role: { enum: ROLES },
+    prefix: string,
+    state: { enum: ['valid', 'expired', 'revoked'] },
+    source: { enum: ['cluster', 'file'] },
+    expiresAt: time,
+    created: signature,
+    revoked: signature,
+  },
+}
+
+export const LIST_DOC: OperationDoc = {
+  operationId: 'list-tokens',
+  summary: "List the cluster's tokens and those of tokens files, without secrets or hashes",
+  responses: {
+    200: { description: 'the tokens', ...jsonWith({ tokens: { type: 'array', items: listed } }) },
+  },
+}
+
+export const CREATE_DOC: OperationDoc = {
+  operationId: 'create-token',
+  summary: 'Create a token',
+  description:
+    'The secret is returned once. To make the request safe to retry, generate the secret yourself ' +
+    'and send its SHA-256 as `hash`; `token` is then null.',
+  requestBody: {
+    required: true,
+    ...json(CREATE_BODY, { example: { name: 'app', role: 'writer' } }),
+  },
+  responses: {
+    200: {
+      description: 'the token exists',
+      ...jsonWith({ token: { type: ['string', 'null'] }, ...delivery }),
+    },
+    409: { description: 'conflict: the name is taken, or the cluster version is below 3' },
+  },
+}
+
+export const REVOKE_DOC: OperationDoc = {
+  operationId: 'revoke-token',
+  summary: 'Revoke a token, including one from a tokens file',
+  description: 'Safe to retry, also to see which processes have confirmed since.',
+  requestBody: { required: true, ...json(REVOKE_BODY, { example: { name: 'app' } }) },
+  responses: {
+    200: { description: 'the token is revoked', ...jsonWith(delivery) },
+    409: { description: 'conflict: it is the last admin token, and `force` is not set' },
+  },
+}
+
+export const SYNC_DOC: OperationDoc = {
+  operationId: 'sync-tokens',
+  summary: "Internal: a process waits for the next change of the cluster's tokens",
+  responses: { 200: { description: 'the current tokens', ...json(SYNC_RESPONSE) } },
+}

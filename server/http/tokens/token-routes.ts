@@ -1,0 +1,174 @@
+// A shardmaster's routes for tokens. Changes go through the leader's log; the replica that was asked
+// then waits until the processes confirm them.
+
+import { TOKEN_BATCH_MAX, tokenState } from '../../base/tokens.ts'
+import { COPY_FILE } from '../../credentials/accepted-tokens.ts'
+import {
+  SYNC_HOLD_MS,
+  SYNC_PATH,
+  SYNC_REQUEST,
+  type SyncRequest,
+} from '../../credentials/token-sync.ts'
+import { isFullAdmin, type TokenAction } from '../../shardmaster/tokens.ts'
+import type { Answer, Exchange } from '../exchange.ts'
+import { hashToken, newToken } from '../gate/auth.ts'
+import { CHANGE_BYTES_MAX } from '../gate/bounds.ts'
+import { termsOf } from '../gate/headers.ts'
+import { readJson } from '../gate/json.ts'
+import { isProblem, type Problem, problem } from '../gate/problem.ts'
+import { contentHeaders, jsonAnswer, type Route } from '../route.ts'
+import type { ShardmasterGateway } from '../routes/shardmaster-routes.ts'
+import type { Roster } from './roster.ts'
+import * as docs from './token-docs.ts'
+
+export type TokenRoutesOptions = {
+  readonly cluster: string
+  readonly roster: Roster
+  readonly gateway: ShardmasterGateway
+}
+
+type Handler = (options: TokenRoutesOptions, exchange: Exchange) => Promise<Answer | Problem>
+
+const DELIVERY_MS = 2_000
+/** Entries that a process reports as missing have usually just not been applied here yet. */
+const LAG_MS = 1_000
+const SYNC_BYTES_MAX = 16 * 1024 * 1024
+
+export function tokenRoutes(options: TokenRoutesOptions): readonly Route[] {
+  const by = (handler: Handler): Pick<Route, 'role' | 'handle'> => ({
+    role: 'admin',
+    handle: exchange => handler(options, exchange),
+  })
+  return [
+    { method: 'GET', path: '/v1/tokens', doc: docs.LIST_DOC, ...by(list) },
+    { method: 'POST', path: '/v1/tokens', doc: docs.CREATE_DOC, ...by(create) },
+    { method: 'POST', path: '/v1/tokens/revoke', doc: docs.REVOKE_DOC, ...by(revoke) },
+    { method: 'POST', path: SYNC_PATH, doc: docs.SYNC_DOC, isForPeers: true, ...by(sync) },
+  ]
+}
+
+const list: Handler = async (options, exchange) => {
+  const failure = await catchUp(options, exchange)
+  if (failure !== null) return failure
+  const tokens = options.roster.tokens().map(entry => {
+    const { hash: _, ...shown } = entry
+    const source = entry.created === undefined ? 'file' : 'cluster'
+    return { ...shown, source, state: tokenState(entry, Date.now()) }
+  })
+  return jsonAnswer({ tokens: tokens.sort((one, other) => (one.name < other.name ? -1 : 1)) })
+}
+
+const create: Handler = async (options, exchange) => {
+  const body = await readJson(exchange, docs.CREATE_BODY, CHANGE_BYTES_MAX)
+  if (isProblem(body)) return body
+  const secret = newToken()
+  const { ttlMs, hash = hashToken(secret), ...record } = body
+  if (record.role === 'admin' && record.prefix !== undefined) {
+    return problem('bad-request', 'an admin token cannot be restricted to a prefix')
+  }
+  const failure = await catchUp(options, exchange)
+  if (failure !== null) return failure
+  const inFiles = options.roster.tokens().filter(({ created, revoked }) => !created && !revoked)
+  const taken = inFiles.find(other => other.name === record.name || other.hash === hash)
+  if (taken) return problem('conflict', `a tokens file already has the token ${taken.name}`)
+  const entry = { ...record, hash, ...(ttlMs !== undefined && { expiresAt: Date.now() + ttlMs }) }
+  const token = body.hash === undefined ? secret : null
+  return change(options, exchange, { op: 'create', entry, actor: actorOf(exchange) }, { token })
+}
+
+const revoke: Handler = async (options, exchange) => {
+  const body = await readJson(exchange, docs.REVOKE_BODY, CHANGE_BYTES_MAX)
+  if (isProblem(body)) return body
+  const failure = await catchUp(options, exchange)
+  if (failure !== null) return failure
+  const { roster } = options
+  const named = roster.tokens().filter(({ name }) => name === body.name)
+  if (named.length === 0) return problem('not-found', `there is no token named ${body.name}`)
+  const entries = named
+    .filter(({ revoked }) => revoked === undefined)
+    .sort((one, other) => (other.created?.at ?? Infinity) - (one.created?.at ?? Infinity))
+  // Only a token that the shardmasters accept can manage tokens afterwards.
+  const others = roster.tokens(process => process.startsWith('0/'))
+  const fileAdmins = [...entries, ...others].filter(
+    entry => isFullAdmin(entry) && !entry.created && !entry.revoked,
+  )
+  return change(options, exchange, {
+    op: 'revoke',
+    entries: entries.slice(0, TOKEN_BATCH_MAX),
+    fileAdmins: fileAdmins.slice(0, TOKEN_BATCH_MAX),
+    force: body.force === true,
+    actor: actorOf(exchange),
+  })
+}
+
+const sync: Handler = async (options, exchange) => {
+  const request = await readJson(exchange, SYNC_REQUEST, SYNC_BYTES_MAX)
+  if (isProblem(request)) return request
+  if (request.cluster !== null && request.cluster !== options.cluster) {
+    const advice = `check --shardmasters, or delete ${COPY_FILE} if it is from another cluster`
+    return problem('conflict', `this is the cluster ${options.cluster}: ${advice}`)
+  }
+  options.roster.report(request)
+  // A stream ends when the client or the server goes, and does not count as a slow request.
+  const events = (signal: AbortSignal) => nextChange(options, request, signal)
+  const headers = contentHeaders('application/json')
+  return { status: 200, headers, body: { events, isInternal: true } }
+}
+
+async function* nextChange(
+  { roster, gateway, cluster }: TokenRoutesOptions,
+  { position, missing }: SyncRequest,
+  signal: AbortSignal,
+): AsyncGenerator<string> {
+  const hasNews = (): boolean => !roster.includes(position, roster.table.revision)
+  const isAhead = missing.length > 0
+  if (isAhead && !(await roster.until(hasNews, LAG_MS, signal)) && !signal.aborted) {
+    const action = { op: 'merge', entries: missing.slice(0, TOKEN_BATCH_MAX) } as const
+    await gateway.ask({ type: 'tokens', action }, { deadlineMs: LAG_MS, isDirect: false })
+  }
+  await roster.until(hasNews, isAhead ? LAG_MS : SYNC_HOLD_MS, signal)
+  if (signal.aborted) return
+  const tokens = isAhead || hasNews() ? roster.table.list() : null
+  yield JSON.stringify({ cluster, position: roster.position, tokens })
+}
+
+async function change(
+  options: TokenRoutesOptions,
+  exchange: Exchange,
+  action: TokenAction,
+  more: object = {},
+): Promise<Answer | Problem> {
+  const revision = await askLeader(options, exchange, action)
+  if (typeof revision !== 'number') return revision
+  const { roster } = options
+  await roster.until(() => roster.delivery(revision).unconfirmed.length === 0, DELIVERY_MS)
+  return jsonAnswer({ ...more, ...roster.delivery(revision) })
+}
+
+/** Makes the local table at least as new as the leader's was when the request arrived. */
+async function catchUp(options: TokenRoutesOptions, exchange: Exchange): Promise<Problem | null> {
+  const revision = await askLeader(options, exchange, null)
+  if (typeof revision !== 'number') return revision
+  const { roster } = options
+  const isCurrent = await roster.until(() => roster.table.revision >= revision, DELIVERY_MS)
+  return isCurrent ? null : problem('not-ready', 'this shardmaster is catching up')
+}
+
+/** Resolves to the table's revision after the action. */
+async function askLeader(
+  { gateway }: TokenRoutesOptions,
+  exchange: Exchange,
+  action: TokenAction | null,
+): Promise<number | Problem> {
+  const terms = termsOf(exchange)
+  if (isProblem(terms)) return terms
+  const { reply, isDefinite } = await gateway.ask({ type: 'tokens', action }, terms)
+  if (reply?.type === 'tokens') return reply.revision
+  const outcome = isDefinite || action === null ? 'not_applied' : 'unknown'
+  if (reply?.type === 'refused') return problem('conflict', reply.detail, { outcome })
+  return problem('no-leader', 'no leader of the shardmasters could be reached', { outcome })
+}
+
+function actorOf({ grant }: Exchange): string {
+  return grant?.name ?? ''
+}

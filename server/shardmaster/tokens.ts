@@ -1,0 +1,153 @@
+// The replicated table of tokens (base/tokens.ts), stored under `t` + hash, with its counters under
+// `t` alone. Every action is idempotent, so none needs a session.
+
+import type { Applied } from '../base/machine.ts'
+import { flag, list, object, text, uint, union, variant } from '../base/schema.ts'
+import { prefixRange, type StoreReader, type StoreTransaction } from '../base/store.ts'
+import {
+  newsFor,
+  TOKEN_BATCH_MAX,
+  type TokenEntry,
+  type TokenList,
+  tokenEntry,
+  tokenState,
+  withFileTokens,
+} from '../base/tokens.ts'
+import { fromJson } from './config-schema.ts'
+
+export type TokenAction =
+  | { readonly op: 'create'; readonly entry: TokenEntry; readonly actor: string }
+  | {
+      readonly op: 'revoke'
+      readonly entries: readonly TokenEntry[]
+      /** The admins of the shardmaster's tokens file, of which the log knows nothing else. */
+      readonly fileAdmins: readonly TokenEntry[]
+      readonly force: boolean
+      readonly actor: string
+    }
+  /** What a node's copy has and the table lacks, after the shardmasters were recovered. */
+  | { readonly op: 'merge'; readonly entries: readonly TokenEntry[] }
+
+const entries = list(tokenEntry, TOKEN_BATCH_MAX)
+const actor = text(64)
+
+export const tokenAction = union<TokenAction, 'op'>('op', {
+  create: variant({ entry: tokenEntry, actor }),
+  revoke: variant({ entries, fileAdmins: entries, force: flag, actor }),
+  merge: variant({ entries }),
+})
+
+type Counters = { readonly revision: number; readonly forgottenUpTo: number }
+
+const PREFIX = 't'
+const counters = object<Counters>({ revision: uint, forgottenUpTo: uint })
+
+export class TokenTable {
+  private readonly byHash = new Map<string, TokenEntry>()
+  private counters: Counters = { revision: 0, forgottenUpTo: 0 }
+
+  /** Grows with every change. */
+  get revision(): number {
+    return this.counters.revision
+  }
+
+  list(): TokenList {
+    return { entries: [...this.byHash.values()], forgottenUpTo: this.counters.forgottenUpTo }
+  }
+
+  load(store: StoreReader): void {
+    this.byHash.clear()
+    this.counters = { revision: 0, forgottenUpTo: 0 }
+    for (const [key, bytes] of store.range(prefixRange(PREFIX))) {
+      const json: unknown = JSON.parse(Buffer.from(bytes).toString('utf8'))
+      if (key === PREFIX) this.counters = fromJson(counters, json)
+      else this.byHash.set(key.slice(PREFIX.length), fromJson(tokenEntry, json))
+    }
+  }
+
+  /** Returns the entries that changed, or why the action is refused. */
+  apply(
+    action: TokenAction,
+    transaction: StoreTransaction,
+    applied: Applied,
+  ): readonly TokenEntry[] | string {
+    const wanted = this.entriesAfter(action, applied)
+    if (typeof wanted === 'string') return wanted
+    const changed = newsFor(this.list(), wanted)
+    if (changed.length === 0) return changed
+    for (const entry of changed) {
+      this.byHash.set(entry.hash, entry)
+      transaction.put(PREFIX + entry.hash, Buffer.from(JSON.stringify(entry)))
+    }
+    // While copies are merged the table is incomplete, and must not declare the rest forgotten.
+    const forgotten = action.op === 'create' ? this.forgetOldest(transaction, applied) : 0
+    const forgottenUpTo = Math.max(this.counters.forgottenUpTo, forgotten)
+    this.counters = { revision: this.revision + 1, forgottenUpTo }
+    transaction.put(PREFIX, Buffer.from(JSON.stringify(this.counters)))
+    return changed
+  }
+
+  private entriesAfter(action: TokenAction, applied: Applied): readonly TokenEntry[] | string {
+    const { wallMs } = applied
+    if (action.op === 'merge') return action.entries
+    const by = action.actor
+    if (action.op === 'create') {
+      const created = { at: Math.max(wallMs, this.counters.forgottenUpTo + 1), by }
+      return this.createRefusal(action.entry, applied) ?? [{ ...action.entry, created }]
+    }
+    const all = withFileTokens(this.list().entries, action.fileAdmins)
+    const refusal = action.force ? null : lockoutRefusal(action.entries, all, wallMs)
+    return refusal ?? action.entries.map(entry => ({ ...entry, revoked: { at: wallMs, by } }))
+  }
+
+  private createRefusal(
+    { name, hash, role, prefix }: TokenEntry,
+    { wallMs, rules }: Applied,
+  ): string | null {
+    const same = this.byHash.get(hash)
+    if (same !== undefined) {
+      const isRetry = same.name === name && same.role === role && same.prefix === prefix
+      return isRetry && tokenState(same, wallMs) === 'valid' ? null : 'this secret was used before'
+    }
+    const valid = this.list().entries.filter(entry => tokenState(entry, wallMs) === 'valid')
+    if (valid.some(entry => entry.name === name)) return `a token named ${name} already exists`
+    if (valid.length < rules.validTokensMax) return null
+    return `the cluster has ${rules.validTokensMax} valid tokens, which is the limit: revoke one first`
+  }
+
+  /** Returns the latest creation time among those it removed, or 0. */
+  private forgetOldest(transaction: StoreTransaction, { wallMs, rules }: Applied): number {
+    const excess = this.byHash.size - rules.tokenEntriesKept
+    if (excess <= 0) return 0
+    const oldest = this.list()
+      .entries.filter(entry => tokenState(entry, wallMs) !== 'valid')
+      .flatMap(({ hash, created }) => (created === undefined ? [] : [{ hash, at: created.at }]))
+      .sort((one, other) => one.at - other.at || (one.hash < other.hash ? -1 : 1))
+      .slice(0, excess)
+    for (const { hash } of oldest) {
+      this.byHash.delete(hash)
+      transaction.delete(PREFIX + hash)
+    }
+    return oldest.at(-1)?.at ?? 0
+  }
+}
+
+export function isFullAdmin({ role, prefix }: TokenEntry): boolean {
+  return role === 'admin' && prefix === undefined
+}
+
+/** An admin token may go only if another lasts at least as long. */
+function lockoutRefusal(
+  going: readonly TokenEntry[],
+  all: readonly TokenEntry[],
+  wallMs: number,
+): string | null {
+  const admins = all.filter(entry => isFullAdmin(entry) && tokenState(entry, wallMs) === 'valid')
+  const staying = admins.filter(({ hash }) => !going.some(entry => entry.hash === hash))
+  const lastExpiry = (some: readonly TokenEntry[]): number =>
+    Math.max(...some.map(({ expiresAt }) => expiresAt ?? Number.POSITIVE_INFINITY))
+  if (lastExpiry(staying) >= lastExpiry(admins)) return null
+  const cause =
+    staying.length === 0 ? 'this is the last admin token' : 'all other admin tokens expire earlier'
+  return `${cause}: create another first, or use shardctl token revoke --force`
+}
