@@ -52,6 +52,8 @@ export type ClerkOptions = {
   readonly hasLeaps?: boolean
   /** It pauses before each operation, and longer between retries. */
   readonly isSlow?: boolean
+  /** It asks any group again after some attempts: a whole group may be gone. */
+  readonly forgetsOwners?: boolean
 }
 
 /** What was run of a request: its first answer. */
@@ -177,6 +179,8 @@ export class Clerk {
     if (world.now - operation.calledAt >= giveUpAfter) return this.finish(operation, null)
     operation.attempts += 1
     const attempt = operation.attempts
+    if (this.options.forgetsOwners && attempt % 6 === 0)
+      this.owners.delete(this.shardOf(operation.key))
     const target = this.target(operation)
     const request = addressed(operation, target.gid)
     const isWrite = request.type !== 'get' && request.type !== 'list'

@@ -6,7 +6,7 @@ import type { GroupReply, Machine } from '../../server/base/machine.ts'
 import { RULES, type Rules } from '../../server/base/rules.ts'
 import type { Settings } from '../../server/paxos/settings.ts'
 import { createReplica } from '../../server/replica/replica.ts'
-import { createShardkvMachine } from '../../server/shardkv/machine.ts'
+import { createShardkvMachine, type ShardkvMachine } from '../../server/shardkv/machine.ts'
 import type {
   AtomicRequest,
   KeyRequest,
@@ -15,14 +15,17 @@ import type {
 } from '../../server/shardkv/operation.ts'
 import type { ShardkvReply } from '../../server/shardkv/reply.ts'
 import type { ShardkvSettings } from '../../server/shardkv/settings.ts'
-import { createShardmasterMachine } from '../../server/shardmaster/machine.ts'
+import {
+  createShardmasterMachine,
+  type ShardmasterMachine,
+} from '../../server/shardmaster/machine.ts'
 import type { ShardmasterReply, ShardmasterRequest } from '../../server/shardmaster/operation.ts'
 import { Random } from '../support/random.ts'
 import { Atlas } from './atlas.ts'
 import { Disk } from './disk.ts'
 import { Membership } from './membership.ts'
 import { Network, type NetworkWeather } from './network.ts'
-import { type AnyNode, type Boot, SimulatedNode } from './node.ts'
+import { type AnyNode, type Boot, SimulatedNode, type Watcher } from './node.ts'
 import { ObservedStore } from './observed-store.ts'
 import { Oracle } from './oracle.ts'
 import { describe, freeze, inBatch, throughFrame } from './passing.ts'
@@ -58,6 +61,13 @@ export type ClusterOptions = {
   readonly drift: number
   readonly isFrozenMessages: boolean
   readonly isEncodedMessages?: boolean
+}
+
+/** For runs in which logs fork and addresses can be wrong. */
+export type ClusterHooks = {
+  /** In place of the oracles. */
+  readonly watcher: Watcher
+  readonly isConnected: (sender: AnyNode, target: AnyNode) => boolean
 }
 
 /** Messages that only ever answer one of the receiver's own. */
@@ -101,9 +111,12 @@ export class Cluster {
   readonly options: ClusterOptions
   private readonly byAddress = new Map<string, AnyNode>()
   private readonly wiped = new Map<AnyNode, number>()
+  private readonly hooks: ClusterHooks | undefined
+  private readonly machines = new WeakMap<ObservedStore, unknown>()
   private places = 0
 
-  constructor(options: ClusterOptions) {
+  constructor(options: ClusterOptions, hooks?: ClusterHooks) {
+    this.hooks = hooks
     this.options = options
     const { seed, replicas, groups } = options
     this.network = new Network(this.world, seed, options.weather)
@@ -157,6 +170,11 @@ export class Cluster {
     const node = this.byAddress.get(nameOf({ gid, replica }))
     if (node === undefined) throw new Error(`no replica ${gid}/${replica}`)
     return node
+  }
+
+  /** The state machine of a sharded cluster's replica, as of its latest start. */
+  machineOf(node: AnyNode): ShardkvMachine | ShardmasterMachine {
+    return this.machines.get(node.store) as ShardkvMachine | ShardmasterMachine
   }
 
   group(gid: number): AnyNode[] {
@@ -217,7 +235,7 @@ export class Cluster {
   }
 
   /** Through the network and back; `done(null)`: there is no such process, nothing was done. */
-  private call<Request, Reply>(
+  call<Request, Reply>(
     from: number,
     node: Callable<Request, Reply> | undefined,
     request: Request,
@@ -274,7 +292,7 @@ export class Cluster {
       coreRandom: new Random(seed, `core ${place}`),
       disk: new Disk(this.world, new Random(seed, `disk ${place}`), this.options),
       store: new ObservedStore(),
-      watcher: this.watcher,
+      watcher: this.hooks?.watcher ?? this.watcher,
       makeCore,
       transmit: (from, fromPlace, to, message) => this.transmit(from, fromPlace, to, message),
       clock: {
@@ -323,6 +341,7 @@ export class Cluster {
     const target = this.byAddress.get(nameOf(to))
     const sender = this.byAddress.get(nameOf(from))
     if (target === undefined || sender === undefined) return
+    if (this.hooks?.isConnected(sender, target) === false) return
     if (this.rollout.isApart(sender, target, message)) return
     if (this.options.isFrozenMessages) freeze(message)
     this.sent.set(message.type, (this.sent.get(message.type) ?? 0) + 1)
@@ -366,7 +385,9 @@ export class Cluster {
   ): Replica<Request, Reply | GroupReply> {
     const { address, incarnation, records, store, nowMicros, random, knows } = boot
     const { rules = RULES } = this.options
+    this.machines.set(store, machine)
     return createReplica({
+      ...boot.special,
       gid: address.gid,
       self: { replica: address.replica, incarnation },
       peers: [...Array(Math.max(size, address.replica + 1)).keys()],
@@ -381,7 +402,7 @@ export class Cluster {
   }
 }
 
-function newIncarnation(random: Random): string {
+export function newIncarnation(random: Random): string {
   return random.word().toString(16).padStart(8, '0').repeat(4)
 }
 

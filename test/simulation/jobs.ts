@@ -8,8 +8,9 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { buildSync } from 'esbuild'
 import { withStableShapes } from '../../ops/build/stable-shapes.ts'
-import { drawOptions, type RunShape } from './options.ts'
-import { type RunResult, runSeed } from './run-seed.ts'
+import type { RunShape } from './options.ts'
+import { playSeed } from './play.ts'
+import type { RunResult } from './run-seed.ts'
 import type { Job } from './worker.ts'
 
 export type Seeds = { readonly first: number; readonly count: number }
@@ -33,7 +34,7 @@ export async function runSeeds(
   const { shape, jobs } = options
   const seeds = Array.from({ length: count }, (_, index) => first + index)
   if (jobs <= 1 && count < BUNDLED_SEEDS_MIN) {
-    for (const seed of seeds) onResult(runSeed(drawOptions(seed, shape)))
+    for (const seed of seeds) onResult(await playSeed(seed, shape))
     return
   }
   const works = Array.from({ length: jobs }, (_, job) => ({

@@ -4,8 +4,8 @@
 
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { runSeeds } from './jobs.ts'
-import { drawOptions, type RunShape } from './options.ts'
-import { runSeed } from './run-seed.ts'
+import type { RunShape } from './options.ts'
+import { playSeed } from './play.ts'
 import { addResult, type Failure, noTotals, type Totals } from './totals.ts'
 
 export type LongRun = {
@@ -32,7 +32,7 @@ export async function runPiece(options: PieceOptions): Promise<LongRun> {
   if (JSON.stringify(run.shape) !== JSON.stringify(shape)) {
     throw new Error(`${file} is of another shape: ${JSON.stringify(run.shape)}`)
   }
-  tryFailures(run, commit)
+  await tryFailures(run, commit)
   const first = run.nextSeed
   await runSeeds({ first, count: seeds }, { shape, jobs }, result => {
     addResult(run.totals, result)
@@ -46,11 +46,12 @@ export async function runPiece(options: PieceOptions): Promise<LongRun> {
   return run
 }
 
-function tryFailures(run: LongRun, commit: string): void {
+async function tryFailures(run: LongRun, commit: string): Promise<void> {
   const { totals, shape } = run
-  const held = totals.failures.filter(({ seed }) => {
-    return runSeed(drawOptions(seed, shape)).violation === null
-  })
+  const held: Failure[] = []
+  for (const failure of totals.failures) {
+    if ((await playSeed(failure.seed, shape)).violation === null) held.push(failure)
+  }
   totals.failures = totals.failures.filter(failure => !held.includes(failure))
   totals.failed -= held.length
   run.mended = [...(run.mended ?? []), ...held.map(failure => ({ ...failure, commit }))]

@@ -13,6 +13,7 @@ import type {
 } from '../../server/base/contract.ts'
 import { RULES } from '../../server/base/rules.ts'
 import type { LogRecord } from '../../server/paxos/record.ts'
+import type { ReplicaOptions } from '../../server/replica/replica.ts'
 import { WalDamageError } from '../../server/storage/log/segment.ts'
 import type { Random } from '../support/random.ts'
 import { SimulatedClock } from './clock.ts'
@@ -21,6 +22,9 @@ import type { ObservedStore } from './observed-store.ts'
 import type { World } from './world.ts'
 
 const NEWEST = RULES.length - 1
+
+/** Options of a start that is no ordinary one. */
+export type SpecialStart = Partial<ReplicaOptions<never, never>>
 
 /** What a core is made from. */
 export type Boot = {
@@ -32,6 +36,7 @@ export type Boot = {
   /** Of the newest rules that its release has. */
   readonly knows: number
   readonly random: () => number
+  readonly special?: SpecialStart | undefined
 }
 
 /** Sees everything that a replica does; throws where it must not. */
@@ -83,6 +88,10 @@ export class SimulatedNode<Request, Reply> {
   incarnation: string
   /** Its log was found damaged, and it refused to start. */
   isBroken = false
+  /** Its machine is switched off: nothing starts it. */
+  isOff = false
+  /** Stands for a file in its data directory that asks for a special start. */
+  beforeStart: (() => SpecialStart) | null = null
   /** It lost its first disk: the group that it belonged to does not count on it any more. */
   isStranger = false
   /** Of the newest rules that its release has: it changes while the process is down. */
@@ -122,7 +131,7 @@ export class SimulatedNode<Request, Reply> {
   }
 
   start(): void {
-    if (this.core !== null || this.isBroken) return
+    if (this.core !== null || this.isBroken || this.isOff) return
     const opened = this.openDisk()
     if (opened === null) return
     this.refuseOlder(opened.records)
@@ -162,7 +171,9 @@ export class SimulatedNode<Request, Reply> {
 
   private makeCore(records: readonly LogRecord[], store: ObservedStore): Replica<Request, Reply> {
     const { address, coreRandom, makeCore } = this.options
+    const special = this.beforeStart?.()
     return makeCore({
+      special,
       address,
       incarnation: this.incarnation,
       records,
@@ -246,6 +257,7 @@ export class SimulatedNode<Request, Reply> {
     this.incarnation = incarnation
     this.isBroken = false
     this.isStranger = true
+    this.beforeStart = null
     this.options.watcher.onWiped(this)
     this.trace('has an empty disk')
   }

@@ -64,6 +64,8 @@ export type RunShape = {
   readonly isSingle: boolean
   readonly seconds: number
   readonly isLight?: boolean
+  /** See operator/run-seed.ts. */
+  readonly hasOperator?: boolean
 }
 
 export function drawOptions(seed: number, shape: RunShape): RunOptions {

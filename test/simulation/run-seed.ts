@@ -56,9 +56,7 @@ export function runSeed(options: RunOptions, trace?: (line: string) => void): Ru
   try {
     run.play()
   } catch (error) {
-    if (!(error instanceof Error)) throw error
-    const isExpected = error instanceof Violation
-    violation = isExpected ? error.message : `${error.name}: ${error.stack ?? error.message}`
+    violation = violationOf(error)
   }
   const { world } = run.cluster
   return {
@@ -71,6 +69,13 @@ export function runSeed(options: RunOptions, trace?: (line: string) => void): Ru
     endedAt: world.now,
     cpuSeconds: process.cpuUsage(startedAt).user / 1e6,
   }
+}
+
+export function violationOf(error: unknown): string {
+  if (!(error instanceof Error)) throw error
+  return error instanceof Violation
+    ? error.message
+    : `${error.name}: ${error.stack ?? error.message}`
 }
 
 class Run {

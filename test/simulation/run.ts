@@ -8,7 +8,7 @@ import { runElsewhere, runSeeds } from './jobs.ts'
 import { LIGHT_SECONDS } from './light.ts'
 import { runPiece } from './long-run.ts'
 import { drawOptions } from './options.ts'
-import { runSeed } from './run-seed.ts'
+import { playSeed } from './play.ts'
 import { describeShrunk, shrink } from './shrink.ts'
 import { neverSeen, SEEDS_FOR_ALL } from './sometimes.ts'
 import { addResult, noTotals, summary, type Totals } from './totals.ts'
@@ -17,6 +17,7 @@ const USAGE = `npm run sim -- [flags]
 
   --seeds N --from N --seconds N --jobs N --single    which seeds, and how; --quiet: only the summary
   --light                       small clusters and slow clients: cheap seeds
+  --operator                    light seeds with mistakes and disasters, repaired by the runbook
   --replay SEED [--messages]    one seed, everything that happens, a line each
   --shrink SEED                 the smallest schedule of faults that still fails
   --twice                       each seed again, and once more in another process: equal runs
@@ -27,6 +28,7 @@ const { values } = flagsOf(USAGE, {
     seeds: { type: 'string', default: '100' },
     from: { type: 'string', default: '1' },
     seconds: { type: 'string' },
+    operator: { type: 'boolean', default: false },
     light: { type: 'boolean', default: false },
     jobs: { type: 'string', default: '1' },
     single: { type: 'boolean', default: false },
@@ -40,22 +42,27 @@ const { values } = flagsOf(USAGE, {
   },
 })
 
-const isLight = values.light
+const isLight = values.light || values.operator
 const seconds = Number(values.seconds ?? (isLight ? LIGHT_SECONDS : 20))
-const shape = { isSingle: values.single, seconds, ...(isLight && { isLight }) }
+const shape = {
+  isSingle: values.single,
+  seconds,
+  ...(isLight && { isLight }),
+  ...(values.operator && { hasOperator: true }),
+}
 const seeds = { first: Number(values.from), count: Number(values.seeds) }
 const jobs = Number(values.jobs)
 
 /** Of every slot or read, too many to be read. */
 const COMMON = / ← |"type":"(?:applied|slotDecided|readsConfirmed|trimmed|resent)"/
 
-function replay(seed: number): boolean {
+async function replay(seed: number): Promise<boolean> {
   const isShown = (line: string) =>
     values.messages || (!line.includes(' → ') && !COMMON.test(line.slice(0, 80)))
   const options = drawOptions(seed, shape)
   const { faults, ...rest } = options
   console.log(JSON.stringify({ ...rest, faults: faults.length }, null, 2))
-  const result = runSeed(options, line => {
+  const result = await playSeed(seed, shape, line => {
     if (isShown(line)) console.log(line)
   })
   console.log(`trace ${result.traceHash}, ${result.events} events, ${result.endedAt} µs`)
@@ -64,6 +71,7 @@ function replay(seed: number): boolean {
 }
 
 function shrinkSeed(seed: number): boolean {
+  if (values.operator) throw new Error('--shrink does not work with --operator: use --replay')
   const smallest = shrink(drawOptions(seed, shape))
   console.log(smallest === null ? 'everything held' : describeShrunk(smallest))
   return smallest === null
@@ -78,7 +86,7 @@ async function runMany(): Promise<boolean> {
     console.log(`seed ${result.seed}: ${result.violation}`)
     console.log(`  again: npm run sim -- --replay ${result.seed} ${describeShape()}`)
   })
-  if (!values.quiet) printCounters(totals)
+  if (!values.quiet) printCounters(totals, values.operator ? /^(incident|remedy|outcome):/ : /./)
   console.log(summary(totals, (performance.now() - startedAt) / 1000))
   return totals.failed === 0 && sawEverything(totals)
 }
@@ -112,23 +120,23 @@ async function runTwice(): Promise<boolean> {
     console.log(`seed ${result.seed}: another run`)
   }
   for (let run = 0; run < 2 * seeds.count; run++) {
-    compare(runSeed(drawOptions(seeds.first + (run % seeds.count), shape)))
+    compare(await playSeed(seeds.first + (run % seeds.count), shape))
   }
   await runElsewhere({ seeds: [...hashes.keys()], shape }, compare)
   console.log(`${hashes.size} seeds, three runs each: ${differing} differ`)
   return differing === 0 && hashes.size > 0
 }
 
-function printCounters(totals: Totals): void {
+function printCounters(totals: Totals, shown: RegExp): void {
   for (const [name, total] of Object.entries(totals.counters).sort(([a], [b]) =>
     a < b ? -1 : 1,
   )) {
-    console.log(`${String(total.count).padStart(12)}  ${name}`)
+    if (shown.test(name)) console.log(`${String(total.count).padStart(12)}  ${name}`)
   }
 }
 
 function describeShape(): string {
-  const modes = (['single', 'light'] as const).filter(mode => values[mode])
+  const modes = (['single', 'light', 'operator'] as const).filter(mode => values[mode])
   return `--seconds ${seconds}${modes.map(mode => ` --${mode}`).join('')} (${commit()})`
 }
 

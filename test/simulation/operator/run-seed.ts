@@ -1,0 +1,178 @@
+// One run with an operator: rounds of overlapping incidents beside clients and ordinary faults, each followed by the
+// runbook. In the end the cluster must be healthy, and complete a join, a move and a leave.
+
+import { RULES } from '../../../server/base/rules.ts'
+import { gidsOf } from '../../../server/shardmaster/change.ts'
+import type { Config } from '../../../server/shardmaster/config.ts'
+import type { Change } from '../../../server/shardmaster/operation.ts'
+import { Random } from '../../support/random.ts'
+import { drawFaults, type FaultType } from '../faults.ts'
+import { inject } from '../inject.ts'
+import { CALM } from '../network.ts'
+import type { RunOptions } from '../options.ts'
+import { type RunResult, violationOf } from '../run-seed.ts'
+import { Violation } from '../world.ts'
+import { ailmentOf, leftoverOf } from './health.ts'
+import { Incidents } from './incidents.ts'
+import { Ledger } from './ledger.ts'
+import { Runbook } from './runbook.ts'
+import { LAST_GID, Site } from './site.ts'
+import { Terminal } from './terminal.ts'
+import { Workload } from './workload.ts'
+
+const SECOND = 1_000_000
+/** Counted from the end of ordinary faults. */
+const HEALTHY_WITHIN = 60 * SECOND
+const SETTLED_WITHIN_MS = 20_000
+/** Disks are lost by incidents alone, so that the operator knows of it. A leap of a clock ends TTLs early. */
+const LEFT_OUT: readonly FaultType[] = ['wipe', 'damage', 'storm', 'clockLeap']
+
+export async function runOperatorSeed(
+  options: RunOptions,
+  trace?: (line: string) => void,
+): Promise<RunResult> {
+  const startedAt = process.cpuUsage()
+  const run = new OperatorRun(withLargerSteps(options))
+  const { world, time } = run.site
+  world.trace = trace ?? null
+  const violation = await time.run(run.play()).then(() => null, violationOf)
+  return {
+    seed: options.seed,
+    events: world.eventCount,
+    operations: world.counters.get('clerk: outcome known') ?? 0,
+    traceHash: world.traceHash,
+    counters: world.counters,
+    violation,
+    endedAt: world.now,
+    cpuSeconds: process.cpuUsage(startedAt).user / 1e6,
+  }
+}
+
+/** Shards hold dozens of keys here. Moving them one key per slot would take most of the run. */
+function withLargerSteps(options: RunOptions): RunOptions {
+  const { shardkv, rules } = options
+  return {
+    ...options,
+    shardkv: { ...shardkv, handoffChunkBytes: Math.max(shardkv.handoffChunkBytes, 200) },
+    rules: RULES.map(row => ({ ...row, sweepKeys: Math.max(rules[row.number]!.sweepKeys, 10) })),
+  }
+}
+
+class OperatorRun {
+  readonly site: Site
+  private readonly options: RunOptions
+  private readonly random: Random
+  private readonly terminal: Terminal
+  private readonly workload: Workload
+  private readonly runbook: Runbook
+  private faultsUntil = 0
+
+  constructor(options: RunOptions) {
+    this.options = options
+    this.random = new Random(options.seed, 'operator')
+    this.site = new Site(options)
+    const ledger = new Ledger(this.site.world)
+    this.terminal = new Terminal(this.site)
+    this.workload = new Workload(this.site, ledger)
+    this.runbook = new Runbook(this.site, this.terminal, ledger)
+  }
+
+  async play(): Promise<void> {
+    const { site, random, workload } = this
+    site.switchOn(site.cluster.group(0))
+    await this.join(1)
+    workload.start()
+    const incidents = new Incidents(site, this.terminal, this.runbook, await this.join(2))
+    await site.time.sleep(random.between(500, 1_500))
+    if (random.chance(0.7)) this.injectFaults()
+    for (let rounds = random.between(1, 2); rounds > 0; rounds--) {
+      for (let left = random.pick([1, 1, 2, 2, 3]); left > 0; left--) await incidents.cause()
+      await this.repair()
+    }
+    await site.time.sleep((this.faultsUntil - site.world.now) / 1000)
+    await this.repair()
+    workload.stop()
+    await workload.audit()
+    await this.reconfigure()
+    await workload.audit()
+    await this.expectNo(leftoverOf)
+  }
+
+  private injectFaults(): void {
+    const { options, random } = this
+    const { cluster, world } = this.site
+    const until = world.now + random.between(SECOND, 2 * options.endAt)
+    const isLeased = options.settings.readPath === 'lease'
+    const shape = {
+      nodes: LAST_GID * options.replicas,
+      from: world.now,
+      until,
+      isSingle: false,
+      isLeased,
+    }
+    const share = random.pick([0.1, 0.4])
+    for (const fault of drawFaults(options.seed, shape)) {
+      if (LEFT_OUT.includes(fault.type) || !random.chance(share)) continue
+      inject(cluster, fault, { ...options, admin: null, chaosUntil: Number.POSITIVE_INFINITY })
+    }
+    cluster.network.weather = options.weather
+    this.faultsUntil = until + options.weather.lateMax
+    world.after(until - world.now, () => {
+      cluster.network.weather = CALM
+      for (const node of cluster.nodes) node.spare()
+    })
+  }
+
+  private async repair(): Promise<void> {
+    const { site, runbook } = this
+    const deadline = Math.max(site.world.now, this.faultsUntil) + HEALTHY_WITHIN
+    for (;;) {
+      await runbook.follow()
+      const [damaged] = runbook.damaged
+      const ailment =
+        damaged === undefined ? ailmentOf(site) : `group ${damaged} cannot be recovered`
+      if (ailment === null) return
+      if (site.world.now > deadline)
+        throw new Violation(`not healthy after the runbook: ${ailment}`)
+      await site.time.sleep(500)
+    }
+  }
+
+  private async reconfigure(): Promise<void> {
+    const { random } = this
+    const { shards, groups } = await this.join(LAST_GID)
+    const shard = random.between(0, shards.length - 1)
+    const gids = gidsOf(groups)
+    await this.complete({
+      op: 'move',
+      shard,
+      gid: random.pick(gids.filter(gid => gid !== shards[shard])),
+    })
+    await this.complete({ op: 'leave', gid: random.pick(gids) })
+  }
+
+  private join(gid: number): Promise<Config> {
+    const { cluster } = this.site
+    this.site.switchOn(cluster.group(gid))
+    return this.complete({ op: 'join', gid, servers: cluster.servers(gid) })
+  }
+
+  private async complete(change: Change): Promise<Config> {
+    // A gid comes back with other servers only once all groups have reported that no shard moves.
+    for (let attempt = 0; attempt < 10; attempt++) {
+      const config = await this.terminal.change(change)
+      if (config !== null) {
+        await this.expectNo(ailmentOf)
+        return config
+      }
+      await this.site.time.sleep(500)
+    }
+    throw new Violation(`not healthy: a ${change.op} is refused`)
+  }
+
+  private async expectNo(problemOf: (site: Site) => string | null): Promise<void> {
+    const { site } = this
+    const isWell = await site.time.until(() => problemOf(site) === null, SETTLED_WITHIN_MS)
+    if (!isWell) throw new Violation(`not healthy: ${problemOf(site)}`)
+  }
+}

@@ -1,0 +1,127 @@
+// The machines of a cluster as an operator can treat them: switch them off and on, lose their disks, cut the network.
+// Also does for each replica what its process does around the core: restart for a recovery, quarantine a directory.
+
+import type { Event } from '../../../server/base/contract.ts'
+import { Random } from '../../support/random.ts'
+import { AsyncWorld } from '../async-world.ts'
+import { Cluster, newIncarnation } from '../cluster.ts'
+import { CALM } from '../network.ts'
+import type { AnyNode } from '../node.ts'
+import type { RunOptions } from '../options.ts'
+import type { World } from '../world.ts'
+import { Dialing } from './dialing.ts'
+import { Invariants } from './invariants.ts'
+
+/** Groups 1 and 2 run from the start, and 3 when it is wanted. This one first runs in the final check. */
+export const LAST_GID = 4
+
+export class Site {
+  readonly cluster: Cluster
+  readonly world: World
+  readonly time: AsyncWorld
+  readonly invariants: Invariants
+  private readonly random: Random
+
+  constructor(options: RunOptions) {
+    const ignore = () => {}
+    this.cluster = new Cluster(
+      { ...options, kind: 'sharded', groups: LAST_GID, shardmasters: 3, weather: CALM },
+      {
+        isConnected: (sender, target) => dialing.isConnected(sender, target),
+        watcher: {
+          ...{ onRecovered: ignore, onWiped: ignore, onCrash: ignore, onDurable: ignore },
+          onStart: node => dialing.onStart(node),
+          onSend: (_, message) => this.invariants.onSend(message),
+          onEvent: (node, event) => this.onEvent(node, event),
+          onStep: node => this.invariants.onStep(node),
+        },
+      },
+    )
+    const dialing = new Dialing(this.cluster)
+    this.world = this.cluster.world
+    this.time = new AsyncWorld(this.world)
+    this.invariants = new Invariants(this.cluster)
+    this.random = new Random(options.seed, 'site')
+    for (const node of this.cluster.nodes) {
+      node.isOff = true
+      this.keepFlushing(node, options.flushEvery)
+    }
+  }
+
+  /** Counts an incident or a remedy for the run's report, and shows it in a replay. */
+  note(kind: 'incident' | 'remedy' | 'outcome', name: string, detail = ''): void {
+    this.world.count(`${kind}: ${name}`)
+    this.trace(`${kind}: ${name} ${detail}`)
+  }
+
+  trace(text: string): void {
+    this.world.trace?.(`${this.world.now} operator ${text}`)
+  }
+
+  switchOn(nodes: readonly AnyNode[]): void {
+    for (const node of nodes) {
+      node.isOff = false
+      node.start()
+    }
+  }
+
+  switchOff(nodes: readonly AnyNode[]): void {
+    for (const node of nodes) {
+      node.isOff = true
+      node.crash()
+    }
+  }
+
+  /** They stay off, with empty disks. */
+  destroy(nodes: readonly AnyNode[]): void {
+    this.switchOff(nodes)
+    for (const node of nodes) this.cluster.wipe(node)
+  }
+
+  /** Cuts all links between two sets of places, until the returned function is called. */
+  partition(one: readonly number[], other: readonly number[]): () => void {
+    const { network } = this.cluster
+    const links = one.flatMap(a => other.flatMap(b => [[a, b] as const, [b, a] as const]))
+    for (const [from, to] of links) network.cut(from, to)
+    return () => {
+      for (const [from, to] of links) network.join(from, to)
+    }
+  }
+
+  /** Until it leads, each start of the replica is a forced recovery under a new incarnation. */
+  restartAlone(node: AnyNode): void {
+    node.beforeStart = () => {
+      node.incarnation = newIncarnation(this.random)
+      return { isAlone: true }
+    }
+    this.restart(node)
+  }
+
+  private restart(node: AnyNode): void {
+    node.crash()
+    this.world.after(this.random.between(10_000, 500_000), () => node.start())
+  }
+
+  private onEvent(node: AnyNode, event: Event): void {
+    const { world } = this
+    world.trace?.(`${world.now} ${node.name} ${JSON.stringify(event)}`)
+    this.invariants.onEvent(node, event)
+    if (event.type === 'electionWon') node.beforeStart = null
+    if (event.type === 'outdated') this.quarantine(node)
+  }
+
+  private quarantine(node: AnyNode): void {
+    const { incarnation } = node
+    this.world.after(0, () => {
+      if (node.incarnation !== incarnation) return
+      this.note('outcome', 'old directory quarantined', node.name)
+      this.cluster.wipe(node)
+      this.restart(node)
+    })
+  }
+
+  private keepFlushing(node: AnyNode, every: number): void {
+    node.flush()
+    this.world.after(this.random.between(1, every * 2), () => this.keepFlushing(node, every))
+  }
+}

@@ -1,0 +1,172 @@
+// The clients beside the operator: puts, deletes, TTLs, reads, and transactions that contend for one key per shard.
+
+import type { Item } from '../../../server/shardkv/operation.ts'
+import type { ListedReply } from '../../../server/shardkv/reply.ts'
+import { Random } from '../../support/random.ts'
+import { Clerk, type Ended } from '../clerk.ts'
+import { Violation } from '../world.ts'
+import type { Entry, Ledger } from './ledger.ts'
+import { LAST_GID, type Site } from './site.ts'
+
+const NONE = { type: 'none' } as const
+const CLIENTS = 3
+const PAUSE_MAX = 600_000
+/** A multiple of every shard count in use, so that this byte + n belongs to shard n. */
+const FIRST_BYTE = 100
+
+export class Workload {
+  private readonly site: Site
+  private readonly ledger: Ledger
+  private readonly random: Random
+  private readonly shards: readonly number[]
+  private clerks = 0
+  private isStopped = false
+
+  constructor(site: Site, ledger: Ledger) {
+    this.site = site
+    this.ledger = ledger
+    this.random = new Random(site.cluster.options.seed, 'workload')
+    this.shards = [...Array(site.cluster.options.shardCount).keys()]
+  }
+
+  start(): void {
+    for (let client = 0; client < CLIENTS; client++) this.next(this.newClerk(1_000_000))
+  }
+
+  stop(): void {
+    this.isStopped = true
+  }
+
+  /** A fresh client writes to all shards at once, and others read every key that was ever written. */
+  async audit(): Promise<void> {
+    const { time } = this.site
+    await time.promise<void>(resolve => {
+      const attempt = (left: number) => {
+        this.transact(this.newClerk(), this.shards, ended => {
+          if (ended?.type === 'ok') return resolve()
+          if (ended?.type === 'givenUp' && left > 0) return attempt(left - 1)
+          throw new Violation(
+            `not healthy: a transaction over all shards ends with ${ended?.type ?? 'no response'}`,
+          )
+        })
+      }
+      attempt(2)
+    })
+    await Promise.all(this.shards.map(shard => this.auditShard(shard)))
+  }
+
+  private async auditShard(shard: number): Promise<void> {
+    const { time, world } = this.site
+    const calledAt = world.now
+    const page = await time.promise<ListedReply | null>(resolve => {
+      this.newClerk().list(keyIn(shard, ''), false, resolve)
+    })
+    if (!page?.isWhole) throw new Violation(`not healthy: shard ${shard} cannot be listed`)
+    const versions = new Map(page.entries.map(({ key, version }) => [key, version]))
+    for (const entry of this.ledger.entries) {
+      if (entry.shard === shard)
+        this.ledger.onRead(entry, calledAt, versions.get(entry.key) ?? null)
+    }
+  }
+
+  private next(clerk: Clerk): void {
+    if (this.isStopped) return
+    const { random, ledger } = this
+    const done = () => this.site.world.after(random.skewed(0, PAUSE_MAX), () => this.next(clerk))
+    const known = ledger.entries.filter(({ put }) => Number.isFinite(put.knownAt))
+    const recent = known.at(-random.skewed(1, known.length))
+    const drawn = random.next()
+    if (recent !== undefined && drawn < 0.35) return this.read(clerk, recent, done)
+    if (recent?.deletion === null && drawn < 0.45) return this.delete(clerk, recent, done)
+    if (drawn < 0.78) return this.put(clerk, random.pick(this.shards), done)
+    this.transact(clerk, random.shuffled(this.shards).slice(0, random.between(2, 3)), done)
+  }
+
+  private read(clerk: Clerk, entry: Entry, done: () => void): void {
+    const calledAt = this.site.world.now
+    clerk.get(entry.key, ended => {
+      if (ended !== null)
+        this.ledger.onRead(entry, calledAt, ended.type === 'ok' ? ended.version : null)
+      done()
+    })
+  }
+
+  private put(clerk: Clerk, shard: number, done: () => void): void {
+    const entry = this.newEntries([shard])[0]!
+    clerk.write(putOf(entry), ended => {
+      if (ended?.type === 'ok') {
+        this.ledger.confirm(entry.put)
+        this.ledger.onVersion(entry, entry.put, ended.version)
+      }
+      done()
+    })
+  }
+
+  private delete(clerk: Clerk, entry: Entry, done: () => void): void {
+    const deletion = this.ledger.newEffect()
+    entry.deletion = deletion
+    clerk.write({ key: entry.key, condition: NONE, write: { op: 'delete' } }, ended => {
+      if (ended?.type === 'ok') {
+        this.ledger.confirm(deletion)
+        this.ledger.onVersion(entry, deletion, ended.version)
+      }
+      done()
+    })
+  }
+
+  private transact(
+    clerk: Clerk,
+    shards: readonly number[],
+    done: (ended: Ended | null) => void,
+  ): void {
+    const entries = this.newEntries(shards)
+    const locks = shards.map(
+      (shard): Item => ({ key: keyIn(shard, 'hot'), condition: NONE, write: null }),
+    )
+    clerk.change([...entries.map(putOf), ...locks], ended => {
+      if (ended?.type === 'ok') for (const { put } of entries) this.ledger.confirm(put)
+      done(ended)
+    })
+  }
+
+  private newEntries(shards: readonly number[]): readonly Entry[] {
+    const { ledger, random } = this
+    const name = String(ledger.entries.length)
+    const ttl = () =>
+      !this.isStopped && random.chance(0.15) ? random.skewed(200, 4_000) : undefined
+    return ledger.begin(shards.map(shard => ({ shard, key: keyIn(shard, name), ttlMs: ttl() })))
+  }
+
+  /** Clients reach both sides of every partition, which is the worst case for safety. */
+  private newClerk(giveUpAfter = 15_000_000): Clerk {
+    const { cluster, world } = this.site
+    const { seed, replicas, shardCount } = cluster.options
+    const name = `c${this.clerks++}`
+    const running = Array.from({ length: LAST_GID }, (_, index) => index + 1).filter(
+      gid => cluster.node(gid, 0).starts > 0,
+    )
+    return new Clerk({
+      ...{ world, name, replicas, shardCount, giveUpAfter },
+      random: new Random(seed, `clerk ${name}`),
+      place: cluster.newPlace(),
+      call: (from, { gid, replica }, request, done) => {
+        return cluster.call(from, cluster.kv.get(`${gid}/${replica}`), request, done)
+      },
+      gids: running,
+      history: [],
+      attemptTimeout: 400_000,
+      stray: 0.1,
+      isSlow: true,
+      forgetsOwners: true,
+    })
+  }
+}
+
+function keyIn(shard: number, name: string): string {
+  return String.fromCharCode(FIRST_BYTE + shard) + name
+}
+
+function putOf({ key, ttlMs }: Entry) {
+  const write = { op: 'put', value: Buffer.from(key), ...(ttlMs && { ttlMs }) } as const
+  return { key, condition: NONE, write }
+}
