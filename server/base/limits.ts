@@ -268,6 +268,10 @@ export const HANDOFF_RETRY_MS = 30
 export const HANDOFF_TIMEOUT_MIN_MS = 200
 /** … each time after twice as long, up to this: a slow network or disk is not helped by more. */
 export const HANDOFF_TIMEOUT_MS = 1_000
+/** A move that was superseded is cancelled after this long without progress: more than an election. */
+export const HANDOFF_STALL_MS = 3_000
+/** Cancelled moves that one configuration records; the rest follow in the next. */
+export const CANCEL_SHARDS_MAX = 4_096
 /** A shard of more keys counts one in sixty-four of them: estimates are off by 9 % at first. */
 export const SHARD_EXACT_KEYS = 8_192
 

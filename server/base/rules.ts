@@ -44,6 +44,8 @@ export type Rules = {
   readonly expirySkipsLocked: boolean
   /** Client names in the log may carry a label: replica/session-label.ts. */
   readonly labelsSessions: boolean
+  /** Moves can be cancelled, wait for a destination at an older version, and leave a routing hint. */
+  readonly cancelsMoves: boolean
   /** Valid tokens that the shardmasters hold; 0: they manage none. */
   readonly validTokensMax: number
   /** Beyond this many token entries, the oldest revoked and expired ones are forgotten. */
@@ -77,6 +79,7 @@ const FIRST = {
   extendsWrites: false,
   expirySkipsLocked: false,
   labelsSessions: false,
+  cancelsMoves: false,
   validTokensMax: 0,
   tokenEntriesKept: 0,
   recovers: false,
@@ -103,6 +106,7 @@ const FOURTH = {
   extendsWrites: true,
   expirySkipsLocked: true,
   labelsSessions: true,
+  cancelsMoves: true,
   validTokensMax: 1_000,
   tokenEntriesKept: 5_000,
   recovers: true,

@@ -10,6 +10,7 @@ import {
   CLIENT_OPTIONS,
   checkArgument,
   checkOptions,
+  isBoolean,
   isCount,
   isObject,
   isSignal,
@@ -297,6 +298,11 @@ function isMoves(value: unknown): string | null {
   return Array.isArray(value) && value.every(isMove) ? null : 'an array of { shard, gid }'
 }
 
+function isShards(value: unknown): string | null {
+  const isValid = Array.isArray(value) && value.every(shard => isWhole(shard) === null)
+  return isValid ? null : 'an array of shard numbers'
+}
+
 function isPin(value: unknown): string | null {
   return value === null || typeof value === 'boolean' ? null : 'true, false or null'
 }
@@ -306,6 +312,11 @@ const CHANGES = {
   join: new Map([
     ['gid', isWhole],
     ['servers', isTexts],
+  ]),
+  cancel: new Map([
+    ['gid', isWhole],
+    ['shards', isShards],
+    ['force', isBoolean],
   ]),
   leave: new Map([['gid', isWhole]]),
   move: new Map([

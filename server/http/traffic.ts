@@ -18,6 +18,7 @@ export const REQUEST_OPS = [
     'move',
     'moves',
     'address',
+    'cancel',
     'other',
   ] as const),
 ] as const

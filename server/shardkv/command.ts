@@ -37,6 +37,16 @@ export type Command =
     }
   /** Follow this configuration; has no effect unless it is the next one and may be adopted. */
   | { readonly type: 'config'; readonly config: Config }
+  /** The same without the moves of these shards, which a later configuration has voided. */
+  | { readonly type: 'configExcept'; readonly config: Config; readonly skipped: readonly number[] }
+  /** The source will never hand the shard over in this move. `isForced`: even if it is frozen. */
+  | {
+      readonly type: 'cancel'
+      readonly config: number
+      readonly shard: number
+      readonly isRequested: boolean
+      readonly isForced: boolean
+    }
   /** A part of a shard that comes in: what follows `after`; `total` is set on the last. */
   | {
       readonly type: 'receive'
@@ -124,6 +134,8 @@ const KINDS = [
   'lapse',
   'task',
   'forget',
+  'configExcept',
+  'cancel',
 ] as const
 
 /** About what a large command takes: to grow to it would copy it twice. */
@@ -142,6 +154,13 @@ export function encodeCommand(command: Command): Uint8Array {
       return writeWrites(writer, command.request, command.time).done()
     case 'config':
       return writer.bytes(encodeConfig(command.config)).done()
+    case 'configExcept':
+      writer.bytes(encodeConfig(command.config)).uint(command.skipped.length)
+      for (const shard of command.skipped) writer.uint(shard)
+      return writer.done()
+    case 'cancel':
+      writer.uint(command.config).uint(command.shard)
+      return writer.u8(Number(command.isRequested)).u8(Number(command.isForced)).done()
     case 'receive':
       writer.uint(command.config).uint(command.shard).byteString(command.after)
       writeEntries(writer, command.entries)
@@ -194,6 +213,14 @@ export function readCommand(reader: ByteReader): LoggedCommand {
       return readPlainWrite(reader)
     case 'config':
       return { type, config: decodeConfig(reader.bytes()) }
+    case 'configExcept': {
+      const config = decodeConfig(reader.bytes())
+      return { type, config, skipped: Array.from({ length: reader.uint() }, () => reader.uint()) }
+    }
+    case 'cancel': {
+      const move = { config: reader.uint(), shard: reader.uint() }
+      return { type, ...move, isRequested: reader.u8() === 1, isForced: reader.u8() === 1 }
+    }
     case 'receive': {
       const config = reader.uint()
       const shard = reader.uint()

@@ -103,6 +103,17 @@ export type ShardkvEvent =
       readonly to: number
       readonly isEqual: boolean
     }
+  /** The source has ruled the move out, or a destination has stopped waiting for it. */
+  | {
+      readonly type: 'handoffCancelled'
+      readonly config: number
+      readonly shard: number
+      readonly from: number
+      readonly to: number
+      readonly slot: number
+      readonly loggedMs: number
+      readonly isLeader: boolean
+    }
   /** On the giver's leader: the taker said that it has all. */
   | { readonly type: 'handoffAcknowledged'; readonly config: number; readonly shard: number }
   | {

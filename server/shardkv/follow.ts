@@ -6,11 +6,14 @@ import type { Sender } from '../base/contract.ts'
 import { CONFIG_POLL_REPEAT_MS, CONFIG_POLL_TIMEOUT_MS } from '../base/limits.ts'
 import type { MachineContext } from '../base/machine.ts'
 import type { Rules } from '../base/rules.ts'
+import { withHolders } from '../shardmaster/cancel.ts'
 import { isPresent } from '../shardmaster/change.ts'
 import type { Config } from '../shardmaster/config.ts'
 import { ClusterRules } from './cluster-rules.ts'
-import { encodeCommand } from './command.ts'
+import { type Command, encodeCommand } from './command.ts'
+import { Cancellations } from './handoff/cancellations.ts'
 import type { Paces } from './handoff/paces.ts'
+import { undoneBy, voidedIn } from './handoff/voided-moves.ts'
 import type { Loads } from './loads.ts'
 import { Masters } from './masters.ts'
 import type { ShardkvMessage, ShardSize } from './message.ts'
@@ -29,6 +32,7 @@ const LOST_MICROS = 2 * CONFIG_POLL_TIMEOUT_MS * MS
 type Told = { readonly loads: Loads; readonly giver: { readonly paces: Paces } }
 
 export class Follow {
+  readonly cancellations: Cancellations
   private readonly state: GroupState
   private readonly masters: Masters
   private readonly rules: ClusterRules
@@ -53,6 +57,7 @@ export class Follow {
     this.mayBeginEmpty = mayBeginEmpty
     this.state = state
     this.told = told
+    this.cancellations = new Cancellations(state)
     this.masters = new Masters(state, shardmasters)
     this.rules = new ClusterRules(state, shardmasters)
   }
@@ -61,6 +66,7 @@ export class Follow {
     this.isDataMissing = false
     this.rules.askSoon()
     this.coming.clear()
+    this.cancellations.clear()
     this.asked = null
     this.proposed = -1
     this.quiet = 0
@@ -69,7 +75,7 @@ export class Follow {
   }
 
   wakeAt(): number {
-    return this.wake
+    return Math.min(this.wake, this.cancellations.wakeAt)
   }
 
   /** µs without an answer of a shardmaster, as of the last poll; 0 where this replica does not lead. */
@@ -80,7 +86,8 @@ export class Follow {
   /** Only on a leader. */
   tick(context: MachineContext<ShardkvReply>): void {
     this.wake = Number.POSITIVE_INFINITY
-    this.proposeNext(context)
+    const isCancelling = this.cancellations.tick(this.coming, context)
+    if (!isCancelling) this.proposeNext(context)
     this.poll(context)
     this.wake = Math.min(this.wake, this.rules.tick(context))
   }
@@ -99,10 +106,14 @@ export class Follow {
     for (const num of this.coming.keys()) if (num <= adopted) this.coming.delete(num)
     const [next] = this.coming.values()
     if (next === undefined || this.proposed === next.num) return
-    if (!canAdopt(this.state, next, context.rules.current)) return
-    if (context.propose(encodeCommand({ type: 'config', config: next }), null) === 'taken') {
-      this.proposed = next.num
-    }
+    const rules = context.rules.current
+    const skipped = voidedIn(next.num, rules.cancelsMoves ? this.coming.values() : [])
+    if (!canAdopt(this.state, next, rules, skipped)) return
+    const command: Command =
+      skipped.size === 0
+        ? { type: 'config', config: next }
+        : { type: 'configExcept', config: next, skipped: [...skipped] }
+    if (context.propose(encodeCommand(command), null) === 'taken') this.proposed = next.num
   }
 
   private poll(context: MachineContext<ShardkvReply>): void {
@@ -201,15 +212,26 @@ export class Follow {
  * Whether every shard that the configuration takes from or gives to this group is where that can
  * start. Shards that it does not concern may still be on their way: no more is held up than that.
  */
-export function canAdopt(state: GroupState, next: Config, rules: Rules): boolean {
+export function canAdopt(
+  state: GroupState,
+  next: Config,
+  rules: Rules,
+  skipped: ReadonlySet<number> = new Set(),
+): boolean {
   const { config, gid } = state
+  const isCancellation = next.cause.op === 'cancel' || next.cause.op === 'cancelled'
+  if (isCancellation && !rules.cancelsMoves) return false
   // A replica of an older release would ignore the epoch.
   if (next.epoch !== undefined && !rules.recovers) return false
   // Which one a group begins with is the shardmasters' word: see history.ts and incarnations.ts.
   if (config === null) return next.num === 0 || rules.movesMany
   if (next.num !== config.num + 1) return false
+  const before = withHolders(config, next)
+  const undone = undoneBy(next, state, skipped)
   for (let shard = 0; shard < next.shards.length; shard++) {
-    if (!isReadyFor(state.shard(shard), changeOf(gid, shard, config, next))) return false
+    if (skipped.has(shard)) continue
+    const record = undone.get(shard) ?? state.shard(shard)
+    if (!isReadyFor(record, changeOf(gid, shard, before, next))) return false
   }
   return true
 }

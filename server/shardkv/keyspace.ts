@@ -20,6 +20,8 @@ import {
 export const CONFIG_KEY = 'c'
 /** gid → servers, for every group that ever was in a configuration. */
 export const GROUPS_KEY = 'g'
+/** Where shards were before: handoff/previous-owners.ts. */
+export const PREVIOUS_OWNERS_KEY = 'p'
 /** What came of all writes: outcomes.ts. */
 export const OUTCOMES_KEY = 'o'
 /** The epoch and the last recovery: recovery/state.ts. */

@@ -161,7 +161,12 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
         return { type: 'each', replies }
       }
       case 'config':
-        this.moves.adopt(command.config, applied, transaction, context)
+      case 'configExcept':
+        this.moves.adopt(command, applied, transaction, context)
+        return null
+      case 'cancel':
+        this.follow.cancellations.onApplied()
+        this.moves.cancel(command, applied, context)
         return null
       case 'receive':
         this.taker.apply(command, applied, transaction, context)
@@ -252,6 +257,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
     if (message.type === 'task') return this.tasks.onTask(from, message.task, context)
     if (!context.isLeader) return
     if (message.type === 'receiveShardReply') {
+      this.follow.cancellations.onResponse(from.gid, message, context.now.micros)
       this.giver.onReply(from, message, context)
       this.requests.answerHeld(context)
     }

@@ -19,9 +19,10 @@ import {
   union,
   variant,
 } from '../base/schema.ts'
+import type { StoreEntry } from '../base/store.ts'
 import { storeEntries, storeKey } from '../paxos/message.ts'
 import type { Config } from '../shardmaster/config.ts'
-import { config } from '../shardmaster/config-schema.ts'
+import { cancelledHandoffs, config } from '../shardmaster/config-schema.ts'
 
 /** How much of a shard a group holds; `keys` and `bytes` (keys and values) count data alone. */
 export type ShardSize = {
@@ -78,8 +79,8 @@ export type ReceiveResult =
    * missing where the receiver can't tell.
    */
   | { readonly type: 'installed'; readonly sum?: number }
-  /** Not there yet in its configurations; ask again soon. */
-  | { readonly type: 'notReady'; readonly config: number }
+  /** Not there yet in its configurations; ask again soon. `isUnexpected`: it is past the move, and never awaited it. */
+  | { readonly type: 'notReady'; readonly config: number; readonly isUnexpected?: boolean }
   | { readonly type: 'notLeader'; readonly leader: number | null }
 
 /** Nine members' incarnations, eight characters of each: see paxos/bootstrap.ts. */
@@ -102,7 +103,7 @@ const receiveResult = union<ReceiveResult, 'type'>('type', {
   copied: variant({ copy: uint, place, hasClients: optional(flag) }),
   freezeFirst: variant({}),
   installed: variant({ sum: optional(uint32) }),
-  notReady: variant({ config: uint }),
+  notReady: variant({ config: uint, isUnexpected: optional(flag) }),
   notLeader: variant({ leader: nullable(uint) }),
 })
 
@@ -123,6 +124,22 @@ type Configs = {
   readonly configs: readonly Config[]
   readonly latest: number
   readonly data?: 'other' | 'lost'
+}
+
+type Part = {
+  readonly config: number
+  readonly shard: number
+  readonly entries: readonly StoreEntry[]
+  readonly total: ShardTotal | null
+  /** The source's cluster version, from 3 on. A destination below it might not be able to read the shard. */
+  readonly rules?: number
+}
+
+type CopyPart = Part & {
+  readonly copy: number
+  readonly at: CopyPlace
+  readonly next: CopyPlace
+  readonly deleted: readonly ByteString[]
 }
 
 export const SHARDKV_MESSAGES = {
@@ -156,7 +173,7 @@ export const SHARDKV_MESSAGES = {
    * From the group that gives shard `shard` away in config `config`: the part of its frozen data
    * that follows `after` ('' for the first). The receiver puts each part through its own log.
    */
-  receiveShard: message(
+  receiveShard: message<Part & { readonly after: ByteString }>(
     {
       config: uint,
       shard: uint,
@@ -164,6 +181,7 @@ export const SHARDKV_MESSAGES = {
       entries: storeEntries,
       /** Set on the last part: what the whole came to, and the shard's write counter. */
       total: nullable(total),
+      rules: optional(uint),
     },
     ['receiveShardReply'],
   ),
@@ -175,7 +193,7 @@ export const COPY_MESSAGES = {
    * From the group that gives shard `shard` away in config `config`, and serves it meanwhile: what brings the
    * copy that was begun at its slot `copy` from one place to the next.
    */
-  copyPart: message(
+  copyPart: message<CopyPart>(
     {
       config: uint,
       shard: uint,
@@ -186,9 +204,12 @@ export const COPY_MESSAGES = {
       deleted: list(storeKey, DELETED_MAX),
       /** Set when the giver has frozen the shard, and this is the rest. */
       total: nullable(total),
+      rules: optional(uint),
     },
     ['receiveShardReply'],
   ),
+  /** From a source to the shardmasters, until a configuration records them: see CancelReport. */
+  movesCancelled: message({ base: uint, handoffs: cancelledHandoffs }),
 }
 
 export type ShardkvMessage = MessageOf<typeof SHARDKV_MESSAGES & typeof COPY_MESSAGES>

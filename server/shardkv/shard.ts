@@ -29,6 +29,9 @@ export const PHASES = [
 ] as const
 export type Phase = (typeof PHASES)[number]
 
+/** Stored in the upper half of the phase's byte. */
+const CANCELLATIONS = ['no', 'automatic', 'requested'] as const
+
 /** A write changes counts and version in place: a new record for each was a good part of its cost. */
 export type ShardState = ShardCounts & {
   readonly phase: Phase
@@ -39,6 +42,8 @@ export type ShardState = ShardCounts & {
    * is served, nobody.
    */
   readonly gid: number
+  /** The source has ruled out the move to `gid`, and waits for a configuration to record that. */
+  readonly cancelled: (typeof CANCELLATIONS)[number]
   /** awaited: the last key received so far, relative to the shard; '' before the first. */
   readonly cursor: ByteString
   /** The slot of the giver's log in which the copy began, on both sides; 0: none did. */
@@ -59,6 +64,7 @@ export const ABSENT: Readonly<ShardState> = {
   phase: 'absent',
   config: 0,
   gid: 0,
+  cancelled: 'no',
   cursor: '',
   copy: 0,
   upTo: 0,
@@ -127,6 +133,11 @@ export function isGiving({ phase, gid }: ShardState): boolean {
   return gid !== 0 && (phase === 'serving' || phase === 'copying' || phase === 'leaving')
 }
 
+/** The same, unless the move is cancelled. */
+export function isSending(state: ShardState): boolean {
+  return isGiving(state) && state.cancelled === 'no'
+}
+
 export function isAwaited({ phase }: ShardState): boolean {
   return phase === 'awaited' || phase === 'clearing'
 }
@@ -169,7 +180,7 @@ export function change(
 
 export function encodeShard(state: ShardState): Uint8Array {
   const writer = new ByteWriter(48)
-    .u8(PHASES.indexOf(state.phase))
+    .u8(PHASES.indexOf(state.phase) | (CANCELLATIONS.indexOf(state.cancelled) << 4))
     .uint(state.config)
     .uint(state.gid)
     .byteString(state.cursor)
@@ -191,12 +202,15 @@ export function encodeShard(state: ShardState): Uint8Array {
 
 export function decodeShard(bytes: Uint8Array): ShardState {
   const reader = new ByteReader(bytes)
-  const phase = PHASES[reader.u8()]
-  if (phase === undefined) throw new DecodeError('shard phase')
+  const first = reader.u8()
+  const phase = PHASES[first & 15]
+  const cancelled = CANCELLATIONS[first >> 4]
+  if (phase === undefined || cancelled === undefined) throw new DecodeError('shard phase')
   const state: ShardState = {
     phase,
     config: reader.uint(),
     gid: reader.uint(),
+    cancelled,
     cursor: reader.byteString(),
     installed: reader.uint(),
     keys: reader.uint(),

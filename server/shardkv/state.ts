@@ -8,6 +8,7 @@ import { readApplied } from '../replica/store-meta.ts'
 import { type Config, shardOf } from '../shardmaster/config.ts'
 import { decodeConfig, encodeConfig } from '../shardmaster/decode.ts'
 import { GroupTime } from './group-time.ts'
+import { PreviousOwners } from './handoff/previous-owners.ts'
 import {
   CONFIG_KEY,
   GROUPS_KEY,
@@ -48,6 +49,7 @@ export class GroupState {
    */
   readonly moving = new Set<number>()
   readonly sessions = new SessionCounts()
+  readonly previousOwners = new PreviousOwners()
   readonly outcomes = new Outcomes()
   readonly time = new GroupTime()
   /** The last one that was applied. */
@@ -88,6 +90,7 @@ export class GroupState {
     const groups = store.get(GROUPS_KEY)
     if (groups !== undefined) readGroups(groups, this.servers)
     this.outcomes.load(store)
+    this.previousOwners.load(store)
     this.time.load(store)
     this.recovery = decodeRecovery(store.get(RECOVERY_KEY))
     this.storedRecovery = this.recovery

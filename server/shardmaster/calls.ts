@@ -17,7 +17,8 @@ import {
 } from '../base/schema.ts'
 import type { RequestId } from '../replica/session.ts'
 import { LABEL_LENGTH_MAX, LABEL_PATTERN } from '../replica/session-label.ts'
-import { config, gid, servers, shardMoves, words } from './config-schema.ts'
+import { cancelFields, config, gid, servers, shardMoves, words } from './config-schema.ts'
+import type { PendingHandoff } from './holdings.ts'
 import { addresses, memberRules } from './message.ts'
 import type {
   Change,
@@ -43,6 +44,7 @@ const change = union<Change, 'op'>('op', {
   move: variant({ shard: uint, gid }),
   moves: variant({ moves: shardMoves, pin: nullable(flag) }),
   address: variant({ gid, servers }),
+  cancel: variant(cancelFields),
 })
 
 const plannedMove = object<PlannedMove>({
@@ -51,6 +53,13 @@ const plannedMove = object<PlannedMove>({
   to: gid,
   keys: nullable(uint),
   bytes: nullable(uint),
+})
+
+const pendingHandoff = object<PendingHandoff>({
+  from: gid,
+  to: gid,
+  shards: list(uint, SHARDS_MAX),
+  servers,
 })
 
 const perGroup = list(
@@ -84,7 +93,13 @@ const upgrade = object<UpgradeView>({
 })
 
 export const shardmasterCalls: CallSchema<ShardmasterRequest, ShardmasterReply> = {
-  since4: ['upgrade', 'finishUpgrade', 'balance', 'tokens'] satisfies ShardmasterRequest['type'][],
+  since4: [
+    'upgrade',
+    'finishUpgrade',
+    'balance',
+    'handoffs',
+    'tokens',
+  ] satisfies ShardmasterRequest['type'][],
   request: union<ShardmasterRequest, 'type'>('type', {
     change: variant({ change, actor: words, reason: words, ifConfig: nullable(uint), session }),
     plan: variant({ change }),
@@ -93,6 +108,7 @@ export const shardmasterCalls: CallSchema<ShardmasterRequest, ShardmasterReply> 
     history: variant({ limit: uint }),
     watch: variant({ after: uint }),
     tokens: variant({ action: nullable(tokenAction) }),
+    handoffs: variant({}),
     upgrade: variant({}),
     finishUpgrade: variant({ without: addresses }),
   }),
@@ -100,6 +116,7 @@ export const shardmasterCalls: CallSchema<ShardmasterRequest, ShardmasterReply> 
     config: variant({ config, isNew: flag }),
     history: variant({ configs: list(config, HISTORY_MAX) }),
     plan: variant({ plan }),
+    handoffs: variant({ handoffs: list(pendingHandoff, SHARDS_MAX) }),
     tokens: variant({ revision: uint }),
     upgrade: variant({ upgrade }),
     refused: variant({

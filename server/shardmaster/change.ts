@@ -4,7 +4,9 @@
 import { assert, unreachable } from '../base/assert.ts'
 import type { Rules } from '../base/rules.ts'
 import { parseBaseUrl } from './base-url.ts'
+import { type CancelChange, type Cancelled, placementAfter } from './cancel.ts'
 import { type Cause, type Config, placesOf, type ShardMove } from './config.ts'
+import { nextEpoch } from './epoch.ts'
 import type { Change } from './operation.ts'
 import { countMoves, rebalance } from './rebalance.ts'
 
@@ -56,6 +58,8 @@ export function applyChange(latest: Config, change: Change, facts: ChangeFacts):
       return moveMany(latest, change, facts)
     case 'address':
       return readdress(latest, change, facts)
+    case 'cancel':
+      return requestCancel(latest, change, facts)
     default:
       return unreachable(change)
   }
@@ -65,6 +69,7 @@ export function applyChange(latest: Config, change: Change, facts: ChangeFacts):
 export function problemOf(change: Change, shardCount: number, rules: Rules): string | null {
   if (change.op === 'moves') return problemOfMoves(change.moves, shardCount, rules)
   if (change.op === 'move') return problemOfMove(change, shardCount, rules)
+  if (change.op === 'cancel') return problemOfCancel(change, shardCount, rules)
   const { gidMax } = rules
   const least = change.op === 'address' ? 0 : 1
   if (!isWhole(change.gid, least, gidMax)) {
@@ -97,6 +102,17 @@ function problemOfMoves(
     named.add(one.shard)
   }
   return null
+}
+
+function problemOfCancel(
+  { gid, shards, force }: CancelChange,
+  shardCount: number,
+  { gidMax }: Rules,
+): string | null {
+  if (!isWhole(gid, 0, gidMax)) return `gid must be a whole number from 0 to ${gidMax}`
+  if (force && gid === 0) return 'a forced cancellation must name the destination group'
+  if (shards.every(shard => isWhole(shard, 0, shardCount - 1))) return null
+  return `shards must be whole numbers from 0 to ${shardCount - 1}`
 }
 
 /** gids of a configuration's groups, ascending. */
@@ -263,6 +279,35 @@ function readdress(
   const addresses = { ...latest.addresses, [name]: urls }
   const made = { groups, shards: latest.shards, addresses, cause, at: facts.at }
   return { type: 'config', config: following(latest, made) }
+}
+
+/** Also checked before the change is logged: an older shardmaster could not read the command. */
+export function whyNotYet({ op }: Change, { cancelsMoves }: Rules): string | null {
+  if (op !== 'cancel' || cancelsMoves) return null
+  return 'cancelling moves needs cluster version 3: see shardctl upgrade'
+}
+
+function requestCancel(latest: Config, change: CancelChange, facts: ChangeFacts): ChangeResult {
+  const tooEarly = whyNotYet(change, facts.rules)
+  if (tooEarly !== null) return refuse('conflict', tooEarly)
+  const { gid, force } = change
+  if (gid !== 0 && !isPresent(latest, gid) && facts.formerServers(gid) === null) {
+    return refuse('unknown-group', `no group ${gid} has ever joined`)
+  }
+  const { groups, shards, epoch = 0 } = latest
+  const cause: Cause = { ...change, ...by(facts) }
+  // The destination may have served a frozen shard, and issued versions in it.
+  const base = force ? { ...latest, epoch: nextEpoch(epoch, facts.at) } : latest
+  return { type: 'config', config: following(base, { groups, shards, cause, at: facts.at }) }
+}
+
+/** The configuration that records what a source has cancelled. */
+export function recordCancelled(latest: Config, { gid, handoffs }: Cancelled, at: number): Config {
+  const { shards, holders } = placementAfter(latest, { gid, handoffs })
+  const isRequested = handoffs.some(handoff => handoff.isRequested)
+  const reason = isRequested ? 'as requested' : 'superseded while the destination made no progress'
+  const cause: Cause = { op: 'cancelled', gid, handoffs, actor: `group-${gid}`, reason }
+  return following({ ...latest, holders }, { groups: latest.groups, shards, cause, at })
 }
 
 /** Who leaves one out by mistake does not remove it; null: all are named. */

@@ -5,9 +5,10 @@
 import { unreachable } from '../base/assert.ts'
 import { ByteReader, ByteWriter, DecodeError, fnv1aBytes } from '../base/bytes.ts'
 import type { RequestId } from '../replica/session.ts'
+import type { CancelReport } from './cancel.ts'
 import type { RefusalKind } from './change.ts'
 import type { Partitioner } from './config.ts'
-import { fromJson, partitioner } from './config-schema.ts'
+import { cancelledHandoffs, fromJson, partitioner } from './config-schema.ts'
 import { decodeChange, record, text } from './decode.ts'
 import type { Change } from './operation.ts'
 import { type TokenAction, tokenAction } from './tokens.ts'
@@ -43,6 +44,7 @@ export type Command =
       readonly before: string
       readonly life: string
     }
+  | ({ readonly type: 'cancelled' } & CancelReport)
 
 export type ChangeCommand = Extract<Command, { type: 'change' }>
 export type ExpireCommand = Extract<Command, { type: 'expire' }>
@@ -58,7 +60,7 @@ export type Outcome =
     }
   | { readonly type: 'conditionFailed'; readonly latest: number }
 
-const KINDS = ['init', 'change', 'expire', 'meet', 'tokens'] as const
+const KINDS = ['init', 'change', 'expire', 'meet', 'tokens', 'cancelled'] as const
 const OUTCOMES = ['config', 'refused', 'conditionFailed'] as const
 const REFUSALS = ['unknown-group', 'conflict', 'bad-request'] as const
 
@@ -79,6 +81,8 @@ export function encodeCommand(command: Command): Uint8Array {
       return writer.uint(command.idleMs).uint(command.forgetMs).done()
     case 'tokens':
       return writer.json(command.action).done()
+    case 'cancelled':
+      return writer.uint(command.gid).uint(command.base).json(command.handoffs).done()
     case 'meet':
       return writer.uint(command.gid).text(command.before).text(command.life).done()
     default:
@@ -108,6 +112,8 @@ function contentOf(change: Change, ifConfig: number | null): readonly unknown[] 
     case 'join':
     case 'address':
       return [change.op, change.gid, ifConfig, ...change.servers]
+    case 'cancel':
+      return [change.op, change.gid, ifConfig, change.force, change.shards]
     case 'leave':
       return [change.op, change.gid, ifConfig]
     case 'move':
@@ -173,6 +179,10 @@ function readCommand(reader: ByteReader, type: Command['type']): Command {
     }
     case 'tokens':
       return { type, action: fromJson(tokenAction, reader.json()) }
+    case 'cancelled': {
+      const report = { gid: reader.uint(), base: reader.uint() }
+      return { type, ...report, handoffs: fromJson(cancelledHandoffs, reader.json()) }
+    }
     case 'meet':
       return { type, gid: reader.uint(), before: reader.text(), life: reader.text() }
     default:

@@ -18,6 +18,7 @@ import {
   union,
   variant,
 } from '../base/schema.ts'
+import type { CancelledHandoff } from './cancel.ts'
 import type { Cause, Config, ShardMove } from './config.ts'
 
 const SERVERS_MAX = 100
@@ -33,6 +34,12 @@ export const servers = list(text(2048), SERVERS_MAX)
 
 export const shardMoves = list(object<ShardMove>({ shard: uint, gid }), SHARDS_MAX)
 
+export const cancelFields = { gid, shards: list(uint, SHARDS_MAX), force: flag }
+export const cancelledHandoffs = list(
+  object<CancelledHandoff>({ shard: uint, config: uint, to: gid, isRequested: flag }),
+  SHARDS_MAX,
+)
+
 const cause = union<Cause, 'op'>('op', {
   init: variant({}),
   join: variant({ gid, servers, actor: words, reason: words }),
@@ -40,6 +47,8 @@ const cause = union<Cause, 'op'>('op', {
   move: variant({ shard: uint, gid, actor: words, reason: words }),
   moves: variant({ moves: shardMoves, pin: nullable(flag), actor: words, reason: words }),
   address: variant({ gid, servers, actor: words, reason: words }),
+  cancel: variant({ ...cancelFields, actor: words, reason: words }),
+  cancelled: variant({ gid, handoffs: cancelledHandoffs, actor: words, reason: words }),
 })
 
 export const gids = list(gid, SHARDS_MAX)

@@ -2,6 +2,7 @@
 // gid 0. A configuration never changes once it is decided; the next one has the next number.
 
 import { type ByteString, fnv1a } from '../base/bytes.ts'
+import type { CancelChange, Cancelled } from './cancel.ts'
 
 /** How a key finds its shard. `first-byte` is the original course's rule. */
 export type Partitioner = 'hash' | 'first-byte'
@@ -11,6 +12,8 @@ export type ShardMove = { readonly shard: number; readonly gid: number }
 /** What made a configuration, and who asked for it, why. */
 export type Cause =
   | { readonly op: 'init' }
+  | (CancelChange & { readonly actor: string; readonly reason: string })
+  | (Cancelled & { readonly op: 'cancelled'; readonly actor: string; readonly reason: string })
   | {
       readonly op: 'join'
       readonly gid: number

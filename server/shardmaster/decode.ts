@@ -4,7 +4,7 @@
 import { DecodeError } from '../base/bytes.ts'
 import { isRecord } from '../base/json.ts'
 import type { Cause, Config, ShardMove } from './config.ts'
-import { fromJson, gids, placement } from './config-schema.ts'
+import { cancelFields, cancelledHandoffs, fromJson, gids, placement } from './config-schema.ts'
 import type { Change, ShardmasterRequest } from './operation.ts'
 
 type Json = Readonly<Record<string, unknown>>
@@ -50,6 +50,10 @@ export function decodeChange(value: unknown): Change {
   if (json.op === 'join' || json.op === 'address') {
     return { op: json.op, gid, servers: texts(json.servers) }
   }
+  if (json.op === 'cancel') {
+    const shards = fromJson(cancelFields.shards, json.shards)
+    return { op: json.op, gid, shards, force: json.force === true }
+  }
   if (json.op === 'leave') return { op: json.op, gid }
   if (json.op === 'move') return { op: json.op, shard: whole(json.shard), gid }
   throw new DecodeError('change')
@@ -82,6 +86,10 @@ function parse(bytes: Uint8Array): unknown {
 function cause(value: unknown): Cause {
   const json = record(value)
   if (json.op === 'init') return { op: 'init' }
+  if (json.op === 'cancelled') {
+    const cancelled = { gid: whole(json.gid), handoffs: fromJson(cancelledHandoffs, json.handoffs) }
+    return { op: json.op, ...cancelled, actor: text(json.actor), reason: text(json.reason) }
+  }
   return { ...decodeChange(json), actor: text(json.actor), reason: text(json.reason) }
 }
 

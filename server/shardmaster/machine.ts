@@ -18,11 +18,13 @@ import { type Part, type PartAsked, partOf } from '../base/part.ts'
 import type { StoreReader, StoreTransaction } from '../base/store.ts'
 import { Audience } from './audience.ts'
 import { planBalance } from './balance.ts'
-import { problemOf, whyNotAll } from './change.ts'
+import type { CancelReport } from './cancel.ts'
+import { problemOf, whyNotAll, whyNotYet } from './change.ts'
 import { decodeCommand, encodeCommand } from './command.ts'
 import { type Config, idsOf, type Partitioner, placesOf } from './config.ts'
 import { isReadRequest, type ReadRequest } from './decode.ts'
 import { Duties } from './duties.ts'
+import { Holdings, type PendingHandoff } from './holdings.ts'
 import { Callers, isOther } from './incarnations.ts'
 import { Leavers } from './leavers.ts'
 import type { ShardmasterReply, ShardmasterRequest } from './operation.ts'
@@ -63,6 +65,7 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
   private readonly state = new ShardmasterState()
   private readonly audience = new Audience(this.state.history)
   private readonly sizes = new ReportedSizes()
+  private readonly holdings = new Holdings()
   readonly leavers = new Leavers(this.state.history)
   readonly tokens = this.state.tokens
   private readonly witnesses = new Witnesses()
@@ -97,6 +100,11 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
         break
       case 'tokens':
         this.onTokens(id, request.action, context)
+        break
+      case 'handoffs':
+        if (context.isLeader)
+          context.reply(id, { type: 'handoffs', handoffs: this.pending(context) })
+        else refuseAsFollower(id, context)
         break
       case 'upgrade':
       case 'finishUpgrade':
@@ -139,10 +147,12 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
 
   onMessage(from: Sender, message: Message, context: Context): void {
     if (message.type === 'groupRules') this.upgrade.onReport(from, message, context)
+    if (message.type === 'movesCancelled') this.onCancelled({ ...message, gid: from.gid }, context)
     if (message.type !== 'configPoll') return
     const gid = from.gid === context.self.gid ? (message.gid ?? 0) : from.gid
     const { latest, latestNum } = this.state.history
     this.sizes.take(gid, message, latest?.shards.length ?? 0)
+    this.holdings.onPoll(gid, message.sizes, context.now.micros)
     this.leavers.onPoll(gid, message.sizes.length, context)
     if (context.isLeader) this.witnesses.hear(gid, message, latestNum, context)
     const isUnknown = isOther(gid, message, latest, this.asking(context))
@@ -158,6 +168,19 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
     }
     if (isUnknown) return this.audience.turnAway(from, message, context)
     this.audience.onPoll({ gid: from.gid, replica: from.replica }, message.after, context)
+  }
+
+  private onCancelled(report: CancelReport, context: Context): void {
+    const { isLeader, rules, now } = context
+    if (!isLeader || !rules.current.cancelsMoves) return
+    if (report.base !== this.state.history.latestNum || this.witnesses.later(now.micros) !== null)
+      return
+    context.propose(encodeCommand({ ...report, type: 'cancelled' }), null)
+  }
+
+  private pending({ now }: Context): readonly PendingHandoff[] {
+    const { latest } = this.state.history
+    return latest === null ? [] : this.holdings.pending(latest, this.leavers.places(), now.micros)
   }
 
   private asking({ rules, store, isLeader, now, propose }: Context) {
@@ -226,6 +249,18 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
     if (later !== null) {
       const detail = missing(later)
       context.reply(id, { type: 'refused', kind: 'conflict', detail, latest: latest.num })
+      return
+    }
+    const objection =
+      whyNotYet(request.change, context.rules.current) ??
+      this.holdings.objectionTo(request.change, context.now.micros)
+    if (objection !== null) {
+      context.reply(id, {
+        type: 'refused',
+        kind: 'conflict',
+        detail: objection,
+        latest: latest.num,
+      })
       return
     }
     const { op } = request.change
@@ -297,6 +332,7 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
           lastLeaveKeys: this.sizes.keys(),
           isSettled: this.sizes.isSettled(latest),
           sizes: this.sizes,
+          pending: this.pending(context),
           rules: rules.current,
         }
         const plan =

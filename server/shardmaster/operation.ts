@@ -4,7 +4,9 @@
 import type { Address } from '../base/contract.ts'
 import type { MemberRules } from '../base/machine.ts'
 import type { RequestId } from '../replica/session.ts'
+import type { CancelChange } from './cancel.ts'
 import type { Config, ShardMove } from './config.ts'
+import type { PendingHandoff } from './holdings.ts'
 import type { TokenAction } from './tokens.ts'
 
 export type Change =
@@ -15,6 +17,8 @@ export type Change =
   | { readonly op: 'moves'; readonly moves: readonly ShardMove[]; readonly pin: boolean | null }
   /** The group's replicas are at these addresses from now on; 0: the shardmasters. */
   | { readonly op: 'address'; readonly gid: number; readonly servers: readonly string[] }
+  /** Asks the sources to keep shards that they have not handed over yet. */
+  | CancelChange
 
 /** What is to be even: requests a second, or bytes. */
 export type Weight = 'load' | 'bytes'
@@ -41,6 +45,8 @@ export type ShardmasterRequest =
   | { readonly type: 'watch'; readonly after: number }
   /** Null only asks for the table's revision. Linearizable. */
   | { readonly type: 'tokens'; readonly action: TokenAction | null }
+  /** The unfinished moves, as the groups last reported them to the leader. */
+  | { readonly type: 'handoffs' }
   /** Which rules the replicas know, and what newer ones wait for. */
   | { readonly type: 'upgrade' }
   /** Takes up the newest rules now, without waiting for these replicas. */
@@ -116,6 +122,7 @@ export type ShardmasterReply =
   | { readonly type: 'config'; readonly config: Config; readonly isNew: boolean }
   | { readonly type: 'history'; readonly configs: readonly Config[] }
   | { readonly type: 'plan'; readonly plan: Plan }
+  | { readonly type: 'handoffs'; readonly handoffs: readonly PendingHandoff[] }
   /** Definite: the change cannot be made; `status` tells which kind of refusal. */
   | {
       readonly type: 'refused'

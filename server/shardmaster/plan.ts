@@ -1,9 +1,18 @@
 // The dry run of a change: what it would make of the latest configuration, and what an operator
 // should know before. It runs the very function that the log runs, so what is shown is what happens.
 
-import { applyChange, type ChangeFacts, gidsOf, pinnedOf, type Refusal } from './change.ts'
+import { type CancelChange, selectionOf } from './cancel.ts'
+import {
+  applyChange,
+  type ChangeFacts,
+  gidsOf,
+  isPresent,
+  pinnedOf,
+  type Refusal,
+} from './change.ts'
 import type { Config } from './config.ts'
 import { forecastOf } from './forecast.ts'
+import type { PendingHandoff } from './holdings.ts'
 import type { Change, Plan, PlannedMove } from './operation.ts'
 import { countMoves, countShards, rebalance } from './rebalance.ts'
 import type { ReportedSizes } from './sizes.ts'
@@ -11,6 +20,7 @@ import { wordsOfReplicas } from './survival.ts'
 
 export type PlanFacts = Omit<ChangeFacts, 'actor' | 'reason' | 'at'> & {
   readonly sizes: Pick<ReportedSizes, 'of' | 'paceOf'>
+  readonly pending?: readonly PendingHandoff[]
 }
 
 /** What `change` would do, or why it would be refused. */
@@ -18,7 +28,7 @@ export function planChange(latest: Config, change: Change, facts: PlanFacts): Pl
   const result = applyChange(latest, change, { ...facts, actor: '', reason: '', at: latest.at })
   if (result.type === 'refused') return result
   const { shards, groups } = result.config
-  const { sizes } = facts
+  const { sizes, pending = [] } = facts
   const moves = movesBetween(latest.shards, shards, sizes)
   const forecast = forecastOf(moves, sizes)
   const fewest = rebalance(latest.shards, gidsOf(groups), pinnedOf(result.config))
@@ -34,7 +44,7 @@ export function planChange(latest: Config, change: Change, facts: PlanFacts): Pl
     warnings:
       change.op === 'address' && result.type === 'config'
         ? wordsOfReplicas(latest, result.config, change.gid)
-        : warningsOf(result.type === 'unchanged', { latest, change, moves, rows }),
+        : warningsOf(result.type === 'unchanged', { latest, change, moves, rows, pending }),
   }
 }
 
@@ -67,11 +77,13 @@ type Seen = {
   readonly change: Change
   readonly moves: readonly PlannedMove[]
   readonly rows: Plan['groups']
+  readonly pending: readonly PendingHandoff[]
 }
 
 function warningsOf(isUnchanged: boolean, seen: Seen): string[] {
   if (isUnchanged) return [`nothing changes: ${whyUnchanged(seen.change)}`]
   const { change, moves } = seen
+  if (change.op === 'cancel') return warningsOfCancel(change, seen)
   const warnings: string[] = []
   if (change.op === 'leave') warnings.push(...warningsOfLeave(change.gid, seen))
   if (change.op === 'move' || change.op === 'moves') warnings.push(...warningsOfMove(seen))
@@ -94,7 +106,31 @@ function whyUnchanged(change: Change): string {
   return 'these shards are there already'
 }
 
-function warningsOfLeave(gid: number, { moves, rows }: Seen): string[] {
+function warningsOfCancel(change: CancelChange, { latest, pending }: Seen): string[] {
+  const names = selectionOf(change)
+  const warnings = pending.flatMap(({ from, to, shards }) => {
+    const { length } = shards.filter(shard => names(shard, to))
+    if (length === 0) return []
+    return isPresent(latest, from)
+      ? `group ${from} keeps up to ${shardsIn(length)} that it has not handed over to group ${to}`
+      : `group ${from} has left and cannot keep its ${shardsIn(length)}: let it join again instead`
+  })
+  if (!change.force)
+    return warnings.length > 0 ? warnings : ['no such move is known to be in progress']
+  return [
+    ...warnings,
+    `stop all replicas of group ${change.gid} first, and never start them on their data again`,
+    `if group ${change.gid} had installed a frozen shard, its writes to it are lost; all watches are reset`,
+  ]
+}
+
+function warningsOfLeave(gid: number, { moves, rows, pending }: Seen): string[] {
+  const awaited = pending.flatMap(({ to, shards }) => (to === gid ? shards : []))
+  if (rows.length > 1 && awaited.length > 0 && awaited.length === moves.length) {
+    return [
+      `group ${gid} has received none of its shards: unless it responds, the moves to it are cancelled`,
+    ]
+  }
   if (rows.length > 1) {
     const keys = sumOf(moves, 'keys')
     if (keys === 0 || moves.length === 0) return []

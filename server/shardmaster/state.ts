@@ -7,7 +7,7 @@ import type { Applied } from '../base/machine.ts'
 import type { Rules } from '../base/rules.ts'
 import type { StoreReader, StoreTransaction } from '../base/store.ts'
 import { lookUp, remember } from '../replica/session.ts'
-import { applyChange, type ChangeResult } from './change.ts'
+import { applyChange, type ChangeResult, recordCancelled } from './change.ts'
 import {
   type ChangeCommand,
   type Command,
@@ -62,6 +62,12 @@ export class ShardmasterState {
         return null
       case 'tokens':
         return this.changeTokens(command.action, place)
+      case 'cancelled': {
+        const { latest } = this.history
+        if (latest?.num !== command.base) return null
+        this.append(recordCancelled(latest, command, place.applied.wallMs), place)
+        return null
+      }
       case 'meet':
         applyMeet(place.transaction, command, this.history.latestNum)
         return null

@@ -106,6 +106,7 @@ test('a record that does not say how large its sample is has one key in sixteen'
 test('a record comes back as it was written', () => {
   const uint = fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER })
   const shard = rec({
+    cancelled: fc.constantFrom('no', 'automatic', 'requested'),
     phase: fc.constantFrom(...PHASES),
     config: uint,
     gid: uint,

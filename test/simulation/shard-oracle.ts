@@ -70,7 +70,7 @@ export class ShardOracle {
       )
       if (count !== undefined) counts.set(gid, count + 1)
     }
-    if (config.cause.op === 'address') {
+    if (config.cause.op === 'address' || config.cause.op === 'cancel') {
       const { shards } = this.configs.get(config.num - 1) ?? config
       return this.check(
         shards.join() === config.shards.join(),
@@ -78,6 +78,7 @@ export class ShardOracle {
       )
     }
     if (config.cause.op === 'move' || config.cause.op === 'moves' || counts.size === 0) return
+    if (config.cause.op === 'cancelled') return
     const pinned = new Set((config.pinned ?? []).map(shard => config.shards[shard]))
     const free = [...counts].filter(([gid]) => !pinned.has(gid)).map(([, count]) => count)
     const spread = Math.max(0, ...free) - Math.min(...free)

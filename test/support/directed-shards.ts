@@ -23,6 +23,7 @@ import { ShardkvMachine } from '../../server/shardkv/machine.ts'
 import type { Condition, ShardkvRequest, Write } from '../../server/shardkv/operation.ts'
 import type { ShardkvReply } from '../../server/shardkv/reply.ts'
 import { DEFAULT_SHARDKV_SETTINGS } from '../../server/shardkv/settings.ts'
+import type { CancelReport } from '../../server/shardmaster/cancel.ts'
 import { type Config, initialConfig } from '../../server/shardmaster/config.ts'
 import { MemoryStore } from '../../server/storage/memory.ts'
 
@@ -80,6 +81,7 @@ export class DirectedShards {
   readonly replies = new Map<string, Reply>()
   readonly events: { readonly gid: number; readonly event: Event }[] = []
   onTold: (gid: number, events: readonly Event[], now: Now) => void = () => undefined
+  onReport: (report: CancelReport) => void = () => undefined
   readonly configs: Config[] = [initialConfig(SHARDS, 'first-byte')]
   micros = 1_000_000
   wallMs = 1_700_000_000_000
@@ -164,6 +166,7 @@ export class DirectedShards {
     life.records.push(...output.records)
     const from = { gid, replica: 0, incarnation: INCARNATION }
     for (const { to, message } of output.sends) {
+      if (message.type === 'movesCancelled') this.onReport({ ...message, gid })
       for (const address of to) {
         if (message.type === 'configPoll') this.polls.set(gid, { from, after: message.after })
         else if (address.gid !== 0) this.wire.push({ from, to: address, message })

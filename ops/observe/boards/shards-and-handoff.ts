@@ -141,7 +141,7 @@ const handoffs: readonly Panel[] = [
     kind: 'lines',
     title: 'Completed handoffs',
     description:
-      'Per 10 minutes: shards received (in) and sent (out) by group, and whether the copies matched.',
+      'Per 10 minutes: shards received (in), sent (out) and cancelled by group, and whether the copies matched.',
     unit: 'count',
     width: 8,
     page: '/handoffs',
@@ -153,6 +153,10 @@ const handoffs: readonly Panel[] = [
       {
         expr: `max by (group, result) (increase(${chosen('handoffs_compared_total')}[10m]))`,
         legend: `${GROUP} verification: {{result}}`,
+      },
+      {
+        expr: `max by (group) (increase(${chosen('handoffs_cancelled_total')}[10m]))`,
+        legend: `${GROUP} cancelled`,
       },
     ],
   },

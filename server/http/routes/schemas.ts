@@ -230,7 +230,10 @@ const CONFIG = {
       type: 'object',
       description: 'empty for a token that is limited to a prefix',
       properties: {
-        op: { type: 'string', enum: ['init', 'join', 'leave', 'move', 'moves', 'address'] },
+        op: {
+          type: 'string',
+          enum: ['init', 'join', 'leave', 'move', 'moves', 'address', 'cancel', 'cancelled'],
+        },
       },
       additionalProperties: true,
     },
@@ -308,6 +311,15 @@ export const SHARDMASTER_SCHEMAS = {
   get Address() {
     return input(CHANGE_SCHEMAS.address)
   },
+  get Cancel() {
+    return input(CHANGE_SCHEMAS.cancel)
+  },
+  Handoffs: object({
+    handoffs: {
+      type: 'array',
+      items: object({ from: whole, to: whole, shards: wholes, servers: texts }),
+    },
+  }),
   Config: CONFIG,
   Plan: PLAN,
   Upgrade: UPGRADE,

@@ -12,6 +12,7 @@ const CONFIG_ANSWER = {
 const EXAMPLES: Readonly<Record<string, object>> = {
   join: { gid: 3, servers: ['http://127.0.0.1:4231'], reason: 'add capacity' },
   leave: { gid: 3 },
+  cancel: { gid: 1, reason: 'wrong group' },
   move: { shard: 0, gid: 1 },
   moves: {
     moves: [
@@ -68,7 +69,21 @@ export const CHANGE_DOC = {
     "Set the addresses of a group's replicas, in order of id; '' removes a replica, and " +
       'extra entries add replicas. Group 0 is the shardmasters',
   ),
+  cancel: changeDoc(
+    'cancel',
+    'Cancel',
+    'Cancel the moves that are not handed over yet: all, or those to group gid, or of some shards. ' +
+      'Each source then adds a configuration with the cause cancelled. force includes frozen ' +
+      'shards, and needs the destination to be stopped for good',
+  ),
 } as const
+
+export const HANDOFFS_DOC: OperationDoc = {
+  operationId: 'handoffs',
+  summary: 'Shards that are not at their owner yet, with the group that holds them and its servers',
+  description: 'As the groups last reported them, which they do every second.',
+  responses: { 200: { description: 'the unfinished moves', ...jsonOf('Handoffs') } },
+}
 
 export const BALANCE_DOC: OperationDoc = {
   operationId: 'balance',

@@ -42,6 +42,7 @@ import {
   BALANCE_DOC,
   CHANGE_DOC,
   CONFIG_DOC,
+  HANDOFFS_DOC,
   HISTORY_DOC,
   QUERY_DOC,
   WATCH_DOC,
@@ -76,10 +77,16 @@ export const CHANGE_SCHEMAS = {
     reason,
   }),
   address: z.strictObject({ gid, servers, reason }),
+  cancel: z.strictObject({
+    gid: gid.optional(),
+    shards: z.array(z.int()).optional(),
+    force: z.boolean().optional(),
+    reason,
+  }),
 } as const
 
 export function shardmasterRoutes(options: ShardmasterRoutesOptions): readonly Route[] {
-  const { join, leave, move, moves, address } = CHANGE_SCHEMAS
+  const { join, leave, move, moves, address, cancel } = CHANGE_SCHEMAS
   return [
     changeRoute(options, 'join', join, ({ gid, servers }) => ({ op: 'join', gid, servers })),
     changeRoute(options, 'leave', leave, ({ gid }) => ({ op: 'leave', gid })),
@@ -90,6 +97,20 @@ export function shardmasterRoutes(options: ShardmasterRoutesOptions): readonly R
       gid,
       servers,
     })),
+    changeRoute(options, 'cancel', cancel, ({ gid = 0, shards = [], force = false }) => ({
+      op: 'cancel',
+      gid,
+      shards,
+      force,
+    })),
+    {
+      ...READ,
+      op: 'config',
+      path: '/v1/config/handoffs',
+      scope: 'key',
+      doc: HANDOFFS_DOC,
+      handle: exchange => execute(options, exchange, { type: 'handoffs' }),
+    },
     ...configRoutes(options),
     ...upgradeRoutes((exchange, request) => execute(options, exchange, request)),
   ]
@@ -275,6 +296,8 @@ function answerOf(
     }
     case 'history':
       return jsonAnswer({ configs: reply.configs.map(configView) }, trace)
+    case 'handoffs':
+      return jsonAnswer({ handoffs: reply.handoffs }, trace)
     case 'plan':
       return jsonAnswer(reply.plan, ['ETag', `"config-${reply.plan.base}"`, ...trace])
     case 'tokens':
@@ -294,7 +317,7 @@ function viewFor(grant: Grant | null, config: Config): Readonly<Record<string, u
 
 type NotDone = Exclude<
   ShardmasterReply,
-  { type: 'config' | 'history' | 'plan' | 'upgrade' | 'tokens' }
+  { type: 'config' | 'history' | 'handoffs' | 'plan' | 'upgrade' | 'tokens' }
 >
 
 function replyProblem(reply: NotDone | null, isDefinite: boolean): Problem {
@@ -368,6 +391,7 @@ function judgeShardmasterReply(reply: ShardmasterReply): Judgement {
     case 'config':
     case 'history':
     case 'plan':
+    case 'handoffs':
     case 'upgrade':
     case 'tokens':
     case 'refused':

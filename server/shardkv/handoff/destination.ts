@@ -106,15 +106,19 @@ export class Taker {
   /** Null: the shard is awaited from there. */
   private refusalOf(
     from: Sender,
-    { shard, config }: Pick<Part, 'shard' | 'config'>,
-    { isLeader, leader }: Context,
+    { shard, config, rules: needed = 0 }: Pick<Part, 'shard' | 'config' | 'rules'>,
+    { isLeader, leader, rules }: Context,
   ): ReceiveResult | null {
     if (!isLeader) return { type: 'notLeader', leader }
     const state = this.state.shard(shard)
     if (state.installed >= config) return this.arrivals.resultOf(shard, config)
+    const notReady = { type: 'notReady', config: this.state.config?.num ?? 0 } as const
+    if (rules.current.number < needed) return notReady
     const isAwaited = state.phase === 'awaited' && state.gid === from.gid
     if (isAwaited && state.config === config) return null
-    return { type: 'notReady', config: this.state.config?.num ?? 0 }
+    // A group that joined again and started empty has skipped the configurations before that.
+    const isUnexpected = needed > 0 && notReady.config >= config && state.config !== config
+    return isUnexpected ? { ...notReady, isUnexpected } : notReady
   }
 
   /** Whoever asks is answered once the command was applied. One at a time: what it changes is not known yet. */

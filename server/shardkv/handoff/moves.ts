@@ -4,16 +4,26 @@
 import type { ByteString } from '../../base/bytes.ts'
 import type { Applied, MachineContext } from '../../base/machine.ts'
 import type { StoreTransaction } from '../../base/store.ts'
+import { withHolders } from '../../shardmaster/cancel.ts'
 import type { Config } from '../../shardmaster/config.ts'
 import type { Command } from '../command.ts'
 import { eventOf } from '../event.ts'
 import { canAdopt } from '../follow.ts'
 import { isSession, relativeKey, shardRangeAfter } from '../keyspace.ts'
 import type { ShardkvReply } from '../reply.ts'
-import { ABSENT, change, changeOf, isServed, type ShardState } from '../shard.ts'
+import {
+  ABSENT,
+  change,
+  changeOf,
+  isAwaited,
+  isSending,
+  isServed,
+  type ShardState,
+} from '../shard.ts'
 import { NONE_COUNTED } from '../shard-counts.ts'
 import type { GroupState } from '../state.ts'
 import type { Changes } from './changes.ts'
+import { undoneBy } from './voided-moves.ts'
 
 type Context = MachineContext<ShardkvReply>
 type Of<Type extends Command['type']> = Extract<Command, { type: Type }>
@@ -30,15 +40,30 @@ export class Moves {
   }
 
   /** The next configuration, if it may be: the same decision on every replica. */
-  adopt(next: Config, applied: Applied, transaction: StoreTransaction, context: Context): void {
-    if (!canAdopt(this.state, next, applied.rules)) return
+  adopt(
+    command: Of<'config' | 'configExcept'>,
+    applied: Applied,
+    transaction: StoreTransaction,
+    context: Context,
+  ): void {
+    const { config: next } = command
+    const skipped = new Set(command.type === 'config' ? [] : command.skipped)
+    if (!canAdopt(this.state, next, applied.rules, skipped)) return
+    for (const [shard, record] of undoneBy(next, this.state, skipped)) {
+      if (isAwaited(this.state.shard(shard))) this.tellCancelled(shard, applied, context)
+      this.state.setShard(shard, record)
+      this.changes.end(shard)
+    }
+    const { config: adopted } = this.state
     // What the first one gives to this group is nowhere else: its data was lost.
-    const before = this.state.config ?? { ...next, shards: [], holders: [] }
+    const before =
+      adopted === null ? { ...next, shards: [], holders: [] } : withHolders(adopted, next)
+    if (applied.rules.cancelsMoves) this.state.previousOwners.onConfig(before, next, transaction)
     let gained = 0
     let lost = 0
     for (let shard = 0; shard < next.shards.length; shard++) {
       const kind = changeOf(this.state.gid, shard, before, next)
-      if (kind === 'none') continue
+      if (kind === 'none' || skipped.has(shard)) continue
       if (kind === 'leave' || kind === 'strand') lost += 1
       else gained += 1
       this.changeHands(shard, kind, { before, next, applied }, context)
@@ -72,11 +97,32 @@ export class Moves {
     if (told !== null) context.event(told)
   }
 
+  /** A frozen shard may be installed at its destination already. If forced, it stays frozen until recorded. */
+  cancel(command: Of<'cancel'>, applied: Applied, context: Context): void {
+    const { config, shard, isRequested, isForced } = command
+    const state = this.state.shard(shard)
+    if (!isSending(state) || state.config !== config || !(isServed(state) || isForced)) return
+    const phase = state.phase === 'copying' ? 'serving' : state.phase
+    const cancelled = isRequested ? 'requested' : 'automatic'
+    this.state.setShard(shard, { ...state, phase, copy: 0, cancelled })
+    this.changes.end(shard)
+    this.tellCancelled(shard, applied, context)
+  }
+
+  private tellCancelled(shard: number, applied: Applied, { event, isLeader }: Context): void {
+    const record = this.state.shard(shard)
+    const { config, gid: peer } = record
+    const { gid } = this.state
+    const ends = isAwaited(record) ? { from: peer, to: gid } : { from: gid, to: peer }
+    const { slot, wallMs: loggedMs } = applied
+    event({ type: 'handoffCancelled', config, shard, ...ends, slot, loggedMs, isLeader })
+  }
+
   /** Also once more: a leader without a list of what has changed since has to begin anew. */
   copy({ config, shard }: Of<'copy'>, { slot }: Applied): void {
     const state = this.state.shard(shard)
     const isGiving = state.phase === 'copying' || (state.phase === 'leaving' && state.copy > 0)
-    const isToBegin = state.phase === 'serving' && state.gid !== 0
+    const isToBegin = state.phase === 'serving' && isSending(state)
     if (state.config !== config || !(isGiving || isToBegin)) return
     const phase = isToBegin ? 'copying' : state.phase
     this.state.setShard(shard, { ...state, phase, copy: slot })
@@ -85,6 +131,7 @@ export class Moves {
 
   give({ config, shard, copy }: Of<'give'>, applied: Applied, context: Context): void {
     const state = this.state.shard(shard)
+    if (state.cancelled !== 'no') return
     const isCurrent = copy === 0 || copy === state.copy
     if (!isServed(state) || state.gid === 0 || state.config !== config || !isCurrent) return
     this.state.setShard(shard, { ...state, phase: 'leaving', copy })
@@ -100,6 +147,7 @@ export class Moves {
   release({ config, shard }: Of<'release'>, applied: Applied, context: Context): void {
     const state = this.state.shard(shard)
     if (state.phase !== 'leaving' || state.config !== config) return
+    if (state.cancelled !== 'no') return
     this.state.setShard(shard, { ...state, phase: 'releasing' })
     this.changes.end(shard)
     const { gid: to } = state

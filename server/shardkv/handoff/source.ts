@@ -19,7 +19,7 @@ import {
 } from '../message.ts'
 import { possibleReplicas } from '../possible-replicas.ts'
 import type { ShardkvReply } from '../reply.ts'
-import { isGiving, type ShardState } from '../shard.ts'
+import { isSending, type ShardState } from '../shard.ts'
 import type { GroupState } from '../state.ts'
 import type { Changes } from './changes.ts'
 import { readCopyPart } from './copy.ts'
@@ -81,7 +81,7 @@ export class Giver {
     for (const shard of this.state.moving) {
       const state = this.state.shard(shard)
       if (state.phase === 'releasing' || state.phase === 'clearing') this.sweep(shard, context)
-      if (!isGiving(state)) continue
+      if (!isSending(state)) continue
       const transfer = this.transferOf(shard, begun, context)
       if (transfer === null || this.isAwaitingLog(shard, transfer, context)) continue
       this.sendPart(shard, transfer, context)
@@ -91,7 +91,7 @@ export class Giver {
   private dropFinished(context: Context): void {
     for (const [shard, { config, to: gid }] of this.transfers) {
       const state = this.state.shard(shard)
-      if (isGiving(state) && state.config === config) continue
+      if (isSending(state) && state.config === config) continue
       this.transfers.delete(shard)
       const isCompared = state.phase === 'releasing' && context.rules.current.servesWhileCopied
       const replica = this.takers.get(gid) ?? 0
@@ -171,7 +171,9 @@ export class Giver {
       transfer.onSilence(this.replicasOf(transfer.to))
     }
     if (micros < nextAt) return this.wakeBy(nextAt)
-    const message = this.nextMessage(shard, transfer, context)
+    const part = this.nextMessage(shard, transfer, context)
+    const { cancelsMoves, number: rules } = context.rules.current
+    const message = cancelsMoves ? { ...part, rules } : part
     const to: Address = { gid: transfer.to, replica: transfer.replica }
     const unknown = transfer.isLost ? possibleReplicas(to.gid).slice(this.replicasOf(to.gid)) : []
     context.send([to, ...unknown], message)
@@ -179,7 +181,11 @@ export class Giver {
     this.wakeBy(transfer.repeatAt ?? micros)
   }
 
-  private nextMessage(shard: number, transfer: Transfer, context: Context): ShardkvMessage {
+  private nextMessage(
+    shard: number,
+    transfer: Transfer,
+    context: Context,
+  ): Extract<ShardkvMessage, { type: 'receiveShard' | 'copyPart' }> {
     const { phase, copy } = this.state.shard(shard)
     if (phase === 'serving')
       return { type: 'receiveShard', shard, ...QUESTION, config: transfer.config }

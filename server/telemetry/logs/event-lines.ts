@@ -45,6 +45,7 @@ function lineOf(event: Event, now: Now, { paxos, moves }: Makers): Line | null {
     case 'handoffAwaited':
     case 'handoffInstalled':
     case 'handoffReleased':
+    case 'handoffCancelled':
       return moves.on(event, now.micros)
     case 'configHeard':
     case 'configAdopted':

@@ -7,7 +7,12 @@ import { debug, info, type Line, ms } from './line.ts'
 
 type Of<Type extends ShardkvEvent['type']> = Extract<ShardkvEvent, { type: Type }>
 export type MoveEvent = Of<
-  'handoffPlanned' | 'handoffFrozen' | 'handoffAwaited' | 'handoffInstalled' | 'handoffReleased'
+  | 'handoffPlanned'
+  | 'handoffFrozen'
+  | 'handoffAwaited'
+  | 'handoffInstalled'
+  | 'handoffReleased'
+  | 'handoffCancelled'
 >
 
 /** All shards that one configuration sends from one group to another. */
@@ -46,6 +51,8 @@ export class MoveLines {
         return this.begin(this.moveOf(event, 'here', event.from, now), event.shard)
       case 'handoffInstalled':
         return this.onInstalled(event, now)
+      case 'handoffCancelled':
+        return this.onCancelled(event, now)
       case 'handoffReleased':
         return this.end(this.moveOf(event, 'away', event.to, now), event, now)
     }
@@ -77,6 +84,18 @@ export class MoveLines {
     if (isFirst) return debug('initialized a new shard', { shard, config })
     const move = this.moveOf(event, 'here', from, now)
     return from === this.gid ? this.begin(move, shard) : this.end(move, event, now)
+  }
+
+  /** The shardmasters log which shards these were. */
+  private onCancelled(event: Of<'handoffCancelled'>, now: number): Line | null {
+    const { shard, config, from, to } = event
+    const isSource = from === this.gid
+    const move = this.moveOf(event, isSource ? 'away' : 'here', isSource ? to : from, now)
+    move.left.delete(shard)
+    if (move.left.size > 0) return null
+    this.moves.delete(keyOf(move))
+    const fields = { event: 'moveCancelled', ...peerOf(move), config }
+    return byLeader(event, `cancelled moving shards ${move.way}`, fields)
   }
 
   /** A shard that is copied first comes here twice: its size is known when it is frozen. */

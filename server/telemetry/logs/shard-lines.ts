@@ -93,6 +93,14 @@ function onDecided(event: Extract<ShardmasterEvent, { type: 'configDecided' }>):
       const shards = ranges(cause.moves.map(({ shard }) => shard))
       return byLeader(event, 'shards reassigned', { shards, movedShards, ...by })
     }
+    case 'cancel': {
+      const request = { to: cause.gid, shards: ranges(cause.shards), force: cause.force }
+      return byLeader(event, 'cancellation of moves requested', { ...request, ...by })
+    }
+    case 'cancelled': {
+      const shards = ranges(cause.handoffs.map(({ shard }) => shard))
+      return byLeader(event, 'moves cancelled', { from: cause.gid, shards, ...by })
+    }
     case 'address':
       return byLeader(event, 'replica addresses changed', {
         gid: cause.gid,

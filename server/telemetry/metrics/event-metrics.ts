@@ -32,6 +32,7 @@ export class EventMetrics {
       case 'handoffInstalled':
       case 'handoffAcknowledged':
       case 'handoffReleased':
+      case 'handoffCancelled':
       case 'shardSwept':
       case 'shardCompared':
       case 'requestRepeated':

@@ -28,7 +28,17 @@ const FAILURES: readonly ProblemCode[] = [
 export const FAILURE_CODES: readonly string[] = FAILURES
 
 const ON_GROUPS = ['get', 'put', 'puthash', 'delete', 'batch', 'list']
-const ON_MASTERS = ['config', 'history', 'watch', 'join', 'leave', 'move', 'moves', 'address']
+const ON_MASTERS = [
+  'config',
+  'history',
+  'watch',
+  'join',
+  'leave',
+  'move',
+  'moves',
+  'address',
+  'cancel',
+]
 
 const TIMED = REQUEST_OPS.filter(op => op !== 'watch' && op !== 'other')
 

@@ -55,6 +55,7 @@ export const SHARD_FAMILIES = {
     'Age of the oldest unfinished handoff, since this process first saw it; 0 when there is none',
   ),
   handoffs_total: counter(GROUPS, 'Completed handoffs, incoming and outgoing', DIRECTION),
+  handoffs_cancelled_total: counter(GROUPS, 'Outgoing handoffs that were cancelled'),
   handoffs_compared_total: counter(
     GROUPS,
     'Outgoing shards checked against their copy at the destination',
@@ -101,7 +102,7 @@ export const SHARD_FAMILIES = {
   ),
   master_shard_spread: gauge(MASTERS, 'Most shards of a group minus fewest; 0 or 1 when balanced'),
   master_changes_total: counter(MASTERS, 'Configuration changes, by outcome', {
-    op: ['join', 'leave', 'move', 'moves', 'address'],
+    op: ['join', 'leave', 'move', 'moves', 'address', 'cancel', 'cancelled'],
     result: ['decided', 'unknown-group', 'conflict', 'bad-request', 'condition-failed'],
   }),
   master_shards_moved_total: counter(MASTERS, 'Shards reassigned by configuration changes'),

@@ -33,6 +33,7 @@ export class ShardMetrics {
   /** `op result` */
   readonly changes = new NamedCounts()
   movedShards = 0
+  cancelled = 0
   repeated = 0
   retired = 0
   expired = 0
@@ -74,6 +75,10 @@ export class ShardMetrics {
         return this.onInstalled(event, micros)
       case 'handoffReleased':
         return this.onReleased(event, micros)
+      case 'handoffCancelled':
+        this.moving.delete(event.shard)
+        if (event.from === this.gid) this.cancelled += 1
+        return
       case 'shardSwept':
         return this.onSwept(event, micros)
       case 'sessionsRetired':

@@ -86,6 +86,7 @@ type OnTheMove = Extract<keyof ShardkvSources, `handoff${string}`>
 function onTheMove({ status, shards, nowMicros }: ShardkvNumbers): SourcesOf<OnTheMove> {
   return {
     handoffs_total: () => by('direction', Object.entries(shards.handoffs)),
+    handoffs_cancelled_total: () => shards.cancelled,
     handoffs_compared_total: () => by('result', Object.entries(shards.compared)),
     handoffs_in_progress: () => {
       const moving = status().shards.filter(isMoving)

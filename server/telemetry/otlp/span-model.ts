@@ -159,6 +159,7 @@ export const EVENT = {
   installed: 'installed',
   acknowledged: 'acknowledged',
   released: 'released',
+  cancelled: 'cancelled',
   swept: 'swept',
   /** Atomic change: another shard holds its keys for it, and has done or undone its part. */
   held: 'held',

@@ -162,8 +162,10 @@ function ofCause(cause: Cause): Record<string, AttributeValue> {
   const by = { [ATTR.op]: cause.op, [ATTR.actor]: cause.actor, [ATTR.reason]: cause.reason }
   switch (cause.op) {
     case 'leave':
+    case 'cancelled':
       return { ...by, [ATTR.from]: cause.gid }
     case 'join':
+    case 'cancel':
       return { ...by, [ATTR.to]: cause.gid }
     case 'move':
       return { ...by, [ATTR.to]: cause.gid, [ATTR.shard]: cause.shard }

@@ -205,6 +205,8 @@ export class EventSpans {
         return this.handoffs.onInstalled(event)
       case 'handoffAcknowledged':
         return this.handoffs.onAcknowledged(event)
+      case 'handoffCancelled':
+        return this.handoffs.onCancelled(event)
       case 'handoffReleased':
         return this.handoffs.onReleased(event)
       case 'shardSwept':

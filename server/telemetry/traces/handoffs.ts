@@ -106,6 +106,14 @@ export class Handoffs {
     this.sweeping.add(timer)
   }
 
+  onCancelled(event: Of<'handoffCancelled'>): void {
+    const { from, to, slot, isLeader } = event
+    const side = from === this.context.gid ? 'giver' : 'taker'
+    const move = this.moves.get(keyOf(side, event)) ?? this.begin(side, event, { from, to })
+    this.add(move, EVENT.cancelled, this.at(event), { [ATTR.slot]: slot })
+    this.end(move, { outcome: 'cancelled', isOld: this.isOld(event), isLeader })
+  }
+
   onSwept(event: Of<'shardSwept'>): void {
     const move = this.moves.get(keyOf('giver', event))
     if (move === undefined || !move.isReleased) return

@@ -1,0 +1,145 @@
+// Cancelling moves, on the source's leader. It rules the handover out in its own log, and then
+// reports that to the shardmasters until a configuration records it (shardmaster/cancel.ts).
+// It goes by every configuration it has heard of: the move may keep it from adopting them.
+
+import { CANCEL_SHARDS_MAX, CONFIG_POLL_REPEAT_MS, HANDOFF_STALL_MS } from '../../base/limits.ts'
+import type { MachineContext } from '../../base/machine.ts'
+import { type CancelledHandoff, selectionOf } from '../../shardmaster/cancel.ts'
+import { isPresent } from '../../shardmaster/change.ts'
+import type { Config } from '../../shardmaster/config.ts'
+import { type Command, encodeCommand } from '../command.ts'
+import type { ShardkvMessage } from '../message.ts'
+import { possibleReplicas } from '../possible-replicas.ts'
+import type { ShardkvReply } from '../reply.ts'
+import { isGiving, isSending, isServed } from '../shard.ts'
+import type { GroupState } from '../state.ts'
+import { voidedIn } from './voided-moves.ts'
+
+type Context = MachineContext<ShardkvReply>
+type Cancel = Extract<Command, { type: 'cancel' }>
+type Response = Extract<ShardkvMessage, { type: 'receiveShardReply' }>
+type Request = { readonly force: boolean; readonly names: ReturnType<typeof selectionOf> }
+
+const MS = 1000
+const NEVER = Number.POSITIVE_INFINITY
+
+export class Cancellations {
+  /** µs. */
+  wakeAt = NEVER
+  private readonly state: GroupState
+  /** Destination → when it last made progress, or else when the wait for it began, µs. */
+  private readonly progressAt = new Map<number, number>()
+  /** Destination → a configuration whose moves it will never accept. */
+  private readonly rejected = new Map<number, number>()
+  /** Commands in the log's queue. */
+  private queued = 0
+  private reported = { base: -1, at: 0 }
+
+  constructor(state: GroupState) {
+    this.state = state
+  }
+
+  clear(): void {
+    this.progressAt.clear()
+    this.rejected.clear()
+    this.queued = 0
+    this.wakeAt = NEVER
+  }
+
+  onResponse(gid: number, { shard, config, result }: Response, micros: number): void {
+    const record = this.state.shard(shard)
+    if (!isSending(record) || record.config !== config || record.gid !== gid) return
+    if (result.type === 'notLeader') return
+    if (result.type !== 'notReady') this.progressAt.set(gid, micros)
+    else if (result.isUnexpected === true) this.rejected.set(gid, config)
+  }
+
+  onApplied(): void {
+    this.queued = Math.max(0, this.queued - 1)
+  }
+
+  /**
+   * `coming`: the configurations after the adopted one. True: the next must wait, because a request
+   * is forgotten once its configuration is adopted.
+   */
+  tick(coming: ReadonlyMap<number, Config>, context: Context): boolean {
+    this.wakeAt = NEVER
+    const { config, moving } = this.state
+    if (config === null || moving.size + this.progressAt.size === 0) return false
+    if (!context.rules.current.cancelsMoves) return false
+    if (this.queued > 0) return true
+    const later = [...coming.values()].filter(({ num }) => num > config.num)
+    const due = this.due(config, later, context.now.micros)
+    for (const command of due.slice(0, CANCEL_SHARDS_MAX)) {
+      if (context.propose(encodeCommand(command), null) === 'taken') this.queued += 1
+    }
+    if (due.length === 0) this.report(config, later, context)
+    return due.length > 0
+  }
+
+  private due(adopted: Config, later: readonly Config[], micros: number): readonly Cancel[] {
+    const sending = [...this.state.moving].filter(shard => isSending(this.state.shard(shard)))
+    const stalled = this.stalled(new Set(sending.map(shard => this.state.shard(shard).gid)), micros)
+    const requests = requestsIn(later)
+    if (stalled.size + requests.length === 0) return []
+    const known = [adopted, ...later]
+    const isMember = isPresent(later.at(-1) ?? adopted, this.state.gid)
+    return sending.flatMap(shard => {
+      const record = this.state.shard(shard)
+      const { config, gid: to } = record
+      const isReassigned = known.some(({ shards }) => shards[shard] !== to)
+      const matching = requests.filter(({ names }) => names(shard, to))
+      const isForced = matching.some(({ force }) => force)
+      // A group that has left cannot keep the shard: the same move would begin again.
+      const isRequested = matching.length > 0 && (isMember || isReassigned || isForced)
+      const isPointless = stalled.has(to) && (isReassigned || this.rejected.get(to) === config)
+      const isDue = (isRequested || isPointless) && (isServed(record) || isForced)
+      return isDue ? [{ type: 'cancel', config, shard, isRequested, isForced } as const] : []
+    })
+  }
+
+  /** Those of the destinations that have made no progress for a while. */
+  private stalled(destinations: ReadonlySet<number>, micros: number): ReadonlySet<number> {
+    for (const gid of this.progressAt.keys())
+      if (!destinations.has(gid)) this.progressAt.delete(gid)
+    const stalled = new Set<number>()
+    for (const gid of destinations) {
+      const since = this.progressAt.get(gid) ?? micros
+      this.progressAt.set(gid, since)
+      const stallsAt = since + HANDOFF_STALL_MS * MS
+      if (micros >= stallsAt) stalled.add(gid)
+      else this.wakeAt = Math.min(this.wakeAt, stallsAt)
+    }
+    return stalled
+  }
+
+  private report(adopted: Config, later: readonly Config[], { now, send }: Context): void {
+    const handoffs = this.unrecorded(adopted, later)
+    if (handoffs.length === 0) return
+    const { num: base } = later.at(-1) ?? adopted
+    const pause = CONFIG_POLL_REPEAT_MS * MS
+    if (base !== this.reported.base || now.micros >= this.reported.at + pause) {
+      this.reported = { base, at: now.micros }
+      send(possibleReplicas(0), { type: 'movesCancelled', base, handoffs })
+    }
+    this.wakeAt = Math.min(this.wakeAt, this.reported.at + pause)
+  }
+
+  private unrecorded(adopted: Config, later: readonly Config[]): readonly CancelledHandoff[] {
+    const recorded = voidedIn(adopted.num, later)
+    const handoffs: CancelledHandoff[] = []
+    for (const shard of this.state.moving) {
+      const record = this.state.shard(shard)
+      const { config, gid: to, cancelled } = record
+      if (!isGiving(record) || cancelled === 'no' || recorded.has(shard)) continue
+      handoffs.push({ shard, config, to, isRequested: cancelled === 'requested' })
+    }
+    return handoffs.slice(0, CANCEL_SHARDS_MAX)
+  }
+}
+
+function requestsIn(configs: readonly Config[]): readonly Request[] {
+  return configs.flatMap(({ cause }) =>
+    cause.op === 'cancel' ? [{ force: cause.force, names: selectionOf(cause) }] : [],
+  )
+}

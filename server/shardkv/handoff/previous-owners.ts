@@ -1,0 +1,36 @@
+// The last two groups that each shard was taken from. A source serves a shard until its destination
+// has it, so they are worth asking when the owner does not respond. Only a routing hint.
+
+import { ByteReader, ByteWriter } from '../../base/bytes.ts'
+import type { StoreReader, StoreTransaction } from '../../base/store.ts'
+import type { Config } from '../../shardmaster/config.ts'
+import { PREVIOUS_OWNERS_KEY } from '../keyspace.ts'
+
+export class PreviousOwners {
+  /** shard → gids, the more recent first; 0: none. */
+  private readonly owners = new Map<number, readonly [number, number]>()
+
+  load(store: StoreReader): void {
+    this.owners.clear()
+    const reader = new ByteReader(store.get(PREVIOUS_OWNERS_KEY) ?? new Uint8Array())
+    while (reader.remaining > 0) this.owners.set(reader.uint(), [reader.uint(), reader.uint()])
+  }
+
+  /** The most recent one that is not in `except`; null: none is known. */
+  of(shard: number, except: readonly number[]): number | null {
+    return this.owners.get(shard)?.find(gid => gid !== 0 && !except.includes(gid)) ?? null
+  }
+
+  onConfig(before: Config, next: Config, transaction: StoreTransaction): void {
+    let isChanged = false
+    for (const [shard, gid] of before.shards.entries()) {
+      if (gid === 0 || gid === next.shards[shard]) continue
+      this.owners.set(shard, [gid, this.of(shard, [gid]) ?? 0])
+      isChanged = true
+    }
+    if (!isChanged) return
+    const writer = new ByteWriter()
+    for (const [shard, [last, earlier]] of this.owners) writer.uint(shard).uint(last).uint(earlier)
+    transaction.put(PREVIOUS_OWNERS_KEY, writer.done())
+  }
+}

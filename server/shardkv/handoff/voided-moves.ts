@@ -1,0 +1,51 @@
+// What a recorded cancellation means for every group. The shard never left its source, so all its
+// moves from the cancelled one up to the record are void. A group skips those it has not begun,
+// and undoes the others when it adopts the record.
+
+import { cancelledIn } from '../../shardmaster/cancel.ts'
+import type { Config } from '../../shardmaster/config.ts'
+import { ABSENT, isAwaited, isGiving, isServed, type ShardState } from '../shard.ts'
+import type { GroupState } from '../state.ts'
+
+/** The shards whose moves in configuration `num` are void, by the records in `heard`. */
+export function voidedIn(num: number, heard: Iterable<Config>): ReadonlySet<number> {
+  const shards = new Set<number>()
+  for (const later of heard) {
+    for (const { shard, config } of cancelledIn(later)?.handoffs ?? []) {
+      if (config <= num && num < later.num) shards.add(shard)
+    }
+  }
+  return shards
+}
+
+/** shard → the record from which `next` starts, for the shards whose moves it undoes here. */
+export function undoneBy(
+  next: Config,
+  state: GroupState,
+  skipped: ReadonlySet<number>,
+): ReadonlyMap<number, ShardState> {
+  const records = new Map<number, ShardState>()
+  const cancelled = cancelledIn(next)
+  for (const { shard, config } of cancelled?.handoffs ?? []) {
+    const record = state.shard(shard)
+    if (record.config < config) continue
+    const isDestination = next.shards[shard] === state.gid && !skipped.has(shard)
+    const undone = cancelled?.gid === state.gid ? resumed(record) : dropped(record, isDestination)
+    if (undone !== null) records.set(shard, { ...undone, cancelled: 'no' })
+  }
+  return records
+}
+
+function resumed(record: ShardState): ShardState | null {
+  return isGiving(record) ? { ...record, phase: 'serving', gid: 0, copy: 0 } : null
+}
+
+function dropped(record: ShardState, isDestination: boolean): ShardState | null {
+  const { phase, cursor, config, installed } = record
+  // The destination of a forced cancellation has come back. What it wrote since is kept, unserved.
+  if (isServed(record) || phase === 'leaving') return { ...record, phase: 'kept' }
+  if (!isAwaited(record)) return null
+  if (phase === 'awaited' && cursor === '') return { ...ABSENT, config, installed }
+  // The partial copy is deleted either way: awaiting a kept shard clears it first.
+  return { ...record, phase: isDestination ? 'kept' : 'releasing' }
+}
