@@ -77,7 +77,7 @@ export function createDashboard(options: AssemblyOptions): AssembledDashboard {
     app,
     services,
     sessions,
-    http: { app: httpApp(app, auth, onFault), ...NO_PEERS },
+    http: { app: httpApp(app, auth, onFault), ...NO_PEERS, hasPeers: false },
     close: async () => {
       app.endStreams()
       await Promise.all([reader.close(), services.clients.close(), services.connections.close()])

@@ -14,9 +14,10 @@ import {
 } from '../server/process/flag-values.ts'
 import { checkFlags, flag, readFlags, toggle } from '../server/process/flags.ts'
 import { SERVER_FLAGS } from '../server/process/server-flags.ts'
+import { schemeOf, type TlsOptions } from '../server/tls/tls-flags.ts'
 import type { KnownNode } from './model/cluster-reader.ts'
 
-export type Options = {
+export type Options = TlsOptions & {
   readonly listen: { readonly host: string; readonly port: number }
   /** Base URL under which people reach it. */
   readonly advertise: string
@@ -39,7 +40,7 @@ const FLAGS = {
   ...SERVER_FLAGS,
   advertise: flag(
     '<url>',
-    'base URL at which browsers reach the dashboard (default: http://LISTEN)',
+    'base URL at which browsers reach the dashboard (default: http(s)://LISTEN)',
     valueKind('an http:// or https:// URL with only a host and a path', parseAdvertised).optional(),
   ),
   shardmasters: flag(
@@ -65,7 +66,8 @@ export function dashboardOptions(argv: readonly string[]): Options {
   const given = readFlags('dashboard', FLAGS, argv)
   if (given.has('local')) return local()
   const options = checkFlags(FLAGS, given)
-  const advertise = options.advertise ?? new URL(`http://${formatHostPort(options.listen)}`).origin
+  const advertise =
+    options.advertise ?? new URL(`${schemeOf(options)}://${formatHostPort(options.listen)}`).origin
   return { ...options, advertise, linkFile: join(options.data, 'login.link') }
 }
 

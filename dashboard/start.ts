@@ -5,6 +5,7 @@ import { followTokens, readTokens } from '../server/credentials/tokens-file.ts'
 import { createAuth } from '../server/http/gate/auth.ts'
 import { startHttpServer } from '../server/http/server.ts'
 import { describe, type Life, live, Refusal, type Running } from '../server/process/lifecycle.ts'
+import { startTls } from '../server/tls/process-tls.ts'
 import { createDashboard } from './assembly.ts'
 import { LoginLink } from './auth/login-link.ts'
 import { dashboardOptions } from './options.ts'
@@ -15,6 +16,7 @@ const REQUESTS_MS = 500
 
 async function start(life: Life): Promise<Running> {
   const options = dashboardOptions(argv)
+  startTls(options, { isPeer: false }, life)
   const auth = createAuth({ tokens: readTokens(options.tokensFile), peerTokens: () => [] })
   const tokens = followTokens(options.tokensFile, auth, life)
   const onFault = (error: unknown): void => {

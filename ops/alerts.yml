@@ -285,6 +285,17 @@ groups:
           description: "At the limit it cannot accept connections or open WAL segments."
           panel: "runtime-and-tracing: Open files and connections"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassfiledescriptors"
+      - alert: ShardglassCertificateExpiring
+        expr: |
+          shardglass_tls_expiry_timestamp_seconds - time() < 14 * 86400
+        for: 300s
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }}: its {{ $labels.certificate }} certificate expires in {{ $value | humanizeDuration }}"
+          description: "Once it has expired, no client or peer can connect, and the process cannot restart."
+          panel: "runtime-and-tracing: Certificate expiry"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglasscertificateexpiring"
   - name: shardglass-disks
     rules:
       - alert: ShardglassFsyncSlow

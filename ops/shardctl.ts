@@ -10,9 +10,11 @@ import { escaped } from '../server/process/log.ts'
 import { versionText } from '../server/process/version.ts'
 import type { Change } from '../server/shardmaster/operation.ts'
 import * as configs from './shardctl/config.ts'
+import { optionsInContext } from './shardctl/context.ts'
 import { addKeyCommands } from './shardctl/key-commands.ts'
 import * as memberships from './shardctl/members.ts'
 import { type RecoverFlags, recover } from './shardctl/recover.ts'
+import { changeScheme } from './shardctl/scheme.ts'
 import {
   CODE,
   type GlobalOptions,
@@ -72,6 +74,8 @@ const program = new Command('shardctl')
   .addOption(flag('--archive <url>', 'base URL of the trace archive, for trace'))
   .addOption(flag('--token <token>', 'bearer token'))
   .addOption(flag('--token-file <path>', 'file with the bearer token'))
+  .addOption(flag('--tls-ca <path>', 'CAs to trust for https:// URLs (PEM)'))
+  .addOption(flag('--context <dir>', 'take addresses, token and CA from an admin folder'))
   .addOption(
     new Option('--traceparent <value>', 'W3C trace context to send with requests').env(
       'TRACEPARENT',
@@ -165,6 +169,10 @@ const members = program
   .command('members')
   .description("list replicas with their address and role, and each group's fault tolerance")
   .action(run(session => memberships.members(session)))
+members
+  .command('scheme <scheme>')
+  .description("change every replica's address to https, or back to http")
+  .action(run((session, scheme: string) => changeScheme(session, scheme)))
 withMembers(
   members
     .command('add <gid> <url>')
@@ -254,7 +262,7 @@ function run<Parts extends readonly unknown[]>(
     try {
       let running = offline?.({ isJson: options.json === true }, ...parts) ?? null
       if (running === null) {
-        session = openSession(options)
+        session = openSession(optionsInContext(program))
         running = work(session, ...parts)
       }
       exitCode = await running

@@ -9,6 +9,7 @@ import { describe, type Life, live, Refusal, type Running } from '../server/proc
 import { version } from '../server/process/version.ts'
 import { nameOf } from '../server/runtime/options.ts'
 import { metricsRoute } from '../server/telemetry/metrics/metrics-route.ts'
+import { startTls } from '../server/tls/process-tls.ts'
 import { Archive } from './archive/archive.ts'
 import { createArchiveApp } from './archive/archive-app.ts'
 import { ArchiveMetrics } from './archive/archive-metrics.ts'
@@ -42,6 +43,7 @@ function explained(error: unknown): never {
 async function start(life: Life): Promise<Running> {
   standBack(life) // before there are threads: they take it from this one
   const options = archiveOptions(expandLocal(argv))
+  startTls(options, { isPeer: true }, life)
   const tokens = readTokens(options.tokensFile)
   const { peerTokenFile, keepBytes, keepDays, sync, data, listen, bodyBytes } = options
   const peerTokens = peerTokenFile === undefined ? () => [] : followPeerTokens(peerTokenFile, life)

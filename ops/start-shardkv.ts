@@ -23,6 +23,7 @@ import {
   nameOf,
   type ShardkvOptions,
   shardkvOptions,
+  tlsRoleOf,
 } from '../server/runtime/options.ts'
 import { shardkvCalls } from '../server/shardkv/calls.ts'
 import { createShardkvMachine } from '../server/shardkv/machine.ts'
@@ -31,6 +32,7 @@ import type { ShardkvReply } from '../server/shardkv/reply.ts'
 import { heldFor } from '../server/telemetry/metrics/metric-sources.ts'
 import { shardkvSources } from '../server/telemetry/metrics/shardkv-metrics.ts'
 import { READING_MS } from '../server/telemetry/node-telemetry.ts'
+import { startTls } from '../server/tls/process-tls.ts'
 import { expandLocal } from './local/setup.ts'
 
 const argv = process.argv.slice(2)
@@ -38,6 +40,8 @@ const argv = process.argv.slice(2)
 async function start(life: Life): Promise<Running> {
   const flags = expandLocal(argv)
   const joining = joinOptions('shardkv', flags)
+  const given = joining ?? shardkvOptions(flags)
+  startTls(given, tlsRoleOf(given), life)
   const found = joining && (await life.unlessStopped(findGroup(joining.gid, joining, life.log)))
   const options = shardkvOptions([...flags, ...(found?.flags ?? [])])
   const { cluster, gid, replica, shardmasters, peers } = options

@@ -17,12 +17,14 @@ import {
   nameOf,
   type ShardmasterOptions,
   shardmasterOptions,
+  tlsRoleOf,
 } from '../server/runtime/options.ts'
 import { shardmasterCalls } from '../server/shardmaster/calls.ts'
 import type { Config } from '../server/shardmaster/config.ts'
 import { createShardmasterMachine } from '../server/shardmaster/machine.ts'
 import type { ShardmasterReply, ShardmasterRequest } from '../server/shardmaster/operation.ts'
 import { shardmasterSources } from '../server/telemetry/metrics/shardmaster-metrics.ts'
+import { startTls } from '../server/tls/process-tls.ts'
 import { expandLocal } from './local/setup.ts'
 
 const argv = process.argv.slice(2)
@@ -33,6 +35,8 @@ const SHARDS = 64
 async function start(life: Life): Promise<Running> {
   const flags = expandLocal(argv)
   const joining = joinOptions('shardmaster', flags)
+  const given = joining ?? shardmasterOptions(flags)
+  startTls(given, tlsRoleOf(given), life)
   const found = joining && (await life.unlessStopped(findGroup(0, joining, life.log)))
   const options = shardmasterOptions([...flags, ...(found?.flags ?? [])])
   const { cluster, peers, joinHosts, holdUpgrade: isUpgradeHeld } = options

@@ -239,13 +239,13 @@ export class ClusterReader {
     token: string,
   ): Promise<{ status: NodeStatus } | { error: string }> {
     const timeoutMs = this.options.timeoutMs ?? STATUS_TIMEOUT_MS
-    const { status, error } = await readStatus(url, {
+    const { status, error, cause } = await readStatus(url, {
       connections: this.connections,
       token,
       timeoutMs,
     })
     if (status !== null) return { status }
-    return { error: FAILED[error] ?? error.replace('http-', 'HTTP status ') }
+    return { error: cause ?? FAILED[error] ?? error.replace('http-', 'HTTP status ') }
   }
 }
 

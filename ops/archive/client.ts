@@ -4,6 +4,7 @@
 import type { z } from 'zod'
 import { Connections } from '../../server/client/connections.ts'
 import { readProblem } from '../../server/client/problem.ts'
+import { TlsError } from '../../server/client/tls-error.ts'
 import * as shape from '../../server/telemetry/otlp/archive-responses.ts'
 import type { Silence } from './silence.ts'
 
@@ -136,6 +137,13 @@ export class ArchiveClient {
     const request = { method: 'GET', path: path + queryText(query), headers: this.headers } as const
     const answer = await this.connections.exchange(this.url, request, { timeoutMs: this.timeoutMs })
     if (answer.type === 'failed') {
+      if (answer.cause instanceof TlsError) {
+        return {
+          type: 'failed',
+          code: 'refused',
+          reason: `the archive is unreachable: ${answer.cause.message}`,
+        }
+      }
       const isLate = answer.reason === 'timeout'
       const reason = isLate ? 'the archive did not respond in time' : 'the archive is unreachable'
       return { type: 'failed', code: isLate ? 'timeout' : 'unreachable', reason }

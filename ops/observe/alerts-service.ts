@@ -112,6 +112,16 @@ export const PROCESS_ALERTS: readonly Alert[] = [
     description: 'At the limit it cannot accept connections or open WAL segments.',
     panel: ['runtime-and-tracing', 'Open files and connections'],
   },
+  {
+    name: 'ShardglassCertificateExpiring',
+    expr: 'shardglass_tls_expiry_timestamp_seconds - time() < 14 * 86400',
+    forSeconds: 300,
+    severity: 'warning',
+    summary: `${WHO}: its {{ $labels.certificate }} certificate expires in {{ $value | humanizeDuration }}`,
+    description:
+      'Once it has expired, no client or peer can connect, and the process cannot restart.',
+    panel: ['runtime-and-tracing', 'Certificate expiry'],
+  },
 ]
 
 export const DISK_ALERTS: readonly Alert[] = [

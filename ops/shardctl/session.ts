@@ -1,10 +1,13 @@
 // What every shardctl command needs: where the cluster is, the token, how to print, and which exit
 // code an outcome has.
 
+import { connect, createSecureContext } from 'node:tls'
 import { microsIn, SECOND } from '../../server/base/duration.ts'
 import { Clerk, ShardglassError, ShardmasterClient } from '../../server/client/clerk.ts'
+import { setTlsConnector } from '../../server/client/connect.ts'
 import { isCode, readSecret } from '../../server/credentials/secrets.ts'
 import { escaped } from '../../server/process/log.ts'
+import { readCertificates, toPem } from '../../server/tls/certificates.ts'
 import { type LocalCluster, localCluster } from '../local/defaults.ts'
 
 /** Exit codes, as `--help` tells them. */
@@ -27,6 +30,8 @@ export type GlobalOptions = {
   readonly archive?: string
   readonly token?: string
   readonly tokenFile?: string
+  readonly tlsCa?: string
+  readonly context?: string
   readonly traceparent?: string
   readonly timeout: string
   readonly json?: boolean
@@ -69,6 +74,7 @@ export type Run = <Parts extends readonly unknown[]>(
 
 /** Opens nothing yet: connections are made when a command needs them. */
 export function openSession(options: GlobalOptions): Session {
+  if (options.tlsCa !== undefined) trustCa(options.tlsCa)
   const local = localCluster()
   const endpoints = listOf(options.endpoints, '--endpoints')
   const given = listOf(options.shardmasters, '--shardmasters')
@@ -192,6 +198,19 @@ function listOf(text: string | undefined, flag: string): readonly string[] | nul
   const bad = urls.find(url => !/^https?:$/.test(URL.canParse(url) ? new URL(url).protocol : ''))
   if (bad === undefined) return urls
   throw new UsageError(`${flag} must be comma-separated http(s) addresses, not "${bad}"`)
+}
+
+/** For every connection of this process. */
+function trustCa(path: string): void {
+  try {
+    const secureContext = createSecureContext({ ca: toPem(readCertificates(path)) })
+    setTlsConnector({
+      isEnforced: false,
+      connect: options => connect({ ...options, secureContext }).setNoDelay(true),
+    })
+  } catch (error) {
+    throw new UsageError(`--tls-ca: ${error instanceof Error ? error.message : error}`)
+  }
 }
 
 function tokenOf(options: GlobalOptions, local: LocalCluster): string {

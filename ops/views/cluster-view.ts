@@ -2,10 +2,15 @@
 // configuration are not yet where they belong.
 
 import { callNode, jsonOf, type NodeCall } from '../../server/client/call-node.ts'
+import { TlsError } from '../../server/client/tls-error.ts'
 import type { HeldShard, NodeStatus } from './node-status.ts'
 
-/** A node's status, or why it gave none. `json` is the response with all its fields. */
-export type NodeView = { readonly url: string; readonly json?: unknown } & (
+/** A node's status, or why it gave none. `json` is the response with all its fields; `cause` explains the error `tls`. */
+export type NodeView = {
+  readonly url: string
+  readonly json?: unknown
+  readonly cause?: string
+} & (
   | { readonly status: NodeStatus; readonly error: null }
   | { readonly status: null; readonly error: string }
 )
@@ -16,6 +21,9 @@ export async function readStatus(url: string, call: Omit<NodeCall, 'path'>): Pro
   // Loaded on demand: shardctl's key commands should not wait for zod.
   const { decodeStatus } = await import('./node-status.ts')
   const answer = await callNode(url, { ...call, path: '/v1/status' })
+  if (answer.type === 'failed' && answer.cause instanceof TlsError) {
+    return { url, status: null, error: 'tls', cause: answer.cause.message }
+  }
   if (answer.type === 'failed') return { url, status: null, error: answer.reason }
   if (answer.status !== 200) return { url, status: null, error: `http-${answer.status}` }
   const json = jsonOf(answer.body)
@@ -86,7 +94,8 @@ export function statusTable(views: readonly NodeView[]): string {
     const place = [url, group, text(status.replica), text(status.role), ready, text(status.leader)]
     return [...place, text(slots.applied), text(machine.config), text(machine.shardCount)]
   })
-  return columns([head, ...rows])
+  const causes = views.flatMap(({ url, cause }) => (cause ? [`${url}: ${cause}`] : []))
+  return [columns([head, ...rows]), ...causes].join('\n')
 }
 
 /** Left-aligned columns, two spaces apart. */

@@ -87,6 +87,29 @@ export const isTraceParent: Check = value =>
 export const isPositiveMs: Check = value =>
   Number(value) > 0 ? isMs(value) : 'more than 0 milliseconds'
 
+/** PEM text with one or more CA certificates, or several such texts. */
+export type Ca = string | Uint8Array | readonly (string | Uint8Array)[]
+
+/** Node ignores what is not PEM, such as a path, and then trusts nobody. */
+const isCa: Check = value => {
+  const items = [value].flat()
+  return items.length > 0 && items.every(item => pemOf(item).includes('BEGIN CERTIFICATE'))
+    ? null
+    : 'the contents of a PEM file with CA certificates'
+}
+
+/** The TLS settings for a client's option `ca`. */
+export function trusting(ca: Ca | undefined): { readonly ca: string[] } | null {
+  return ca === undefined ? null : { ca: [ca].flat().map(pemOf) }
+}
+
+function pemOf(item: unknown): string {
+  if (typeof item === 'string') return item
+  return ArrayBuffer.isView(item)
+    ? Buffer.from(item.buffer, item.byteOffset, item.byteLength).toString()
+    : ''
+}
+
 export const CALL_OPTIONS: OptionChecks = new Map([
   ['timeoutMs', isMs],
   ['signal', isSignal],
@@ -96,6 +119,7 @@ export const CALL_OPTIONS: OptionChecks = new Map([
 export const CLIENT_OPTIONS: OptionChecks = new Map([
   ['shardmasters', isUrls],
   ['token', isToken],
+  ['ca', isCa],
   ['timeoutMs', isMs],
   ['attemptTimeoutMs', isPositiveMs],
   ['traceParent', isTraceParent],

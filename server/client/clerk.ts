@@ -6,11 +6,13 @@ import { REQUEST_TIMEOUT_MS } from '../base/limits.ts'
 import {
   ArgumentError,
   CALL_OPTIONS,
+  type Ca,
   CLIENT_OPTIONS,
   checkOptions,
   isPositiveMs,
   isUrls,
   NO_OPTIONS,
+  trusting,
 } from './arguments.ts'
 import {
   type AtomicOperation,
@@ -75,6 +77,8 @@ export type ClerkOptions = {
   /** Without shardmasters: base URLs of any nodes, which pass requests on by themselves. */
   readonly endpoints?: readonly string[]
   readonly token: string
+  /** The CAs to trust for https:// URLs, in place of the runtime's. */
+  readonly ca?: Ca
   /** Default for calls without one of their own, in ms. */
   readonly timeoutMs?: number
   /** One attempt at one node, in ms. */
@@ -103,9 +107,9 @@ const CLERK_OPTIONS = new Map([
 
 export class Clerk {
   private readonly options: Omit<ClerkOptions, 'shardmasters' | 'endpoints' | 'refreshMs'>
-  private readonly connections = new Connections({ perNode: NODE_CONNECTIONS })
+  private readonly connections: Connections
   /** Lists and atomic changes share no requests, and may wait for seconds: calls on one key do not wait behind them. */
-  private readonly unbatched = new Connections({ perNode: 64 })
+  private readonly unbatched: Connections
   private readonly numbering = new Numbering()
   private readonly shardmasters: ShardmasterClient | null
   private readonly router: Router
@@ -118,6 +122,9 @@ export class Clerk {
     const { shardmasters, endpoints = [], refreshMs = REFRESH_MS, ...common } = options
     if (common.token === undefined) throw new ArgumentError('no token was given')
     this.options = { ...common, token: common.token.trim() }
+    const tls = trusting(options.ca)
+    this.connections = new Connections({ perNode: NODE_CONNECTIONS, tls })
+    this.unbatched = new Connections({ perNode: 64, tls })
     this.shardmasters =
       shardmasters === undefined ? null : new ShardmasterClient({ ...this.options, shardmasters })
     if (this.shardmasters === null && endpoints.length === 0) {

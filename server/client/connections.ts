@@ -8,6 +8,7 @@ import { createAgent, requestFor } from './connect.ts'
 import { Running } from './exchange.ts'
 import { needsLookup } from './host-lookup.ts'
 import { ShardglassError } from './problem.ts'
+import { explainTls, TlsError } from './tls-error.ts'
 
 const KEEP_ALIVE_MS = 30_000
 /** What the slowest line carries that is waited for, in bytes per ms. Buffers on the way (the kernel's, a
@@ -110,7 +111,8 @@ export class Connections {
     signal.addEventListener('abort', abort, { once: true })
     sent.on('close', () => signal.removeEventListener('abort', abort))
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
-      sent.on('response', resolve).on('error', reject).end(request.body)
+      sent.on('response', resolve).on('error', error => reject(explainTls(error)))
+      sent.end(request.body)
       if (signal.aborted) abort()
     })
     // A character may be split between chunks.
@@ -158,7 +160,8 @@ export function failure(
 ): ShardglassError {
   const outcome = isWrite && !answer.isDefinite ? 'unknown' : 'not_applied'
   const detail = `${base}: ${answer.cause.message}`
-  const code = answer.isFinal === true ? 'bad-request' : answer.reason
+  const reason = answer.cause instanceof TlsError ? 'tls' : answer.reason
+  const code = answer.isFinal === true ? 'bad-request' : reason
   return new ShardglassError({ code, detail, outcome, cause: answer.cause })
 }
 
@@ -171,8 +174,6 @@ function closed(): Error {
  * counts only while nothing is on the way, neither bodies of requests nor the rest of an answer.
  */
 export class Line {
-  /** Event of a new socket after which it carries requests. */
-  readonly readyEvent: 'connect' | 'secureConnect'
   readonly needsLookup: boolean
   /** When a part of an answer came that was not its last, ms of `performance.now()`. */
   movedAt = Number.NEGATIVE_INFINITY
@@ -188,11 +189,9 @@ export class Line {
     const url = new URL(base)
     const { protocol, hostname, port, pathname } = url
     this.needsLookup = needsLookup(url)
-    const isSecure = protocol === 'https:'
     const pool = { keepAlive: true, maxSockets: connectionsMax, timeout: KEEP_ALIVE_MS }
     this.agent = createAgent(url, pool, tls)
     this.send = requestFor(url)
-    this.readyEvent = isSecure ? 'secureConnect' : 'connect'
     this.pathPrefix = pathname.replace(/\/+$/, '')
     const host = hostname.replace(/^\[|\]$/g, '')
     this.target = { agent: this.agent, protocol, host, ...(port !== '' && { port }) }

@@ -5,6 +5,8 @@ import type { Socket } from 'node:net'
 import { addAbortListener, removeAbortListener } from './abort-listeners.ts'
 import type { Answer, Exchange, ExchangeLimits, Line } from './connections.ts'
 import { TIMER_MS_MAX } from './deadline-list.ts'
+import { readProblem } from './problem.ts'
+import { explainTls, TLS_REQUIRED, TlsError } from './tls-error.ts'
 
 /** A dead node is noticed by its deadline, not by TCP: peers may vanish without a word. */
 const CONNECT_TIMEOUT_MS = 1_000
@@ -51,7 +53,7 @@ export class Running {
     this.line = line
     this.request = request
     request.on('response', response => this.onResponse(response, line))
-    request.on('error', error => this.fail('unreachable', error))
+    request.on('error', error => this.fail('unreachable', explainTls(error)))
     request.on('socket', socket => {
       this.onSocket(socket, line, () => (isAsked ? this.moved() : this.sent(line, length)))
     })
@@ -95,7 +97,7 @@ export class Running {
     if (line.needsLookup) socket.once('lookup', start)
     else start()
     const stop = (): void => clearTimeout(timer)
-    socket.once('close', stop).once(line.readyEvent, () => {
+    socket.once('close', stop).once('encrypted' in socket ? 'secureConnect' : 'connect', () => {
       stop()
       onReady()
     })
@@ -117,7 +119,13 @@ export class Running {
     response.on('end', () => {
       if (this.isDone) return
       const { statusCode: status = 0, headers } = response
-      this.finish({ type: 'answer', status, headers, body: joined(chunks) })
+      const body = joined(chunks)
+      // The address is wrong, not the request: callers look for another, as for a node that is down.
+      if (status === 421 && readProblem(status, body).code === 'tls-required') {
+        this.isSent = false
+        return this.fail('unreachable', new TlsError(TLS_REQUIRED))
+      }
+      this.finish({ type: 'answer', status, headers, body })
       // Refused before its body was sent: the node still expects that on this connection.
       if (this.request?.writableEnded === false) this.request.destroy()
     })

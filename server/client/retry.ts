@@ -124,7 +124,7 @@ export async function untilDone<T>(
       if (step.type === 'done') return step.value
       if (step.error.outcome === 'unknown') mayHaveRun = true
       if (step.type === 'failed') throw mayHaveRun ? step.error.asUnknown() : step.error
-      last = step.error
+      last = moreTelling(last, step.error)
       if (step.isFree === true && free < FREE_MAX) {
         free += 1
         continue
@@ -139,6 +139,11 @@ export async function untilDone<T>(
   } finally {
     time.close()
   }
+}
+
+/** A TLS mistake says more than a later attempt that got no response, perhaps cut short by the deadline. */
+function moreTelling(earlier: ShardglassError | null, later: ShardglassError): ShardglassError {
+  return earlier?.code === 'tls' && later.status === null ? earlier : later
 }
 
 /** Doubling, with jitter: those who failed together do not come back together. */

@@ -7,6 +7,7 @@ import type { Change } from '../shardmaster/operation.ts'
 import {
   ArgumentError,
   CALL_OPTIONS,
+  type Ca,
   CLIENT_OPTIONS,
   checkArgument,
   checkOptions,
@@ -19,6 +20,7 @@ import {
   isUrls,
   isWhole,
   NO_OPTIONS,
+  trusting,
 } from './arguments.ts'
 import {
   type ConfigView,
@@ -40,6 +42,8 @@ export type ShardmasterClientOptions = {
   /** Base URLs of all shardmasters, or of some. */
   readonly shardmasters: readonly string[]
   readonly token: string
+  /** The CAs to trust for https:// URLs, in place of the runtime's. */
+  readonly ca?: Ca
   /** Default for calls without one of their own, in ms. */
   readonly timeoutMs?: number
   /** One attempt at one shardmaster, in ms: a silent one must not use up the call's time. */
@@ -75,7 +79,7 @@ export class ShardmasterClient {
   private readonly options: ShardmasterClientOptions
   /** Of all requests. */
   private readonly headers: Readonly<Record<string, string>>
-  private readonly connections = new Connections({ perNode: 4 })
+  private readonly connections: Connections
   private readonly numbering = new Numbering()
   private readonly places: Whereabouts
 
@@ -85,6 +89,7 @@ export class ShardmasterClient {
     if (shardmasters.length === 0) throw new ArgumentError('no shardmaster was given')
     if (token === undefined) throw new ArgumentError('no token was given')
     this.options = { ...options, shardmasters: [...shardmasters] }
+    this.connections = new Connections({ perNode: 4, tls: trusting(options.ca) })
     this.places = new Whereabouts(this.options.shardmasters)
     this.places.nodes = options.endpoints ?? []
     const trace = traceParent === undefined ? {} : { traceparent: traceParent }
@@ -249,6 +254,7 @@ export class ShardmasterClient {
     const timeoutMs = options.timeoutMs ?? this.options.timeoutMs ?? REQUEST_TIMEOUT_MS
     const attemptMs = options.attemptMs ?? this.options.attemptTimeoutMs ?? ATTEMPT_TIMEOUT_MS
     const time = new CallTime(timeoutMs, options.signal)
+    const tlsFailures = new Set<string>()
     return untilDone(time, async () => {
       const { places } = this
       const base = places.present
@@ -258,7 +264,12 @@ export class ShardmasterClient {
       const step = judge(answer, { isWrite, isNew, base, decode })
       if (step.type !== 'again') places.onAnswered()
       else if (places.onMissed(performance.now())) void this.findBy(places.nodes)
-      return step
+      if (step.type !== 'again' || step.error.code !== 'tls') return step
+      // Waiting does not help if all fail like this and no other node can name newer addresses.
+      tlsFailures.add(base)
+      const isHopeless =
+        places.nodes.length === 0 && places.shardmasters.every(url => tlsFailures.has(url))
+      return isHopeless ? { type: 'failed', error: step.error } : step
     })
   }
 }

@@ -31,6 +31,7 @@ import {
   type StatusRoutesOptions,
   statusRoutes,
 } from './routes/status-routes.ts'
+import { peerCertificateProblem } from './tls-listener.ts'
 import { Traffic } from './traffic.ts'
 
 /** Of any app behind the gate. */
@@ -198,7 +199,9 @@ function grantFor(
   exchange: Exchange,
 ): Grant | Problem | null {
   if (route.role === 'public') return null
-  if (route.isForPeers === true && auth.isPeer(exchange)) return PEER_GRANT
+  if (route.isForPeers === true && auth.isPeer(exchange)) {
+    return peerCertificateProblem(exchange.connection) ?? PEER_GRANT
+  }
   const grant = auth.authenticate(exchange)
   if (isProblem(grant)) return grant
   if (route.scope !== 'key' && grant.keyPrefix !== '') {

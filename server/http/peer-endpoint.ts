@@ -7,6 +7,7 @@ import { MESSAGE_BYTES_MAX } from '../base/limits.ts'
 import { type ExchangeShared, problemText } from './exchange.ts'
 import { type Problem, problem, problemAnswer } from './gate/problem.ts'
 import { NodeExchange } from './node-exchange.ts'
+import { peerCertificateProblem } from './tls-listener.ts'
 
 /** A message and room for its JSON form's escapes. */
 const PEER_BODY_BYTES_MAX = MESSAGE_BYTES_MAX + 64 * 1024
@@ -45,7 +46,9 @@ export function isChannelRequest(request: IncomingMessage): boolean {
 function peerProblem({ handlers, shared }: PeerDoor, request: IncomingMessage): Problem | null {
   const { authorization } = request.headers
   const remoteAddress = request.socket.remoteAddress ?? ''
-  const refusal = shared.auth.peerProblem({ authorization, remoteAddress, connection: null })
+  const refusal =
+    peerCertificateProblem(request.socket) ??
+    shared.auth.peerProblem({ authorization, remoteAddress, connection: null })
   if (refusal !== null) handlers.onPeerRefused?.(request, refusal)
   return refusal
 }

@@ -19,6 +19,8 @@ import {
   HEADERS_TIMEOUT_MS,
 } from '../base/limits.ts'
 import { trySockets } from '../sockets/trial.ts'
+import { processTls } from '../tls/process-tls.ts'
+import type { TlsContext } from '../tls/tls-context.ts'
 import type { HttpApp } from './app.ts'
 import { problemText } from './exchange.ts'
 import { PlainConnections, type PlainOptions } from './fast/plain-connections.ts'
@@ -34,6 +36,7 @@ import {
   servePeerPost,
   servePeerUpgrade,
 } from './peer-endpoint.ts'
+import { serveTls } from './tls-listener.ts'
 import type { Traffic } from './traffic.ts'
 
 export type HttpServerOptions = PeerHandlers & {
@@ -41,6 +44,10 @@ export type HttpServerOptions = PeerHandlers & {
   readonly host: string
   /** 0: any free one. */
   readonly port: number
+  /** Default: the process's. */
+  readonly tls?: TlsContext
+  /** False: never ask for a client certificate, which makes some browsers prompt for one. */
+  readonly hasPeers?: boolean
   /** Other bounds than those of limits.ts, for tests. */
   readonly bounds?: Partial<ServerBounds>
   /** Whether plain requests pass by Node's parser; false for tests. */
@@ -68,7 +75,7 @@ export type HttpServer = {
 
 /** Resolves once it listens; rejects when it cannot (the port is taken). */
 export async function startHttpServer(options: HttpServerOptions): Promise<HttpServer> {
-  const { app, host, port } = options
+  const { app, host, port, tls = processTls(), hasPeers = true } = options
   const { shared } = app
   const bounds = { ...BOUNDS, ...options.bounds }
   const server = createServer(nodeOptions(bounds))
@@ -113,10 +120,11 @@ export async function startHttpServer(options: HttpServerOptions): Promise<HttpS
   const router = options.isPlainServed === false ? null : app.router
   const isPlain = router !== null && (await trySockets()).type === 'trusted'
   const plain = isPlain ? plainFirst(server, { router, shared, toNode, ...bounds }) : null
+  const cutTls = serveTls(server, tls, { hasPeers, timeoutMs: bounds.headersTimeoutMs })
   await listening(server, host, port)
   const close = (grace: { graceMs: number }) => {
     shared.isClosing = true
-    return closed({ server, app, upgraded, plain }, grace.graceMs)
+    return closed({ server, app, upgraded, plain, cutTls }, grace.graceMs)
   }
   return { port: portOf(server), close }
 }
@@ -296,14 +304,16 @@ type Closing = {
   readonly app: HttpApp
   readonly upgraded: ReadonlySet<Duplex>
   readonly plain: PlainConnections | null
+  readonly cutTls: () => void
 }
 
-function closed({ server, app, upgraded, plain }: Closing, graceMs: number): Promise<void> {
+function closed({ server, app, upgraded, plain, cutTls }: Closing, graceMs: number): Promise<void> {
   return new Promise(resolve => {
     const cut = (): void => {
       server.closeAllConnections()
       plain?.cut()
       for (const socket of upgraded) socket.destroy()
+      cutTls()
     }
     const idle = setInterval(() => {
       server.closeIdleConnections()

@@ -10,6 +10,7 @@ import type { Address } from '../base/contract.ts'
 import { PEER_CONNECT_AGAIN_MS, PEER_CONNECT_MS } from '../base/limits.ts'
 import { createAgent, requestFor } from '../client/connect.ts'
 import { needsLookup } from '../client/host-lookup.ts'
+import { explainTls } from '../client/tls-error.ts'
 import type { PeerFailure } from './counters.ts'
 import {
   checkAnswerer,
@@ -20,7 +21,7 @@ import {
   TWIN_STATUS,
   versionsOf,
 } from './identity.ts'
-import { detailOf, type Refused } from './reach.ts'
+import { detailOf, type Refused, tlsRefusal } from './reach.ts'
 
 /** Of an answer that is no channel: a sentence is wanted, not somebody's page. */
 const REFUSAL_LENGTH_MAX = 16 * 1024
@@ -125,7 +126,7 @@ class Dialling {
       this.finish({ type: 'open', peer: answerer, socket, head })
     })
     request.on('response', response => void this.onRefused(response))
-    request.on('error', () => this.fail('refused'))
+    request.on('error', error => this.fail('refused', tlsRefusal(explainTls(error))))
     request.end()
   }
 

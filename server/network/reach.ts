@@ -5,6 +5,7 @@
 import type { Address } from '../base/contract.ts'
 import { isRecord } from '../base/json.ts'
 import { PEER_START_MS } from '../base/limits.ts'
+import { TlsError } from '../client/tls-error.ts'
 import type { PeerFailure } from './counters.ts'
 import { addressKey, type PeerHeaders, type Range, type Versions } from './identity.ts'
 
@@ -32,6 +33,11 @@ export type PeerNote =
 
 /** What another process answers to a replica that it does not want. */
 export type Refused = { readonly status: number; readonly detail: string }
+
+/** A failed handshake has a cause to report, but no HTTP status. Null for any other error. */
+export function tlsRefusal(error: Error): Refused | null {
+  return error instanceof TlsError ? { status: 0, detail: error.message } : null
+}
 
 /** Of a connection or POST that was turned away, before or after its token was looked at. */
 export function refusedNote(

@@ -1,5 +1,6 @@
 // The flags that nodes, the archive and the dashboard have in common.
 
+import { TLS_FLAGS } from '../tls/tls-flags.ts'
 import { hostPort, identifier, parseList, path, valueKind } from './flag-values.ts'
 import { flag } from './flags.ts'
 
@@ -14,6 +15,7 @@ export const SERVER_FLAGS = {
   listen: flag('<host:port>', 'address to listen on', hostPort),
   data: flag('<dir>', 'data directory, created if missing (mode 0700)', path),
   tokensFile: flag('<path>', 'client tokens: a JSON array of {name, role, hash}', path),
+  ...TLS_FLAGS,
 }
 
 /** Of nodes and the archive. */

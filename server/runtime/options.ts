@@ -24,6 +24,8 @@ import {
 } from '../process/flags.ts'
 import { Refusal } from '../process/lifecycle.ts'
 import { API_SERVER_FLAGS } from '../process/server-flags.ts'
+import type { TlsRole } from '../tls/tls-context.ts'
+import { requiresTls, schemeOf, TLS_FLAGS, type TlsOptions } from '../tls/tls-flags.ts'
 
 const GID_MAX = 2 ** 31 - 1
 const REPLICAS_MAX = 9
@@ -44,7 +46,7 @@ const NODE_FLAGS = {
   ),
   advertise: flag(
     '<url>',
-    'base URL at which others reach this node (default: http://LISTEN)',
+    'base URL at which others reach this node (default: http(s)://LISTEN)',
     baseUrl.optional(),
   ),
   peers: flag(
@@ -145,6 +147,7 @@ const JOIN_FLAGS = {
   data: NODE_FLAGS.data,
   cluster: NODE_FLAGS.cluster,
   peerTokenFile: NODE_FLAGS.peerTokenFile,
+  ...TLS_FLAGS,
 }
 
 export type ShardmasterOptions = Checked<OptionsOf<typeof SHARDMASTER_FLAGS>>
@@ -178,11 +181,16 @@ export function joinOptions(
 }
 
 /** The base URL at which others reach this node. */
-export function advertised({
-  advertise,
-  listen,
-}: Pick<JoinOptions, 'advertise' | 'listen'>): string {
-  return advertise ?? `http://${formatHostPort(listen)}`
+export function advertised(
+  options: Pick<JoinOptions, 'advertise' | 'listen'> & TlsOptions,
+): string {
+  return options.advertise ?? `${schemeOf(options)}://${formatHostPort(options.listen)}`
+}
+
+/** A node's certificate must name the host that its peers connect to. */
+export function tlsRoleOf(options: JoinOptions | ShardmasterOptions | ShardkvOptions): TlsRole {
+  const url = 'peers' in options ? (options.peers[options.replica] ?? '') : advertised(options)
+  return { isPeer: true, host: URL.canParse(url) ? new URL(url).hostname : undefined }
 }
 
 /** The name for log lines, known before the flags are checked. */
@@ -205,6 +213,14 @@ function checked<T extends OptionsOf<typeof NODE_FLAGS>>(options: T): Checked<T>
     throw new Refusal('--peers must number the replicas 0, 1, 2 … without a gap')
   }
   if (!peers[replica]) throw new Refusal(`--peers does not name replica ${replica}`)
+  // Clients learn these addresses, and would send their tokens there in clear text.
+  const published = [advertised(options), ...(options.join === undefined ? peers : [])]
+  const plain = published.find(url => /^http:/i.test(url))
+  if (requiresTls(options) && plain !== undefined) {
+    throw new Refusal(
+      `${plain} in --peers or --advertise must be https://, unless --tls-mode is allow`,
+    )
+  }
   return {
     ...options,
     advertise: advertised(options),

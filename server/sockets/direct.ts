@@ -49,6 +49,8 @@ const NUMBERS = ['writeQueueSize', 'bytesRead']
 
 /** Null where it is otherwise than known. */
 function handleOf(socket: Writable): Handle | null {
+  // A TLS handle has the same methods, but takes only one write at a time.
+  if (socket instanceof TLSSocket) return null
   const handle: unknown = Reflect.get(socket, '_handle')
   return isHandle(handle) ? handle : null
 }

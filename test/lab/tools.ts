@@ -35,6 +35,11 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
     'repeat the MIT 6.824 cases with real processes',
     '[--times 50] [--full] [--counts FILE] [--seconds N] [FILE…]',
   ],
+  tls: [
+    'compare/run-tls.ts',
+    'compare puts and gets with and without TLS',
+    '[--seconds 4] [--rounds 3] [--clients 64]',
+  ],
   locks: [
     'compare/run-locks.ts',
     'pass many waiters through one lock, beside etcd',

@@ -34,6 +34,7 @@ import { SOCKET_MUTANTS } from './sockets.ts'
 import { SPREAD_MUTANTS } from './spread.ts'
 import { STORE_MUTANTS } from './store.ts'
 import { STORE_COPY_MUTANTS } from './store-copy.ts'
+import { TLS_MUTANTS } from './tls.ts'
 import { TRACE_MUTANTS } from './traces.ts'
 import { WATCH_MUTANTS } from './watches.ts'
 import { WIRE_MUTANTS } from './wire.ts'
@@ -69,6 +70,7 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...OUTCOME_MUTANTS,
   ...PLAIN_MUTANTS,
   ...SOCKET_MUTANTS,
+  ...TLS_MUTANTS,
   ...TRACE_MUTANTS,
   ...WIRE_MUTANTS,
   ...ARCHIVE_MUTANTS,

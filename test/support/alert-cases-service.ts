@@ -99,6 +99,19 @@ export const SERVICE_CASES: readonly AlertCase[] = [
     },
   },
   {
+    alert: 'ShardglassCertificateExpiring',
+    fires: {
+      what: '13 days are left',
+      series: { [of('tls_expiry_timestamp_seconds', {}, 'certificate="own"')]: '1123200x100' },
+      at: '6m',
+    },
+    spares: {
+      what: '15 days are left',
+      series: { [of('tls_expiry_timestamp_seconds', {}, 'certificate="own"')]: '1296000x100' },
+      at: '6m',
+    },
+  },
+  {
     alert: 'ShardglassFileDescriptors',
     fires: {
       what: '900 of 1,024',

@@ -13,7 +13,7 @@ const SERVED = ['exchange', 'gate/auth', 'gate/problem', 'listener', 'server'].m
 )
 
 /** What every process uses, node or not. */
-const PROCESS = ['server/process/', 'server/credentials/', 'server/telemetry/']
+const PROCESS = ['server/process/', 'server/credentials/', 'server/tls/', 'server/telemetry/']
 
 const LOCAL_DEFAULTS = ['ops/local/defaults.ts', 'ops/local/setup.ts']
 /** All that a node loads from `ops/`. */

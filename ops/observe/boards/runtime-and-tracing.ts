@@ -133,6 +133,22 @@ const loop: readonly Panel[] = [
       { expr: `max by (name, kind, gid, id, incarnation) (${chosen('node_info')})`, legend: '' },
     ],
   },
+  {
+    kind: 'lines',
+    title: 'Certificate expiry',
+    description: 'Time until the TLS certificate in use, and its CA, expire.',
+    unit: 'age',
+    width: 24,
+    page: '/charts',
+    alerts: ['ShardglassCertificateExpiring'],
+    queries: [
+      {
+        expr: `${chosen('tls_expiry_timestamp_seconds')} - time()`,
+        legend: `${WHO} {{certificate}}`,
+        emptyWhile: 'TLS is off',
+      },
+    ],
+  },
 ]
 
 const transport: readonly Panel[] = [

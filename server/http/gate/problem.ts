@@ -19,6 +19,7 @@ const TITLES = {
   'unsupported-media-type': [415, 'The content type is not supported'],
   'expectation-failed': [417, 'The expectation is not supported'],
   'wrong-group': [421, 'Another replica or group serves this key'],
+  'tls-required': [421, 'This port accepts only TLS'],
   'request-mismatch': [422, 'The Idempotency-Key was used for a different request'],
   'too-many-requests': [429, 'Too many failed authentication attempts'],
   'headers-too-large': [431, 'The request target or headers are too large'],

@@ -14,6 +14,7 @@ import type { RequestId } from '../../replica/session.ts'
 import { parseBaseUrl } from '../../shardmaster/base-url.ts'
 import type { Config } from '../../shardmaster/config.ts'
 import type { Change, ShardmasterReply, ShardmasterRequest } from '../../shardmaster/operation.ts'
+import { processTls } from '../../tls/process-tls.ts'
 import type { Answer, Exchange } from '../exchange.ts'
 import type { Grant } from '../gate/auth.ts'
 import { CHANGE_BYTES_MAX } from '../gate/bounds.ts'
@@ -358,6 +359,10 @@ function serversProblem(change: Change, allowed: readonly string[]): Problem | n
     const parsed = parseBaseUrl(url)
     if (parsed === null) {
       return problem('bad-request', `servers.${index} is not an http or https base URL`)
+    }
+    // Clients would send their tokens there in clear text.
+    if (processTls()?.isEnforced && parsed.url.startsWith('http:')) {
+      return problem('bad-request', `servers.${index} must be https://: this cluster requires TLS`)
     }
     if (!isAllowedHost(new URL(parsed.url).hostname, allowed)) {
       return problem('bad-request', `servers.${index} is on a host that is not allowed here`)

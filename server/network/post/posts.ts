@@ -19,7 +19,7 @@ import { decodeJson, encodeJson } from '../frame.ts'
 import { addressKey, peerHeaders, senderSchema, versionsOf } from '../identity.ts'
 import { PeerQueue } from '../link.ts'
 import { messageSchema } from '../messages.ts'
-import { detailOf } from '../reach.ts'
+import { detailOf, tlsRefusal } from '../reach.ts'
 import { OLD_STATUS } from '../rollback-detection.ts'
 import type { SharedBy } from '../transport.ts'
 
@@ -131,8 +131,11 @@ export class PeerPosts<Request, Reply> {
     const limits = { timeoutMs, answerBytesMax: POST_BODY_BYTES_MAX }
     const answer = await this.connections.exchange(url, exchange, limits)
     if (this.isClosed) return answer
-    if (answer.type === 'failed') counters.failures[failureOf(answer)] += 1
-    else if (answer.status !== 200 && answer.status !== 204) {
+    if (answer.type === 'failed') {
+      counters.failures[failureOf(answer)] += 1
+      const refused = tlsRefusal(answer.cause)
+      if (refused !== null) onNote({ type: 'refusedByPeer', ...refused, peer: address, url })
+    } else if (answer.status !== 200 && answer.status !== 204) {
       const refused = { status: answer.status, detail: detailOf(answer.body.toString()) }
       counters.failures.status += 1
       onNote({ type: 'refusedByPeer', ...refused, peer: address, url })

@@ -4,6 +4,8 @@ import { isRecord } from '../../base/json.ts'
 import { callNode, jsonOf } from '../../client/call-node.ts'
 import { decodeMembers } from '../../client/config-decode.ts'
 import type { Answer } from '../../client/connections.ts'
+import { readProblem } from '../../client/problem.ts'
+import { TlsError } from '../../client/tls-error.ts'
 import { readPeerTokens } from '../../credentials/peer-tokens.ts'
 import type { Places } from './addresses.ts'
 
@@ -46,9 +48,12 @@ export async function askMembers(
 
 /** Or why there are none: somebody else may be there by now. */
 function placesIn(answer: Answer, cluster: string): Places | string {
-  if (answer.type === 'failed') return 'is unreachable'
+  if (answer.type === 'failed') {
+    return `is unreachable${answer.cause instanceof TlsError ? ` (${answer.cause.message})` : ''}`
+  }
   const { status, body } = answer
   if (status === 401) return 'has a different peer token'
+  if (status === 403) return `rejects this node (${readProblem(status, body).detail})`
   if (status !== 200) return `is not a node of this release (status ${status})`
   const value = jsonOf(body)
   const groups = decodeMembers(value)

@@ -3,6 +3,7 @@
 
 import { unreachable } from '../../base/assert.ts'
 import type { Address, Sender } from '../../base/contract.ts'
+import { TLS_PREFIX } from '../../client/tls-error.ts'
 import type { PeerNote } from '../../network/transport.ts'
 import type { Log } from '../../process/log.ts'
 import { error, info, type Line, warn } from './line.ts'
@@ -70,6 +71,7 @@ const ADDRESSES = 'check the addresses in --peers and --shardmasters'
 
 function refusedLine({ status, detail, says, wanted, from }: Of<'peerRefused'>): Line {
   const fields = { peer: says, ...(from === null ? {} : { from }) }
+  if (detail.startsWith(TLS_PREFIX)) return error('rejected a node', { ...fields, reason: detail })
   switch (status) {
     case 401:
       return error(`rejected a node with a different peer token: ${SAME_TOKEN}`, fields)
@@ -94,6 +96,9 @@ function refusedLine({ status, detail, says, wanted, from }: Of<'peerRefused'>):
 
 function refusedByLine({ status, detail, peer, url }: Of<'refusedByPeer'>): Line | null {
   const fields = { url, ...(peer === null ? {} : { wanted: nameOf(peer) }) }
+  if (detail.startsWith(TLS_PREFIX)) {
+    return error('cannot connect to a peer', { ...fields, reason: detail })
+  }
   switch (status) {
     case 410: // it ends for it, and says why
     case 503: // it is stopping, or not sure yet

@@ -76,6 +76,9 @@ export const PROCESS_FAMILIES = {
     version: one('release'),
     node_version: one('release of Node'),
   }),
+  tls_expiry_timestamp_seconds: gauge(ALL, 'When the TLS certificate in use, or its CA, expires', {
+    certificate: ['own', 'ca'],
+  }),
   trace_spans_total: withZeros(
     counter(NODES, 'Finished spans, by result', {
       span: Object.values(SPAN),

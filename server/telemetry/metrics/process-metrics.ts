@@ -2,10 +2,12 @@
 
 import { type EventLoopUtilization, performance } from 'node:perf_hooks'
 import { LATENCY_SECONDS, Tally } from '../../base/tally.ts'
+import { processTls } from '../../tls/process-tls.ts'
 import type { SourcesOf } from './metric-sources.ts'
 
 export type ProcessFamilyName =
   | 'build_info'
+  | 'tls_expiry_timestamp_seconds'
   | 'event_loop_lag_seconds'
   | 'event_loop_utilization_ratio'
 
@@ -39,6 +41,11 @@ export function watchProcess(version: string): {
   let before: EventLoopUtilization = performance.eventLoopUtilization()
   const sources: SourcesOf<ProcessFamilyName> = {
     build_info: () => [{ labels: { version, node_version: process.version }, value: 1 }],
+    tls_expiry_timestamp_seconds: () =>
+      Object.entries(processTls()?.loaded.expiry ?? {}).map(([certificate, ms]) => ({
+        labels: { certificate },
+        value: ms / 1000,
+      })),
     event_loop_lag_seconds: () => lag,
     event_loop_utilization_ratio: () => {
       const now = performance.eventLoopUtilization()

@@ -3,8 +3,11 @@
 
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import { HEADERS_TIMEOUT_MS } from '../../base/limits.ts'
+import { serveTls } from '../../http/tls-listener.ts'
 import { Refusal } from '../../process/lifecycle.ts'
 import type { Log } from '../../process/log.ts'
+import { processTls } from '../../tls/process-tls.ts'
+import { schemeOf } from '../../tls/tls-flags.ts'
 import type { MetricRegistry } from './metric-registry.ts'
 import { formatFor, headersOf } from './metrics-route.ts'
 
@@ -22,7 +25,7 @@ export async function openScrapes(
     const listener = await listenForScrapes(registry, address)
     const host = address.host.includes(':') ? `[${address.host}]` : address.host
     log('info', 'exposing metrics without authentication', {
-      url: `http://${host}:${listener.port}`,
+      url: `${schemeOf(processTls()?.options ?? {})}://${host}:${listener.port}`,
     })
     return listener
   } catch (cause) {
@@ -43,6 +46,7 @@ export async function listenForScrapes(
     answer(registry, incoming, outgoing).catch(error => outgoing.destroy(error))
   })
   server.maxConnections = SCRAPERS_MAX
+  const cutTls = serveTls(server, processTls(), { hasPeers: false, timeoutMs: HEADERS_TIMEOUT_MS })
   await new Promise<void>((resolve, reject) => {
     server.once('error', reject)
     server.listen(address, () => {
@@ -55,6 +59,7 @@ export async function listenForScrapes(
     new Promise(resolve => {
       server.close(() => resolve())
       server.closeAllConnections()
+      cutTls()
     })
   return { port: bound !== null && typeof bound === 'object' ? bound.port : 0, close }
 }

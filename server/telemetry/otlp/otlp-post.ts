@@ -5,6 +5,7 @@ import type { Agent, IncomingMessage } from 'node:http'
 import { gunzipSync } from 'node:zlib'
 import { isRecord } from '../../base/json.ts'
 import { requestFor } from '../../client/connect.ts'
+import { explainTls } from '../../client/tls-error.ts'
 import type { Sent } from '../traces/span-export.ts'
 import { ProtobufReader } from './protobuf.ts'
 
@@ -39,7 +40,10 @@ export function postSpans(options: OtlpRequest): Promise<Sent> {
       outgoing.destroy()
     }
     const deadline = setTimeout(() => end(`no response in ${timeoutMs / 1000} s`), timeoutMs)
-    outgoing.on('error', (error: NodeJS.ErrnoException) => end(error.code ?? error.message))
+    outgoing.on('error', error => {
+      const { code, message }: NodeJS.ErrnoException = explainTls(error)
+      end(code ?? message)
+    })
     outgoing.on('response', response => {
       answer = { response, body: Buffer.alloc(0) }
       const parts: Buffer[] = []
@@ -91,6 +95,9 @@ function messageOf({ response, body }: Answer): Taken {
   try {
     const plain = coding === 'gzip' ? gunzipSync(body, { maxOutputLength: ANSWER_BYTES_MAX }) : body
     if (/^application\/json\b/i.test(type)) return fromJson(JSON.parse(plain.toString()))
+    if (/^application\/problem\+json\b/i.test(type)) {
+      return { ...WHOLE, reason: String(JSON.parse(plain.toString()).detail ?? '') }
+    }
     if (/^application\/x-protobuf\b/i.test(type)) return fromProtobuf(plain, isGood)
   } catch {
     // What it is cannot be told: see below.

@@ -36,6 +36,7 @@ function archive(more: Partial<Sources<'archive'>> = {}): MetricRegistry {
     build_info: () => [{ labels: { version: '1', node_version: 'v"20\\' }, value: 1 }],
     event_loop_lag_seconds: () => new Tally(LATENCY_SECONDS),
     event_loop_utilization_ratio: () => 0.5,
+    tls_expiry_timestamp_seconds: () => [],
     ...more,
   }
   return createRegistry('archive', sources, { isBare: true })

@@ -1,0 +1,111 @@
+// Puts TLS in front of an HTTP server. The first byte of a connection tells TLS from plain HTTP, so
+// one port serves both during a migration, and otherwise tells a plain client what is wrong.
+
+import type { Server, Socket } from 'node:net'
+import { createServer, type TLSSocket } from 'node:tls'
+import { certificateFault, TLS_PREFIX, TLS_REQUIRED } from '../client/tls-error.ts'
+import type { TlsContext } from '../tls/tls-context.ts'
+import { requiresTls } from '../tls/tls-flags.ts'
+import { problemText } from './exchange.ts'
+import { type Problem, problem } from './gate/problem.ts'
+
+export type TlsListenerOptions = {
+  /** Ask for a client certificate. Only peers need one: clients have tokens. */
+  readonly hasPeers: boolean
+  /** For the first byte, and again for the handshake. */
+  readonly timeoutMs: number
+}
+
+/** The content type of a TLS handshake record. No HTTP method begins with it. */
+const HANDSHAKE = 0x16
+
+/** TLS connections without a valid client certificate → what is wrong with it. */
+const uncertified = new WeakMap<object, string>()
+
+/** Why the peer token does not count on this connection; null if it does. */
+export function peerCertificateProblem(connection: object | null): Problem | null {
+  const fault = connection === null ? undefined : uncertified.get(connection)
+  if (fault === undefined) return null
+  return problem('forbidden', `${TLS_PREFIX}the connecting peer's certificate ${fault}`)
+}
+
+/**
+ * Takes over the server's `connection` listeners, unless there is no certificate. Returns a function
+ * that destroys all connections, including those that the HTTP server has not seen yet.
+ */
+export function serveTls(
+  server: Server,
+  tls: TlsContext | null,
+  options: TlsListenerOptions,
+): () => void {
+  if (tls?.options.tlsCert === undefined) return () => {}
+  const listeners = server.listeners('connection')
+  const serve = (socket: Socket): void => {
+    for (const listener of listeners) listener.call(server, socket)
+  }
+  const handshake = handshaker(tls, options, serve)
+  const open = new Set<Socket>()
+  server.removeAllListeners('connection').on('connection', socket => {
+    const destroy = (): void => void socket.destroy()
+    const timer = setTimeout(destroy, options.timeoutMs)
+    open.add(socket)
+    socket.on('error', destroy).on('end', destroy)
+    socket.once('close', () => {
+      clearTimeout(timer)
+      open.delete(socket)
+    })
+    socket.once('data', (bytes: Buffer) => {
+      socket.off('end', destroy)
+      const isTls = bytes[0] === HANDSHAKE
+      // The rest of the request is read and dropped: a reset could swallow the response.
+      if (!isTls && requiresTls(tls.options)) {
+        return void socket.end(problemText(problem('tls-required', TLS_REQUIRED)))
+      }
+      clearTimeout(timer)
+      socket.pause().unshift(bytes)
+      if (isTls) return handshake(socket)
+      serve(socket)
+      socket.resume()
+    })
+  })
+  return () => {
+    for (const socket of open) socket.destroy()
+  }
+}
+
+function handshaker(
+  tls: TlsContext,
+  { hasPeers, timeoutMs }: TlsListenerOptions,
+  serve: (socket: Socket) => void,
+): (socket: Socket) => void {
+  let { pem } = tls.loaded
+  const server = createServer({
+    ...pem,
+    requestCert: hasPeers,
+    rejectUnauthorized: false,
+    handshakeTimeout: timeoutMs,
+  })
+  server.on('tlsClientError', (_, socket) => socket.destroy())
+  server.on('secureConnection', socket => {
+    socket.disableRenegotiation()
+    const fault = clientFault(socket)
+    if (fault === null) tls.track(socket)
+    else uncertified.set(socket, fault)
+    serve(socket)
+  })
+  return socket => {
+    if (pem !== tls.loaded.pem) {
+      pem = tls.loaded.pem
+      server.setSecureContext(pem)
+    }
+    server.emit('connection', socket)
+  }
+}
+
+function clientFault(socket: TLSSocket): string | null {
+  // `authorized` alone is not enough: Node sets it for a resumed TLS 1.3 session without a certificate.
+  if (socket.getPeerCertificate()?.raw === undefined) return 'is missing: start it with --tls-cert'
+  if (socket.authorized) return null
+  const code = String(socket.authorizationError)
+  return certificateFault(code) ?? `is not valid (${code})`
+}

@@ -1,0 +1,106 @@
+// Reads a certificate, its key and a CA bundle, and rejects what would fail later in a handshake.
+// OpenSSL decides whom to trust on a connection; these checks only find mistakes early.
+
+import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto'
+import { isIP } from 'node:net'
+import { isCode, readSecret } from '../credentials/secrets.ts'
+import { readTextFile } from '../process/text-file.ts'
+
+export type Certificates = readonly [X509Certificate, ...X509Certificate[]]
+
+/** `chain`: the process's own certificate, then any intermediate CAs. */
+export type KeyPair = { readonly chain: Certificates; readonly key: string }
+
+const BLOCK = /-----BEGIN CERTIFICATE-----[^-]*(?:-----END CERTIFICATE-----)?/g
+const USAGES = { serverAuth: '1.3.6.1.5.5.7.3.1', clientAuth: '1.3.6.1.5.5.7.3.2' }
+
+export function readCertificates(path: string): Certificates {
+  const [first, ...others] = (readPem(path, readTextFile).match(BLOCK) ?? []).map((block, at) => {
+    try {
+      return new X509Certificate(block)
+    } catch {
+      throw new Error(`certificate ${at + 1} in ${path} is damaged or incomplete`)
+    }
+  })
+  if (first === undefined) throw new Error(`${path} contains no certificate in PEM format`)
+  return [first, ...others]
+}
+
+export function readKeyPair(paths: { readonly cert: string; readonly key: string }): KeyPair {
+  const chain = readCertificates(paths.cert)
+  const key = readPem(paths.key, readSecret)
+  if (!chain[0].checkPrivateKey(parseKey(key, paths.key))) {
+    throw new Error(`the key ${paths.key} does not match the certificate ${paths.cert}`)
+  }
+  return { chain, key }
+}
+
+export function toPem(certificates: readonly X509Certificate[]): string {
+  return certificates.map(certificate => certificate.toString()).join('')
+}
+
+export function expiryMs(certificate: X509Certificate): number {
+  return Date.parse(certificate.validTo)
+}
+
+/** The CAs above a certificate, up to a root in `trusted`; null if there is no such path. */
+export function issuersOf(
+  [own, ...intermediates]: Certificates,
+  trusted: readonly X509Certificate[],
+): readonly X509Certificate[] | null {
+  // A bundle may hold a CA twice, before and after its validity was extended.
+  const candidates = [...trusted.toSorted((a, b) => expiryMs(b) - expiryMs(a)), ...intermediates]
+  const path: X509Certificate[] = []
+  for (let current = own; ; ) {
+    const issuer = candidates.find(one => !path.includes(one) && isSignedBy(current, one))
+    if (issuer === undefined) return null
+    path.push(issuer)
+    if (trusted.includes(issuer) && isSignedBy(issuer, issuer)) return path
+    current = issuer
+  }
+}
+
+// Each of these completes "the certificate …", or is null if nothing is wrong.
+
+export function validityFault(certificate: X509Certificate): string | null {
+  const [from, to] = [new Date(certificate.validFrom), new Date(certificate.validTo)]
+  if (Date.now() > to.getTime()) return `expired at ${to.toISOString()}`
+  return Date.now() < from.getTime() ? `is not valid before ${from.toISOString()}` : null
+}
+
+export function nameFault(certificate: X509Certificate, host: string): string | null {
+  const bare = host.replace(/^\[|\]$/g, '')
+  if (isIP(bare) === 0 ? certificate.checkHost(bare) : certificate.checkIP(bare)) return null
+  return `is for ${certificate.subjectAltName ?? certificate.subject}, not for ${bare}`
+}
+
+export function usageFault(certificate: X509Certificate, use: keyof typeof USAGES): string | null {
+  const allowed: readonly string[] | undefined = certificate.keyUsage
+  return allowed?.includes(USAGES[use]) === false ? `lacks the extended key usage ${use}` : null
+}
+
+function isSignedBy(certificate: X509Certificate, issuer: X509Certificate): boolean {
+  return certificate.issuer === issuer.subject && certificate.verify(issuer.publicKey)
+}
+
+function parseKey(pem: string, path: string): KeyObject {
+  if (/BEGIN ENCRYPTED|4,ENCRYPTED/.test(pem)) {
+    throw new Error(`the key ${path} has a passphrase: remove it with openssl pkey`)
+  }
+  try {
+    return createPrivateKey(pem)
+  } catch {
+    throw new Error(`${path} contains no private key in PEM format`)
+  }
+}
+
+function readPem(path: string, read: (path: string) => string): string {
+  try {
+    return read(path)
+  } catch (error) {
+    if (isCode(error, 'ENOENT')) throw new Error(`${path} does not exist`)
+    if (isCode(error, 'EISDIR')) throw new Error(`${path} is a folder, not a file`)
+    if (String(error).includes('NUL bytes')) throw new Error(`${path} is binary: convert it to PEM`)
+    throw error
+  }
+}

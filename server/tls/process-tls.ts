@@ -1,0 +1,51 @@
+// TLS is a setting of the whole process. Once it is started, every listener and every outgoing
+// connection uses it, so that no caller can forget to.
+
+import { setTlsConnector } from '../client/connect.ts'
+import { describe, type Life } from '../process/lifecycle.ts'
+import { TlsContext, type TlsRole } from './tls-context.ts'
+import { checkTlsFlags, type TlsOptions } from './tls-flags.ts'
+
+/** Polling also sees symbolic links that are swapped, as in Kubernetes. */
+const RELOAD_MS = 5_000
+
+let current: TlsContext | null = null
+
+/** Null without TLS flags. */
+export function processTls(): TlsContext | null {
+  return current
+}
+
+/** Call it before the first connection. Throws if the files cannot be used; later reloads only log that. */
+export function startTls(
+  options: TlsOptions,
+  role: TlsRole,
+  { log, onReread }: Pick<Life, 'log' | 'onReread'>,
+): void {
+  checkTlsFlags(options, role.isPeer)
+  if (options.tlsCert === undefined && options.tlsCa === undefined) return
+  const context = new TlsContext(options, role)
+  current = context
+  setTlsConnector(context)
+  if (options.tlsMode === 'allow') log('warn', 'accepting plain HTTP too: --tls-mode is allow')
+  let lastError: string | null = null
+  const reload = (isRequested: boolean): void => {
+    try {
+      if (context.reload() || isRequested || lastError !== null) {
+        const { own } = context.loaded.expiry
+        const expiry = own === undefined ? {} : { expires: new Date(own).toISOString() }
+        log('info', 'reloaded the TLS files', { event: 'tlsRead', ...expiry })
+      }
+      lastError = null
+    } catch (error) {
+      if (describe(error) === lastError && !isRequested) return
+      lastError = describe(error)
+      log('error', 'failed to reload the TLS files: keeping the previous ones', {
+        event: 'tlsUnreadable',
+        error: lastError,
+      })
+    }
+  }
+  onReread(() => reload(true))
+  setInterval(() => reload(false), RELOAD_MS).unref()
+}

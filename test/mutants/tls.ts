@@ -1,0 +1,44 @@
+// Planted bugs of TLS: who counts as a peer, what stays in clear text, and reloads.
+
+import type { Mutant } from './mutant.ts'
+
+const LISTENER = 'server/http/tls-listener.ts'
+const by = (test: string) => ({ row: 'http', by: { file: 'test/tls/listener.test.ts', test } })
+
+export const TLS_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'tls-peer-without-certificate',
+    file: 'server/http/peer-endpoint.ts',
+    find: 'peerCertificateProblem(request.socket) ??',
+    replace: '',
+    ...by('counts only with a certificate'),
+  },
+  {
+    name: 'tls-peer-route-without-certificate',
+    file: 'server/http/app.ts',
+    find: 'peerCertificateProblem(exchange.connection) ??',
+    replace: '',
+    ...by('counts only with a certificate'),
+  },
+  {
+    name: 'tls-resumed-session-trusted',
+    file: LISTENER,
+    find: 'socket.getPeerCertificate()?.raw === undefined',
+    replace: 'false',
+    ...by('resuming a session'),
+  },
+  {
+    name: 'tls-plain-always-served',
+    file: LISTENER,
+    find: '!isTls && requiresTls(tls.options)',
+    replace: 'false',
+    ...by('only in the mode allow'),
+  },
+  {
+    name: 'tls-removed-ca-keeps-connections',
+    file: 'server/tls/tls-context.ts',
+    find: 'if (hasLostCa)',
+    replace: 'if (false)',
+    ...by('removing a CA'),
+  },
+]
