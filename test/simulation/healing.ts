@@ -12,6 +12,7 @@ type Ailment = 'none' | 'down' | 'cut' | 'mute' | 'deaf' | 'slow'
 
 const AILMENTS: readonly Ailment[] = ['none', 'down', 'cut', 'mute', 'deaf', 'slow']
 const LOOK_EVERY = 100_000
+const UPGRADE_WITHIN = 1_000_000
 
 export class Healing {
   private readonly cluster: Cluster
@@ -55,6 +56,23 @@ export class Healing {
     this.reachable = reachable.filter(node => node.isUp)
     cluster.world.count('healed: a quorum core')
     this.keepCoreWell()
+    this.letGroupsUpgrade([])
+  }
+
+  /**
+   * A group needs all its replicas to reach the cluster's version, and receives no shards until then.
+   * If one stays behind, a core is not enough. `before`: the groups that were behind at the last look.
+   */
+  private letGroupsUpgrade(before: readonly number[]): void {
+    const { cluster } = this
+    if (this.reachable === cluster.nodes) return
+    const versionOf = (gid: number) =>
+      Math.max(...cluster.group(gid).map(node => node.status()?.rules.current ?? 0))
+    const gids = [...new Set(cluster.nodes.map(node => node.address.gid))]
+    const newest = Math.max(...gids.map(versionOf))
+    const behind = gids.filter(gid => versionOf(gid) < newest)
+    if (behind.some(gid => before.includes(gid))) this.healAll()
+    else cluster.world.after(UPGRADE_WITHIN, () => this.letGroupsUpgrade(behind))
   }
 
   /**
