@@ -272,8 +272,8 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     name: 'older-word-not-followed',
     row: 'H5',
     file: 'server/http/gateway.ts',
-    find: 'const next = trail.next(judgement)',
-    replace: 'const next = judgement.config < this.newestConfig ? null : trail.next(judgement)',
+    find: 'const next = trail.next(',
+    replace: 'const next = judgement.config < this.newestConfig ? null : trail.next(',
     by: { file: 'test/http/gateway.test.ts', test: 'that lags is believed' },
   },
   {

@@ -288,7 +288,7 @@ test('a shard that is frozen after all is sent from its beginning', () => {
 })
 
 test('a group that goes by older rules gets the shard frozen', () => {
-  const world = settled(gid => (gid === 1 ? NEWEST : 0))
+  const world = settled(gid => (gid === 1 ? 2 : 0))
   world.configure(2, 1, 2, 2)
   world.pass(3_000)
   assertArrived(world)
