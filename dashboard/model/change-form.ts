@@ -8,7 +8,7 @@ import { groupName } from './groups.ts'
 export type Change = Parameters<ShardmasterClient['change']>[0]
 type Moves = Extract<Change, { readonly op: 'moves' }>
 
-export type Wish = Exclude<Change, { readonly op: 'move' | 'cancel' }>
+export type Wish = Extract<Change, { readonly op: 'join' | 'leave' | 'moves' | 'address' }>
 /** What comes from a form: to even out is a wish whose moves the shardmasters find. */
 export type Asked = Wish | { readonly op: 'balance'; readonly by: 'load' | 'bytes' }
 

@@ -15,6 +15,7 @@ import { PAXOS_MESSAGES } from '../paxos/message.ts'
 import { COMPARE_MESSAGES, DISK_MESSAGES, RULES_MESSAGES } from '../replica/message.ts'
 import { ATOMIC_MESSAGES } from '../shardkv/atomic/messages.ts'
 import { COPY_MESSAGES, SHARDKV_MESSAGES } from '../shardkv/message.ts'
+import { RECOVERY_MESSAGES } from '../shardkv/recovery/messages.ts'
 import { UPGRADE_MESSAGES } from '../shardmaster/message.ts'
 import { encodeFrameOf } from './frame.ts'
 import type { Outgoing } from './link.ts'
@@ -27,6 +28,7 @@ const SINCE_4 = {
   ...UPGRADE_MESSAGES,
   ...COPY_MESSAGES,
   ...ATOMIC_MESSAGES,
+  ...RECOVERY_MESSAGES,
 }
 const MESSAGES = { ...PAXOS_MESSAGES, ...SHARDKV_MESSAGES, ...SINCE_4 }
 

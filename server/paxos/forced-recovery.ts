@@ -3,18 +3,30 @@
 // accepted may have been decided, and is taken for that; what it never had is lost. The name of the log changes with
 // it: whoever goes by the former one hears of the new one, and learns again.
 
-import { encodeNewMembers } from './batch.ts'
+import { encodeBatch, encodeNewMembers } from './batch.ts'
 import { learnValue } from './learner.ts'
+import { mark } from './mark.ts'
 import { changesAt } from './members.ts'
 import type { Formation } from './message.ts'
 import { NOOP } from './proposer.ts'
 import type { PeerState } from './state.ts'
 
+/** From the shardmasters, who have decided the recovery. */
+export type RecoveryTicket = {
+  /** The log's new name. */
+  readonly formation: string
+  /** Tells the state machine, before it serves anything. */
+  readonly command: Uint8Array
+  /** The cluster version that a release must support to read that command. */
+  readonly rules: number
+}
+
 /** At its start, with the log as it found it. */
-export function goOnAlone(state: PeerState): void {
+export function goOnAlone(state: PeerState, ticket: RecoveryTicket | null): void {
   const { log, formed, self } = state
   if (formed === null) return
-  const id = renamed(formed.id, self.incarnation)
+  if (ticket !== null) mark(state, ticket.rules)
+  const id = ticket?.formation ?? renamed(formed.id, self.incarnation)
   state.formed = { id, members: [self] }
   state.effects.record({ type: 'formed', formation: state.formed })
   const learnNext = (value?: Uint8Array) => {
@@ -25,6 +37,7 @@ export function goOnAlone(state: PeerState): void {
   const number = (state.change?.number ?? 0) + 1
   learnNext(encodeNewMembers({ number, before: [self], members: [self] }))
   while (changesAt(state) !== Number.POSITIVE_INFINITY) learnNext()
+  if (ticket !== null) learnNext(encodeBatch({ wallMs: 0, commands: [ticket.command] }))
   state.electionAt = state.now
 }
 
@@ -35,7 +48,17 @@ function renamed(id: string, incarnation: string): string {
   return `${id.split(MARK)[0]}${MARK}${timesOf(id) + 1}.${incarnation.slice(0, 8)}`
 }
 
-/** How often the majority behind this log was lost. */
+/** The name that configuration `config` gives the log. It also follows recoveries that this replica has missed. */
+export function successorOf(id: string, config: number, replica: number): string {
+  return `${rootOf(id)}${MARK}${Math.max(config, timesOf(id) + 1)}.${replica}`
+}
+
+/** The log's name before any recovery. */
+export function rootOf(id: string): string {
+  return id.split(MARK)[0] ?? id
+}
+
+/** Grows with each recovery. */
 function timesOf(id: string): number {
   return Number.parseInt(id.split(MARK)[1] ?? '0', 10)
 }

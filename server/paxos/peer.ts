@@ -22,7 +22,7 @@ import {
   standAgain,
   startPreVote,
 } from './election.ts'
-import { goOnAlone } from './forced-recovery.ts'
+import { goOnAlone, type RecoveryTicket } from './forced-recovery.ts'
 import { onHandOver } from './hand-over.ts'
 import { leaderWakeAt, onHeartbeat, onHeartbeatReply, tickLeader } from './leader-duties.ts'
 import { isDiskBehind, stepDown } from './leadership.ts'
@@ -67,6 +67,8 @@ export type PeerOptions = {
   readonly nowMicros: number
   /** Its group's majority is lost for good: see forced-recovery.ts. */
   readonly isAlone?: boolean
+  /** With `isAlone`, for a shardkv group from cluster version 3 on. */
+  readonly recovery?: RecoveryTicket | null
   /** The store was copied from another replica just now. */
   readonly copied?: CopiedFrom | null
 }
@@ -108,7 +110,7 @@ export function createPeer(options: PeerOptions): PeerState {
   if (formation !== null) state.role = isIn(formation, state) ? 'follower' : 'stranger'
   recallMembers(state)
   delayElection(state)
-  if (options.isAlone === true) goOnAlone(state)
+  if (options.isAlone === true) goOnAlone(state, options.recovery ?? null)
   const found = { promised, applied, decided: log.decided, entries: log.size }
   state.effects.event({ type: 'recovered', formation: state.formation, ...found })
   if (options.copied) onCopied(state, options.copied)

@@ -88,6 +88,7 @@ const keyReplies = {
   sessionExpired: variant({ staleMicros }),
   wrongGroup: variant({ config: uint, gid, servers, isComing: optional(flag), staleMicros }),
   shardMoving: variant({ config: uint, staleMicros }),
+  shardLost: variant({ shard: uint, staleMicros }),
   noGroup: variant({ config: uint, staleMicros }),
   olderRules: variant({ isPending: optional(flag), staleMicros }),
   keyHeld: variant({ staleMicros }),

@@ -25,6 +25,7 @@ import {
   writeWriteRequest,
   writeWrites,
 } from './operation.ts'
+import { type RecoveryStep, readRecoveryStep } from './recovery/step.ts'
 import { SAMPLE_BEFORE } from './shard-counts.ts'
 
 export type Command =
@@ -84,6 +85,7 @@ export type Command =
       readonly copy: number
     }
   | TakeCommand
+  | { readonly type: 'recovery'; readonly step: RecoveryStep }
   /** A step of an atomic change. `time`: what the leader has measured. */
   | { readonly type: 'task'; readonly task: Task; readonly time: number }
   /** Other shards have finished what home has decided: it is forgotten there. */
@@ -136,6 +138,7 @@ const KINDS = [
   'forget',
   'configExcept',
   'cancel',
+  'recovery',
 ] as const
 
 /** About what a large command takes: to grow to it would copy it twice. */
@@ -180,6 +183,8 @@ export function encodeCommand(command: Command): Uint8Array {
     case 'keep':
     case 'release':
       return writer.uint(command.config).uint(command.shard).done()
+    case 'recovery':
+      return writer.json(command.step).done()
     case 'sweep':
       return writer.uint(command.shard).done()
     case 'expire':
@@ -236,6 +241,8 @@ export function readCommand(reader: ByteReader): LoggedCommand {
     case 'keep':
     case 'release':
       return { type, config: reader.uint(), shard: reader.uint() }
+    case 'recovery':
+      return { type, step: readRecoveryStep(reader) }
     case 'sweep':
       return { type, shard: reader.uint() }
     case 'expire':
@@ -280,7 +287,7 @@ function readEntries(reader: ByteReader): readonly StoreEntry[] {
 function writeTotal(writer: ByteWriter, total: LoggedTotal | null): ByteWriter {
   if (total === null) return writer.u8(0)
   const { keys, bytes, version, sample, time, now = 0 } = total
-  writer.u8(time === undefined ? 3 : 4)
+  writer.u8(time === undefined ? 3 : total.isLost ? 5 : 4)
   writer.uint(keys).uint(bytes).uint(version).uint(sample)
   return time === undefined ? writer : writer.uint(time).uint(now)
 }
@@ -292,5 +299,6 @@ function readTotal(reader: ByteReader): LoggedTotal | null {
   // Older logs have 1 for all, and 2 for a sample.
   const sample = kind >= 3 ? reader.uint() : kind === 2 ? SAMPLE_BEFORE : 1
   if (kind < 4) return { ...total, sample }
-  return { ...total, sample, time: reader.uint(), now: reader.uint() }
+  const timed = { ...total, sample, time: reader.uint(), now: reader.uint() }
+  return kind === 5 ? { ...timed, isLost: true } : timed
 }

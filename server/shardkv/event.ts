@@ -3,6 +3,7 @@
 // catches up, old commands are told too: `loggedMs` is the wall time that the command's leader logged.
 
 import { unreachable } from '../base/assert.ts'
+import type { RecoveryEvent } from './recovery/event.ts'
 import type { Change, ShardState } from './shard.ts'
 
 type RequestName = { readonly client: string; readonly number: number }
@@ -15,6 +16,7 @@ type AtomicStep = RequestName & {
 }
 
 export type ShardkvEvent =
+  | RecoveryEvent
   /** On the leader: the configuration is known, and not in this group's log yet. */
   | { readonly type: 'configHeard'; readonly config: number }
   | {

@@ -18,11 +18,13 @@ import type { Loads } from './loads.ts'
 import { Masters } from './masters.ts'
 import type { ShardkvMessage, ShardSize } from './message.ts'
 import { possibleReplicas } from './possible-replicas.ts'
+import { isNewRecovery } from './recovery/reconciler.ts'
 import type { ShardkvReply } from './reply.ts'
 import { changeOf, isReadyFor, isServed } from './shard.ts'
 import type { GroupState } from './state.ts'
 
 const MS = 1000
+const NONE: readonly Config[] = []
 /** So many polls without news, and the next ones wait twice as long. */
 const QUIET_POLLS = 8
 /** Where no shardmaster has answered for so long, all that there may be are asked. */
@@ -51,6 +53,7 @@ export class Follow {
 
   /** The shardmasters know this group by other data: see shardmaster/incarnations.ts. */
   isDataMissing = false
+  isSuperseded = false
   private readonly mayBeginEmpty: boolean
 
   constructor(state: GroupState, shardmasters: number, told: Told, mayBeginEmpty = false) {
@@ -64,6 +67,7 @@ export class Follow {
 
   clear(): void {
     this.isDataMissing = false
+    this.isSuperseded = false
     this.rules.askSoon()
     this.coming.clear()
     this.cancellations.clear()
@@ -97,8 +101,14 @@ export class Follow {
   }
 
   /** The newest that is known; those after the adopted one are without gaps. */
-  private get known(): number {
+  get known(): number {
     return Math.max(this.adopted, ...this.coming.keys())
+  }
+
+  /** Those after the adopted one, in order. */
+  get pending(): readonly Config[] {
+    if (this.coming.size === 0) return NONE
+    return [...this.coming.values()].filter(({ num }) => num > this.adopted)
   }
 
   private proposeNext(context: MachineContext<ShardkvReply>): void {
@@ -106,6 +116,7 @@ export class Follow {
     for (const num of this.coming.keys()) if (num <= adopted) this.coming.delete(num)
     const [next] = this.coming.values()
     if (next === undefined || this.proposed === next.num) return
+    if (this.known < this.state.recovery.config) return
     const rules = context.rules.current
     const skipped = voidedIn(next.num, rules.cancelsMoves ? this.coming.values() : [])
     if (!canAdopt(this.state, next, rules, skipped)) return
@@ -187,6 +198,8 @@ export class Follow {
     if (from.gid !== 0 || this.asked === null || this.asked.after !== message.after) return
     // That nothing is new is for the one to say that was asked last: each answer asks once more.
     if (message.configs.length === 0 && from.replica !== this.masters.present.replica) return
+    this.isSuperseded = message.isSuperseded === true
+    if (this.isSuperseded && context.rules.current.recovers) return
     if (message.data === 'other') return this.onOther(context)
     this.isDataMissing = false
     this.asked = null
@@ -223,6 +236,7 @@ export function canAdopt(
   if (isCancellation && !rules.cancelsMoves) return false
   // A replica of an older release would ignore the epoch.
   if (next.epoch !== undefined && !rules.recovers) return false
+  if (state.recovery.isFenced || (config !== null && isNewRecovery(state, next))) return false
   // Which one a group begins with is the shardmasters' word: see history.ts and incarnations.ts.
   if (config === null) return next.num === 0 || rules.movesMany
   if (next.num !== config.num + 1) return false

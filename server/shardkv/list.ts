@@ -31,8 +31,9 @@ export function onList(
 /** Another group is meant: where it is, if that is known here. */
 export function refusalOf(
   { gid }: Pick<ListRequest, 'gid'>,
-  { gid: own, config, servers }: GroupState,
-) {
+  { gid: own, config, servers, recovery }: GroupState,
+): RefusedReply | null {
+  if (gid === own && recovery.isFenced) return { type: 'notLeader', leader: null }
   if (gid === own && config !== null) return null
   const known = servers.get(gid)
   const num = config?.num ?? 0

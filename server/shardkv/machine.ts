@@ -29,6 +29,10 @@ import { OpenSessions } from './open-sessions.ts'
 import type { ShardkvRequest } from './operation.ts'
 import { partOfGroup } from './part.ts'
 import { RecentChanges } from './recent.ts'
+import { applyRecoveryStep } from './recovery/apply.ts'
+import { Locator } from './recovery/locator.ts'
+import { Reconciler } from './recovery/reconciler.ts'
+import type { RecoveryStep } from './recovery/step.ts'
 import type { ShardkvReply } from './reply.ts'
 import { Requests } from './requests.ts'
 import { SessionExpiry } from './session-expiry.ts'
@@ -85,6 +89,8 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
   private readonly tasks: Tasks
   private readonly transactions: Transactions
   private readonly sessions = new OpenSessions()
+  private readonly reconciler: Reconciler
+  private readonly locator: Locator
   private settled = -1
 
   constructor({ gid, shardmasters, settings, mayBeginEmpty }: ShardkvMachineOptions) {
@@ -96,6 +102,8 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
     this.expiry = new SessionExpiry(this.state)
     this.feeds = new Feeds(this.state, this.recent)
     const { state, sessions, changes, loads, recent, feeds, follow, giver } = this
+    this.reconciler = new Reconciler(state, follow)
+    this.locator = new Locator(state, follow)
     this.held = new HeldKeys(state)
     const { held } = this
     this.dueKeys = new DueKeys(state, { recent, changes, held })
@@ -163,6 +171,10 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
       case 'config':
       case 'configExcept':
         this.moves.adopt(command, applied, transaction, context)
+        this.holds.inDoubt.onConfig(command.config, transaction)
+        return null
+      case 'recovery':
+        this.applyRecovery(command.step, transaction, context)
         return null
       case 'cancel':
         this.follow.cancellations.onApplied()
@@ -216,6 +228,14 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
     }
   }
 
+  private applyRecovery(step: RecoveryStep, store: StoreReader, context: Context): void {
+    applyRecoveryStep(this.state, step, context)
+    this.reconciler.clear()
+    if (step.type !== 'begin') return
+    this.changes.clear()
+    this.holds.inDoubt.onRecovery(this.state.gid, store)
+  }
+
   partOf(transaction: StoreTransaction, asked: PartAsked): Part {
     return partOfGroup(this.state, transaction, asked)
   }
@@ -232,13 +252,24 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
     if (!context.isLeader) return
     this.giver.rest.onApplied(context)
     this.taker.onApplied(context)
-    this.giver.tick(context)
+    this.tickHandoffs(context)
     this.follow.tick(context)
     // A released key expires first, then serves the requests that waited, then the next transaction.
     this.dueKeys.tick(context)
     this.lockWaits.tick(context)
     this.tasks.onApplied(context)
     this.transactions.tick(context)
+  }
+
+  private tickHandoffs(context: Context): void {
+    this.reconciler.tick(context)
+    if (this.reconciler.mayHandOver) {
+      this.giver.tick(context)
+      this.locator.tick(context)
+    } else {
+      this.giver.clear()
+      this.locator.clear()
+    }
   }
 
   /** All shards of the adopted configuration are where they belong, seen from here. */
@@ -252,17 +283,24 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
 
   onMessage(from: Sender, message: Message, context: Context): void {
     if (!admitsMessage(message, this.state, context)) return
+    if (this.state.recovery.isFenced && from.gid !== 0) return
     if (message.type === 'receiveShard') return this.taker.onPart(from, message, context)
     if (message.type === 'copyPart') return this.taker.onCopyPart(from, message, context)
     if (message.type === 'task') return this.tasks.onTask(from, message.task, context)
     if (!context.isLeader) return
-    if (message.type === 'receiveShardReply') {
+    if (message.type === 'receiveShardReply' && this.reconciler.mayHandOver) {
       this.follow.cancellations.onResponse(from.gid, message, context.now.micros)
       this.giver.onReply(from, message, context)
       this.requests.answerHeld(context)
     }
     if (message.type === 'taskDone') this.tasks.onDone(from, message, context)
-    if (message.type === 'configs') this.follow.onConfigs(from, message, context)
+    if (message.type === 'locateShards' || message.type === 'shardsLocated') {
+      this.locator.onMessage(from, message, context)
+    }
+    if (message.type === 'configs') {
+      this.follow.onConfigs(from, message, context)
+      this.tickHandoffs(context)
+    }
     if (message.type === 'clusterRules')
       context.rules.change({ rules: message.rules, without: message.without })
   }
@@ -271,6 +309,8 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
     this.follow.clear()
     this.giver.clear()
     this.taker.clear()
+    this.reconciler.clear()
+    this.locator.clear()
     this.arrivals.clear()
     this.expiry.clear()
     this.dueKeys.clear()
@@ -287,7 +327,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
     this.feeds.tick(context)
     if (!context.isLeader) return
     this.follow.tick(context)
-    this.giver.tick(context)
+    this.tickHandoffs(context)
     this.expiry.tick(context)
     this.dueKeys.tick(context)
     this.transactions.tick(context)
@@ -296,7 +336,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
   wakeAt(): number {
     const { follow, giver, expiry, requests, feeds, dueKeys, transactions } = this
     const keys = Math.min(dueKeys.wakeAt(), transactions.wakeAt(), this.lockWaits.wakeAt)
-    const waits = Math.min(requests.wakeAt(), feeds.wakeAt, keys)
+    const waits = Math.min(requests.wakeAt(), feeds.wakeAt, this.locator.wakeAt, keys)
     return Math.min(follow.wakeAt(), giver.wakeAt(), expiry.wakeAt(), waits)
   }
 
@@ -306,7 +346,9 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
   }
 
   urlOf({ gid, replica }: Address): string | null {
-    return this.state.servers.get(gid)?.[replica] ?? null
+    // A group that replays configurations looks for its shards in groups that joined later.
+    const servers = this.state.servers.get(gid) ?? this.follow.pending.at(-1)?.groups[gid]
+    return servers?.[replica] ?? null
   }
 
   status(): ShardkvStatus {

@@ -51,6 +51,7 @@ export type ShardTotal = {
   readonly version: number
   /** Of the shard, by which its keys end; missing where none may. */
   readonly time?: number
+  readonly isLost?: boolean
 }
 
 /**
@@ -96,6 +97,7 @@ const total = object<ShardTotal>({
   version: uint,
   sample: uint,
   time: optional(uint),
+  isLost: optional(flag),
 })
 const place = object<CopyPlace>({ cursor: storeKey, upTo: uint })
 const receiveResult = union<ReceiveResult, 'type'>('type', {
@@ -124,6 +126,8 @@ type Configs = {
   readonly configs: readonly Config[]
   readonly latest: number
   readonly data?: 'other' | 'lost'
+  /** With `other`: a recovery has replaced the group's log. */
+  readonly isSuperseded?: boolean
 }
 
 type Part = {
@@ -168,6 +172,7 @@ export const SHARDKV_MESSAGES = {
     configs: list(config, CONFIGS_PER_POLL),
     latest: uint,
     data: optional(oneOf('other', 'lost')),
+    isSuperseded: optional(flag),
   }),
   /**
    * From the group that gives shard `shard` away in config `config`: the part of its frozen data

@@ -55,6 +55,8 @@ export type RefusedReply =
   /** The shard is being handed over to this group; it serves again in a moment. */
   | { readonly type: 'shardMoving'; readonly config: number }
   | { readonly type: 'noGroup'; readonly config: number }
+  /** No group has its data. Final until an operator reopens it. */
+  | { readonly type: 'shardLost'; readonly shard: number }
   /** Somebody changes it together with others: it is free again in a moment. */
   | { readonly type: 'keyHeld' }
   /** The group goes by rules that do not know such a write. `isPending`: it is about to adopt newer ones. */
@@ -135,7 +137,7 @@ const RUN_TYPES = [
   'checkFailed',
   'givenUp',
 ] as const
-const FINAL_REFUSALS = new Set(['requestMismatch', 'sessionExpired', 'diskFull'])
+const FINAL_REFUSALS = new Set(['requestMismatch', 'sessionExpired', 'diskFull', 'shardLost'])
 
 /** The replies of writes as their sessions keep them. */
 export const RUN_REPLIES: ReplyForm<RunReply> = {

@@ -58,6 +58,10 @@ export type ShardState = ShardCounts & {
   underWay: number
   /** By how much the shard's time, which moves with it, is ahead of the group's, ms: group-time.ts. */
   readonly ahead: number
+  /** Not served: the lost end of this group's log may have handed it over. See recovery/. */
+  readonly isSuspended: boolean
+  /** Its data is gone. It is empty and moves like any other shard, but requests fail until it is reopened. */
+  readonly isLost: boolean
 }
 
 export const ABSENT: Readonly<ShardState> = {
@@ -72,6 +76,8 @@ export const ABSENT: Readonly<ShardState> = {
   version: 0,
   underWay: 0,
   ahead: 0,
+  isSuspended: false,
+  isLost: false,
   ...NONE_COUNTED,
 }
 
@@ -114,8 +120,11 @@ function isSettled({ phase, gid }: ShardState): boolean {
 }
 
 /** Whether requests are run here. */
-export function isServed({ phase }: Pick<ShardState, 'phase'>): boolean {
-  return phase === 'serving' || phase === 'copying'
+export function isServed({
+  phase,
+  isSuspended,
+}: Pick<ShardState, 'phase' | 'isSuspended'>): boolean {
+  return (phase === 'serving' || phase === 'copying') && !isSuspended
 }
 
 /** All of its data is here, served or frozen. */
@@ -178,6 +187,10 @@ export function change(
   }
 }
 
+/** Flags at the end of a record, from cluster version 3 on. */
+const SUSPENDED = 1
+const LOST = 2
+
 export function encodeShard(state: ShardState): Uint8Array {
   const writer = new ByteWriter(48)
     .u8(PHASES.indexOf(state.phase) | (CANCELLATIONS.indexOf(state.cancelled) << 4))
@@ -194,9 +207,11 @@ export function encodeShard(state: ShardState): Uint8Array {
     .uint(state.sample)
   // Records of the first rules end here.
   const { copy, upTo, ahead, underWay } = state
-  const isLater = ahead !== 0 || underWay > 0
+  const flags = (state.isSuspended ? SUSPENDED : 0) | (state.isLost ? LOST : 0)
+  const isLater = ahead !== 0 || underWay > 0 || flags > 0
   if (copy > 0 || isLater) writer.uint(copy).uint(upTo)
   if (isLater) writer.uint(Math.max(0, ahead)).uint(Math.max(0, -ahead)).uint(underWay)
+  if (flags > 0) writer.uint(flags)
   return writer.done()
 }
 
@@ -206,7 +221,7 @@ export function decodeShard(bytes: Uint8Array): ShardState {
   const phase = PHASES[first & 15]
   const cancelled = CANCELLATIONS[first >> 4]
   if (phase === undefined || cancelled === undefined) throw new DecodeError('shard phase')
-  const state: ShardState = {
+  const state = {
     phase,
     config: reader.uint(),
     gid: reader.uint(),
@@ -225,8 +240,10 @@ export function decodeShard(bytes: Uint8Array): ShardState {
   const copied = reader.remaining === 0 ? {} : { copy: reader.uint(), upTo: reader.uint() }
   const later =
     reader.remaining === 0 ? {} : { ahead: reader.uint() - reader.uint(), underWay: reader.uint() }
+  const flags = reader.remaining === 0 ? 0 : reader.uint()
+  const flagged = { isSuspended: (flags & SUSPENDED) > 0, isLost: (flags & LOST) > 0 }
   reader.end()
-  return { ...state, ...copied, ...later }
+  return { ...state, ...copied, ...later, ...flagged }
 }
 
 /** Older records end before it. */

@@ -58,6 +58,8 @@ export class GroupState {
   readonly fresh = new Set<number>()
   /** Shards in which atomic changes are under way. */
   readonly busy = new Set<number>()
+  /** Shards that are whole here and not reconciled yet. */
+  readonly suspended = new Set<number>()
   recovery = NEVER_RECOVERED
   private storedRecovery = NEVER_RECOVERED
   private readonly dirty = new Set<number>()
@@ -74,6 +76,7 @@ export class GroupState {
     this.dirty.clear()
     this.fresh.clear()
     this.busy.clear()
+    this.suspended.clear()
     const config = store.get(CONFIG_KEY)
     this.config = config === undefined ? null : decodeConfig(config)
     const records: [number, ShardState][] = []
@@ -103,9 +106,21 @@ export class GroupState {
 
   /** Written to the store at the end of the transaction. */
   setShard(shard: number, state: ShardState): void {
-    const { epoch } = this.recovery
-    this.keep(shard, isWhole(state) && state.version < epoch ? { ...state, version: epoch } : state)
+    this.keep(shard, isWhole(state) ? this.admitted(shard, state) : state)
     this.dirty.add(shard)
+  }
+
+  /** However a shard arrives, it is at the epoch at least, and is not served by a configuration that is replayed. */
+  private admitted(shard: number, state: ShardState): ShardState {
+    const { epoch, isFenced } = this.recovery
+    const isInDoubt = isFenced || (this.isReplaying && !isWhole(this.shard(shard)))
+    const raised = state.version < epoch ? { ...state, version: epoch } : state
+    return isInDoubt ? { ...raised, isSuspended: true } : raised
+  }
+
+  /** It was recovered, and the lost end of its log may have adopted later configurations. */
+  get isReplaying(): boolean {
+    return (this.config?.num ?? 0) < this.recovery.config
   }
 
   /** All shards here, and all that arrive later, continue above this version. */
@@ -136,6 +151,8 @@ export class GroupState {
     if (state.underWay > 0) this.busy.add(shard)
     else this.busy.delete(shard)
     this.shards.set(shard, state)
+    if (state.isSuspended && isWhole(state)) this.suspended.add(shard)
+    else this.suspended.delete(shard)
     if (isMovedAgain) this.moving.delete(shard)
     if (isMoving(state)) this.moving.add(shard)
     else this.moving.delete(shard)
@@ -193,7 +210,8 @@ export class GroupState {
   ): RefusedReply | null {
     if (shard === null || this.config === null) return { type: 'noGroup', config: 0 }
     const state = this.shard(shard)
-    if (isServed(state)) return null
+    if (isServed(state)) return state.isLost ? { type: 'shardLost', shard } : null
+    if (this.recovery.isFenced) return { type: 'notLeader', leader: null }
     const { num: config, shards, groups } = this.config
     const gid = shards[shard] ?? 0
     if (gid === 0) return { type: 'noGroup', config }

@@ -1,6 +1,7 @@
 // How a group's state machine stands, for `/v1/status` and for metrics.
 
 import type { Giver } from './handoff/source.ts'
+import type { RecoveryState } from './recovery/state.ts'
 import type { Phase } from './shard.ts'
 import type { GroupState } from './state.ts'
 
@@ -31,7 +32,12 @@ export type ShardkvStatus = {
     readonly peer: number
     readonly keys: number
     readonly bytes: number
+    readonly isLost?: true
+    readonly isSuspended?: true
+    /** Locks, and commits that have not reached all participants; missing if there are none. */
+    readonly unfinished?: number
   }[]
+  readonly recovery: RecoveryState
   readonly handoffs: ReturnType<Giver['progress']>
   /** Clients' sessions in all of them. */
   readonly sessions: number
@@ -49,13 +55,19 @@ export function statusOf(
 ): ShardkvStatus {
   const shards = [...state.shards]
     .filter(([, { phase }]) => phase !== 'absent')
-    .map(([shard, { phase, config, gid, keys, bytes }]) => {
-      return { shard, phase: SEEN[phase], config, peer: gid, keys, bytes }
+    .map(([shard, { phase, config, gid, keys, bytes, isLost, isSuspended, underWay }]) => {
+      const rare = {
+        ...(isLost && { isLost }),
+        ...(isSuspended && { isSuspended }),
+        ...(underWay > 0 && { unfinished: underWay }),
+      }
+      return { shard, phase: SEEN[phase], config, peer: gid, keys, bytes, ...rare }
     })
   return {
     config: state.config?.num ?? null,
     phases: countPhases(shards),
     shards,
+    recovery: state.recovery,
     sessions: state.sessions.total,
     ...leader,
     isSafeToStop: state.config?.groups[String(state.gid)] === undefined && shards.length === 0,

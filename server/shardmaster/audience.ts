@@ -5,6 +5,7 @@
 import type { Address, Message } from '../base/contract.ts'
 import { CONFIG_POLLS_MAX, WATCHES_MAX } from '../base/limits.ts'
 import type { MachineContext } from '../base/machine.ts'
+import { isFormerOf } from '../paxos/forced-recovery.ts'
 import type { ConfigHistory } from './history.ts'
 import { readLife } from './incarnations.ts'
 import type { ShardmasterReply } from './operation.ts'
@@ -68,7 +69,10 @@ export class Audience {
   turnAway(who: Address, { after, life }: Poll, context: Context): void {
     if (life === undefined) return
     const latest = this.history.latestNum
-    context.send([who], { type: 'configs', after, configs: [], latest, data: 'other' })
+    const isSuperseded =
+      context.rules.current.recovers && isFormerOf(life, readLife(context.store, who.gid).id)
+    const why = { data: 'other', ...(isSuperseded && { isSuperseded }) } as const
+    context.send([who], { type: 'configs', after, configs: [], latest, ...why })
   }
 
   /** Answers all whose next configuration is there. */

@@ -21,7 +21,7 @@ import { cancelFields, config, gid, servers, shardMoves, words } from './config-
 import type { PendingHandoff } from './holdings.ts'
 import { addresses, memberRules } from './message.ts'
 import type {
-  Change,
+  AnyChange,
   Forecast,
   GroupUpgrade,
   Plan,
@@ -30,6 +30,7 @@ import type {
   ShardmasterRequest,
   UpgradeView,
 } from './operation.ts'
+import { RECOVERY_VARIANTS } from './recovery-change.ts'
 import { tokenAction } from './tokens.ts'
 
 export const client = text(CLIENT_ID_LENGTH_MAX, /^[A-Za-z0-9._-]+$/)
@@ -38,7 +39,8 @@ export const label = optional(text(LABEL_LENGTH_MAX, new RegExp(`^${LABEL_PATTER
 export const session = object<RequestId>({ client, number, acked: uint, label })
 export const leader = nullable(uint)
 
-const change = union<Change, 'op'>('op', {
+const change = union<AnyChange, 'op'>('op', {
+  ...RECOVERY_VARIANTS,
   join: variant({ gid, servers }),
   leave: variant({ gid }),
   move: variant({ shard: uint, gid }),

@@ -7,8 +7,10 @@ import { parseBaseUrl } from './base-url.ts'
 import { type CancelChange, type Cancelled, placementAfter } from './cancel.ts'
 import { type Cause, type Config, placesOf, type ShardMove } from './config.ts'
 import { nextEpoch } from './epoch.ts'
-import type { Change } from './operation.ts'
+import type { AnyChange } from './operation.ts'
 import { countMoves, rebalance } from './rebalance.ts'
+import { applyRecovery, problemOfRecovery } from './recovery.ts'
+import { isRecoveryChange } from './recovery-change.ts'
 
 export type RefusalKind = 'unknown-group' | 'conflict' | 'bad-request'
 
@@ -44,9 +46,10 @@ export type ChangeFacts = {
 }
 
 /** The configuration that follows `latest` by `change`. */
-export function applyChange(latest: Config, change: Change, facts: ChangeFacts): ChangeResult {
+export function applyChange(latest: Config, change: AnyChange, facts: ChangeFacts): ChangeResult {
   const problem = problemOf(change, latest.shards.length, facts.rules)
   if (problem !== null) return refuse('bad-request', problem)
+  if (isRecoveryChange(change)) return applyRecovery(latest, change, facts)
   switch (change.op) {
     case 'join':
       return join(latest, change, facts)
@@ -66,7 +69,8 @@ export function applyChange(latest: Config, change: Change, facts: ChangeFacts):
 }
 
 /** What is wrong with a change whatever the groups are, in words; null: nothing. */
-export function problemOf(change: Change, shardCount: number, rules: Rules): string | null {
+export function problemOf(change: AnyChange, shardCount: number, rules: Rules): string | null {
+  if (isRecoveryChange(change)) return problemOfRecovery(change, shardCount)
   if (change.op === 'moves') return problemOfMoves(change.moves, shardCount, rules)
   if (change.op === 'move') return problemOfMove(change, shardCount, rules)
   if (change.op === 'cancel') return problemOfCancel(change, shardCount, rules)
@@ -129,7 +133,7 @@ export function isPresent(config: Config, gid: number): boolean {
 
 function join(
   latest: Config,
-  { gid, servers }: Extract<Change, { op: 'join' }>,
+  { gid, servers }: Extract<AnyChange, { op: 'join' }>,
   facts: ChangeFacts,
 ): ChangeResult {
   const name = String(gid)
@@ -173,7 +177,7 @@ function whyNotAgain(
 
 function leave(
   latest: Config,
-  { gid }: Extract<Change, { op: 'leave' }>,
+  { gid }: Extract<AnyChange, { op: 'leave' }>,
   facts: ChangeFacts,
 ): ChangeResult {
   if (!isPresent(latest, gid)) {
@@ -209,7 +213,7 @@ function rebalanced(
 /** Nothing else is rebalanced: the next join or leave does that. */
 function move(
   latest: Config,
-  { shard, gid }: Extract<Change, { op: 'move' }>,
+  { shard, gid }: Extract<AnyChange, { op: 'move' }>,
   facts: ChangeFacts,
 ): ChangeResult {
   if (!isPresent(latest, gid)) return refuse('unknown-group', `there is no group ${gid}`)
@@ -223,7 +227,7 @@ function move(
 /** All go at once, and nothing else does. */
 function moveMany(
   latest: Config,
-  { moves, pin }: Extract<Change, { op: 'moves' }>,
+  { moves, pin }: Extract<AnyChange, { op: 'moves' }>,
   facts: ChangeFacts,
 ): ChangeResult {
   if (!facts.rules.movesMany) {
@@ -256,7 +260,7 @@ function moveMany(
  */
 function readdress(
   latest: Config,
-  { gid, servers }: Extract<Change, { op: 'address' }>,
+  { gid, servers }: Extract<AnyChange, { op: 'address' }>,
   facts: ChangeFacts,
 ): ChangeResult {
   if (!facts.rules.changesAddresses) {
@@ -282,7 +286,7 @@ function readdress(
 }
 
 /** Also checked before the change is logged: an older shardmaster could not read the command. */
-export function whyNotYet({ op }: Change, { cancelsMoves }: Rules): string | null {
+export function whyNotYet({ op }: AnyChange, { cancelsMoves }: Rules): string | null {
   if (op !== 'cancel' || cancelsMoves) return null
   return 'cancelling moves needs cluster version 3: see shardctl upgrade'
 }
@@ -352,6 +356,7 @@ function following(
     cause: made.cause,
     at: Math.max(latest.at, made.at),
     ...(latest.epoch !== undefined && { epoch: latest.epoch }),
+    ...(latest.abandoned && { abandoned: latest.abandoned }),
   }
 }
 
@@ -366,7 +371,7 @@ function by({ actor, reason }: ChangeFacts): { actor: string; reason: string } {
 }
 
 function problemOfServers(
-  { op, servers }: Extract<Change, { readonly servers: readonly string[] }>,
+  { op, servers }: Extract<AnyChange, { readonly servers: readonly string[] }>,
   rules: Rules,
 ): string | null {
   const given = op === 'address' ? servers.filter(isThere) : servers

@@ -10,7 +10,7 @@ import type { RefusalKind } from './change.ts'
 import type { Partitioner } from './config.ts'
 import { cancelledHandoffs, fromJson, partitioner } from './config-schema.ts'
 import { decodeChange, record, text } from './decode.ts'
-import type { Change } from './operation.ts'
+import type { AnyChange } from './operation.ts'
 import { type TokenAction, tokenAction } from './tokens.ts'
 
 export type Command =
@@ -18,7 +18,7 @@ export type Command =
   | { readonly type: 'init'; readonly shardCount: number; readonly partitioner: Partitioner }
   | {
       readonly type: 'change'
-      readonly change: Change
+      readonly change: AnyChange
       readonly actor: string
       readonly reason: string
       readonly ifConfig: number | null
@@ -107,13 +107,18 @@ export function fingerprintOf(command: Pick<ChangeCommand, 'change' | 'ifConfig'
   return fnv1aBytes(Buffer.from(content, 'utf8'))
 }
 
-function contentOf(change: Change, ifConfig: number | null): readonly unknown[] {
+function contentOf(change: AnyChange, ifConfig: number | null): readonly unknown[] {
   switch (change.op) {
     case 'join':
     case 'address':
       return [change.op, change.gid, ifConfig, ...change.servers]
     case 'cancel':
       return [change.op, change.gid, ifConfig, change.force, change.shards]
+    case 'recover':
+      return [change.op, change.gid, ifConfig, change.replica, change.formation]
+    case 'reopen':
+      return [change.op, ifConfig, change.shards]
+    case 'abandon':
     case 'leave':
       return [change.op, change.gid, ifConfig]
     case 'move':

@@ -20,6 +20,7 @@ import {
 } from '../base/schema.ts'
 import type { CancelledHandoff } from './cancel.ts'
 import type { Cause, Config, ShardMove } from './config.ts'
+import { RECOVERY_FIELDS } from './recovery-change.ts'
 
 const SERVERS_MAX = 100
 
@@ -42,6 +43,9 @@ export const cancelledHandoffs = list(
 
 const cause = union<Cause, 'op'>('op', {
   init: variant({}),
+  recover: variant({ ...RECOVERY_FIELDS.recover, actor: words, reason: words }),
+  reopen: variant({ ...RECOVERY_FIELDS.reopen, actor: words, reason: words }),
+  abandon: variant({ ...RECOVERY_FIELDS.abandon, actor: words, reason: words }),
   join: variant({ gid, servers, actor: words, reason: words }),
   leave: variant({ gid, actor: words, reason: words }),
   move: variant({ shard: uint, gid, actor: words, reason: words }),
@@ -56,6 +60,8 @@ export const partitioner = oneOf('hash', 'first-byte')
 /** gid → base URLs; 0: the shardmasters. */
 export const addresses = mapping(ANY_GID_KEY, servers)
 
+export const abandoned = mapping(GID_KEY, uint)
+
 /** The part of a configuration that says where keys and replicas are. */
 export type Placement = Omit<Config, 'holders' | 'cause' | 'at'>
 
@@ -67,6 +73,7 @@ const placementFields = {
   pinned: optional(list(uint, SHARDS_MAX)),
   addresses: optional(addresses),
   epoch: optional(uint),
+  abandoned: optional(abandoned),
 }
 
 export const placement = object<Placement>(placementFields)

@@ -3,6 +3,7 @@
 
 import { type ByteString, fnv1a } from '../base/bytes.ts'
 import type { CancelChange, Cancelled } from './cancel.ts'
+import type { RecoveryChange } from './recovery-change.ts'
 
 /** How a key finds its shard. `first-byte` is the original course's rule. */
 export type Partitioner = 'hash' | 'first-byte'
@@ -12,6 +13,7 @@ export type ShardMove = { readonly shard: number; readonly gid: number }
 /** What made a configuration, and who asked for it, why. */
 export type Cause =
   | { readonly op: 'init' }
+  | (RecoveryChange & { readonly actor: string; readonly reason: string })
   | (CancelChange & { readonly actor: string; readonly reason: string })
   | (Cancelled & { readonly op: 'cancelled'; readonly actor: string; readonly reason: string })
   | {
@@ -66,6 +68,8 @@ export type Config = {
   readonly addresses?: Readonly<Record<string, readonly string[]>>
   /** A floor for versions: epoch.ts. Missing until the first recovery or restore. */
   readonly epoch?: number
+  /** gid → the configuration that gave up waiting for shards from that group. */
+  readonly abandoned?: Readonly<Record<string, number>>
   readonly cause: Cause
   /** Wall time of the decision, in ms since 1970, as logged by the leader. */
   readonly at: number

@@ -4,8 +4,16 @@
 import { DecodeError } from '../base/bytes.ts'
 import { isRecord } from '../base/json.ts'
 import type { Cause, Config, ShardMove } from './config.ts'
-import { cancelFields, cancelledHandoffs, fromJson, gids, placement } from './config-schema.ts'
-import type { Change, ShardmasterRequest } from './operation.ts'
+import {
+  abandoned,
+  cancelFields,
+  cancelledHandoffs,
+  fromJson,
+  gids,
+  placement,
+} from './config-schema.ts'
+import type { AnyChange, ShardmasterRequest } from './operation.ts'
+import { isRecoveryChange, recoveryChange } from './recovery-change.ts'
 
 type Json = Readonly<Record<string, unknown>>
 
@@ -37,11 +45,16 @@ export function decodeConfig(bytes: Uint8Array): Config {
     cause: cause(json.cause),
     at: whole(json.at),
     ...(json.epoch !== undefined && { epoch: whole(json.epoch) }),
+    ...(json.abandoned !== undefined && { abandoned: fromJson(abandoned, json.abandoned) }),
   }
 }
 
-export function decodeChange(value: unknown): Change {
+export function decodeChange(value: unknown): AnyChange {
   const json = record(value)
+  if (isRecoveryChange({ op: String(json.op) })) {
+    const { actor: _actor, reason: _reason, ...change } = json
+    return fromJson(recoveryChange, change)
+  }
   if (json.op === 'moves') {
     const pin = typeof json.pin === 'boolean' ? json.pin : null
     return { op: json.op, moves: shardMoves(json.moves), pin }

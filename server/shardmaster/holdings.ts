@@ -3,7 +3,7 @@
 
 import { GROUP_SILENT_MS } from '../base/limits.ts'
 import { type Config, placesOf } from './config.ts'
-import type { Change } from './operation.ts'
+import type { AnyChange } from './operation.ts'
 
 /** Shards that group `from`, at `servers`, still holds although they are assigned to group `to`. */
 export type PendingHandoff = {
@@ -39,7 +39,7 @@ export class Holdings {
   }
 
   /** Evidence that a forced cancellation would give a shard two owners; null: there is none. */
-  objectionTo(change: Change, micros: number): string | null {
+  objectionTo(change: AnyChange, micros: number): string | null {
     if (change.op !== 'cancel' || !change.force) return null
     const { gid } = change
     const reports = this.recent(micros)

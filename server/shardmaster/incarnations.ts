@@ -72,6 +72,12 @@ export function applyMeet(
   transaction.put(lifeKey(gid), new ByteWriter().text(life).uint(from).done())
 }
 
+/** A recovery was decided: from now on the group is known by this log alone. */
+export function replaceLife(transaction: StoreTransaction, gid: number, life: string): void {
+  const { from } = readLife(transaction, gid)
+  transaction.put(lifeKey(gid), new ByteWriter().text(life).uint(from).done())
+}
+
 export function forgetLife(transaction: StoreTransaction, gid: number): void {
   if (readLife(transaction, gid).id !== '') transaction.delete(lifeKey(gid))
 }

@@ -29,6 +29,7 @@ import { Callers, isOther } from './incarnations.ts'
 import { Leavers } from './leavers.ts'
 import type { ShardmasterReply, ShardmasterRequest } from './operation.ts'
 import { planChange } from './plan.ts'
+import { RecoveryGuard } from './recovery-guard.ts'
 import { ReportedSizes } from './sizes.ts'
 import { ShardmasterState } from './state.ts'
 import type { TokenAction } from './tokens.ts'
@@ -70,6 +71,7 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
   readonly tokens = this.state.tokens
   private readonly witnesses = new Witnesses()
   private readonly callers = new Callers()
+  private readonly guard = new RecoveryGuard()
   private readonly duties: Duties
   private readonly upgrade: Upgrade
 
@@ -120,7 +122,9 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
     assert(isReadRequest(request), 'only reads wait for a confirmation')
     const { latest } = this.state.history
     assert(latest !== null, 'reads are taken only once there is a configuration')
-    return this.answer(request, latest, context)
+    const refusal =
+      request.type === 'plan' ? this.guard.refusal(request.change, latest, context) : null
+    return refusal ?? this.answer(request, latest, context)
   }
 
   apply(
@@ -153,6 +157,7 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
     const { latest, latestNum } = this.state.history
     this.sizes.take(gid, message, latest?.shards.length ?? 0)
     this.holdings.onPoll(gid, message.sizes, context.now.micros)
+    this.guard.onPoll(gid, message, context)
     this.leavers.onPoll(gid, message.sizes.length, context)
     if (context.isLeader) this.witnesses.hear(gid, message, latestNum, context)
     const isUnknown = isOther(gid, message, latest, this.asking(context))
@@ -161,7 +166,7 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
     const { leader, self, rules } = context
     const isForLeader =
       message.sizes.length > 0 || message.isNew === true || message.after > latestNum
-    if (!context.isLeader && leader !== null && isForLeader) {
+    if (!context.isLeader && leader !== null && (isForLeader || rules.current.recovers)) {
       // A group asks any replica; the one that plans and refuses is the leader.
       const passed = rules.current.movesMany ? { ...message, gid } : message
       context.send([{ gid: self.gid, replica: leader }], passed)
@@ -190,6 +195,7 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
   onLeadership(context: Context): void {
     this.witnesses.clear()
     this.upgrade.onLeadership(context)
+    this.guard.onLeadership(context)
     this.duties.onLeadership(context)
   }
 
@@ -263,6 +269,8 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
       })
       return
     }
+    const refusal = this.guard.refusal(request.change, latest, context)
+    if (refusal !== null) return context.reply(id, refusal)
     const { op } = request.change
     const lastLeaveKeys = op === 'leave' ? this.sizes.keys() : null
     const isSettled = op === 'join' && this.sizes.isSettled(latest)

@@ -7,6 +7,7 @@ import type { RequestId } from '../replica/session.ts'
 import type { CancelChange } from './cancel.ts'
 import type { Config, ShardMove } from './config.ts'
 import type { PendingHandoff } from './holdings.ts'
+import type { RecoveryChange } from './recovery-change.ts'
 import type { TokenAction } from './tokens.ts'
 
 export type Change =
@@ -20,13 +21,16 @@ export type Change =
   /** Asks the sources to keep shards that they have not handed over yet. */
   | CancelChange
 
+/** With those that nodes request, and clients do not. */
+export type AnyChange = Change | RecoveryChange
+
 /** What is to be even: requests a second, or bytes. */
 export type Weight = 'load' | 'bytes'
 
 export type ShardmasterRequest =
   | {
       readonly type: 'change'
-      readonly change: Change
+      readonly change: AnyChange
       readonly actor: string
       readonly reason: string
       /** Refused with `conditionFailed` unless this is the latest configuration; null: any. */
@@ -34,7 +38,7 @@ export type ShardmasterRequest =
       readonly session: RequestId
     }
   /** The plan of a change: decided nowhere, changes nothing. Linearizable. */
-  | { readonly type: 'plan'; readonly change: Change }
+  | { readonly type: 'plan'; readonly change: AnyChange }
   /** A plan of moves that even out what the groups bear. Linearizable. */
   | { readonly type: 'balance'; readonly by: Weight }
   /** −1, or a number above the latest: the latest, linearizable. Otherwise that one. */
@@ -70,7 +74,7 @@ export type Forecast = {
 
 export type Plan = {
   readonly base: number
-  readonly change: Change
+  readonly change: AnyChange
   readonly shards: readonly number[]
   readonly moves: readonly PlannedMove[]
   /** Shards per group before and after, by gid. */

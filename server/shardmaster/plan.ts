@@ -13,7 +13,7 @@ import {
 import type { Config } from './config.ts'
 import { forecastOf } from './forecast.ts'
 import type { PendingHandoff } from './holdings.ts'
-import type { Change, Plan, PlannedMove } from './operation.ts'
+import type { AnyChange, Plan, PlannedMove } from './operation.ts'
 import { countMoves, countShards, rebalance } from './rebalance.ts'
 import type { ReportedSizes } from './sizes.ts'
 import { wordsOfReplicas } from './survival.ts'
@@ -24,7 +24,7 @@ export type PlanFacts = Omit<ChangeFacts, 'actor' | 'reason' | 'at'> & {
 }
 
 /** What `change` would do, or why it would be refused. */
-export function planChange(latest: Config, change: Change, facts: PlanFacts): Plan | Refusal {
+export function planChange(latest: Config, change: AnyChange, facts: PlanFacts): Plan | Refusal {
   const result = applyChange(latest, change, { ...facts, actor: '', reason: '', at: latest.at })
   if (result.type === 'refused') return result
   const { shards, groups } = result.config
@@ -74,7 +74,7 @@ export function groupsBetween(before: Config, after: Config): Plan['groups'] {
 
 type Seen = {
   readonly latest: Config
-  readonly change: Change
+  readonly change: AnyChange
   readonly moves: readonly PlannedMove[]
   readonly rows: Plan['groups']
   readonly pending: readonly PendingHandoff[]
@@ -98,7 +98,7 @@ function warningsOf(isUnchanged: boolean, seen: Seen): string[] {
   return warnings
 }
 
-function whyUnchanged(change: Change): string {
+function whyUnchanged(change: AnyChange): string {
   if (change.op === 'join') return `group ${change.gid} has already joined with these servers`
   if (change.op === 'leave') return `group ${change.gid} has left already`
   if (change.op === 'address') return 'these are its addresses already'

@@ -20,7 +20,7 @@ import {
 import { type Config, initialConfig } from './config.ts'
 import type { ShardmasterEvent } from './event.ts'
 import { ConfigHistory } from './history.ts'
-import { applyMeet, forgetLife } from './incarnations.ts'
+import { applyMeet, forgetLife, replaceLife } from './incarnations.ts'
 import type { ShardmasterReply } from './operation.ts'
 import { countMoves } from './rebalance.ts'
 import { countSessions, expireSessions, readSession, writeSession } from './sessions.ts'
@@ -131,6 +131,7 @@ export class ShardmasterState {
     if (config.cause.op === 'join') forgetLife(transaction, config.cause.gid)
     const movedShards = before === null ? 0 : countMoves(before.shards, config.shards)
     const { num, cause } = config
+    if (cause.op === 'recover') replaceLife(transaction, cause.gid, cause.formation)
     const groups = Object.keys(config.groups).length
     const { slot, wallMs: loggedMs } = applied
     tell({ type: 'configDecided', num, slot, loggedMs, cause, movedShards, groups, isLeader })

@@ -110,7 +110,7 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
     name: 'atomic-finished-by-who-knows-nothing',
     row: 'H1',
     file: HOLDS,
-    find: "return isDone && known.type === 'new' ? ELSEWHERE : FINISHED",
+    find: 'return isForgotten ? ELSEWHERE : FINISHED',
     replace: 'return FINISHED',
     by: by('only who has held a key says'),
   },

@@ -90,7 +90,7 @@ export const LIFE_MUTANTS: readonly Mutant[] = [
     name: 'alone-under-the-former-name',
     row: 'C4',
     file: 'server/paxos/forced-recovery.ts',
-    find: 'const id = renamed(formed.id, self.incarnation)',
+    find: 'const id = ticket?.formation ?? renamed(formed.id, self.incarnation)',
     replace: 'const { id } = formed',
     by: alone('who comes back with the former log'),
   },

@@ -123,6 +123,8 @@ test('a record comes back as it was written', () => {
     upTo: uint,
     ahead: fc.maxSafeInteger(),
     underWay: uint,
+    isSuspended: fc.boolean(),
+    isLost: fc.boolean(),
   })
   fc.assert(fc.property(shard, one => assert.equal(decodeShard(encodeShard(one)), one)))
 })

@@ -146,6 +146,7 @@ export function isFailed(reply: KeyReply | null, isDirect: boolean): boolean {
   switch (reply?.type) {
     case undefined:
     case 'shardMoving':
+    case 'shardLost':
     case 'noGroup':
     case 'diskFull':
     case 'overloaded':
@@ -242,6 +243,8 @@ export function replyProblem(
     case 'olderRules':
       if (reply.isPending === true) return problem('not-ready', CATCHING_UP, { outcome })
       return problem('conflict', OLDER_RULES, { outcome })
+    case 'shardLost':
+      return problem('shard-lost', lostDetail(reply.shard), { outcome })
     case 'shardMoving':
       return problem('shard-moving', 'the shard is moving: retry the request', { outcome })
     case 'noGroup':
@@ -278,6 +281,10 @@ function outcomeProblem(reply: Exclude<RunReply, { type: 'ok' }>): Problem {
     default:
       return unreachable(reply)
   }
+}
+
+function lostDetail(shard: number): string {
+  return `the data of shard ${shard} was lost: an operator must run shardctl reopen ${shard}`
 }
 
 export const KEY_LOCKED = 'a transaction has not released its lock yet: retry the request'
@@ -321,6 +328,8 @@ function judgeShardkvReply(reply: ShardkvReply): Judgement {
     case 'olderRules':
       return reply.isPending === true ? AGAIN : { type: 'rejected' }
     case 'diskFull':
+      return { type: 'rejected' }
+    case 'shardLost':
       return { type: 'rejected' }
     case 'notLeader':
       return { type: 'leader', leader: reply.leader }

@@ -172,7 +172,7 @@ type Terms = Asked & { readonly ifConfig: number | null; readonly given: Request
 
 function changeRoute<Given extends Body>(
   options: ShardmasterRoutesOptions,
-  op: Change['op'],
+  op: keyof typeof CHANGE_DOC,
   schema: z.ZodType<Given>,
   changeOf: (body: Given) => Change,
 ): Route {

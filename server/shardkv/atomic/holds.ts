@@ -21,6 +21,7 @@ import type { Loads } from '../loads.ts'
 import type { OpenSessions } from '../open-sessions.ts'
 import { bytesOf, type Item, keepsTtl, ttlOf } from '../operation.ts'
 import type { RecentChanges } from '../recent.ts'
+import { LocksInDoubt, reportResolved, resultInLostShard } from '../recovery/in-doubt.ts'
 import type { RunReply, ShardkvReply } from '../reply.ts'
 import { isServed } from '../shard.ts'
 import type { GroupState } from '../state.ts'
@@ -67,10 +68,12 @@ const ELSEWHERE: TaskResult = { type: 'elsewhere', gid: null }
 type Place = { readonly applied: Applied; readonly transaction: StoreTransaction }
 
 export class Holds {
+  readonly inDoubt: LocksInDoubt
   private readonly accounts: Accounts
 
   constructor(accounts: Accounts) {
     this.accounts = accounts
+    this.inDoubt = new LocksInDoubt(accounts)
   }
 
   /** Whether somebody else holds one of them. */
@@ -92,6 +95,8 @@ export class Holds {
     place: Place,
     context: Pick<Context, 'now' | 'isLeader' | 'event'>,
   ): TaskResult {
+    const record = this.accounts.state.shard(task.shard)
+    if (record.isLost && isServed(record)) return resultInLostShard(task, context)
     if (!this.isServed(task.shard)) return ELSEWHERE
     if (time > 0) this.accounts.state.time.pass(time, context)
     this.accounts.loads.add(task.shard)
@@ -112,7 +117,8 @@ export class Holds {
   }
 
   private isServed(shard: number): boolean {
-    return isServed(this.accounts.state.shard(shard))
+    const record = this.accounts.state.shard(shard)
+    return isServed(record) && !record.isLost
   }
 
   private hold({ txn, shard, items }: Of<'hold'>, place: Place, teller: Teller): TaskResult {
@@ -187,8 +193,16 @@ export class Holds {
       .filter(hold => isSame(hold.txn, txn))
       .sort((one, other) => (one.item.key < other.item.key ? -1 : 1))
     const known = this.lookUp(shard, txn, place)
+    const isForgotten = holds.length === 0 && isDone && known.type === 'new'
+    if (isForgotten && this.accounts.state.recovery.epoch > 0) {
+      reportResolved('missing', { txn, shard }, teller)
+      return FINISHED
+    }
+    if (holds.some(lock => this.inDoubt.has(lock))) {
+      reportResolved(isDone ? 'committed' : 'aborted', { txn, shard }, teller)
+    }
     // Held before it was decided: who knows nothing of it at all is not the one that held it.
-    if (holds.length === 0) return isDone && known.type === 'new' ? ELSEWHERE : FINISHED
+    if (holds.length === 0) return isForgotten ? ELSEWHERE : FINISHED
     const results: WriteResult[] = []
     for (const { item } of holds) {
       this.release(shard, item.key, place)
@@ -211,7 +225,14 @@ export class Holds {
       this.remember(shard, txn, { type: 'givenUp', slot }, place)
       tell({ type: 'atomicDecided', outcome: 'late', others: 1 }, { txn, shard }, place, teller)
     }
-    return { type: 'settled', isDone }
+    return { type: 'settled', isDone: isDone || this.hasCommitted(txn, place) }
+  }
+
+  /** A recovered participant may ask after the decision was deleted. The client's session may still have it. */
+  private hasCommitted(txn: Txn, place: Place): boolean {
+    if (this.accounts.state.recovery.epoch === 0) return false
+    const known = this.lookUp(txn.home, txn, place)
+    return known.type === 'repeated' && known.reply.type === 'ok'
   }
 
   private report({ txn, shard }: Of<'report'>, place: Place): TaskResult {

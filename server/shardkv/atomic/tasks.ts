@@ -102,7 +102,7 @@ export class Tasks {
     if (asked === undefined) return
     const { task } = asked
     const refusal = this.state.refusal(task.shard, context.rules.current)
-    if (refusal === null) return this.runHere(name, asked, context)
+    if (refusal === null || refusal.type === 'shardLost') return this.runHere(name, asked, context)
     const known = refusal.type === 'wrongGroup' ? refusal.gid : null
     const gid = asked.gid ?? known
     const count = gid === null ? 0 : (this.state.servers.get(gid)?.length ?? 0)
@@ -187,7 +187,7 @@ export class Tasks {
     const answer = (result: TaskResult) => context.send([to], { type: 'taskDone', name, result })
     if (!context.isLeader) return answer({ type: 'notLeader', leader: context.leader })
     const refusal = this.state.refusal(task.shard, context.rules.current)
-    if (refusal !== null) {
+    if (refusal !== null && refusal.type !== 'shardLost') {
       return answer({
         type: 'elsewhere',
         gid: refusal.type === 'wrongGroup' ? refusal.gid : null,

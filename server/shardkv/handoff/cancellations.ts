@@ -67,6 +67,7 @@ export class Cancellations {
     const { config, moving } = this.state
     if (config === null || moving.size + this.progressAt.size === 0) return false
     if (!context.rules.current.cancelsMoves) return false
+    if (this.state.recovery.isFenced) return false
     if (this.queued > 0) return true
     const later = [...coming.values()].filter(({ num }) => num > config.num)
     const due = this.due(config, later, context.now.micros)
@@ -80,8 +81,10 @@ export class Cancellations {
   private due(adopted: Config, later: readonly Config[], micros: number): readonly Cancel[] {
     const sending = [...this.state.moving].filter(shard => isSending(this.state.shard(shard)))
     const stalled = this.stalled(new Set(sending.map(shard => this.state.shard(shard).gid)), micros)
-    const requests = requestsIn(later)
-    if (stalled.size + requests.length === 0) return []
+    // Before a recovery, the lost end of the log has acted on the requests; only what is recorded counts.
+    const requests = requestsIn(later.filter(({ num }) => num > this.state.recovery.config))
+    const recorded = voidedIn(adopted.num, later)
+    if (stalled.size + requests.length + recorded.size === 0) return []
     const known = [adopted, ...later]
     const isMember = isPresent(later.at(-1) ?? adopted, this.state.gid)
     return sending.flatMap(shard => {
@@ -89,11 +92,12 @@ export class Cancellations {
       const { config, gid: to } = record
       const isReassigned = known.some(({ shards }) => shards[shard] !== to)
       const matching = requests.filter(({ names }) => names(shard, to))
-      const isForced = matching.some(({ force }) => force)
+      const isRecorded = recorded.has(shard) && voidedIn(config, later).has(shard)
+      const isForced = isRecorded || matching.some(({ force }) => force)
       // A group that has left cannot keep the shard: the same move would begin again.
       const isRequested = matching.length > 0 && (isMember || isReassigned || isForced)
       const isPointless = stalled.has(to) && (isReassigned || this.rejected.get(to) === config)
-      const isDue = (isRequested || isPointless) && (isServed(record) || isForced)
+      const isDue = (isRequested || isPointless || isRecorded) && (isServed(record) || isForced)
       return isDue ? [{ type: 'cancel', config, shard, isRequested, isForced } as const] : []
     })
   }

@@ -38,6 +38,9 @@ type Taking = {
   readonly transaction: StoreTransaction
 }
 
+/** No log has so many slots: a copy with such a number comes from a recovered group (moves.ts). */
+const RECOVERED_COPY_MIN = 2 ** 40
+
 type Asking = { readonly from: Address; readonly config: number; readonly isCopy: boolean }
 
 export class Taker {
@@ -65,6 +68,8 @@ export class Taker {
     const state = this.state.shard(part.shard)
     const { cursor, copy } = state
     const { config, shard, after, entries } = part
+    // From the log that the source's recovery has replaced.
+    if (copy >= RECOVERED_COPY_MIN) return
     // What was copied while the shard was served lacks what has changed since, and no part will bring it.
     if (isCopied(state)) {
       // A late question from before the copy began: to clear for it would turn that copy away for ever.
@@ -249,13 +254,13 @@ export class Taker {
   private install(
     shard: number,
     whole: ShardState,
-    { version, time, now = 0 }: LoggedTotal,
+    { version, time, now = 0, isLost = false }: LoggedTotal,
     { slot, wallMs: loggedMs }: Applied,
     context: Context,
   ): void {
     const { event, isLeader } = context
     const { config, gid: from, keys, bytes } = whole
-    const served = { phase: 'serving', gid: 0, cursor: '', copy: 0, upTo: 0 } as const
+    const served = { phase: 'serving', gid: 0, cursor: '', copy: 0, upTo: 0, isLost } as const
     this.state.time.pass(now, context)
     const ahead = time === undefined ? 0 : time - this.state.time.latest
     this.state.setShard(shard, { ...whole, ...served, installed: config, version, ahead })

@@ -10,6 +10,7 @@ import type { Command } from '../command.ts'
 import { eventOf } from '../event.ts'
 import { canAdopt } from '../follow.ts'
 import { isSession, relativeKey, shardRangeAfter } from '../keyspace.ts'
+import { reopenShards } from '../recovery/apply.ts'
 import type { ShardkvReply } from '../reply.ts'
 import {
   ABSENT,
@@ -69,6 +70,7 @@ export class Moves {
       this.changeHands(shard, kind, { before, next, applied }, context)
     }
     this.state.setConfig(next, transaction)
+    reopenShards(this.state, next, context)
     const { slot, wallMs: loggedMs } = applied
     const { isLeader } = context
     const { num: config } = next
@@ -121,19 +123,24 @@ export class Moves {
   /** Also once more: a leader without a list of what has changed since has to begin anew. */
   copy({ config, shard }: Of<'copy'>, { slot }: Applied): void {
     const state = this.state.shard(shard)
-    const isGiving = state.phase === 'copying' || (state.phase === 'leaving' && state.copy > 0)
+    const isCopied = state.copy > 0 || state.isSuspended
+    const isGiving = state.phase === 'copying' || (state.phase === 'leaving' && isCopied)
     const isToBegin = state.phase === 'serving' && isSending(state)
     if (state.config !== config || !(isGiving || isToBegin)) return
     const phase = isToBegin ? 'copying' : state.phase
-    this.state.setShard(shard, { ...state, phase, copy: slot })
-    this.changes.begin(shard, slot)
+    // A recovered log reuses slots. Its copies must still replace those that the lost end began.
+    const { recovery } = this.state
+    const copy = recovery.config > 0 ? recovery.epoch + slot : slot
+    this.state.setShard(shard, { ...state, phase, copy })
+    this.changes.begin(shard, copy)
   }
 
   give({ config, shard, copy }: Of<'give'>, applied: Applied, context: Context): void {
     const state = this.state.shard(shard)
     if (state.cancelled !== 'no') return
     const isCurrent = copy === 0 || copy === state.copy
-    if (!isServed(state) || state.gid === 0 || state.config !== config || !isCurrent) return
+    const isOpen = state.phase === 'serving' || state.phase === 'copying'
+    if (!isOpen || state.gid === 0 || state.config !== config || !isCurrent) return
     this.state.setShard(shard, { ...state, phase: 'leaving', copy })
     const { gid: to, keys, bytes } = state
     const { slot, wallMs: loggedMs } = applied

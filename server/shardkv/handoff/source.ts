@@ -18,6 +18,7 @@ import {
   type ShardTotal,
 } from '../message.ts'
 import { possibleReplicas } from '../possible-replicas.ts'
+import { dropStaleCopy } from '../recovery/stale-copy.ts'
 import type { ShardkvReply } from '../reply.ts'
 import { isSending, type ShardState } from '../shard.ts'
 import type { GroupState } from '../state.ts'
@@ -95,7 +96,9 @@ export class Giver {
       this.transfers.delete(shard)
       const isCompared = state.phase === 'releasing' && context.rules.current.servesWhileCopied
       const replica = this.takers.get(gid) ?? 0
-      if (isCompared) this.departures.begin(shard, config, { gid, replica }, context)
+      // A suspended copy may be older than what the destination got.
+      if (isCompared && !state.isSuspended)
+        this.departures.begin(shard, config, { gid, replica }, context)
     }
   }
 
@@ -130,7 +133,7 @@ export class Giver {
     const { phase, config, copy } = state
     if (transfer.proposed === 'release') return true
     if (copy !== transfer.copy) transfer.beginAnew(copy)
-    if (phase === 'leaving' && copy === 0) return false // it was frozen first
+    if (phase === 'leaving' && copy === 0 && !state.isSuspended) return false // it was frozen first
     if (this.isSentWhole(state)) {
       if (!transfer.isAwaited) return false
       return this.propose(transfer, 'give', { type: 'give', config, shard, copy: 0 }, context)
@@ -147,7 +150,9 @@ export class Giver {
     return this.propose(transfer, 'give', { type: 'give', config, shard, copy }, context)
   }
 
-  private isSentWhole({ phase, bytes }: ShardState): boolean {
+  /** Only a numbered copy replaces the parts that the destination has from before a recovery. */
+  private isSentWhole({ phase, bytes, isSuspended }: ShardState): boolean {
+    if (isSuspended) return false
     return phase === 'serving' && bytes < this.state.settings.wholeShardBytes
   }
 
@@ -237,10 +242,10 @@ export class Giver {
   }
 
   private totalOf(shard: number, { rules, now }: Context): ShardTotal {
-    const { keys, bytes, version, counting, sample } = this.state.shard(shard)
+    const { keys, bytes, version, counting, sample, isLost } = this.state.shard(shard)
     const total = { keys, bytes, version, sample: counting === 'sample' ? sample : 1 }
     if (!rules.current.keysExpire) return total
-    return { ...total, time: this.state.timeAt(shard, now.micros) }
+    return { ...total, time: this.state.timeAt(shard, now.micros), ...(isLost && { isLost }) }
   }
 
   private tellSent(
@@ -280,6 +285,9 @@ export class Giver {
     switch (result.type) {
       case 'installed':
         if (transfer.proposed === 'release') return
+        if (this.state.shard(shard).phase !== 'leaving') {
+          dropStaleCopy(shard, this.state.shard(shard), context)
+        }
         transfer.hasArrived = true
         this.paces.note(micros, transfer.paceAt(micros))
         this.propose(transfer, 'release', { type: 'release', config, shard }, context)

@@ -4,7 +4,7 @@
 
 import { cancelledIn } from '../../shardmaster/cancel.ts'
 import type { Config } from '../../shardmaster/config.ts'
-import { ABSENT, isAwaited, isGiving, isServed, type ShardState } from '../shard.ts'
+import { ABSENT, isAwaited, isGiving, isWhole, type ShardState } from '../shard.ts'
 import type { GroupState } from '../state.ts'
 
 /** The shards whose moves in configuration `num` are void, by the records in `heard`. */
@@ -43,7 +43,7 @@ function resumed(record: ShardState): ShardState | null {
 function dropped(record: ShardState, isDestination: boolean): ShardState | null {
   const { phase, cursor, config, installed } = record
   // The destination of a forced cancellation has come back. What it wrote since is kept, unserved.
-  if (isServed(record) || phase === 'leaving') return { ...record, phase: 'kept' }
+  if (isWhole(record)) return { ...record, phase: 'kept' }
   if (!isAwaited(record)) return null
   if (phase === 'awaited' && cursor === '') return { ...ABSENT, config, installed }
   // The partial copy is deleted either way: awaiting a kept shard clears it first.

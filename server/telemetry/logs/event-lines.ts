@@ -54,6 +54,8 @@ function lineOf(event: Event, now: Now, { paxos, moves }: Makers): Line | null {
     case 'handoffAcknowledged':
     case 'shardSwept':
     case 'copyDiffers':
+    case 'shardsReconciled':
+    case 'transactionResolved':
     case 'dataMissing':
     case 'shardCompared':
     case 'requestRepeated':

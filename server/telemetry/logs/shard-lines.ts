@@ -5,6 +5,7 @@ import type { ShardkvEvent } from '../../shardkv/event.ts'
 import type { ShardmasterEvent } from '../../shardmaster/event.ts'
 import { debug, error, type Line, warn } from './line.ts'
 import { byLeader, type MoveEvent, ranges } from './move-lines.ts'
+import { recoveryLine } from './recovery-lines.ts'
 
 /** Null where nothing is to be said. */
 export function shardkvLine(event: Exclude<ShardkvEvent, MoveEvent>): Line | null {
@@ -25,6 +26,9 @@ export function shardkvLine(event: Exclude<ShardkvEvent, MoveEvent>): Line | nul
     }
     case 'configSettled':
       return debug('all shard handoffs are complete', { config: event.config })
+    case 'shardsReconciled':
+    case 'transactionResolved':
+      return recoveryLine(event)
     case 'dataMissing':
       return error(
         "the group's data is missing: the shardmasters know a different incarnation of it. " +
@@ -85,6 +89,16 @@ function onDecided(event: Extract<ShardmasterEvent, { type: 'configDecided' }>):
   switch (cause.op) {
     case 'join':
       return byLeader(event, 'group joined', { gid: cause.gid, movedShards, ...by })
+    case 'recover':
+      return byLeader(event, 'group recovery decided', {
+        gid: cause.gid,
+        formation: cause.formation,
+        ...by,
+      })
+    case 'reopen':
+      return byLeader(event, 'lost shards reopened', { shards: ranges([...cause.shards]), ...by })
+    case 'abandon':
+      return byLeader(event, 'group abandoned', { gid: cause.gid, ...by })
     case 'leave':
       return byLeader(event, 'group left', { gid: cause.gid, movedShards, ...by })
     case 'move':

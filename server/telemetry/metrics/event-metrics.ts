@@ -51,6 +51,8 @@ export class EventMetrics {
       case 'stateDiffers':
         return this.paxos.onCompared(event)
       case 'copyDiffers': // a line says it
+      case 'shardsReconciled':
+      case 'transactionResolved':
       case 'dataMissing':
       case 'tokenChanged':
       case 'historyMissing':

@@ -39,6 +39,8 @@ export class ShardMetrics {
   expired = 0
   /** Atomic changes whose home is in this group. */
   readonly atomic = { done: 0, failed: 0, late: 0 }
+  readonly reconciled = { suspended: 0, fenced: 0, resumed: 0, dropped: 0, lost: 0, reopened: 0 }
+  readonly resolved = { committed: 0, aborted: 0, missing: 0 }
   private readonly gid: number
   /** config → when it was adopted. */
   private readonly adoptedAt = new Map<number, number>()
@@ -89,6 +91,12 @@ export class ShardMetrics {
         return
       case 'keysExpired':
         this.expired += event.count
+        return
+      case 'shardsReconciled':
+        this.reconciled[event.outcome] += event.shards.length
+        return
+      case 'transactionResolved':
+        this.resolved[event.outcome] += 1
         return
       case 'shardCompared':
         this.compared[event.isEqual ? 'equal' : 'different'] += 1

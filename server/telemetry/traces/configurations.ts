@@ -161,14 +161,17 @@ function ofCause(cause: Cause): Record<string, AttributeValue> {
   if (cause.op === 'init') return { [ATTR.op]: 'init' }
   const by = { [ATTR.op]: cause.op, [ATTR.actor]: cause.actor, [ATTR.reason]: cause.reason }
   switch (cause.op) {
+    case 'abandon':
     case 'leave':
     case 'cancelled':
       return { ...by, [ATTR.from]: cause.gid }
+    case 'recover':
     case 'join':
     case 'cancel':
       return { ...by, [ATTR.to]: cause.gid }
     case 'move':
       return { ...by, [ATTR.to]: cause.gid, [ATTR.shard]: cause.shard }
+    case 'reopen':
     case 'moves': // each handoff has its own span
       return by
     case 'address':

@@ -181,6 +181,8 @@ export class EventSpans {
       case 'stateDiffers':
       case 'rulesChanged':
       case 'copyDiffers':
+      case 'shardsReconciled':
+      case 'transactionResolved':
       case 'dataMissing':
       case 'tokenChanged':
       case 'historyMissing':

@@ -1,0 +1,106 @@
+// What the commands of a recovery do to a group's shards. reconciler.ts decides when they are proposed.
+
+import { unreachable } from '../../base/assert.ts'
+import type { MachineContext } from '../../base/machine.ts'
+import type { Config } from '../../shardmaster/config.ts'
+import { ABSENT, isWhole, type ShardState } from '../shard.ts'
+import type { GroupState } from '../state.ts'
+import type { ShardOutcome } from './event.ts'
+import type { Handoff } from './messages.ts'
+import type { RecoveryStep } from './step.ts'
+
+type Reporter = Pick<MachineContext<never>, 'event' | 'isLeader'>
+
+export function applyRecoveryStep(state: GroupState, step: RecoveryStep, to: Reporter): void {
+  switch (step.type) {
+    case 'begin':
+      if (step.config <= state.recovery.config) return
+      state.recovery = { ...state.recovery, config: step.config, isFenced: false }
+      state.raiseEpoch(step.epoch)
+      return report('suspended', suspendAll(state), to)
+    case 'fence':
+      if (state.recovery.isFenced) return
+      state.recovery = { ...state.recovery, isFenced: true }
+      return report('fenced', suspendAll(state), to)
+    case 'resume':
+      return resume(state, step.shards, to)
+    case 'lose':
+      return lose(state, step.handoffs, to)
+    default:
+      return unreachable(step)
+  }
+}
+
+function suspendAll(state: GroupState): readonly number[] {
+  const suspended: number[] = []
+  for (const [shard, record] of state.shards) {
+    // The source has forgotten the changes that the lost end of the log acknowledged.
+    if (isPartial(record)) state.setShard(shard, cleared(record))
+    if (!isWhole(record)) continue
+    state.setShard(shard, { ...record, isSuspended: true })
+    suspended.push(shard)
+  }
+  return suspended
+}
+
+/** Whether the lost end of the log cannot have handed it over by a configuration that is adopted here. */
+export function mayResume(state: GroupState, shard: number): boolean {
+  const { phase, gid, config } = state.shard(shard)
+  if (state.recovery.isFenced || !state.suspended.has(shard) || phase === 'leaving') return false
+  return gid === 0 || config > state.recovery.config
+}
+
+function resume(state: GroupState, named: readonly number[], to: Reporter): void {
+  const shards = named.filter(shard => mayResume(state, shard))
+  for (const shard of shards) state.setShard(shard, { ...state.shard(shard), isSuspended: false })
+  report(
+    'resumed',
+    shards.filter(shard => !state.shard(shard).isLost),
+    to,
+  )
+  report(
+    'lost',
+    shards.filter(shard => state.shard(shard).isLost),
+    to,
+  )
+}
+
+/** A lost shard is installed empty, so that later configurations can move it like any other. */
+function lose(state: GroupState, handoffs: readonly Handoff[], to: Reporter): void {
+  const lost: number[] = []
+  for (const { shard, config } of handoffs) {
+    const record = state.shard(shard)
+    if (record.phase !== 'awaited' || record.config !== config) continue
+    if (isPartial(record)) {
+      state.setShard(shard, cleared(record))
+      continue
+    }
+    state.setShard(shard, { ...ABSENT, phase: 'serving', config, installed: config, isLost: true })
+    // A suspended one may still turn up at a later owner.
+    if (!state.suspended.has(shard)) lost.push(shard)
+  }
+  report('lost', lost, to)
+}
+
+/** A configuration was adopted. One from before this group's recovery accepted an earlier loss, not this one. */
+export function reopenShards(state: GroupState, { num, cause }: Config, to: Reporter): void {
+  if (cause.op !== 'reopen' || num < state.recovery.config) return
+  const shards = cause.shards.filter(
+    shard => isWhole(state.shard(shard)) && state.shard(shard).isLost,
+  )
+  for (const shard of shards) state.setShard(shard, { ...state.shard(shard), isLost: false })
+  report('reopened', shards, to)
+}
+
+function isPartial({ phase, cursor }: ShardState): boolean {
+  return phase === 'awaited' && cursor !== ''
+}
+
+function cleared(record: ShardState): ShardState {
+  return { ...record, phase: 'clearing', cursor: '', upTo: 0 }
+}
+
+export function report(outcome: ShardOutcome, shards: readonly number[], to: Reporter): void {
+  if (shards.length === 0 && outcome !== 'fenced') return
+  to.event({ type: 'shardsReconciled', outcome, shards, isLeader: to.isLeader })
+}

@@ -1,0 +1,170 @@
+// On a group's leader: asks the other groups about handoffs that do not finish, and ends those that never can.
+// A suspended shard that is installed elsewhere is dropped. An awaited shard that no group can deliver is lost.
+// Silence decides nothing. In a healthy cluster no response does either: a source releases a shard only after its
+// destination has installed it, and `lose` has no effect then.
+
+import type { Sender } from '../../base/contract.ts'
+import type { MachineContext } from '../../base/machine.ts'
+import { cancelledIn } from '../../shardmaster/cancel.ts'
+import { gidsOf } from '../../shardmaster/change.ts'
+import type { Config } from '../../shardmaster/config.ts'
+import { encodeCommand } from '../command.ts'
+import { possibleReplicas } from '../possible-replicas.ts'
+import type { ShardkvReply } from '../reply.ts'
+import { isSending, type ShardState } from '../shard.ts'
+import type { GroupState } from '../state.ts'
+import {
+  HANDOFFS_MAX,
+  type Handoff,
+  type RecoveryMessage,
+  type Sighting,
+  sightingOf,
+} from './messages.ts'
+import type { Heard } from './reconciler.ts'
+import { dropStaleCopy } from './stale-copy.ts'
+
+type Context = MachineContext<ShardkvReply>
+
+/** `sightings`: by gid. `rounds`: how often all groups have been asked. */
+type Search = Handoff & { readonly sightings: Map<number, Sighting>; rounds: number }
+
+/** Most handoffs finish sooner, and cause no message. */
+const ASK_MICROS = 2_000_000
+/** While shards may be unavailable for want of a response. */
+const RECOVERY_ASK_MICROS = 200_000
+
+export class Locator {
+  wakeAt = Number.POSITIVE_INFINITY
+  private readonly state: GroupState
+  private readonly heard: Heard
+  private searches = new Map<number, Search>()
+
+  constructor(state: GroupState, heard: Heard) {
+    this.state = state
+    this.heard = heard
+  }
+
+  clear(): void {
+    if (this.searches.size > 0) this.searches.clear()
+    this.wakeAt = Number.POSITIVE_INFINITY
+  }
+
+  tick(context: Context): void {
+    const { state } = this
+    if (state.moving.size === 0 || !context.rules.current.recovers) return this.clear()
+    const { micros } = context.now
+    if (micros >= this.wakeAt) this.ask(context)
+    else if (this.wakeAt !== Number.POSITIVE_INFINITY) return
+    const [oldest = 0] = state.moving
+    const isRecovering = state.shard(oldest).config <= state.recovery.config
+    this.wakeAt = micros + (isRecovering ? RECOVERY_ASK_MICROS : ASK_MICROS)
+  }
+
+  private ask(context: Context): void {
+    const before = this.searches
+    this.searches = new Map()
+    const questions = new Map<number, Handoff[]>()
+    for (const shard of this.state.moving) {
+      const record = this.state.shard(shard)
+      if (!isInDoubt(record) || this.searches.size >= HANDOFFS_MAX) continue
+      const { config } = record
+      const known = before.get(shard)
+      const search =
+        known?.config === config ? known : { shard, config, sightings: new Map(), rounds: 0 }
+      this.searches.set(shard, search)
+      const isWide = record.isSuspended || this.isSourceGone(search)
+      if (isWide) search.rounds += 1
+      for (const gid of isWide ? this.others() : [record.gid]) {
+        if (!questions.has(gid)) questions.set(gid, [])
+        questions.get(gid)?.push({ shard, config })
+      }
+    }
+    for (const [gid, handoffs] of questions) {
+      context.send(possibleReplicas(gid), { type: 'locateShards', handoffs })
+    }
+    this.conclude(context)
+  }
+
+  onMessage(from: Sender, message: RecoveryMessage, context: Context): void {
+    if (message.type === 'locateShards') return this.respond(from, message.handoffs, context)
+    // A configuration that is unknown here may explain the response.
+    if (message.adopted > this.heard.known) return
+    for (const [index, { shard, config }] of message.handoffs.entries()) {
+      const search = this.searches.get(shard)
+      if (search?.config !== config) continue
+      search.sightings.set(from.gid, message.sightings[index] ?? 'pending')
+    }
+    this.conclude(context)
+  }
+
+  private respond({ gid, replica }: Sender, handoffs: readonly Handoff[], context: Context): void {
+    const { state } = this
+    if (state.config === null) return
+    const adopted = state.config.num
+    const sightings = handoffs.map(({ shard, config }) =>
+      sightingOf(state.shard(shard), adopted, config),
+    )
+    context.send([{ gid, replica }], { type: 'shardsLocated', adopted, handoffs, sightings })
+  }
+
+  private conclude(context: Context): void {
+    const handoffs: Handoff[] = []
+    for (const search of this.searches.values()) {
+      const { shard, config, sightings } = search
+      const record = this.state.shard(shard)
+      if (record.config !== config || !isInDoubt(record) || this.isVoid(search)) continue
+      const isInstalled = [...sightings.values()].includes('installed')
+      if (!isInstalled && (record.isSuspended || !this.isNowhere(search))) continue
+      this.searches.delete(shard)
+      if (record.isSuspended) dropStaleCopy(shard, record, context)
+      else handoffs.push({ shard, config })
+    }
+    if (handoffs.length === 0) return
+    context.propose(encodeCommand({ type: 'recovery', step: { type: 'lose', handoffs } }), null)
+  }
+
+  /** A source that is gone may never have received the shard: then an earlier owner still has it. */
+  private isNowhere(search: Search): boolean {
+    const { shard, sightings, rounds } = search
+    if (sightings.get(this.state.shard(shard).gid) === 'released') return true
+    // Groups that have left may be switched off, and get one round to respond.
+    if (rounds < 2 || !this.isSourceGone(search)) return false
+    if ([...sightings.values()].includes('pending')) return false
+    return this.present().every(gid => gid === this.state.gid || sightings.has(gid))
+  }
+
+  private isSourceGone({ shard, config, sightings }: Search): boolean {
+    const { gid } = this.state.shard(shard)
+    return gid === 0 || sightings.get(gid) === 'none' || this.isAbandoned(gid, config)
+  }
+
+  private isAbandoned(gid: number, config: number): boolean {
+    return (this.latest?.abandoned?.[gid] ?? 0) > config
+  }
+
+  /** A configuration that is not adopted yet cancels the handoff, or begins a rebuilt history. */
+  private isVoid({ shard, config }: Handoff): boolean {
+    return this.heard.pending.some(
+      (next, index) =>
+        next.num !== (this.state.config?.num ?? 0) + index + 1 ||
+        cancelledIn(next)?.handoffs.some(one => one.shard === shard && one.config <= config),
+    )
+  }
+
+  private get latest(): Config | null {
+    return this.heard.pending.at(-1) ?? this.state.config
+  }
+
+  private present(): readonly number[] {
+    return gidsOf(this.latest?.groups ?? {})
+  }
+
+  private others(): readonly number[] {
+    const all = new Set([...this.state.servers.keys(), ...this.present()])
+    return [...all].filter(gid => gid !== this.state.gid)
+  }
+}
+
+function isInDoubt(record: ShardState): boolean {
+  return record.phase === 'awaited' || (record.isSuspended && isSending(record))
+}

@@ -1,0 +1,81 @@
+// On a group's leader: acts on the shardmasters' decision to recover this group.
+//
+// The survivor suspends all shards, then adopts the configurations that it has missed, in order. The lost end of its log
+// cannot have adopted the decision, so a shard that stays in the group until then is nowhere else, and is resumed at once.
+// Every other shard repeats its handoffs, and locator.ts ends those that cannot be repeated.
+
+import type { MachineContext } from '../../base/machine.ts'
+import type { Config } from '../../shardmaster/config.ts'
+import { encodeCommand } from '../command.ts'
+import type { GroupState } from '../state.ts'
+import { mayResume } from './apply.ts'
+import { HANDOFFS_MAX } from './messages.ts'
+import type { RecoveryStep } from './step.ts'
+
+type Context = Pick<MachineContext<never>, 'propose' | 'rules' | 'life'>
+
+/** What the leader has from the shardmasters. */
+export type Heard = {
+  /** The configurations after the adopted one, in order. */
+  readonly pending: readonly Config[]
+  /** The number of the newest, adopted or not. */
+  readonly known: number
+  /** The group is known by a successor of this log. */
+  readonly isSuperseded: boolean
+}
+
+export class Reconciler {
+  private readonly state: GroupState
+  private readonly heard: Heard
+  private isProposed = false
+
+  constructor(state: GroupState, heard: Heard) {
+    this.state = state
+    this.heard = heard
+  }
+
+  /** A step was applied, or the leadership has changed. */
+  clear(): void {
+    this.isProposed = false
+  }
+
+  /** A configuration that it has not heard yet may have cancelled a move. */
+  get mayHandOver(): boolean {
+    const { isFenced, config } = this.state.recovery
+    return !isFenced && this.heard.known >= config
+  }
+
+  tick(context: Context): void {
+    if (this.isProposed || !context.rules.current.recovers) return
+    const step = this.decisionStep(context) ?? this.resumeStep()
+    if (step === null) return
+    this.isProposed = context.propose(encodeCommand({ type: 'recovery', step }), null) === 'taken'
+  }
+
+  private decisionStep({ life }: Context): RecoveryStep | null {
+    const { state, heard } = this
+    const decision = heard.pending.findLast(config => isNewRecovery(state, config))
+    if (decision?.cause.op === 'recover' && decision.cause.formation === life) {
+      return { type: 'begin', config: decision.num, epoch: decision.epoch ?? 0 }
+    }
+    // A group without a configuration may be a new one under a gid that was used before.
+    const isReplaced = heard.isSuperseded || (decision !== undefined && state.config !== null)
+    return isReplaced && !state.recovery.isFenced ? { type: 'fence' } : null
+  }
+
+  private resumeStep(): RecoveryStep | null {
+    const { state } = this
+    if (state.suspended.size === 0 || !this.mayHandOver) return null
+    const { pending } = this.heard
+    const end = pending.findIndex(({ num }) => num >= state.recovery.config)
+    const missed = state.isReplaying ? pending.slice(0, end + 1) : []
+    const stays = (shard: number) => missed.every(({ shards }) => shards[shard] === state.gid)
+    const shards = [...state.suspended].filter(shard => mayResume(state, shard) && stays(shard))
+    return shards.length === 0 ? null : { type: 'resume', shards: shards.slice(0, HANDOFFS_MAX) }
+  }
+}
+
+/** Whether the configuration decides a recovery of this group that its log has not begun. */
+export function isNewRecovery({ gid, recovery }: GroupState, { num, cause }: Config): boolean {
+  return cause.op === 'recover' && cause.gid === gid && num > recovery.config
+}

@@ -1,0 +1,22 @@
+// A source finds that a shard which it has not handed over is installed elsewhere: one of the two has lost its log.
+
+import type { MachineContext } from '../../base/machine.ts'
+import { encodeCommand } from '../command.ts'
+import { isServed, type ShardState } from '../shard.ts'
+import { report } from './apply.ts'
+
+/** Finishes the handoff without sending anything. These commands exist from cluster version 1 on. */
+export function dropStaleCopy(
+  shard: number,
+  record: ShardState,
+  context: Pick<MachineContext<never>, 'propose' | 'rules' | 'event' | 'isLeader'>,
+): void {
+  const { config, keys } = record
+  context.propose(encodeCommand({ type: 'give', config, shard, copy: 0 }), null)
+  context.propose(encodeCommand({ type: 'release', config, shard }), null)
+  // It was served until now, so it may have writes that exist nowhere else.
+  if (context.rules.current.recovers && isServed(record) && keys > 0) {
+    context.propose(encodeCommand({ type: 'keep', config, shard }), null)
+  }
+  report('dropped', [shard], context)
+}

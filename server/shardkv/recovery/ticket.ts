@@ -1,0 +1,16 @@
+// What the survivor takes from the shardmasters' decision into its restart.
+
+import { assert } from '../../base/assert.ts'
+import { RULES } from '../../base/rules.ts'
+import type { RecoveryTicket } from '../../paxos/forced-recovery.ts'
+import type { Config } from '../../shardmaster/config.ts'
+import { encodeCommand } from '../command.ts'
+
+export function ticketOf({ num, epoch = 0, cause }: Config): RecoveryTicket {
+  assert(cause.op === 'recover', 'a ticket comes from the decision to recover')
+  return {
+    formation: cause.formation,
+    rules: RULES.findIndex(({ recovers }) => recovers),
+    command: encodeCommand({ type: 'recovery', step: { type: 'begin', config: num, epoch } }),
+  }
+}

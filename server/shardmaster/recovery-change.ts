@@ -1,0 +1,38 @@
+// The changes that recovery.ts applies, as requests and as causes of configurations.
+
+import { SHARDS_MAX } from '../base/limits.ts'
+import { list, nullable, text, uint, union, variant } from '../base/schema.ts'
+
+export type RecoveryChange =
+  /**
+   * The group continues from one replica, whose log is `formation`; the configuration has that log's new name.
+   * `replica` null: it continues with all replicas of that log, which keeps its name.
+   */
+  | {
+      readonly op: 'recover'
+      readonly gid: number
+      readonly replica: number | null
+      readonly formation: string
+    }
+  /** Those of these shards that are lost are served again, empty. */
+  | { readonly op: 'reopen'; readonly shards: readonly number[] }
+  /** A group that has left will never hand over what it may still have. */
+  | { readonly op: 'abandon'; readonly gid: number }
+
+export const RECOVERY_FIELDS = {
+  recover: { gid: uint, replica: nullable(uint), formation: text(200) },
+  reopen: { shards: list(uint, SHARDS_MAX) },
+  abandon: { gid: uint },
+}
+
+export const RECOVERY_VARIANTS = {
+  recover: variant(RECOVERY_FIELDS.recover),
+  reopen: variant(RECOVERY_FIELDS.reopen),
+  abandon: variant(RECOVERY_FIELDS.abandon),
+}
+
+export const recoveryChange = union<RecoveryChange, 'op'>('op', RECOVERY_VARIANTS)
+
+export function isRecoveryChange(change: { readonly op: string }): change is RecoveryChange {
+  return Object.hasOwn(RECOVERY_FIELDS, change.op)
+}

@@ -1,0 +1,62 @@
+// The operator's decisions after a group has lost data. Each makes a configuration with a new epoch and moves no
+// shard; the groups act on it (shardkv/recovery/).
+
+import { successorOf } from '../paxos/forced-recovery.ts'
+import type { ChangeFacts, ChangeResult, Refusal } from './change.ts'
+import { type Config, placesOf } from './config.ts'
+import { nextEpoch } from './epoch.ts'
+import type { RecoveryChange } from './recovery-change.ts'
+
+export const NEEDS_VERSION_3 = 'this needs cluster version 3: see shardctl upgrade'
+
+/** What is wrong with it whatever the groups are; null: nothing. */
+export function problemOfRecovery(change: RecoveryChange, shardCount: number): string | null {
+  if (change.op !== 'reopen') {
+    return change.gid >= 1 && change.gid < 2 ** 31 ? null : 'gid must be that of a shardkv group'
+  }
+  if (change.shards.length === 0) return 'shards must name at least one shard'
+  if (change.shards.every(shard => shard >= 0 && shard < shardCount)) return null
+  return `shard must be a whole number from 0 to ${shardCount - 1}`
+}
+
+export function applyRecovery(
+  latest: Config,
+  change: RecoveryChange,
+  facts: ChangeFacts,
+): ChangeResult {
+  if (!facts.rules.recovers) return conflict(NEEDS_VERSION_3)
+  const { actor, reason } = facts
+  const at = Math.max(latest.at, facts.at)
+  const num = latest.num + 1
+  const epoch = nextEpoch(latest.epoch ?? 0, at)
+  const next = { ...latest, num, at, epoch, cause: { ...change, actor, reason } }
+  if (change.op === 'reopen') return { type: 'config', config: next }
+  const { gid } = change
+  if (change.op === 'abandon') {
+    if (Object.hasOwn(latest.groups, gid)) {
+      return conflict(`group ${gid} has not left: recover it, or let it leave first`)
+    }
+    if (facts.formerServers(gid) === null) return unknown(gid)
+    return { type: 'config', config: { ...next, abandoned: { ...latest.abandoned, [gid]: num } } }
+  }
+  const places = placesOf(latest, gid) ?? facts.formerServers(gid)
+  if (places === null) return unknown(gid)
+  const { replica } = change
+  if (replica === null) return { type: 'config', config: next }
+  if (!places[replica]) {
+    return conflict(`replica ${gid}/${replica} was removed: give it an address again first`)
+  }
+  const formation = successorOf(change.formation, num, replica)
+  // With its addresses on record, the survivor promotes the replicas that come back empty.
+  const addresses = { ...latest.addresses, [gid]: places }
+  const cause = { ...change, formation, actor, reason }
+  return { type: 'config', config: { ...next, addresses, cause } }
+}
+
+function conflict(detail: string): Refusal {
+  return { type: 'refused', kind: 'conflict', detail }
+}
+
+function unknown(gid: number): Refusal {
+  return { type: 'refused', kind: 'unknown-group', detail: `no group ${gid} has ever joined` }
+}
