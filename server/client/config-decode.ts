@@ -4,7 +4,14 @@ import { DecodeError } from '../base/bytes.ts'
 import { isRecord } from '../base/json.ts'
 import type { Schema } from '../base/schema.ts'
 import type { Config } from '../shardmaster/config.ts'
-import { addresses, fromJson, type Placement, placement } from '../shardmaster/config-schema.ts'
+import {
+  addresses,
+  fromJson,
+  type Placement,
+  pendingHandoffs,
+  placement,
+} from '../shardmaster/config-schema.ts'
+import type { PendingHandoff } from '../shardmaster/holdings.ts'
 import type { Plan } from '../shardmaster/operation.ts'
 
 /** The parts of a configuration that a client relies on; the rest is shown to people as it came. */
@@ -30,6 +37,11 @@ export function decodeConfig(value: unknown): ConfigView | null {
 /** gid → base URLs, as `/v1/members` says them; null when it is none of that. */
 export function decodeMembers(value: unknown): Config['groups'] | null {
   return isRecord(value) ? decodeOrNull(addresses, value.groups) : null
+}
+
+/** Null when it is not a list of unfinished moves. */
+export function decodeHandoffs(value: unknown): readonly PendingHandoff[] | null {
+  return isRecord(value) ? decodeOrNull(pendingHandoffs, value.handoffs) : null
 }
 
 /** Null when it is not a plan. */

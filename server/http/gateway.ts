@@ -87,6 +87,7 @@ export function createForwarder<Request, Reply extends { readonly type: string }
     nowMs: options.nowMs ?? (() => performance.now()),
     random: options.random ?? Math.random,
     leaderHints: new Map(),
+    misses: new Map(),
   }
   const execute: Gateway<Request, Reply>['execute'] = (request, terms, onOutcome) => {
     new Errand(context, request, terms, onOutcome).start()
@@ -104,6 +105,8 @@ type Context<Request, Reply> = Required<GatewayOptions<Request, Reply>> & {
   readonly rules: GatewayRules<Request, Reply>
   /** gid of another group → position of the server that answered last. */
   readonly leaderHints: Map<number, number>
+  /** gid → calls in a row that it did not answer, or answered without a configuration. */
+  readonly misses: Map<number, number>
 }
 
 /** Servers of one group, and which of them to ask next. */
@@ -141,6 +144,8 @@ class Errand<Request, Reply extends { readonly type: string }> implements Timed 
   /** Unanswered copies of the request that `orOwn` gave to the own replica, which may have become leader. */
   private ownCopies = 0
   private newestConfig = -1
+  /** A silent group and the source of its shard take turns: either may be the one that comes back. */
+  private isSourceNext = true
   private refusal: Reply | null = null
   private attempts: readonly Attempt[] = NO_ATTEMPTS
   private tries = 1
@@ -229,6 +234,7 @@ class Errand<Request, Reply extends { readonly type: string }> implements Timed 
       const replica = visit.left.shift()
       if (replica === undefined) return
       const reply = await this.call(visit, replica)
+      this.countMiss(visit.gid, reply)
       if (this.isOver) return
       if (reply === null) continue
       const judgement = this.context.rules.judge(reply)
@@ -244,6 +250,22 @@ class Errand<Request, Reply extends { readonly type: string }> implements Timed 
       if (next === null) return
       visit = next
     }
+  }
+
+  private countMiss(gid: number, reply: Reply | null): void {
+    const { misses, rules } = this.context
+    if (reply !== null && rules.judge(reply).type !== 'nowhere') misses.delete(gid)
+    else misses.set(gid, (misses.get(gid) ?? 0) + 1)
+  }
+
+  /** The group that a refusal names or, if none of its replicas responds, the shard's source. */
+  private orSource(named: Extract<Judgement, { type: 'group' }>, trail: Trail): typeof named {
+    const { gid, servers, source } = named
+    const isSilent = (this.context.misses.get(gid) ?? 0) >= servers.length
+    if (!isSilent || source === undefined || trail.hasAsked(source.gid)) return named
+    const next = this.isSourceNext ? { ...named, ...source } : named
+    this.isSourceNext = !this.isSourceNext
+    return next
   }
 
   /** Puts the named leader first. False when it is this replica, which is asked after a pause. */
@@ -336,7 +358,7 @@ class Errand<Request, Reply extends { readonly type: string }> implements Timed 
       }
       case 'group': {
         this.newestConfig = Math.max(this.newestConfig, judgement.config)
-        const next = trail.next(judgement)
+        const next = trail.next(this.orSource(judgement, trail))
         if (next === null) return null
         const moved = this.context.movedSince(judgement.config, next.gid)
         return this.visitGroup(next.gid, moved ?? next.servers)

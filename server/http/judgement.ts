@@ -16,6 +16,8 @@ export type Judgement =
       readonly servers: readonly string[]
       /** It serves for the own group, which is to: also who asks this group alone is served there. */
       readonly isComing: boolean
+      /** Worth asking if that group is silent: the shard's move to it may not have finished. */
+      readonly source?: { readonly gid: number; readonly servers: readonly string[] } | undefined
     }
   /** Definite; no group serves it in this configuration. Final unless the configuration is new. */
   | { readonly type: 'nowhere'; readonly config: number }

@@ -17,6 +17,10 @@ export class Trail {
     this.random = random
   }
 
+  hasAsked(gid: number): boolean {
+    return this.asked.has(gid)
+  }
+
   /** After a refusal that names this group; null: nobody is left who may know better. */
   next(named: Group & { readonly config: number }): Group | null {
     this.configs.add(named.config)

@@ -82,11 +82,20 @@ const runReplies = {
   givenUp: variant({ slot: uint, staleMicros }),
 }
 
+const source = optional(object<{ gid: number; servers: readonly string[] }>({ gid, servers }))
+
 const keyReplies = {
   ...runReplies,
   requestMismatch: variant({ staleMicros }),
   sessionExpired: variant({ staleMicros }),
-  wrongGroup: variant({ config: uint, gid, servers, isComing: optional(flag), staleMicros }),
+  wrongGroup: variant({
+    config: uint,
+    gid,
+    servers,
+    isComing: optional(flag),
+    source,
+    staleMicros,
+  }),
   shardMoving: variant({ config: uint, staleMicros }),
   shardLost: variant({ shard: uint, staleMicros }),
   noGroup: variant({ config: uint, staleMicros }),

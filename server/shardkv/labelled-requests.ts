@@ -1,25 +1,14 @@
 // How a request's session label (replica/session-label.ts) gets into the log, or is left out for
 // replicas that do not know labels.
 
-import type { ByteString } from '../base/bytes.ts'
 import type { ShardkvRequest } from './operation.ts'
 
-/** What identifies the sessions that a request uses. */
-export type Labelled = {
-  /** With its label. */
-  readonly client: string
-  readonly keys: readonly ByteString[]
-}
-
-/** Null for a request without a label. */
-export function labelledOf(request: ShardkvRequest): Labelled | null {
+/** The client's name with its label; null for a request without a label. */
+export function labelledOf(request: ShardkvRequest): string | null {
   if (request.type !== 'write' && request.type !== 'writes' && request.type !== 'atomic')
     return null
   const { client, label } = request.type === 'writes' ? request : request.session
-  if (label === undefined) return null
-  if (request.type === 'write') return { client: client + label, keys: [request.key] }
-  const items = request.type === 'writes' ? request.writes : request.items
-  return { client: client + label, keys: items.map(({ key }) => key) }
+  return label === undefined ? null : client + label
 }
 
 /** The request without its `label` field, and under the name `client` if one is given. */

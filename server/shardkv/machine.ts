@@ -133,6 +133,11 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
     return this.state.config
   }
 
+  /** The group that had the shard before its owner; null: none is known. */
+  sourceOf(shard: number): number | null {
+    return this.state.previousOwners.of(shard, [this.state.config?.shards[shard] ?? 0])
+  }
+
   /** Shards of it are not where they belong yet: a later one may have to wait for them. */
   hasMoves(): boolean {
     return (this.state.config?.num ?? -1) > this.settled

@@ -51,6 +51,8 @@ export type RefusedReply =
       readonly servers: readonly string[]
       /** That group still serves it, on its way to this one, which is its owner. */
       readonly isComing?: boolean
+      /** The group that had it before, and serves it if its move has not finished. */
+      readonly source?: { readonly gid: number; readonly servers: readonly string[] }
     }
   /** The shard is being handed over to this group; it serves again in a moment. */
   | { readonly type: 'shardMoving'; readonly config: number }

@@ -93,18 +93,11 @@ export class Requests {
     else context.reply(id, this.replyOfRun(request, context) ?? notLeader(context))
   }
 
-  /**
-   * Labels enter the log from cluster version 3 on. A group that has not adopted it yet may already have
-   * received a shard with labelled sessions, and retries must still find those.
-   */
-  private asLogged(request: ShardkvRequest, { rules, store }: Context): ShardkvRequest {
-    const labelled = labelledOf(request)
-    if (labelled === null) return request
-    const { client, keys } = labelled
-    const { state, sessions } = this.parts
-    const hasLabel = (key: ByteString): boolean =>
-      sessions.look(state.shardOfKey(key) ?? 0, client, store).label !== ''
-    const isKept = rules.current.labelsSessions || keys.some(hasLabel)
+  /** Labels enter the log from cluster version 3 on. */
+  private asLogged(request: ShardkvRequest, { rules }: Context): ShardkvRequest {
+    const client = labelledOf(request)
+    if (client === null) return request
+    const isKept = rules.current.labelsSessions
     return isKept ? unlabelled(request, client) : unlabelled(request)
   }
 

@@ -217,12 +217,32 @@ export class GroupState {
     if (gid === 0) return { type: 'noGroup', config }
     if (gid !== this.gid) {
       if (servesWhileCopied && isGiven(state) && !hasArrived) return { type: 'shardMoving', config }
-      return { type: 'wrongGroup', config, gid, servers: groups[String(gid)] ?? [] }
+      return this.withSource(shard, {
+        type: 'wrongGroup',
+        config,
+        gid,
+        servers: groups[String(gid)] ?? [],
+      })
     }
     // Most likely it is still served where it comes from.
     const servers = servesWhileCopied && isAwaited(state) ? this.servers.get(state.gid) : undefined
     if (servers === undefined) return { type: 'shardMoving', config }
-    return { type: 'wrongGroup', config, gid: state.gid, servers, isComing: true }
+    return this.withSource(shard, {
+      type: 'wrongGroup',
+      config,
+      gid: state.gid,
+      servers,
+      isComing: true,
+    })
+  }
+
+  private withSource(
+    shard: number,
+    reply: Extract<RefusedReply, { type: 'wrongGroup' }>,
+  ): RefusedReply {
+    const gid = this.previousOwners.of(shard, [this.gid, reply.gid])
+    if (gid === null) return reply
+    return { ...reply, source: { gid, servers: this.servers.get(gid) ?? [] } }
   }
 }
 

@@ -17,8 +17,15 @@ import {
 } from '../base/schema.ts'
 import type { RequestId } from '../replica/session.ts'
 import { LABEL_LENGTH_MAX, LABEL_PATTERN } from '../replica/session-label.ts'
-import { cancelFields, config, gid, servers, shardMoves, words } from './config-schema.ts'
-import type { PendingHandoff } from './holdings.ts'
+import {
+  cancelFields,
+  config,
+  gid,
+  pendingHandoffs,
+  servers,
+  shardMoves,
+  words,
+} from './config-schema.ts'
 import { addresses, memberRules } from './message.ts'
 import type {
   AnyChange,
@@ -55,13 +62,6 @@ const plannedMove = object<PlannedMove>({
   to: gid,
   keys: nullable(uint),
   bytes: nullable(uint),
-})
-
-const pendingHandoff = object<PendingHandoff>({
-  from: gid,
-  to: gid,
-  shards: list(uint, SHARDS_MAX),
-  servers,
 })
 
 const perGroup = list(
@@ -118,7 +118,7 @@ export const shardmasterCalls: CallSchema<ShardmasterRequest, ShardmasterReply> 
     config: variant({ config, isNew: flag }),
     history: variant({ configs: list(config, HISTORY_MAX) }),
     plan: variant({ plan }),
-    handoffs: variant({ handoffs: list(pendingHandoff, SHARDS_MAX) }),
+    handoffs: variant({ handoffs: pendingHandoffs }),
     tokens: variant({ revision: uint }),
     upgrade: variant({ upgrade }),
     refused: variant({

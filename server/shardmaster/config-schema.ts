@@ -20,6 +20,7 @@ import {
 } from '../base/schema.ts'
 import type { CancelledHandoff } from './cancel.ts'
 import type { Cause, Config, ShardMove } from './config.ts'
+import type { PendingHandoff } from './holdings.ts'
 import { RECOVERY_FIELDS } from './recovery-change.ts'
 
 const SERVERS_MAX = 100
@@ -35,6 +36,10 @@ export const servers = list(text(2048), SERVERS_MAX)
 
 export const shardMoves = list(object<ShardMove>({ shard: uint, gid }), SHARDS_MAX)
 
+export const pendingHandoffs = list(
+  object<PendingHandoff>({ from: gid, to: gid, shards: list(uint, SHARDS_MAX), servers }),
+  SHARDS_MAX,
+)
 export const cancelFields = { gid, shards: list(uint, SHARDS_MAX), force: flag }
 export const cancelledHandoffs = list(
   object<CancelledHandoff>({ shard: uint, config: uint, to: gid, isRequested: flag }),

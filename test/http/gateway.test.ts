@@ -375,4 +375,16 @@ for (const own of ['silence', { type: 'unknown' }] as const) {
   })
 }
 
+test('the source of a shard is asked in place of a silent owner, until that responds again', async () => {
+  const fixture = new Fixture()
+  fixture.local.script = () => ({ ...WRONG, source: { gid: 3, servers: ['http://c0'] } })
+  const source = fixture.node('http://c0')
+  assert.is((await fixture.execute(PUT)).reply?.type, 'ok')
+  assert.is(source.runs, 1)
+  source.script = () => NO_LEADER
+  const owner = fixture.node('http://b0')
+  assert.is((await fixture.execute(PUT)).reply?.type, 'ok')
+  assert.is(owner.runs, 1)
+})
+
 test.run()

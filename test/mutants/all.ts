@@ -4,6 +4,7 @@ import { ADDRESS_MUTANTS } from './addresses.ts'
 import { ARCHIVE_MUTANTS } from './archive.ts'
 import { ATOMIC_MUTANTS } from './atomic.ts'
 import { BULK_MUTANTS } from './bulk.ts'
+import { CANCEL_MUTANTS } from './cancel.ts'
 import { CLIENT_MUTANTS } from './clients.ts'
 import { COPYING_MUTANTS } from './copying.ts'
 import { CUT_MUTANTS } from './cuts.ts'
@@ -54,6 +55,7 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...COPYING_MUTANTS,
   ...BULK_MUTANTS,
   ...MOVE_MUTANTS,
+  ...CANCEL_MUTANTS,
   ...LIFE_MUTANTS,
   ...ADDRESS_MUTANTS,
   ...REPLACING_MUTANTS,

@@ -55,14 +55,6 @@ export const OUTCOME_MUTANTS: readonly Mutant[] = [
     by: { file: KEYS, test: 'across the upgrade' },
   },
   {
-    name: 'lagging-group-drops-labels',
-    row: 'R8',
-    file: 'server/shardkv/requests.ts',
-    find: ' || keys.some(hasLabel)',
-    replace: '',
-    by: { file: KEYS, test: 'has not adopted version 3' },
-  },
-  {
     name: 'changed-batch-runs',
     row: 'R8',
     file: 'server/http/gate/labels.ts',

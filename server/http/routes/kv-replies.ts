@@ -42,6 +42,8 @@ export type ClusterPlaces = {
   readonly gids: readonly number[]
   /** shard → gid, as far as this replica knows. */
   readonly owners?: readonly number[]
+  /** The group that had a shard before its owner. It may have left, and still serve it. */
+  readonly sourceOf?: (shard: number) => number | null
   /** Versions of different epochs cannot be compared: a change resets all watches and cursors. Default 0. */
   readonly epoch?: number
 }
@@ -334,8 +336,10 @@ function judgeShardkvReply(reply: ShardkvReply): Judgement {
     case 'notLeader':
       return { type: 'leader', leader: reply.leader }
     case 'wrongGroup': {
-      const { config, gid, servers, isComing = false } = reply
-      return servers.length === 0 ? AGAIN : { type: 'group', config, gid, servers, isComing }
+      const { config, gid, servers, isComing = false, source } = reply
+      return servers.length === 0
+        ? AGAIN
+        : { type: 'group', config, gid, servers, isComing, source }
     }
     case 'noGroup':
       return { type: 'nowhere', config: reply.config }

@@ -44,9 +44,18 @@ export class ShardLists {
     while (!this.isCovered) {
       if (performance.now() + RETRY_MS >= this.deadlineAt) return this.failure()
       await pause(RETRY_MS)
-      await this.round([...this.sources.cluster().gids, ...this.givers])
+      await this.round([...this.sources.cluster().gids, ...this.givers, ...this.previousOwners()])
     }
     return this.replies
+  }
+
+  /** Of the shards that are missing. An owner that never came cannot name them as its givers. */
+  private *previousOwners(): Generator<number> {
+    const { sourceOf } = this.sources.cluster()
+    for (let shard = this.query.first; shard < this.query.end; shard++) {
+      const gid = this.covered.has(shard) ? null : (sourceOf?.(shard) ?? null)
+      if (gid !== null) yield gid
+    }
   }
 
   private get isCovered(): boolean {

@@ -79,11 +79,23 @@ export class Sources {
     for (let first = 0; first < shards; first += LIST_SHARDS) {
       const end = Math.min(shards, first + LIST_SHARDS)
       const { reply } = await gateway.ask({ ...NO_KEYS, gid, first, end }, TERMS)
-      if (reply?.type !== 'listed') break
+      if (reply?.type !== 'listed') {
+        this.addSourcesOf(gid)
+        break
+      }
       for (const source of reply.givers) this.seenAt.set(source, performance.now())
     }
     await rest(SEARCH_MS)
     this.searching.delete(gid)
+  }
+
+  /** A silent group may never have received its shards. */
+  private addSourcesOf(gid: number): void {
+    const { owners = [], sourceOf } = this.options.cluster()
+    for (const [shard, owner] of owners.entries()) {
+      const source = owner === gid ? (sourceOf?.(shard) ?? null) : null
+      if (source !== null) this.seenAt.set(source, performance.now())
+    }
   }
 
   /** Repeats `step` for each group, including those that appear later. No group waits for another. */

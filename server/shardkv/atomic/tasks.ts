@@ -23,6 +23,8 @@ type Asked = {
   gid: number | null
   /** Who was asked and has said nothing; −1: nobody. */
   replica: number
+  /** The shard's previous owner, if it was asked as well. */
+  source: number | null
   /** Who was asked last without being named. */
   turn: number
   patience: number
@@ -57,6 +59,8 @@ export class Tasks {
   private readonly leaders = new Map<number, number>()
   /** Of tasks that are in the log's queue: other groups that wait for what comes of them. */
   private readonly queued = new Map<string, Address[]>()
+  /** Shards whose last task was run by their previous owner. */
+  private readonly atSource = new Set<number>()
   private results: { readonly task: Task; readonly result: TaskResult }[] = []
   private wake = Number.POSITIVE_INFINITY
 
@@ -86,7 +90,7 @@ export class Tasks {
     if (this.asked.has(name)) return
     if (task.type === 'hold') this.steps.set(stepName(task.txn), context.now.micros)
     const pauses = { patience: PATIENCE_MICROS, pause: BUSY_MICROS }
-    const whom = { gid: null, replica: -1, turn: 0, detours: 0 }
+    const whom = { gid: null, source: null, replica: -1, turn: 0, detours: 0 }
     this.asked.set(name, { task, done, ...whom, ...pauses, nextAt: 0 })
     this.send(name, context)
   }
@@ -110,6 +114,7 @@ export class Tasks {
       asked.gid = null
       return this.later(asked, ELSEWHERE_MICROS, context)
     }
+    this.askSource(asked, gid, context)
     const leader = this.leaders.get(gid) ?? 0
     // Silence: another one may lead by now.
     const replica = asked.replica === leader ? nextOf(asked, count) : leader
@@ -124,6 +129,17 @@ export class Tasks {
     })
     this.later(asked, asked.patience, context)
     asked.patience = Math.min(PATIENCE_MICROS_MAX, asked.patience * 2)
+  }
+
+  /** A silent owner may never have received the shard. Only the group that serves it runs the task. */
+  private askSource(asked: Asked, owner: number, context: Context): void {
+    const { task } = asked
+    const { previousOwners, servers, gid: own } = this.state
+    const isDue = asked.replica !== -1 || this.atSource.has(task.shard)
+    asked.source = isDue ? previousOwners.of(task.shard, [own, owner]) : null
+    if (asked.source === null) return
+    const replicas = possibleReplicas(asked.source).slice(0, servers.get(asked.source)?.length)
+    context.send(replicas, { type: 'task', task })
   }
 
   private runHere(name: string, asked: Asked, context: Context): void {
@@ -205,6 +221,11 @@ export class Tasks {
   ): void {
     const asked = this.asked.get(name)
     if (asked === undefined || from.gid === this.state.gid) return
+    // A refusal by the previous owner says nothing about the owner, whose response is still due.
+    const isRefusal = result.type === 'notLeader' || result.type === 'elsewhere'
+    if (from.gid !== asked.source) this.atSource.delete(asked.task.shard)
+    else if (isRefusal) return
+    else this.atSource.add(asked.task.shard)
     if (result.type === 'notLeader') {
       if (asked.replica !== from.replica) return // somebody else was asked meanwhile
       const count = this.state.servers.get(from.gid)?.length ?? 1

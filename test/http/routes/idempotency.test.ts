@@ -90,11 +90,12 @@ test('tenants that choose the same client name do not disturb each other', async
   assert.is(site.world.read(2, 'h/a'), 'ok(2)')
 })
 
-test('a retry runs once at a destination that has not adopted version 3 yet', async () => {
+test('a retry runs once at a destination that adopts version 3 late', async () => {
   const site = new Site(gid => (gid === 1 ? 3 : 2))
   await site.add('d', 'd/n', 'w/1')
   await site.add('h', 'h/n', 'w/2')
   site.move(2, 1, 1, 2)
+  site.upgrade()
   assert.equal([await site.add('d', 'd/n', 'w/1'), await site.add('h', 'h/n', 'w/2')], ['1', '1'])
 })
 

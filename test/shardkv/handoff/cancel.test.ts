@@ -161,4 +161,18 @@ test('a source serves on until its destination has reached its cluster version',
   assertOnlyAt(world, 3)
 })
 
+test('another group names the source, and its transactions reach it, even after a restart', () => {
+  const world = moving()
+  world.configure(3, 1, 3, 2)
+  world.settle(UP)
+  world.flush(1)
+  world.restart(1)
+  assert.is(world.replies.get(world.get(1, 'f')).source.gid, 2)
+  const write = { op: 'put', value: Buffer.from('both') }
+  const items = ['e', 'f'].map(key => ({ key, write, condition: { type: 'none' } }))
+  world.request(1, { type: 'atomic', items, session: { client: 't', number: 1, acked: 0 } })
+  world.pass(300, UP)
+  assert.equal([world.read(1, 'e'), world.read(2, 'f')], ['ok(both)', 'ok(both)'])
+})
+
 test.run()
