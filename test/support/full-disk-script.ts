@@ -48,6 +48,11 @@ for (let step = 0; step < Number(steps); step++) {
       model.set(key, value)
       transaction.put(key, value)
     }
+    if (step < Number(steps) - 1) return
+    // Small rounds may all fit into the file as runs; this one cannot.
+    const large = Buffer.alloc(1024 * 1024, step)
+    model.set('key large', large)
+    transaction.put('key large', large)
   })
   const full = new Promise<'full'>(resolve => {
     onFull = () => resolve('full')

@@ -4,7 +4,14 @@ import { assert } from '../../base/assert.ts'
 import type { ByteString } from '../../base/bytes.ts'
 import type { StoreEntry, StoreRange } from '../../base/store.ts'
 import { findInBlock, hashOf } from './block.ts'
-import { blockKey, foundBlock, type LmdbFile, readRuns, type StateNumber } from './file.ts'
+import {
+  blockKey,
+  foundBlock,
+  holdFile,
+  type LmdbFile,
+  readRuns,
+  type StateNumber,
+} from './file.ts'
 import { RunIndex } from './run-index.ts'
 import { changesOfRuns, type Marks } from './run-scan.ts'
 import { NO_RUNS } from './runs.ts'
@@ -129,11 +136,11 @@ export class LmdbBase {
   /** The same for as long as it is held, whatever is written meanwhile. */
   hold(): { readonly base: LmdbBase; readonly release: () => void } {
     if (this.held !== null) return { base: this, release: () => {} }
-    const transaction = this.file.root.useReadTransaction()
+    const { transaction, release } = holdFile(this.file)
     const base = new LmdbBase(this.file, this.state, this.index, { transaction })
     base.list = this.list
     base.marks = this.marks
-    return { base, release: () => transaction.done() }
+    return { base, release }
   }
 
   private readonly read = (number: number): Buffer => {

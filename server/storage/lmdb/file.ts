@@ -20,6 +20,8 @@ export type LmdbFile = {
   readonly states: readonly [Tree, Tree]
   /** Blocks of what is not merged into the state's tree yet, by their numbers: see runs.ts. */
   readonly runs: readonly [Tree, Tree]
+  /** Snapshots and images of it that are open in this thread. */
+  readers: number
 }
 
 export type Tree = Database<Buffer, ByteString>
@@ -54,6 +56,8 @@ export type WriterMessage =
   | { readonly type: 'clear'; readonly state: StateNumber }
   /** What was `merged` is looked for in the tree now. */
   | { readonly type: 'forget'; readonly state: StateNumber }
+  /** While space is low, runs are compacted at once, and the file keeps space for deletes. */
+  | { readonly type: 'space'; readonly isLow: boolean }
   /** Answered by `head`, between two commits. */
   | { readonly type: 'head' }
   | { readonly type: 'close' }
@@ -97,7 +101,10 @@ const VALUES = { encode: (value: Buffer) => value, decode: copyOf }
 /** Opens the file, creating it when it is not there; in both threads with the same options. `pageBytes`: of a
  * new one, for tests; otherwise as the system has it. */
 export function openLmdbFile(
-  options: Pick<WriterOptions, 'dir' | 'mapBytes'> & { readonly pageBytes?: number },
+  options: Pick<WriterOptions, 'dir' | 'mapBytes'> & {
+    readonly pageBytes?: number
+    readonly isReadOnly?: boolean
+  },
 ): LmdbFile {
   const encoding = { encoding: 'binary', keyEncoder: KEYS } as const
   const root = open<Buffer, ByteString>(options.dir, {
@@ -107,6 +114,7 @@ export function openLmdbFile(
     maxDbs: 5,
     maxReaders: READERS_MAX,
     overlappingSync: false,
+    readOnly: options.isReadOnly === true,
     ...(options.pageBytes === undefined ? {} : { pageSize: options.pageBytes }),
   })
   const tree = (name: string): Tree => root.openDB<Buffer, ByteString>(name, encoding)
@@ -114,10 +122,25 @@ export function openLmdbFile(
   const state = (name: string): Tree => root.openDB<Buffer, ByteString>(name, copying)
   return {
     root,
+    readers: 0,
     meta: tree('meta'),
     states: [state('state-0'), state('state-1')],
     runs: [tree('runs-0'), tree('runs-1')],
   }
+}
+
+/** A read transaction that keeps the file as it is now, until `release` is called. */
+export function holdFile(file: LmdbFile): {
+  readonly transaction: ReturnType<LmdbFile['root']['useReadTransaction']>
+  readonly release: () => void
+} {
+  const transaction = file.root.useReadTransaction()
+  file.readers += 1
+  const release = (): void => {
+    file.readers -= 1
+    transaction.done()
+  }
+  return { transaction, release }
 }
 
 export function readRuns({ meta }: LmdbFile, state: StateNumber): RunList {

@@ -99,6 +99,10 @@ export class RoundWriter {
     this.post({ type: 'forget', state })
   }
 
+  setLowOnSpace(isLow: boolean): void {
+    this.post({ type: 'space', isLow })
+  }
+
   /** Of the last commit. Never settles once the store has failed or is closed. */
   head(): Promise<FileHead> {
     this.post({ type: 'head' })

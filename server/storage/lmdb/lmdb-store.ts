@@ -8,9 +8,11 @@ import path from 'node:path'
 import type { StoreTransaction } from '../../base/store.ts'
 import { DurableStore } from '../durable-store.ts'
 import { writeInPlace } from '../in-place.ts'
+import { syncDirectory } from '../log/files.ts'
 import { LmdbBase } from './base.ts'
 import {
   DATA_FILE,
+  holdFile,
   type LmdbFile,
   openLmdbFile,
   type RunOptions,
@@ -19,11 +21,14 @@ import {
 import { type Round, RoundWriter } from './flushes.ts'
 import { FileImage } from './image.ts'
 import { Layers } from './layers.ts'
-import { pagesOf } from './reserve-space.ts'
+import { type StoreSpace, spaceOf } from './reserve-space.ts'
+import { Rewrite } from './rewrite.ts'
 import { RunIndex } from './run-index.ts'
 
 export { DATA_FILE } from './file.ts'
 export { FILE_FORM, type FileImage } from './image.ts'
+export { ReadOnlyStore } from './read-only-store.ts'
+export type { StoreSpace } from './reserve-space.ts'
 
 export type LmdbStoreOptions = {
   /** Nothing becomes durable any more: the process must stop. Called once. */
@@ -65,27 +70,48 @@ const RETRY_MS = 1000
 const RUNS: RunOptions = { isAlways: false, most: 128 }
 /** A disk that takes longer for one round is left to the caller's own watchdogs. */
 const WAIT_MS = 10_000
+/** Below the store's folder, while it is defragmented. */
+const REWRITE_DIR = 'defrag'
+const LOCK_FILE = 'lock.mdb'
+const SNAPSHOT = 'the replica is receiving a snapshot'
 
 /** Opens the store in `dir`, a folder of its own that is made if need be. */
 export async function openLmdbStore(dir: string, options: LmdbStoreOptions): Promise<LmdbStore> {
   fs.mkdirSync(dir, { recursive: true, mode: 0o700 })
   writeInPlace(dir)
-  const mapBytes = options.mapBytes ?? MAP_BYTES
+  fs.rmSync(path.join(dir, REWRITE_DIR), { recursive: true, force: true })
   let store: LmdbStore | null = null
+  const { layers, ...opened } = await openFile(dir, options, () => store)
+  store = new LmdbStore(layers, { ...opened, options, path: path.join(dir, DATA_FILE) })
+  return store
+}
+
+type OpenFile = Pick<Parts, 'writer' | 'file'> & { readonly layers: Layers }
+
+async function openFile(
+  dir: string,
+  options: LmdbStoreOptions,
+  store: () => LmdbStore | null,
+): Promise<OpenFile> {
+  const mapBytes = options.mapBytes ?? MAP_BYTES
   const { writer, state, index } = await RoundWriter.start({
     dir,
     mapBytes,
     retryMs: options.retryMs ?? RETRY_MS,
-    onLanded: (round, ms) => store?.onLanded(round, ms),
+    onLanded: (round, ms) => store()?.onLanded(round, ms),
     runs: { ...RUNS, ...options.runs },
-    onFull: () => store?.onFull(),
-    onMerged: state => store?.onMerged(state),
-    onFailure: error => store?.onFailure(error),
+    onFull: () => store()?.onFull(),
+    onMerged: state => store()?.onMerged(state),
+    onFailure: error => store()?.onFailure(error),
   })
   const file = openLmdbFile({ dir, mapBytes })
   const layers = new Layers(state, new LmdbBase(file, state, new RunIndex(index)))
-  store = new LmdbStore(layers, { options, writer, file, path: path.join(dir, DATA_FILE) })
-  return store
+  return { layers, writer, file }
+}
+
+async function closeFile({ writer, file }: Pick<Parts, 'writer' | 'file'>): Promise<void> {
+  await writer.close()
+  await file.root.close()
 }
 
 type Parts = {
@@ -97,7 +123,12 @@ type Parts = {
 
 /** A store on disk. When that is full, changes are kept in memory and tried again. */
 export class LmdbStore extends DurableStore<Layers> {
-  private readonly parts: Parts
+  private parts: Parts
+  private rewrite: Rewrite | null = null
+  private defragmenting: Promise<void> = Promise.resolve()
+  /** No flush begins: the file is about to be replaced. */
+  private isPaused = false
+  private isLowOnSpace = false
   /** The current state is not the one on disk yet. */
   private isSwitchPending = false
   private bulkBytes = BULK_BYTES
@@ -137,13 +168,16 @@ export class LmdbStore extends DurableStore<Layers> {
   async close(): Promise<void> {
     if (this.isClosing) return
     this.isClosing = true
-    const { writer, file } = this.parts
+    if (this.rewrite !== null) {
+      this.rewrite.abort('the store was closed')
+      await Promise.allSettled([this.defragmenting])
+    }
+    const { writer } = this.parts
     try {
       if (!writer.isFull && this.failure === null) await this.flush()
     } finally {
       this.rejectAll(new Error('the store was closed while the disk was full'))
-      await writer.close()
-      await file.root.close()
+      await closeFile(this.parts)
     }
   }
 
@@ -151,19 +185,90 @@ export class LmdbStore extends DurableStore<Layers> {
   async image(): Promise<FileImage> {
     await this.flush()
     const { file, writer, path } = this.parts
-    const reader = file.root.useReadTransaction()
+    const { release } = holdFile(file)
     try {
-      return new FileImage(path, await writer.head(), () => reader.done())
+      return new FileImage(path, await writer.head(), release)
     } catch (error) {
-      reader.done()
+      release()
       throw error
     }
   }
 
   /** How much of its file was ever used, and how much is now. */
   usage(): { readonly fileBytes: number; readonly usedBytes: number } {
-    const { lastPage, treePages, ownPages, pageBytes } = pagesOf(this.parts.file)
-    return { fileBytes: (lastPage + 1) * pageBytes, usedBytes: (treePages + ownPages) * pageBytes }
+    const { fileBytes, usedBytes } = this.space()
+    return { fileBytes, usedBytes }
+  }
+
+  space(): StoreSpace {
+    return { ...spaceOf(this.parts.file, this.parts.path), layerBytes: this.unflushedBytes }
+  }
+
+  /** In memory, including those of an incoming snapshot. */
+  get unflushedBytes(): number {
+    return this.current.bytes + (this.replacement?.bytes ?? 0)
+  }
+
+  setLowOnSpace(isLow: boolean): void {
+    this.isLowOnSpace = isLow
+    this.parts.writer.setLowOnSpace(isLow)
+  }
+
+  /** Replaces the file with one without free pages, while it is in use. A failure or crash leaves the old one. */
+  defragment(): Promise<void> {
+    if (this.rewrite === null) this.defragmenting = this.rewriteFile()
+    return this.defragmenting
+  }
+
+  /** Copied so far; null unless it is being defragmented. */
+  get defragmentedBytes(): number | null {
+    return this.rewrite?.copiedBytes ?? null
+  }
+
+  private async rewriteFile(): Promise<void> {
+    const { options, file, writer } = this.parts
+    const { base } = this.current
+    if (this.isClosing) throw new Error('the store was closed')
+    if (base === null || this.isSwitchPending || this.replacement !== null)
+      throw new Error(SNAPSHOT)
+    const dir = path.join(path.dirname(this.parts.path), REWRITE_DIR)
+    const rewrite = new Rewrite()
+    this.rewrite = rewrite
+    let unused: Pick<Parts, 'writer' | 'file'> | null = null
+    try {
+      fs.mkdirSync(dir, { mode: 0o700 })
+      this.write()
+      await rewrite.copy(base, { dir, mapBytes: options.mapBytes ?? MAP_BYTES })
+      await rewrite.until(() => file.readers === 0)
+      this.isPaused = true
+      await rewrite.until(() => !writer.isBusy)
+      await rewrite.finish()
+      const next = await openFile(dir, options, () => this)
+      unused = next
+      rewrite.throwIfAborted()
+      if (file.readers > 0) throw new Error('another replica is copying the store')
+      fs.renameSync(path.join(dir, DATA_FILE), this.parts.path)
+      unused = { file, writer }
+      await this.switchTo(next, dir).catch(error => this.onFailure(error))
+    } finally {
+      this.isPaused = false
+      this.write()
+      await rewrite.close()
+      if (unused !== null) await closeFile(unused)
+      fs.rmSync(dir, { recursive: true, force: true })
+      this.rewrite = null
+    }
+  }
+
+  /** The rename must be durable before the next flush, after which the log is truncated. */
+  private async switchTo({ layers, ...opened }: OpenFile, from: string): Promise<void> {
+    layers.active = this.current.active
+    this.current = layers
+    this.parts = { ...this.parts, ...opened }
+    this.setLowOnSpace(this.isLowOnSpace)
+    const dir = path.dirname(this.parts.path)
+    fs.renameSync(path.join(from, LOCK_FILE), path.join(dir, LOCK_FILE))
+    await syncDirectory(dir)
   }
 
   get sizeBytes(): number {
@@ -194,6 +299,7 @@ export class LmdbStore extends DurableStore<Layers> {
     let bytes = 0
     for (const state of writing) {
       bytes += state.frozen?.bytes ?? 0
+      if (state.frozen !== null) this.rewrite?.onFlushed(state.frozen)
       state.thaw()
       if (state.base === null) state.base = new LmdbBase(file, state.number)
       else state.base.refresh()
@@ -215,6 +321,7 @@ export class LmdbStore extends DurableStore<Layers> {
   }
 
   onFull(): void {
+    this.rewrite?.abort('the disk filled up during the copy')
     this.parts.options.onFull?.()
     // Who closes the store does not wait for room.
     if (this.isClosing) this.rejectAll(new Error('the store was closed while the disk was full'))
@@ -227,6 +334,7 @@ export class LmdbStore extends DurableStore<Layers> {
   }
 
   protected emptyState(): Layers {
+    this.rewrite?.abort(SNAPSHOT)
     return new Layers(this.current.number === 0 ? 1 : 0, null)
   }
 
@@ -255,7 +363,7 @@ export class LmdbStore extends DurableStore<Layers> {
   /** Begins a round with all that is not on disk yet, unless one is under way. */
   private write(): void {
     const { writer } = this.parts
-    if (writer.isBusy || this.failure !== null) return
+    if (writer.isBusy || this.isPaused || this.failure !== null) return
     this.complete()
     this.writing = this.states().filter(
       state => state.freeze() !== null || (state === this.current && this.isSwitchPending),

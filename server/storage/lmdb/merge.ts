@@ -34,6 +34,8 @@ const CHANGES_PER_PAGE = 4
 const STEP = { changes: 4_096, bytes: 1024 * 1024 }
 /** Where merging is behind, a round may come between any two steps: each must take away what that brings. */
 const LARGE_STEP = { changes: 16_384, bytes: 32 * 1024 * 1024 }
+/** When the disk has no space for the worst case of a usual one. */
+const SMALL_STEP = { changes: 256, bytes: 128 * 1024 }
 /** So many deletions in a row are a gap: whoever reads across it passes each of them, until they are merged. … */
 const GAP_KEYS = 64
 /** … That is done when so many are in gaps: a tenth of a second to pass, where a million would cost an election. */
@@ -48,6 +50,8 @@ type Merging = { readonly runs: readonly Run[]; readonly marks: Marks; from: Byt
 
 /** Of one state. */
 export class Merger {
+  /** Every run is due, because a deletion frees no page until it is merged. */
+  isEager = false
   private readonly file: LmdbFile
   private readonly state: StateNumber
   private readonly options: RunOptions
@@ -79,7 +83,8 @@ export class Merger {
     const { runs, next } = readRuns(file, state)
     if (this.options.isAlways) return this.asRun(changes, { runs: isCleared ? [] : runs, next })
     const tree = file.states[state]
-    if (isCleared || this.isForTree(changes, runs)) return [{ tree, changes: unpacked(changes) }]
+    const isForTree = isCleared || (!isRoomShort && this.isForTree(changes, runs))
+    if (isForTree) return [{ tree, changes: unpacked(changes) }]
     if (this.isLookedInto || isRoomShort) return this.asRun(changes, { runs, next })
     const { stretches, others } = splitOffStretches(changes, { tree, runs, read: this.read })
     if (stretches.keys.length === 0) return this.asRun(changes, { runs, next })
@@ -120,13 +125,14 @@ export class Merger {
   }
 
   /** Null when there is not enough to merge. */
-  step(): Step | null {
+  step(isSmall = false): Step | null {
     const merging = this.merging ?? this.begin()
     if (merging === null) return null
     this.merging = merging
     const { file, state, read } = this
     const changes: Change[] = []
-    const most = this.isBehind ? LARGE_STEP : STEP
+    const usual = this.isBehind ? LARGE_STEP : STEP
+    const most = isSmall ? SMALL_STEP : usual
     let bytes = 0
     const blocks = { read, marks: merging.marks }
     for (const change of changesOfRuns(merging.runs, blocks, { from: merging.from, to: END })) {
@@ -183,7 +189,7 @@ export class Merger {
     const { leafPages } = statsOf(this.file.states[this.state])
     const isWorth = !isAlways && changes >= CHANGES_PER_PAGE * leafPages
     const isDue = runs.length >= most || isWorth || this.keysInGaps >= GAPS_KEYS_MAX
-    if (!isDue || runs.length === 0) return null
+    if (!(isDue || this.isEager) || runs.length === 0) return null
     this.keysInGaps = 0
     return { runs, marks: new Map(), from: '\0' }
   }

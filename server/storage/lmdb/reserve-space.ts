@@ -102,7 +102,7 @@ export class FileRoom {
   }
 
   /** Whether these changes, as one transaction, find room; if not, nothing is taken. */
-  has(round: readonly Changes[]): boolean {
+  has(round: readonly Changes[], marginBytes = 0): boolean {
     const { lastPage, treePages, pageBytes } = pagesOf(this.file)
     const changes = extentOf(round, pageBytes)
     // A page is copied when an entry in it changes, and may be split in two halves.
@@ -110,7 +110,7 @@ export class FileRoom {
     const copied = Math.min(2 * changes.count, treePages)
     const freed = (copied + changes.ownPages + lastPage) / FREED_PER_PAGE
     const pages = copied + 2 * split + changes.ownPages + Math.ceil(freed) + SPARE_PAGES
-    return this.lengthenTo((lastPage + 1 + pages) * pageBytes)
+    return this.lengthenTo((lastPage + 1 + pages) * pageBytes + marginBytes)
   }
 
   /** The same for changes that are appended. Zeros that they leave over reach the disk, to be written once more. */
@@ -119,6 +119,15 @@ export class FileRoom {
     const free = (lastPage - treePages - ownPages) / FREED_PER_PAGE
     const pages = appendedPages(changes, pageBytes) + DEPTH_MAX + Math.ceil(free) + SPARE_PAGES
     return this.lengthenTo((lastPage + 1 + pages) * pageBytes)
+  }
+
+  /** Leaves this many bytes behind the last page, or as many as the disk has. No other program can take them. */
+  setTail(bytes: number): void {
+    const { lastPage, pageBytes } = pagesOf(this.file)
+    const wanted = withFreeList((lastPage + 1) * pageBytes) + bytes
+    let { size } = fs.fstatSync(this.fd)
+    if (size > wanted) fs.ftruncateSync(this.fd, wanted)
+    while (size < wanted && this.lengthenTo(size + ZEROS.length)) size += ZEROS.length
   }
 
   /** For image.ts. */
@@ -168,6 +177,37 @@ export function pagesOf({ root, meta, states, runs }: LmdbFile): {
   const ownPages = stats.reduce((sum, tree) => sum + tree.ownPages, 0)
   const { lastPage = 0, pageBytes = 0 } = stats[0] ?? {}
   return { lastPage, treePages, ownPages, pageBytes }
+}
+
+/** Where a store's bytes are. */
+export type StoreSpace = {
+  /** Up to the last page that was ever used, and those of them that are in use now. */
+  readonly fileBytes: number
+  readonly usedBytes: number
+  /** Allocated behind the last page, and available to flushes. */
+  readonly tailBytes: number
+  /** Changes that are not in the tree yet: in runs, and in memory. */
+  readonly runBytes: number
+  readonly layerBytes: number
+}
+
+export function spaceOf(file: LmdbFile, path: string): Omit<StoreSpace, 'layerBytes'> {
+  const { lastPage, treePages, ownPages, pageBytes } = pagesOf(file)
+  const fileBytes = (lastPage + 1) * pageBytes
+  const runPages = file.runs
+    .map(statsOf)
+    .reduce((sum, run) => sum + run.leafPages + run.ownPages, 0)
+  return {
+    fileBytes,
+    usedBytes: (treePages + ownPages) * pageBytes,
+    tailBytes: Math.max(0, fs.statSync(path).size - withFreeList(fileBytes)),
+    runBytes: runPages * pageBytes,
+  }
+}
+
+/** Every commit reserves space to rewrite the whole list of free pages. */
+function withFreeList(fileBytes: number): number {
+  return fileBytes + Math.ceil(fileBytes / FREED_PER_PAGE)
 }
 
 /** Of one tree of the file; `lastPage` is the file's. */

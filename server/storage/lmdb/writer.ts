@@ -22,7 +22,7 @@ import {
   type WriterOptions,
   type WriterReport,
 } from './file.ts'
-import { Merger, type TreeChanges } from './merge.ts'
+import { Merger, type Step, type TreeChanges } from './merge.ts'
 import { Gathered, packedChanges } from './piece.ts'
 import { portionsOf } from './portions.ts'
 import { FileRoom } from './reserve-space.ts'
@@ -37,6 +37,11 @@ const FORMAT_KEY = 'format'
 const STATE_KEY = 'state'
 /** Keys deleted by one transaction while clearing: a round may come in between. */
 const CLEAR_KEYS = 2000
+/** … and when the disk has no space for that. */
+const CLEAR_KEYS_FEW = 100
+/** While space is low: what the file keeps behind its last page, and what merging leaves of that to flushes. */
+const TAIL_BYTES = 12 * 1024 * 1024
+const FLUSH_MARGIN_BYTES = 4 * 1024 * 1024
 /** MDB_MAP_FULL: the file has reached its largest size. */
 const MAP_FULL = -30792
 /** Merging rests for so many times as long as it worked: it can wait, and others use the disk. */
@@ -54,6 +59,8 @@ class Writer {
   /** For each of the two states. */
   private readonly gathered = [new Gathered(), new Gathered()] as const
   private clearing: StateNumber | null = null
+  private isLowOnSpace = false
+  private hasFreedPages = false
   private work: NodeJS.Timeout | null = null
 
   constructor({ dir, mapBytes, progress, runs }: WriterOptions) {
@@ -81,6 +88,11 @@ class Writer {
         break
       case 'forget':
         this.mergers[message.state].forget()
+        break
+      case 'space':
+        this.isLowOnSpace = message.isLow
+        for (const merger of this.mergers) merger.isEager = message.isLow
+        if (message.isLow) this.room.setTail(TAIL_BYTES)
         break
       case 'head':
         report({ type: 'head', ...this.room.head() })
@@ -208,7 +220,16 @@ class Writer {
         })
       }
     })
+    this.hasFreedPages = true
     return true
+  }
+
+  /** LMDB reuses the pages that a commit has freed only after one more commit. */
+  private releaseFreedPages(): void {
+    if (!this.isLowOnSpace || !this.hasFreedPages) return
+    const entry: Change = [FORMAT_KEY, Buffer.from(String(FORMAT), 'latin1')]
+    this.write([{ tree: this.file.meta, changes: listed([entry]) }])
+    this.hasFreedPages = false
   }
 
   /** Wakes the main thread, which may be waiting. */
@@ -224,6 +245,7 @@ class Writer {
       this.work = null
       const start = performance.now()
       const did = this.clearStep() ?? this.mergeStep()
+      if (did === null) this.releaseFreedPages()
       if (did === 'full') this.workLater(FULL_REST_MS)
       if (did === 'cleared') this.workLater(0)
       const isUrgent = this.mergers.some(merger => merger.isBehind)
@@ -235,8 +257,10 @@ class Writer {
   private clearStep(): Did | null {
     for (const { tree, keys } of this.unused()) {
       if (keys.length === 0) continue
-      const changes = listed(keys.map((key): Change => [key, null]))
-      return this.write([{ tree, changes }]) ? 'cleared' : 'full'
+      const deletions = keys.map((key): Change => [key, null])
+      const clears = (count: number) =>
+        this.write([{ tree, changes: listed(deletions.slice(0, count)) }])
+      return clears(CLEAR_KEYS) || clears(CLEAR_KEYS_FEW) ? 'cleared' : 'full'
     }
     return null
   }
@@ -254,13 +278,19 @@ class Writer {
 
   private mergeStep(): Did | null {
     for (const merger of this.mergers) {
-      const step = merger.step()
-      if (step === null) continue
-      if (!this.write(step.parts)) return 'full'
+      const usual = merger.step()
+      if (usual === null) continue
+      const step = this.fits(usual) ? usual : merger.step(true)
+      if (step === null || !this.fits(step) || !this.write(step.parts)) return 'full'
       step.onWritten()
       return 'merged'
     }
     return null
+  }
+
+  private fits({ parts }: Step): boolean {
+    const changes = parts.map(part => part.changes)
+    return this.room.has(changes, this.isLowOnSpace ? FLUSH_MARGIN_BYTES : 0)
   }
 
   private async close(): Promise<void> {

@@ -16,6 +16,7 @@ import {
   SEGMENT_HEADER_BYTES,
 } from './segment.ts'
 
+export { readPayloads } from './recovery.ts'
 export { WalDamageError } from './segment.ts'
 
 export type WalOptions = {
@@ -155,6 +156,11 @@ export class Wal {
   /** Records for slots below this one are not needed any more; whole segments go at once. */
   trimBelow(slot: number): void {
     if (this.failure === null) this.pool.trimBelow(slot)
+  }
+
+  /** Records written since the log was created, headers included. */
+  get recordCount(): number {
+    return this.link.sequence - 1
   }
 
   stats(): WalStats {

@@ -55,6 +55,12 @@ export async function recover(files: WalFiles): Promise<Recovered> {
   }
 }
 
+/** The payloads that `recover` would find, without changing any file. */
+export async function readPayloads(files: WalFiles): Promise<readonly Buffer[]> {
+  const { walked } = examine(await loadSegments(files))
+  return walked.flatMap(({ records }) => records.map(({ payload }) => payload))
+}
+
 /** What a segment's file holds, its header read. */
 export type LoadedSegment = {
   readonly number: number
