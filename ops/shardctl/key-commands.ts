@@ -3,6 +3,7 @@
 import type { Command } from 'commander'
 import { type AtomicFlags, atomic } from './atomic.ts'
 import { deleteKeys, type PrefixFlags } from './delete-prefix.ts'
+import { exportDirectory } from './export-directory.ts'
 import { addImportCommand } from './import-command.ts'
 import * as keys from './keys.ts'
 import * as lists from './lists.ts'
@@ -93,9 +94,13 @@ function addLists(program: Command, run: Run): void {
 
   withRange(program.command('export [prefix]'))
     .description('export keys and values as JSON lines')
+    .option('--dir <path>', 'read a stopped or quarantined data directory instead of the cluster')
     .action(
-      run((session, prefix: string | undefined, flags: lists.RangeFlags) =>
-        lists.exportKeys(session, prefix, flags),
+      run(
+        (session, prefix: string | undefined, flags: lists.RangeFlags & { dir?: string }) =>
+          lists.exportKeys(session, prefix, flags),
+        (_, prefix, { dir, ...range }) =>
+          dir === undefined ? null : exportDirectory(dir, { prefix: prefix ?? '', ...range }),
       ),
     )
 }

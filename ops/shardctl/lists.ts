@@ -39,19 +39,26 @@ export async function exportKeys(
   prefix: string | undefined,
   range: RangeFlags,
 ): Promise<number> {
-  const keys = session.clerk.list({ prefix: prefix ?? '', ...range, values: true })
+  await printExport(session.clerk.list({ prefix: prefix ?? '', ...range, values: true }))
+  return CODE.ok
+}
+
+export type ExportedKey = Pick<ListedKey, 'key' | 'value' | 'ttlMs'>
+
+export async function printExport(
+  keys: AsyncIterable<ExportedKey> | Iterable<ExportedKey>,
+): Promise<void> {
   const count = await print(keys, ({ key, value, ttlMs }) => {
     const ttl = ttlMs === null ? {} : { ttl: ttlMs / 1000 }
     return JSON.stringify({ key, ...jsonValue(value ?? Buffer.alloc(0)), ...ttl })
   })
   say(`${count} keys`)
-  return CODE.ok
 }
 
 /** A line for each; gives how many. Who reads slowly is not outrun: all of it would be in memory. */
-async function print(
-  keys: AsyncIterable<ListedKey>,
-  lineOf: (key: ListedKey) => string,
+async function print<Key>(
+  keys: AsyncIterable<Key> | Iterable<Key>,
+  lineOf: (key: Key) => string,
 ): Promise<number> {
   let count = 0
   let text = ''
