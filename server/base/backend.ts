@@ -25,7 +25,27 @@ export type NodeStatus = ReplicaStatus & {
   readonly storage: 'disk' | 'memory'
   /** How this node is connected to others; what exactly is the transport's. */
   readonly peers?: readonly Address[]
+  /** Absent with storage in memory. */
+  readonly disk?: DiskStatus
 }
+
+export type DiskStatus = {
+  /** Only the reserve is left. */
+  readonly isFull: boolean
+  readonly availableBytes: number
+  readonly reserveBytes: number
+  /** Free pages in the store's file. */
+  readonly reclaimableBytes: number
+  readonly defrag: DefragStatus | null
+  /** Quarantined directories that may hold acknowledged writes which the group has lost. */
+  readonly lostWrites: readonly string[]
+}
+
+export type DefragStatus = { readonly beforeBytes: number } & (
+  | { readonly state: 'running'; readonly copiedBytes?: number }
+  | { readonly state: 'done'; readonly afterBytes: number }
+  | { readonly state: 'failed'; readonly error: string }
+)
 
 /** Sends one request to another replica, which runs it itself or refuses; it never passes it on. */
 export interface PeerCaller<Request, Reply> {

@@ -14,6 +14,8 @@ export type PeerIdentity = {
   readonly peerTokens: PeerTokens
   /** Starts of its data directory: see rollback-detection.ts. */
   readonly count: number
+  /** For the own group: vote-history.ts. */
+  readonly votes?: () => string | undefined
   /** Rules that may come to hold here: whoever does not know them is turned away. */
   readonly leastRules: () => number
 }
@@ -45,6 +47,7 @@ export type Speaker = {
   readonly start: string
   /** Starts of its data directory, 0 where it does not count them. */
   readonly count: number
+  readonly votes?: string
   readonly versions: Versions
 }
 
@@ -74,7 +77,7 @@ export function addressKey(address: Address): number {
 export function peerHeaders(identity: PeerIdentity, to: Address | null): Record<string, string> {
   return {
     authorization: `Bearer ${identity.peerTokens()[0]}`,
-    ...answererHeaders(identity),
+    ...answererHeaders(identity, to),
     ...(to === null ? {} : { 'shardglass-to': `${to.gid}/${to.replica}` }),
   }
 }
@@ -118,8 +121,12 @@ function rangeIn(header: PeerHeaders[string]): Range | null {
 export const TWIN_STATUS = 423
 
 /** What the receiver of a channel says of itself. */
-export function answererHeaders(identity: PeerIdentity): Record<string, string> {
+export function answererHeaders(
+  identity: PeerIdentity,
+  to: Address | null,
+): Record<string, string> {
   const { self, start, cluster, count } = identity
+  const votes = to === null || to.gid === self.gid ? identity.votes?.() : undefined
   return {
     'shardglass-cluster': cluster,
     'shardglass-gid': String(self.gid),
@@ -127,6 +134,7 @@ export function answererHeaders(identity: PeerIdentity): Record<string, string> 
     'shardglass-incarnation': self.incarnation,
     'shardglass-start': start,
     ...(count === 0 ? {} : { 'shardglass-count': String(count) }),
+    ...(votes === undefined ? {} : { 'shardglass-votes': votes }),
     'shardglass-frames': FRAMES_VERSION,
     ...VERSION_HEADERS,
   }
@@ -188,11 +196,13 @@ function senderOf({ self, leastRules }: PeerIdentity, headers: PeerHeaders): Che
     )
   }
   const count = wholeNumber(headers['shardglass-count'], COUNT_MAX) ?? 0
+  const votes = headers['shardglass-votes']
   return {
     type: 'sender',
     from: { gid, replica, incarnation },
     start: start ?? '',
     count,
+    ...(typeof votes === 'string' && { votes }),
     versions,
   }
 }

@@ -19,11 +19,13 @@ import { RECOVERY_MESSAGES } from '../shardkv/recovery/messages.ts'
 import { UPGRADE_MESSAGES } from '../shardmaster/message.ts'
 import { encodeFrameOf } from './frame.ts'
 import type { Outgoing } from './link.ts'
+import { VOTE_MESSAGES } from './vote-history.ts'
 
 /** The first release does not know them. */
 const SINCE_4 = {
   ...COMPARE_MESSAGES,
   ...DISK_MESSAGES,
+  ...VOTE_MESSAGES,
   ...RULES_MESSAGES,
   ...UPGRADE_MESSAGES,
   ...COPY_MESSAGES,

@@ -17,6 +17,11 @@ export type Pasts = {
   recall(replica: number): KnownStart | null
   /** Durable when it returns. */
   remember(replica: number, start: KnownStart): void
+  /** Knows how far the replicas have voted: vote-history.ts. */
+  readonly witness?: {
+    histories(): string
+    admits(from: Sender, histories: string | undefined): boolean
+  }
 }
 
 export const NO_PASTS: Pasts = { count: 0, recall: () => null, remember: () => undefined }
@@ -26,8 +31,9 @@ export const OLD_STATUS = 410
 export const OLD = { status: OLD_STATUS, detail: 'its data directory was rolled back' } as const
 
 /** Notes the speaker's start, if it is new; false: its directory is older than its own past. */
-export function admits(pasts: Pasts, { from, start, count }: Speaker): boolean {
+export function admits(pasts: Pasts, { from, start, count, votes }: Speaker): boolean {
   if (count === 0) return true // of the first release, or without a disk
+  if (pasts.witness?.admits(from, votes) === false) return false
   const known = pasts.recall(from.replica)
   const isSameLife = known?.incarnation === from.incarnation
   if (isSameLife && known.start === start) return true

@@ -110,6 +110,7 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
     const { onNote = ignored, onRules = ignored, onTwin = ignored, onRoundTrip = ignored } = options
     const { onOld = ignored } = options
     const { self, cluster, peerTokens } = options
+    const votes = () => pasts.witness?.histories()
     const starts = new PeerStarts(peer => {
       counters.failures.twin += 1
       onTwin(peer)
@@ -118,7 +119,7 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
       ...options,
       ...{ start, leastRules, tls, onNote, onRules, onTwin, onRoundTrip, counters, starts },
       ...{ pasts, onOld },
-      identity: { self, start, cluster, peerTokens, leastRules, count: pasts.count },
+      identity: { self, start, cluster, peerTokens, leastRules, count: pasts.count, votes },
       reach: new Reach(onNote, onRules),
     }
     this.channels = new PeerChannels(this.shared, this.calls)
@@ -231,7 +232,7 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
         starts.leave(entered, null)
         return void socket.destroy()
       }
-      socket.write(switchingProtocols(answererHeaders(identity)))
+      socket.write(switchingProtocols(answererHeaders(identity, checked.from)))
       this.channels.accept(entered, socket, head)
       socket.off('error', onError)
     })

@@ -18,6 +18,7 @@ import {
 } from './access.ts'
 import { lockFolder } from './identity-lock.ts'
 import { openPasts, STARTS_FILE } from './past.ts'
+import { VOTES_FILE } from './vote-file.ts'
 import { writeWhole } from './whole-file.ts'
 
 /** What a data directory was made for. `incarnation`: 16 hex digits, new for each directory. */
@@ -57,7 +58,7 @@ const FORMAT = 1
 const FILE = 'identity.json'
 const FOLDERS = ['log', 'store'] as const
 /** All that one life of a replica has written. */
-export const OF_A_LIFE: readonly string[] = [FILE, STARTS_FILE, ...FOLDERS]
+export const OF_A_LIFE: readonly string[] = [FILE, STARTS_FILE, VOTES_FILE, ...FOLDERS]
 
 /** Opens the data directory, making it (mode 0700) if it is not there or empty. */
 export async function openDataDirectory(options: DataDirectoryOptions): Promise<DataDirectory> {

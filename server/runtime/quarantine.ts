@@ -2,7 +2,7 @@
 // kept for people to look at; the replica starts again without it, and learns.
 
 import { existsSync, mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs'
-import { basename, dirname, join } from 'node:path'
+import { basename, dirname, join, resolve } from 'node:path'
 import { OF_A_LIFE } from '../node/identity.ts'
 import { Refusal } from '../process/lifecycle.ts'
 
@@ -22,16 +22,33 @@ export function setAside(storeDir: string, nowMs = Date.now()): void {
 export function setLifeAside(dir: string, nowMs = Date.now()): void {
   const kept = join(dir, `${OLD}${nowMs}`)
   const older = readdirSync(dir).filter(name => name.startsWith(OLD))
-  mkdirSync(kept, { mode: 0o700 })
-  for (const name of OF_A_LIFE) {
-    if (existsSync(join(dir, name))) renameSync(join(dir, name), join(kept, name))
-  }
+  moveData(dir, kept)
   for (const name of older.sort().slice(0, 1 - KEPT)) {
     rmSync(join(dir, name), { recursive: true, force: true })
   }
 }
 
+/** The same for data that may be the only copy of acknowledged writes. Only an operator removes it. */
+export function keepLostWrites(dir: string, nowMs = Date.now()): string {
+  const kept = resolve(dir, `${LOST_WRITES}${nowMs}`)
+  moveData(dir, kept)
+  return kept
+}
+
+export function lostWritesIn(dir: string): readonly string[] {
+  const names = readdirSync(dir).filter(name => name.startsWith(LOST_WRITES))
+  return names.map(name => resolve(dir, name))
+}
+
+function moveData(dir: string, kept: string): void {
+  mkdirSync(kept, { mode: 0o700 })
+  for (const name of OF_A_LIFE) {
+    if (existsSync(join(dir, name))) renameSync(join(dir, name), join(kept, name))
+  }
+}
+
 const OLD = 'old-'
+const LOST_WRITES = 'lost-writes-'
 
 /** Whoever differed twice within an hour stays out until somebody has looked. */
 export function refuseIfAgain(storeDir: string, nowMs = Date.now()): void {
@@ -39,7 +56,9 @@ export function refuseIfAgain(storeDir: string, nowMs = Date.now()): void {
   if (newest === undefined || before === undefined) return
   if (newest.at - before.at > AGAIN_MS || nowMs - newest.at > AGAIN_MS) return
   throw new Refusal(
-    'diverged from its group twice within an hour: its disk or memory may be faulty. The ' +
+    'diverged from its group twice within an hour: its disk or memory may be faulty. If instead ' +
+      'another replica was restored from a snapshot, acknowledged writes may be lost: save them with ' +
+      'shardctl export --dir, and start this replica with an empty directory. The ' +
       `two states are ${before.path} and ${newest.path}; remove one of them to try again`,
   )
 }

@@ -51,7 +51,7 @@ const DOORS: readonly (readonly [string, readonly string[]])[] = [
   ['server/storage/log/', ['log-writer.ts', 'files.ts']],
   ['server/storage/lmdb/', ['lmdb-store.ts']],
   ['server/network/post/', ['posts.ts', 'receiver.ts']],
-  ['server/network/', ['transport.ts', 'counters.ts']],
+  ['server/network/', ['transport.ts', 'counters.ts', 'vote-history.ts']],
   ['server/sockets/', ['trial.ts', 'direct.ts']],
   ['server/http/fast/', ['plain-connections.ts']],
 ]

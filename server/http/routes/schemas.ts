@@ -94,6 +94,26 @@ const OPERATION_RESULT = object(
   ['sum', 'existed'],
 )
 
+const DEFRAG = object(
+  {
+    state: { type: 'string', enum: ['running', 'done', 'failed'] },
+    beforeBytes: whole,
+    copiedBytes: whole,
+    afterBytes: whole,
+    error: text,
+  },
+  ['copiedBytes', 'afterBytes', 'error'],
+)
+
+const DISK = object({
+  isFull: { type: 'boolean', description: 'only the reserve is left' },
+  availableBytes: { ...whole, description: 'until the disk is full' },
+  reserveBytes: whole,
+  reclaimableBytes: { ...whole, description: 'free pages of the store' },
+  defrag: { ...DEFRAG, type: ['object', 'null'], description: 'the latest since the start' },
+  lostWrites: { ...texts, description: 'quarantined directories that may hold lost writes' },
+})
+
 const STATUS_MEMBERS = {
   kind: { type: 'string', enum: ['shardmaster', 'shardkv'] },
   cluster: text,
@@ -101,6 +121,8 @@ const STATUS_MEMBERS = {
   commit: text,
   uptimeSeconds: { type: 'number' },
   storage: { type: 'string', enum: ['disk', 'memory'] },
+  disk: DISK,
+  isGroupFull: { type: 'boolean', description: 'on the leader: writes that add data get 507' },
   gid: whole,
   replica: whole,
   incarnation: text,
@@ -154,7 +176,7 @@ const STATUS_MEMBERS = {
     description: 'specific to the kind of node',
   },
 }
-const STATUS = object(STATUS_MEMBERS, ['peers', 'snapshot'])
+const STATUS = object(STATUS_MEMBERS, ['peers', 'snapshot', 'disk', 'isGroupFull'])
 
 /** Every process has it. */
 export const HEALTH_SCHEMA = object({ status: { type: 'string', enum: ['ok', 'ready'] } })

@@ -1,0 +1,72 @@
+// How far the replicas of a group have voted. Every promise and acceptance is a log record, and the
+// number of durable records never falls, not even in a power cut. A replica that starts with fewer than
+// it once reported was rolled back. Start counts (rollback-detection.ts) miss that if the snapshot was
+// taken from the running replica.
+
+import { DecodeError } from '../base/bytes.ts'
+import { GROUP_SERVERS_MAX } from '../base/limits.ts'
+import { list, type MessageOf, message, object, text, uint } from '../base/schema.ts'
+
+/** A rollback is detected until this many further starts have pushed it out of the history. */
+export const STARTS_KEPT = 16
+
+/** `id` is random; `records` were in the log at that start, including truncated ones. */
+type Start = { readonly count: number; readonly id: number; readonly records: number }
+
+export type VoteHistory = {
+  readonly replica: number
+  readonly incarnation: string
+  /** Oldest first. */
+  readonly starts: readonly Start[]
+  /** At least this many were durable before the next start. */
+  readonly records: number
+  /** Count of the latest start after which it accepted a value or won an election. */
+  readonly votedIn: number
+}
+
+const history = object<VoteHistory>({
+  replica: uint,
+  incarnation: text(64, /^[0-9a-f]+$/),
+  starts: list(object<Start>({ count: uint, id: uint, records: uint }), STARTS_KEPT),
+  records: uint,
+  votedIn: uint,
+})
+const histories = list(history, GROUP_SERVERS_MAX + 1)
+
+export const VOTE_MESSAGES = {
+  /** Progress since the handshake, of the process with this start id. Handled outside the core. */
+  voted: message({ start: uint, records: uint, votedIn: uint }),
+}
+
+export type VotedMessage = MessageOf<typeof VOTE_MESSAGES>
+
+declare module '../base/contract.ts' {
+  interface Messages {
+    readonly votes: VotedMessage
+  }
+}
+
+/** Empty if the text is missing or invalid: lack of evidence never raises an alarm. */
+export function parseHistories(json: string | undefined): readonly VoteHistory[] {
+  try {
+    const reading = { bytes: () => new Uint8Array(), isStrict: false, further: 0 }
+    return histories.decode(JSON.parse(json ?? '[]'), reading)
+  } catch (error) {
+    if (error instanceof SyntaxError || error instanceof DecodeError) return []
+    throw error
+  }
+}
+
+export function latestCount({ starts }: VoteHistory): number {
+  return starts.at(-1)?.count ?? 0
+}
+
+/** The first start in `told` that contradicts what is known of that replica. Old news contradicts nothing. */
+export function rolledBackStart(known: VoteHistory, told: VoteHistory): Start | null {
+  if (known.incarnation !== told.incarnation) return null
+  const isRolledBack = ({ count, id, records }: Start): boolean =>
+    count > latestCount(known)
+      ? records < known.records
+      : known.starts.some(start => start.count === count && start.id !== id)
+  return told.starts.find(isRolledBack) ?? null
+}

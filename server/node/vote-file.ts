@@ -1,0 +1,42 @@
+// `votes` in a data directory: the vote histories that this replica knows. It is overwritten in place
+// and not synced, so an update is cheap and needs no free space. A stale or torn file loses evidence,
+// but cannot invent any.
+
+import fs from 'node:fs'
+import { join } from 'node:path'
+import { fnv1a } from '../base/bytes.ts'
+import { isOutOfRoom } from '../storage/log/files.ts'
+
+export const VOTES_FILE = 'votes'
+/** Enough for the histories of the largest group. */
+const FILE_BYTES = 12 * 1024
+
+/** The first line is a checksum of the second; what follows is left over. */
+export class VoteFile {
+  private readonly fd: number
+  private isAllocated = false
+
+  constructor(dir: string) {
+    this.fd = fs.openSync(join(dir, VOTES_FILE), fs.constants.O_RDWR | fs.constants.O_CREAT, 0o600)
+  }
+
+  /** Once, before the first write. */
+  read(): string | undefined {
+    const [checksum, text = ''] = fs.readFileSync(this.fd, 'latin1').split('\n')
+    return checksum === String(fnv1a(text)) ? text : undefined
+  }
+
+  write(text: string): void {
+    const lines = `${fnv1a(text)}\n${text}\n`
+    try {
+      fs.writeSync(this.fd, this.isAllocated ? lines : lines.padEnd(FILE_BYTES), 0, 'latin1')
+      this.isAllocated = true
+    } catch (error) {
+      if (!isOutOfRoom(error)) throw error
+    }
+  }
+
+  close(): void {
+    fs.closeSync(this.fd)
+  }
+}

@@ -1,0 +1,72 @@
+// What a running replica does about its data directory: watches its space, defragments it, and keeps
+// the evidence of rolled-back peers.
+
+import { existsSync } from 'node:fs'
+import type { DiskStatus } from '../../base/backend.ts'
+import type { Event, Message, ReplicaStatus, Sender } from '../../base/contract.ts'
+import { VoteFile } from '../../node/vote-file.ts'
+import type { Wal } from '../../storage/log/log-writer.ts'
+import { lostWritesIn } from '../quarantine.ts'
+import { Defrag } from './defrag.ts'
+import { DiskMonitor, type DiskMonitorOptions } from './disk-monitor.ts'
+import { VoteWitness, type VoteWitnessOptions } from './vote-witness.ts'
+
+type Options = Omit<DiskMonitorOptions, 'flushedSlot'> &
+  Pick<VoteWitnessOptions, 'self' | 'count' | 'send' | 'onLostWrites'> & {
+    readonly status: () => ReplicaStatus
+  }
+
+export class ReplicaDisk {
+  readonly monitor: DiskMonitor
+  readonly defrag: Defrag
+  readonly witness: VoteWitness
+  private readonly file: VoteFile
+  private readonly wal: Wal
+  private readonly lostWrites: readonly string[]
+
+  constructor(options: Options) {
+    const { dir, store, wal, log, status } = options
+    this.wal = wal
+    this.monitor = new DiskMonitor({ ...options, flushedSlot: () => status().slots.durable })
+    this.defrag = new Defrag({ store, log, monitor: this.monitor })
+    this.file = new VoteFile(dir)
+    this.witness = new VoteWitness({
+      ...options,
+      file: this.file,
+      records: wal.recordCount,
+      isReady: () => status().isReady,
+    })
+    this.lostWrites = lostWritesIn(dir)
+    for (const path of this.lostWrites) {
+      const text = 'acknowledged writes may be lost: read them with shardctl export --dir'
+      log('error', text, { event: 'lostWrites', path })
+    }
+  }
+
+  /** True if the message is not for the core. */
+  intercepts(from: Sender, message: Message): boolean {
+    if (message.type !== 'voted') return this.monitor.drops(message)
+    this.witness.onMessage(from, message)
+    return true
+  }
+
+  onDurable(): void {
+    this.witness.onDurable(this.wal.recordCount)
+  }
+
+  readonly onEvents = (events: readonly Event[]): void => {
+    for (const { type } of events) {
+      if (type === 'acceptAnswered' || type === 'electionWon') this.witness.onVoted()
+    }
+  }
+
+  status(): DiskStatus {
+    const lostWrites = this.lostWrites.filter(path => existsSync(path))
+    return { ...this.monitor.status(), defrag: this.defrag.status(), lostWrites }
+  }
+
+  close(): void {
+    this.witness.stop()
+    this.file.close()
+  }
+}

@@ -1,0 +1,136 @@
+// Keeps the vote histories of a replica's group (network/vote-history.ts), and judges a peer at each
+// handshake. A rolled-back peer is rejected if that is still in time. If the group has already
+// continued with its votes, it has two logs: this replica's is the one that has to go, and it may hold
+// acknowledged writes that the other lacks. Handshakes carry all known histories, so a returning replica
+// finds that out from whichever peer it meets first.
+
+import { randomInt } from 'node:crypto'
+import type { Sender } from '../../base/contract.ts'
+import {
+  latestCount,
+  parseHistories,
+  rolledBackStart,
+  STARTS_KEPT,
+  type VotedMessage,
+  type VoteHistory,
+} from '../../network/vote-history.ts'
+import type { VoteFile } from '../../node/vote-file.ts'
+
+/** The first vote after a pause is reported at once, further ones at this interval. */
+const REPORT_MS = 100
+
+export type VoteWitnessOptions = {
+  readonly self: Pick<Sender, 'replica' | 'incarnation'>
+  /** Of this start. */
+  readonly count: number
+  /** In the log at this start. */
+  readonly records: number
+  readonly file: Pick<VoteFile, 'read' | 'write'>
+  readonly send: (replicas: readonly number[], message: VotedMessage) => void
+  /** Whether this replica is up to date in a group that has a leader. */
+  readonly isReady: () => boolean
+  /** The group has continued with this rolled-back replica. The own one must not take another step. */
+  readonly onLostWrites: (replica: number) => void
+}
+
+export class VoteWitness {
+  private readonly options: VoteWitnessOptions
+  private readonly start = randomInt(2 ** 32)
+  private readonly peers = new Map<number, VoteHistory>()
+  /** Ids of rolled-back starts that were seen from a working group, which they cannot have split. */
+  private readonly harmless = new Set<number>()
+  private own: VoteHistory
+  private timer: NodeJS.Timeout | null = null
+  private isStopped = false
+
+  constructor(options: VoteWitnessOptions) {
+    const { self, count, records, file } = options
+    this.options = options
+    const [stored, ...peers] = parseHistories(file.read())
+    // A forced recovery keeps the directory, but starts a new incarnation and a new log.
+    const before = stored?.incarnation === self.incarnation ? stored : null
+    if (before !== null) for (const peer of peers) this.peers.set(peer.replica, peer)
+    const earlier = before?.starts.filter(start => start.count < count) ?? []
+    const starts = [...earlier, { count, id: this.start, records }].slice(-STARTS_KEPT)
+    // What was read at the start may have come from the page cache, and need not be durable.
+    this.own = { ...self, starts, records: 0, votedIn: before?.votedIn ?? 0 }
+    this.save()
+  }
+
+  /** For a handshake: the own history, then the others. */
+  histories(): string {
+    return JSON.stringify([this.own, ...this.peers.values()])
+  }
+
+  /** False: the sender was rolled back. */
+  admits(from: Sender, histories: string | undefined): boolean {
+    const { isReady, onLostWrites } = this.options
+    const all = parseHistories(histories)
+    for (const told of all) {
+      const known = this.peers.get(told.replica)
+      const start = known === undefined ? null : rolledBackStart(known, told)
+      if (known === undefined || start === null) continue
+      // Of two versions of one start, only the replica itself shows which is the current one.
+      if (told.replica !== from.replica && start.count <= latestCount(known)) continue
+      if (isReady()) this.harmless.add(start.id)
+      if (told.votedIn >= start.count && !this.harmless.has(start.id)) {
+        onLostWrites(told.replica)
+        return true
+      }
+      if (told.replica === from.replica) return false
+    }
+    const [sender] = all
+    if (sender?.replica === from.replica) this.remember(sender)
+    return true
+  }
+
+  onMessage({ replica }: Sender, { start, records, votedIn }: VotedMessage): void {
+    const known = this.peers.get(replica)
+    if (known?.starts.at(-1)?.id === start) this.remember({ ...known, records, votedIn })
+  }
+
+  /** This many records are durable in the own log. */
+  onDurable(records: number): void {
+    this.own = { ...this.own, records }
+    if (this.timer === null) this.report()
+  }
+
+  /** This replica has accepted a value or won an election. */
+  onVoted(): void {
+    if (this.own.votedIn === this.options.count) return
+    this.own = { ...this.own, votedIn: this.options.count }
+    this.save()
+    this.report()
+  }
+
+  stop(): void {
+    this.isStopped = true
+  }
+
+  private report(): void {
+    if (this.isStopped) return
+    const { start, own } = this
+    const { records, votedIn } = own
+    this.options.send([...this.peers.keys()], { type: 'voted', start, records, votedIn })
+    this.timer ??= setTimeout(() => {
+      this.timer = null
+      if (this.own !== own) this.report()
+    }, REPORT_MS).unref()
+  }
+
+  private remember(told: VoteHistory): void {
+    const known = this.peers.get(told.replica)
+    const isSame = known?.incarnation === told.incarnation
+    if (isSame && latestCount(told) < latestCount(known)) return
+    const records = Math.max(told.records, isSame ? known.records : 0)
+    const votedIn = Math.max(told.votedIn, isSame ? known.votedIn : 0)
+    const isSameStart = isSame && latestCount(told) === latestCount(known)
+    if (isSameStart && records === known.records && votedIn === known.votedIn) return
+    this.peers.set(told.replica, { ...told, records, votedIn })
+    this.save()
+  }
+
+  private save(): void {
+    if (!this.isStopped) this.options.file.write(this.histories())
+  }
+}
