@@ -20,8 +20,8 @@ const PLANTED: readonly Omit<Mutant, 'row'>[] = [
   {
     name: 'image-of-pages-that-are-used-again',
     file: STORE,
-    find: 'const reader = file.root.useReadTransaction()',
-    replace: 'const reader = { done() {} }',
+    find: 'const { release } = holdFile(file)',
+    replace: 'const release = () => {}',
     by: image,
   },
   {
