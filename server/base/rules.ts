@@ -44,6 +44,8 @@ export type Rules = {
   readonly expirySkipsLocked: boolean
   /** Client names in the log may carry a label: replica/session-label.ts. */
   readonly labelsSessions: boolean
+  /** The history of configurations may continue after a gap: shardmaster/rebuild/. */
+  readonly rebuildsHistory: boolean
   /** Moves can be cancelled, wait for a destination at an older version, and leave a routing hint. */
   readonly cancelsMoves: boolean
   /** Valid tokens that the shardmasters hold; 0: they manage none. */
@@ -79,6 +81,7 @@ const FIRST = {
   extendsWrites: false,
   expirySkipsLocked: false,
   labelsSessions: false,
+  rebuildsHistory: false,
   cancelsMoves: false,
   validTokensMax: 0,
   tokenEntriesKept: 0,
@@ -106,6 +109,7 @@ const FOURTH = {
   extendsWrites: true,
   expirySkipsLocked: true,
   labelsSessions: true,
+  rebuildsHistory: true,
   cancelsMoves: true,
   validTokensMax: 1_000,
   tokenEntriesKept: 5_000,

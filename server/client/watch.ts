@@ -26,7 +26,8 @@ export async function* watchConfigs(options: WatchOptions): AsyncGenerator<Confi
       for await (const { data } of failover.events(base, { method: 'GET', path, headers })) {
         const config = decodeConfig(JSON.parse(data))
         if (config === null || config.num <= after) continue
-        if (config.num > after + 1) break // a gap: ask again from where we are
+        // A gap that no rebuild explains: ask again from where we are.
+        if (config.num > after + 1 && config.cause.op !== 'rebuild') break
         after = config.num
         yield config
       }

@@ -63,6 +63,10 @@ function timesOf(id: string): number {
   return Number.parseInt(id.split(MARK)[1] ?? '0', 10)
 }
 
+export function wasRecovered(id: string): boolean {
+  return timesOf(id) > 0
+}
+
 /** Whether the log called `one` goes on, without its majority, as `other`. */
 export function isFormerOf(one: string, other: string): boolean {
   return one.split(MARK)[0] === other.split(MARK)[0] && timesOf(one) < timesOf(other)

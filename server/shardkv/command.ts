@@ -13,6 +13,7 @@ import {
   writeFinished,
   writeTask,
 } from './atomic/task.ts'
+import { type RebaseStep, readRebaseStep, writeRebaseStep } from './handoff/rebase.ts'
 import type { CopyPlace, ShardTotal } from './message.ts'
 import {
   type LoggedWrite,
@@ -85,6 +86,7 @@ export type Command =
       readonly copy: number
     }
   | TakeCommand
+  | { readonly type: 'rebase'; readonly step: RebaseStep }
   | { readonly type: 'recovery'; readonly step: RecoveryStep }
   /** A step of an atomic change. `time`: what the leader has measured. */
   | { readonly type: 'task'; readonly task: Task; readonly time: number }
@@ -139,6 +141,7 @@ const KINDS = [
   'configExcept',
   'cancel',
   'recovery',
+  'rebase',
 ] as const
 
 /** About what a large command takes: to grow to it would copy it twice. */
@@ -155,6 +158,8 @@ export function encodeCommand(command: Command): Uint8Array {
       return writeWriteRequest(writer, command.request, command.time).done()
     case 'writes':
       return writeWrites(writer, command.request, command.time).done()
+    case 'rebase':
+      return writeRebaseStep(writer, command.step).done()
     case 'config':
       return writer.bytes(encodeConfig(command.config)).done()
     case 'configExcept':
@@ -216,6 +221,8 @@ export function readCommand(reader: ByteReader): LoggedCommand {
       return { type, writes: readWrites(reader) }
     case 'plainWrite':
       return readPlainWrite(reader)
+    case 'rebase':
+      return { type, step: readRebaseStep(reader) }
     case 'config':
       return { type, config: decodeConfig(reader.bytes()) }
     case 'configExcept': {

@@ -111,6 +111,11 @@ export class Follow {
     return [...this.coming.values()].filter(({ num }) => num > this.adopted)
   }
 
+  /** The newest that was received, adopted or not. */
+  get newest(): Config | null {
+    return this.coming.get(this.known) ?? this.state.config
+  }
+
   private proposeNext(context: MachineContext<ShardkvReply>): void {
     const { adopted } = this
     for (const num of this.coming.keys()) if (num <= adopted) this.coming.delete(num)
@@ -156,6 +161,7 @@ export class Follow {
     paces.noteAnswers(answerMicros)
     return {
       pace: paces.at(now.micros),
+      ...(this.newest === null ? {} : { at: this.newest.at }),
       ...(life === null ? {} : { life }),
       ...(after < 0 && this.mayBeginEmpty ? { isNew: true } : {}),
     }
@@ -212,7 +218,9 @@ export class Follow {
         this.known >= 0
           ? config.num === this.known + 1
           : message.data === 'lost' || !isPresent(config, this.state.gid)
-      if (!mayFollow) continue
+      const isRebuilt = config.cause.op === 'rebuild' && config.num > this.known
+      if (isRebuilt) this.coming.clear()
+      else if (!mayFollow) continue
       this.coming.set(config.num, config)
       this.rules.askSoon({ gid: 0, replica: from.replica })
       context.event({ type: 'configHeard', config: config.num })
@@ -237,6 +245,7 @@ export function canAdopt(
   // A replica of an older release would ignore the epoch.
   if (next.epoch !== undefined && !rules.recovers) return false
   if (state.recovery.isFenced || (config !== null && isNewRecovery(state, next))) return false
+  if (next.cause.op === 'rebuild') return rules.rebuildsHistory && next.num > (config?.num ?? -1)
   // Which one a group begins with is the shardmasters' word: see history.ts and incarnations.ts.
   if (config === null) return next.num === 0 || rules.movesMany
   if (next.num !== config.num + 1) return false

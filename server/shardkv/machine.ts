@@ -34,6 +34,7 @@ import { Locator } from './recovery/locator.ts'
 import { Reconciler } from './recovery/reconciler.ts'
 import type { RecoveryStep } from './recovery/step.ts'
 import type { ShardkvReply } from './reply.ts'
+import { Reporter } from './reporter.ts'
 import { Requests } from './requests.ts'
 import { SessionExpiry } from './session-expiry.ts'
 import type { ShardkvSettings } from './settings.ts'
@@ -71,6 +72,7 @@ export function createShardkvMachine(options: ShardkvMachineOptions): ShardkvMac
 export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
   private readonly state: GroupState
   private readonly follow: Follow
+  private readonly reporter: Reporter
   readonly giver: Giver
   private readonly taker: Taker
   private readonly arrivals = new Arrivals()
@@ -97,6 +99,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
     this.state = new GroupState(gid, settings)
     this.giver = new Giver(this.state, this.changes)
     this.follow = new Follow(this.state, shardmasters, this, mayBeginEmpty)
+    this.reporter = new Reporter(this.state, () => this.follow.newest)
     this.moves = new Moves(this.state, this.changes)
     this.taker = new Taker(this.state, this.arrivals, this.giver.rest)
     this.expiry = new SessionExpiry(this.state)
@@ -184,6 +187,9 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
       case 'cancel':
         this.follow.cancellations.onApplied()
         this.moves.cancel(command, applied, context)
+        return null
+      case 'rebase':
+        this.moves.applyRebase(command.step, applied, transaction, context)
         return null
       case 'receive':
         this.taker.apply(command, applied, transaction, context)
@@ -298,6 +304,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
       this.giver.onReply(from, message, context)
       this.requests.answerHeld(context)
     }
+    if (message.type === 'survey') this.reporter.onSurvey(message.reservation)
     if (message.type === 'taskDone') this.tasks.onDone(from, message, context)
     if (message.type === 'locateShards' || message.type === 'shardsLocated') {
       this.locator.onMessage(from, message, context)
@@ -327,6 +334,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
   }
 
   onTick(context: Context): void {
+    this.reporter.tick(context)
     this.lockWaits.tick(context)
     this.requests.answerHeld(context)
     this.feeds.tick(context)
@@ -341,7 +349,13 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
   wakeAt(): number {
     const { follow, giver, expiry, requests, feeds, dueKeys, transactions } = this
     const keys = Math.min(dueKeys.wakeAt(), transactions.wakeAt(), this.lockWaits.wakeAt)
-    const waits = Math.min(requests.wakeAt(), feeds.wakeAt, this.locator.wakeAt, keys)
+    const waits = Math.min(
+      requests.wakeAt(),
+      feeds.wakeAt,
+      this.reporter.wakeAt,
+      this.locator.wakeAt,
+      keys,
+    )
     return Math.min(follow.wakeAt(), giver.wakeAt(), expiry.wakeAt(), waits)
   }
 

@@ -113,6 +113,8 @@ type Poll = {
   readonly after: number
   readonly sizes: readonly ShardSize[]
   readonly pace?: Pace
+  /** When configuration `after` was decided: tells two histories apart. */
+  readonly at?: number
   /** Whose it is, where one shardmaster passes it to another. */
   readonly gid?: number
   /** Of the group's data: shardmaster/incarnations.ts. */
@@ -156,11 +158,12 @@ export const SHARDKV_MESSAGES = {
       after: uintOrBefore,
       sizes: list(size, SHARDS_MAX),
       pace: optional(pace),
+      at: optional(uint),
       gid: optional(uint),
       life: optional(text(LIFE_LENGTH_MAX)),
       isNew: optional(flag),
     },
-    ['configs'],
+    ['configs', 'survey'],
   ),
   /**
    * Without gaps from `after` + 1 on; `latest` is the newest that the answerer has applied. `data`: what the

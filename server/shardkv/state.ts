@@ -9,6 +9,7 @@ import { type Config, shardOf } from '../shardmaster/config.ts'
 import { decodeConfig, encodeConfig } from '../shardmaster/decode.ts'
 import { GroupTime } from './group-time.ts'
 import { PreviousOwners } from './handoff/previous-owners.ts'
+import { Rebase } from './handoff/rebase.ts'
 import {
   CONFIG_KEY,
   GROUPS_KEY,
@@ -52,6 +53,7 @@ export class GroupState {
   readonly previousOwners = new PreviousOwners()
   readonly outcomes = new Outcomes()
   readonly time = new GroupTime()
+  readonly rebase: Rebase
   /** The last one that was applied. */
   slot = 0
   /** Shards that came to be served here since a leader looked for keys of theirs that end. */
@@ -66,6 +68,7 @@ export class GroupState {
 
   constructor(gid: number, settings = DEFAULT_SHARDKV_SETTINGS) {
     this.gid = gid
+    this.rebase = new Rebase(gid)
     this.settings = settings
   }
 
@@ -95,6 +98,7 @@ export class GroupState {
     this.outcomes.load(store)
     this.previousOwners.load(store)
     this.time.load(store)
+    this.rebase.load(store)
     this.recovery = decodeRecovery(store.get(RECOVERY_KEY))
     this.storedRecovery = this.recovery
     this.slot = readApplied(store)

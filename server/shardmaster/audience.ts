@@ -79,9 +79,18 @@ export class Audience {
   tellNews(context: Context): void {
     const { latestNum } = this.history
     if (latestNum <= this.toldNum) return
+    if (this.toldNum < this.history.first && this.history.first > 0) this.dismissPolls(context)
     this.toldNum = latestNum
     this.answerPolls(this.polls.takeBehind(latestNum), context)
     for (const watch of this.watches.takeBehind(latestNum)) this.answerWatch(watch, context)
+  }
+
+  /** They came before a rebuild, when no group's identity could be checked: each is to poll again. */
+  private dismissPolls({ send }: Context): void {
+    const latest = this.history.latestNum
+    for (const { who, after } of this.polls.takeBehind(latest)) {
+      send([who], { type: 'configs', after, configs: [], latest })
+    }
   }
 
   /** Answers all who have waited long enough. */
@@ -92,7 +101,7 @@ export class Audience {
   }
 
   private answerWatch({ who, after }: Waiter<number>, context: Context): void {
-    const next = this.history.read(context.store, after + 1)
+    const next = this.history.read(context.store, this.history.successor(after))
     const config = next ?? this.history.latest
     if (config === null) context.reply(who, { type: 'notLeader', leader: null })
     else context.reply(who, { type: 'config', config, isNew: next !== null })

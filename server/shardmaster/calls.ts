@@ -37,6 +37,7 @@ import type {
   ShardmasterRequest,
   UpgradeView,
 } from './operation.ts'
+import { rebuildPlan } from './rebuild/messages.ts'
 import { RECOVERY_VARIANTS } from './recovery-change.ts'
 import { tokenAction } from './tokens.ts'
 
@@ -99,6 +100,8 @@ export const shardmasterCalls: CallSchema<ShardmasterRequest, ShardmasterReply> 
     'upgrade',
     'finishUpgrade',
     'balance',
+    'planRebuild',
+    'rebuild',
     'handoffs',
     'tokens',
   ] satisfies ShardmasterRequest['type'][],
@@ -111,6 +114,8 @@ export const shardmasterCalls: CallSchema<ShardmasterRequest, ShardmasterReply> 
     watch: variant({ after: uint }),
     tokens: variant({ action: nullable(tokenAction) }),
     handoffs: variant({}),
+    planRebuild: variant({}),
+    rebuild: variant({ without: list(gid, GROUPS_MAX), servers, actor: words, reason: words }),
     upgrade: variant({}),
     finishUpgrade: variant({ without: addresses }),
   }),
@@ -118,6 +123,7 @@ export const shardmasterCalls: CallSchema<ShardmasterRequest, ShardmasterReply> 
     config: variant({ config, isNew: flag }),
     history: variant({ configs: list(config, HISTORY_MAX) }),
     plan: variant({ plan }),
+    rebuildPlan: variant({ plan: rebuildPlan }),
     handoffs: variant({ handoffs: pendingHandoffs }),
     tokens: variant({ revision: uint }),
     upgrade: variant({ upgrade }),

@@ -7,9 +7,9 @@ import { ByteReader, ByteWriter, DecodeError, fnv1aBytes } from '../base/bytes.t
 import type { RequestId } from '../replica/session.ts'
 import type { CancelReport } from './cancel.ts'
 import type { RefusalKind } from './change.ts'
-import type { Partitioner } from './config.ts'
+import type { Config, Partitioner } from './config.ts'
 import { cancelledHandoffs, fromJson, partitioner } from './config-schema.ts'
-import { decodeChange, record, text } from './decode.ts'
+import { decodeChange, decodeConfig, encodeConfig, record, text } from './decode.ts'
 import type { AnyChange } from './operation.ts'
 import { type TokenAction, tokenAction } from './tokens.ts'
 
@@ -45,6 +45,12 @@ export type Command =
       readonly life: string
     }
   | ({ readonly type: 'cancelled' } & CancelReport)
+  /** Continues the history after a gap. `formations`: gid → what the group is known by. */
+  | {
+      readonly type: 'rebuild'
+      readonly configs: readonly Config[]
+      readonly formations: ReadonlyMap<number, string>
+    }
 
 export type ChangeCommand = Extract<Command, { type: 'change' }>
 export type ExpireCommand = Extract<Command, { type: 'expire' }>
@@ -60,7 +66,7 @@ export type Outcome =
     }
   | { readonly type: 'conditionFailed'; readonly latest: number }
 
-const KINDS = ['init', 'change', 'expire', 'meet', 'tokens', 'cancelled'] as const
+const KINDS = ['init', 'change', 'expire', 'meet', 'tokens', 'cancelled', 'rebuild'] as const
 const OUTCOMES = ['config', 'refused', 'conditionFailed'] as const
 const REFUSALS = ['unknown-group', 'conflict', 'bad-request'] as const
 
@@ -83,6 +89,12 @@ export function encodeCommand(command: Command): Uint8Array {
       return writer.json(command.action).done()
     case 'cancelled':
       return writer.uint(command.gid).uint(command.base).json(command.handoffs).done()
+    case 'rebuild':
+      writer.uint(command.configs.length)
+      for (const config of command.configs) writer.bytes(encodeConfig(config))
+      writer.uint(command.formations.size)
+      for (const [gid, formation] of command.formations) writer.uint(gid).text(formation)
+      return writer.done()
     case 'meet':
       return writer.uint(command.gid).text(command.before).text(command.life).done()
     default:
@@ -187,6 +199,12 @@ function readCommand(reader: ByteReader, type: Command['type']): Command {
     case 'cancelled': {
       const report = { gid: reader.uint(), base: reader.uint() }
       return { type, ...report, handoffs: fromJson(cancelledHandoffs, reader.json()) }
+    }
+    case 'rebuild': {
+      const configs = Array.from({ length: reader.uint() }, () => decodeConfig(reader.bytes()))
+      const formations = new Map<number, string>()
+      for (let left = reader.uint(); left > 0; left--) formations.set(reader.uint(), reader.text())
+      return { type, configs, formations }
     }
     case 'meet':
       return { type, gid: reader.uint(), before: reader.text(), life: reader.text() }

@@ -48,6 +48,7 @@ export const cancelledHandoffs = list(
 
 const cause = union<Cause, 'op'>('op', {
   init: variant({}),
+  rebuild: variant({ from: uint, actor: words, reason: words }),
   recover: variant({ ...RECOVERY_FIELDS.recover, actor: words, reason: words }),
   reopen: variant({ ...RECOVERY_FIELDS.reopen, actor: words, reason: words }),
   abandon: variant({ ...RECOVERY_FIELDS.abandon, actor: words, reason: words }),

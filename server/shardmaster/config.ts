@@ -1,5 +1,6 @@
 // Numbered configurations: which group owns which shard. Config 0 has no groups and every shard at
-// gid 0. A configuration never changes once it is decided; the next one has the next number.
+// gid 0. A configuration never changes once it is decided; the next one has the next number, except
+// after a rebuild.
 
 import { type ByteString, fnv1a } from '../base/bytes.ts'
 import type { CancelChange, Cancelled } from './cancel.ts'
@@ -13,6 +14,13 @@ export type ShardMove = { readonly shard: number; readonly gid: number }
 /** What made a configuration, and who asked for it, why. */
 export type Cause =
   | { readonly op: 'init' }
+  /** The history continues here after a gap. `from`: the newest configuration that anybody knew. */
+  | {
+      readonly op: 'rebuild'
+      readonly from: number
+      readonly actor: string
+      readonly reason: string
+    }
   | (RecoveryChange & { readonly actor: string; readonly reason: string })
   | (CancelChange & { readonly actor: string; readonly reason: string })
   | (Cancelled & { readonly op: 'cancelled'; readonly actor: string; readonly reason: string })

@@ -99,6 +99,14 @@ function parse(bytes: Uint8Array): unknown {
 function cause(value: unknown): Cause {
   const json = record(value)
   if (json.op === 'init') return { op: 'init' }
+  if (json.op === 'rebuild') {
+    return {
+      op: json.op,
+      from: whole(json.from),
+      actor: text(json.actor),
+      reason: text(json.reason),
+    }
+  }
   if (json.op === 'cancelled') {
     const cancelled = { gid: whole(json.gid), handoffs: fromJson(cancelledHandoffs, json.handoffs) }
     return { op: json.op, ...cancelled, actor: text(json.actor), reason: text(json.reason) }

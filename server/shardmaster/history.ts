@@ -3,7 +3,7 @@
 //
 // Store: `c` + num (8 bytes, big-endian) → JSON of the configuration; `l` → the latest num;
 // `g` + gid (4 bytes, big-endian) → the num in which that group joined last, never deleted; and
-// behind it, once it has come again, how often it joined.
+// behind it, once it has come again, how often it joined; `e` → the gaps that rebuilds have left.
 
 import { assert } from '../base/assert.ts'
 import { ByteReader, type ByteString, ByteWriter } from '../base/bytes.ts'
@@ -21,12 +21,29 @@ import { decodeConfig, encodeConfig } from './decode.ts'
 type Held = { readonly config: Config; readonly bytes: number }
 
 const LATEST = 'l'
+const GAPS = 'e'
 
 export class ConfigHistory {
   private newest: Config | null = null
   /** num → configuration, of the highest numbers. */
   private readonly cache = new Map<number, Held>()
   private cachedBytes = 0
+  /** Ascending: the configurations between `after` and `next` were lost, or never issued. */
+  private gaps: { readonly after: number; readonly next: number }[] = []
+
+  /** From this number on there is no gap: the last rebuilt configuration, or 0. */
+  get first(): number {
+    return this.gaps.at(-1)?.next ?? 0
+  }
+
+  /** The number that follows `num`. */
+  successor(num: number): number {
+    return this.gaps.find(({ after, next }) => num >= after && num < next)?.next ?? num + 1
+  }
+
+  private predecessor(num: number): number {
+    return this.gaps.find(({ next }) => next === num)?.after ?? num - 1
+  }
 
   /** Null until the group's log has made configuration 0. */
   get latest(): Config | null {
@@ -42,18 +59,36 @@ export class ConfigHistory {
     this.cache.clear()
     this.cachedBytes = 0
     this.newest = null
+    this.gaps = []
+    const gaps = new ByteReader(store.get(GAPS) ?? new Uint8Array())
+    while (gaps.remaining > 0) this.gaps.push({ after: gaps.uint(), next: gaps.uint() })
     const latest = store.get(LATEST)
     if (latest !== undefined) this.newest = this.held(store, new ByteReader(latest).uint()).config
   }
 
   append(transaction: StoreTransaction, config: Config): void {
-    assert(config.num === this.latestNum + 1, 'configurations are numbered without gaps')
+    if (config.cause.op === 'rebuild') this.appendGap(transaction, config)
+    assert(
+      config.num === this.successor(this.latestNum),
+      'configurations are numbered without gaps',
+    )
     const encoded = encodeConfig(config)
     transaction.put(configKey(config.num), encoded)
     transaction.put(LATEST, new ByteWriter(8).uint(config.num).done())
     if (config.cause.op === 'join') this.appendJoin(transaction, config.cause.gid, config.num)
     this.newest = config
     this.keep(config.num, { config, bytes: encoded.length })
+  }
+
+  /** Its groups count as having joined there. */
+  private appendGap(transaction: StoreTransaction, { num, groups }: Config): void {
+    this.gaps.push({ after: this.latestNum, next: num })
+    const writer = new ByteWriter()
+    for (const { after, next } of this.gaps) writer.uint(after).uint(next)
+    transaction.put(GAPS, writer.done())
+    for (const gid of Object.keys(groups)) {
+      transaction.put(groupKey(Number(gid)), new ByteWriter(8).uint(num).done())
+    }
   }
 
   private appendJoin(transaction: StoreTransaction, gid: number, num: number): void {
@@ -66,7 +101,8 @@ export class ConfigHistory {
   formerServers(store: StoreReader, gid: number): readonly string[] | null {
     const { num, joins } = readJoins(store, gid)
     if (joins === 0) return null
-    const cause = this.held(store, num).config.cause
+    const { cause, groups } = this.held(store, num).config
+    if (cause.op === 'rebuild') return groups[gid] ?? null
     assert(cause.op === 'join', 'a group joined where it is said to have')
     return cause.servers
   }
@@ -82,17 +118,18 @@ export class ConfigHistory {
     return isPresent ? num - 1 : this.latestNum
   }
 
-  /** A configuration that was decided; null for a number that there is not (yet). */
+  /** A configuration that was decided; null for a number that there is not (yet), or that was lost. */
   read(store: StoreReader, num: number): Config | null {
     if (!(Number.isInteger(num) && num >= 0 && num <= this.latestNum)) return null
+    if (this.successor(num - 1) !== num) return null
     return num === this.newest?.num ? this.newest : this.held(store, num).config
   }
 
-  /** From `num` + 1 on without gaps: as many as one message may carry. */
+  /** From `num` + 1 on, or from the last rebuild if that is later: as many as one message may carry. */
   after(store: StoreReader, num: number): readonly Config[] {
     const configs: Config[] = []
     let bytes = 0
-    for (let next = Math.max(num, -1) + 1; next <= this.latestNum; next++) {
+    for (let next = Math.max(num + 1, this.first); next <= this.latestNum; next++) {
       const held = this.held(store, next)
       bytes += held.bytes
       const isFull = bytes > CONFIGS_REPLY_BYTES_MAX || configs.length >= CONFIGS_PER_POLL
@@ -106,7 +143,11 @@ export class ConfigHistory {
   newestFirst(store: StoreReader, limit: number): readonly Config[] {
     const configs: Config[] = []
     let bytes = 0
-    for (let num = this.latestNum; num >= 0 && configs.length < limit; num--) {
+    for (
+      let num = this.latestNum;
+      num >= 0 && configs.length < limit;
+      num = this.predecessor(num)
+    ) {
       const held = this.held(store, num)
       bytes += held.bytes
       if (bytes > HISTORY_BYTES_MAX && configs.length > 0) break

@@ -18,6 +18,9 @@ import type { ShardmasterReply } from './operation.ts'
 
 type Poll = Pick<Extract<Message, { type: 'configPoll' }>, 'after' | 'life' | 'isNew'>
 
+/** Of a group that holds shards and missed a rebuild: any formation will do, unless it is empty. */
+export const UNKNOWN_LIFE = '?'
+
 /** When each group was last heard under the name that it is known by. Of this replica alone. */
 export class Callers {
   private readonly heard = new Map<number, number>()
@@ -47,10 +50,14 @@ export function isOther(
   if (!context.rules.current.knowsLives || latest === null || !isPresent(latest, gid)) return false
   const { id: before } = readLife(context.store, gid)
   // A group that has just formed goes by the first rules, and does not name its life yet.
-  if (life === undefined) return before !== '' && after < 0
+  if (life === undefined) return before !== '' && after < (before === UNKNOWN_LIFE ? 1 : 0)
   const { micros } = context.now
   if (before === life) {
     callers.note(gid, micros)
+    return false
+  }
+  if (before === UNKNOWN_LIFE && after > 0) {
+    if (context.isLeader) context.propose(encodeCommand({ type: 'meet', gid, before, life }), null)
     return false
   }
   // One went on without the others; as long as these are heard, it was a mistake.
@@ -76,6 +83,13 @@ export function applyMeet(
 export function replaceLife(transaction: StoreTransaction, gid: number, life: string): void {
   const { from } = readLife(transaction, gid)
   transaction.put(lifeKey(gid), new ByteWriter().text(life).uint(from).done())
+}
+
+/** After a rebuild. The survivor's own record stays for a group that did not report. */
+export function restoreLife(transaction: StoreTransaction, gid: number, life: string): void {
+  const isKnown = readLife(transaction, gid).id !== ''
+  if (life === '' || (life === UNKNOWN_LIFE && isKnown)) return
+  transaction.put(lifeKey(gid), new ByteWriter().text(life).uint(0).done())
 }
 
 export function forgetLife(transaction: StoreTransaction, gid: number): void {

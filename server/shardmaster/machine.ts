@@ -29,12 +29,12 @@ import { Callers, isOther } from './incarnations.ts'
 import { Leavers } from './leavers.ts'
 import type { ShardmasterReply, ShardmasterRequest } from './operation.ts'
 import { planChange } from './plan.ts'
+import { Rebuild } from './rebuild/rebuild.ts'
 import { RecoveryGuard } from './recovery-guard.ts'
 import { ReportedSizes } from './sizes.ts'
 import { ShardmasterState } from './state.ts'
 import type { TokenAction } from './tokens.ts'
 import { Upgrade } from './upgrade.ts'
-import { Witnesses } from './witnesses.ts'
 
 /** What configuration 0 is made with. Once there is one, the log's word counts and not these. */
 export type ShardmasterOptions = {
@@ -69,7 +69,7 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
   private readonly holdings = new Holdings()
   readonly leavers = new Leavers(this.state.history)
   readonly tokens = this.state.tokens
-  private readonly witnesses = new Witnesses()
+  private readonly rebuild = new Rebuild(this.state.history)
   private readonly callers = new Callers()
   private readonly guard = new RecoveryGuard()
   private readonly duties: Duties
@@ -106,6 +106,13 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
       case 'handoffs':
         if (context.isLeader)
           context.reply(id, { type: 'handoffs', handoffs: this.pending(context) })
+        else refuseAsFollower(id, context)
+        break
+      case 'planRebuild':
+        this.rebuild.onPlan(id, context)
+        break
+      case 'rebuild':
+        if (context.isLeader && this.config() !== null) this.rebuild.onRequest(id, request, context)
         else refuseAsFollower(id, context)
         break
       case 'upgrade':
@@ -146,21 +153,33 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
 
   onApplied(context: Context): void {
     this.duties.onApplied(context)
+    this.rebuild.onApplied(context)
     this.audience.tellNews(context)
   }
 
   onMessage(from: Sender, message: Message, context: Context): void {
     if (message.type === 'groupRules') this.upgrade.onReport(from, message, context)
     if (message.type === 'movesCancelled') this.onCancelled({ ...message, gid: from.gid }, context)
+    if (message.type === 'groupReport') this.rebuild.onReport(from, message, context)
+    if (message.type === 'survey') this.rebuild.survey.join(message.reservation, context)
     if (message.type !== 'configPoll') return
+    this.onPoll(from, message, context)
+    if (from.gid !== context.self.gid) this.rebuild.survey.ask(from, context)
+  }
+
+  private onPoll(
+    from: Sender,
+    message: Extract<Message, { type: 'configPoll' }>,
+    context: Context,
+  ): void {
     const gid = from.gid === context.self.gid ? (message.gid ?? 0) : from.gid
     const { latest, latestNum } = this.state.history
     this.sizes.take(gid, message, latest?.shards.length ?? 0)
     this.holdings.onPoll(gid, message.sizes, context.now.micros)
     this.guard.onPoll(gid, message, context)
     this.leavers.onPoll(gid, message.sizes.length, context)
-    if (context.isLeader) this.witnesses.hear(gid, message, latestNum, context)
-    const isUnknown = isOther(gid, message, latest, this.asking(context))
+    const isTrusted = this.rebuild.onPoll(gid, message, context)
+    const isUnknown = isTrusted && isOther(gid, message, latest, this.asking(context))
     // Passed on by another replica of this group, which answers it itself.
     if (from.gid === context.self.gid) return
     const { leader, self, rules } = context
@@ -171,15 +190,18 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
       const passed = rules.current.movesMany ? { ...message, gid } : message
       context.send([{ gid: self.gid, replica: leader }], passed)
     }
+    if (!isTrusted) return
     if (isUnknown) return this.audience.turnAway(from, message, context)
     this.audience.onPoll({ gid: from.gid, replica: from.replica }, message.after, context)
   }
 
   private onCancelled(report: CancelReport, context: Context): void {
-    const { isLeader, rules, now } = context
+    const { isLeader, rules } = context
     if (!isLeader || !rules.current.cancelsMoves) return
-    if (report.base !== this.state.history.latestNum || this.witnesses.later(now.micros) !== null)
-      return
+    const { latestNum, first } = this.state.history
+    if (report.base !== latestNum || this.rebuild.refusal(context) !== null) return
+    // A rebuild has voided these already.
+    if (report.handoffs.some(({ config }) => config < first)) return
     context.propose(encodeCommand({ ...report, type: 'cancelled' }), null)
   }
 
@@ -193,7 +215,7 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
   }
 
   onLeadership(context: Context): void {
-    this.witnesses.clear()
+    this.rebuild.onLeadership(context)
     this.upgrade.onLeadership(context)
     this.guard.onLeadership(context)
     this.duties.onLeadership(context)
@@ -204,10 +226,16 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
     this.audience.tellLate(context)
     this.duties.onTick(context)
     this.upgrade.tick(context)
+    this.rebuild.tick(context)
   }
 
   wakeAt(): number {
-    return Math.min(this.audience.wakeAt, this.duties.wakeAt, this.upgrade.wakeAt)
+    return Math.min(
+      this.audience.wakeAt,
+      this.duties.wakeAt,
+      this.upgrade.wakeAt,
+      this.rebuild.wakeAt,
+    )
   }
 
   replicas(): readonly number[] | null {
@@ -233,6 +261,8 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
       shards: latest?.shards.length ?? 0,
       partitioner: latest?.partitioner ?? null,
       sessions: this.state.sessionCount,
+      isDataMissing: this.rebuild.problem !== null,
+      problem: this.rebuild.problem,
       ...this.audience.counts,
     }
   }
@@ -251,12 +281,8 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
       context.reply(id, { type: 'refused', kind: 'bad-request', detail, latest: latest.num })
       return
     }
-    const later = this.witnesses.later(context.now.micros)
-    if (later !== null) {
-      const detail = missing(later)
-      context.reply(id, { type: 'refused', kind: 'conflict', detail, latest: latest.num })
-      return
-    }
+    const unsafe = this.rebuild.refusal(context)
+    if (unsafe !== null) return context.reply(id, unsafe)
     const objection =
       whyNotYet(request.change, context.rules.current) ??
       this.holdings.objectionTo(request.change, context.now.micros)
@@ -326,8 +352,12 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
     const { history } = this.state
     switch (request.type) {
       case 'query': {
-        const config = history.read(store, request.num) ?? latest
-        return { type: 'config', config, isNew: false }
+        const config = history.read(store, request.num)
+        if (config === null && request.num >= 0 && request.num < history.first) {
+          const detail = `configuration ${request.num} was lost or skipped when the shardmasters were rebuilt`
+          return { type: 'refused', kind: 'unknown-group', detail, latest: latest.num }
+        }
+        return { type: 'config', config: config ?? latest, isNew: false }
       }
       case 'history': {
         const limit = Math.min(request.limit, HISTORY_MAX)
@@ -353,13 +383,6 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
         return unreachable(request)
     }
   }
-}
-
-function missing({ gid, config }: { readonly gid: number; readonly config: number }): string {
-  return (
-    `group ${gid} is at configuration ${config}, which is unknown here: the shardmasters' ` +
-    'data is missing, restore their data directories'
-  )
 }
 
 /** Definite: nothing was done. A leader without a configuration has not begun its work. */

@@ -7,6 +7,7 @@ import type { RequestId } from '../replica/session.ts'
 import type { CancelChange } from './cancel.ts'
 import type { Config, ShardMove } from './config.ts'
 import type { PendingHandoff } from './holdings.ts'
+import type { RebuildPlan } from './rebuild/messages.ts'
 import type { RecoveryChange } from './recovery-change.ts'
 import type { TokenAction } from './tokens.ts'
 
@@ -51,6 +52,16 @@ export type ShardmasterRequest =
   | { readonly type: 'tokens'; readonly action: TokenAction | null }
   /** The unfinished moves, as the groups last reported them to the leader. */
   | { readonly type: 'handoffs' }
+  /** The preview of a rebuild. Without a leader, any replica responds. */
+  | { readonly type: 'planRebuild' }
+  /** Rebuilds the state from the groups, if that is needed. `servers`: of the shardmasters; []: as before. */
+  | {
+      readonly type: 'rebuild'
+      readonly without: readonly number[]
+      readonly servers: readonly string[]
+      readonly actor: string
+      readonly reason: string
+    }
   /** Which rules the replicas know, and what newer ones wait for. */
   | { readonly type: 'upgrade' }
   /** Takes up the newest rules now, without waiting for these replicas. */
@@ -121,6 +132,7 @@ export type UpgradeView = {
 }
 
 export type ShardmasterReply =
+  | { readonly type: 'rebuildPlan'; readonly plan: RebuildPlan }
   | { readonly type: 'tokens'; readonly revision: number }
   | { readonly type: 'upgrade'; readonly upgrade: UpgradeView }
   | { readonly type: 'config'; readonly config: Config; readonly isNew: boolean }

@@ -20,7 +20,7 @@ import {
 import { type Config, initialConfig } from './config.ts'
 import type { ShardmasterEvent } from './event.ts'
 import { ConfigHistory } from './history.ts'
-import { applyMeet, forgetLife, replaceLife } from './incarnations.ts'
+import { applyMeet, forgetLife, replaceLife, restoreLife } from './incarnations.ts'
 import type { ShardmasterReply } from './operation.ts'
 import { countMoves } from './rebalance.ts'
 import { countSessions, expireSessions, readSession, writeSession } from './sessions.ts'
@@ -68,6 +68,9 @@ export class ShardmasterState {
         this.append(recordCancelled(latest, command, place.applied.wallMs), place)
         return null
       }
+      case 'rebuild':
+        this.rebuild(command, place)
+        return null
       case 'meet':
         applyMeet(place.transaction, command, this.history.latestNum)
         return null
@@ -79,6 +82,16 @@ export class ShardmasterState {
   /** Two leaders may each have proposed it, with different options: the first one counts. */
   private init(config: Config, place: Place): void {
     if (this.history.latest === null) this.append(config, place)
+  }
+
+  private rebuild(
+    { configs, formations }: Extract<Command, { type: 'rebuild' }>,
+    place: Place,
+  ): void {
+    // Proposed twice.
+    if ((configs[0]?.num ?? 0) <= this.history.latestNum) return
+    for (const config of configs) this.append(config, place)
+    for (const [gid, formation] of formations) restoreLife(place.transaction, gid, formation)
   }
 
   private change(command: ChangeCommand, place: Place): ShardmasterReply {
@@ -129,7 +142,10 @@ export class ShardmasterState {
     const before = this.history.latest
     this.history.append(transaction, config)
     if (config.cause.op === 'join') forgetLife(transaction, config.cause.gid)
-    const movedShards = before === null ? 0 : countMoves(before.shards, config.shards)
+    const movedShards =
+      before === null || config.cause.op === 'rebuild'
+        ? 0
+        : countMoves(before.shards, config.shards)
     const { num, cause } = config
     if (cause.op === 'recover') replaceLife(transaction, cause.gid, cause.formation)
     const groups = Object.keys(config.groups).length

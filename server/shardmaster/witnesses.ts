@@ -1,47 +1,59 @@
-// Groups that know later configurations than there are. A leader has all that was decided: so its own group's
-// data is missing, and a change would begin another history under the same numbers.
+// Groups that know a configuration which is not in this history. A leader has all that was decided,
+// so its own data is missing then, and a change would reuse a number. Followers keep the evidence
+// too, for the moment when they are elected.
 
-import type { Message } from '../base/contract.ts'
 import { HISTORY_MISSING_MS } from '../base/limits.ts'
 import type { MachineContext } from '../base/machine.ts'
-import type { ShardmasterReply } from './operation.ts'
+import type { StoreReader } from '../base/store.ts'
+import type { ConfigHistory } from './history.ts'
 
-type Later = { readonly gid: number; readonly config: number }
+/** A group's newest configuration: its number and, from newer releases, when it was decided. */
+type Known = { readonly after: number; readonly at?: number | undefined }
+type Witness = { readonly gid: number; readonly config: number }
 
 export class Witnesses {
-  /** gid → the newest configuration that it knows, of those that are ahead. */
-  private readonly ahead = new Map<number, number>()
-  /** Since when there are such, µs. */
-  private since = 0
-  private isTold = false
+  private readonly history: ConfigHistory
+  /** By gid. `since`: µs. */
+  private readonly ahead = new Map<number, Known & { readonly since: number }>()
 
-  clear(): void {
-    this.ahead.clear()
-    this.isTold = false
+  constructor(history: ConfigHistory) {
+    this.history = history
   }
 
-  /** On a leader: what a group asked for. */
+  /** Only an emptied group withdraws its evidence: a new leader knows no more than was adopted. */
   hear(
-    gid: number,
-    { after }: Pick<Extract<Message, { type: 'configPoll' }>, 'after'>,
-    latest: number,
-    context: MachineContext<ShardmasterReply>,
+    { gid }: { readonly gid: number },
+    { after, at }: Known,
+    { store, now }: Pick<MachineContext<never>, 'store' | 'now'>,
   ): void {
-    const { micros } = context.now
-    if (after <= latest) this.ahead.delete(gid)
-    else {
-      if (this.ahead.size === 0) this.since = micros
-      this.ahead.set(gid, after)
-    }
-    const later = this.later(micros)
-    if (later !== null && !this.isTold) context.event({ type: 'historyMissing', latest, ...later })
-    this.isTold = later !== null
+    if (after < 0) this.ahead.delete(gid)
+    if (!this.isUnknown({ after, at }, store)) return
+    const before = this.ahead.get(gid)
+    if (before !== undefined && this.isUnknown(before, store)) return
+    this.ahead.set(gid, { after, at, since: now.micros })
   }
 
-  /** Null: there is none; or only since a moment ago, as where this leader was deposed and does not know it yet. */
-  later(micros: number): Later | null {
-    const [first] = this.ahead
-    if (first === undefined || micros - this.since < HISTORY_MISSING_MS * 1000) return null
-    return { gid: first[0], config: first[1] }
+  /** Whether this history has other contents under the same number. */
+  differs({ after, at }: Known, store: StoreReader): boolean {
+    if (at === undefined || after < this.history.first) return false
+    return (this.history.read(store, after)?.at ?? at) !== at
+  }
+
+  /** Null if there is none that was heard by `heardBy`, µs. */
+  first(store: StoreReader, heardBy = Number.POSITIVE_INFINITY): Witness | null {
+    for (const [gid, known] of this.ahead) {
+      if (!this.isUnknown(known, store)) this.ahead.delete(gid)
+      else if (known.since <= heardBy) return { gid, config: known.after }
+    }
+    return null
+  }
+
+  /** One that has lasted: a leader that was deposed a moment ago is behind, too. */
+  confirmed(store: StoreReader, micros: number): Witness | null {
+    return this.first(store, micros - HISTORY_MISSING_MS * 1000)
+  }
+
+  private isUnknown(known: Known, store: StoreReader): boolean {
+    return known.after > Math.max(0, this.history.latestNum) || this.differs(known, store)
   }
 }

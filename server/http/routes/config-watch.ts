@@ -90,7 +90,7 @@ async function* configEvents(
 async function next(options: ConfigWatchOptions, last: number | null): Promise<Config | null> {
   const askedAt = performance.now()
   const reply = last === null ? await latest(options) : await following(options, last)
-  if (reply?.type === 'config' && (last === null || reply.config.num === last + 1)) {
+  if (reply?.type === 'config' && (last === null || reply.isNew)) {
     return reply.config
   }
   // A refusal comes at once: so would the next.

@@ -39,6 +39,7 @@ import { AGAIN, FINAL, type Judgement, PERHAPS_RUN } from '../judgement.ts'
 import { PLACELESS } from '../request-trace.ts'
 import { jsonAnswer, type Route } from '../route.ts'
 import { type ConfigWatchOptions, configView, configWatch } from './config-watch.ts'
+import { rebuildRoutes } from './rebuild-routes.ts'
 import {
   BALANCE_DOC,
   CHANGE_DOC,
@@ -61,6 +62,8 @@ export type ShardmasterRoutesOptions = ConfigWatchOptions & {
    * names below it, or `*` for any. A node sends requests there, with its credential.
    */
   readonly allowedHosts?: () => readonly string[]
+  /** Base URLs of the shardmasters by replica id. */
+  readonly shardmasters?: () => readonly string[]
 }
 
 const gid = z.int()
@@ -113,6 +116,10 @@ export function shardmasterRoutes(options: ShardmasterRoutesOptions): readonly R
       handle: exchange => execute(options, exchange, { type: 'handoffs' }),
     },
     ...configRoutes(options),
+    ...rebuildRoutes(
+      (exchange, request) => execute(options, exchange, request),
+      () => options.shardmasters?.() ?? [],
+    ),
     ...upgradeRoutes((exchange, request) => execute(options, exchange, request)),
   ]
 }
@@ -303,6 +310,8 @@ function answerOf(
       return jsonAnswer(reply.plan, ['ETag', `"config-${reply.plan.base}"`, ...trace])
     case 'tokens':
       return jsonAnswer(reply, trace)
+    case 'rebuildPlan':
+      return jsonAnswer(reply.plan, trace)
     case 'upgrade':
       return jsonAnswer(upgradeJson(reply.upgrade), trace)
     default:
@@ -318,7 +327,7 @@ function viewFor(grant: Grant | null, config: Config): Readonly<Record<string, u
 
 type NotDone = Exclude<
   ShardmasterReply,
-  { type: 'config' | 'history' | 'handoffs' | 'plan' | 'upgrade' | 'tokens' }
+  { type: 'config' | 'history' | 'handoffs' | 'plan' | 'rebuildPlan' | 'upgrade' | 'tokens' }
 >
 
 function replyProblem(reply: NotDone | null, isDefinite: boolean): Problem {
@@ -388,7 +397,7 @@ export function createShardmasterGateway(
 }
 
 function mayChange({ type }: ShardmasterRequest): boolean {
-  return type === 'change' || type === 'finishUpgrade' || type === 'tokens'
+  return type === 'change' || type === 'finishUpgrade' || type === 'rebuild' || type === 'tokens'
 }
 
 function judgeShardmasterReply(reply: ShardmasterReply): Judgement {
@@ -396,6 +405,7 @@ function judgeShardmasterReply(reply: ShardmasterReply): Judgement {
     case 'config':
     case 'history':
     case 'plan':
+    case 'rebuildPlan':
     case 'handoffs':
     case 'upgrade':
     case 'tokens':

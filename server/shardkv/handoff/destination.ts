@@ -22,6 +22,7 @@ import type { ShardState } from '../shard.ts'
 import { countChange, isAsMuch } from '../shard-counts.ts'
 import type { GroupState } from '../state.ts'
 import type { Arrivals } from './arrivals.ts'
+import { isAwaitedFromAnybody } from './rebase.ts'
 import type { ShardSum } from './shard-checksum.ts'
 import type { Rest } from './throttle.ts'
 
@@ -112,13 +113,17 @@ export class Taker {
   private refusalOf(
     from: Sender,
     { shard, config, rules: needed = 0 }: Pick<Part, 'shard' | 'config' | 'rules'>,
-    { isLeader, leader, rules }: Context,
+    { propose, isLeader, leader, rules }: Context,
   ): ReceiveResult | null {
     if (!isLeader) return { type: 'notLeader', leader }
     const state = this.state.shard(shard)
     if (state.installed >= config) return this.arrivals.resultOf(shard, config)
     const notReady = { type: 'notReady', config: this.state.config?.num ?? 0 } as const
     if (rules.current.number < needed) return notReady
+    if (isAwaitedFromAnybody(state) && state.config === config) {
+      const step = { type: 'source', shard, config, gid: from.gid } as const
+      propose(encodeCommand({ type: 'rebase', step }), null)
+    }
     const isAwaited = state.phase === 'awaited' && state.gid === from.gid
     if (isAwaited && state.config === config) return null
     // A group that joined again and started empty has skipped the configurations before that.

@@ -17,6 +17,7 @@ import {
   change,
   changeOf,
   isAwaited,
+  isGiving,
   isSending,
   isServed,
   type ShardState,
@@ -24,6 +25,7 @@ import {
 import { NONE_COUNTED } from '../shard-counts.ts'
 import type { GroupState } from '../state.ts'
 import type { Changes } from './changes.ts'
+import { isAwaitedFromAnybody, type RebaseStep } from './rebase.ts'
 import { undoneBy } from './voided-moves.ts'
 
 type Context = MachineContext<ShardkvReply>
@@ -50,6 +52,7 @@ export class Moves {
     const { config: next } = command
     const skipped = new Set(command.type === 'config' ? [] : command.skipped)
     if (!canAdopt(this.state, next, applied.rules, skipped)) return
+    if (next.cause.op === 'rebuild') return this.adoptRebuilt(next, applied, transaction, context)
     for (const [shard, record] of undoneBy(next, this.state, skipped)) {
       if (isAwaited(this.state.shard(shard))) this.tellCancelled(shard, applied, context)
       this.state.setShard(shard, record)
@@ -75,6 +78,59 @@ export class Moves {
     const { isLeader } = context
     const { num: config } = next
     context.event({ type: 'configAdopted', config, slot, loggedMs, gained, lost, isLeader })
+  }
+
+  private adoptRebuilt(
+    next: Config,
+    applied: Applied,
+    transaction: StoreTransaction,
+    context: Context,
+  ): void {
+    const { state } = this
+    state.rebase.setBase(next, transaction)
+    for (const shard of next.shards.keys()) this.rebase(shard, applied, context)
+    state.setConfig(next, transaction)
+    const place = { slot: applied.slot, loggedMs: applied.wallMs, isLeader: context.isLeader }
+    context.event({ type: 'configAdopted', config: next.num, gained: 0, lost: 0, ...place })
+  }
+
+  applyRebase(
+    step: RebaseStep,
+    applied: Applied,
+    transaction: StoreTransaction,
+    context: Context,
+  ): void {
+    const { rebase } = this.state
+    if (step.type === 'reserve') return rebase.reserve(step, transaction)
+    const record = this.state.shard(step.shard)
+    if (record.config !== step.config) return
+    if (step.type === 'source' && isAwaitedFromAnybody(record)) {
+      this.state.setShard(step.shard, { ...record, gid: step.gid })
+    }
+    if (step.type === 'reclaim' && rebase.canReclaim(record, step.reached)) {
+      this.setRebased(step.shard, rebase.held(step.shard, record), applied, context)
+    }
+  }
+
+  private rebase(shard: number, applied: Applied, context: Context): void {
+    const { state } = this
+    this.setRebased(shard, state.rebase.recordOf(shard, state.shard(shard)), applied, context)
+  }
+
+  private setRebased(shard: number, record: ShardState, applied: Applied, context: Context): void {
+    const before = this.state.shard(shard)
+    if (record === before) return
+    this.changes.end(shard)
+    this.state.setShard(shard, record)
+    const { config, gid: to } = record
+    const place = { slot: applied.slot, loggedMs: applied.wallMs, isLeader: context.isLeader }
+    const tell = (kind: ReturnType<typeof changeOf>, from: number): void => {
+      const event = eventOf(kind, record, { config, shard, from, to, ...place })
+      if (event !== null) context.event(event)
+    }
+    if (isServed(record) && !isServed(before)) tell('resume', this.state.gid)
+    if (isGiving(record)) tell('leave', this.state.gid)
+    if (isAwaited(record)) tell('await', 0)
   }
 
   private changeHands(
@@ -109,6 +165,7 @@ export class Moves {
     this.state.setShard(shard, { ...state, phase, copy: 0, cancelled })
     this.changes.end(shard)
     this.tellCancelled(shard, applied, context)
+    this.rebase(shard, applied, context)
   }
 
   private tellCancelled(shard: number, applied: Applied, { event, isLeader }: Context): void {
@@ -161,6 +218,8 @@ export class Moves {
     const { isLeader } = context
     const { slot, wallMs: loggedMs } = applied
     context.event({ type: 'handoffReleased', config, shard, to, slot, loggedMs, isLeader })
+    // A rebuild may have assigned it to this group meanwhile.
+    this.rebase(shard, applied, context)
   }
 
   /** Until a configuration brings the shard back. */

@@ -315,6 +315,10 @@ export class Giver {
         this.propose(transfer, 'give', { type: 'give', config, shard, copy: 0 }, context)
         return
       case 'notReady':
+        if (this.state.rebase.canReclaim(this.state.shard(shard), result.config)) {
+          const step = { type: 'reclaim', shard, config, reached: result.config } as const
+          context.propose(encodeCommand({ type: 'rebase', step }), null)
+        }
         return transfer.onNotReady(micros)
       case 'notLeader':
         return transfer.redirect(result.leader, this.replicasOf(transfer.to), micros)

@@ -71,9 +71,11 @@ export function shardmasterLine(event: ShardmasterEvent): Line {
   }
   if (event.type === 'historyMissing') {
     const { gid, config, latest } = event
+    if (gid === 0)
+      return error('the forced recovery is unfinished: run `shardctl recover 0`', { latest })
     const text =
       'the data of the shardmasters is missing: a group has a later configuration. Restore ' +
-      'their data directories; changes are rejected until then'
+      'their data directories or run `shardctl recover 0`; changes are rejected until then'
     return error(text, { gid, config, latest })
   }
   const { op, kind, actor, config } = event
@@ -87,6 +89,11 @@ function onDecided(event: Extract<ShardmasterEvent, { type: 'configDecided' }>):
   const { actor, reason } = cause
   const by = { config, groups, actor, reason }
   switch (cause.op) {
+    case 'rebuild':
+      return byLeader(event, 'rebuilt the shardmasters from the groups', {
+        from: cause.from,
+        ...by,
+      })
     case 'join':
       return byLeader(event, 'group joined', { gid: cause.gid, movedShards, ...by })
     case 'recover':

@@ -172,6 +172,7 @@ function ofCause(cause: Cause): Record<string, AttributeValue> {
     case 'move':
       return { ...by, [ATTR.to]: cause.gid, [ATTR.shard]: cause.shard }
     case 'reopen':
+    case 'rebuild':
     case 'moves': // each handoff has its own span
       return by
     case 'address':

@@ -1,0 +1,133 @@
+// How shardmasters that lost their history learn from the groups what the cluster looks like.
+// They may not know any address, so a survey is always the response to a message from a group.
+
+import { GROUPS_MAX, SHARDS_MAX } from '../../base/limits.ts'
+import {
+  flag,
+  list,
+  type MessageOf,
+  message,
+  nullable,
+  object,
+  oneOf,
+  text,
+  uint,
+} from '../../base/schema.ts'
+import type { Config } from '../config.ts'
+import { addresses, config, gid, words } from '../config-schema.ts'
+
+/** The configuration number that the shardmasters of formation `by` are about to use. */
+export type Reservation = { readonly num: number; readonly by: string }
+
+export type ReportedShard = {
+  readonly shard: number
+  /** `frozen`: handed to `peer`, which may have installed it. `awaited`: from `peer`. */
+  readonly state: 'held' | 'frozen' | 'awaited' | 'gone'
+  readonly peer: number
+  /** The configuration that led to this state. */
+  readonly config: number
+  /** The configuration in which the group last installed the shard; 0: never. */
+  readonly installed: number
+  readonly keys: number
+}
+
+export type GroupReport = {
+  readonly formation: string
+  /** False: from a replica of a group without a leader, so it may be out of date. */
+  readonly isLeader: boolean
+  /** The group's cluster version. */
+  readonly rules: number
+  /** The adopted configuration, then the newest one received if that is another. */
+  readonly configs: readonly Config[]
+  /** The configuration that decided the group's last recovery; 0: none. */
+  readonly recoveredIn: number
+  readonly reservation: Reservation | null
+  readonly shards: readonly ReportedShard[]
+  /** gid → base URLs, also of groups that have left. */
+  readonly servers: Config['groups']
+}
+
+/** The preview of a rebuild. */
+export type RebuildPlan = {
+  /** `recovered`: by force, from one replica. `behind`: a group knows more. Null: neither, so far. */
+  readonly need: 'recovered' | 'behind' | null
+  /** The groups have had enough time to report. */
+  readonly isComplete: boolean
+  /** The newest configuration of this shardmaster, and the newest that anybody knows. */
+  readonly own: number
+  readonly newest: number
+  /** The number with which the history continues. */
+  readonly next: number
+  readonly groups: readonly PlannedGroup[]
+  /** Groups whose leader did not report any data. */
+  readonly absent: readonly number[]
+  /** Shards that no group with a leader holds. */
+  readonly unlocated: readonly number[]
+  /** Shards whose unfinished move starts again. */
+  readonly moving: readonly number[]
+  readonly warnings: readonly string[]
+}
+
+export type PlannedGroup = {
+  readonly gid: number
+  readonly state: 'reported' | 'leaderless' | 'empty' | 'silent'
+  readonly config: number | null
+  /** Shards that it holds, or is assumed to hold. */
+  readonly shards: number
+}
+
+const formation = text(200)
+const reservation = nullable(object<Reservation>({ num: uint, by: formation }))
+
+const reportedShard = object<ReportedShard>({
+  shard: uint,
+  state: oneOf('held', 'frozen', 'awaited', 'gone'),
+  peer: gid,
+  config: uint,
+  installed: uint,
+  keys: uint,
+})
+
+const plannedGroup = object<PlannedGroup>({
+  gid,
+  state: oneOf('reported', 'leaderless', 'empty', 'silent'),
+  config: nullable(uint),
+  shards: uint,
+})
+
+export const rebuildPlan = object<RebuildPlan>({
+  need: nullable(oneOf('recovered', 'behind')),
+  isComplete: flag,
+  own: uint,
+  newest: uint,
+  next: uint,
+  groups: list(plannedGroup, 2 * GROUPS_MAX),
+  absent: list(gid, 2 * GROUPS_MAX),
+  unlocated: list(uint, SHARDS_MAX),
+  moving: list(uint, SHARDS_MAX),
+  warnings: list(words, 2 * GROUPS_MAX),
+})
+
+export const REBUILD_MESSAGES = {
+  /** To a group: log the reservation and report. To another shardmaster: pass this on to the groups. */
+  survey: message({ reservation }),
+  groupReport: message<GroupReport>(
+    {
+      formation,
+      isLeader: flag,
+      rules: uint,
+      configs: list(config, 2),
+      recoveredIn: uint,
+      reservation,
+      shards: list(reportedShard, SHARDS_MAX),
+      servers: addresses,
+    },
+    ['survey'],
+  ),
+}
+
+declare module '../../base/contract.ts' {
+  interface Messages {
+    readonly rebuild: MessageOf<typeof REBUILD_MESSAGES>
+  }
+}

@@ -1,0 +1,114 @@
+// What a rebuild will do: its preview, and the configurations with which the history continues.
+
+import { RULES } from '../../base/rules.ts'
+import { gidsOf } from '../change.ts'
+import type { Config, ShardMove } from '../config.ts'
+import { UNKNOWN_LIFE } from '../incarnations.ts'
+import { countShards } from '../rebalance.ts'
+import type { GroupReport, PlannedGroup, RebuildPlan } from './messages.ts'
+import { hasData, type Placement, type Reports } from './placement.ts'
+
+/** Lost shardmasters may have issued up to so many numbers that no reporting group has seen. */
+export const NUMBER_GAP = 1_000
+
+/** Past all that is known, and all that other shardmasters than those of `formation` have reserved. */
+export function nextNumber(newest: Config, reports: Reports, formation: string): number {
+  let highest = newest.num
+  for (const { reservation, recoveredIn } of reports.values()) {
+    const reserved = reservation?.num ?? 0
+    const isOwn = reservation?.by === formation
+    highest = Math.max(highest, recoveredIn, isOwn ? reserved - NUMBER_GAP : reserved)
+  }
+  return (Math.ceil(highest / NUMBER_GAP) + 1) * NUMBER_GAP
+}
+
+export function previewOf(
+  placement: Placement,
+  reports: Reports,
+): Omit<RebuildPlan, 'need' | 'isComplete' | 'own' | 'next'> {
+  const { newest, holders, absent, unlocated } = placement
+  const counts = countShards(holders)
+  const groups = gidsOf(placement.groups).map(gid => {
+    const report = reports.get(gid)
+    const config = report?.configs[0]?.num ?? null
+    return { gid, state: stateOf(report), config, shards: counts.get(gid) ?? 0 }
+  })
+  const moving = movesOf(placement).map(({ shard }) => shard)
+  const warnings = warningsOf(placement, reports)
+  return { newest: newest.num, groups, absent, unlocated, moving, warnings }
+}
+
+function stateOf(report: GroupReport | undefined): PlannedGroup['state'] {
+  if (report === undefined) return 'silent'
+  if (!hasData(report)) return 'empty'
+  return report.isLeader ? 'reported' : 'leaderless'
+}
+
+function warningsOf({ duplicates }: Placement, reports: Reports): readonly string[] {
+  const warnings = [...duplicates].map(
+    ([gid, count]) => `group ${gid} has outdated copies of ${count} shards: they will be deleted`,
+  )
+  if ([...reports.values()].some(report => hasData(report) && !supportsRebuild(report))) {
+    warnings.push(
+      'groups below cluster version 3 will be upgraded: there is no rollback afterwards',
+    )
+  }
+  if (![...reports.values()].some(hasData)) {
+    warnings.push('no group with data has reported: if there is one, start it first')
+  }
+  return warnings
+}
+
+export function supportsRebuild({ rules }: GroupReport): boolean {
+  return RULES[rules]?.rebuildsHistory ?? true
+}
+
+function movesOf({ newest, holders }: Placement): readonly ShardMove[] {
+  return newest.shards.flatMap((gid, shard) => (gid === holders[shard] ? [] : [{ shard, gid }]))
+}
+
+export type RebuildTerms = {
+  readonly num: number
+  readonly at: number
+  readonly actor: string
+  readonly reason: string
+  /** Base URLs of the shardmasters by replica id; null: groups go by their flags. */
+  readonly shardmasters: readonly string[] | null
+}
+
+/** One that assigns each shard to its holder and, if moves were unfinished, one that restarts them. */
+export function rebuiltConfigs(placement: Placement, terms: RebuildTerms): readonly Config[] {
+  const { newest, holders, groups } = placement
+  const { num, actor, reason, shardmasters } = terms
+  const { addresses: { 0: _lost, ...ofGroups } = {}, ...kept } = newest
+  const addresses = shardmasters === null ? ofGroups : { ...ofGroups, 0: shardmasters }
+  const at = Math.max(newest.at, terms.at)
+  const common = { ...kept, ...(Object.keys(addresses).length > 0 && { addresses }), at }
+  const cause = { op: 'rebuild', from: newest.num, actor, reason } as const
+  const rebuilt = { ...common, num, shards: holders, holders, groups, cause }
+  const moves = movesOf(placement)
+  if (moves.length === 0) return [rebuilt]
+  const why = `restarts the unfinished moves of configuration ${newest.num}`
+  const resumed: Config = {
+    ...common,
+    num: num + 1,
+    holders: newest.shards.map((gid, shard) => gid || (holders[shard] ?? 0)),
+    cause: { op: 'moves', moves, pin: null, actor, reason: why },
+  }
+  return [rebuilt, resumed]
+}
+
+/** gid → the formation by which the group is known from now on. */
+export function formationsOf(
+  { groups, holders }: Placement,
+  reports: Reports,
+): Map<number, string> {
+  const holding = new Set(holders)
+  return new Map(
+    gidsOf(groups).map(gid => {
+      const report = reports.get(gid)
+      if (report !== undefined && hasData(report)) return [gid, report.formation]
+      return [gid, holding.has(gid) ? UNKNOWN_LIFE : '']
+    }),
+  )
+}
