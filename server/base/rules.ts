@@ -54,6 +54,8 @@ export type Rules = {
   readonly tokenEntriesKept: number
   /** Configurations may have an epoch, and a recovered group reconciles its shards: shardkv/recovery/. */
   readonly recovers: boolean
+  /** The log may have the commands of backups: shardkv/backup/. */
+  readonly takesBackups: boolean
 }
 
 export type SessionBounds = { readonly replies: number; readonly bytes: number }
@@ -86,6 +88,7 @@ const FIRST = {
   validTokensMax: 0,
   tokenEntriesKept: 0,
   recovers: false,
+  takesBackups: false,
 } as const
 
 const SECOND = {
@@ -114,6 +117,7 @@ const FOURTH = {
   validTokensMax: 1_000,
   tokenEntriesKept: 5_000,
   recovers: true,
+  takesBackups: true,
 } as const
 
 /** Row 0 was released with 5bd4582, rows 1 and 2 with fa4d86b. Row 3 may change until it is released. */

@@ -32,6 +32,7 @@ import {
 import { LABEL_LENGTH_MAX, LABEL_PATTERN } from '../replica/session-label.ts'
 import { client, label, leader, number, session } from '../shardmaster/calls.ts'
 import { gid, servers } from '../shardmaster/config-schema.ts'
+import { backupResult, backupStep } from './backup/protocol.ts'
 import { labelledOf, unlabelled } from './labelled-requests.ts'
 import {
   type Condition,
@@ -146,7 +147,7 @@ function refusalAt(version: number, request: ShardkvRequest): ShardkvReply | nul
 }
 
 export const shardkvCalls: CallSchema<ShardkvRequest, ShardkvReply> = {
-  since4: ['list', 'changes', 'atomic'] satisfies ShardkvRequest['type'][],
+  since4: ['list', 'changes', 'atomic', 'backup'] satisfies ShardkvRequest['type'][],
   forWire3: request => (labelledOf(request) === null ? null : unlabelled(request)),
   refusalAt,
   request: union<ShardkvRequest, 'type'>('type', {
@@ -170,6 +171,7 @@ export const shardkvCalls: CallSchema<ShardkvRequest, ShardkvReply> = {
       hasValues: flag,
       asOf: optional(uint),
     }),
+    backup: variant({ gid, step: backupStep }),
     atomic: variant({ session, items }),
     changes: variant({
       gid,
@@ -179,6 +181,7 @@ export const shardkvCalls: CallSchema<ShardkvRequest, ShardkvReply> = {
   }),
   reply: union<ShardkvReply, 'type'>('type', {
     ...keyReplies,
+    backup: variant({ result: backupResult }),
     each: variant({ replies: many(keyReply) }),
     listed: variant({
       shards: list(uint, LIST_SHARDS),

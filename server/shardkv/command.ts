@@ -13,6 +13,7 @@ import {
   writeFinished,
   writeTask,
 } from './atomic/task.ts'
+import { type BackupCommand, readBackupCommand, writeBackupCommand } from './backup/command.ts'
 import { type RebaseStep, readRebaseStep, writeRebaseStep } from './handoff/rebase.ts'
 import type { CopyPlace, ShardTotal } from './message.ts'
 import {
@@ -86,6 +87,7 @@ export type Command =
       readonly copy: number
     }
   | TakeCommand
+  | BackupCommand
   | { readonly type: 'rebase'; readonly step: RebaseStep }
   | { readonly type: 'recovery'; readonly step: RecoveryStep }
   /** A step of an atomic change. `time`: what the leader has measured. */
@@ -142,6 +144,7 @@ const KINDS = [
   'cancel',
   'recovery',
   'rebase',
+  'backup',
 ] as const
 
 /** About what a large command takes: to grow to it would copy it twice. */
@@ -196,6 +199,8 @@ export function encodeCommand(command: Command): Uint8Array {
       return writer.uint(command.shard).byteString(command.after).done()
     case 'task':
       return writeTask(writer, command.task).uint(command.time).done()
+    case 'backup':
+      return writeBackupCommand(writer, command).done()
     case 'forget':
       return writeFinished(writer, command.finished).done()
     case 'lapse':
@@ -256,6 +261,8 @@ export function readCommand(reader: ByteReader): LoggedCommand {
       return { type, shard: reader.uint(), after: reader.byteString() }
     case 'task':
       return { type, task: readTask(reader), time: reader.uint() }
+    case 'backup':
+      return readBackupCommand(reader)
     case 'forget':
       return { type, finished: readFinished(reader) }
     case 'lapse': {

@@ -15,6 +15,7 @@ import { Holds } from './atomic/holds.ts'
 import { LockWaits } from './atomic/lock-waits.ts'
 import { Tasks } from './atomic/tasks.ts'
 import { Transactions } from './atomic/transactions.ts'
+import { Backups } from './backup/backups.ts'
 import { type LoggedCommand, readCommand } from './command.ts'
 import { DueKeys } from './expiry.ts'
 import { Feeds } from './feeds.ts'
@@ -80,7 +81,8 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
   private readonly changes = new Changes()
   private readonly moves: Moves
   private readonly requests: Requests
-  private readonly recent = new RecentChanges()
+  private readonly recent: RecentChanges
+  private readonly backups: Backups
   private readonly feeds: Feeds
   private readonly writes: Writes
   private readonly expiry: SessionExpiry
@@ -103,6 +105,8 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
     this.moves = new Moves(this.state, this.changes)
     this.taker = new Taker(this.state, this.arrivals, this.giver.rest)
     this.expiry = new SessionExpiry(this.state)
+    this.backups = new Backups(this.state, this.follow)
+    this.recent = new RecentChanges(this.state.journal)
     this.feeds = new Feeds(this.state, this.recent)
     const { state, sessions, changes, loads, recent, feeds, follow, giver } = this
     this.reconciler = new Reconciler(state, follow)
@@ -120,6 +124,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
     this.requests = new Requests({
       ...{ state, sessions, loads, feeds, follow, giver, held, transactions },
       waits: this.lockWaits,
+      backups: this.backups,
     })
   }
 
@@ -129,6 +134,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
     this.changes.clear()
     this.dueKeys.load()
     this.held.load()
+    this.backups.load()
   }
 
   /** The adopted configuration; null before the first. */
@@ -166,6 +172,8 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
   ): ShardkvReply | null {
     this.state.slot = applied.slot
     const command = readCommand(bytes)
+    if (command.type === 'backup') return this.backups.apply(command, transaction, context)
+    this.backups.changedAt = applied.slot
     // All others may read, change or delete what the writes before them have changed.
     if (!LEAVES_SESSIONS.has(command.type)) this.sessions.close(transaction)
     switch (command.type) {
@@ -318,6 +326,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
   }
 
   onLeadership(context: Context): void {
+    this.backups.onLeadership(context)
     this.follow.clear()
     this.giver.clear()
     this.taker.clear()
@@ -334,6 +343,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
   }
 
   onTick(context: Context): void {
+    this.backups.tick(context)
     this.reporter.tick(context)
     this.lockWaits.tick(context)
     this.requests.answerHeld(context)
@@ -352,6 +362,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
     const waits = Math.min(
       requests.wakeAt(),
       feeds.wakeAt,
+      this.backups.wakeAt,
       this.reporter.wakeAt,
       this.locator.wakeAt,
       keys,

@@ -10,6 +10,7 @@ import {
 } from '../base/bytes.ts'
 import type { Rules } from '../base/rules.ts'
 import type { RequestId } from '../replica/session.ts'
+import type { BackupRequest } from './backup/protocol.ts'
 
 const EMPTY = new Uint8Array(0)
 
@@ -134,7 +135,13 @@ export function isNewInVersion3({ write, resultIndex }: Item): boolean {
   return resultIndex !== undefined || (write !== null && keepsTtl(write))
 }
 
-export type ShardkvRequest = KeyRequest | ManyRequest | ListRequest | ChangesRequest | AtomicRequest
+export type ShardkvRequest =
+  | KeyRequest
+  | ManyRequest
+  | ListRequest
+  | ChangesRequest
+  | AtomicRequest
+  | BackupRequest
 
 export function needsVersion3(request: ShardkvRequest): boolean {
   if (request.type === 'write') return keepsTtl(request.write)

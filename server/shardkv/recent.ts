@@ -6,6 +6,7 @@
 
 import { type ByteString, writeByteString, writeStretch } from '../base/bytes.ts'
 import { RECENT_BYTES } from '../base/limits.ts'
+import type { Journal } from './backup/journal.ts'
 import type { Versioned } from './keyspace.ts'
 
 export type Change = {
@@ -39,6 +40,8 @@ const NONE: readonly Change[] = []
 export class RecentChanges {
   /** There were changes since somebody looked. */
   hasNews = false
+  /** Gets every change too. */
+  readonly journal: Journal | null
   /** shard → a row for each time that it was here, oldest first. */
   private readonly rows = new Map<number, Row[]>()
   /** Oldest first. A place is the number of a piece, times its length, and an offset. */
@@ -49,7 +52,12 @@ export class RecentChanges {
   private end = PIECE_BYTES
   private bytes = 0
 
+  constructor(journal: Journal | null = null) {
+    this.journal = journal
+  }
+
   add({ shard, version, key, next, isExpired }: Applied): void {
+    this.journal?.onWrite(shard, key, version, next)
     const size = next?.size ?? 0
     const place = this.room(HEAD_BYTES + key.length + size)
     const piece = this.pieces.at(-1) ?? Buffer.alloc(0)

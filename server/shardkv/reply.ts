@@ -10,6 +10,7 @@ import {
   uintLength,
 } from '../base/bytes.ts'
 import type { ReplyForm } from '../replica/session.ts'
+import type { BackupReply } from './backup/protocol.ts'
 import type { Change } from './recent.ts'
 
 /** Outcomes of a request that was run: these are kept in sessions. */
@@ -78,6 +79,7 @@ export type KeyReply = (RunReply | RefusedReply) & {
 
 export type ShardkvReply =
   | KeyReply
+  | BackupReply
   /** To many requests at once, in their order. A refusal of all may stand instead. */
   | { readonly type: 'each'; readonly replies: readonly KeyReply[] }
   /** `shards`: whose keys are in it. `isWhole`: there are no more. `givers`: groups that still have others of it. */
@@ -112,13 +114,17 @@ export type ListedEntry = {
 
 /** The reply to one request. */
 export function replyAlone(reply: ShardkvReply | null): KeyReply | null {
-  const isAlone = reply?.type !== 'each' && reply?.type !== 'listed' && reply?.type !== 'changes'
+  const isAlone =
+    reply?.type !== 'each' &&
+    reply?.type !== 'listed' &&
+    reply?.type !== 'changes' &&
+    reply?.type !== 'backup'
   assert(isAlone, 'what is asked for alone is answered alone')
   return reply
 }
 
 /** What a key was answered, alone or with others. */
-export type KeysReply = Exclude<ShardkvReply, { type: 'listed' | 'changes' }>
+export type KeysReply = Exclude<ShardkvReply, { type: 'listed' | 'changes' | 'backup' }>
 
 /** The request was run, now or before. */
 export function isRun(reply: ShardkvReply): reply is RunReply {

@@ -8,6 +8,7 @@ import { addsData, admitsWrite, diskFullReply, UnadmittedWrite, type Writing } f
 import type { HeldKeys, Lock } from './atomic/held-keys.ts'
 import type { LockWaits } from './atomic/lock-waits.ts'
 import type { Transactions } from './atomic/transactions.ts'
+import type { Backups } from './backup/backups.ts'
 import { type Command, encodeCommand } from './command.ts'
 import type { Feeds } from './feeds.ts'
 import type { Follow } from './follow.ts'
@@ -43,6 +44,7 @@ type Parts = {
   readonly sessions: OpenSessions
   readonly loads: Loads
   readonly feeds: Feeds
+  readonly backups: Backups
   readonly follow: Follow
   readonly giver: Giver
   readonly held: HeldKeys
@@ -68,6 +70,7 @@ export class Requests {
   take(id: number, given: ShardkvRequest, context: Context): void {
     if (this.parts.state.config !== null) this.versionLag.onConfigured(context.now.micros)
     const request = this.asLogged(given, context)
+    if (request.type === 'backup') return this.parts.backups.onRequest(id, request, context)
     const { state, feeds, giver } = this.parts
     if (request.type === 'changes') return feeds.onRequest(id, request, context)
     giver.rest.onRequest(context.now.micros)

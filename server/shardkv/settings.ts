@@ -12,6 +12,8 @@ export type ShardkvSettings = {
   readonly sessionExpiryIntervalMs: number
   /** Between two words to the shardmasters about rules: cluster-rules.ts. */
   readonly rulesAskMs: number
+  /** Of the changes that a replica keeps during a backup; default in backup/journal.ts. */
+  readonly journalBytes?: number
 }
 
 export const DEFAULT_SHARDKV_SETTINGS: ShardkvSettings = {

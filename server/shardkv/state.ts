@@ -7,6 +7,7 @@ import type { StoreReader, StoreTransaction } from '../base/store.ts'
 import { readApplied } from '../replica/store-meta.ts'
 import { type Config, shardOf } from '../shardmaster/config.ts'
 import { decodeConfig, encodeConfig } from '../shardmaster/decode.ts'
+import { Journal } from './backup/journal.ts'
 import { GroupTime } from './group-time.ts'
 import { PreviousOwners } from './handoff/previous-owners.ts'
 import { Rebase } from './handoff/rebase.ts'
@@ -53,6 +54,8 @@ export class GroupState {
   readonly previousOwners = new PreviousOwners()
   readonly outcomes = new Outcomes()
   readonly time = new GroupTime()
+  /** Not replicated state: it is fed by what changes it. */
+  readonly journal: Journal
   readonly rebase: Rebase
   /** The last one that was applied. */
   slot = 0
@@ -70,6 +73,7 @@ export class GroupState {
     this.gid = gid
     this.rebase = new Rebase(gid)
     this.settings = settings
+    this.journal = new Journal(this, settings.journalBytes)
   }
 
   load(store: StoreReader): void {
@@ -110,6 +114,7 @@ export class GroupState {
 
   /** Written to the store at the end of the transaction. */
   setShard(shard: number, state: ShardState): void {
+    this.journal.onShard(shard, this.shard(shard), state)
     this.keep(shard, isWhole(state) ? this.admitted(shard, state) : state)
     this.dirty.add(shard)
   }

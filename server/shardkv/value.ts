@@ -69,7 +69,9 @@ export function putBlindly(
 /** The value stays, with its version: nobody who watches needs to hear of it. */
 export function setEnd(place: Place, key: ByteString, current: Versioned, dueAt: number): void {
   const { version, source, start, end } = current
-  store(place, key, new Versioned(version, source, start, end, dueAt))
+  const next = new Versioned(version, source, start, end, dueAt)
+  store(place, key, next)
+  place.recent?.journal?.onTouch(place.shard, key, next)
   moveEnd(place, key, current.dueAt, dueAt)
 }
 

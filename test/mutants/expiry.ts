@@ -99,8 +99,8 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
     name: 'touch-that-changes-the-version',
     row: 'shards',
     file: 'server/shardkv/value.ts',
-    find: 'new Versioned(version, source, start, end, dueAt))',
-    replace: 'new Versioned(version + 1, source, start, end, dueAt))',
+    find: 'new Versioned(version, source, start, end, dueAt)',
+    replace: 'new Versioned(version + 1, source, start, end, dueAt)',
     by: due('a touch leaves value and version'),
   },
   {

@@ -175,7 +175,8 @@ export class BatchRun {
     const deadlineMs = Math.max(1, deadlineAt - performance.now())
     const terms = { isDirect, deadlineMs, mayHaveRun }
     const { reply, isDefinite } = await this.options.gateway.ask(request, terms)
-    const isOfKeys = reply?.type !== 'listed' && reply?.type !== 'changes'
+    const isOfKeys =
+      reply?.type !== 'listed' && reply?.type !== 'changes' && reply?.type !== 'backup'
     assert(isOfKeys, 'keys that are named are answered one by one')
     return { reply, isDefinite }
   }

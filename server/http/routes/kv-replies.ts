@@ -326,6 +326,7 @@ function judgeShardkvReply(reply: ShardkvReply): Judgement {
     case 'givenUp':
     case 'listed':
     case 'changes':
+    case 'backup':
       return FINAL
     case 'olderRules':
       return reply.isPending === true ? AGAIN : { type: 'rejected' }

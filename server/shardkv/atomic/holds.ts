@@ -379,7 +379,7 @@ function refused(type: 'mismatch' | 'expired'): TaskResult {
   return { type: 'refused', reply }
 }
 
-function contentOf(write: Exclude<Item['write'], null>) {
+export function contentOf(write: Exclude<Item['write'], null>) {
   const source = bytesOf(write)
   return { op: write.op, source, start: 0, end: source.length, keepsTtl: keepsTtl(write) }
 }

@@ -1,0 +1,221 @@
+// Takes a backup: scans every shard while reading the groups' journals, makes a cut, and reads the journals up to it.
+// Further cuts need only the journals. It keeps a few numbers for each shard, and no keys.
+
+import { FENCE_MS_MAX } from '../../../server/shardkv/backup/protocol.ts'
+import type { Config } from '../../../server/shardmaster/config.ts'
+import type { BackupRecord, Cut } from '../records.ts'
+import { committedWrites, fenceAndRelease, type Instant } from './cut.ts'
+import type { Group } from './group.ts'
+import { type Holders, holdersOf } from './holders.ts'
+import { PageReader } from './page-reader.ts'
+import { CaptureError, type Port } from './port.ts'
+import { ShardCopies } from './shard-copies.ts'
+import { type Survey, Surveyor } from './survey.ts'
+
+/** A survey also starts the journal on replicas that have restarted. */
+const SURVEY_EVERY_MS = 5_000
+const POLL_MS = 100
+/** The first fence of a cut. It doubles with each attempt, for slow disks and distant groups. */
+const FENCE_MS = 200
+/** For one cut. Each may be followed by a scan, which the patience does not count. */
+const FENCES_MAX = 20
+const GAPS_MAX = 5
+const SCAN_PAGE_BYTES = 512 * 1024
+const SCAN_ROUND_BYTES = 8 * 1024 * 1024
+
+export type CaptureOptions = {
+  readonly port: Port
+  readonly config: Pick<Config, 'groups' | 'shards'>
+  readonly write: (records: readonly BackupRecord[]) => Promise<void>
+  /** A replica that sends nothing for this long is passed over. */
+  readonly silenceMs: number
+  /** How long obstacles may keep the capture from making progress. */
+  readonly patienceMs: number
+  /** Changes are never limited: they would overflow the journals. */
+  readonly scanBytesPerSecond: number
+  /** Shards that a recovery has lost count as empty. */
+  readonly allowsLost?: boolean
+}
+
+export type TakenCut = Cut & {
+  readonly id: string
+  readonly tookMs: number
+  readonly lost: readonly number[]
+}
+
+export class Capture {
+  /** As the groups estimate it. */
+  expectedKeys = 0
+  private readonly options: CaptureOptions
+  private readonly surveyor: Surveyor
+  private readonly copies = new ShardCopies()
+  private readonly reader: PageReader
+  /** Those that responded to the last survey. */
+  private groups: readonly Group[] = []
+  private surveyAt = 0
+  private scanAt = Number.NEGATIVE_INFINITY
+  private fences = 0
+  private recordsAtCut = -1
+
+  constructor(options: CaptureOptions) {
+    this.options = options
+    this.surveyor = new Surveyor(options)
+    this.reader = new PageReader(this.copies, options)
+  }
+
+  get counts(): Readonly<ShardCopies['counts']> {
+    return this.copies.counts
+  }
+
+  /** Whether the cluster may differ from the last cut. */
+  get hasChanges(): boolean {
+    return this.reader.recordsRead !== this.recordsAtCut
+  }
+
+  /** When it returns, the records written so far are the cluster at an instant during this call. */
+  async cut(): Promise<TakenCut> {
+    const { port, patienceMs } = this.options
+    this.fences = 0
+    this.reader.gaps = 0
+    this.recordsAtCut = -1
+    let giveUpAt = port.now() + patienceMs
+    for (;;) {
+      const { fences } = this
+      const { scannedBytes } = this.reader
+      const outcome = await this.advance()
+      if (outcome === null || this.reader.scannedBytes > scannedBytes)
+        giveUpAt = port.now() + patienceMs
+      if (outcome === null) continue
+      if (typeof outcome !== 'string') return outcome
+      const isFutile = this.fences >= FENCES_MAX || this.reader.gaps > GAPS_MAX * this.groups.length
+      if (isFutile || port.now() >= giveUpAt) throw new CaptureError(outcome)
+      // After a failed cut, clients get at least as much time as the next one may take from them.
+      if (this.fences > fences) await this.follow(this.pauseMs)
+      else await port.sleep(POLL_MS)
+    }
+  }
+
+  /** Writes the changes of the next `ms`, and pauses nobody. Obstacles are left to the next cut. */
+  async follow(ms: number): Promise<void> {
+    const { port } = this.options
+    const until = port.now() + ms
+    while (port.now() < until) {
+      if (port.now() >= this.surveyAt) await this.survey()
+      const obstacle = await this.reader.read({ groups: this.groups })
+      if (obstacle !== null) this.recordsAtCut = -1
+      if (obstacle !== null || this.isCurrent) await this.restUntil(until)
+    }
+  }
+
+  private get pauseMs(): number {
+    return Math.min(FENCE_MS_MAX, FENCE_MS * 2 ** this.fences)
+  }
+
+  private get isCurrent(): boolean {
+    return this.groups.every(group => this.reader.isCurrent(group))
+  }
+
+  private async restUntil(time: number): Promise<void> {
+    const { port } = this.options
+    if (port.now() < time) await port.sleep(Math.min(POLL_MS, Math.ceil(time - port.now())))
+  }
+
+  /** Returns the cut, an obstacle, or null after a stretch of scanning. */
+  private async advance(): Promise<TakenCut | string | null> {
+    const { holders, obstacle } = await this.survey()
+    const unread = await this.reader.catchUp({ groups: this.groups })
+    if (obstacle !== null || unread !== null) return obstacle ?? unread
+    this.lostIn(holders)
+    this.planScan(holders)
+    if (this.isScanning) return this.scan()
+    const groups = this.groups.filter(({ gid }) => holders.involved.has(gid))
+    const { port, silenceMs } = this.options
+    const instant = await fenceAndRelease(groups, port, { pauseMs: this.pauseMs, silenceMs })
+    this.fences += 1
+    return typeof instant === 'string' ? instant : this.complete(instant, groups)
+  }
+
+  private async survey(): Promise<Survey> {
+    const survey = await this.surveyor.survey()
+    this.surveyAt = this.options.port.now() + SURVEY_EVERY_MS
+    this.groups = [...survey.reports.keys()]
+    if (survey.obstacle !== null) this.recordsAtCut = -1
+    for (const [group, report] of survey.reports) {
+      group.reportedSlot = report.slot
+      if (group.epoch === report.epoch) continue
+      this.copies.dropAllOf(group.gid)
+      this.recordsAtCut = -1
+      group.restart(report)
+    }
+    return survey
+  }
+
+  /** Without consent, a backup with empty shards could replace the one that they are to be restored from. */
+  private lostIn({ byShard }: Holders): readonly number[] {
+    const lost = [...byShard.values()].flatMap(row => (row.status === 'lost' ? row.shard : []))
+    if (lost.length === 0 || this.options.allowsLost) return lost.sort((a, b) => a - b)
+    const which = lost.length === 1 ? 'is' : `and ${lost.length - 1} more are`
+    throw new CaptureError(
+      `shard ${lost[0]} ${which} lost: restore or reopen lost shards first, or give --allow-lost to back them up as empty`,
+    )
+  }
+
+  /** The journals have been read past the survey, so a copy may have moved on since, but cannot lag. */
+  private planScan({ byShard }: Holders): void {
+    const groups = new Map(this.groups.map(group => [group.gid, group]))
+    for (const group of this.groups) group.unscanned.clear()
+    this.expectedKeys = 0
+    for (const [shard, holder] of byShard) {
+      this.expectedKeys += holder.keys
+      const { gid, installed } = this.copies.of(shard) ?? holder
+      const isThere = gid === holder.gid && installed === holder.installed
+      const hasMovedOn = installed > holder.installed && groups.has(gid)
+      if (!isThere && !hasMovedOn) this.copies.drop(shard)
+      const copy = this.copies.of(shard)
+      if (copy?.next !== null) groups.get(copy?.gid ?? holder.gid)?.unscanned.add(shard)
+    }
+  }
+
+  private get isScanning(): boolean {
+    return this.groups.some(({ unscanned }) => unscanned.size > 0)
+  }
+
+  /** Until the next survey is due. Returns an obstacle, or null. */
+  private async scan(): Promise<string | null> {
+    const { groups, reader } = this
+    const { port, scanBytesPerSecond } = this.options
+    const roundBytes = Math.min(SCAN_ROUND_BYTES, (scanBytesPerSecond * POLL_MS) / 1000)
+    const pageBytes = Math.min(SCAN_PAGE_BYTES, Math.ceil(roundBytes / groups.length))
+    do {
+      if (this.isCurrent) await this.restUntil(this.scanAt)
+      const { scannedBytes } = reader
+      const startedAt = port.now()
+      const obstacle = await reader.read({
+        groups,
+        scanBytes: startedAt < this.scanAt ? 0 : pageBytes,
+      })
+      const costMs = (1000 * (reader.scannedBytes - scannedBytes)) / scanBytesPerSecond
+      this.scanAt = Math.max(this.scanAt, startedAt) + costMs
+      if (obstacle !== null) return obstacle
+    } while (this.isScanning && port.now() < this.surveyAt)
+    return null
+  }
+
+  private async complete(instant: Instant, groups: readonly Group[]): Promise<TakenCut | string> {
+    const reports = new Map([...instant.byGid].map(([gid, { report }]) => [gid, report]))
+    for (const group of groups) group.reportedSlot = reports.get(group.gid)?.slot ?? 0
+    const obstacle = await this.reader.catchUp({ groups, isToCut: true })
+    if (obstacle !== null) return obstacle
+    const holders = holdersOf(reports)
+    const rows = this.options.config.shards.map((_, shard) => holders.byShard.get(shard))
+    const missed = rows.map(row => row !== undefined && this.copies.verify(row)).indexOf(false)
+    if (missed >= 0) return `shard ${missed} moved during the cut`
+    const lost = this.lostIn(holders)
+    await this.options.write(committedWrites(instant, holders))
+    this.recordsAtCut = this.reader.recordsRead
+    const { id, at, tookMs } = instant
+    const config = Math.max(...[...reports.values()].map(report => report.config))
+    const version = rows.reduce((highest, row) => Math.max(highest, row?.version ?? 0), 0)
+    return { id, at, tookMs, lost, config, version, times: rows.map(row => row?.time ?? 0) }
+  }
+}

@@ -1,0 +1,65 @@
+// The two rounds of a cut (server/shardkv/backup/backups.ts), and the transactions that it finds half applied.
+
+import type { BackupResult } from '../../../server/shardkv/backup/protocol.ts'
+import type { BackupRecord } from '../records.ts'
+import type { Group } from './group.ts'
+import type { Holders } from './holders.ts'
+import type { Port } from './port.ts'
+
+type Released = Extract<BackupResult, { type: 'released' }>
+
+export type Instant = {
+  readonly id: string
+  /** Wall time at which all groups stood still. */
+  readonly at: number
+  /** From the first fence sent to the last release confirmed: no group paused for longer. */
+  readonly tookMs: number
+  readonly byGid: ReadonlyMap<number, Released>
+}
+
+/** Returns the obstacle if it fails. Nothing is retried in here, because writes are waiting. */
+export async function fenceAndRelease(
+  groups: readonly Group[],
+  port: Port,
+  { pauseMs, silenceMs }: { readonly pauseMs: number; readonly silenceMs: number },
+): Promise<Instant | string> {
+  const cut = port.newCutId()
+  const startedAt = port.now()
+  const fence = async (group: Group) => {
+    return { group, response: await group.askLeader({ op: 'fence', cut, pauseMs }, pauseMs) }
+  }
+  const release = async ({ group, response }: Awaited<ReturnType<typeof fence>>) => {
+    const slot = response.type === 'fenced' ? response.slot : 0
+    const released = await group.askLeader({ op: 'release', cut, slot }, silenceMs)
+    return { group, response: slot === 0 ? response : released, slot }
+  }
+  const fences = await Promise.all(groups.map(fence))
+  const at = port.wallMs()
+  const releases = await Promise.all(fences.map(release))
+  // A slow group lets the fences of the others expire, and is the one to name.
+  const slow = releases.find(({ slot }) => slot === 0)
+  if (slow !== undefined) return slow.group.explain(slow.response)
+  const byGid = new Map<number, Released>()
+  for (const { group, response, slot } of releases) {
+    if (response.type !== 'released') return group.explain(response)
+    if (response.report.epoch !== group.epoch) return `group ${group.gid} is part of a recovery`
+    // The writes that waited may share the slot of the release.
+    byGid.set(group.gid, { ...response, report: { ...response.report, slot } })
+  }
+  return { id: cut, at, tookMs: port.now() - startedAt, byGid }
+}
+
+/** They also hold for later cuts: nothing else can change these keys before the participants apply the same writes. */
+export function committedWrites({ byGid }: Instant, holders: Holders): readonly BackupRecord[] {
+  const committed = new Set([...byGid.values()].flatMap(released => released.committed))
+  const records: BackupRecord[] = []
+  for (const [gid, { locked }] of byGid) {
+    for (const { transaction, shard, key, value, dueAt } of locked) {
+      // The source of a move keeps outdated locks until it deletes the shard.
+      if (holders.byShard.get(shard)?.gid !== gid || !committed.has(transaction)) continue
+      if (value === null) records.push({ type: 'delete', shard, key })
+      else records.push({ type: 'put', shard, key, value, dueAt })
+    }
+  }
+  return records
+}

@@ -1,0 +1,89 @@
+// One group as a capture knows it: its replicas, and how far its journal has been read.
+
+import type {
+  BackupResult,
+  BackupStep,
+  GroupReport,
+  Position,
+} from '../../../server/shardkv/backup/protocol.ts'
+import type { NoResponse, Port } from './port.ts'
+
+export type Response = BackupResult | NoResponse
+
+export class Group {
+  readonly gid: number
+  /** Null: the journal is not being read. */
+  epoch: string | null = null
+  position: Position = { slot: 0, index: 0 }
+  /** The slot of its last report. */
+  reportedSlot = 0
+  /** The last round of reads that reached the end of its journal, or the cut. */
+  currentInRound = 0
+  /** The round since which its journal waits for the source of a shard. */
+  blockedInRound: number | null = null
+  /** Shards that are still to be scanned here. */
+  readonly unscanned = new Set<number>()
+  private readonly port: Port
+  private urls: readonly string[] = []
+  private replica = 0
+  private isDown = false
+
+  constructor(gid: number, port: Port) {
+    this.gid = gid
+    this.port = port
+  }
+
+  /** Only the shardmasters replace known addresses: another group may lag. */
+  learn(urls: readonly string[], isAuthoritative: boolean): void {
+    if (isAuthoritative || this.urls.length === 0) this.urls = urls
+  }
+
+  /** Starts to read the journal after the report's slot. */
+  restart({ epoch, slot }: GroupReport): void {
+    this.epoch = epoch
+    this.position = { slot: slot + 1, index: 0 }
+    this.blockedInRound = null
+  }
+
+  /** One attempt, at the replica that last acted as leader. */
+  askLeader(step: BackupStep, silenceMs: number): Promise<Response> {
+    return this.call(this.replica, step, silenceMs)
+  }
+
+  /** Tries each replica at most once. A group that was down last time costs one timeout only. */
+  async ask(step: BackupStep, silenceMs: number): Promise<Response> {
+    const { length } = this.urls
+    const untried = new Set(this.urls.map((_, offset) => (this.replica + offset) % length))
+    const giveUpAt = this.isDown ? this.port.now() + silenceMs : Number.POSITIVE_INFINITY
+    let failure: Response = { type: 'silent', cause: 'no address is known' }
+    let [replica] = untried
+    while (replica !== undefined && this.port.now() < giveUpAt) {
+      untried.delete(replica)
+      const response = await this.call(replica, step, silenceMs)
+      if (response.type !== 'silent' && response.type !== 'redirect' && response.type !== 'gap') {
+        if (step.op !== 'read' || failure.type !== 'gap') this.replica = replica
+        this.isDown = false
+        return response
+      }
+      if (failure.type === 'silent' || response.type === 'gap') failure = response
+      const leader = response.type === 'redirect' ? response.leader : null
+      replica = leader !== null && untried.has(leader) ? leader : [...untried][0]
+    }
+    this.replica = replica ?? this.replica
+    this.isDown = failure.type !== 'gap'
+    return failure
+  }
+
+  private call(replica: number, step: BackupStep, silenceMs: number): Promise<Response> {
+    const target = { url: this.urls[replica] ?? '', replica }
+    return this.port.call(target, { type: 'backup', gid: this.gid, step }, silenceMs)
+  }
+
+  explain(response: Response): string {
+    const group = `group ${this.gid}`
+    if (response.type === 'silent') return `${group} does not respond (${response.cause})`
+    if (response.type === 'refused') return `${group} ${response.reason}`
+    if (response.type !== 'gap') return `${group} has no leader that responds`
+    return `${group} discarded changes before they were read: it restarted, or is written to faster than the backup`
+  }
+}

@@ -1,0 +1,60 @@
+// A capture's access to a real cluster.
+
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Answer, Connections } from '../../../server/client/connections.ts'
+import { errorOf, readProblem } from '../../../server/client/problem.ts'
+import type { ShardmasterClient } from '../../../server/client/shardmaster-client.ts'
+import { BACKUP_PATH, decodeResult } from '../../../server/shardkv/backup/protocol.ts'
+import { randomTraceId } from '../../../server/telemetry/traces/span.ts'
+import type { Response } from './group.ts'
+import type { Port } from './port.ts'
+
+/** For a response that keeps arriving, however slowly. */
+const RESPONSE_MS_MAX = 60_000
+const CONFIG_MS = 2_000
+
+type Options = {
+  readonly connections: Connections
+  readonly shardmasters: Pick<ShardmasterClient, 'query'>
+  readonly token: string
+  /** Ends the capture, though not between a fence and its release. */
+  readonly signal: AbortSignal
+}
+
+export function httpPort({ connections, shardmasters, token, signal }: Options): Port {
+  const always = { authorization: `Bearer ${token}`, 'content-type': 'application/json' }
+  return {
+    async call({ url }, { gid, step }, silenceMs) {
+      const isOfCut = 'cut' in step
+      if (!isOfCut) signal.throwIfAborted()
+      const trace = isOfCut ? { traceparent: `00-${step.cut}-${step.cut.slice(16)}-01` } : {}
+      const body = JSON.stringify({ gid, step })
+      const answer = await connections.exchange(
+        url,
+        { method: 'POST', path: BACKUP_PATH, headers: { ...always, ...trace }, body },
+        { timeoutMs: RESPONSE_MS_MAX, silenceMs, signal: isOfCut ? undefined : signal },
+      )
+      return responseOf(url, answer)
+    },
+    config: () => shardmasters.query(-1, { timeoutMs: CONFIG_MS }).catch(() => null),
+    sleep: ms => sleep(ms, undefined, { signal }),
+    now: () => performance.now(),
+    wallMs: () => Date.now(),
+    newCutId: randomTraceId,
+  }
+}
+
+function responseOf(url: string, answer: Answer): Response {
+  const silent = (why: string): Response => ({ type: 'silent', cause: `${url}: ${why}` })
+  if (answer.type === 'failed') return silent(answer.cause.message || answer.reason)
+  const { status, body } = answer
+  if (status === 404)
+    return silent('no backup route; if it runs an older release, see shardctl upgrade')
+  if (status === 401 || status === 403) throw errorOf(readProblem(status, body), status, false)
+  if (status !== 200) return silent(readProblem(status, body).detail)
+  try {
+    return decodeResult(body)
+  } catch {
+    return silent('invalid response; use the shardctl of the same release')
+  }
+}

@@ -1,0 +1,109 @@
+// What a backup has of each shard. Invariant: replaying the records so far gives, for the keys that were scanned, the
+// shard as it was at the position reached in its group's journal. A copy for which that is in doubt is dropped, and the
+// shard is scanned again.
+
+import type { ByteString } from '../../../server/base/bytes.ts'
+import type { JournalRecord } from '../../../server/shardkv/backup/journal.ts'
+import type { ScannedPart } from '../../../server/shardkv/backup/protocol.ts'
+import { scannedEntries } from '../../../server/shardkv/backup/scan.ts'
+import type { BackupRecord } from '../records.ts'
+import type { Holder } from './holders.ts'
+
+type Copy = {
+  gid: number
+  installed: number
+  version: number
+  frozenFor: number
+  /** The first key that was not scanned; null: all were. */
+  next: ByteString | null
+}
+
+type Installed = Extract<JournalRecord, { type: 'installed' }>
+
+export class ShardCopies {
+  readonly counts = { scannedKeys: 0, changes: 0, rescans: 0, movesFollowed: 0 }
+  private readonly copies = new Map<number, Copy>()
+  private records: BackupRecord[] = []
+
+  of(shard: number): Readonly<Copy> | undefined {
+    return this.copies.get(shard)
+  }
+
+  /** The records since the last call. */
+  takeRecords(): readonly BackupRecord[] {
+    const { records } = this
+    this.records = []
+    return records
+  }
+
+  drop(shard: number): void {
+    if (!this.copies.delete(shard)) return
+    this.records.push({ type: 'rescan', shard })
+    this.counts.rescans += 1
+  }
+
+  /** Returns whether there were any. */
+  dropAllOf(gid: number): boolean {
+    const { size } = this.copies
+    for (const [shard, copy] of this.copies) if (copy.gid === gid) this.drop(shard)
+    return this.copies.size < size
+  }
+
+  /** Drops the copy unless it has reached exactly this state. Returns whether it is complete. */
+  verify({ shard, gid, installed, version }: Holder): boolean {
+    const copy = this.copies.get(shard)
+    if (copy?.gid !== gid || copy.installed !== installed || copy.version !== version)
+      this.drop(shard)
+    return this.copies.get(shard)?.next === null
+  }
+
+  /** Whether the last changes at the shard's source have not been read yet. */
+  isAhead({ shard, config, version, source }: Installed): boolean {
+    const copy = this.copies.get(shard)
+    if (copy === undefined || copy.installed >= config) return false
+    return copy.gid !== source || copy.frozenFor !== config || copy.version !== version
+  }
+
+  onRecord(gid: number, record: JournalRecord): void {
+    const { shard, version } = record
+    const copy = this.copies.get(shard)
+    if (copy === undefined) return
+    if (record.type === 'installed') return this.onInstalled(gid, copy, record)
+    if (copy.gid !== gid) return
+    if (record.type === 'frozen') {
+      copy.frozenFor = record.config
+      return
+    }
+    if (record.type !== 'touch') {
+      if (version !== copy.version + 1) return this.drop(shard)
+      copy.version = version
+    }
+    const { key } = record
+    // The scan will find it.
+    if (copy.next !== null && key >= copy.next) return
+    this.counts.changes += 1
+    if (record.type === 'delete') this.records.push({ type: 'delete', shard, key })
+    else this.records.push({ type: 'put', shard, key, value: record.value, dueAt: record.dueAt })
+  }
+
+  private onInstalled(gid: number, copy: Copy, record: Installed): void {
+    if (copy.installed >= record.config) return
+    if (this.isAhead(record)) return this.drop(record.shard)
+    copy.gid = gid
+    copy.installed = record.config
+    this.counts.movesFollowed += 1
+  }
+
+  /** `from`: where the part begins. The group's journal must have been read up to the slot of the scan. */
+  onPart(gid: number, from: ByteString, part: ScannedPart): void {
+    const { shard, installed, version, frozenFor, next } = part
+    const copy = this.copies.get(shard) ?? { gid, installed, version, frozenFor, next: '' }
+    if (copy.gid !== gid || copy.next !== from) return
+    if (copy.installed !== installed || copy.version !== version) return this.drop(shard)
+    this.copies.set(shard, { ...copy, next })
+    for (const { key, value, dueAt } of scannedEntries(part.entries)) {
+      this.records.push({ type: 'put', shard, key, value, dueAt })
+      this.counts.scannedKeys += 1
+    }
+  }
+}

@@ -1,0 +1,85 @@
+// The route by which `shardctl backup` talks to one replica: shardkv/backup/protocol.ts.
+
+import { z } from 'zod'
+import { DecodeError } from '../../base/bytes.ts'
+import {
+  BACKUP_PATH,
+  type BackupResult,
+  type BackupStep,
+  backupStep,
+  encodeResult,
+} from '../../shardkv/backup/protocol.ts'
+import type { Answer, Exchange } from '../exchange.ts'
+import { termsOf } from '../gate/headers.ts'
+import { readJson } from '../gate/json.ts'
+import { isProblem, type Problem, problem } from '../gate/problem.ts'
+import { PLACELESS } from '../request-trace.ts'
+import { contentHeaders, jsonWith, type OperationDoc, type Route } from '../route.ts'
+import type { KvRoutesOptions } from './kv-replies.ts'
+
+const BODY = z.strictObject({ gid: z.int().positive(), step: z.unknown() })
+const BODY_BYTES_MAX = 1024 * 1024
+const MEDIA_TYPE = 'application/octet-stream'
+
+const STEP_DOC = {
+  type: 'object',
+  required: ['op'],
+  properties: { op: { enum: ['track', 'read', 'fence', 'release'] } },
+}
+
+const DOC: OperationDoc = {
+  operationId: 'backupStep',
+  summary: 'Run one step of a backup on this replica',
+  description:
+    'Used by `shardctl backup`. The steps and their results may change between releases.',
+  requestBody: { required: true, ...jsonWith({ gid: { type: 'integer' }, step: STEP_DOC }) },
+  responses: {
+    200: {
+      description: 'The result of the step, or a redirect to another replica',
+      content: { [MEDIA_TYPE]: { schema: { type: 'string', format: 'binary' } } },
+    },
+  },
+}
+
+export function backupRoute(options: KvRoutesOptions): Route {
+  const handle = (exchange: Exchange) => handleStep(options, exchange)
+  return { method: 'POST', path: BACKUP_PATH, role: 'admin', doc: DOC, handle }
+}
+
+async function handleStep(
+  { gateway }: KvRoutesOptions,
+  exchange: Exchange,
+): Promise<Answer | Problem> {
+  const terms = termsOf(exchange)
+  if (isProblem(terms)) return terms
+  const body = await readJson(exchange, BODY, BODY_BYTES_MAX)
+  if (isProblem(body)) return body
+  const { gid } = body
+  const step = stepOf(body.step)
+  if (step === null) return problem('bad-request', 'step is not valid')
+  const { reply } = await gateway.ask({ type: 'backup', gid, step }, { ...terms, isDirect: true })
+  const result: BackupResult =
+    reply?.type === 'backup' ? reply.result : { type: 'redirect', leader: null }
+  const trace = exchange.traced(result.type === 'refused', () => {
+    const outcome = result.type === 'refused' ? result.reason : result.type
+    const place = { ...PLACELESS, gid, slot: slotOf(result) }
+    return { op: `backup ${step.op}`, outcome, ...place, attempts: [], tries: 1 }
+  })
+  const headers = [...contentHeaders(MEDIA_TYPE), ...trace]
+  return { status: 200, headers, body: encodeResult(result) }
+}
+
+function stepOf(raw: unknown): BackupStep | null {
+  try {
+    return backupStep.decode(raw, { bytes: () => new Uint8Array(0), isStrict: true, further: 0 })
+  } catch (error) {
+    if (error instanceof DecodeError) return null
+    throw error
+  }
+}
+
+/** In which the step was decided. */
+function slotOf(result: BackupResult): number | null {
+  if (result.type === 'fenced') return result.slot
+  return 'report' in result ? result.report.slot : null
+}

@@ -1,0 +1,136 @@
+// A group's part in backups. For a cut, the backup process logs a fence in every group, waits for all of them, and then
+// logs a release in each. If no group applied anything else in between, there was an instant at which all of them had
+// the state that their releases report.
+
+import type { MachineContext } from '../../base/machine.ts'
+import type { StoreReader } from '../../base/store.ts'
+import { encodeCommand } from '../command.ts'
+import type { Follow } from '../follow.ts'
+import type { ShardkvReply } from '../reply.ts'
+import type { GroupState } from '../state.ts'
+import type { BackupCommand } from './command.ts'
+import { Fences } from './fences.ts'
+import { LOCKED_BYTES_MAX, openTransactions } from './open-transactions.ts'
+import {
+  type BackupReply,
+  type BackupRequest,
+  type BackupResult,
+  type GroupReport,
+  type ReadStep,
+  refused,
+} from './protocol.ts'
+import { scanPage } from './scan.ts'
+import { encodeShardTable } from './shard-table.ts'
+
+type Context = MachineContext<ShardkvReply>
+
+export class Backups {
+  /** The last slot with any other command; after a restart or a snapshot, an upper bound of it. */
+  changedAt = 0
+  private readonly state: GroupState
+  private readonly follow: Follow
+  private readonly fences = new Fences()
+
+  constructor(state: GroupState, follow: Follow) {
+    this.state = state
+    this.follow = follow
+  }
+
+  load(): void {
+    this.changedAt = this.state.slot
+    this.state.journal.stop()
+  }
+
+  get wakeAt(): number {
+    return Math.min(this.fences.endsAt, this.state.journal.endsAt)
+  }
+
+  tick(context: Context): void {
+    const { micros } = context.now
+    if (micros >= this.fences.endsAt) this.fences.releaseAll(context)
+    if (micros >= this.state.journal.endsAt) this.state.journal.stop()
+  }
+
+  onLeadership(context: Context): void {
+    this.fences.releaseAll(context)
+  }
+
+  onRequest(id: number, request: BackupRequest, context: Context): void {
+    const result = this.take(id, request, context)
+    if (result !== null) context.reply(id, { type: 'backup', result })
+  }
+
+  /** Null: the response follows when the command is applied. */
+  private take(id: number, { gid, step }: BackupRequest, context: Context): BackupResult | null {
+    if (gid !== this.state.gid) return { type: 'redirect', leader: null }
+    if (step.op === 'read') return this.read(step, context)
+    const refusal = this.refusal(context)
+    if (refusal !== null) return refusal
+    const fenceSlot = step.op === 'release' ? step.slot : 0
+    const command = encodeCommand({ type: 'backup', op: step.op, fenceSlot })
+    if (context.propose(command, id, true) !== 'taken') return redirect(context)
+    if (step.op === 'fence') this.fences.raise(step.cut, step.pauseMs, context)
+    if (step.op === 'release') this.fences.release(step.cut, context)
+    return null
+  }
+
+  private refusal(context: Context): BackupResult | null {
+    if (!context.isLeader) return redirect(context)
+    if (this.follow.isDataMissing) return refused('has lost its data')
+    if (this.state.recovery.isFenced) return refused('was replaced by a recovery')
+    if (this.state.config === null) return refused('has no configuration yet')
+    const { takesBackups, number } = context.rules.current
+    if (takesBackups) return null
+    return refused(`is at cluster version ${number}, and backups need 3: see shardctl upgrade`)
+  }
+
+  apply(command: BackupCommand, store: StoreReader, context: Context): BackupReply {
+    this.state.journal.renew(context.now.micros)
+    const result = this.refusal(context) ?? this.resultOf(command, store, context)
+    return { type: 'backup', result }
+  }
+
+  private resultOf(
+    { op, fenceSlot }: BackupCommand,
+    store: StoreReader,
+    context: Context,
+  ): BackupResult {
+    if (op === 'track') return { type: 'tracked', report: this.report(context) }
+    if (op === 'fence') return { type: 'fenced', slot: this.state.slot }
+    if (this.changedAt > fenceSlot) return refused('resumed writes before the cut was complete')
+    const open = openTransactions(this.state, store, context.now.micros)
+    if (open === null) return refused(`has over ${LOCKED_BYTES_MAX >> 20} MiB of locked writes`)
+    return { type: 'released', report: this.report(context), ...open }
+  }
+
+  private report(context: Context): GroupReport {
+    const { state } = this
+    const gids = new Set([state.gid, ...[...state.moving].map(shard => state.shard(shard).gid)])
+    return {
+      epoch: this.epoch(context),
+      slot: state.slot,
+      config: state.config?.num ?? 0,
+      shards: encodeShardTable(state, context.now.micros),
+      peers: [...state.servers].filter(([gid]) => gids.has(gid)),
+    }
+  }
+
+  private epoch({ life }: Context): string {
+    return `${life}/${this.state.recovery.epoch}`
+  }
+
+  /** Any replica may serve it: whatever it has applied is decided, and the page says up to which slot. */
+  private read(step: ReadStep, context: Context): BackupResult {
+    const { state } = this
+    if (step.epoch !== this.epoch(context) || state.slot < step.slotMin) return redirect(context)
+    const found = state.journal.read(step.from, step.changeBytes)
+    if (found === null) return { type: 'gap' }
+    const { changes, isAll } = found
+    if (!isAll) return { type: 'page', changes, slot: null, parts: [], missing: [] }
+    return { type: 'page', changes, slot: state.slot, ...scanPage(step, state, context.store) }
+  }
+}
+
+function redirect({ leader }: Context): BackupResult {
+  return { type: 'redirect', leader }
+}

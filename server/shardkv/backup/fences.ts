@@ -1,0 +1,35 @@
+// The pause of a cut: between fence and release the leader holds back all other proposals. It ends by itself, and with
+// the leadership. Nothing here matters for safety, since the release checks in the log that the group stood still.
+
+import type { MachineContext } from '../../base/machine.ts'
+
+type Context = Pick<MachineContext<never>, 'now' | 'pauseProposals'>
+
+/** Cuts that are remembered, so that a fence which arrives after its release pauses nobody. */
+const ENDED_MAX = 64
+
+export class Fences {
+  /** µs; Infinity while nothing is paused. */
+  endsAt = Number.POSITIVE_INFINITY
+  private readonly open = new Set<string>()
+  private readonly ended: string[] = []
+
+  /** Concurrent backups share a pause, and cannot extend it. */
+  raise(cut: string, pauseMs: number, context: Context): void {
+    if (this.ended.includes(cut)) return
+    if (this.open.size === 0) this.endsAt = context.now.micros + pauseMs * 1000
+    this.open.add(cut)
+    context.pauseProposals?.(true)
+  }
+
+  release(cut: string, context: Context): void {
+    if (this.ended.push(cut) > ENDED_MAX) this.ended.shift()
+    if (!this.open.delete(cut) || this.open.size > 0) return
+    this.endsAt = Number.POSITIVE_INFINITY
+    context.pauseProposals?.(false)
+  }
+
+  releaseAll(context: Context): void {
+    for (const cut of this.open) this.release(cut, context)
+  }
+}

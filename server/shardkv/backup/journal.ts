@@ -1,0 +1,166 @@
+// A group's changes in log order, kept in memory by every replica while a backup runs. Unlike the watch history
+// (recent.ts) it has expiry times, touches and handoffs, and one position covers any number of shards.
+
+import { ByteReader, type ByteString, ByteWriter, DecodeError } from '../../base/bytes.ts'
+import type { Versioned } from '../keyspace.ts'
+import { isAwaited, isServed, type ShardState } from '../shard.ts'
+import { isBefore, type Position } from './protocol.ts'
+
+/** `version` is the shard's after the record, except that a touch has the key's. */
+export type JournalRecord = Position & { readonly shard: number; readonly version: number } & (
+    | {
+        readonly type: 'put' | 'touch'
+        readonly key: ByteString
+        readonly dueAt: number
+        readonly value: Uint8Array
+      }
+    | { readonly type: 'delete'; readonly key: ByteString }
+    /** The shard's last change in this group came before. */
+    | { readonly type: 'frozen'; readonly config: number }
+    /** The shard is served here from now on. `source`: 0 if it did not come by a handoff. */
+    | { readonly type: 'installed'; readonly config: number; readonly source: number }
+  )
+
+const TYPES = ['put', 'touch', 'delete', 'frozen', 'installed'] as const
+
+/** A backup that falls further behind scans the group's shards again. */
+const JOURNAL_BYTES = 64 * 1024 * 1024
+/** The journal ends this long after the last backup command, and keeps records at least as long if they fit. */
+const KEEP_MICROS = 60_000_000
+/** Just below a size at which a writer's buffer doubles. */
+const CHUNK_BYTES = 60 * 1024
+const CHUNK_OVERHEAD_BYTES = 256
+
+type Chunk = {
+  readonly bytes: Uint8Array
+  /** The position after its last record. */
+  readonly end: Position
+  readonly size: number
+  readonly dropAt: number
+}
+
+export class Journal {
+  /** µs; Infinity while there is no journal. */
+  endsAt = Number.POSITIVE_INFINITY
+  private readonly log: { readonly slot: number }
+  private readonly bytesMax: number
+  /** No record from here on is missing; null while there is no journal. */
+  private start: Position | null = null
+  private chunks: Chunk[] = []
+  private open: ByteWriter | null = null
+  private size = 0
+  private slot = 0
+  private index = 0
+
+  /** `log.slot` is the slot that is being applied. */
+  constructor(log: { readonly slot: number }, bytesMax = JOURNAL_BYTES) {
+    this.log = log
+    this.bytesMax = bytesMax
+  }
+
+  /** A new journal is complete from the next slot on. */
+  renew(micros: number): void {
+    this.start ??= { slot: this.log.slot + 1, index: 0 }
+    this.endsAt = micros + KEEP_MICROS
+    this.dropWhile(({ dropAt }) => dropAt <= micros)
+  }
+
+  stop(): void {
+    this.endsAt = Number.POSITIVE_INFINITY
+    this.start = null
+    this.chunks = []
+    this.open = null
+    this.size = 0
+  }
+
+  onWrite(shard: number, key: ByteString, version: number, next: Versioned | null): void {
+    if (next === null) this.begin('delete', shard, version)?.byteString(key)
+    else this.begin('put', shard, version)?.byteString(key).uint(next.dueAt).bytes(next.value)
+  }
+
+  onTouch(shard: number, key: ByteString, next: Versioned): void {
+    this.begin('touch', shard, next.version)?.byteString(key).uint(next.dueAt).bytes(next.value)
+  }
+
+  onShard(shard: number, before: ShardState, after: ShardState): void {
+    if (after.phase === 'leaving') this.begin('frozen', shard, after.version)?.uint(after.config)
+    if (!isServed(after) || after.installed === before.installed) return
+    const source = isAwaited(before) ? before.gid : 0
+    this.begin('installed', shard, after.version)?.uint(after.installed).uint(source)
+  }
+
+  /** Whole chunks, from the one that contains the position. Null: records are missing. */
+  read(from: Position, bytesMax: number): { changes: Uint8Array[]; isAll: boolean } | null {
+    this.seal()
+    if (this.start === null || isBefore(from, this.start)) return null
+    const first = this.chunks.findLastIndex(({ end }) => !isBefore(from, end)) + 1
+    const changes: Uint8Array[] = []
+    let size = 0
+    for (const { bytes } of this.chunks.slice(first)) {
+      if (size >= bytesMax) return { changes, isAll: false }
+      changes.push(bytes)
+      size += bytes.length
+    }
+    return { changes, isAll: true }
+  }
+
+  private begin(type: JournalRecord['type'], shard: number, version: number): ByteWriter | null {
+    if (this.start === null) return null
+    const { slot } = this.log
+    if (slot < this.start.slot) return null
+    if ((this.open?.size ?? 0) >= Math.min(CHUNK_BYTES, this.bytesMax / 64)) this.seal()
+    this.index = slot === this.slot ? this.index + 1 : 0
+    this.slot = slot
+    this.open ??= new ByteWriter()
+    return this.open.u8(TYPES.indexOf(type)).uint(slot).uint(this.index).uint(shard).uint(version)
+  }
+
+  private seal(): void {
+    if (this.open === null) return
+    const bytes = this.open.doneForLong()
+    this.open = null
+    const size = bytes.buffer.byteLength + CHUNK_OVERHEAD_BYTES
+    const end = { slot: this.slot, index: this.index + 1 }
+    this.chunks.push({ bytes, end, size, dropAt: this.endsAt + KEEP_MICROS })
+    this.size += size
+    this.dropWhile(() => this.size > this.bytesMax)
+  }
+
+  private dropWhile(isDropped: (oldest: Chunk) => boolean): void {
+    for (let [oldest] = this.chunks; oldest && isDropped(oldest); [oldest] = this.chunks) {
+      this.chunks.shift()
+      this.size -= oldest.size
+      this.start = oldest.end
+    }
+  }
+}
+
+export function* journalRecords(chunks: readonly Uint8Array[]): Generator<JournalRecord> {
+  for (const chunk of chunks) {
+    const reader = new ByteReader(chunk)
+    while (reader.remaining > 0) yield readRecord(reader)
+  }
+}
+
+function readRecord(reader: ByteReader): JournalRecord {
+  const type = TYPES[reader.u8()]
+  const slot = reader.uint()
+  const index = reader.uint()
+  const shard = reader.uint()
+  const version = reader.uint()
+  switch (type) {
+    case 'put':
+    case 'touch': {
+      const key = reader.byteString()
+      return { type, slot, index, shard, version, key, dueAt: reader.uint(), value: reader.bytes() }
+    }
+    case 'delete':
+      return { type, slot, index, shard, version, key: reader.byteString() }
+    case 'frozen':
+      return { type, slot, index, shard, version, config: reader.uint() }
+    case 'installed':
+      return { type, slot, index, shard, version, config: reader.uint(), source: reader.uint() }
+    default:
+      throw new DecodeError('journal record of an unknown type')
+  }
+}

@@ -1,0 +1,66 @@
+// The transactions in progress at a cut. A commit is acknowledged before the participants apply it, so a backup must
+// match the locked writes of every group with the decisions of every coordinator.
+
+import type { StoreReader } from '../../base/store.ts'
+import { contentOf } from '../atomic/holds.ts'
+import { decodeDecision, decodeHold, type Hold, type Txn } from '../atomic/task.ts'
+import { dataKey, decisionRange, decodeVersioned, holdRange } from '../keyspace.ts'
+import { ttlOf } from '../operation.ts'
+import { isWhole } from '../shard.ts'
+import type { GroupState } from '../state.ts'
+import { valueAfter } from '../value.ts'
+import type { LockedWrite } from './protocol.ts'
+
+/** Of the locked writes of one group, which go into one response. */
+export const LOCKED_BYTES_MAX = 64 * 1024 * 1024
+const LOCK_OVERHEAD_BYTES = 128
+
+/** Null if they exceed LOCKED_BYTES_MAX. */
+export function openTransactions(
+  state: GroupState,
+  store: StoreReader,
+  micros: number,
+): { readonly locked: LockedWrite[]; readonly committed: string[] } | null {
+  const locked: LockedWrite[] = []
+  const committed: string[] = []
+  let bytes = 0
+  for (const shard of state.busy) {
+    if (!isWhole(state.shard(shard))) continue
+    for (const [, stored] of store.range(decisionRange(shard))) {
+      committed.push(nameOf(decodeDecision(stored).txn))
+    }
+    const place = { shard, time: state.timeAt(shard, micros) }
+    for (const [, stored] of store.range(holdRange(shard))) {
+      bytes += stored.length + LOCK_OVERHEAD_BYTES
+      if (bytes > LOCKED_BYTES_MAX) return null
+      const write = outcomeOf(decodeHold(stored), place, store)
+      if (write !== null) locked.push(write)
+    }
+  }
+  return { locked, committed }
+}
+
+function nameOf({ client, number, fingerprint }: Txn): string {
+  return `${client}/${number}/${fingerprint}`
+}
+
+/** Null if the key is only checked. */
+function outcomeOf(
+  { txn, item: { key, write } }: Hold,
+  { shard, time }: { readonly shard: number; readonly time: number },
+  store: StoreReader,
+): LockedWrite | null {
+  if (write === null) return null
+  const stored = store.get(dataKey(shard, key))
+  const current = stored === undefined ? null : decodeVersioned(stored)
+  const ttlMs = ttlOf(write)
+  const next = valueAfter(contentOf(write), 0, current, ttlMs === 0 ? 0 : time + ttlMs)
+  if (next === 'notNumber') return null
+  return {
+    transaction: nameOf(txn),
+    shard,
+    key,
+    value: next?.value ?? null,
+    dueAt: next?.dueAt ?? 0,
+  }
+}

@@ -1,0 +1,212 @@
+// What a backup process requests from a group, and the responses. It talks to the replicas itself; nodes do not
+// forward these requests.
+
+import { ByteReader, type ByteString, ByteWriter, DecodeError } from '../../base/bytes.ts'
+import { KEY_BYTES_MAX, MESSAGE_TEXT_MAX } from '../../base/limits.ts'
+import {
+  byteString,
+  bytes,
+  integer,
+  list,
+  nullable,
+  object,
+  pair,
+  type Schema,
+  text,
+  uint,
+  union,
+  variant,
+} from '../../base/schema.ts'
+
+export const BACKUP_PATH = '/v1/backup/step'
+/** A fence ends by itself after this long at most, which leaves its writes time to finish within a second. */
+export const FENCE_MS_MAX = 800
+/** Of the changes in one response, and again of its scanned keys; a last value may exceed it. */
+export const PAGE_BYTES_MAX = 4 * 1024 * 1024
+export const PAGE_SHARDS_MAX = 1_024
+
+/** In a group's journal: the `index`th record that applying `slot` produced. The same on every replica. */
+export type Position = { readonly slot: number; readonly index: number }
+
+export function isBefore(one: Position, other: Position): boolean {
+  return one.slot < other.slot || (one.slot === other.slot && one.index < other.index)
+}
+
+export type BackupStep =
+  /** Starts or renews the journal on all replicas. It goes through the log, so it also proves a quorum. */
+  | { readonly op: 'track' }
+  | { readonly op: 'fence'; readonly cut: string; readonly pauseMs: number }
+  /** `slot`: that of the fence; 0 abandons the cut. */
+  | { readonly op: 'release'; readonly cut: string; readonly slot: number }
+  | ReadStep
+
+/** The changes from a position on and, if these are all there are, the next keys of some shards. */
+export type ReadStep = {
+  readonly op: 'read'
+  readonly epoch: string
+  readonly from: Position
+  /** A replica that has not applied this slot refuses. */
+  readonly slotMin: number
+  readonly changeBytes: number
+  /** Shard, and the first key that is wanted. */
+  readonly scan: readonly (readonly [number, ByteString])[]
+  readonly scanBytes: number
+}
+
+export type BackupRequest = {
+  readonly type: 'backup'
+  readonly gid: number
+  readonly step: BackupStep
+}
+
+export type GroupReport = {
+  /** Positions of different epochs cannot be compared: the group's log went back or began again. */
+  readonly epoch: string
+  readonly slot: number
+  readonly config: number
+  /** See shard-table.ts. */
+  readonly shards: Uint8Array
+  /** gid and URLs of this group, and of those that it exchanges shards with. */
+  readonly peers: readonly (readonly [number, readonly string[]])[]
+}
+
+/** What a key becomes if the transaction that has locked it commits. A null value deletes it. */
+export type LockedWrite = {
+  readonly transaction: string
+  readonly shard: number
+  readonly key: ByteString
+  readonly value: Uint8Array | null
+  readonly dueAt: number
+}
+
+export type ScannedPart = {
+  readonly shard: number
+  /** As in the shard's record. */
+  readonly installed: number
+  readonly version: number
+  /** The configuration of the move that has frozen the shard; 0 while it is served. */
+  readonly frozenFor: number
+  /** See scan.ts. */
+  readonly entries: Uint8Array
+  /** Where the scan continues; null at the end of the shard. */
+  readonly next: ByteString | null
+}
+
+export type BackupResult =
+  | { readonly type: 'tracked'; readonly report: GroupReport }
+  | { readonly type: 'fenced'; readonly slot: number }
+  /** The group has not changed since the fence. `committed`: transactions that participants may not have applied. */
+  | {
+      readonly type: 'released'
+      readonly report: GroupReport
+      readonly locked: readonly LockedWrite[]
+      readonly committed: readonly string[]
+    }
+  | {
+      readonly type: 'page'
+      /** Journal records; the first may lie before the requested position. */
+      readonly changes: readonly Uint8Array[]
+      /** The changes are complete up to this slot, at which the parts were read; null: there are more. */
+      readonly slot: number | null
+      readonly parts: readonly ScannedPart[]
+      /** Requested shards that the group does not hold. */
+      readonly missing: readonly number[]
+    }
+  /** This replica's journal does not reach back to the position. */
+  | { readonly type: 'gap' }
+  /** Another replica may serve the request. */
+  | { readonly type: 'redirect'; readonly leader: number | null }
+  /** `reason` continues a sentence that begins with the group. */
+  | { readonly type: 'refused'; readonly reason: string }
+
+export type BackupReply = { readonly type: 'backup'; readonly result: BackupResult }
+
+export function refused(reason: string): BackupResult {
+  return { type: 'refused', reason }
+}
+
+const key = byteString(KEY_BYTES_MAX)
+const cut = text(64)
+const words = text(MESSAGE_TEXT_MAX)
+const pageBytes = integer(1, PAGE_BYTES_MAX)
+/** Bounded by the size of the response. */
+const many = <T>(inner: Schema<T>) => list(inner, Number.MAX_SAFE_INTEGER)
+
+export const backupStep = union<BackupStep, 'op'>('op', {
+  track: variant({}),
+  fence: variant({ cut, pauseMs: integer(1, FENCE_MS_MAX) }),
+  release: variant({ cut, slot: uint }),
+  read: variant({
+    epoch: words,
+    from: object<Position>({ slot: uint, index: uint }),
+    slotMin: uint,
+    changeBytes: pageBytes,
+    scan: list(pair(uint, key), PAGE_SHARDS_MAX),
+    scanBytes: pageBytes,
+  }),
+})
+
+const report = object<GroupReport>({
+  epoch: words,
+  slot: uint,
+  config: uint,
+  shards: bytes,
+  peers: many(pair(uint, many(words))),
+})
+
+const lockedWrite = object<LockedWrite>({
+  transaction: words,
+  shard: uint,
+  key,
+  value: nullable(bytes),
+  dueAt: uint,
+})
+
+const part = object<ScannedPart>({
+  shard: uint,
+  installed: uint,
+  version: uint,
+  frozenFor: uint,
+  entries: bytes,
+  next: nullable(key),
+})
+
+export const backupResult = union<BackupResult, 'type'>('type', {
+  tracked: variant({ report }),
+  fenced: variant({ slot: uint }),
+  released: variant({ report, locked: many(lockedWrite), committed: many(words) }),
+  page: variant({
+    changes: many(bytes),
+    slot: nullable(uint),
+    parts: many(part),
+    missing: many(uint),
+  }),
+  gap: variant({}),
+  redirect: variant({ leader: nullable(uint) }),
+  refused: variant({ reason: words }),
+})
+
+const FORMAT = 1
+
+/** The body of a response: format, JSON, and the byte strings that the JSON leaves out. */
+export function encodeResult(result: BackupResult): Buffer {
+  const blobs: Uint8Array[] = []
+  const json = backupResult.encode(result, blob => {
+    blobs.push(blob)
+    return blob.length
+  })
+  return Buffer.concat([new ByteWriter().u8(FORMAT).json(json).done(), ...blobs])
+}
+
+export function decodeResult(body: Uint8Array): BackupResult {
+  const reader = new ByteReader(body)
+  if (reader.u8() !== FORMAT) throw new DecodeError('unknown format')
+  const reading = {
+    bytes: (length: unknown): Uint8Array => reader.raw(uint.decode(length, reading)),
+    isStrict: true,
+    further: 0,
+  }
+  const result = backupResult.decode(reader.json(), reading)
+  reader.end()
+  return result
+}
