@@ -140,7 +140,7 @@ test('every family is exported where the catalog says, with its type, and has a 
   assert.equal(
     nodes.map(({ name }) => name).filter(name => !seen.has(name)),
     [`${PREFIX}snapshot_duration_seconds`],
-    'a snapshot needs a replica that is 10,000 slots behind',
+    'a snapshot needs a replica that is 10,000 slots behind, and TLS is off',
   )
 })
 
