@@ -139,7 +139,7 @@ test('every family is exported where the catalog says, with its type, and has a 
   const nodes = CATALOG.filter(({ on }) => on.some(kind => kind !== 'archive'))
   assert.equal(
     nodes.map(({ name }) => name).filter(name => !seen.has(name)),
-    [`${PREFIX}snapshot_duration_seconds`],
+    [`${PREFIX}snapshot_duration_seconds`, `${PREFIX}tls_expiry_timestamp_seconds`],
     'a snapshot needs a replica that is 10,000 slots behind, and TLS is off',
   )
 })
