@@ -47,7 +47,14 @@ async function start(life: Life): Promise<Running> {
   })
   const config = () => machine.config()
   const leavers = () => machine.leavers.places()
-  const addresses = new Addresses({ cluster, gid: 0, peers, shardmasters: peers, config })
+  const addresses = new Addresses({
+    cluster,
+    gid: 0,
+    peers,
+    shardmasters: peers,
+    shardmaster: options.replica,
+    config,
+  })
   const masters = () => addresses.of(0) ?? []
   const allowedHosts = followHosts({ given: joinHosts, masters, config }, life)
   const misfit = () => misfitOf(config(), options)

@@ -70,7 +70,23 @@ test('a node that has nothing but its flags asks until somebody knows more', asy
   await hearing.look(2_000)
   nodes[1]!.answer = knowing(2, { 0: MOVED })
   for (const ms of [4_000, 6_000]) await hearing.look(ms)
-  assert.equal([questions(), addresses.of(0)], [[2, 2, 2, 2], MOVED])
+  // Nothing responds where shardmaster 0 has moved to, so its first address is tried once more.
+  assert.equal([questions(), addresses.of(0)], [[3, 2, 2, 2], MOVED])
+})
+
+test('a shardmaster is looked for at its given address while another node has the configured one', async () => {
+  const { hearing, addresses } = nodeThat({})
+  const as = (shardmaster: number) => () => ({
+    status: 200,
+    body: JSON.stringify({ groups: {}, shardmaster }),
+  })
+  nodes[0].answer = as(0)
+  addresses.hear({ config: 2, groups: {}, moved: { 0: [nodes[3].url] } })
+  await hearing.look(2_000)
+  assert.equal(addresses.of(0), [nodes[0].url])
+  nodes[3].answer = as(0)
+  await hearing.look(4_000)
+  assert.equal(addresses.of(0), [nodes[3].url])
 })
 
 test('--join finds each shardmaster under its own id', async () => {

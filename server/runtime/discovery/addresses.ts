@@ -12,6 +12,8 @@ export type AddressSources = {
   /** Base URLs by replica id, '' where there is none: so are all lists here. */
   readonly peers: readonly string[]
   readonly shardmasters: readonly string[]
+  /** Its replica id, if it is a shardmaster. */
+  readonly shardmaster?: number
   /** The newest that it has; null before the first. */
   readonly config: () => Config | null
 }
@@ -22,6 +24,15 @@ export type Places = {
   readonly groups: Config['groups']
   /** Those of which a replica has moved, come or gone. Others are found as before, perhaps not where clients find them. */
   readonly moved: Config['groups']
+  /** The replica id of the node that said so, if it is a shardmaster. */
+  readonly shardmaster?: number
+}
+
+/** Its base URL by the configuration, and by this node's flags. */
+export type MovedShardmaster = {
+  readonly id: number
+  readonly configured: string
+  readonly given: string
 }
 
 /** Ids of the replicas that there are. */
@@ -30,6 +41,8 @@ export function idsIn(urls: readonly string[] | null): readonly number[] {
 }
 
 export class Addresses {
+  /** Those that respond only at their given address: fallback-addresses.ts. */
+  fallbacks: readonly MovedShardmaster[] = []
   private readonly sources: AddressSources
   private heard: Places | null = null
 
@@ -39,6 +52,22 @@ export class Addresses {
 
   /** Of its own group, and of the shardmasters; null: of others the replica itself knows. */
   of(gid: number): readonly string[] | null {
+    const urls = this.configured(gid)
+    if (gid !== 0 || urls === null || this.fallbacks.length === 0) return urls
+    return urls.map(
+      (url, id) =>
+        this.fallbacks.find(one => one.id === id && one.configured === url)?.given ?? url,
+    )
+  }
+
+  movedShardmasters(): readonly MovedShardmaster[] {
+    return (this.configured(0) ?? []).flatMap((configured, id) => {
+      const given = this.sources.shardmasters[id]
+      return given && configured && given !== configured ? [{ id, configured, given }] : []
+    })
+  }
+
+  private configured(gid: number): readonly string[] | null {
     return this.movedSince(this.config, gid) ?? this.known(gid)
   }
 
@@ -88,7 +117,13 @@ export class Addresses {
         description: 'only groups whose membership or addresses changed',
       },
     }
-    const schema = { type: 'object', required: Object.keys(properties), properties }
+    const { cluster, shardmaster } = this.sources
+    const optional = { shardmaster: { type: 'integer', description: 'its id, if it is one' } }
+    const schema = {
+      type: 'object',
+      required: Object.keys(properties),
+      properties: { ...properties, ...optional },
+    }
     return {
       method: 'GET',
       path: '/v1/members',
@@ -102,7 +137,7 @@ export class Addresses {
           "Base URLs of all replicas of the cluster, by group and id; '' where one was removed; 0: the shardmasters",
         responses: { 200: { description: 'groups', content: { 'application/json': { schema } } } },
       },
-      handle: () => jsonAnswer({ cluster: this.sources.cluster, ...this.all() }),
+      handle: () => jsonAnswer({ cluster, ...this.all(), shardmaster }),
     }
   }
 

@@ -58,8 +58,9 @@ function placesIn(answer: Answer, cluster: string): Places | string {
   const value = jsonOf(body)
   const groups = decodeMembers(value)
   if (!isRecord(value) || groups === null) return 'is not a Shardglass node'
-  const { config, cluster: other = cluster } = value
+  const { config, shardmaster, cluster: other = cluster } = value
   if (other !== cluster) return `belongs to the cluster ${String(other)}`
   const moved = decodeMembers({ groups: value.moved }) ?? {}
-  return { config: typeof config === 'number' ? config : -1, groups, moved }
+  const sender = typeof shardmaster === 'number' ? { shardmaster } : {}
+  return { config: typeof config === 'number' ? config : -1, groups, moved, ...sender }
 }

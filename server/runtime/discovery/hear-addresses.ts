@@ -7,6 +7,7 @@ import type { ReplicaStatus } from '../../base/contract.ts'
 import type { Duty } from '../../process/lifecycle.ts'
 import type { Addresses, Places } from './addresses.ts'
 import { type Asker, askMembers } from './ask-members.ts'
+import { FallbackAddresses } from './fallback-addresses.ts'
 
 export type HearingOptions = {
   readonly asker: Asker
@@ -39,18 +40,23 @@ export function startHearingAddresses(options: HearingOptions): Duty {
 /** Whom a node asks, and when. */
 export class Hearing {
   private readonly options: HearingOptions
+  private readonly fallbacks: FallbackAddresses
   private askManyAt: number
   private turn = 0
 
   constructor(options: HearingOptions, nowMs: number) {
     this.options = options
+    this.fallbacks = new FallbackAddresses(options.addresses, options.asker)
     this.askManyAt = nowMs + about(ASK_MS)
   }
 
   /** Asks whoever is due. Never rejects. */
   async look(nowMs: number): Promise<void> {
+    const isDue = !this.options.status().isReady || nowMs >= this.askManyAt
+    const checking = this.fallbacks.check(isDue).catch(() => null)
     const places = await this.ask(nowMs).catch(() => null)
     if (places !== null) this.options.addresses.hear(places)
+    await checking
   }
 
   private async ask(nowMs: number): Promise<Places | null> {
