@@ -45,7 +45,12 @@ function noBytes(): never {
   throw new DecodeError('there are no bytes in it')
 }
 
-/** All groups have come to the newest rules. */
-export function isFinished({ groups, newest }: UpgradeState): boolean {
-  return groups.every(({ rules }) => rules !== null && rules >= newest)
+/** All groups have come to the newest rules, except those whose replicas were all declared lost. */
+export function isFinished({ groups, newest, without }: UpgradeState): boolean {
+  return groups.every(({ gid, rules, members }) => {
+    if (rules !== null) return rules >= newest
+    return (
+      members.length > 0 && members.every(({ replica }) => without.includes(`${gid}/${replica}`))
+    )
+  })
 }
