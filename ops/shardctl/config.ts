@@ -4,13 +4,16 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isRecord } from '../../server/base/json.ts'
 import type { ConfigView, PlanView } from '../../server/client/clerk.ts'
+import type { ChangeOptions } from '../../server/client/shardmaster-client.ts'
 import { escaped } from '../../server/process/log.ts'
 import { nodesOf, placesOf, type ShardMove } from '../../server/shardmaster/config.ts'
 import type { Change } from '../../server/shardmaster/operation.ts'
 import { ranges } from '../../server/telemetry/logs/move-lines.ts'
+import { cancellationText, replicaChanges } from '../views/change-details.ts'
 import {
   bytesComing,
   columns,
+  leaderOf,
   type NodeView,
   nodeViews,
   progressOf,
@@ -18,6 +21,7 @@ import {
 } from '../views/cluster-view.ts'
 import { movesUnderWay } from '../views/under-way.ts'
 import { upgradeLine } from '../views/upgrade-text.ts'
+import { checkJoin } from './join-check.ts'
 import { Patience } from './patience.ts'
 import { CODE, type Session, say, show, UsageError, wholeNumber } from './session.ts'
 
@@ -35,18 +39,22 @@ export async function change(
   wanted: Change,
   flags: ChangeFlags,
 ): Promise<number> {
-  const { reason, ifConfig } = flags
   const patience = new Patience(flags.waitSeconds)
   const before = await session.shardmasters.query()
-  const config = await session.shardmasters.change(wanted, {
-    ...(reason === undefined ? {} : { reason }),
-    ...(ifConfig === undefined ? {} : { ifConfig: wholeNumber(ifConfig, '--if-config') }),
-  })
+  const config = await session.shardmasters.change(wanted, changeOptions(flags))
   session.hasChanged = true
+  if (wanted.op === 'join') await checkJoin(session, wanted, before)
   const isSettled = flags.wait !== true || (await settled(session, { before, config, patience }))
   const isNew = config.num > before.num
   show(session, config, `${isNew ? '' : `${nothingNew(wanted)}\n`}${configText(config)}`)
   return isSettled ? CODE.ok : CODE.unavailable
+}
+
+export function changeOptions({ reason, ifConfig }: ChangeFlags): ChangeOptions {
+  return {
+    ...(reason === undefined ? {} : { reason }),
+    ...(ifConfig === undefined ? {} : { ifConfig: wholeNumber(ifConfig, '--if-config') }),
+  }
 }
 
 function nothingNew(wanted: Change): string {
@@ -60,6 +68,7 @@ function nothingNew(wanted: Change): string {
 
 export async function plan(session: Session, wanted: Change): Promise<number> {
   const found = await session.shardmasters.plan(wanted)
+  if (wanted.op === 'join') await checkJoin(session, wanted, await session.shardmasters.query())
   show(session, found, planText(found))
   return CODE.ok
 }
@@ -101,7 +110,13 @@ export async function config(session: Session, num: string | undefined): Promise
 
 export async function history(session: Session, flags: { limit: string }): Promise<number> {
   const found = await session.shardmasters.history(wholeNumber(flags.limit, '--limit', 1))
-  const rows = found.map(item => [String(item.num), timeOf(item), causeText(item)])
+  const oldest = found.at(-1)
+  const beyond =
+    oldest?.cause.op === 'address' ? await session.shardmasters.query(oldest.num - 1) : undefined
+  const rows = found.map((item, index) => {
+    const changes = replicaChanges(item, found[index + 1] ?? beyond).join(', ')
+    return [String(item.num), timeOf(item), causeText(item) + (changes && `: ${changes}`)]
+  })
   show(session, found, columns([['CONFIG', 'DECIDED', 'CAUSE'], ...rows]))
   return CODE.ok
 }
@@ -158,7 +173,7 @@ async function settled(
   let said = ''
   while (!patience.isOver()) {
     const views = await nodeViews(urls, session.token)
-    const progress = progressOf(views, gids)
+    const progress = progressOf(views, awaitedGroups(gids, target, views))
     if (progress !== null && progress.config >= target.num && progress.moving === 0) return true
     const text = progress === null ? 'waiting for the leaders' : progressText(progress, target)
     if (text !== said && !session.isJson) say(text)
@@ -170,6 +185,17 @@ async function settled(
   if (session.isJson) say(JSON.stringify({ code: 'not-arrived', detail }))
   else say(`shardctl: ${detail}`)
   return false
+}
+
+/** A group that has left may never have run. If it holds shards, their new owners are seen to wait. */
+function awaitedGroups(
+  gids: readonly number[],
+  { groups }: ConfigView,
+  views: readonly NodeView[],
+): readonly number[] {
+  return gids.filter(
+    gid => gid in groups || (leaderOf(String(gid), views)?.status?.machine.config ?? null) !== null,
+  )
 }
 
 function progressText(progress: { config: number; moving: number }, target: ConfigView): string {
@@ -197,7 +223,8 @@ function causeText({ cause }: ConfigView): string {
   const { op, actor, reason } = cause
   const who = typeof actor === 'string' && actor !== '' ? ` by ${actor}` : ''
   const why = typeof reason === 'string' && reason !== '' ? ` (${reason})` : ''
-  return escaped(`${String(op)}${subjectOf(cause)}${who}${why}`)
+  const what = cancellationText(cause) ?? `${String(op)}${subjectOf(cause)}`
+  return escaped(`${what}${who}${why}`)
 }
 
 function subjectOf({ op, gid, shard, moves }: ConfigView['cause']): string {

@@ -3,15 +3,21 @@
 import type { Change } from '../../server/shardmaster/operation.ts'
 import {
   previewSteps,
+  quorumWarning,
   type Survival,
   survivalOf,
   survivalText,
 } from '../../server/shardmaster/survival.ts'
-import { nodeViews } from '../views/cluster-view.ts'
+import { membersOf, nodeViews } from '../views/cluster-view.ts'
+import { keptText, type Removal, replacedBy, withReplica } from '../views/undo-replace.ts'
+import { warn } from './confirmation.ts'
 import { CODE, type Session, show } from './session.ts'
 import { standingOf } from './standing.ts'
 
 type Wanted = Extract<Change, { readonly op: 'address' }>
+
+/** Configurations that are searched for the replace that a removal undoes. */
+const HISTORY = 50
 
 /** `before`: base URLs by replica id. */
 export async function survivalIn(
@@ -21,8 +27,32 @@ export async function survivalIn(
 ): Promise<Survival> {
   const views = await nodeViews(before.filter(Boolean), token)
   const roleAt = (url: string): string | null =>
-    views.find(view => view.url === url)?.status?.role ?? null
+    views.find(view => view.url === url && view.status?.gid === gid)?.status?.role ?? null
   return survivalOf({ before, after, ...standingOf(String(gid), before, views), roleAt })
+}
+
+/** `after`, with the running replicas whose replacement it removes. */
+export async function keepingReplaced(
+  session: Session,
+  gid: number,
+  { before, after }: Pick<Removal, 'before' | 'after'>,
+): Promise<readonly string[]> {
+  const { shardmasters, token, givenMasters } = session
+  const views = await nodeViews(after.filter(Boolean), token)
+  const voters = views.filter(({ status }) => status?.gid === gid).flatMap(membersOf)
+  const history = await shardmasters.history(HISTORY)
+  let servers = after
+  for (const { id, url } of replacedBy({ gid, before, after, voters, history })) {
+    const candidates = await nodeViews(url === null ? givenMasters : [url], token)
+    const running = candidates.find(({ status }) => status?.gid === gid && status.replica === id)
+    if (running === undefined) {
+      warn(session, `${gid}/${id} does not respond, and is removed without a replacement`)
+      continue
+    }
+    warn(session, keptText(gid, id, running.url))
+    servers = withReplica(servers, id, running.url)
+  }
+  return servers
 }
 
 export async function planMembers(
@@ -34,6 +64,8 @@ export async function planMembers(
   const steps = previewSteps(wanted.gid, { before, after: wanted.servers })
   const survives = await survivalIn(session, before, wanted)
   const lines = [`on configuration ${base}`, ...steps, survivalText(wanted.gid, survives)]
+  const danger = quorumWarning(wanted.gid, survives)
+  if (danger !== null) warn(session, danger)
   show(session, { base, steps, survives }, lines.join('\n'))
   return CODE.ok
 }

@@ -4,7 +4,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { placesOf, ShardglassError } from '../../server/client/clerk.ts'
 import { parseBaseUrl } from '../../server/shardmaster/base-url.ts'
-import { survivalText } from '../../server/shardmaster/survival.ts'
+import { quorumWarning, survivalText } from '../../server/shardmaster/survival.ts'
 import {
   bytesComing,
   isKept,
@@ -15,13 +15,15 @@ import {
   slotOf,
   votersOf,
 } from '../views/cluster-view.ts'
+import { withReplica } from '../views/undo-replace.ts'
 import { type ChangeFlags, change } from './config.ts'
-import { planMembers, survivalIn } from './member-plan.ts'
+import { confirm, warn } from './confirmation.ts'
+import { keepingReplaced, planMembers, survivalIn } from './member-plan.ts'
 import { learnerLines, memberTable } from './member-table.ts'
 import { Patience } from './patience.ts'
 import { CODE, type Session, say, show, UsageError } from './session.ts'
 
-export type MemberFlags = ChangeFlags & { readonly plan?: boolean }
+export type MemberFlags = ChangeFlags & { readonly plan?: boolean; readonly yes?: boolean }
 
 type Place = { readonly gid: string; readonly replica: number }
 
@@ -62,7 +64,10 @@ export async function remove(session: Session, place: string, flags: MemberFlags
     if (servers.filter(Boolean).length === 1) {
       throw new UsageError(`${place} is the last replica: use shardctl leave ${gid}`)
     }
-    return servers.with(replica, '')
+    return keepingReplaced(session, Number(gid), {
+      before: servers,
+      after: servers.with(replica, ''),
+    })
   })
   const isOver = forGood(gid, voters => !voters.includes(replica))
   const todo = `${place} remains a voter until its removal is committed: see shardctl members`
@@ -119,12 +124,6 @@ async function freeIdIn(servers: readonly string[], token: string): Promise<numb
   return id
 }
 
-/** Ids before it that nobody has are empty. */
-function withReplica(servers: readonly string[], id: number, url: string): readonly string[] {
-  const length = Math.max(servers.length, id + 1)
-  return Array.from({ length }, (_, at) => (at === id ? url : (servers[at] ?? '')))
-}
-
 /** `place`: GROUP/REPLICA. */
 export async function address(
   session: Session,
@@ -156,7 +155,13 @@ async function regroup(
     const { num, servers, gid } = await groupNow(session, group)
     const wanted = { op: 'address', gid: Number(gid), servers: await edit(servers) } as const
     if (flags.plan === true) return { gid, code: await planMembers(session, servers, wanted) }
-    if (!session.isJson) say(survivalText(wanted.gid, await survivalIn(session, servers, wanted)))
+    const survival = await survivalIn(session, servers, wanted)
+    if (!session.isJson) say(survivalText(wanted.gid, survival))
+    const danger = quorumWarning(wanted.gid, survival)
+    if (danger !== null) {
+      warn(session, danger)
+      await confirm(`group ${gid}`, flags)
+    }
     try {
       return { gid, code: await change(session, wanted, { ifConfig: String(num), ...flags }) }
     } catch (error) {

@@ -150,7 +150,10 @@ export function haveAdopted(views: readonly NodeView[], num: number): boolean {
 /** What is frozen for a group that does not exist waits for the next one to join: not on its way. */
 function movingShards(shards: readonly HeldShard[]): readonly number[] {
   return shards
-    .filter(({ phase, peer }) => phase === 'awaited' || (phase === 'leaving' && peer !== 0))
+    .filter(
+      ({ phase, peer }) =>
+        phase === 'awaited' || ((phase === 'leaving' || phase === 'serving') && peer !== 0),
+    )
     .map(({ shard }) => shard)
 }
 

@@ -61,12 +61,20 @@ export function survivalText(gid: number, { now, during, after, silent }: Surviv
   return parts.join('; ')
 }
 
+/** For a change that takes its majority from a group that has one; else null. */
+export function quorumWarning(gid: number, { now, during }: Survival): string | null {
+  if (now < 0 || during >= 0) return null
+  const name = gid === 0 ? 'the shardmaster group' : `group ${gid}`
+  return `${name} may stop serving: this change removes, or gives new addresses to, replicas that its majority needs`
+}
+
 /** One sentence for each replica that comes, goes or moves, and one on failures. */
 export function wordsOfReplicas(latest: Config, next: Config, gid: number): readonly string[] {
   const before = placesOf(latest, gid)
   const after = placesOf(next, gid) ?? []
   if (before === null) return [] // of the shardmasters, before anybody told where they are
-  const words = stepsOf(gid, { before, after })
+  const ifAllRun = survivalOf({ before, after, voters: null, roleAt: () => 'follower' })
+  const words = stepsOf(gid, { before, after }).concat(quorumWarning(gid, ifAllRun) ?? [])
   const [now, then] = [before, after].map(idsIn).map(({ length }) => spareOf(length, length))
   if (now === then) return [...words, `it goes on surviving the failure of ${now}`]
   return [...words, `it survives the failure of ${now} now, and of ${then} afterwards`]

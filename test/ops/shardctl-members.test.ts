@@ -35,7 +35,12 @@ function clusterWith(others: number[], servers = [url(1), url(2)]) {
     return config()
   }
   const members = async () => ({ 1: [...servers] })
-  const shardmasters = { query: async () => config(), members, change }
+  const shardmasters = {
+    query: async () => config(),
+    history: async () => [config()],
+    members,
+    change,
+  }
   return { servers, session: { shardmasters, isJson: true, token: '' } as unknown as Session }
 }
 

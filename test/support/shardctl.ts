@@ -26,3 +26,13 @@ export function runShardctl(
     child.on('close', code => done({ code, out: Buffer.concat(out), err }))
   })
 }
+
+/** All that a successful run prints. Its requests may take long on a slow machine. */
+export async function shardctlSays(
+  args: readonly string[],
+  env: Readonly<Record<string, string>>,
+): Promise<string> {
+  const { code, out, err } = await runShardctl(['--timeout', '60', ...args], env)
+  if (code !== 0) throw new Error(`shardctl ${args.join(' ')} exited with ${code}: ${err}`)
+  return `${err}${out}`
+}

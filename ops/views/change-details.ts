@@ -1,0 +1,46 @@
+// What a configuration changed, where its cause alone does not say it: for both histories.
+
+import { isRecord } from '../../server/base/json.ts'
+import type { ConfigView } from '../../server/client/clerk.ts'
+import { placesOf } from '../../server/shardmaster/config.ts'
+import { ranges } from '../../server/telemetry/logs/move-lines.ts'
+
+/** Null for other causes. */
+export function cancellationText({
+  op,
+  gid,
+  shards,
+  force,
+  handoffs,
+}: ConfigView['cause']): string | null {
+  if (op === 'cancel') {
+    const which =
+      Array.isArray(shards) && shards.length > 0 ? `moves of shards ${ranges(shards)}` : 'all moves'
+    return `cancel ${which}${gid === 0 ? '' : ` to group ${gid}`}${force === true ? ', forced' : ''}`
+  }
+  if (op !== 'cancelled' || !Array.isArray(handoffs)) return null
+  const moves = handoffs.filter(isRecord)
+  const destinations = [...new Set(moves.map(({ to }) => `group ${to}`))].join(' and ')
+  return `cancelled moves of shards ${ranges(moves.map(({ shard }) => Number(shard)))} from group ${gid} to ${destinations}`
+}
+
+/** With the previous addresses, which undoing it takes. Empty for other causes. */
+export function replicaChanges(
+  config: ConfigView,
+  before: ConfigView | undefined,
+): readonly string[] {
+  if (config.cause.op !== 'address') return []
+  const gid = Number(config.cause.gid)
+  const urls = placesOf(config, gid) ?? []
+  const old = before?.num === config.num - 1 ? placesOf(before, gid) : null
+  // No configuration names the shardmasters until their first change.
+  if (old === null) return urls.flatMap((url, id) => (url === '' ? [] : `${gid}/${id} at ${url}`))
+  return [...Array(Math.max(urls.length, old.length)).keys()].flatMap(id => {
+    const [from = '', to = ''] = [old[id], urls[id]]
+    if (from === to) return []
+    if (from === '') return `${gid}/${id} added at ${to}`
+    return to === ''
+      ? `${gid}/${id} removed from ${from}`
+      : `${gid}/${id} moved from ${from} to ${to}`
+  })
+}

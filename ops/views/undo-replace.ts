@@ -1,0 +1,51 @@
+// A replace adds one replica and marks another for removal. Removing the new one before it votes
+// undoes the replace, so the old one gets its address back; otherwise the group would lose both.
+
+import type { ConfigView } from '../../server/client/clerk.ts'
+import { placesOf } from '../../server/shardmaster/config.ts'
+
+export type Removal = {
+  readonly gid: number
+  /** Base URLs by replica id, '' where there is none. */
+  readonly before: readonly string[]
+  readonly after: readonly string[]
+  readonly voters: readonly number[]
+  /** Recent configurations, newest first. */
+  readonly history: readonly ConfigView[]
+}
+
+/** `url`: null for a shardmaster whose address no configuration has named. */
+export type Replaced = { readonly id: number; readonly url: string | null }
+
+/** The replicas whose replacement the change removes. Those that still run should stay. */
+export function replacedBy({ gid, before, after, voters, history }: Removal): readonly Replaced[] {
+  const addsAnother = after.some((url, id) => url !== '' && !before[id])
+  if (addsAnother || voters.length === 0) return []
+  const versions = history.map(config => placesOf(config, gid))
+  const withdrawn = [...before.keys()].filter(
+    id => before[id] && !after[id] && !voters.includes(id),
+  )
+  return withdrawn.flatMap(successor => {
+    const index = versions.findIndex(places => !places?.[successor])
+    const [added, earlier] = [versions[index - 1], versions[index]]
+    if (!added || earlier === undefined) return []
+    const ids = [...(earlier ?? added).keys()].filter(id => earlier?.[id] !== '')
+    return ids
+      .filter(id => !added[id] && !after[id])
+      .map(id => ({ id, url: earlier?.[id] ?? null }))
+  })
+}
+
+/** Ids before it that nobody has are empty. */
+export function withReplica(
+  servers: readonly string[],
+  id: number,
+  url: string,
+): readonly string[] {
+  const length = Math.max(servers.length, id + 1)
+  return Array.from({ length }, (_, at) => (at === id ? url : (servers[at] ?? '')))
+}
+
+export function keptText(gid: number, id: number, url: string): string {
+  return `this undoes a replace: ${gid}/${id} stays at ${url}`
+}
