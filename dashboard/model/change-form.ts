@@ -1,5 +1,6 @@
 // A change as people write it into a form or a URL, and as it is written down again.
 
+import { cancellationText } from '../../ops/views/change-details.ts'
 import { shardsIn } from '../../ops/views/shard-list.ts'
 import type { ShardmasterClient } from '../../server/client/clerk.ts'
 import { plural, ranges } from '../views/format.ts'
@@ -8,7 +9,10 @@ import { groupName } from './groups.ts'
 export type Change = Parameters<ShardmasterClient['change']>[0]
 type Moves = Extract<Change, { readonly op: 'moves' }>
 
-export type Wish = Extract<Change, { readonly op: 'join' | 'leave' | 'moves' | 'address' }>
+export type Wish = Extract<
+  Change,
+  { readonly op: 'join' | 'leave' | 'moves' | 'address' | 'cancel' }
+>
 /** What comes from a form: to even out is a wish whose moves the shardmasters find. */
 export type Asked = Wish | { readonly op: 'balance'; readonly by: 'load' | 'bytes' }
 
@@ -22,6 +26,7 @@ export function wishOf(fields: URLSearchParams): Asked | string {
   const text = fields.get('gid') ?? ''
   const gid = /^\d{1,10}$/.test(text.trim()) ? Number(text) : 0
   if (op === 'address') return { op, gid, servers: placesIn(fields) }
+  if (op === 'cancel') return cancelOf(fields)
   if (gid < 1) return 'Enter the number of a group, 1 or more.'
   if (op === 'leave') return { op, gid }
   if (op === 'join') {
@@ -35,6 +40,16 @@ export function wishOf(fields: URLSearchParams): Asked | string {
   const shards = shardsIn([...fields.getAll('shard'), fields.get('shards') ?? ''], MOVES_MAX)
   if (typeof shards === 'string') return shards
   return { op: 'moves', moves: shards.map(shard => ({ shard, gid })), pin: pinOf(fields) }
+}
+
+/** An empty field selects all moves, so one that cannot be read must not count as empty. */
+function cancelOf(fields: URLSearchParams): Wish | string {
+  const [gid = '', text = ''] = ['gid', 'shards'].map(name => (fields.get(name) ?? '').trim())
+  if (!/^\d{0,10}$/.test(gid))
+    return 'Enter the number of the destination group, or nothing for all.'
+  const shards = text === '' ? [] : shardsIn([text], MOVES_MAX)
+  if (typeof shards === 'string') return shards
+  return { op: 'cancel', gid: Number(gid), shards, force: fields.get('force') === 'yes' }
 }
 
 /** Of each replica in order of its id; `-` stands where there is none. */
@@ -76,12 +91,18 @@ export function wishText(wish: Wish): string {
   if (wish.op === 'join') return `join group ${wish.gid}`
   if (wish.op === 'leave') return `remove group ${wish.gid}`
   if (wish.op === 'address') return `change the replicas of ${groupName(wish.gid)}`
+  if (wish.op === 'cancel') return cancellationText(wish) ?? ''
   const { moves, pin } = wish
   const shards = moves.map(({ shard }) => shard)
   const gids = new Set(moves.map(({ gid }) => gid))
   const names = `${shards.length === 1 ? 'shard' : 'shards'} ${ranges(shards)}`
   const where = gids.size === 1 ? `group ${[...gids][0]}` : plural(gids.size, 'group')
   return `move ${names} to ${where}${pin === true ? ', and pin' : pin === false ? ', and unpin' : ''}`
+}
+
+/** What is typed to confirm a dangerous change. */
+export function wordOf(wish: Wish): string {
+  return wish.op === 'moves' ? '' : `group ${wish.gid}`
 }
 
 /** As hidden fields of the form that applies it. */
@@ -101,5 +122,7 @@ export function fieldsOf(wish: Wish): readonly (readonly [string, string])[] {
   ]
   if (wish.op === 'join') fields.push(['servers', wish.servers.join(' ')])
   if (wish.op === 'address') fields.push(['servers', placesText(wish.servers)])
+  if (wish.op === 'cancel')
+    fields.push(['shards', wish.shards.join(' ')], ['force', wish.force ? 'yes' : ''])
   return fields
 }

@@ -130,7 +130,8 @@ function groupOf(
   replicas: readonly NodeView[],
   facts: Pick<GroupView, 'leavers' | 'places' | 'isPlaced' | 'isMember' | 'hasLeft' | 'assigned'>,
 ): GroupView {
-  const live = replicas.filter(answers)
+  // A mistyped address may be that of another group's node.
+  const live = replicas.filter(node => answers(node) && node.status?.gid === gid)
   const leaders = live.filter(({ status }) => status?.role === 'leader')
   const leader = leaders.sort((one, other) => roundOf(other) - roundOf(one))[0] ?? null
   const best = leader ?? [...live].sort((one, other) => appliedOf(other) - appliedOf(one))[0]
@@ -171,6 +172,11 @@ export function memberText({ gid, isPlaced, isMember, hasLeft, isSafeToStop }: G
 /** How many shards the configuration gives it; null: none was seen. */
 export function shardsOf({ isPlaced, assigned }: GroupView): number | null {
   return isPlaced ? assigned.length : null
+}
+
+/** Held here, on its way to another group. */
+export function isOutgoing({ phase, peer }: HeldShard): boolean {
+  return (phase === 'serving' || phase === 'leaving') && peer !== 0
 }
 
 export function groupName(gid: number): string {

@@ -1,6 +1,7 @@
 // Shards on their way, from the groups' own counters: how far each is, and how fast it goes. What
 // was once seen as done stays done, and counts never go back, so a bar never does either.
 
+import { isRecord } from '../../server/base/json.ts'
 import type { ClusterView } from './cluster-reader.ts'
 import { groupsOf } from './groups.ts'
 
@@ -45,7 +46,15 @@ export class HandoffTracker {
     for (const found of open) this.update(found, after.at)
     const stillOpen = new Set(open.map(keyOf))
     const configs = configsOf(after)
+    const cancelled = cancelledMoves(after)
     for (const [key, entry] of this.known) {
+      const isVoid = cancelled
+        .get(entry.shard)
+        ?.some(([from, to]) => from <= entry.config && entry.config < to)
+      if (isVoid === true) {
+        this.known.delete(key)
+        continue
+      }
       // It need not be seen where it went: it may have moved on between two looks. A taker that is
       // as far, and still awaited it, would have told.
       const hasPassed = (configs.get(entry.to) ?? 0) >= entry.config
@@ -127,6 +136,18 @@ function openHandoffs(view: ClusterView): readonly Open[] {
     }
   }
   return [...found.values()]
+}
+
+/** shard → the ranges of configurations whose moves of it never arrive. */
+function cancelledMoves({ recent }: ClusterView): ReadonlyMap<number, readonly [number, number][]> {
+  const ranges = new Map<number, [number, number][]>()
+  for (const { num, cause } of recent) {
+    if (cause.op !== 'cancelled' || !Array.isArray(cause.handoffs)) continue
+    for (const { shard, config } of cause.handoffs.filter(isRecord)) {
+      ranges.set(Number(shard), [...(ranges.get(Number(shard)) ?? []), [Number(config), num]])
+    }
+  }
+  return ranges
 }
 
 /** gid → the configuration that it has come to. */

@@ -46,7 +46,12 @@ export function healthOf(
       href: '/groups/0',
     })
   }
-  for (const group of groups) found.push(...findingsOf(group))
+  const served = new Set(
+    groups
+      .flatMap(({ held }) => held.filter(({ phase }) => phase === 'serving'))
+      .map(({ shard }) => shard),
+  )
+  for (const group of groups) found.push(...(neverCame(group, served) ?? findingsOf(group)))
   if (view.config !== null) found.push(...shardFindings(view.config))
   const order: readonly Level[] = ['bad', 'warn', 'note', 'ok']
   found.sort((one, other) => order.indexOf(one.level) - order.indexOf(other.level))
@@ -121,6 +126,20 @@ export function findingsOf(group: GroupView): readonly Finding[] {
   if (group.leader !== null) return found
   const text = `${titleOf(group)} ${hasOf(group)} no leader at the moment; an election takes about a second.`
   return [{ level: 'bad', text, href: hrefOf(group) }, ...found]
+}
+
+/** Null unless the group is silent and all its shards are still served elsewhere. */
+function neverCame(group: GroupView, served: ReadonlySet<number>): readonly Finding[] | null {
+  const { gid, answering, assigned } = group
+  if (
+    gid === 0 ||
+    answering > 0 ||
+    assigned.length === 0 ||
+    !assigned.every(shard => served.has(shard))
+  )
+    return null
+  const text = `${titleOf(group)} does not respond, so other groups still serve its ${plural(assigned.length, 'shard')}. Start it, correct its addresses, or remove it.`
+  return [{ level: 'warn', text, href: hrefOf(group) }]
 }
 
 function lostMajority(group: GroupView): Finding {

@@ -2,6 +2,7 @@
 // what the dashboard itself saw: changes of leaders, and of who answers. It needs no archive and forgets
 // with the process; the archive's time line has more.
 
+import { cancellationText } from '../../ops/views/change-details.ts'
 import type { ConfigView } from '../../server/client/clerk.ts'
 import { plural } from '../views/format.ts'
 import type { ClusterView } from './cluster-reader.ts'
@@ -115,5 +116,5 @@ export function causeText(config: ConfigView): string {
           : `${op} of group ${gid}`
   const who = typeof actor === 'string' && actor !== '' ? ` by ${actor}` : ''
   const why = typeof reason === 'string' && reason !== '' ? ` (${reason})` : ''
-  return subject + who + why
+  return (cancellationText(config.cause) ?? subject) + who + why
 }

@@ -2,16 +2,18 @@
 // knows beside it (who answers), and the reasons not to.
 
 import type { NodeStatus } from '../../ops/views/node-status.ts'
+import { keptText, replacedBy, withReplica } from '../../ops/views/undo-replace.ts'
 import type { ShardmasterClient } from '../../server/client/clerk.ts'
 import {
   isVoting,
   previewSteps,
+  quorumWarning,
   survivalOf,
   survivalText,
 } from '../../server/shardmaster/survival.ts'
 import { type Asked, changeOf, type Wish } from './change-form.ts'
 import type { ClusterView } from './cluster-reader.ts'
-import { type GroupView, groupName, groupsOf } from './groups.ts'
+import { type GroupView, groupName, groupsOf, isOutgoing } from './groups.ts'
 import { answers } from './node-status.ts'
 import { type PlanDetail, planOf } from './plan.ts'
 
@@ -25,6 +27,8 @@ export type Preview = Omit<PlanDetail, 'warnings' | 'movesMin'> & {
   /** It is not made while there is one of these. */
   readonly obstacles: readonly string[]
   readonly warnings: readonly string[]
+  /** Why it needs a typed confirmation; null: it does not. */
+  readonly danger: string | null
 }
 
 export type PreviewParts = {
@@ -35,7 +39,8 @@ export type PreviewParts = {
 }
 
 /** Rejects with a ShardglassError where the shardmasters refuse or do not answer. */
-export async function previewOf(asked: Asked, parts: PreviewParts): Promise<Preview> {
+export async function previewOf(given: Asked, parts: PreviewParts): Promise<Preview> {
+  const { asked, notes } = await keepingReplaced(given, parts)
   const { shardmasters } = parts
   const options = { timeoutMs: PLAN_MS }
   const plan = planOf(
@@ -46,8 +51,8 @@ export async function previewOf(asked: Asked, parts: PreviewParts): Promise<Prev
   const { moves } = plan
   const wish = asked.op === 'balance' ? wishFor(plan) : asked
   const findings = await checks(wish, parts, moves.length)
-  const told =
-    membershipWarnings(wish, parts.view) ?? plan.warnings.filter(text => !SIZE_OF_MOVE.test(text))
+  const membership = membershipFindings(wish, parts.view)
+  const told = membership?.warnings ?? plan.warnings.filter(text => !SIZE_OF_MOVE.test(text))
   return {
     ...plan,
     wish,
@@ -56,8 +61,42 @@ export async function previewOf(asked: Asked, parts: PreviewParts): Promise<Prev
     bytes: sum(moves.map(({ bytes }) => bytes ?? 0)),
     unknownSizes: moves.filter(({ keys }) => keys === null).length,
     obstacles: findings.obstacles,
-    warnings: [...new Set([...told, ...findings.warnings])],
+    warnings: [...new Set([...notes, ...told, ...findings.warnings])],
+    danger: membership?.danger ?? dangerOf(wish),
   }
+}
+
+function dangerOf(wish: Wish): string | null {
+  if (wish.op === 'leave') return 'its shards move to the other groups and it stops serving'
+  return wish.op === 'cancel' && wish.force ? `group ${wish.gid} must be stopped for good` : null
+}
+
+/** The change, with the running replicas whose replacement it removes. */
+async function keepingReplaced(
+  asked: Asked,
+  { view, probe }: PreviewParts,
+): Promise<{ readonly asked: Asked; readonly notes: readonly string[] }> {
+  if (asked.op !== 'address') return { asked, notes: [] }
+  const { gid, servers: after } = asked
+  const { places: before = [], replicas = [] } = groupsOf(view).find(one => one.gid === gid) ?? {}
+  const members = replicas.filter(answers).flatMap(({ status }) => status?.members ?? [])
+  const voters = members.map(({ replica }) => replica)
+  const notes: string[] = []
+  let servers = after
+  for (const { id, url: named } of replacedBy({
+    gid,
+    before,
+    after,
+    voters,
+    history: view.recent,
+  })) {
+    const isIt = (status: NodeStatus | null) => status?.gid === gid && status.replica === id
+    const url = named ?? view.nodes.find(({ status }) => isIt(status))?.url
+    if (url === undefined || !isIt(await probe(url))) continue
+    servers = withReplica(servers, id, url)
+    notes.push(keptText(gid, id, url))
+  }
+  return { asked: { ...asked, servers }, notes }
 }
 
 /** What is applied is what was shown, however loads change meanwhile. */
@@ -89,7 +128,7 @@ async function checks(wish: Wish, parts: PreviewParts, moved: number): Promise<F
     if (moved > 0) obstacles.push(...weakness(byGid.get(gid), 'would hand off shards'))
   }
   const open = groups.flatMap(({ held }) => held.filter(({ phase }) => phase === 'awaited'))
-  if (open.length > 0) {
+  if (open.length > 0 && wish.op !== 'cancel') {
     warnings.push(
       `${open.length} shards of an earlier configuration are still in transit; any that this change moves again must arrive first.`,
     )
@@ -98,19 +137,25 @@ async function checks(wish: Wish, parts: PreviewParts, moved: number): Promise<F
 }
 
 /** Replaces the plan's warnings, which assume that all replicas are up. Null for other changes. */
-function membershipWarnings(wish: Wish, view: ClusterView): readonly string[] | null {
+function membershipFindings(
+  wish: Wish,
+  view: ClusterView,
+): Pick<Preview, 'warnings' | 'danger'> | null {
   if (wish.op !== 'address') return null
   const group = groupsOf(view).find(({ gid }) => gid === wish.gid)
   if (group === undefined) return null
   const { gid, places, replicas, leader } = group
   const voters = leader?.status?.members.map(({ replica }) => replica) ?? null
   const roleAt = (url: string): string | null =>
-    replicas.find(node => node.url === url && answers(node))?.status?.role ?? null
+    replicas.find(node => node.url === url && answers(node) && node.status?.gid === gid)?.status
+      ?.role ?? null
   const leavers = replicas.flatMap(({ url, status }) => {
     return status !== null && !places.includes(url) && isVoting(roleAt(url)) ? [status.replica] : []
   })
   const change = { before: places, after: wish.servers, voters, leavers, roleAt }
-  return [...previewSteps(gid, change), survivalText(gid, survivalOf(change))]
+  const survival = survivalOf(change)
+  const warnings = [...previewSteps(gid, change), survivalText(gid, survival)]
+  return { warnings, danger: quorumWarning(gid, survival) }
 }
 
 /** A group without a majority can neither take nor give: its shards would be out of use. */
@@ -123,16 +168,23 @@ function weakness(group: GroupView | undefined, role: string): readonly string[]
 }
 
 function takersOf(wish: Wish, groups: readonly GroupView[]): readonly number[] {
-  if (wish.op === 'join' || wish.op === 'address') return []
+  if (wish.op === 'join' || wish.op === 'address' || wish.op === 'cancel') return []
   if (wish.op === 'moves') return [...new Set(wish.moves.map(({ gid }) => gid))]
   return othersThan(wish.gid, groups)
 }
 
 function giversOf(wish: Wish, view: ClusterView, groups: readonly GroupView[]): readonly number[] {
-  if (wish.op === 'address') return []
-  if (wish.op === 'leave') return [wish.gid]
+  if (wish.op === 'address' || wish.op === 'cancel') return []
   if (wish.op === 'join') return othersThan(wish.gid, groups)
-  const owners = wish.moves.map(({ shard }) => view.config?.shards[shard] ?? 0)
+  const shards =
+    wish.op === 'leave'
+      ? (groups.find(({ gid }) => gid === wish.gid)?.assigned ?? [])
+      : wish.moves.map(({ shard }) => shard)
+  // A shard that never reached its owner is handed off by the group that still has it.
+  const sources = new Map(
+    groups.flatMap(({ gid, held }) => held.filter(isOutgoing).map(({ shard }) => [shard, gid])),
+  )
+  const owners = shards.map(shard => sources.get(shard) ?? view.config?.shards[shard] ?? 0)
   return [...new Set(owners)].filter(gid => gid > 0)
 }
 

@@ -1,9 +1,10 @@
 // The numbered configurations: the time line, each one by itself with how far its shards are, and any
 // two side by side.
 
+import { cancellationText, replicaChanges } from '../../ops/views/change-details.ts'
 import type { ConfigView } from '../../server/client/clerk.ts'
 import { type ConfigDiff, diffOf } from '../model/config-diff.ts'
-import { groupsOf } from '../model/groups.ts'
+import { groupsOf, isOutgoing } from '../model/groups.ts'
 import type { Moving } from '../model/handoff-tracker.ts'
 import { causeText } from '../model/observations.ts'
 import { Missing, type PageContext, page, wholeParam } from '../page.ts'
@@ -17,7 +18,11 @@ const PAGE = 25
 /** Configurations of very many shards are large, and each line needs the one before as well. */
 const PAGE_LARGE = 5
 
-type Line = { readonly config: ConfigView; readonly diff: ConfigDiff | null }
+type Line = {
+  readonly config: ConfigView
+  readonly diff: ConfigDiff | null
+  readonly changes: readonly string[]
+}
 type HistoryModel = {
   readonly latest: number
   readonly lines: readonly Line[]
@@ -47,7 +52,11 @@ export const configs = page<HistoryModel>({
     const found = await byNumber(context, nums)
     const lines = found.slice(0, count).map((config, index) => {
       const before = found[index + 1]
-      return { config, diff: before === undefined ? null : diffOf(before, config) }
+      return {
+        config,
+        diff: before === undefined ? null : diffOf(before, config),
+        changes: replicaChanges(config, before),
+      }
     })
     return {
       latest: latest.num,
@@ -104,7 +113,7 @@ function History({ lines, older, newer }: HistoryModel) {
           ['Moved', 'num'],
         ]}
       >
-        {lines.map(({ config, diff }) => (
+        {lines.map(({ config, diff, changes }) => (
           <tr>
             <th scope="row" class="num">
               <a href={`/configs/${config.num}`}>{config.num}</a>
@@ -112,7 +121,7 @@ function History({ lines, older, newer }: HistoryModel) {
             <td>
               <Time ms={config.at} text={time(config.at)} />
             </td>
-            <td>{what(config)}</td>
+            <td class="wrap">{changes.length > 0 ? visible(changes.join(', ')) : what(config)}</td>
             <td>{visible(text(config.cause.actor))}</td>
             <td class="wrap">{visible(text(config.cause.reason))}</td>
             <td>
@@ -159,7 +168,7 @@ function what({ cause, num }: ConfigView): string {
   if (Array.isArray(cause.moves)) return plural(cause.moves.length, 'shard')
   if (cause.op === 'join' || cause.op === 'leave') return `group ${text(cause.gid)} ${cause.op}s`
   if (cause.op === 'address') return `replicas of group ${text(cause.gid)}`
-  return num === 0 ? 'initial configuration' : text(cause.op)
+  return num === 0 ? 'initial configuration' : (cancellationText(cause) ?? text(cause.op))
 }
 
 function text(value: unknown): string {
@@ -173,6 +182,9 @@ type ConfigModel = {
   readonly moving: readonly Moving[]
   /** Groups that had not adopted it when last asked; null: it is not the latest. */
   readonly behind: readonly number[] | null
+  /** Groups of which no majority responds at the addresses of the latest configuration. */
+  readonly silent: readonly string[]
+  readonly changes: readonly string[]
   readonly unsettled: number
   readonly safe: readonly string[]
 }
@@ -202,8 +214,15 @@ export const configPage = page<ConfigModel>({
       behind: isLatest
         ? members.filter(({ configNum }) => (configNum ?? 0) < num).map(({ gid }) => gid)
         : null,
-      unsettled: groups.flatMap(({ held }) => held.filter(({ phase }) => phase === 'awaited'))
-        .length,
+      silent: groups
+        .filter(({ isMember, answering, majority }) => isLatest && isMember && answering < majority)
+        .map(({ name }) => name),
+      changes: replicaChanges(config, before),
+      unsettled: new Set(
+        groups
+          .flatMap(({ held }) => held.filter(one => one.phase === 'awaited' || isOutgoing(one)))
+          .map(({ shard }) => shard),
+      ).size,
       safe: groups
         .filter(({ hasLeft, isSafeToStop }) => hasLeft && isSafeToStop)
         .map(({ name }) => name),
@@ -231,12 +250,18 @@ export const configPage = page<ConfigModel>({
   parts: { progress: model => <Progress {...model} /> },
 })
 
-function Facts({ config, diff }: ConfigModel) {
+function Facts({ config, diff, changes }: ConfigModel) {
   return (
     <Panel title="Cause">
       <dl class="facts">
         <dt>What</dt>
         <dd>{visible(causeText(config))}</dd>
+        {changes.length === 0 ? null : (
+          <>
+            <dt>Replicas</dt>
+            <dd>{visible(changes.join(', '))}</dd>
+          </>
+        )}
         <dt>Decided</dt>
         <dd>
           <Time ms={config.at} text={`${time(config.at)} UTC`} />
@@ -254,11 +279,16 @@ function Facts({ config, diff }: ConfigModel) {
 
 const MOVING_SHOWN = 100
 
-function Progress({ config, moving, behind, unsettled, safe }: ConfigModel) {
+function Progress({ config, moving, behind, silent, unsettled, safe }: ConfigModel) {
   const open = moving.filter(({ phase }) => phase !== 'arrived')
   return (
     <>
-      {behind === null ? null : <Settled behind={behind} unsettled={unsettled} num={config.num} />}
+      {silent.map(name => (
+        <Notice level="bad">{`No majority of ${name} responds at these addresses. Start the replicas there, or correct the addresses on the group's page.`}</Notice>
+      ))}
+      {behind === null || silent.length > 0 ? null : (
+        <Settled behind={behind} unsettled={unsettled} num={config.num} />
+      )}
       {safe.map(name => (
         <Notice level="note">{`${name} has left and no longer holds any shards: it is safe to stop its processes.`}</Notice>
       ))}

@@ -4,17 +4,11 @@
 import { readStatus } from '../../ops/views/cluster-view.ts'
 import { ShardglassError } from '../../server/client/clerk.ts'
 import type { Session } from '../auth/session.ts'
-import {
-  type Asked,
-  changeOf,
-  MOVES_MAX,
-  type Wish,
-  wishOf,
-  wishText,
-} from '../model/change-form.ts'
+import { type Asked, changeOf, MOVES_MAX, wishOf, wishText, wordOf } from '../model/change-form.ts'
 import { type GroupView, groupsOf } from '../model/groups.ts'
 import { type Preview, previewOf } from '../model/preview.ts'
 import { type Action, type Outcome, type PageContext, page, sentenceOf } from '../page.ts'
+import { CancelMoves } from '../views/cancel-moves.tsx'
 import { bytes, plural, whole } from '../views/format.ts'
 import type { Html } from '../views/html.ts'
 import { visible } from '../views/html.ts'
@@ -89,6 +83,7 @@ export const reconfigure = page<ReconfigureModel>({
       </div>
       <Move {...model} />
       <Balance {...model} />
+      <CancelMoves groups={model.groups} />
     </>
   ),
 })
@@ -326,7 +321,7 @@ export const applyAction: Action = {
     if (fresh.base !== base) return moved(fresh, base, context.session)
     if (fresh.obstacles.length > 0)
       return shown(409, <PreviewView preview={fresh} session={context.session} />)
-    if (needsWord(fresh) && (form.get('confirm') ?? '').trim() !== wordOf(fresh.wish)) {
+    if (fresh.danger !== null && (form.get('confirm') ?? '').trim() !== wordOf(fresh.wish)) {
       return shown(
         400,
         <PreviewView
@@ -338,15 +333,6 @@ export const applyAction: Action = {
     }
     return applied(context, fresh, (form.get('reason') ?? '').trim())
   },
-}
-
-/** A group that leaves serves nothing any more. */
-export function needsWord({ wish }: Preview): boolean {
-  return wish.op === 'leave'
-}
-
-export function wordOf(wish: Wish): string {
-  return wish.op === 'moves' ? '' : `group ${wish.gid}`
 }
 
 async function applied(

@@ -1,7 +1,7 @@
 // A plan on the screen: what would go where, how much that is, what it costs, and the button.
 
 import type { Session } from '../auth/session.ts'
-import { fieldsOf, wishText } from '../model/change-form.ts'
+import { fieldsOf, wishText, wordOf } from '../model/change-form.ts'
 import type { Preview } from '../model/preview.ts'
 import { bytes, plural, ranges, whole } from './format.ts'
 import { visible } from './html.ts'
@@ -83,7 +83,7 @@ function Moves({ moves }: Pick<Preview, 'moves'>) {
 function Effect({ preview }: { readonly preview: Preview }) {
   const { wish, moves, movesMin, keys, bytes: size, unknownSizes, forecast, base } = preview
   const none =
-    wish.op === 'address'
+    wish.op === 'address' || wish.op === 'cancel'
       ? 'no shard'
       : 'no shard: the requested layout is already in place, or no shard is assigned'
   const fewest =
@@ -151,11 +151,11 @@ function Balance({ preview }: { readonly preview: Preview }) {
 }
 
 function Apply({ preview, session }: { readonly preview: Preview; readonly session: Session }) {
-  const { wish, moves, base } = preview
+  const { wish, moves, base, danger } = preview
   if (session.grant.role !== 'admin') {
     return <Notice level="note">Applying this plan requires an admin token.</Notice>
   }
-  const isFinal = wish.op === 'leave'
+  const isFinal = danger !== null
   const effect =
     moves.length === 0
       ? wishText(wish)
@@ -174,13 +174,8 @@ function Apply({ preview, session }: { readonly preview: Preview; readonly sessi
         </label>
         {isFinal ? (
           <label>
-            {`Its shards move to the other groups and it stops serving. Type “group ${wish.gid}” to confirm`}
-            <input
-              name="confirm"
-              required
-              autocomplete="off"
-              pattern={`\\s*group ${wish.gid}\\s*`}
-            />
+            {`${sentence(danger)} Type “${wordOf(wish)}” to confirm`}
+            <input name="confirm" required autocomplete="off" pattern={`\\s*${wordOf(wish)}\\s*`} />
           </label>
         ) : null}
         <div class="buttons">

@@ -2,6 +2,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { ClusterView } from '../../dashboard/model/cluster-reader.ts'
 import { HandoffTracker } from '../../dashboard/model/handoff-tracker.ts'
+import { previewOf } from '../../dashboard/model/preview.ts'
 import type { HeldShard } from '../../ops/views/node-status.ts'
 import { ShardglassError } from '../../server/client/clerk.ts'
 import { DashboardRig, TOKEN } from '../support/dashboard-rig.ts'
@@ -141,8 +142,70 @@ test("a group's replicas come and go by its list of addresses", async () => {
   assert.not.match(weak, 'the failure of 1 now')
   const { csrf, cookie } = session
   const form = { csrf, op: 'address', gid: '1', servers, base: '2' }
-  await rig.post('/reconfigure/apply', form, { cookie })
+  assert.match(weak, 'Group 1 may stop serving')
+  assert.is((await rig.post('/reconfigure/apply', form, { cookie })).status, 400)
+  await rig.post('/reconfigure/apply', { ...form, confirm: 'group 1' }, { cookie })
   assert.equal(made, [{ op: 'address', gid: 1, servers: ['', ...others] }])
+})
+
+/** Serves `next` as the latest configuration, and returns the changes that are made from then on. */
+async function reconfigured(next: object, moves: readonly object[] = []): Promise<unknown[]> {
+  await later()
+  const before = rig.cluster.config
+  rig.cluster.config = { ...before, num: 3, ...next }
+  const history = [rig.cluster.config, before]
+  const made: unknown[] = []
+  master({
+    query: async (num: number) => history.find(config => config.num === num),
+    plan: async () => ({ base: 3, moves, groups: [], movesMin: 0, warnings: [] }),
+    change: async (change: unknown) => made.push(change),
+  })
+  await later()
+  rig.dashboard.services.reader.view.recent = history
+  return made
+}
+
+function apply(fields: Record<string, string>): Promise<Response> {
+  const { csrf, cookie } = session
+  return rig.post('/reconfigure/apply', { csrf, base: '3', ...fields }, { cookie })
+}
+
+test('after wrong addresses the page says what changed, and not that all is well', async () => {
+  const servers = [urlsOf(1)[0], 'http://127.0.0.1:1', 'http://127.0.0.1:2']
+  await reconfigured({ addresses: { 1: servers }, cause: { op: 'address', gid: 1, servers } })
+  const page = await (await get('/configs/3')).text()
+  assert.match(page, 'No majority of group 1 responds')
+  assert.match(page, `1/1 moved from ${urlsOf(1)[1]} to http://127.0.0.1:1`)
+  assert.not.match(page, 'Settled')
+})
+
+test('a group that never came can be removed, and the moves to it cancelled', async () => {
+  const { shards, groups } = rig.cluster.config
+  for (const [replica, url] of urlsOf(1).entries()) {
+    rig.cluster.statuses.set(url, statusOf(1, replica, [{ ...serving(0), peer: 3 }]))
+  }
+  const next = { shards: shards.with(0, 3), groups: { ...groups, 3: urlsOf(3) } }
+  const made = await reconfigured(next, [{ shard: 0, from: 3, to: 1, keys: 1, bytes: 1 }])
+  assert.match(await (await get('/')).text(), 'other groups still serve its 1 shard')
+  assert.match(await (await get('/reconfigure')).text(), 'Plan the cancellation')
+  assert.is((await apply({ op: 'cancel', gid: 'three' })).status, 400)
+  assert.is((await apply({ op: 'cancel', gid: '3', force: 'yes' })).status, 400)
+  await apply({ op: 'cancel', gid: '3', shards: '0-1' })
+  await apply({ op: 'leave', gid: '3', confirm: 'group 3' })
+  assert.equal(made, [
+    { op: 'cancel', gid: 3, shards: [0, 1], force: false },
+    { op: 'leave', gid: 3 },
+  ])
+})
+
+test('deleting the line of a mistyped replacement keeps the replica that it was to replace', async () => {
+  const [old, ...others] = urlsOf(1)
+  await reconfigured({ addresses: { 1: ['', ...others, 'http://127.0.0.1:1'] } })
+  const { reader, clients } = rig.dashboard.services
+  const probe = async (url: string) => rig.cluster.statuses.get(url) ?? null
+  const parts = { view: reader.view, shardmasters: clients.of(TOKEN.admin).shardmasters, probe }
+  const { wish } = await previewOf({ op: 'address', gid: 1, servers: ['', ...others, ''] }, parts)
+  assert.equal(wish.servers, [old, ...others, ''])
 })
 
 /** Two groups of one replica each, at a configuration, with what they hold. */
@@ -172,6 +235,16 @@ test('a shard that moved on between two looks has arrived all the same', () => {
   assert.is(tracker.list()[0]?.phase, 'copying', 'the taker does not know of it yet')
   look(viewOf(3_000, 4, { 1: [], 2: [] }))
   assert.is(tracker.list()[0]?.phase, 'arrived')
+})
+
+test('a cancelled handoff is not shown as arrived', () => {
+  const tracker = new HandoffTracker()
+  const first = viewOf(1_000, 3, { 1: [leaving(0, 3)] })
+  tracker.note(first, first)
+  const cause = { op: 'cancelled', gid: 1, handoffs: [{ shard: 0, config: 3, to: 2 }] }
+  const recent = [{ ...first.config, num: 5, cause }]
+  tracker.note(first, { ...viewOf(2_000, 5, { 1: [serving(0)], 2: [] }), recent })
+  assert.equal(tracker.list(), [])
 })
 
 test('a handoff of which nobody tells any more is forgotten', () => {
