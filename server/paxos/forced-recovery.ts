@@ -1,6 +1,6 @@
 // The majority of a group's disks is lost for good, and its operator has one replica go on with what it has. That one
 // begins as another life, so nobody who comes back counts it among the former members, nor they it. All that it
-// accepted may have been decided, and is taken for that; what it never had is lost. The name of the log changes with
+// accepted may have been decided, and is taken for that, up to a gap; what it never had is lost. The name of the log changes with
 // it: whoever goes by the former one hears of the new one, and learns again.
 
 import { encodeBatch, encodeNewMembers } from './batch.ts'
@@ -10,14 +10,17 @@ import { changesAt } from './members.ts'
 import type { Formation } from './message.ts'
 import { NOOP } from './proposer.ts'
 import type { PeerState } from './state.ts'
+import { decideTail } from './undecided-tail.ts'
 
 /** From the shardmasters, who have decided the recovery. */
 export type RecoveryTicket = {
   /** The log's new name. */
   readonly formation: string
+  /** Runs before the undecided commands, in whose slots the lost majority may have run others. */
+  readonly prelude: Uint8Array
   /** Tells the state machine, before it serves anything. */
   readonly command: Uint8Array
-  /** The cluster version that a release must support to read that command. */
+  /** The cluster version that a release must support to read these commands. */
   readonly rules: number
 }
 
@@ -29,11 +32,9 @@ export function goOnAlone(state: PeerState, ticket: RecoveryTicket | null): void
   const id = ticket?.formation ?? renamed(formed.id, self.incarnation)
   state.formed = { id, members: [self] }
   state.effects.record({ type: 'formed', formation: state.formed })
-  const learnNext = (value?: Uint8Array) => {
-    learnValue(state, log.decided + 1, value ?? log.get(log.decided + 1)?.value ?? NOOP.value)
-  }
-  const { highest } = log
-  while (log.decided < highest || changesAt(state) !== Number.POSITIVE_INFINITY) learnNext()
+  const learnNext = (value = NOOP.value) => learnValue(state, log.decided + 1, value)
+  decideTail(state, ticket?.prelude ?? null)
+  while (changesAt(state) !== Number.POSITIVE_INFINITY) learnNext()
   const number = (state.change?.number ?? 0) + 1
   learnNext(encodeNewMembers({ number, before: [self], members: [self] }))
   while (changesAt(state) !== Number.POSITIVE_INFINITY) learnNext()

@@ -81,9 +81,9 @@ export const LIFE_MUTANTS: readonly Mutant[] = [
   {
     name: 'alone-without-what-it-accepted',
     row: 'C4',
-    file: 'server/paxos/forced-recovery.ts',
-    find: 'value ?? log.get(log.decided + 1)?.value ?? NOOP.value',
-    replace: 'value ?? NOOP.value',
+    file: 'server/paxos/undecided-tail.ts',
+    find: 'const last = lastUsable(log)',
+    replace: 'const last = decided',
     by: alone('it has all that it accepted'),
   },
   {

@@ -13,6 +13,8 @@ type Reporter = Pick<MachineContext<never>, 'event' | 'isLeader'>
 
 export function applyRecoveryStep(state: GroupState, step: RecoveryStep, to: Reporter): void {
   switch (step.type) {
+    case 'raise':
+      return state.raiseEpoch(step.epoch)
     case 'begin':
       if (step.config <= state.recovery.config) return
       state.recovery = { ...state.recovery, config: step.config, isFenced: false }

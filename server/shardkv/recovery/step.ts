@@ -7,6 +7,8 @@ import { fromJson } from '../../shardmaster/config-schema.ts'
 import { type Handoff, handoffs } from './messages.ts'
 
 export type RecoveryStep =
+  /** The versions that would come next may have been issued to other writes. */
+  | { readonly type: 'raise'; readonly epoch: number }
   /** This log may lack its end. `config` decided that the group continues with it. */
   | { readonly type: 'begin'; readonly config: number; readonly epoch: number }
   /** The group continues with another log. */
@@ -17,6 +19,7 @@ export type RecoveryStep =
   | { readonly type: 'lose'; readonly handoffs: readonly Handoff[] }
 
 const step = union<RecoveryStep, 'type'>('type', {
+  raise: variant({ epoch: uint }),
   begin: variant({ config: uint, epoch: uint }),
   fence: variant({}),
   resume: variant({ shards: list(uint, SHARDS_MAX) }),

@@ -11,6 +11,7 @@ export function ticketOf({ num, epoch = 0, cause }: Config): RecoveryTicket {
   return {
     formation: cause.formation,
     rules: RULES.findIndex(({ recovers }) => recovers),
+    prelude: encodeCommand({ type: 'recovery', step: { type: 'raise', epoch } }),
     command: encodeCommand({ type: 'recovery', step: { type: 'begin', config: num, epoch } }),
   }
 }
