@@ -227,7 +227,8 @@ function causeText({ cause }: ConfigView): string {
   return escaped(`${what}${who}${why}`)
 }
 
-function subjectOf({ op, gid, shard, moves }: ConfigView['cause']): string {
+function subjectOf({ op, step, gid, shard, moves }: ConfigView['cause']): string {
+  if (op === 'restore') return `: ${step}`
   if (op === 'move') return ` of shard ${shard} to group ${gid}`
   if (!Array.isArray(moves)) return gid === undefined ? '' : ` of group ${gid}`
   const gids = new Set(moves.map(one => Number(one?.gid)))

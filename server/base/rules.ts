@@ -44,6 +44,8 @@ export type Rules = {
   readonly expirySkipsLocked: boolean
   /** Client names in the log may carry a label: replica/session-label.ts. */
   readonly labelsSessions: boolean
+  /** Backups can be restored, and the shardmasters record when the last one was made. */
+  readonly restores: boolean
   /** The history of configurations may continue after a gap: shardmaster/rebuild/. */
   readonly rebuildsHistory: boolean
   /** Moves can be cancelled, wait for a destination at an older version, and leave a routing hint. */
@@ -83,6 +85,7 @@ const FIRST = {
   extendsWrites: false,
   expirySkipsLocked: false,
   labelsSessions: false,
+  restores: false,
   rebuildsHistory: false,
   cancelsMoves: false,
   validTokensMax: 0,
@@ -112,6 +115,7 @@ const FOURTH = {
   extendsWrites: true,
   expirySkipsLocked: true,
   labelsSessions: true,
+  restores: true,
   rebuildsHistory: true,
   cancelsMoves: true,
   validTokensMax: 1_000,

@@ -39,6 +39,7 @@ const NOT_ITS_FAULT = new Set([
   'shard-moving',
   'overloaded',
   'key-locked',
+  'restoring',
   'no-group',
   'too-many-requests',
 ])

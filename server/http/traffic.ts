@@ -19,6 +19,7 @@ export const REQUEST_OPS = [
     'moves',
     'address',
     'cancel',
+    'restore',
     'other',
   ] as const),
 ] as const

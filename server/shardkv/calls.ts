@@ -45,6 +45,7 @@ import {
 } from './operation.ts'
 import type { Change } from './recent.ts'
 import type { KeyReply, ListedEntry, RunReply, ServedShard, ShardkvReply } from './reply.ts'
+import { restoreRequest, restoreStatus } from './restore/batch.ts'
 
 const key = byteString(KEY_BYTES_MAX)
 /** A client's name as it stands in the log. */
@@ -102,6 +103,7 @@ const keyReplies = {
   noGroup: variant({ config: uint, staleMicros }),
   olderRules: variant({ isPending: optional(flag), staleMicros }),
   keyHeld: variant({ staleMicros }),
+  restoring: variant({ staleMicros }),
   notLeader: variant({ leader, staleMicros }),
   diskFull: variant({ staleMicros }),
   overloaded: variant({ staleMicros }),
@@ -147,7 +149,7 @@ function refusalAt(version: number, request: ShardkvRequest): ShardkvReply | nul
 }
 
 export const shardkvCalls: CallSchema<ShardkvRequest, ShardkvReply> = {
-  since4: ['list', 'changes', 'atomic', 'backup'] satisfies ShardkvRequest['type'][],
+  since4: ['list', 'changes', 'atomic', 'restore', 'backup'] satisfies ShardkvRequest['type'][],
   forWire3: request => (labelledOf(request) === null ? null : unlabelled(request)),
   refusalAt,
   request: union<ShardkvRequest, 'type'>('type', {
@@ -173,6 +175,7 @@ export const shardkvCalls: CallSchema<ShardkvRequest, ShardkvReply> = {
     }),
     backup: variant({ gid, step: backupStep }),
     atomic: variant({ session, items }),
+    restore: restoreRequest,
     changes: variant({
       gid,
       after: list(pair(uint, uint), WATCH_SHARDS_MAX),
@@ -182,6 +185,7 @@ export const shardkvCalls: CallSchema<ShardkvRequest, ShardkvReply> = {
   reply: union<ShardkvReply, 'type'>('type', {
     ...keyReplies,
     backup: variant({ result: backupResult }),
+    restoreStatus: variant({ status: restoreStatus }),
     each: variant({ replies: many(keyReply) }),
     listed: variant({
       shards: list(uint, LIST_SHARDS),

@@ -28,6 +28,7 @@ import {
   writeWrites,
 } from './operation.ts'
 import { type RecoveryStep, readRecoveryStep } from './recovery/step.ts'
+import { type RestoreCommand, readBatch, writeBatch } from './restore/batch.ts'
 import { SAMPLE_BEFORE } from './shard-counts.ts'
 
 export type Command =
@@ -87,6 +88,7 @@ export type Command =
       readonly copy: number
     }
   | TakeCommand
+  | RestoreCommand
   | BackupCommand
   | { readonly type: 'rebase'; readonly step: RebaseStep }
   | { readonly type: 'recovery'; readonly step: RecoveryStep }
@@ -145,6 +147,8 @@ const KINDS = [
   'recovery',
   'rebase',
   'backup',
+  'restore',
+  'discardRestore',
 ] as const
 
 /** About what a large command takes: to grow to it would copy it twice. */
@@ -201,6 +205,10 @@ export function encodeCommand(command: Command): Uint8Array {
       return writeTask(writer, command.task).uint(command.time).done()
     case 'backup':
       return writeBackupCommand(writer, command).done()
+    case 'restore':
+      return writeBatch(writer.uint(command.time), command.batch).done()
+    case 'discardRestore':
+      return writer.done()
     case 'forget':
       return writeFinished(writer, command.finished).done()
     case 'lapse':
@@ -263,6 +271,10 @@ export function readCommand(reader: ByteReader): LoggedCommand {
       return { type, task: readTask(reader), time: reader.uint() }
     case 'backup':
       return readBackupCommand(reader)
+    case 'restore':
+      return { type, time: reader.uint(), batch: readBatch(reader) }
+    case 'discardRestore':
+      return { type }
     case 'forget':
       return { type, finished: readFinished(reader) }
     case 'lapse': {

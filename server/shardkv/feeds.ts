@@ -54,6 +54,10 @@ export class Feeds {
       context.reply(id, { type: 'notLeader', leader })
       return true
     }
+    if (this.state.isRestoring) {
+      context.reply(id, { type: 'restoring' })
+      return true
+    }
     const changes: Change[] = []
     const served: { shard: number; version: number }[] = []
     let bytes = 0

@@ -245,6 +245,7 @@ export function canAdopt(
   // A replica of an older release would ignore the epoch.
   if (next.epoch !== undefined && !rules.recovers) return false
   if (state.recovery.isFenced || (config !== null && isNewRecovery(state, next))) return false
+  if (state.isDiscardingRestore) return false
   if (next.cause.op === 'rebuild') return rules.rebuildsHistory && next.num > (config?.num ?? -1)
   // Which one a group begins with is the shardmasters' word: see history.ts and incarnations.ts.
   if (config === null) return next.num === 0 || rules.movesMany

@@ -28,6 +28,8 @@ export const OUTCOMES_KEY = 'o'
 export const RECOVERY_KEY = 'v'
 /** The time by which keys end: group-time.ts. */
 export const TIME_KEY = 't'
+/** How far a restore has been loaded: restore/position.ts. */
+export const RESTORE_KEY = 'l'
 /** Shard records: phase, counters. */
 export const SHARD_RECORDS: StoreRange = prefixRange('h')
 /** Data and sessions of all shards. */

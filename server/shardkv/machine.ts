@@ -37,6 +37,7 @@ import type { RecoveryStep } from './recovery/step.ts'
 import type { ShardkvReply } from './reply.ts'
 import { Reporter } from './reporter.ts'
 import { Requests } from './requests.ts'
+import { RestoreLoader } from './restore/loader.ts'
 import { SessionExpiry } from './session-expiry.ts'
 import type { ShardkvSettings } from './settings.ts'
 import { isStranded } from './shard.ts'
@@ -87,6 +88,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
   private readonly writes: Writes
   private readonly expiry: SessionExpiry
   private readonly dueKeys: DueKeys
+  private readonly loader: RestoreLoader
   private readonly held: HeldKeys
   private readonly holds: Holds
   private readonly lockWaits: LockWaits
@@ -115,6 +117,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
     const { held } = this
     this.dueKeys = new DueKeys(state, { recent, changes, held })
     const { dueKeys } = this
+    this.loader = new RestoreLoader(state, dueKeys)
     this.writes = new Writes({ state, sessions, changes, loads, recent, dueKeys, held })
     this.holds = new Holds({ state, sessions, changes, loads, recent, dueKeys, held })
     this.tasks = new Tasks(state, this.holds)
@@ -124,6 +127,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
     this.requests = new Requests({
       ...{ state, sessions, loads, feeds, follow, giver, held, transactions },
       waits: this.lockWaits,
+      loader: this.loader,
       backups: this.backups,
     })
   }
@@ -239,6 +243,9 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
       case 'forget':
         this.holds.forget(command.finished, { applied, transaction })
         return null
+      case 'restore':
+      case 'discardRestore':
+        return this.loader.apply(command, { applied, transaction }, context)
       case 'lapse':
         this.dueKeys.apply(command, applied, transaction, context)
         return null
@@ -271,6 +278,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
     if (!context.isLeader) return
     this.giver.rest.onApplied(context)
     this.taker.onApplied(context)
+    this.loader.tick(context)
     this.tickHandoffs(context)
     this.follow.tick(context)
     // A released key expires first, then serves the requests that waited, then the next transaction.
@@ -334,6 +342,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
     this.locator.clear()
     this.arrivals.clear()
     this.expiry.clear()
+    this.loader.clear()
     this.dueKeys.clear()
     this.transactions.clear(context)
     this.lockWaits.tick(context)
@@ -352,6 +361,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
     this.follow.tick(context)
     this.tickHandoffs(context)
     this.expiry.tick(context)
+    this.loader.tick(context)
     this.dueKeys.tick(context)
     this.transactions.tick(context)
   }

@@ -11,6 +11,7 @@ import {
 import type { Rules } from '../base/rules.ts'
 import type { RequestId } from '../replica/session.ts'
 import type { BackupRequest } from './backup/protocol.ts'
+import type { RestoreRequest } from './restore/batch.ts'
 
 const EMPTY = new Uint8Array(0)
 
@@ -141,6 +142,7 @@ export type ShardkvRequest =
   | ListRequest
   | ChangesRequest
   | AtomicRequest
+  | RestoreRequest
   | BackupRequest
 
 export function needsVersion3(request: ShardkvRequest): boolean {

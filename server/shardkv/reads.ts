@@ -64,6 +64,7 @@ export class Reads {
 
   private readPage(request: ListRequest, context: Context, view: View): ShardkvReply {
     const { state, held } = this.parts
+    if (state.isRestoring) return { type: 'restoring' }
     const asOf = Math.min(view.asOf, request.asOf ?? state.slot)
     const page = listIn(request, state, context)
     const locks = locksOnPage({ ...request, asOf }, page, held, context.store)

@@ -12,6 +12,7 @@ import {
 import type { ReplyForm } from '../replica/session.ts'
 import type { BackupReply } from './backup/protocol.ts'
 import type { Change } from './recent.ts'
+import type { RestoreReply } from './restore/batch.ts'
 
 /** Outcomes of a request that was run: these are kept in sessions. */
 export type RunReply =
@@ -62,6 +63,8 @@ export type RefusedReply =
   | { readonly type: 'shardLost'; readonly shard: number }
   /** Somebody changes it together with others: it is free again in a moment. */
   | { readonly type: 'keyHeld' }
+  /** The cluster is being restored from a backup. */
+  | { readonly type: 'restoring' }
   /** The group goes by rules that do not know such a write. `isPending`: it is about to adopt newer ones. */
   | { readonly type: 'olderRules'; readonly isPending?: boolean }
   | { readonly type: 'notLeader'; readonly leader: number | null }
@@ -79,6 +82,7 @@ export type KeyReply = (RunReply | RefusedReply) & {
 
 export type ShardkvReply =
   | KeyReply
+  | RestoreReply
   | BackupReply
   /** To many requests at once, in their order. A refusal of all may stand instead. */
   | { readonly type: 'each'; readonly replies: readonly KeyReply[] }
@@ -118,13 +122,17 @@ export function replyAlone(reply: ShardkvReply | null): KeyReply | null {
     reply?.type !== 'each' &&
     reply?.type !== 'listed' &&
     reply?.type !== 'changes' &&
+    reply?.type !== 'restoreStatus' &&
     reply?.type !== 'backup'
   assert(isAlone, 'what is asked for alone is answered alone')
   return reply
 }
 
 /** What a key was answered, alone or with others. */
-export type KeysReply = Exclude<ShardkvReply, { type: 'listed' | 'changes' | 'backup' }>
+export type KeysReply = Exclude<
+  ShardkvReply,
+  { type: 'listed' | 'changes' | 'restoreStatus' | 'backup' }
+>
 
 /** The request was run, now or before. */
 export function isRun(reply: ShardkvReply): reply is RunReply {

@@ -32,6 +32,7 @@ import {
 } from './operation.ts'
 import { isBlocked, Reads } from './reads.ts'
 import type { KeyReply, RefusedReply, ShardkvReply } from './reply.ts'
+import type { RestoreLoader } from './restore/loader.ts'
 import { isGiven, isServed } from './shard.ts'
 import type { GroupState } from './state.ts'
 import { VersionLag } from './version-lag.ts'
@@ -44,6 +45,7 @@ type Parts = {
   readonly sessions: OpenSessions
   readonly loads: Loads
   readonly feeds: Feeds
+  readonly loader: RestoreLoader
   readonly backups: Backups
   readonly follow: Follow
   readonly giver: Giver
@@ -71,7 +73,9 @@ export class Requests {
     if (this.parts.state.config !== null) this.versionLag.onConfigured(context.now.micros)
     const request = this.asLogged(given, context)
     if (request.type === 'backup') return this.parts.backups.onRequest(id, request, context)
+    if (request.type === 'restore') return this.parts.loader.onRequest(id, request, context)
     const { state, feeds, giver } = this.parts
+    if (state.isRestoring) return context.reply(id, { type: 'restoring' })
     if (request.type === 'changes') return feeds.onRequest(id, request, context)
     giver.rest.onRequest(context.now.micros)
     if (request.type === 'list') return onList(id, request, state, context)

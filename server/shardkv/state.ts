@@ -7,6 +7,7 @@ import type { StoreReader, StoreTransaction } from '../base/store.ts'
 import { readApplied } from '../replica/store-meta.ts'
 import { type Config, shardOf } from '../shardmaster/config.ts'
 import { decodeConfig, encodeConfig } from '../shardmaster/decode.ts'
+import { isRestoring } from '../shardmaster/restore.ts'
 import { Journal } from './backup/journal.ts'
 import { GroupTime } from './group-time.ts'
 import { PreviousOwners } from './handoff/previous-owners.ts'
@@ -22,6 +23,7 @@ import {
 import { Outcomes } from './outcomes.ts'
 import { decodeRecovery, encodeRecovery, NEVER_RECOVERED } from './recovery/state.ts'
 import type { RefusedReply } from './reply.ts'
+import { RestorePosition } from './restore/position.ts'
 import { SessionCounts } from './session-counts.ts'
 import { DEFAULT_SHARDKV_SETTINGS, type ShardkvSettings } from './settings.ts'
 import {
@@ -54,6 +56,7 @@ export class GroupState {
   readonly previousOwners = new PreviousOwners()
   readonly outcomes = new Outcomes()
   readonly time = new GroupTime()
+  readonly restored = new RestorePosition()
   /** Not replicated state: it is fed by what changes it. */
   readonly journal: Journal
   readonly rebase: Rebase
@@ -102,6 +105,7 @@ export class GroupState {
     this.outcomes.load(store)
     this.previousOwners.load(store)
     this.time.load(store)
+    this.restored.load(store)
     this.rebase.load(store)
     this.recovery = decodeRecovery(store.get(RECOVERY_KEY))
     this.storedRecovery = this.recovery
@@ -202,6 +206,16 @@ export class GroupState {
     return this.time.at(micros) + this.shard(shard).ahead
   }
 
+  /** The store may hold a part of a backup, so all clients are refused. */
+  get isRestoring(): boolean {
+    return isRestoring(this.config) || this.isDiscardingRestore
+  }
+
+  get isDiscardingRestore(): boolean {
+    const restore = this.config?.restore
+    return restore?.phase === 'abandoned' && this.restored.of(restore.since) > 0
+  }
+
   /** The key's shard; null while no configuration is known. */
   shardOfKey(key: ByteString): number | null {
     const { config } = this
@@ -218,6 +232,7 @@ export class GroupState {
     hasArrived = false,
   ): RefusedReply | null {
     if (shard === null || this.config === null) return { type: 'noGroup', config: 0 }
+    if (this.isRestoring) return { type: 'restoring' }
     const state = this.shard(shard)
     if (isServed(state)) return state.isLost ? { type: 'shardLost', shard } : null
     if (this.recovery.isFenced) return { type: 'notLeader', leader: null }

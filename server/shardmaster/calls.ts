@@ -39,6 +39,7 @@ import type {
 } from './operation.ts'
 import { rebuildPlan } from './rebuild/messages.ts'
 import { RECOVERY_VARIANTS } from './recovery-change.ts'
+import { restoreChangeFields } from './restore.ts'
 import { tokenAction } from './tokens.ts'
 
 export const client = text(CLIENT_ID_LENGTH_MAX, /^[A-Za-z0-9._-]+$/)
@@ -55,6 +56,7 @@ const change = union<AnyChange, 'op'>('op', {
   moves: variant({ moves: shardMoves, pin: nullable(flag) }),
   address: variant({ gid, servers }),
   cancel: variant(cancelFields),
+  restore: variant(restoreChangeFields),
 })
 
 const plannedMove = object<PlannedMove>({
@@ -100,6 +102,7 @@ export const shardmasterCalls: CallSchema<ShardmasterRequest, ShardmasterReply> 
     'upgrade',
     'finishUpgrade',
     'balance',
+    'backupMade',
     'planRebuild',
     'rebuild',
     'handoffs',
@@ -116,6 +119,7 @@ export const shardmasterCalls: CallSchema<ShardmasterRequest, ShardmasterReply> 
     handoffs: variant({}),
     planRebuild: variant({}),
     rebuild: variant({ without: list(gid, GROUPS_MAX), servers, actor: words, reason: words }),
+    backupMade: variant({ alertAfterMs: uint }),
     upgrade: variant({}),
     finishUpgrade: variant({ without: addresses }),
   }),
@@ -123,6 +127,7 @@ export const shardmasterCalls: CallSchema<ShardmasterRequest, ShardmasterReply> 
     config: variant({ config, isNew: flag }),
     history: variant({ configs: list(config, HISTORY_MAX) }),
     plan: variant({ plan }),
+    backupRecorded: variant({ at: uint }),
     rebuildPlan: variant({ plan: rebuildPlan }),
     handoffs: variant({ handoffs: pendingHandoffs }),
     tokens: variant({ revision: uint }),

@@ -11,6 +11,7 @@ import type { AnyChange } from './operation.ts'
 import { countMoves, rebalance } from './rebalance.ts'
 import { applyRecovery, problemOfRecovery } from './recovery.ts'
 import { isRecoveryChange } from './recovery-change.ts'
+import { isRestoring, RESTORE_IN_PROGRESS, type RestoreChange, restoreStep } from './restore.ts'
 
 export type RefusalKind = 'unknown-group' | 'conflict' | 'bad-request'
 
@@ -49,6 +50,8 @@ export type ChangeFacts = {
 export function applyChange(latest: Config, change: AnyChange, facts: ChangeFacts): ChangeResult {
   const problem = problemOf(change, latest.shards.length, facts.rules)
   if (problem !== null) return refuse('bad-request', problem)
+  const movesShards = ['join', 'leave', 'move', 'moves'].includes(change.op)
+  if (movesShards && isRestoring(latest)) return refuse('conflict', RESTORE_IN_PROGRESS)
   if (isRecoveryChange(change)) return applyRecovery(latest, change, facts)
   switch (change.op) {
     case 'join':
@@ -61,6 +64,8 @@ export function applyChange(latest: Config, change: AnyChange, facts: ChangeFact
       return moveMany(latest, change, facts)
     case 'address':
       return readdress(latest, change, facts)
+    case 'restore':
+      return restore(latest, change, facts)
     case 'cancel':
       return requestCancel(latest, change, facts)
     default:
@@ -71,6 +76,7 @@ export function applyChange(latest: Config, change: AnyChange, facts: ChangeFact
 /** What is wrong with a change whatever the groups are, in words; null: nothing. */
 export function problemOf(change: AnyChange, shardCount: number, rules: Rules): string | null {
   if (isRecoveryChange(change)) return problemOfRecovery(change, shardCount)
+  if (change.op === 'restore') return null
   if (change.op === 'moves') return problemOfMoves(change.moves, shardCount, rules)
   if (change.op === 'move') return problemOfMove(change, shardCount, rules)
   if (change.op === 'cancel') return problemOfCancel(change, shardCount, rules)
@@ -286,9 +292,19 @@ function readdress(
 }
 
 /** Also checked before the change is logged: an older shardmaster could not read the command. */
-export function whyNotYet({ op }: AnyChange, { cancelsMoves }: Rules): string | null {
+export function whyNotYet({ op }: AnyChange, { cancelsMoves, restores }: Rules): string | null {
+  if (op === 'restore' && !restores)
+    return 'restoring needs cluster version 3: see shardctl upgrade'
   if (op !== 'cancel' || cancelsMoves) return null
   return 'cancelling moves needs cluster version 3: see shardctl upgrade'
+}
+
+function restore(latest: Config, change: RestoreChange, facts: ChangeFacts): ChangeResult {
+  const step = whyNotYet(change, facts.rules) ?? restoreStep(latest, change, facts.at)
+  if (typeof step === 'string') return refuse('conflict', step)
+  const { groups, shards } = latest
+  const made = { groups, shards, cause: { ...change, ...by(facts) }, at: facts.at }
+  return { type: 'config', config: following({ ...latest, ...step }, made) }
 }
 
 function requestCancel(latest: Config, change: CancelChange, facts: ChangeFacts): ChangeResult {
@@ -355,6 +371,7 @@ function following(
     partitioner: latest.partitioner,
     cause: made.cause,
     at: Math.max(latest.at, made.at),
+    ...(latest.restore && { restore: latest.restore }),
     ...(latest.epoch !== undefined && { epoch: latest.epoch }),
     ...(latest.abandoned && { abandoned: latest.abandoned }),
   }

@@ -28,6 +28,7 @@ export type Command =
       readonly session: RequestId
     }
   | { readonly type: 'tokens'; readonly action: TokenAction }
+  | { readonly type: 'backupMade'; readonly alertAfterMs: number }
   /** Looks at `limit` sessions after client `after` ('' for the first). */
   | {
       readonly type: 'expire'
@@ -66,7 +67,16 @@ export type Outcome =
     }
   | { readonly type: 'conditionFailed'; readonly latest: number }
 
-const KINDS = ['init', 'change', 'expire', 'meet', 'tokens', 'cancelled', 'rebuild'] as const
+const KINDS = [
+  'init',
+  'change',
+  'expire',
+  'meet',
+  'tokens',
+  'cancelled',
+  'rebuild',
+  'backupMade',
+] as const
 const OUTCOMES = ['config', 'refused', 'conditionFailed'] as const
 const REFUSALS = ['unknown-group', 'conflict', 'bad-request'] as const
 
@@ -95,6 +105,8 @@ export function encodeCommand(command: Command): Uint8Array {
       writer.uint(command.formations.size)
       for (const [gid, formation] of command.formations) writer.uint(gid).text(formation)
       return writer.done()
+    case 'backupMade':
+      return writer.uint(command.alertAfterMs).done()
     case 'meet':
       return writer.uint(command.gid).text(command.before).text(command.life).done()
     default:
@@ -133,6 +145,8 @@ function contentOf(change: AnyChange, ifConfig: number | null): readonly unknown
     case 'abandon':
     case 'leave':
       return [change.op, change.gid, ifConfig]
+    case 'restore':
+      return [change.op, change.step, ifConfig, change.backup]
     case 'move':
       return [change.op, change.gid, ifConfig, change.shard]
     case 'moves':
@@ -206,6 +220,8 @@ function readCommand(reader: ByteReader, type: Command['type']): Command {
       for (let left = reader.uint(); left > 0; left--) formations.set(reader.uint(), reader.text())
       return { type, configs, formations }
     }
+    case 'backupMade':
+      return { type, alertAfterMs: reader.uint() }
     case 'meet':
       return { type, gid: reader.uint(), before: reader.text(), life: reader.text() }
     default:

@@ -22,6 +22,7 @@ import type { CancelledHandoff } from './cancel.ts'
 import type { Cause, Config, ShardMove } from './config.ts'
 import type { PendingHandoff } from './holdings.ts'
 import { RECOVERY_FIELDS } from './recovery-change.ts'
+import { restoreChangeFields, restoreSchema } from './restore.ts'
 
 const SERVERS_MAX = 100
 
@@ -48,6 +49,7 @@ export const cancelledHandoffs = list(
 
 const cause = union<Cause, 'op'>('op', {
   init: variant({}),
+  restore: variant({ ...restoreChangeFields, actor: words, reason: words }),
   rebuild: variant({ from: uint, actor: words, reason: words }),
   recover: variant({ ...RECOVERY_FIELDS.recover, actor: words, reason: words }),
   reopen: variant({ ...RECOVERY_FIELDS.reopen, actor: words, reason: words }),
@@ -78,6 +80,7 @@ const placementFields = {
   partitioner,
   pinned: optional(list(uint, SHARDS_MAX)),
   addresses: optional(addresses),
+  restore: optional(restoreSchema),
   epoch: optional(uint),
   abandoned: optional(abandoned),
 }

@@ -5,6 +5,7 @@
 import { type ByteString, fnv1a } from '../base/bytes.ts'
 import type { CancelChange, Cancelled } from './cancel.ts'
 import type { RecoveryChange } from './recovery-change.ts'
+import type { Restore, RestoreChange } from './restore.ts'
 
 /** How a key finds its shard. `first-byte` is the original course's rule. */
 export type Partitioner = 'hash' | 'first-byte'
@@ -14,6 +15,7 @@ export type ShardMove = { readonly shard: number; readonly gid: number }
 /** What made a configuration, and who asked for it, why. */
 export type Cause =
   | { readonly op: 'init' }
+  | (RestoreChange & { readonly actor: string; readonly reason: string })
   /** The history continues here after a gap. `from`: the newest configuration that anybody knew. */
   | {
       readonly op: 'rebuild'
@@ -78,6 +80,8 @@ export type Config = {
   readonly epoch?: number
   /** gid → the configuration that gave up waiting for shards from that group. */
   readonly abandoned?: Readonly<Record<string, number>>
+  /** Missing: no restore of the cluster was ever begun. */
+  readonly restore?: Restore
   readonly cause: Cause
   /** Wall time of the decision, in ms since 1970, as logged by the leader. */
   readonly at: number

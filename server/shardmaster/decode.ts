@@ -14,6 +14,7 @@ import {
 } from './config-schema.ts'
 import type { AnyChange, ShardmasterRequest } from './operation.ts'
 import { isRecoveryChange, recoveryChange } from './recovery-change.ts'
+import { restoreChange, restoreSchema } from './restore.ts'
 
 type Json = Readonly<Record<string, unknown>>
 
@@ -44,6 +45,7 @@ export function decodeConfig(bytes: Uint8Array): Config {
     partitioner,
     cause: cause(json.cause),
     at: whole(json.at),
+    ...(json.restore !== undefined && { restore: fromJson(restoreSchema, json.restore) }),
     ...(json.epoch !== undefined && { epoch: whole(json.epoch) }),
     ...(json.abandoned !== undefined && { abandoned: fromJson(abandoned, json.abandoned) }),
   }
@@ -55,6 +57,7 @@ export function decodeChange(value: unknown): AnyChange {
     const { actor: _actor, reason: _reason, ...change } = json
     return fromJson(recoveryChange, change)
   }
+  if (json.op === 'restore') return fromJson(restoreChange, { ...json })
   if (json.op === 'moves') {
     const pin = typeof json.pin === 'boolean' ? json.pin : null
     return { op: json.op, moves: shardMoves(json.moves), pin }

@@ -31,6 +31,7 @@ import type { ShardmasterReply, ShardmasterRequest } from './operation.ts'
 import { planChange } from './plan.ts'
 import { Rebuild } from './rebuild/rebuild.ts'
 import { RecoveryGuard } from './recovery-guard.ts'
+import { joinMustWait, RESTORE_IN_PROGRESS } from './restore.ts'
 import { ReportedSizes } from './sizes.ts'
 import { ShardmasterState } from './state.ts'
 import type { TokenAction } from './tokens.ts'
@@ -99,6 +100,9 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
       case 'balance':
       case 'history':
         this.onRead(id, request, context)
+        break
+      case 'backupMade':
+        this.onBackupMade(id, request.alertAfterMs, context)
         break
       case 'tokens':
         this.onTokens(id, request.action, context)
@@ -261,6 +265,7 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
       shards: latest?.shards.length ?? 0,
       partitioner: latest?.partitioner ?? null,
       sessions: this.state.sessionCount,
+      ...(this.state.lastBackup && { lastBackup: this.state.lastBackup }),
       isDataMissing: this.rebuild.problem !== null,
       problem: this.rebuild.problem,
       ...this.audience.counts,
@@ -297,6 +302,10 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
     }
     const refusal = this.guard.refusal(request.change, latest, context)
     if (refusal !== null) return context.reply(id, refusal)
+    if (request.change.op === 'join' && joinMustWait(latest, request.change.gid)) {
+      const detail = RESTORE_IN_PROGRESS
+      return context.reply(id, { type: 'refused', kind: 'conflict', detail, latest: latest.num })
+    }
     const { op } = request.change
     const lastLeaveKeys = op === 'leave' ? this.sizes.keys() : null
     const isSettled = op === 'join' && this.sizes.isSettled(latest)
@@ -335,6 +344,17 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
       return context.reply(id, { type: 'refused', kind: 'conflict', detail, latest: latest.num })
     }
     refuseUnlessTaken(id, context.propose(encodeCommand({ type: 'tokens', action }), id), context)
+  }
+
+  private onBackupMade(id: number, alertAfterMs: number, context: Context): void {
+    const { latest } = this.state.history
+    if (!context.isLeader || latest === null) return refuseAsFollower(id, context)
+    if (!context.rules.current.restores) {
+      const detail = 'backups need cluster version 3: see shardctl upgrade'
+      return context.reply(id, { type: 'refused', kind: 'conflict', detail, latest: latest.num })
+    }
+    const command = encodeCommand({ type: 'backupMade', alertAfterMs })
+    refuseUnlessTaken(id, context.propose(command, id), context)
   }
 
   private onUpgrade(id: number, request: UpgradeRequest, context: Context): void {

@@ -9,6 +9,7 @@ import type { Config, ShardMove } from './config.ts'
 import type { PendingHandoff } from './holdings.ts'
 import type { RebuildPlan } from './rebuild/messages.ts'
 import type { RecoveryChange } from './recovery-change.ts'
+import type { RestoreChange } from './restore.ts'
 import type { TokenAction } from './tokens.ts'
 
 export type Change =
@@ -23,7 +24,7 @@ export type Change =
   | CancelChange
 
 /** With those that nodes request, and clients do not. */
-export type AnyChange = Change | RecoveryChange
+export type AnyChange = Change | RecoveryChange | RestoreChange
 
 /** What is to be even: requests a second, or bytes. */
 export type Weight = 'load' | 'bytes'
@@ -62,6 +63,8 @@ export type ShardmasterRequest =
       readonly actor: string
       readonly reason: string
     }
+  /** A backup was just made; see LastBackup. */
+  | { readonly type: 'backupMade'; readonly alertAfterMs: number }
   /** Which rules the replicas know, and what newer ones wait for. */
   | { readonly type: 'upgrade' }
   /** Takes up the newest rules now, without waiting for these replicas. */
@@ -132,6 +135,7 @@ export type UpgradeView = {
 }
 
 export type ShardmasterReply =
+  | { readonly type: 'backupRecorded'; readonly at: number }
   | { readonly type: 'rebuildPlan'; readonly plan: RebuildPlan }
   | { readonly type: 'tokens'; readonly revision: number }
   | { readonly type: 'upgrade'; readonly upgrade: UpgradeView }

@@ -21,6 +21,7 @@ import { type Config, initialConfig } from './config.ts'
 import type { ShardmasterEvent } from './event.ts'
 import { ConfigHistory } from './history.ts'
 import { applyMeet, forgetLife, replaceLife, restoreLife } from './incarnations.ts'
+import { type LastBackup, readLastBackup, writeLastBackup } from './last-backup.ts'
 import type { ShardmasterReply } from './operation.ts'
 import { countMoves } from './rebalance.ts'
 import { countSessions, expireSessions, readSession, writeSession } from './sessions.ts'
@@ -37,6 +38,7 @@ export type Place = {
 export class ShardmasterState {
   readonly history = new ConfigHistory()
   readonly tokens = new TokenTable()
+  lastBackup: LastBackup | null = null
   private sessions = 0
 
   get sessionCount(): number {
@@ -45,6 +47,7 @@ export class ShardmasterState {
 
   load(store: StoreReader): void {
     this.history.load(store)
+    this.lastBackup = readLastBackup(store)
     this.tokens.load(store)
     this.sessions = countSessions(store)
   }
@@ -60,6 +63,10 @@ export class ShardmasterState {
       case 'expire':
         this.expire(command, place)
         return null
+      case 'backupMade':
+        this.lastBackup = { at: place.applied.wallMs, alertAfterMs: command.alertAfterMs }
+        writeLastBackup(place.transaction, this.lastBackup)
+        return { type: 'backupRecorded', at: this.lastBackup.at }
       case 'tokens':
         return this.changeTokens(command.action, place)
       case 'cancelled': {

@@ -33,6 +33,7 @@ const TITLES = {
   'key-locked': [503, 'A transaction has locked the key'],
   'given-up': [503, 'The transaction timed out and was aborted'],
   'not-ready': [503, 'The node is not ready'],
+  restoring: [503, 'The cluster is being restored from a backup'],
   'no-room': [503, 'There is not enough free space'],
   timeout: [504, 'The deadline was exceeded'],
   'disk-full': [507, 'The disk is full'],
@@ -71,6 +72,7 @@ const RETRY_AFTER: Readonly<Partial<Record<ProblemCode, string>>> = {
   'given-up': '1',
   'not-ready': '1',
   'no-room': '5',
+  restoring: '1',
 }
 
 /** `detail` is for people, and never repeats a value of the request. */

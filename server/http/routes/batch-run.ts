@@ -176,7 +176,10 @@ export class BatchRun {
     const terms = { isDirect, deadlineMs, mayHaveRun }
     const { reply, isDefinite } = await this.options.gateway.ask(request, terms)
     const isOfKeys =
-      reply?.type !== 'listed' && reply?.type !== 'changes' && reply?.type !== 'backup'
+      reply?.type !== 'listed' &&
+      reply?.type !== 'changes' &&
+      reply?.type !== 'restoreStatus' &&
+      reply?.type !== 'backup'
     assert(isOfKeys, 'keys that are named are answered one by one')
     return { reply, isDefinite }
   }

@@ -240,6 +240,8 @@ export function replyProblem(
     }
     case 'diskFull':
       return problem('disk-full', DISK_FULL, { outcome })
+    case 'restoring':
+      return problem('restoring', RESTORING, { outcome })
     case 'keyHeld':
       return problem('key-locked', KEY_LOCKED, { outcome })
     case 'olderRules':
@@ -291,6 +293,7 @@ function lostDetail(shard: number): string {
 
 export const KEY_LOCKED = 'a transaction has not released its lock yet: retry the request'
 const DISK_FULL = "the group's disks are full: delete keys, move shards away or add space"
+export const RESTORING = 'a backup is being restored: retry when that has finished'
 const NOT_NUMBER = 'the value or the sum is not a whole number up to 2^53 - 1: nothing was added'
 const GIVEN_UP =
   'its keys were locked for too long, or a disk was full: retry with a new Idempotency-Key'
@@ -310,7 +313,8 @@ export function createGateway(
 ): ShardkvGateway {
   return createForwarder(options, {
     judge: judgeShardkvReply,
-    mayChange: ({ type }) => type === 'write' || type === 'writes' || type === 'atomic',
+    mayChange: ({ type }) =>
+      type === 'write' || type === 'writes' || type === 'atomic' || type === 'restore',
   })
 }
 
@@ -326,8 +330,11 @@ function judgeShardkvReply(reply: ShardkvReply): Judgement {
     case 'givenUp':
     case 'listed':
     case 'changes':
+    case 'restoreStatus':
     case 'backup':
       return FINAL
+    case 'restoring':
+      return { type: 'rejected' }
     case 'olderRules':
       return reply.isPending === true ? AGAIN : { type: 'rejected' }
     case 'diskFull':

@@ -26,6 +26,7 @@ import { batchRoute } from './kv-batch.ts'
 import { ADD_DOC, DELETE_DOC, GET_DOC, PUT_DOC, PUTHASH_DOC, TOUCH_DOC } from './kv-docs.ts'
 import { listRoute } from './kv-list.ts'
 import { countRun, isFailed, type KvRoutesOptions, kvAnswer } from './kv-replies.ts'
+import { restoreRoute } from './kv-restore.ts'
 import { watchRoutes } from './kv-watch.ts'
 import { bodyBytesOf, expiryOf, writeOf } from './write-form.ts'
 
@@ -40,6 +41,7 @@ export function kvRoutes(options: KvRoutesOptions): readonly Route[] {
     atomicRoute(options),
     batchRoute(options),
     listRoute(options),
+    restoreRoute(options),
     ...watchRoutes(options),
   ]
 }

@@ -248,13 +248,31 @@ const CONFIG = {
       description:
         "gid to base URLs, for groups whose membership or addresses changed ('': removed); 0: the shardmasters",
     },
+    restore: {
+      ...object({
+        backup: text,
+        since: whole,
+        phase: { type: 'string', enum: ['loading', 'finished', 'abandoned'] },
+      }),
+      description: 'the latest restore of the cluster; clients are refused while it is loading',
+    },
     cause: {
       type: 'object',
       description: 'empty for a token that is limited to a prefix',
       properties: {
         op: {
           type: 'string',
-          enum: ['init', 'join', 'leave', 'move', 'moves', 'address', 'cancel', 'cancelled'],
+          enum: [
+            'init',
+            'join',
+            'leave',
+            'move',
+            'moves',
+            'address',
+            'cancel',
+            'cancelled',
+            'restore',
+          ],
         },
       },
       additionalProperties: true,
@@ -332,6 +350,9 @@ export const SHARDMASTER_SCHEMAS = {
   },
   get Address() {
     return input(CHANGE_SCHEMAS.address)
+  },
+  get Restore() {
+    return input(CHANGE_SCHEMAS.restore)
   },
   get Cancel() {
     return input(CHANGE_SCHEMAS.cancel)

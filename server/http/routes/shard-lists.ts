@@ -6,7 +6,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import type { ListRequest } from '../../shardkv/operation.ts'
 import type { ListedReply } from '../../shardkv/reply.ts'
 import { type Problem, problem } from '../gate/problem.ts'
-import { KEY_LOCKED, type KvRoutesOptions } from './kv-replies.ts'
+import { KEY_LOCKED, type KvRoutesOptions, RESTORING } from './kv-replies.ts'
 
 type Sources = Pick<KvRoutesOptions, 'gateway' | 'cluster'>
 type Query = Omit<ListRequest, 'gid' | 'asOf'>
@@ -26,6 +26,7 @@ export class ShardLists {
   private readonly givers = new Set<number>()
   /** Groups whose last response met a lock: gid → `asOf` for the retry. */
   private readonly locked = new Map<number, number>()
+  private isRestoring = false
   private endRound: () => void = () => undefined
 
   /** `deadlineAt`: ms of `performance.now()`. */
@@ -42,6 +43,8 @@ export class ShardLists {
     const expected = new Set(owners?.slice(first, end) ?? gids)
     await this.round(gids.filter(gid => expected.has(gid)))
     while (!this.isCovered) {
+      // Asking again could join responses from before and after the restore.
+      if (this.isRestoring) return problem('restoring', RESTORING)
       if (performance.now() + RETRY_MS >= this.deadlineAt) return this.failure()
       await pause(RETRY_MS)
       await this.round([...this.sources.cluster().gids, ...this.givers, ...this.previousOwners()])
@@ -79,6 +82,7 @@ export class ShardLists {
     this.pending.add(gid)
     const { reply } = await this.sources.gateway.ask(request, { deadlineMs, isDirect: false })
     this.pending.delete(gid)
+    this.isRestoring ||= reply?.type === 'restoring'
     if (reply?.type === 'listed') this.take(gid, reply)
     if (this.isCovered || this.pending.size === 0) this.endRound()
   }

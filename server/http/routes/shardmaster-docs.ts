@@ -12,6 +12,7 @@ const CONFIG_ANSWER = {
 const EXAMPLES: Readonly<Record<string, object>> = {
   join: { gid: 3, servers: ['http://127.0.0.1:4231'], reason: 'add capacity' },
   leave: { gid: 3 },
+  restore: { step: 'abandon', backup: '0'.repeat(64), version: 0 },
   cancel: { gid: 1, reason: 'wrong group' },
   move: { shard: 0, gid: 1 },
   moves: {
@@ -57,6 +58,11 @@ function changeDoc(op: string, schema: string, summary: string): OperationDoc {
 export const CHANGE_DOC = {
   join: changeDoc('join', 'Join', 'Add a group and assign it a share of the shards'),
   leave: changeDoc('leave', 'Leave', 'Remove a group and reassign its shards'),
+  restore: changeDoc(
+    'restore',
+    'Restore',
+    'Begin, finish or abandon a restore of the cluster; used by shardctl restore',
+  ),
   move: changeDoc('move', 'Move', 'Move one shard to a group, without rebalancing'),
   moves: changeDoc(
     'moves',

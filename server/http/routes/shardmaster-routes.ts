@@ -13,7 +13,12 @@ import type { Numbering } from '../../client/numbering.ts'
 import type { RequestId } from '../../replica/session.ts'
 import { parseBaseUrl } from '../../shardmaster/base-url.ts'
 import type { Config } from '../../shardmaster/config.ts'
-import type { Change, ShardmasterReply, ShardmasterRequest } from '../../shardmaster/operation.ts'
+import type {
+  AnyChange,
+  ShardmasterReply,
+  ShardmasterRequest,
+} from '../../shardmaster/operation.ts'
+import { BACKUP_ID, BACKUP_VERSION_MAX, RESTORE_STEPS } from '../../shardmaster/restore.ts'
 import { processTls } from '../../tls/process-tls.ts'
 import type { Answer, Exchange } from '../exchange.ts'
 import type { Grant } from '../gate/auth.ts'
@@ -38,6 +43,7 @@ import { createForwarder, type Gateway, type GatewayOptions } from '../gateway.t
 import { AGAIN, FINAL, type Judgement, PERHAPS_RUN } from '../judgement.ts'
 import { PLACELESS } from '../request-trace.ts'
 import { jsonAnswer, type Route } from '../route.ts'
+import { backupReportRoute } from './backup-report.ts'
 import { type ConfigWatchOptions, configView, configWatch } from './config-watch.ts'
 import { rebuildRoutes } from './rebuild-routes.ts'
 import {
@@ -81,6 +87,12 @@ export const CHANGE_SCHEMAS = {
     reason,
   }),
   address: z.strictObject({ gid, servers, reason }),
+  restore: z.strictObject({
+    step: z.enum(RESTORE_STEPS),
+    backup: z.string().regex(BACKUP_ID),
+    version: z.int().min(0).max(BACKUP_VERSION_MAX),
+    reason,
+  }),
   cancel: z.strictObject({
     gid: gid.optional(),
     shards: z.array(z.int()).optional(),
@@ -115,6 +127,13 @@ export function shardmasterRoutes(options: ShardmasterRoutesOptions): readonly R
       doc: HANDOFFS_DOC,
       handle: exchange => execute(options, exchange, { type: 'handoffs' }),
     },
+    changeRoute(options, 'restore', CHANGE_SCHEMAS.restore, ({ step, backup, version }) => ({
+      op: 'restore',
+      step,
+      backup,
+      version,
+    })),
+    backupReportRoute((exchange, request) => execute(options, exchange, request)),
     ...configRoutes(options),
     ...rebuildRoutes(
       (exchange, request) => execute(options, exchange, request),
@@ -174,14 +193,14 @@ function configRoutes(options: ShardmasterRoutesOptions): readonly Route[] {
 const READ = { method: 'GET', role: 'reader' } as const
 
 type Body = { readonly reason?: string | undefined }
-type Asked = { readonly change: Change; readonly reason: string | undefined }
+type Asked = { readonly change: AnyChange; readonly reason: string | undefined }
 type Terms = Asked & { readonly ifConfig: number | null; readonly given: RequestId | null }
 
 function changeRoute<Given extends Body>(
   options: ShardmasterRoutesOptions,
   op: keyof typeof CHANGE_DOC,
   schema: z.ZodType<Given>,
-  changeOf: (body: Given) => Change,
+  changeOf: (body: Given) => AnyChange,
 ): Route {
   return {
     method: 'POST',
@@ -312,6 +331,8 @@ function answerOf(
       return jsonAnswer(reply, trace)
     case 'rebuildPlan':
       return jsonAnswer(reply.plan, trace)
+    case 'backupRecorded':
+      return jsonAnswer({ at: reply.at }, trace)
     case 'upgrade':
       return jsonAnswer(upgradeJson(reply.upgrade), trace)
     default:
@@ -327,7 +348,17 @@ function viewFor(grant: Grant | null, config: Config): Readonly<Record<string, u
 
 type NotDone = Exclude<
   ShardmasterReply,
-  { type: 'config' | 'history' | 'handoffs' | 'plan' | 'rebuildPlan' | 'upgrade' | 'tokens' }
+  {
+    type:
+      | 'config'
+      | 'history'
+      | 'handoffs'
+      | 'plan'
+      | 'backupRecorded'
+      | 'rebuildPlan'
+      | 'upgrade'
+      | 'tokens'
+  }
 >
 
 function replyProblem(reply: NotDone | null, isDefinite: boolean): Problem {
@@ -361,7 +392,7 @@ const REFUSED_CODES = {
 } as const
 
 /** Base URLs of places that this node may be sent to (server-side request forgery). */
-function serversProblem(change: Change, allowed: readonly string[]): Problem | null {
+function serversProblem(change: AnyChange, allowed: readonly string[]): Problem | null {
   if (!('servers' in change)) return null
   for (const [index, url] of change.servers.entries()) {
     if (url === '' && change.op === 'address') continue // that replica is to go
@@ -397,7 +428,13 @@ export function createShardmasterGateway(
 }
 
 function mayChange({ type }: ShardmasterRequest): boolean {
-  return type === 'change' || type === 'finishUpgrade' || type === 'rebuild' || type === 'tokens'
+  return (
+    type === 'change' ||
+    type === 'finishUpgrade' ||
+    type === 'backupMade' ||
+    type === 'rebuild' ||
+    type === 'tokens'
+  )
 }
 
 function judgeShardmasterReply(reply: ShardmasterReply): Judgement {
@@ -409,6 +446,7 @@ function judgeShardmasterReply(reply: ShardmasterReply): Judgement {
     case 'handoffs':
     case 'upgrade':
     case 'tokens':
+    case 'backupRecorded':
     case 'refused':
     case 'conditionFailed':
     case 'requestMismatch':

@@ -3,6 +3,7 @@
 
 import type { Log } from '../../process/log.ts'
 import type { ShardmasterRequest } from '../../shardmaster/operation.ts'
+import { RESTORE_IN_PROGRESS } from '../../shardmaster/restore.ts'
 import type { ShardkvOptions } from '../options.ts'
 import { type Addresses, idsIn } from './addresses.ts'
 import type { Masters } from './ask-shardmasters.ts'
@@ -64,6 +65,7 @@ function outcomeOf(reply: { readonly type: string; readonly [field: string]: unk
     case 'config':
       return reply.isNew === true ? 'joined' : 'group is in the configuration'
     case 'refused':
+      if (reply.detail === RESTORE_IN_PROGRESS) return null
       return `skipping auto-join: ${String(reply.detail)}`
     case 'sessionExpired':
       return 'group has joined before'

@@ -98,6 +98,7 @@ export class Holds {
     const record = this.accounts.state.shard(task.shard)
     if (record.isLost && isServed(record)) return resultInLostShard(task, context)
     if (!this.isServed(task.shard)) return ELSEWHERE
+    if (this.accounts.state.isRestoring) return ELSEWHERE
     if (time > 0) this.accounts.state.time.pass(time, context)
     this.accounts.loads.add(task.shard)
     switch (task.type) {

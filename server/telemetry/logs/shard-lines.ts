@@ -122,6 +122,12 @@ function onDecided(event: Extract<ShardmasterEvent, { type: 'configDecided' }>):
       const shards = ranges(cause.handoffs.map(({ shard }) => shard))
       return byLeader(event, 'moves cancelled', { from: cause.gid, shards, ...by })
     }
+    case 'restore':
+      return byLeader(event, 'restore step decided', {
+        step: cause.step,
+        backup: cause.backup,
+        ...by,
+      })
     case 'address':
       return byLeader(event, 'replica addresses changed', {
         gid: cause.gid,

@@ -102,7 +102,7 @@ export const SHARD_FAMILIES = {
   ),
   master_shard_spread: gauge(MASTERS, 'Most shards of a group minus fewest; 0 or 1 when balanced'),
   master_changes_total: counter(MASTERS, 'Configuration changes, by outcome', {
-    op: ['join', 'leave', 'move', 'moves', 'address', 'cancel', 'cancelled'],
+    op: ['join', 'leave', 'move', 'moves', 'address', 'cancel', 'cancelled', 'restore'],
     result: ['decided', 'unknown-group', 'conflict', 'bad-request', 'condition-failed'],
   }),
   master_shards_moved_total: counter(MASTERS, 'Shards reassigned by configuration changes'),

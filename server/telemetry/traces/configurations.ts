@@ -173,6 +173,7 @@ function ofCause(cause: Cause): Record<string, AttributeValue> {
       return { ...by, [ATTR.to]: cause.gid, [ATTR.shard]: cause.shard }
     case 'reopen':
     case 'rebuild':
+    case 'restore':
     case 'moves': // each handoff has its own span
       return by
     case 'address':

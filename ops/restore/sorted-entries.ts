@@ -1,0 +1,106 @@
+// The last entry of each key, in the order of the keys, for more entries than fit into memory: an external merge
+// sort. Sorted runs go to a scratch file, and a bounded number of them is merged at a time.
+
+import { assert } from '../../server/base/assert.ts'
+import { type ByteString, ByteWriter } from '../../server/base/bytes.ts'
+import { type RestoreEntry, readEntries, writeEntry } from '../../server/shardkv/restore/batch.ts'
+import { ScratchFile } from './scratch-file.ts'
+
+/** A stretch of the scratch file: blocks of entries, each after its length. */
+type Run = { readonly start: number; readonly end: number }
+type Entries = AsyncGenerator<RestoreEntry, void>
+
+const RUN_BYTES = 16 * 1024 * 1024
+/** What an entry takes in memory beside its key and value. */
+const ENTRY_BYTES = 200
+const BLOCK_BYTES = 32 * 1024
+const MERGED_RUNS_MAX = 32
+
+export class SortedEntries {
+  private readonly file = new ScratchFile()
+  private readonly runBytes: number
+  /** Oldest first. */
+  private runs: Run[] = []
+  private newest = new Map<ByteString, RestoreEntry>()
+  private bytes = 0
+
+  constructor(runBytes = RUN_BYTES) {
+    this.runBytes = runBytes
+  }
+
+  async add(entries: readonly RestoreEntry[]): Promise<void> {
+    for (const { key, value, ttlMs } of entries) {
+      // A copy: the view would keep its whole block in memory.
+      this.newest.set(key, { key, value: value && Buffer.from(value), ttlMs })
+      this.bytes += ENTRY_BYTES + key.length + (value?.length ?? 0)
+    }
+    if (this.bytes < this.runBytes) return
+    this.runs.push(await this.write(this.inMemory()))
+    this.newest = new Map()
+    this.bytes = 0
+  }
+
+  /** Can be called again. */
+  async *all(): Entries {
+    while (this.runs.length > MERGED_RUNS_MAX) {
+      const longer: Run[] = []
+      while (this.runs.length > 0) {
+        const some = this.runs.splice(0, MERGED_RUNS_MAX)
+        longer.push(await this.write(merged(some.map(run => this.read(run)))))
+      }
+      this.runs = longer
+    }
+    yield* merged([...this.runs.map(run => this.read(run)), this.inMemory()])
+  }
+
+  close(): Promise<void> {
+    return this.file.close()
+  }
+
+  private async *inMemory(): Entries {
+    yield* [...this.newest.values()].sort((one, other) => (one.key < other.key ? -1 : 1))
+  }
+
+  private async write(entries: Entries): Promise<Run> {
+    const start = this.file.size
+    let block = new ByteWriter()
+    const flush = (): Promise<void> => {
+      const framed = new ByteWriter().u32(block.size).raw(block.done()).done()
+      block = new ByteWriter()
+      return this.file.append(framed)
+    }
+    for await (const entry of entries) {
+      writeEntry(block, entry)
+      if (block.size >= BLOCK_BYTES) await flush()
+    }
+    if (block.size > 0) await flush()
+    return { start, end: this.file.size }
+  }
+
+  private async *read({ start, end }: Run): Entries {
+    for (let at = start; at < end; ) {
+      const length = (await this.file.read(at, 4)).readUInt32LE()
+      const entries = readEntries(await this.file.read(at + 4, length))
+      assert(entries !== null, 'the scratch file holds what was written')
+      yield* entries
+      at += 4 + length
+    }
+  }
+}
+
+/** Of equal keys, the one from the later source. */
+async function* merged(sources: readonly Entries[]): Entries {
+  const cursors = await Promise.all(sources.map(async rest => ({ rest, head: await rest.next() })))
+  for (;;) {
+    let least: RestoreEntry | null = null
+    for (const { head } of cursors) {
+      if (!head.done && (least === null || head.value.key <= least.key)) least = head.value
+    }
+    if (least === null) return
+    yield least
+    for (const cursor of cursors) {
+      const { head, rest } = cursor
+      if (!head.done && head.value.key === least.key) cursor.head = await rest.next()
+    }
+  }
+}

@@ -1,0 +1,71 @@
+// The cluster that a backup is restored into, as the restore procedures see it. They use no other transport or clock,
+// so tests can run them against the cores of replicas in virtual time.
+
+import type { ConfigView } from '../../server/client/clerk.ts'
+import type { RestoreBatch, RestoreStatus } from '../../server/shardkv/restore/batch.ts'
+import type { AnyChange } from '../../server/shardmaster/operation.ts'
+
+export type Target = {
+  /** The latest configuration. */
+  query(): Promise<ConfigView>
+  change(
+    change: AnyChange,
+    options: { readonly ifConfig: number; readonly reason: string },
+  ): Promise<ConfigView>
+  /** Retries until the group's leader has responded; `batch` is called for each attempt. */
+  send(gid: number, batch: () => RestoreBatch): Promise<RestoreStatus>
+  /** ms since 1970. */
+  now(): number
+  sleep(ms: number): Promise<void>
+}
+
+/** A restore that cannot go on, with the cause. */
+export class RestoreError extends Error {
+  override readonly name = 'RestoreError'
+  readonly code: 'not-empty' | 'conflict' | 'unavailable'
+
+  constructor(code: RestoreError['code'], message: string) {
+    super(message)
+    this.code = code
+  }
+}
+
+const POLL_MS = 50
+const POLL_MS_MAX = 1_000
+/** Moves of empty shards take a moment; one that takes this long is stuck. */
+const SETTLE_MS = 60_000
+
+/** A batch that changes nothing. */
+export function probe(since: number): RestoreBatch {
+  return { since, after: 0, upTo: 0, elapsedMs: 0, clear: [], entries: new Uint8Array(0) }
+}
+
+/** The group's status, once it has adopted the configuration and has all its shards. */
+export async function settledStatus(
+  target: Target,
+  gid: number,
+  { config, since }: { readonly config: number; readonly since: number },
+): Promise<RestoreStatus> {
+  const deadline = target.now() + SETTLE_MS
+  for (let pauseMs = POLL_MS; ; pauseMs = Math.min(1.2 * pauseMs, POLL_MS_MAX)) {
+    const status = await target.send(gid, () => probe(since))
+    if (status.config >= config && status.isSettled) return status
+    if (target.now() > deadline) {
+      const cause = status.isSettled
+        ? `has not adopted configuration ${config}`
+        : 'is still moving shards, or discarding an abandoned restore'
+      throw new RestoreError('unavailable', `group ${gid} ${cause}: see shardctl status`)
+    }
+    await target.sleep(pauseMs)
+  }
+}
+
+/** gid → result, with all groups asked at once. */
+export async function byGroup<T>(
+  gids: Iterable<number>,
+  ask: (gid: number) => Promise<T>,
+): Promise<ReadonlyMap<number, T>> {
+  return new Map(
+    await Promise.all([...new Set(gids)].map(async gid => [gid, await ask(gid)] as const)),
+  )
+}

@@ -1,0 +1,89 @@
+// `POST /v1/restore`: one batch of a backup for this node's group. Batches are large, so they are not forwarded: the
+// sender finds the leader itself.
+
+import { ByteReader, DecodeError } from '../../base/bytes.ts'
+import { VALUE_BYTES_MAX } from '../../base/limits.ts'
+import { replyAlone } from '../../shardkv/reply.ts'
+import {
+  BATCH_BYTES,
+  BATCH_ENTRIES_MAX,
+  isWithinLimits,
+  type RestoreEntry,
+  type RestoreRequest,
+  readBatch,
+  readEntries,
+} from '../../shardkv/restore/batch.ts'
+import type { Answer, Exchange } from '../exchange.ts'
+import { encodingProblem, termsOf } from '../gate/headers.ts'
+import { readBody } from '../gate/json.ts'
+import { isProblem, type Problem, problem } from '../gate/problem.ts'
+import { checkedKey } from '../gate/target.ts'
+import { jsonAnswer, jsonWith, type OperationDoc, type Route } from '../route.ts'
+import { type KvRoutesOptions, replyProblem } from './kv-replies.ts'
+
+const BODY_BYTES_MAX = 2 * BATCH_BYTES + VALUE_BYTES_MAX
+const MALFORMED = problem('bad-request', 'the body is not a valid batch of a restore')
+
+const DOC: OperationDoc = {
+  operationId: 'restore-batch',
+  summary: "Load one batch of a backup into this node's group; used by shardctl restore",
+  description:
+    'Only the leader accepts it. A batch is applied if it continues at the position of the group, ' +
+    'and only during a restore of the cluster or to lost shards. Safe to retry.',
+  requestBody: {
+    required: true,
+    content: { 'application/octet-stream': { schema: { type: 'string', format: 'binary' } } },
+  },
+  responses: {
+    200: {
+      description: 'the state of the group afterwards',
+      ...jsonWith({
+        config: { type: 'integer' },
+        position: { type: 'integer' },
+        isEmpty: { type: 'boolean' },
+        isSettled: { type: 'boolean' },
+        hasStraggler: { type: 'boolean' },
+        lost: { type: 'array', items: { type: 'object', additionalProperties: true } },
+      }),
+    },
+    409: { description: 'conflict: the cluster version is below 3' },
+  },
+}
+
+export function restoreRoute(options: KvRoutesOptions): Route {
+  const handle = (exchange: Exchange) => encodingProblem(exchange) ?? load(options, exchange)
+  return { method: 'POST', path: '/v1/restore', role: 'admin', doc: DOC, handle }
+}
+
+async function load(options: KvRoutesOptions, exchange: Exchange): Promise<Answer | Problem> {
+  const terms = termsOf(exchange)
+  if (isProblem(terms)) return terms
+  const request = await readBody(exchange, BODY_BYTES_MAX, decode)
+  if (isProblem(request)) return request
+  const { reply, isDefinite } = await options.gateway.ask(request, { ...terms, isDirect: true })
+  if (reply?.type === 'restoreStatus') return jsonAnswer(reply.status)
+  const refusal = replyAlone(reply)
+  if (refusal?.type === 'notLeader' || refusal?.type === 'wrongGroup') {
+    return problem('wrong-group', `this node is not the leader of group ${request.gid}`)
+  }
+  const context = { isRead: false, isDirect: false, place: options.describe('\0') }
+  return replyProblem(refusal?.type === 'ok' ? null : refusal, isDefinite, context)
+}
+
+/** The gid, then the batch. */
+function decode(body: Buffer): RestoreRequest | Problem {
+  const reader = new ByteReader(body)
+  try {
+    const request: RestoreRequest = { type: 'restore', gid: reader.uint(), ...readBatch(reader) }
+    reader.end()
+    const entries = readEntries(request.entries)
+    return entries?.every(isValid) && entries.length <= BATCH_ENTRIES_MAX ? request : MALFORMED
+  } catch (error) {
+    if (error instanceof DecodeError) return MALFORMED
+    throw error
+  }
+}
+
+function isValid(entry: RestoreEntry): boolean {
+  return isWithinLimits(entry) && typeof checkedKey(entry.key) === 'string'
+}

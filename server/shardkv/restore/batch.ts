@@ -1,0 +1,121 @@
+// A batch of a backup on its way into a group, and the group's response. Batches form a sequence by their positions,
+// so a retry or a late duplicate has no effect, and a restore can resume where the group says it is.
+
+import { ByteReader, type ByteString, type ByteWriter, DecodeError } from '../../base/bytes.ts'
+import { KEY_BYTES_MAX, SHARDS_MAX, TTL_MS_MAX, VALUE_BYTES_MAX } from '../../base/limits.ts'
+import { bytes, flag, list, object, uint, variant } from '../../base/schema.ts'
+
+/** A batch is sent once it has this many bytes, and may exceed them by one entry. */
+export const BATCH_BYTES = 512 * 1024
+/** They are applied in one step, which must be much shorter than an election timeout. */
+export const BATCH_ENTRIES_MAX = 2_000
+
+export type RestoreEntry = {
+  readonly key: ByteString
+  /** Null: delete the key. */
+  readonly value: Uint8Array | null
+  /** What was left of its TTL at the backup's cut; 0: it has none. */
+  readonly ttlMs: number
+}
+
+export type RestoreBatch = {
+  /** The configuration that began the restore of the cluster; 0: the batch is for lost shards. */
+  readonly since: number
+  /** Applied only if the group is at this position, … */
+  readonly after: number
+  /** … and takes it to this one. If they are equal, the batch only asks for the response. */
+  readonly upTo: number
+  /** Since the backup's cut: it counts against TTLs. */
+  readonly elapsedMs: number
+  /** Lost shards from which to delete some of what an interrupted restore has left. */
+  readonly clear: readonly number[]
+  /** See `writeEntry`. */
+  readonly entries: Uint8Array
+}
+
+export type RestoreRequest = RestoreBatch & { readonly type: 'restore'; readonly gid: number }
+
+export type RestoreCommand =
+  /** `time`: the group's, as its leader measured it. */
+  | { readonly type: 'restore'; readonly batch: RestoreBatch; readonly time: number }
+  /** Deletes the next keys of an abandoned restore. */
+  | { readonly type: 'discardRestore' }
+
+/** The group after a batch, whether or not that was applied. */
+export type RestoreStatus = {
+  readonly config: number
+  readonly position: number
+  /** No keys, and no transaction that could create one. */
+  readonly isEmpty: boolean
+  /** No shard is moving or being recovered, and no abandoned restore is being discarded. */
+  readonly isSettled: boolean
+  /** A follower is far behind: the sender should slow down. */
+  readonly hasStraggler: boolean
+  readonly lost: readonly LostShard[]
+}
+
+type LostShard = { readonly shard: number; readonly isEmpty: boolean }
+
+export type RestoreReply = { readonly type: 'restoreStatus'; readonly status: RestoreStatus }
+
+export const restoreRequest = variant<Omit<RestoreRequest, 'type'>>({
+  gid: uint,
+  since: uint,
+  after: uint,
+  upTo: uint,
+  elapsedMs: uint,
+  clear: list(uint, SHARDS_MAX),
+  entries: bytes,
+})
+
+export const restoreStatus = object<RestoreStatus>({
+  config: uint,
+  position: uint,
+  isEmpty: flag,
+  isSettled: flag,
+  hasStraggler: flag,
+  lost: list(object<LostShard>({ shard: uint, isEmpty: flag }), SHARDS_MAX),
+})
+
+export function writeBatch(writer: ByteWriter, batch: RestoreBatch): ByteWriter {
+  writer.uint(batch.since).uint(batch.after).uint(batch.upTo).uint(batch.elapsedMs)
+  writer.uint(batch.clear.length)
+  for (const shard of batch.clear) writer.uint(shard)
+  return writer.bytes(batch.entries)
+}
+
+export function readBatch(reader: ByteReader): RestoreBatch {
+  const place = { since: reader.uint(), after: reader.uint(), upTo: reader.uint() }
+  const elapsedMs = reader.uint()
+  const clear: number[] = []
+  for (let left = reader.uint(); left > 0; left--) clear.push(reader.uint())
+  return { ...place, elapsedMs, clear, entries: reader.bytes() }
+}
+
+export function writeEntry(writer: ByteWriter, { key, value, ttlMs }: RestoreEntry): void {
+  writer.byteString(key).u8(value === null ? 0 : 1)
+  if (value !== null) writer.uint(ttlMs).bytes(value)
+}
+
+/** Null if they are malformed. Values are views on `encoded`. */
+export function readEntries(encoded: Uint8Array): readonly RestoreEntry[] | null {
+  const reader = new ByteReader(encoded)
+  const entries: RestoreEntry[] = []
+  try {
+    while (reader.remaining > 0) {
+      const key = reader.byteString()
+      if (reader.u8() === 0) entries.push({ key, ttlMs: 0, value: null })
+      else entries.push({ key, ttlMs: reader.uint(), value: reader.bytes() })
+    }
+    return entries
+  } catch (error) {
+    if (error instanceof DecodeError) return null
+    throw error
+  }
+}
+
+export function isWithinLimits({ key, value, ttlMs }: RestoreEntry): boolean {
+  return (
+    key.length <= KEY_BYTES_MAX && (value?.length ?? 0) <= VALUE_BYTES_MAX && ttlMs <= TTL_MS_MAX
+  )
+}

@@ -1,0 +1,175 @@
+// Loads batches of a backup into shards that clients cannot reach: all of them while the cluster is restored, or lost
+// ones. A group takes the first batch of a cluster's restore only if it is empty, so discarding an abandoned restore
+// never deletes what a client wrote.
+
+import type { ByteString } from '../../base/bytes.ts'
+import type { Applied, MachineContext } from '../../base/machine.ts'
+import { prefixRange, type StoreTransaction } from '../../base/store.ts'
+import { encodeCommand } from '../command.ts'
+import type { DueKeys } from '../expiry.ts'
+import { dataKey, decodeVersioned, Versioned } from '../keyspace.ts'
+import { refusalOf } from '../list.ts'
+import type { ShardkvReply } from '../reply.ts'
+import { isMoving, isServed, isWhole, type ShardState } from '../shard.ts'
+import { isInSample } from '../shard-counts.ts'
+import type { GroupState } from '../state.ts'
+import { putBlindly, replace } from '../value.ts'
+import {
+  type RestoreBatch,
+  type RestoreCommand,
+  type RestoreEntry,
+  type RestoreRequest,
+  type RestoreStatus,
+  readEntries,
+} from './batch.ts'
+
+type Context = MachineContext<ShardkvReply>
+type Place = { readonly applied: Applied; readonly transaction: StoreTransaction }
+
+export class RestoreLoader {
+  private readonly state: GroupState
+  private readonly dueKeys: DueKeys
+  /** The last key deleted from a shard, so that the next step need not pass all the tombstones before it. */
+  private deletedTo = new WeakMap<ShardState, ByteString>()
+  private isDiscardProposed = false
+
+  constructor(state: GroupState, dueKeys: DueKeys) {
+    this.state = state
+    this.dueKeys = dueKeys
+  }
+
+  onRequest(id: number, batch: RestoreRequest, context: Context): void {
+    const refusal = refusalOf(batch, this.state)
+    if (refusal !== null) return context.reply(id, refusal)
+    if (!context.rules.current.restores) return context.reply(id, { type: 'olderRules' })
+    const notLeader = { type: 'notLeader', leader: context.leader } as const
+    if (!context.isLeader) return context.reply(id, notLeader)
+    if (batch.entries.length > 0 && context.space !== 'free')
+      return context.reply(id, { type: 'diskFull' })
+    const time = this.state.time.at(context.now.micros)
+    const taken = context.propose(encodeCommand({ type: 'restore', batch, time }), id)
+    if (taken !== 'taken') context.reply(id, taken === 'notLeader' ? notLeader : { type: taken })
+  }
+
+  /** Only on a leader. */
+  tick(context: Context): void {
+    if (this.isDiscardProposed || !this.state.isDiscardingRestore) return
+    const taken = context.propose(encodeCommand({ type: 'discardRestore' }), null)
+    this.isDiscardProposed = taken === 'taken'
+  }
+
+  /** The leadership has changed. */
+  clear(): void {
+    this.isDiscardProposed = false
+  }
+
+  apply(command: RestoreCommand, place: Place, context: Context): ShardkvReply | null {
+    if (command.type === 'discardRestore') {
+      this.discard(place)
+      return null
+    }
+    const { batch, time } = command
+    const entries = readEntries(batch.entries)
+    if (entries !== null && this.accepts(batch, entries)) {
+      this.state.time.pass(time, context)
+      this.deleteSome(batch.clear, place)
+      if (entries.length > 0) this.deletedTo = new WeakMap()
+      for (const entry of entries) this.load(entry, batch.elapsedMs, place)
+      this.state.restored.set(batch.since, batch.upTo, place.transaction)
+    }
+    return { type: 'restoreStatus', status: this.status(batch.since, context) }
+  }
+
+  private accepts(batch: RestoreBatch, entries: readonly RestoreEntry[]): boolean {
+    const { state } = this
+    const { since, after, upTo, clear } = batch
+    if (upTo <= after || after !== state.restored.of(since)) return false
+    const shards = new Set([...clear, ...entries.map(({ key }) => state.shardOfKey(key) ?? 0)])
+    const records = [...shards].map(shard => state.shard(shard))
+    if (!records.every(record => isServed(record) && !isMoving(record))) return false
+    if (since === 0) return !state.isRestoring && records.every(({ isLost }) => isLost)
+    const restore = state.config?.restore
+    if (restore?.phase !== 'loading' || restore.since !== since) return false
+    return after > 0 || (this.isSettled() && this.isEmpty())
+  }
+
+  private load({ key, value, ttlMs }: RestoreEntry, elapsedMs: number, at: Place): void {
+    const { state } = this
+    const shard = state.shardOfKey(key) ?? 0
+    const record = state.shard(shard)
+    const place = { shard, applied: at.applied, transaction: at.transaction }
+    const version = record.version + 1
+    const isGone = value === null || (ttlMs > 0 && ttlMs <= elapsedMs)
+    const dueAt = isGone || ttlMs === 0 ? 0 : state.timeOf(shard) + ttlMs - elapsedMs
+    const next = isGone ? null : new Versioned(version, value, 0, value.length, dueAt)
+    state.countChanged(shard)
+    const isUncounted = record.counting === 'sample' && !isInSample(key, record.sample)
+    if (next?.dueAt === 0 && isUncounted) return putBlindly(place, record, key, next)
+    if (dueAt > 0) this.dueKeys.note(shard, dueAt - record.ahead)
+    const stored = place.transaction.find(dataKey(shard, key))
+    const current = stored === undefined ? null : decodeVersioned(stored)
+    if (current !== null || next !== null) replace(place, record, key, { current, next, version })
+  }
+
+  private discard(place: Place): void {
+    const { state } = this
+    this.isDiscardProposed = false
+    if (!state.isDiscardingRestore) return
+    this.deleteSome(
+      this.held().map(([shard]) => shard),
+      place,
+    )
+    if (this.isEmpty()) state.restored.set(0, 0, place.transaction)
+  }
+
+  private deleteSome(shards: readonly number[], place: Place): void {
+    let left = place.applied.rules.sweepKeys
+    for (const shard of shards) {
+      if (left > 0 && this.state.shard(shard).keys > 0) left -= this.deleteFrom(shard, left, place)
+    }
+  }
+
+  /** Returns how many keys it deleted. */
+  private deleteFrom(shard: number, most: number, place: Place): number {
+    const record = this.state.shard(shard)
+    const { from, to } = prefixRange(dataKey(shard, ''))
+    const range = { from: from + (this.deletedTo.get(record) ?? ''), to, isForKeys: true }
+    const keys: ByteString[] = []
+    for (const [key] of place.transaction.range(range)) {
+      if (keys.push(key.slice(from.length)) === most) break
+    }
+    for (const key of keys) this.load({ key, value: null, ttlMs: 0 }, 0, place)
+    this.deletedTo.set(record, record.keys === 0 ? '' : (keys.at(-1) ?? ''))
+    return keys.length
+  }
+
+  /** Also those that a recovery has suspended: they must not resume with abandoned data. */
+  private held(): readonly (readonly [number, ShardState])[] {
+    return [...this.state.shards].filter(([, record]) => isWhole(record))
+  }
+
+  /** The count of a large shard is an estimate, but that of a small one is exact. */
+  private isEmpty(): boolean {
+    return this.held().every(([, { keys, underWay }]) => keys === 0 && underWay === 0)
+  }
+
+  private isSettled(): boolean {
+    const { state } = this
+    if (state.config === null || state.moving.size > 0 || state.isDiscardingRestore) return false
+    return state.config.shards.every(
+      (gid, shard) => gid !== state.gid || isServed(state.shard(shard)),
+    )
+  }
+
+  private status(since: number, { hasStraggler }: Context): RestoreStatus {
+    const lost = this.held().filter(([, { isLost }]) => isLost)
+    return {
+      config: this.state.config?.num ?? 0,
+      position: this.state.restored.of(since),
+      isEmpty: this.isEmpty(),
+      isSettled: this.isSettled(),
+      hasStraggler,
+      lost: lost.map(([shard, { keys }]) => ({ shard, isEmpty: keys === 0 })),
+    }
+  }
+}

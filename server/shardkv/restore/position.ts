@@ -1,0 +1,28 @@
+// How far a group has loaded the latest restore. It is stored in the same transaction as the keys.
+
+import { ByteReader, ByteWriter } from '../../base/bytes.ts'
+import type { StoreReader, StoreTransaction } from '../../base/store.ts'
+import { RESTORE_KEY } from '../keyspace.ts'
+
+export class RestorePosition {
+  private since = 0
+  private position = 0
+
+  load(store: StoreReader): void {
+    const stored = store.get(RESTORE_KEY)
+    const reader = stored === undefined ? null : new ByteReader(stored)
+    this.since = reader?.uint() ?? 0
+    this.position = reader?.uint() ?? 0
+  }
+
+  /** 0: nothing of that restore is here. */
+  of(since: number): number {
+    return since === this.since ? this.position : 0
+  }
+
+  set(since: number, position: number, transaction: StoreTransaction): void {
+    this.since = since
+    this.position = position
+    transaction.put(RESTORE_KEY, new ByteWriter().uint(since).uint(position).done())
+  }
+}

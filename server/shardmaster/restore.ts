@@ -1,0 +1,79 @@
+// A restore of the whole cluster is framed by two configurations. Groups that have adopted the first refuse all
+// clients; the second makes everything visible, or has the groups discard it. No shard moves in between.
+
+import { integer, object, oneOf, text, uint } from '../base/schema.ts'
+import { nextEpoch } from './epoch.ts'
+
+export const RESTORE_STEPS = ['begin', 'finish', 'abandon'] as const
+export const RESTORE_PHASES = ['loading', 'finished', 'abandoned'] as const
+export const BACKUP_ID = /^[\da-f]{64}$/
+/** Leaves room for hundreds of later epochs below 2^53. */
+export const BACKUP_VERSION_MAX = 2 ** 53 - 2 ** 50
+
+/** The latest restore. Later configurations keep it. */
+export type Restore = {
+  /** The checksum of the backup. */
+  readonly backup: string
+  /** The configuration that began it. */
+  readonly since: number
+  readonly phase: (typeof RESTORE_PHASES)[number]
+}
+
+export type RestoreChange = {
+  readonly op: 'restore'
+  readonly step: (typeof RESTORE_STEPS)[number]
+  readonly backup: string
+  /** The highest version in the backup. */
+  readonly version: number
+}
+
+const backup = text(64, BACKUP_ID)
+export const restoreSchema = object<Restore>({
+  backup,
+  since: uint,
+  phase: oneOf(...RESTORE_PHASES),
+})
+export const restoreChangeFields = {
+  step: oneOf(...RESTORE_STEPS),
+  backup,
+  version: integer(0, BACKUP_VERSION_MAX),
+}
+export const restoreChange = object<RestoreChange>({ op: oneOf('restore'), ...restoreChangeFields })
+
+export const RESTORE_IN_PROGRESS =
+  'a restore is in progress: finish it with shardctl restore, or use shardctl restore --abandon'
+
+type Latest = {
+  readonly num: number
+  readonly shards: readonly number[]
+  readonly groups: object
+  readonly epoch?: number
+  readonly restore?: Restore
+}
+
+export function isRestoring(config: Pick<Latest, 'restore'> | null): boolean {
+  return config?.restore?.phase === 'loading'
+}
+
+/** Such a join is refused outside the log: a new group retries it under one request number, which would keep a refusal. */
+export function joinMustWait(latest: Latest, gid: number): boolean {
+  return isRestoring(latest) && !Object.hasOwn(latest.groups, gid)
+}
+
+/** What the step sets in the next configuration, or why it is refused. Each step resets all watches. */
+export function restoreStep(
+  latest: Latest,
+  { step, backup, version }: RestoreChange,
+  wallMs: number,
+): Required<Pick<Latest, 'epoch' | 'restore'>> | string {
+  const epoch = nextEpoch(Math.max(latest.epoch ?? 0, version), wallMs)
+  const { restore } = latest
+  if (step === 'begin') {
+    if (isRestoring(latest)) return RESTORE_IN_PROGRESS
+    if (latest.shards.includes(0)) return 'no group has joined'
+    return { epoch, restore: { backup, since: latest.num + 1, phase: 'loading' } }
+  }
+  if (restore?.phase !== 'loading') return 'no restore is in progress'
+  if (restore.backup !== backup) return 'the restore in progress is of another backup'
+  return { epoch, restore: { ...restore, phase: step === 'finish' ? 'finished' : 'abandoned' } }
+}
