@@ -15,8 +15,10 @@ import { PAXOS_MESSAGES } from '../paxos/message.ts'
 import { COMPARE_MESSAGES, DISK_MESSAGES, RULES_MESSAGES } from '../replica/message.ts'
 import { ATOMIC_MESSAGES } from '../shardkv/atomic/messages.ts'
 import { COPY_MESSAGES, SHARDKV_MESSAGES } from '../shardkv/message.ts'
+import { MISSING_DATA_MESSAGES } from '../shardkv/missing-data.ts'
 import { RECOVERY_MESSAGES } from '../shardkv/recovery/messages.ts'
 import { UPGRADE_MESSAGES } from '../shardmaster/message.ts'
+import { REBUILD_MESSAGES } from '../shardmaster/rebuild/messages.ts'
 import { encodeFrameOf } from './frame.ts'
 import type { Outgoing } from './link.ts'
 import { VOTE_MESSAGES } from './vote-history.ts'
@@ -28,6 +30,8 @@ const SINCE_4 = {
   ...VOTE_MESSAGES,
   ...RULES_MESSAGES,
   ...UPGRADE_MESSAGES,
+  ...REBUILD_MESSAGES,
+  ...MISSING_DATA_MESSAGES,
   ...COPY_MESSAGES,
   ...ATOMIC_MESSAGES,
   ...RECOVERY_MESSAGES,

@@ -100,7 +100,7 @@ const keyReplies = {
   }),
   shardMoving: variant({ config: uint, staleMicros }),
   shardLost: variant({ shard: uint, staleMicros }),
-  noGroup: variant({ config: uint, staleMicros }),
+  noGroup: variant({ config: uint, missing: optional(uint), staleMicros }),
   olderRules: variant({ isPending: optional(flag), staleMicros }),
   keyHeld: variant({ staleMicros }),
   restoring: variant({ staleMicros }),

@@ -29,7 +29,7 @@ export type ShardkvEvent =
       readonly isLeader: boolean
     }
   /** On the leader: the shardmasters know this group by other data than it has. */
-  | { readonly type: 'dataMissing' }
+  | { readonly type: 'dataMissing'; readonly isEmpty: boolean }
   /** All shards of the configuration are where they belong, as far as this group is concerned. */
   | { readonly type: 'configSettled'; readonly config: number; readonly isLeader: boolean }
   /** The giver is to hand the shard over, and serves it until it is copied. Not by the first rules. */

@@ -17,6 +17,7 @@ import { undoneBy, voidedIn } from './handoff/voided-moves.ts'
 import type { Loads } from './loads.ts'
 import { Masters } from './masters.ts'
 import type { ShardkvMessage, ShardSize } from './message.ts'
+import { MissingData } from './missing-data.ts'
 import { possibleReplicas } from './possible-replicas.ts'
 import { isNewRecovery } from './recovery/reconciler.ts'
 import type { ShardkvReply } from './reply.ts'
@@ -54,10 +55,19 @@ export class Follow {
   /** The shardmasters know this group by other data: see shardmaster/incarnations.ts. */
   isDataMissing = false
   isSuperseded = false
-  private readonly mayBeginEmpty: boolean
+  readonly missing: MissingData
+  private readonly mayBeginEmpty: boolean | 'once'
+  /** The decision that it begins empty is among the configurations up to this one. */
+  private decidedBy = -1
 
-  constructor(state: GroupState, shardmasters: number, told: Told, mayBeginEmpty = false) {
+  constructor(
+    state: GroupState,
+    shardmasters: number,
+    told: Told,
+    mayBeginEmpty: boolean | 'once' = false,
+  ) {
     this.mayBeginEmpty = mayBeginEmpty
+    this.missing = new MissingData(state)
     this.state = state
     this.told = told
     this.cancellations = new Cancellations(state)
@@ -116,12 +126,32 @@ export class Follow {
     return this.coming.get(this.known) ?? this.state.config
   }
 
+  private get settled(): number {
+    let settled = this.adopted
+    for (const shard of this.state.moving) {
+      const { phase, config } = this.state.shard(shard)
+      if (phase !== 'releasing') settled = Math.min(settled, config - 1)
+    }
+    return Math.max(0, settled)
+  }
+
+  /** An empty group logs the decision first: that raises its versions and suspends what it replays. */
+  private awaitsDecision({ life }: MachineContext<ShardkvReply>): boolean {
+    if (this.state.config !== null) return false
+    const isOwn = ({ cause }: Config) => cause.op === 'recover' && cause.formation === life
+    return (
+      this.known < this.decidedBy ||
+      this.pending.some(next => isOwn(next) && isNewRecovery(this.state, next))
+    )
+  }
+
   private proposeNext(context: MachineContext<ShardkvReply>): void {
     const { adopted } = this
     for (const num of this.coming.keys()) if (num <= adopted) this.coming.delete(num)
     const [next] = this.coming.values()
     if (next === undefined || this.proposed === next.num) return
     if (this.known < this.state.recovery.config) return
+    if (this.awaitsDecision(context)) return
     const rules = context.rules.current
     const skipped = voidedIn(next.num, rules.cancelsMoves ? this.coming.values() : [])
     if (!canAdopt(this.state, next, rules, skipped)) return
@@ -163,7 +193,9 @@ export class Follow {
       pace: paces.at(now.micros),
       ...(this.newest === null ? {} : { at: this.newest.at }),
       ...(life === null ? {} : { life }),
-      ...(after < 0 && this.mayBeginEmpty ? { isNew: true } : {}),
+      ...(after <= 0 && this.mayBeginEmpty ? { isNew: true } : {}),
+      ...(this.mayBeginEmpty === 'once' ? { hasFlag: true } : {}),
+      ...(this.state.shards.size > 0 ? { settled: this.settled } : {}),
     }
   }
 
@@ -190,9 +222,9 @@ export class Follow {
   }
 
   /** It asks again as if there had been no answer: somebody may give it back its data, or let it begin. */
-  private onOther({ now, event }: MachineContext<ShardkvReply>): void {
-    this.heardAt = now.micros
-    if (!this.isDataMissing) event({ type: 'dataMissing' })
+  private onOther(context: MachineContext<ShardkvReply>): void {
+    this.heardAt = context.now.micros
+    this.missing.announce(true, context)
     this.isDataMissing = true
   }
 
@@ -207,6 +239,8 @@ export class Follow {
     this.isSuperseded = message.isSuperseded === true
     if (this.isSuperseded && context.rules.current.recovers) return
     if (message.data === 'other') return this.onOther(context)
+    this.missing.announce(false, context)
+    if (message.data === 'lost') this.decidedBy = message.latest
     this.isDataMissing = false
     this.asked = null
     this.heardAt = context.now.micros

@@ -63,8 +63,8 @@ export type ShardkvMachineOptions = {
   /** How many shardmasters there are: their replica ids are 0 … n − 1, their group is 0. */
   readonly shardmasters: number
   readonly settings?: ShardkvSettings
-  /** Where the group is known by other data, it begins without. */
-  readonly mayBeginEmpty?: boolean
+  /** Where the group is known by other data, it begins without. `once`: by `--begin-empty`. */
+  readonly mayBeginEmpty?: boolean | 'once'
 }
 
 export function createShardkvMachine(options: ShardkvMachineOptions): ShardkvMachine {
@@ -157,6 +157,12 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
   }
 
   onRequest(id: number, request: ShardkvRequest, context: Context): void {
+    const { missing } = this.follow
+    // Below version 3 a recovery may have replaced this log, and clients must try other replicas.
+    if (missing.isMissing && (missing.isEmpty || context.rules.current.recovers)) {
+      const config = this.state.config?.num ?? 0
+      return context.reply(id, { type: 'noGroup', config, missing: this.state.gid })
+    }
     this.requests.take(id, request, context)
   }
 
@@ -311,6 +317,8 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
   onMessage(from: Sender, message: Message, context: Context): void {
     if (!admitsMessage(message, this.state, context)) return
     if (this.state.recovery.isFenced && from.gid !== 0) return
+    if (message.type === 'dataMissing' && !context.isLeader)
+      this.follow.missing.set(message.isMissing, context)
     if (message.type === 'receiveShard') return this.taker.onPart(from, message, context)
     if (message.type === 'copyPart') return this.taker.onCopyPart(from, message, context)
     if (message.type === 'task') return this.tasks.onTask(from, message.task, context)
@@ -354,6 +362,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
   onTick(context: Context): void {
     this.backups.tick(context)
     this.reporter.tick(context)
+    this.follow.missing.tick(context)
     this.lockWaits.tick(context)
     this.requests.answerHeld(context)
     this.feeds.tick(context)
@@ -374,6 +383,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
       feeds.wakeAt,
       this.backups.wakeAt,
       this.reporter.wakeAt,
+      follow.missing.wakeAt,
       this.locator.wakeAt,
       keys,
     )
@@ -395,7 +405,8 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
     return statusOf(this.state, {
       handoffs: this.giver.progress(),
       shardmasterSilentMicros: this.follow.silentMicros,
-      isDataMissing: this.follow.isDataMissing,
+      isDataMissing: this.follow.missing.isMissing,
+      problem: this.follow.missing.problem,
     })
   }
 }

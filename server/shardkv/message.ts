@@ -121,6 +121,10 @@ type Poll = {
   readonly life?: string
   /** It may begin empty where it is known by other data. */
   readonly isNew?: boolean
+  /** It runs with `--begin-empty`. */
+  readonly hasFlag?: boolean
+  /** It has finished the moves of all configurations up to this one. */
+  readonly settled?: number
 }
 
 type Configs = {
@@ -162,6 +166,8 @@ export const SHARDKV_MESSAGES = {
       gid: optional(uint),
       life: optional(text(LIFE_LENGTH_MAX)),
       isNew: optional(flag),
+      hasFlag: optional(flag),
+      settled: optional(uint),
     },
     ['configs', 'survey'],
   ),

@@ -58,7 +58,8 @@ export type RefusedReply =
     }
   /** The shard is being handed over to this group; it serves again in a moment. */
   | { readonly type: 'shardMoving'; readonly config: number }
-  | { readonly type: 'noGroup'; readonly config: number }
+  /** `missing`: this group has not got the data that it is known by. */
+  | { readonly type: 'noGroup'; readonly config: number; readonly missing?: number }
   /** No group has its data. Final until an operator reopens it. */
   | { readonly type: 'shardLost'; readonly shard: number }
   /** Somebody changes it together with others: it is free again in a moment. */

@@ -43,15 +43,17 @@ export type ShardkvStatus = {
   readonly sessions: number
   /** On the leader: µs without an answer of a shardmaster, as of its last question; else 0. */
   readonly shardmasterSilentMicros: number
-  /** On the leader: the group is known by other data, and is told of no configuration. */
+  /** The group is known by other data, and is told of no configuration. */
   readonly isDataMissing: boolean
+  /** Why it serves nothing until an operator acts; null if it does. */
+  readonly problem: string | null
   /** Nothing of value is left here: the group's processes may be stopped. */
   readonly isSafeToStop: boolean
 }
 
 export function statusOf(
   state: GroupState,
-  leader: Pick<ShardkvStatus, 'handoffs' | 'shardmasterSilentMicros' | 'isDataMissing'>,
+  leader: Pick<ShardkvStatus, 'handoffs' | 'shardmasterSilentMicros' | 'isDataMissing' | 'problem'>,
 ): ShardkvStatus {
   const shards = [...state.shards]
     .filter(([, { phase }]) => phase !== 'absent')

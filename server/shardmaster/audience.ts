@@ -6,6 +6,7 @@ import type { Address, Message } from '../base/contract.ts'
 import { CONFIG_POLLS_MAX, WATCHES_MAX } from '../base/limits.ts'
 import type { MachineContext } from '../base/machine.ts'
 import { isFormerOf } from '../paxos/forced-recovery.ts'
+import type { EmptyStarts } from './empty-start.ts'
 import type { ConfigHistory } from './history.ts'
 import { readLife } from './incarnations.ts'
 import type { ShardmasterReply } from './operation.ts'
@@ -17,6 +18,7 @@ type Poll = Extract<Message, { type: 'configPoll' }>
 /** Watching clients and polling groups of one replica. */
 export class Audience {
   private readonly history: ConfigHistory
+  private readonly emptyStarts: EmptyStarts
   /** By request id. */
   private readonly watches = new Waiting<number, number>(WATCHES_MAX)
   /** By address, as text. */
@@ -24,7 +26,8 @@ export class Audience {
   /** The newest configuration that those who wait were told of. */
   private toldNum = -1
 
-  constructor(history: ConfigHistory) {
+  constructor(history: ConfigHistory, emptyStarts: EmptyStarts) {
+    this.emptyStarts = emptyStarts
     this.history = history
   }
 
@@ -109,7 +112,11 @@ export class Audience {
 
   private answerNewcomer(who: Address, context: Context): void {
     const { from } = readLife(context.store, who.gid)
-    const first = from > 0 ? from : this.history.firstFor(context.store, who.gid)
+    const first =
+      from > 0
+        ? this.emptyStarts.firstFor(who.gid, from, context)
+        : this.history.firstFor(context.store, who.gid)
+    if (first === null) return
     const configs = this.history.after(context.store, first - 1)
     const answer = { type: 'configs', after: -1, configs, latest: this.history.latestNum } as const
     context.send([who], from > 0 ? { ...answer, data: 'lost' } : answer)

@@ -46,6 +46,14 @@ export type Command =
       readonly life: string
     }
   | ({ readonly type: 'cancelled' } & CancelReport)
+  /** The group begins empty as `life`, if it is still known by `before`. Equal: only the flag is used up. */
+  | {
+      readonly type: 'beginEmpty'
+      readonly gid: number
+      readonly before: string
+      readonly life: string
+      readonly hasFlag: boolean
+    }
   /** Continues the history after a gap. `formations`: gid → what the group is known by. */
   | {
       readonly type: 'rebuild'
@@ -76,6 +84,7 @@ const KINDS = [
   'cancelled',
   'rebuild',
   'backupMade',
+  'beginEmpty',
 ] as const
 const OUTCOMES = ['config', 'refused', 'conditionFailed'] as const
 const REFUSALS = ['unknown-group', 'conflict', 'bad-request'] as const
@@ -107,6 +116,9 @@ export function encodeCommand(command: Command): Uint8Array {
       return writer.done()
     case 'backupMade':
       return writer.uint(command.alertAfterMs).done()
+    case 'beginEmpty':
+      writer.uint(command.gid).text(command.before).text(command.life)
+      return writer.u8(Number(command.hasFlag)).done()
     case 'meet':
       return writer.uint(command.gid).text(command.before).text(command.life).done()
     default:
@@ -222,6 +234,10 @@ function readCommand(reader: ByteReader, type: Command['type']): Command {
     }
     case 'backupMade':
       return { type, alertAfterMs: reader.uint() }
+    case 'beginEmpty': {
+      const lives = { gid: reader.uint(), before: reader.text(), life: reader.text() }
+      return { type, ...lives, hasFlag: reader.u8() === 1 }
+    }
     case 'meet':
       return { type, gid: reader.uint(), before: reader.text(), life: reader.text() }
     default:

@@ -1,6 +1,6 @@
 // By which data each group is known: its formation's id. A group whose disks were all emptied, or are not mounted,
 // forms anew. The configurations still give it its shards, and it would serve them as empty. So it is told
-// of none, until its operator says that it may (`--begin-empty`): then it begins with the latest one.
+// of none, until its operator says that it may (`--begin-empty`): see empty-start.ts.
 //
 // Store: `f` + gid (4 bytes, big-endian) → the id, and the configuration with which it began empty, or 0. Gone
 // when the group joins, for it may come with new disks.
@@ -62,7 +62,8 @@ export function isOther(
   }
   // One went on without the others; as long as these are heard, it was a mistake.
   const isSurvivor = isFormerOf(before, life) && !callers.has(gid, micros)
-  if (context.isLeader && (before === '' || isNew || isSurvivor)) {
+  const mayBegin = isNew && !context.rules.current.recovers
+  if (context.isLeader && (before === '' || mayBegin || isSurvivor)) {
     context.propose(encodeCommand({ type: 'meet', gid, before, life }), null)
   }
   return before !== '' && !isSurvivor
@@ -79,9 +80,14 @@ export function applyMeet(
   transaction.put(lifeKey(gid), new ByteWriter().text(life).uint(from).done())
 }
 
-/** A recovery was decided: from now on the group is known by this log alone. */
-export function replaceLife(transaction: StoreTransaction, gid: number, life: string): void {
-  const { from } = readLife(transaction, gid)
+/** A recovery was decided: from now on the group is known by this log alone. `beginsIn`: if that may be empty. */
+export function replaceLife(
+  transaction: StoreTransaction,
+  gid: number,
+  life: string,
+  beginsIn: number | null,
+): void {
+  const from = beginsIn ?? readLife(transaction, gid).from
   transaction.put(lifeKey(gid), new ByteWriter().text(life).uint(from).done())
 }
 

@@ -24,6 +24,7 @@ import { decodeCommand, encodeCommand } from './command.ts'
 import { type Config, idsOf, type Partitioner, placesOf } from './config.ts'
 import { isReadRequest, type ReadRequest } from './decode.ts'
 import { Duties } from './duties.ts'
+import { EmptyStarts } from './empty-start.ts'
 import { Holdings, type PendingHandoff } from './holdings.ts'
 import { Callers, isOther } from './incarnations.ts'
 import { Leavers } from './leavers.ts'
@@ -65,13 +66,14 @@ export function createShardmasterMachine(options: ShardmasterOptions): Shardmast
 
 export class ShardmasterMachine implements Machine<ShardmasterRequest, ShardmasterReply> {
   private readonly state = new ShardmasterState()
-  private readonly audience = new Audience(this.state.history)
+  private readonly callers = new Callers()
+  private readonly emptyStarts = new EmptyStarts(this.state.history, this.callers)
+  private readonly audience = new Audience(this.state.history, this.emptyStarts)
   private readonly sizes = new ReportedSizes()
   private readonly holdings = new Holdings()
   readonly leavers = new Leavers(this.state.history)
   readonly tokens = this.state.tokens
   private readonly rebuild = new Rebuild(this.state.history)
-  private readonly callers = new Callers()
   private readonly guard = new RecoveryGuard()
   private readonly duties: Duties
   private readonly upgrade: Upgrade
@@ -183,6 +185,7 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
     this.guard.onPoll(gid, message, context)
     this.leavers.onPoll(gid, message.sizes.length, context)
     const isTrusted = this.rebuild.onPoll(gid, message, context)
+    if (isTrusted) this.emptyStarts.onPoll(gid, message, context)
     const isUnknown = isTrusted && isOther(gid, message, latest, this.asking(context))
     // Passed on by another replica of this group, which answers it itself.
     if (from.gid === context.self.gid) return
@@ -220,6 +223,7 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
 
   onLeadership(context: Context): void {
     this.rebuild.onLeadership(context)
+    this.emptyStarts.onLeadership(context)
     this.upgrade.onLeadership(context)
     this.guard.onLeadership(context)
     this.duties.onLeadership(context)
@@ -372,6 +376,10 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
     const { history } = this.state
     switch (request.type) {
       case 'query': {
+        const { problem } = this.rebuild
+        // Clients would conclude that no group has joined.
+        if (problem !== null && latest.num === 0)
+          return { type: 'refused', kind: 'conflict', detail: problem, latest: 0 }
         const config = history.read(store, request.num)
         if (config === null && request.num >= 0 && request.num < history.first) {
           const detail = `configuration ${request.num} was lost or skipped when the shardmasters were rebuilt`

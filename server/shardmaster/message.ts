@@ -5,7 +5,6 @@ import type { Address } from '../base/contract.ts'
 import { GROUP_SERVERS_MAX, GROUPS_MAX } from '../base/limits.ts'
 import type { MemberRules } from '../base/machine.ts'
 import { list, type MessageOf, message, nullable, object, uint } from '../base/schema.ts'
-import { REBUILD_MESSAGES } from './rebuild/messages.ts'
 
 const member = object<MemberRules>({ replica: uint, knows: nullable(uint), marked: uint })
 export const memberRules = list(member, GROUP_SERVERS_MAX)
@@ -15,7 +14,6 @@ export const addresses = list(
 )
 
 export const UPGRADE_MESSAGES = {
-  ...REBUILD_MESSAGES,
   /** Group `gid` goes by `rules`, and its members know these. Shardmasters pass it to their leader. */
   groupRules: message({ gid: uint, rules: uint, members: memberRules }, ['clusterRules']),
   /** What the shardmasters go by, and so all groups are to. */

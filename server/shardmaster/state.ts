@@ -18,9 +18,10 @@ import {
   type Outcome,
 } from './command.ts'
 import { type Config, initialConfig } from './config.ts'
+import { isFlagUsed, setFlagUsed } from './empty-start.ts'
 import type { ShardmasterEvent } from './event.ts'
 import { ConfigHistory } from './history.ts'
-import { applyMeet, forgetLife, replaceLife, restoreLife } from './incarnations.ts'
+import { applyMeet, forgetLife, readLife, replaceLife, restoreLife } from './incarnations.ts'
 import { type LastBackup, readLastBackup, writeLastBackup } from './last-backup.ts'
 import type { ShardmasterReply } from './operation.ts'
 import { countMoves } from './rebalance.ts'
@@ -78,6 +79,9 @@ export class ShardmasterState {
       case 'rebuild':
         this.rebuild(command, place)
         return null
+      case 'beginEmpty':
+        this.beginEmpty(command, place)
+        return null
       case 'meet':
         applyMeet(place.transaction, command, this.history.latestNum)
         return null
@@ -89,6 +93,21 @@ export class ShardmasterState {
   /** Two leaders may each have proposed it, with different options: the first one counts. */
   private init(config: Config, place: Place): void {
     if (this.history.latest === null) this.append(config, place)
+  }
+
+  private beginEmpty(command: Extract<Command, { type: 'beginEmpty' }>, place: Place): void {
+    const { gid, before, life, hasFlag } = command
+    const { latest } = this.history
+    const { transaction } = place
+    if (latest === null || readLife(transaction, gid).id !== before) return
+    if (hasFlag && isFlagUsed(transaction, gid)) return
+    if (hasFlag) setFlagUsed(transaction, gid, true)
+    if (before === life) return
+    const change = { op: 'recover', gid, replica: null, formation: life } as const
+    const reason = `began empty: ${hasFlag ? '--begin-empty' : '--storage memory'}`
+    const facts = { actor: `group-${gid}`, reason, lastLeaveKeys: null, isSettled: false }
+    const result = this.applyTo(latest, { change, ...facts }, place)
+    if (result.type === 'config') this.append(result.config, place)
   }
 
   private rebuild(
@@ -137,7 +156,11 @@ export class ShardmasterState {
     return { type: 'config', num: result.config.num, isNew: result.type === 'config' }
   }
 
-  private applyTo(latest: Config, command: ChangeCommand, place: Place): ChangeResult {
+  private applyTo(
+    latest: Config,
+    command: Omit<ChangeCommand, 'type' | 'ifConfig' | 'session'>,
+    place: Place,
+  ): ChangeResult {
     const { change, actor, reason, lastLeaveKeys, isSettled } = command
     const formerServers = (gid: number) => this.history.formerServers(place.transaction, gid)
     const { wallMs: at, rules } = place.applied
@@ -154,7 +177,10 @@ export class ShardmasterState {
         ? 0
         : countMoves(before.shards, config.shards)
     const { num, cause } = config
-    if (cause.op === 'recover') replaceLife(transaction, cause.gid, cause.formation)
+    if (cause.op === 'join') setFlagUsed(transaction, cause.gid, false)
+    if (cause.op === 'recover') {
+      replaceLife(transaction, cause.gid, cause.formation, cause.replica === null ? num : null)
+    }
     const groups = Object.keys(config.groups).length
     const { slot, wallMs: loggedMs } = applied
     tell({ type: 'configDecided', num, slot, loggedMs, cause, movedShards, groups, isLeader })

@@ -49,6 +49,7 @@ test('a group that comes back without its data is told of no configuration', () 
 
 test('it begins with the latest configuration if its operator says that the data is lost', () => {
   const masters = known()
+  masters.rules = fixedRules(RULES[2])
   assert.is(masters.poll({ life: 'two', isNew: true }), 'other')
   assert.is(masters.poll({ life: 'two', isNew: true }), '2 lost')
   masters.join(3)

@@ -78,7 +78,9 @@ test('a second rebuild does not reuse the number of one that no group adopted', 
   cluster.isCut = (_from, _to, { type }) => type === 'configs'
   const numbers = [1, 2].map(() => {
     cluster.startOn(0, null)
-    return rebuild(cluster).config.num
+    const { num } = rebuild(cluster).config
+    for (const gid of [1, 2, 3]) cluster.start(gid)
+    return num
   })
   assert.equal(numbers, [2000, 3000])
 })

@@ -4,6 +4,7 @@ import { unreachable } from '../../base/assert.ts'
 import type { NodeStatus } from '../../base/backend.ts'
 import { type ByteString, textOf } from '../../base/bytes.ts'
 import type { Numbering } from '../../client/numbering.ts'
+import { missingDataText } from '../../shardkv/missing-data.ts'
 import type { KeyRequest, ShardkvRequest } from '../../shardkv/operation.ts'
 import type { ShardkvReply } from '../../shardkv/reply.ts'
 import { isRun, type KeyReply, type RunReply } from '../../shardkv/reply.ts'
@@ -252,6 +253,9 @@ export function replyProblem(
     case 'shardMoving':
       return problem('shard-moving', 'the shard is moving: retry the request', { outcome })
     case 'noGroup':
+      if (reply.missing !== undefined) {
+        return problem('no-group', missingDataText(reply.missing, reply.config === 0), { outcome })
+      }
       return problem('no-group', `no group has joined as of config ${reply.config}`, { outcome })
     default:
       return refusalProblem(reply, isDefinite, WORDS)
@@ -350,6 +354,7 @@ function judgeShardkvReply(reply: ShardkvReply): Judgement {
         : { type: 'group', config, gid, servers, isComing, source }
     }
     case 'noGroup':
+      if (reply.missing !== undefined) return { type: 'rejected' }
       return { type: 'nowhere', config: reply.config }
     case 'shardMoving':
     case 'keyHeld':

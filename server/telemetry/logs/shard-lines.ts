@@ -30,10 +30,16 @@ export function shardkvLine(event: Exclude<ShardkvEvent, MoveEvent>): Line | nul
     case 'transactionResolved':
       return recoveryLine(event)
     case 'dataMissing':
+      if (!event.isEmpty) {
+        return error(
+          "the group's data directories were replaced by others. Mount the current ones, or take " +
+            'these back with `shardctl recover GID`',
+        )
+      }
       return error(
         "the group's data is missing: the shardmasters know a different incarnation of it. " +
-          'Restore the data directories of all its replicas, or start them with --begin-empty to ' +
-          'accept the loss',
+          'Restore the data directories of all its replicas, or accept the loss with ' +
+          '`shardctl recover GID` (--begin-empty acts only once)',
       )
     case 'copyDiffers': {
       const { shard, from } = event

@@ -1,0 +1,77 @@
+// A group that has lost all its disks begins empty. That is a recovery like any other (recovery.ts),
+// from a log with nothing in it. `--begin-empty` requests it once: after the group has been seen
+// running with that flag, an unmounted volume must not pass for another loss.
+//
+// Store: `b` + gid in decimal → nothing, once the flag is used up. Deleted when the group joins.
+
+import type { Message } from '../base/contract.ts'
+import { CONFIG_POLL_TIMEOUT_MS, GROUP_SILENT_MS } from '../base/limits.ts'
+import type { MachineContext } from '../base/machine.ts'
+import type { StoreReader, StoreTransaction } from '../base/store.ts'
+import { isPresent } from './change.ts'
+import { encodeCommand } from './command.ts'
+import type { ConfigHistory } from './history.ts'
+import { type Callers, readLife } from './incarnations.ts'
+
+type Poll = Extract<Message, { type: 'configPoll' }>
+type Context = Pick<MachineContext<never>, 'isLeader' | 'now' | 'store' | 'rules' | 'propose'>
+
+export class EmptyStarts {
+  private readonly history: ConfigHistory
+  private readonly callers: Callers
+  /** gid → the newest configuration whose moves it has all finished, and when it said so, µs. */
+  private readonly settled = new Map<number, { readonly num: number; readonly at: number }>()
+  private leadsSince = 0
+
+  constructor(history: ConfigHistory, callers: Callers) {
+    this.history = history
+    this.callers = callers
+  }
+
+  onLeadership({ now }: Context): void {
+    this.settled.clear()
+    this.leadsSince = now.micros
+  }
+
+  onPoll(gid: number, { life, isNew, hasFlag = false, settled }: Poll, context: Context): void {
+    const { isLeader, rules, store, now } = context
+    const { latest } = this.history
+    if (!isLeader || !rules.current.recovers || life === undefined || latest === null) return
+    if (settled !== undefined) this.settled.set(gid, { num: settled, at: now.micros })
+    if (!(isNew || hasFlag) || !isPresent(latest, gid)) return
+    const before = readLife(store, gid).id
+    if (before === '' || (hasFlag && isFlagUsed(store, gid))) return
+    const isLost = isNew && !(hasFlag && this.callers.has(gid, now.micros))
+    if (before === life ? !hasFlag : !isLost) return
+    context.propose(encodeCommand({ type: 'beginEmpty', gid, before, life, hasFlag }), null)
+  }
+
+  /**
+   * The configuration with which the group begins, if `decided` let it. It goes through all moves that
+   * others have not finished, so it fetches what is still at its source. Null: not known here, or yet.
+   */
+  firstFor(gid: number, decided: number, context: Context): number | null {
+    const { isLeader, now, store } = context
+    const { history } = this
+    if (history.read(store, decided)?.cause.op !== 'recover') return decided
+    if (!isLeader || now.micros - this.leadsSince < CONFIG_POLL_TIMEOUT_MS * 1000) return null
+    let first = decided
+    for (const [other, { num, at }] of this.settled) {
+      const isMember = history.latest !== null && isPresent(history.latest, other)
+      const counts = isMember || now.micros - at < GROUP_SILENT_MS * 1000
+      if (other !== gid && counts) first = Math.min(first, num)
+    }
+    // The decision itself moves nothing.
+    const isIdle = first + 1 >= decided
+    return isIdle ? decided : Math.max(first, history.firstFor(store, gid))
+  }
+}
+
+export function isFlagUsed(store: StoreReader, gid: number): boolean {
+  return store.get(`b${gid}`) !== undefined
+}
+
+export function setFlagUsed(transaction: StoreTransaction, gid: number, isUsed: boolean): void {
+  if (isUsed) transaction.put(`b${gid}`, new Uint8Array())
+  else if (isFlagUsed(transaction, gid)) transaction.delete(`b${gid}`)
+}
