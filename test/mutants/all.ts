@@ -9,6 +9,7 @@ import { CLIENT_MUTANTS } from './clients.ts'
 import { COPYING_MUTANTS } from './copying.ts'
 import { CUT_MUTANTS } from './cuts.ts'
 import { DASHBOARD_MUTANTS } from './dashboard.ts'
+import { DISK_MUTANTS } from './disks.ts'
 import { EXPIRY_MUTANTS } from './expiry.ts'
 import { EXTENDED_WRITE_MUTANTS } from './extended-writes.ts'
 import { LIST_MUTANTS } from './lists.ts'
@@ -49,6 +50,7 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...MEMBER_MUTANTS,
   ...SHELL_MUTANTS,
   ...STORE_MUTANTS,
+  ...DISK_MUTANTS,
   ...LOG_MUTANTS,
   ...CUT_MUTANTS,
   ...SHARD_MUTANTS,

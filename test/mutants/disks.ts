@@ -1,0 +1,65 @@
+// Planted bugs of full disks, defragmentation and rollback detection.
+
+import type { Mutant } from './mutant.ts'
+
+const FULL = 'test/shardkv/full-disks.test.ts'
+const DISK = 'test/runtime/disk.test.ts'
+
+export const DISK_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'disk-refuses-write-in-flight',
+    row: 'S7',
+    file: 'server/shardkv/requests.ts',
+    find: "if (context.space === 'draining') return 'overloaded'",
+    replace: '',
+    by: { file: FULL, test: 'a retry of an admitted write' },
+  },
+  {
+    name: 'disk-refuses-committed-transaction',
+    row: 'S7',
+    file: 'server/shardkv/atomic/transactions.ts',
+    find: "if (result.type === 'refused' && result.reply.type === 'diskFull') {",
+    replace: 'if (false) {',
+    by: { file: FULL, test: 'a transaction aborts' },
+  },
+  {
+    name: 'disk-takes-shards-when-full',
+    row: 'S7',
+    file: 'server/shardkv/machine.ts',
+    find: 'if (!admitsMessage(message, this.state, context)) return',
+    replace: '',
+    by: { file: FULL, test: 'shards leave a full group' },
+  },
+  {
+    name: 'disk-counts-space-of-dead-replica',
+    row: 'S7',
+    file: 'server/replica/disk-space.ts',
+    find: 'return reachable.length <',
+    replace: 'return withSpace.length <',
+    by: { file: FULL, test: 'reachable voters with space' },
+  },
+  {
+    name: 'disk-defrag-drops-concurrent-changes',
+    row: 'S7',
+    file: 'server/storage/lmdb/lmdb-store.ts',
+    find: 'layers.active = this.current.active',
+    replace: '',
+    by: { file: 'test/storage/lmdb/defragment.test.ts', test: 'the file shrinks' },
+  },
+  {
+    name: 'disk-rollback-unnoticed',
+    row: 'C1',
+    file: 'server/network/vote-history.ts',
+    find: '? records < known.records',
+    replace: '? false',
+    by: { file: DISK, test: 'a snapshot of a running replica' },
+  },
+  {
+    name: 'disk-restart-taken-for-rollback',
+    row: 'C1',
+    file: 'server/network/vote-history.ts',
+    find: '? records < known.records',
+    replace: '? records <= known.records',
+    by: { file: DISK, test: 'raise no alarm' },
+  },
+]
