@@ -42,6 +42,11 @@ export class Surveyor {
       asked.add(group)
       const response = await group.ask({ op: 'track' }, silenceMs)
       if (response.type !== 'tracked') return void failures.push(group.explain(response))
+      if (response.report.shardCount !== config.shards.length) {
+        throw new Error(
+          `group ${group.gid} now has another number of shards: start the backup again`,
+        )
+      }
       reports.set(group, response.report)
       // A group that has left is in no configuration, but may still hold shards.
       const peers = response.report.peers.map(([gid, urls]) => this.add(gid, urls, false))

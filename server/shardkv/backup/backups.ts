@@ -110,6 +110,7 @@ export class Backups {
       epoch: this.epoch(context),
       slot: state.slot,
       config: state.config?.num ?? 0,
+      shardCount: state.config?.shards.length ?? 0,
       shards: encodeShardTable(state, context.now.micros),
       peers: [...state.servers].filter(([gid]) => gids.has(gid)),
     }

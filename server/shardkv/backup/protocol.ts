@@ -64,6 +64,8 @@ export type GroupReport = {
   readonly epoch: string
   readonly slot: number
   readonly config: number
+  /** Of the whole cluster. */
+  readonly shardCount: number
   /** See shard-table.ts. */
   readonly shards: Uint8Array
   /** gid and URLs of this group, and of those that it exchanges shards with. */
@@ -150,6 +152,7 @@ const report = object<GroupReport>({
   epoch: words,
   slot: uint,
   config: uint,
+  shardCount: uint,
   shards: bytes,
   peers: many(pair(uint, many(words))),
 })
