@@ -7,8 +7,8 @@ import type { Clerk, Ended } from './clerk.ts'
 import { Violation, type World } from './world.ts'
 
 const BEGIN = 100
-const ACCOUNTS = ['b/', 'd/', 'f/', 'h/', 'j/'] as const
-const SUM = BEGIN * ACCOUNTS.length
+export const ACCOUNTS = ['b/', 'd/', 'f/', 'h/', 'j/'] as const
+export const SUM = BEGIN * ACCOUNTS.length
 /** µs. */
 const PAUSE_MAX = 300_000
 

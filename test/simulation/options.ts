@@ -27,6 +27,7 @@ export type RunOptions = {
   readonly clients: number
   /** A further client uses the writes of cluster version 3: counters.ts. */
   readonly hasCounters: boolean
+  readonly hasBackups: boolean
   readonly keys: readonly string[]
   /** µs between a clerk's operations. */
   readonly thinkMax: number
@@ -66,6 +67,7 @@ export type RunShape = {
   readonly isLight?: boolean
   /** See operator/run-seed.ts. */
   readonly hasOperator?: boolean
+  readonly hasBackups?: boolean
 }
 
 export function drawOptions(seed: number, shape: RunShape): RunOptions {
@@ -95,6 +97,7 @@ function drawFullOptions(seed: number, shape: RunShape): RunOptions {
     groups,
     shardCount: 10,
     clients: random.between(2, 6),
+    hasBackups: shape.hasBackups === true,
     hasCounters: !isSingle && new Random(seed, 'has counters').chance(0.3),
     keys: random.shuffled(KEYS).slice(0, random.between(1, isSingle ? 4 : 8)),
     thinkMax: random.pick(isSingle ? [10_000, 60_000, 200_000] : [20_000, 150_000, 400_000]),

@@ -1,5 +1,6 @@
 // Runs one seed of whichever kind of simulation the shape asks for.
 
+import { runBackupSeed } from './backup/run-seed.ts'
 import { runOperatorSeed } from './operator/run-seed.ts'
 import { drawOptions, type RunShape } from './options.ts'
 import { type RunResult, runSeed } from './run-seed.ts'
@@ -10,5 +11,6 @@ export async function playSeed(
   trace?: (line: string) => void,
 ): Promise<RunResult> {
   const options = drawOptions(seed, shape)
+  if (shape.hasBackups && !shape.hasOperator) return runBackupSeed(options, trace)
   return shape.hasOperator ? runOperatorSeed(options, trace) : runSeed(options, trace)
 }

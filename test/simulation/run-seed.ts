@@ -54,11 +54,20 @@ export function runSeed(options: RunOptions, trace?: (line: string) => void): Ru
   if (trace !== undefined) run.cluster.world.trace = trace
   let violation: string | null = null
   try {
-    run.play()
+    run.begin()
+    run.end()
   } catch (error) {
     violation = violationOf(error)
   }
-  const { world } = run.cluster
+  return resultOf(run, violation, startedAt)
+}
+
+export function resultOf(
+  run: Run,
+  violation: string | null,
+  startedAt: NodeJS.CpuUsage,
+): RunResult {
+  const { world, options } = run.cluster
   return {
     seed: options.seed,
     events: world.eventCount,
@@ -78,7 +87,7 @@ export function violationOf(error: unknown): string {
     : `${error.name}: ${error.stack ?? error.message}`
 }
 
-class Run {
+export class Run {
   readonly cluster: Cluster
   readonly history: Operation[] = []
   private readonly options: RunOptions
@@ -87,10 +96,12 @@ class Run {
   private readonly banks: readonly Bank[]
   private readonly editors: readonly Editor[]
   private readonly counters: readonly Counters[]
-  private readonly transactions: TransactionRecord[] = []
+  readonly transactions: TransactionRecord[] = []
   private readonly scans: ScanRecord[] = []
   private readonly healing: Healing
   private readonly versions = new Map<string, number>()
+  /** Some keys have TTLs that outlast the run. */
+  hasLongTtls = false
   private isOver = false
   private written = 0
 
@@ -109,7 +120,8 @@ class Run {
     this.healing = new Healing(this.cluster, new Random(seed, 'healing'))
   }
 
-  play(): void {
+  /** Warms up, and schedules the faults. */
+  begin(): void {
     const { cluster, options, admin } = this
     const { world, network } = cluster
     cluster.startAll()
@@ -134,7 +146,10 @@ class Run {
     if (options.isSingle && options.spares > 0) {
       cluster.membership.wander({ every: SECOND, until: options.chaosUntil })
     }
-    world.runTo(options.chaosUntil)
+  }
+
+  end(): void {
+    this.cluster.world.runTo(this.options.chaosUntil)
     this.converge()
     this.finish()
   }
@@ -161,7 +176,7 @@ class Run {
     return new Editor({ world, random, clerk: this.newClerk(name, []), ...shared })
   }
 
-  private newClerk(name: string, history = this.history): Clerk {
+  newClerk(name: string, history = this.history): Clerk {
     const { options, cluster } = this
     return new Clerk({
       world: cluster.world,
@@ -273,7 +288,8 @@ class Run {
     if (this.options.spares > 0) this.mustSettle()
     this.audit()
     const { shards, nodes, membership } = this.cluster
-    const isOver = () => shards.isNothingDue(nodes.filter(node => !membership.isIdle(node)))
+    const isOver = () =>
+      this.hasLongTtls || shards.isNothingDue(nodes.filter(node => !membership.isIdle(node)))
     this.must(world.runWhile(isOver, world.now + ENDED_WITHIN), 'I13: keys end')
     const isEqual = () => this.healing.areEqual()
     this.must(world.runWhile(isEqual, world.now + EQUAL_WITHIN), 'I12: equal replicas')

@@ -18,6 +18,8 @@ const USAGE = `npm run sim -- [flags]
   --seeds N --from N --seconds N --jobs N --single    which seeds, and how; --quiet: only the summary
   --light                       small clusters and slow clients: cheap seeds
   --operator                    light seeds with mistakes and disasters, repaired by the runbook
+  --backups                     light seeds with backups, each checked as one read of all keys;
+                                with --operator, a continuous backup through its disasters
   --replay SEED [--messages]    one seed, everything that happens, a line each
   --shrink SEED                 the smallest schedule of faults that still fails
   --twice                       each seed again, and once more in another process: equal runs
@@ -29,6 +31,7 @@ const { values } = flagsOf(USAGE, {
     from: { type: 'string', default: '1' },
     seconds: { type: 'string' },
     operator: { type: 'boolean', default: false },
+    backups: { type: 'boolean', default: false },
     light: { type: 'boolean', default: false },
     jobs: { type: 'string', default: '1' },
     single: { type: 'boolean', default: false },
@@ -42,13 +45,14 @@ const { values } = flagsOf(USAGE, {
   },
 })
 
-const isLight = values.light || values.operator
+const isLight = values.light || values.operator || values.backups
 const seconds = Number(values.seconds ?? (isLight ? LIGHT_SECONDS : 20))
 const shape = {
   isSingle: values.single,
   seconds,
   ...(isLight && { isLight }),
   ...(values.operator && { hasOperator: true }),
+  ...(values.backups && { hasBackups: true }),
 }
 const seeds = { first: Number(values.from), count: Number(values.seeds) }
 const jobs = Number(values.jobs)
@@ -72,6 +76,7 @@ async function replay(seed: number): Promise<boolean> {
 
 function shrinkSeed(seed: number): boolean {
   if (values.operator) throw new Error('--shrink does not work with --operator: use --replay')
+  if (values.backups) throw new Error('--shrink does not work with --backups: use --replay')
   const smallest = shrink(drawOptions(seed, shape))
   console.log(smallest === null ? 'everything held' : describeShrunk(smallest))
   return smallest === null
@@ -136,7 +141,7 @@ function printCounters(totals: Totals, shown: RegExp): void {
 }
 
 function describeShape(): string {
-  const modes = (['single', 'light', 'operator'] as const).filter(mode => values[mode])
+  const modes = (['single', 'light', 'operator', 'backups'] as const).filter(mode => values[mode])
   return `--seconds ${seconds}${modes.map(mode => ` --${mode}`).join('')} (${commit()})`
 }
 

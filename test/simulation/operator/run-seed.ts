@@ -6,6 +6,7 @@ import { gidsOf } from '../../../server/shardmaster/change.ts'
 import type { Config } from '../../../server/shardmaster/config.ts'
 import type { Change } from '../../../server/shardmaster/operation.ts'
 import { Random } from '../../support/random.ts'
+import { followThroughDisasters } from '../backup/through-disasters.ts'
 import { drawFaults, type FaultType } from '../faults.ts'
 import { inject } from '../inject.ts'
 import { CALM } from '../network.ts'
@@ -82,6 +83,7 @@ class OperatorRun {
     site.switchOn(site.cluster.group(0))
     await this.join(1)
     workload.start()
+    const checkBackup = this.options.hasBackups ? followThroughDisasters(site) : null
     const incidents = new Incidents(site, this.terminal, this.runbook, await this.join(2))
     await site.time.sleep(random.between(500, 1_500))
     if (random.chance(0.7)) this.injectFaults()
@@ -96,6 +98,7 @@ class OperatorRun {
     await this.reconfigure()
     await workload.audit()
     await this.expectNo(leftoverOf)
+    await checkBackup?.()
   }
 
   private injectFaults(): void {
