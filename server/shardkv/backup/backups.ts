@@ -78,6 +78,7 @@ export class Backups {
     if (!context.isLeader) return redirect(context)
     if (this.follow.isDataMissing) return refused('has lost its data')
     if (this.state.recovery.isFenced) return refused('was replaced by a recovery')
+    if (this.state.isRestoring) return refused('is being restored')
     if (this.state.config === null) return refused('has no configuration yet')
     const { takesBackups, number } = context.rules.current
     if (takesBackups) return null
