@@ -2,9 +2,10 @@
 // a part of one, and one configuration then reopens them all.
 
 import type { ConfigView } from '../../server/client/clerk.ts'
+import { probe } from '../../server/shardkv/restore/batch.ts'
 import { isoOf } from '../backup/snapshot.ts'
 import { confirmed, type Pace, replay, type Source, sendInOrder } from './replay.ts'
-import { byGroup, probe, RestoreError, settledStatus, type Target } from './target.ts'
+import { byGroup, RestoreError, settledStatus, type Target } from './target.ts'
 
 /** Those of the shards that are lost. */
 export async function lostAmong(

@@ -7,6 +7,7 @@ import type { ConfigView } from '../../server/client/clerk.ts'
 import {
   BATCH_BYTES,
   BATCH_ENTRIES_MAX,
+  probe,
   type RestoreBatch,
   type RestoreEntry,
   type RestoreStatus,
@@ -15,7 +16,7 @@ import {
 import { shardOf } from '../../server/shardmaster/config.ts'
 import type { Cut, KeyRecord } from '../backup/records.ts'
 import type { Snapshot } from '../backup/snapshot.ts'
-import { byGroup, probe, RestoreError, type Target } from './target.ts'
+import { byGroup, RestoreError, type Target } from './target.ts'
 
 export type Source = Pick<Snapshot, 'id' | 'cut' | 'writes'>
 

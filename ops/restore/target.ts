@@ -2,7 +2,7 @@
 // so tests can run them against the cores of replicas in virtual time.
 
 import type { ConfigView } from '../../server/client/clerk.ts'
-import type { RestoreBatch, RestoreStatus } from '../../server/shardkv/restore/batch.ts'
+import { probe, type RestoreBatch, type RestoreStatus } from '../../server/shardkv/restore/batch.ts'
 import type { AnyChange } from '../../server/shardmaster/operation.ts'
 
 export type Target = {
@@ -34,11 +34,6 @@ const POLL_MS = 50
 const POLL_MS_MAX = 1_000
 /** Moves of empty shards take a moment; one that takes this long is stuck. */
 const SETTLE_MS = 60_000
-
-/** A batch that changes nothing. */
-export function probe(since: number): RestoreBatch {
-  return { since, after: 0, upTo: 0, elapsedMs: 0, clear: [], entries: new Uint8Array(0) }
-}
 
 /** The group's status, once it has adopted the configuration and has all its shards. */
 export async function settledStatus(

@@ -8,6 +8,7 @@ import {
   BATCH_BYTES,
   BATCH_ENTRIES_MAX,
   isWithinLimits,
+  probe,
   type RestoreEntry,
   type RestoreRequest,
   readBatch,
@@ -29,9 +30,9 @@ const DOC: OperationDoc = {
   summary: "Load one batch of a backup into this node's group; used by shardctl restore",
   description:
     'Only the leader accepts it. A batch is applied if it continues at the position of the group, ' +
-    'and only during a restore of the cluster or to lost shards. Safe to retry.',
+    'and only during a restore of the cluster or to lost shards. Safe to retry. Without a body, it only returns the state.',
   requestBody: {
-    required: true,
+    required: false,
     content: { 'application/octet-stream': { schema: { type: 'string', format: 'binary' } } },
   },
   responses: {
@@ -58,7 +59,11 @@ export function restoreRoute(options: KvRoutesOptions): Route {
 async function load(options: KvRoutesOptions, exchange: Exchange): Promise<Answer | Problem> {
   const terms = termsOf(exchange)
   if (isProblem(terms)) return terms
-  const request = await readBody(exchange, BODY_BYTES_MAX, decode)
+  const request = await readBody(exchange, BODY_BYTES_MAX, body =>
+    body.length > 0
+      ? decode(body)
+      : { type: 'restore' as const, gid: options.status().gid, ...probe(0) },
+  )
   if (isProblem(request)) return request
   const { reply, isDefinite } = await options.gateway.ask(request, { ...terms, isDirect: true })
   if (reply?.type === 'restoreStatus') return jsonAnswer(reply.status)

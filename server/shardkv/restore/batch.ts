@@ -77,6 +77,11 @@ export const restoreStatus = object<RestoreStatus>({
   lost: list(object<LostShard>({ shard: uint, isEmpty: flag }), SHARDS_MAX),
 })
 
+/** A batch that changes nothing. */
+export function probe(since: number): RestoreBatch {
+  return { since, after: 0, upTo: 0, elapsedMs: 0, clear: [], entries: new Uint8Array(0) }
+}
+
 export function writeBatch(writer: ByteWriter, batch: RestoreBatch): ByteWriter {
   writer.uint(batch.since).uint(batch.after).uint(batch.upTo).uint(batch.elapsedMs)
   writer.uint(batch.clear.length)

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { suite } from 'uvu'
 import { abandonRestore, restoreCluster } from '../../../ops/restore/whole-cluster.ts'
+import { BATCH_BYTES } from '../../../server/shardkv/restore/batch.ts'
 import { del, put, stateOf } from '../../support/backup-files.ts'
 import { KEYS } from '../../support/directed-shards.ts'
 import { RestoreRig } from '../../support/restore-rig.ts'
@@ -11,7 +12,8 @@ const FEW = KEYS.map(key => put(key, 'old'))
 /** Two batches for each group; the second changes what the first has loaded. */
 const MANY = [
   ...FEW,
-  ...Array.from({ length: 4400 }, (_, n) => put(`${KEYS[n % 4]}${n}`, String(n))),
+  ...Array.from({ length: 1000 }, (_, n) => put(`${KEYS[n % 4]}${n}`, String(n))),
+  ...['d', 'g'].map(key => put(key, Buffer.alloc(BATCH_BYTES))),
   put('d', 'new'),
   del('g'),
 ]
