@@ -7,17 +7,21 @@ export type NodeCall = {
   readonly path: string
   readonly token?: string
   readonly timeoutMs: number
-  /** A pool to reuse; without one, the connection is closed after the response. */
+  /** A pool to reuse; without one, a plain HTTP connection is closed after the response. */
   readonly connections?: Connections
 }
+
+/** Callers poll, and a TLS handshake costs a node far more than the request. Idle ones keep no process alive. */
+const keptTls = new Connections({ perNode: 64 })
 
 /** Never rejects. */
 export async function callNode(url: string, call: NodeCall): Promise<Answer> {
   const { method = 'GET', path, token, timeoutMs } = call
-  const connections = call.connections ?? new Connections({ perNode: 1 })
+  const pool = call.connections ?? (method === 'GET' && url.startsWith('https:') ? keptTls : null)
+  const connections = pool ?? new Connections({ perNode: 1 })
   const headers = token === undefined ? {} : { authorization: `Bearer ${token}` }
   const answer = await connections.exchange(url, { method, path, headers }, { timeoutMs })
-  if (call.connections === undefined) await connections.close()
+  if (pool === null) await connections.close()
   return answer
 }
 

@@ -16,6 +16,12 @@ export type TlsConnector = {
   connect(options: ConnectionOptions): TLSSocket
 }
 
+/**
+ * From when TCP is connected. A handshake costs the server milliseconds of CPU, so callers that give
+ * up early and try again keep an overloaded server busy with handshakes that nobody waits for.
+ */
+export const HANDSHAKE_TIMEOUT_MS = 8_000
+
 let connector: TlsConnector | null = null
 
 /** Applies to all agents that are created afterwards without TLS settings of their own. */

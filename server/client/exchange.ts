@@ -3,6 +3,7 @@
 import type { ClientRequest, IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
 import { addAbortListener, removeAbortListener } from './abort-listeners.ts'
+import { HANDSHAKE_TIMEOUT_MS } from './connect.ts'
 import type { Answer, Exchange, ExchangeLimits, Line } from './connections.ts'
 import { TIMER_MS_MAX } from './deadline-list.ts'
 import { readProblem } from './problem.ts'
@@ -97,7 +98,14 @@ export class Running {
     if (line.needsLookup) socket.once('lookup', start)
     else start()
     const stop = (): void => clearTimeout(timer)
-    socket.once('close', stop).once('encrypted' in socket ? 'secureConnect' : 'connect', () => {
+    const isTls = 'encrypted' in socket
+    if (isTls) {
+      socket.once('connect', () => {
+        stop()
+        timer = setTimeout(late, HANDSHAKE_TIMEOUT_MS)
+      })
+    }
+    socket.once('close', stop).once(isTls ? 'secureConnect' : 'connect', () => {
       stop()
       onReady()
     })

@@ -103,7 +103,8 @@ function handshaker(
 }
 
 function clientFault(socket: TLSSocket): string | null {
-  // `authorized` alone is not enough: Node sets it for a resumed TLS 1.3 session without a certificate.
+  if (socket.authorized && !socket.isSessionReused()) return null
+  // Node also sets `authorized` for a resumed TLS 1.3 session without a certificate.
   if (socket.getPeerCertificate()?.raw === undefined) return 'is missing: start it with --tls-cert'
   if (socket.authorized) return null
   const code = String(socket.authorizationError)

@@ -1,14 +1,14 @@
 // Opens a channel: an HTTP request with `Upgrade: shardglass-peer`, after which the connection
-// carries frames. One deadline covers connecting, TLS and the answer; further attempts are begun beside
+// carries frames. One deadline covers connecting and the answer; further attempts are begun beside
 // the first, since a cut can begin between any two packets, and the first that is answered counts.
-// The DNS lookup comes before all that, and has its own deadline.
+// The DNS lookup comes before all that, and has its own deadline. So has a TLS handshake.
 
 import type { ClientRequest, IncomingMessage } from 'node:http'
 import type { Duplex } from 'node:stream'
 import type { SecureContextOptions } from 'node:tls'
 import type { Address } from '../base/contract.ts'
 import { PEER_CONNECT_AGAIN_MS, PEER_CONNECT_MS } from '../base/limits.ts'
-import { createAgent, requestFor } from '../client/connect.ts'
+import { createAgent, HANDSHAKE_TIMEOUT_MS, requestFor } from '../client/connect.ts'
 import { needsLookup } from '../client/host-lookup.ts'
 import { explainTls } from '../client/tls-error.ts'
 import type { PeerFailure } from './counters.ts'
@@ -105,6 +105,14 @@ class Dialling {
     this.again ??= setInterval(() => this.attempt(), PEER_CONNECT_AGAIN_MS)
   }
 
+  /** The peer's machine has responded, and further attempts would only add to its load. */
+  private awaitHandshake(): void {
+    if (this.isOver) return
+    clearInterval(this.again)
+    clearTimeout(this.deadline)
+    this.deadline = setTimeout(() => this.fail('timeout'), HANDSHAKE_TIMEOUT_MS)
+  }
+
   private attempt(): void {
     const { target, place, attempts } = this
     const { identity, tls } = this.dialler
@@ -115,7 +123,10 @@ class Dialling {
     }
     const request = requestFor(place)(place, { agent: createAgent(place, {}, tls), headers })
     attempts.add(request)
-    request.on('socket', socket => socket.once('lookup', () => this.startTimers()))
+    request.on('socket', socket => {
+      socket.once('lookup', () => this.startTimers())
+      if ('encrypted' in socket) socket.once('connect', () => this.awaitHandshake())
+    })
     request.on('upgrade', (response, socket, head) => {
       attempts.delete(request)
       const answerer = speaksFrames(response.headers)

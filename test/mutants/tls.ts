@@ -41,4 +41,11 @@ export const TLS_MUTANTS: readonly Mutant[] = [
     replace: 'if (false)',
     ...by('removing a CA'),
   },
+  {
+    name: 'tls-handshakes-repeated',
+    file: 'server/network/dial.ts',
+    find: "if ('encrypted' in socket)",
+    replace: 'if (false)',
+    ...by('slow to shake hands'),
+  },
 ]

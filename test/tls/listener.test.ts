@@ -2,9 +2,10 @@ import '../support/steady-clock.ts'
 import { X509Certificate } from 'node:crypto'
 import { once } from 'node:events'
 import { chmodSync, mkdtempSync, rmSync } from 'node:fs'
-import { connect as connectTcp } from 'node:net'
+import { connect as connectTcp, createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { pipeline } from 'node:stream'
 import { connect } from 'node:tls'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -13,6 +14,8 @@ import { callNode } from '../../server/client/call-node.ts'
 import { Clerk } from '../../server/client/clerk.ts'
 import { setTlsConnector } from '../../server/client/connect.ts'
 import { jsonAnswer } from '../../server/http/route.ts'
+import { Transport } from '../../server/network/transport.ts'
+import { shardkvCalls } from '../../server/shardkv/calls.ts'
 import { TlsContext } from '../../server/tls/tls-context.ts'
 import { KvNode, rawExchange, TOKENS, withServer } from '../support/kv-node.ts'
 import { loopbackCertificate, tlsFiles } from '../support/tls-files.ts'
@@ -245,6 +248,44 @@ test('an unfinished handshake does not keep the server from closing', async () =
   }
   await serving(context().tls, work, { bounds: { headersTimeoutMs: 1e8, bodyTimeoutMs: 1e8 } })
   await closed
+})
+
+test('a server that is slow to shake hands gets one connection from a dial, and one from polls', async () => {
+  const { tls } = context()
+  setTlsConnector(tls)
+  await serving(tls, async port => {
+    const accepted = []
+    const slow = createServer(socket => {
+      accepted.push(socket.on('error', () => {}))
+      setTimeout(() => pipeline(socket, connectTcp(port, '127.0.0.1'), socket, () => {}), 1_200)
+    })
+    await once(slow.listen(0, '127.0.0.1'), 'listening')
+    const url = `https://127.0.0.1:${slow.address().port}`
+    const self = { gid: 1, replica: 0, incarnation: 'aa' }
+    const options = {
+      self,
+      cluster: 'c',
+      peerTokens: () => ['wrong'],
+      mode: 'channel',
+      calls: shardkvCalls,
+    }
+    const transport = new Transport({
+      ...options,
+      resolve: () => url,
+      onNote: () => transport.close(),
+    })
+    try {
+      transport.meet([{ gid: 1, replica: 1 }])
+      for (const path of ['/healthz', '/healthz']) {
+        assert.is((await callNode(url, { path, timeoutMs: 10_000 })).status, 200)
+      }
+      assert.equal([accepted.length, transport.counters.failures.timeout], [2, 0])
+    } finally {
+      transport.close()
+      slow.close()
+      for (const socket of accepted) socket.destroy()
+    }
+  })
 })
 
 test.run()
