@@ -67,11 +67,11 @@ export interface MachineContext<Reply> {
   /**
    * Puts a command into the log's queue (leader only). With a waiter, a request's id, the reply
    * that `apply` returns here answers it; if it is never seen applied here: `unknown`.
-   * `isUrgent`: it is proposed even during a pause, or with a full queue.
+   * `isUrgent`: it is proposed even during a pause.
    */
   propose(command: Uint8Array, waiter: number | null, isUrgent?: boolean): Taken
-  /** During a pause, new commands stay in the queue, in order. */
-  pauseProposals?(isPaused: boolean): void
+  /** During a pause, new commands wait, in order. The machine must end it in `onLeadership`. */
+  pauseProposals(isPaused: boolean): void
   /**
    * Answers with what `read(request)` of the machine says, once a quorum confirmed this leader after
    * this call. `count`: how many keys it reads, if not one.

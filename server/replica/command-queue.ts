@@ -15,33 +15,20 @@ export type Queued = {
 
 export class CommandQueue {
   private commands: Queued[] = []
-  /** Those that came during a pause; null if there is none. */
-  private paused: Queued[] | null = null
   private bytes = 0
   /** Of all that are under way, here and in slots. */
   private readonly company = new Company()
 
-  /** Commands that may be proposed now. */
   get length(): number {
     return this.commands.length
   }
 
-  get total(): number {
-    return this.length + (this.paused?.length ?? 0)
-  }
-
-  pause(isPaused: boolean): void {
-    if (!isPaused) this.commands = this.commands.concat(this.paused ?? [])
-    this.paused = isPaused ? (this.paused ?? []) : null
-  }
-
   isFull({ queueOps, queueBytes }: Settings): boolean {
-    return this.total >= queueOps || this.bytes >= queueBytes
+    return this.length >= queueOps || this.bytes >= queueBytes
   }
 
-  push(queued: Queued, isUrgent = false): void {
-    if (this.paused === null || isUrgent) this.commands.push(queued)
-    else this.paused.push(queued)
+  push(queued: Queued): void {
+    this.commands.push(queued)
     this.bytes += queued.command.length
   }
 
@@ -67,7 +54,6 @@ export class CommandQueue {
 
   /** All of them, which are not to be proposed any more. */
   drop(): readonly Queued[] {
-    this.pause(false)
     const { commands } = this
     this.commands = []
     this.bytes = 0

@@ -5,6 +5,7 @@ import type { MachineContext, Space } from '../base/machine.ts'
 import { leaderOf } from '../paxos/peer-status.ts'
 import type { PeerState } from '../paxos/state.ts'
 import { hasStraggler } from '../paxos/stragglers.ts'
+import { ProposalGate } from './proposal-gate.ts'
 
 type Given = 'self' | 'rules' | 'propose' | 'read' | 'reply' | 'send'
 
@@ -18,10 +19,12 @@ export function contextOf<Reply>(
   peer: PeerState,
   { now, space, self, rules, propose, read, reply, send }: OfReplica<Reply>,
 ): MachineContext<Reply> {
+  const gate = new ProposalGate(peer, { propose, reply, space })
   return {
     self,
     rules,
-    propose,
+    propose: (command, waiter, isUrgent) => gate.propose(command, waiter, isUrgent),
+    pauseProposals: isPaused => (isPaused ? gate.pause() : gate.resume()),
     read,
     reply,
     send,
@@ -45,7 +48,7 @@ export function contextOf<Reply>(
       return peer.leadership?.answerTime.mean ?? 0
     },
     get space() {
-      return space()
+      return gate.space
     },
     get store() {
       return peer.store

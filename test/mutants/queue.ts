@@ -12,7 +12,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     name: 'queue-without-a-bound',
     row: 'G8',
     file: 'server/replica/command-queue.ts',
-    find: 'this.total >= queueOps ||',
+    find: 'this.length >= queueOps ||',
     replace: '',
     by: { file: PITFALLS, test: 'G8' },
   },

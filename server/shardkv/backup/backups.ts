@@ -68,10 +68,10 @@ export class Backups {
     if (refusal !== null) return refusal
     const fenceSlot = step.op === 'release' ? step.slot : 0
     const command = encodeCommand({ type: 'backup', op: step.op, fenceSlot })
-    if (context.propose(command, id, true) !== 'taken') return redirect(context)
-    if (step.op === 'fence') this.fences.raise(step.cut, step.pauseMs, context)
+    const isTaken = context.propose(command, id, true) === 'taken'
+    if (step.op === 'fence' && isTaken) this.fences.raise(step.cut, step.pauseMs, context)
     if (step.op === 'release') this.fences.release(step.cut, context)
-    return null
+    return isTaken ? null : refused('is overloaded')
   }
 
   private refusal(context: Context): BackupResult | null {

@@ -19,14 +19,14 @@ export class Fences {
     if (this.ended.includes(cut)) return
     if (this.open.size === 0) this.endsAt = context.now.micros + pauseMs * 1000
     this.open.add(cut)
-    context.pauseProposals?.(true)
+    context.pauseProposals(true)
   }
 
   release(cut: string, context: Context): void {
     if (this.ended.push(cut) > ENDED_MAX) this.ended.shift()
     if (!this.open.delete(cut) || this.open.size > 0) return
     this.endsAt = Number.POSITIVE_INFINITY
-    context.pauseProposals?.(false)
+    context.pauseProposals(false)
   }
 
   releaseAll(context: Context): void {
