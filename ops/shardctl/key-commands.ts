@@ -2,6 +2,7 @@
 
 import type { Command } from 'commander'
 import { type AtomicFlags, atomic } from './atomic.ts'
+import { addBackupCommand } from './backup-command.ts'
 import { deleteKeys, type PrefixFlags } from './delete-prefix.ts'
 import { exportDirectory } from './export-directory.ts'
 import { addImportCommand } from './import-command.ts'
@@ -16,6 +17,7 @@ export function addKeyCommands(program: Command, run: Run): void {
   addCommon(program, run)
   addLists(program, run)
   addImportCommand(program, run)
+  addBackupCommand(program, run)
 }
 
 /** On one key. */

@@ -47,6 +47,7 @@ export class KvBackend implements Backend<ShardkvRequest, ShardkvReply> {
   submit(request: ShardkvRequest, done: (reply: ShardkvReply) => void): void {
     this.asked.push(request.type)
     if (request.type === 'changes') return
+    if (request.type === 'backup') return done({ type: 'backup', result: { type: 'gap' } })
     if (request.type === 'restore') return done({ type: 'olderRules' })
     if (request.type === 'list') return done(this.list(request))
     if (request.type === 'atomic') return done(this.change(request))

@@ -14,7 +14,7 @@ import { termsOf } from '../gate/headers.ts'
 import { readJson } from '../gate/json.ts'
 import { isProblem, type Problem, problem } from '../gate/problem.ts'
 import { PLACELESS } from '../request-trace.ts'
-import { contentHeaders, jsonWith, type OperationDoc, type Route } from '../route.ts'
+import { contentHeaders, type OperationDoc, type Route } from '../route.ts'
 import type { KvRoutesOptions } from './kv-replies.ts'
 
 const BODY = z.strictObject({ gid: z.int().positive(), step: z.unknown() })
@@ -27,12 +27,23 @@ const STEP_DOC = {
   properties: { op: { enum: ['track', 'read', 'fence', 'release'] } },
 }
 
+const BODY_DOC = {
+  type: 'object',
+  required: ['gid', 'step'],
+  properties: { gid: { type: 'integer' }, step: STEP_DOC },
+}
+
 const DOC: OperationDoc = {
   operationId: 'backupStep',
   summary: 'Run one step of a backup on this replica',
   description:
     'Used by `shardctl backup`. The steps and their results may change between releases.',
-  requestBody: { required: true, ...jsonWith({ gid: { type: 'integer' }, step: STEP_DOC }) },
+  requestBody: {
+    required: true,
+    content: {
+      'application/json': { schema: BODY_DOC, example: { gid: 1, step: { op: 'track' } } },
+    },
+  },
   responses: {
     200: {
       description: 'The result of the step, or a redirect to another replica',

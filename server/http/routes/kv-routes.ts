@@ -21,6 +21,7 @@ import {
 import { isProblem, type Problem, problem } from '../gate/problem.ts'
 import { checkedKey, keyInPath } from '../gate/target.ts'
 import type { Method, OperationDoc, Route } from '../route.ts'
+import { backupRoute } from './backup-route.ts'
 import { atomicRoute } from './kv-atomic.ts'
 import { batchRoute } from './kv-batch.ts'
 import { ADD_DOC, DELETE_DOC, GET_DOC, PUT_DOC, PUTHASH_DOC, TOUCH_DOC } from './kv-docs.ts'
@@ -43,6 +44,7 @@ export function kvRoutes(options: KvRoutesOptions): readonly Route[] {
     listRoute(options),
     restoreRoute(options),
     ...watchRoutes(options),
+    backupRoute(options),
   ]
 }
 
