@@ -5,6 +5,7 @@ type Tool = readonly [file: string, summary: string, usage?: string]
 
 export const TOOLS: Readonly<Record<string, Tool>> = {
   chaos: ['chaos/run-chaos.ts', 'inject faults into real processes and check the history'],
+  'backup-pause': ['run-backup-pause.ts', "how long a backup's cut delays writes, simulated"],
   powercut: [
     'chaos/run-powercut.ts',
     'cut the power under load; no acknowledged write may be lost',

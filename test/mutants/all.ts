@@ -5,6 +5,7 @@ import { ARCHIVE_MUTANTS } from './archive.ts'
 import { ATOMIC_MUTANTS } from './atomic.ts'
 import { BULK_MUTANTS } from './bulk.ts'
 import { CANCEL_MUTANTS } from './cancel.ts'
+import { CAPTURE_MUTANTS } from './capture.ts'
 import { CLIENT_MUTANTS } from './clients.ts'
 import { COPYING_MUTANTS } from './copying.ts'
 import { CUT_MUTANTS } from './cuts.ts'
@@ -68,6 +69,7 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...EXTENDED_WRITE_MUTANTS,
   ...LOCK_MUTANTS,
   ...ATOMIC_MUTANTS,
+  ...CAPTURE_MUTANTS,
   ...RELEASE_MUTANTS,
   ...RULES_MUTANTS,
   ...CLIENT_MUTANTS,

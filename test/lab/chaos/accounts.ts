@@ -6,7 +6,7 @@ import type { Random } from '../history/random.ts'
 import { ChaosViolation } from './arena.ts'
 import { pause } from './command.ts'
 
-const ACCOUNTS = Array.from({ length: 5 }, (_, index) => `account-${index}`)
+export const ACCOUNTS = Array.from({ length: 5 }, (_, index) => `account-${index}`)
 const AMOUNT_MAX = 1_000
 const REST_MS = 200
 /** Share of turns. */

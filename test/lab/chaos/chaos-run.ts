@@ -8,6 +8,7 @@ import { Random } from '../history/random.ts'
 import { findAnomalyWithScans } from '../history/scans.ts'
 import { audit, keepAccounts } from './accounts.ts'
 import { Arena } from './arena.ts'
+import { Backups } from './backups.ts'
 import { keepBallast } from './ballast.ts'
 import { ChaosCluster } from './cluster.ts'
 import { eventually } from './command.ts'
@@ -26,6 +27,7 @@ export type RunOptions = {
   readonly seed: number
   readonly seconds: number
   readonly groups: number
+  readonly hasBackups?: boolean
 }
 
 const CLIENTS = 8
@@ -67,6 +69,7 @@ async function runOn(cluster: ChaosCluster, options: RunOptions): Promise<RunRes
   workload.start()
   const editors = new Editors(cluster, seed)
   const impatient = new ImpatientClients(cluster, new Random(seed, 'impatient'))
+  const backups = options.hasBackups ? new Backups(cluster, seed) : null
   let failure: unknown = null
   const fail = (error: unknown): void => {
     failure ??= error
@@ -81,6 +84,7 @@ async function runOn(cluster: ChaosCluster, options: RunOptions): Promise<RunRes
     keepAccounts(cluster.clerk(ACCOUNTS_MS), new Random(seed, 'accounts'), isOver).catch(fail),
     breakThings(arena, fault, isOver).catch(fail),
     impatient.run(isOver).catch(fail),
+    backups?.run(isOver).catch(fail),
     moving.catch(fail),
     ballast.catch(fail),
   ])
@@ -90,12 +94,14 @@ async function runOn(cluster: ChaosCluster, options: RunOptions): Promise<RunRes
   })
   for (const clients of [workload, editors]) await clients.stop().catch(fail)
   if (failure === null) await impatient.check(cluster.clerk(SERVICE_MS_MAX)).catch(fail)
+  await backups?.finish().catch(fail)
   const transactions = editors.history.filter(({ outcome }) => outcome === 'done').length
   const checked = {
     transactions,
     scans: editors.scans.length,
     audits: audits ?? 0,
     watched: editors.watched,
+    ...(backups && { backups: backups.taken.length }),
   }
   const counts = {
     ...arena.tally,
@@ -110,7 +116,11 @@ async function runOn(cluster: ChaosCluster, options: RunOptions): Promise<RunRes
   const anomaly = findAnomalyWithScans(editors.history, editors.scans)
   if (anomaly !== null) return { ...base, verdict: 'illegal', detail: `transactions: ${anomaly}` }
   const verdict = judgeHistory(workload.history)
-  if (verdict.type === 'linearizable') return { ...base, verdict: 'linearizable' }
+  if (verdict.type === 'linearizable') {
+    const torn = backups?.findAnomaly(workload.history, editors.history) ?? null
+    if (torn !== null) return { ...base, verdict: 'illegal', detail: `backups: ${torn}` }
+    return { ...base, verdict: 'linearizable' }
+  }
   const file = join(tmpdir(), `chaos-history-${fault.name}-${seed}.json`)
   writeFileSync(file, JSON.stringify(workload.history))
   return { ...base, verdict: verdict.type, detail: `${verdict.key}: ${verdict.detail}; ${file}` }

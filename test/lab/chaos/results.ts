@@ -23,6 +23,8 @@ export type RunResult = {
   readonly watched?: number
   /** Writes of impatient clients that were called `not_applied`, and so must be absent. */
   readonly notApplied?: number
+  /** Cuts of backups that were checked. */
+  readonly backups?: number
   /** Lists and counts that were checked. */
   readonly scans?: number
   /** Rounds of the fault, processes killed, configurations, shards that changed their group. */
@@ -59,7 +61,8 @@ export function isGood({ verdict }: RunResult): boolean {
 export function lineOf(result: RunResult): string {
   const { fault, seed, seconds, verdict, operations, open, faults, kills, moves } = result
   const { longestGapMs, fullServiceMs, detail, transactions = 0 } = result
-  const did = `${faults} faults, ${kills} kills, ${moves} moves`
+  const backups = result.backups === undefined ? '' : `, ${result.backups} backups`
+  const did = `${faults} faults, ${kills} kills, ${moves} moves${backups}`
   const clients = `${operations} operations (${open} open), ${transactions} transactions`
   const waits = `no answer for ${longestGapMs} ms at most, all served ${fullServiceMs} ms after`
   const words = `${fault}, seed ${seed}, ${seconds} s: ${clients}, ${result.notApplied ?? 0} writes not applied, ${did}, ${waits}: ${verdict}`
@@ -72,6 +75,7 @@ const SUMMED = [
   'open',
   'failed',
   'scans',
+  'backups',
   'audits',
   'watched',
   'faults',

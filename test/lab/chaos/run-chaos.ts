@@ -14,6 +14,7 @@ const USAGE = `npm run chaos -- [flags]
 
   --runs N --seconds N --groups N --seed N    how often, how long, and on what (10, 60, 2, drawn)
   --fault NAME …                only these faults; --list: which there are
+  --backups                     with a continuous backup, whose every cut is checked
   --results FILE                adds the runs up in a file
   --report FILE                 says what stands there`
 
@@ -26,6 +27,7 @@ const { values } = flagsOf(USAGE, {
     groups: { type: 'string', default: '2' },
     results: { type: 'string' },
     report: { type: 'string' },
+    backups: { type: 'boolean', default: false },
     list: { type: 'boolean', default: false },
   },
   allowPositionals: false,
@@ -61,7 +63,13 @@ async function main(room: Room): Promise<number> {
     const fault = faults[run % faults.length]
     if (fault === undefined) break
     const times = { seed: firstSeed + run, seconds: positive('seconds') }
-    const result = await chaosRun({ room, fault, groups: positive('groups'), ...times })
+    const result = await chaosRun({
+      room,
+      fault,
+      groups: positive('groups'),
+      hasBackups: values.backups,
+      ...times,
+    })
     console.log(lineOf(result))
     if (results !== undefined) addResult(results, { ...result, commit })
     if (!isGood(result)) bad += 1

@@ -1,0 +1,169 @@
+import {
+  existsSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs'
+import { join } from 'node:path'
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { chainsIn } from '../../../ops/backup/folder.ts'
+import { openSnapshot } from '../../../ops/backup/snapshot.ts'
+import { cutsInFiles, cutsInFolder } from '../../lab/history/backup-files.ts'
+import { TestCluster, until } from '../../support/cluster.ts'
+import { KvNode, TOKENS } from '../../support/kv-node.ts'
+import { settled } from '../../support/recovered.ts'
+import { RunningShardctl } from '../../support/running-shardctl.ts'
+import { runShardctl } from '../../support/shardctl.ts'
+
+const test = suite('shardctl backup')
+
+const ACCOUNTS = Array.from({ length: 8 }, (_, index) => `account-${index}`)
+const LARGE = Buffer.alloc(1024 * 1024, '\x00\xff\r\n', 'latin1')
+let cluster: TestCluster
+let folder: string
+
+const env = () => ({ ...cluster.shardctlEnv, SHARDGLASS_TIMEOUT: '60' })
+const backup = (...args: string[]) => runShardctl(['backup', ...args], env())
+const start = (...args: string[]) => new RunningShardctl(['backup', '--json', ...args], env())
+const sumOf = ({ contents }) =>
+  ACCOUNTS.reduce((sum, key) => sum + Number(contents.get(key)?.value ?? 0), 0)
+
+/** Rejects if any transfer fails. */
+async function besideTransfers<T>(work: () => Promise<T>): Promise<T> {
+  const clerk = cluster.clerk()
+  let isOver = false
+  const transfer = async (turn: number): Promise<void> => {
+    for (; !isOver; turn++) {
+      const debit = { op: 'add', key: ACCOUNTS[turn % 8], amount: -turn } as const
+      await clerk.atomic([], [debit, { op: 'add', key: ACCOUNTS[(turn + 3) % 8], amount: turn }])
+    }
+  }
+  const working = work().finally(() => {
+    isOver = true
+  })
+  return (await Promise.all([working, transfer(1), transfer(2)]))[0]
+}
+
+test.before(async () => {
+  const shardmasterFlags = ['--shards', '8']
+  cluster = await TestCluster.start({ groups: [1, 1], shardmasters: 1, shardmasterFlags })
+  const masters = cluster.shardmasters()
+  await until('both groups have joined', async () => (await masters.query()).num >= 2)
+  await settled(cluster, await masters.query())
+  const clerk = cluster.clerk()
+  await clerk.put('große/値', LARGE, { ttlMs: 3_600_000 })
+  await clerk.batch(
+    Array.from({ length: 2_000 }, (_, index) => ({ op: 'put', key: `k${index}`, value: '' })),
+  )
+})
+test.before.each(() => {
+  folder = mkdtempSync(join(cluster.folder, 'backups-'))
+})
+test.after(() => cluster.stop())
+
+test('a file and a pipe get one instant of a busy cluster, and no request fails', async () => {
+  const [file, copy] = [join(folder, 'file'), join(folder, 'copy')]
+  const [written, piped] = await besideTransfers(() =>
+    Promise.all([backup(file, '--json'), backup('-')]),
+  )
+  assert.equal([written.code, written.err, piped.code], [0, '', 0])
+  assert.match(piped.err, /^backed up the cluster as of .*\n.*trace request [\da-f]{32}\n$/)
+  const { size, mode } = statSync(file)
+  assert.equal([size, mode & 0o777], [JSON.parse(`${written.out}`).bytes, 0o600])
+  writeFileSync(copy, piped.out)
+  for (const path of [file, copy]) {
+    const [cut] = await cutsInFiles([path])
+    const { value, ttlMs } = cut.contents.get(Buffer.from('große/値').toString('latin1'))!
+    assert.ok(value === LARGE.toString('latin1') && ttlMs > 0 && ttlMs <= 3_600_000)
+    assert.is([...cut.contents.keys()].filter(key => key.startsWith('k')).length, 2_000)
+    assert.is(sumOf(cut), 0)
+  }
+})
+
+test('an interrupted or killed backup keeps the earlier file, and leaves none that passes for whole', async () => {
+  const file = join(folder, 'file')
+  writeFileSync(file, 'earlier')
+  const others = () => readdirSync(folder).filter(name => name !== 'file')
+  for (const [signal, code, left] of [
+    ['SIGINT', 130, 0],
+    ['SIGKILL', null, 1],
+  ]) {
+    const slow = start(file, '--rate', '1kB')
+    await until('it writes', () => others().length > 0)
+    assert.equal([await slow.kill(signal), others().length], [code, left])
+    assert.is(readFileSync(file, 'utf8'), 'earlier')
+  }
+  assert.match(await openSnapshot(join(folder, others()[0])).catch(String), /truncated|empty/)
+})
+
+test('a reader that closes the pipe fails the backup', async () => {
+  const piped = start('-')
+  piped.child.stdout.destroy()
+  assert.is(await piped.code, 3)
+  assert.match(piped.err, /EPIPE/)
+})
+
+test('--follow makes cuts through a move, starts new chains and removes outdated ones', async () => {
+  const follow = start('--follow', folder, '--every', '100ms', '--full-every', '1s', '--keep', '1s')
+  await besideTransfers(async () => {
+    await until('the first cut', () => follow.results.length > 0)
+    const [first] = readdirSync(folder).sort()
+    const masters = cluster.shardmasters()
+    await masters.move(0, 3 - (await masters.query()).shards[0])
+    await until('the first chain is removed', () => !existsSync(join(folder, first)))
+    await until('a file of changes', () => follow.results.some(({ isFull }) => !isFull))
+  })
+  assert.is(await follow.kill('SIGTERM'), 0, follow.err)
+  assert.equal(new Set((await cutsInFolder(folder)).map(sumOf)), new Set([0]))
+  for (const { path, files } of await chainsIn(folder))
+    assert.is(readdirSync(path).length, files.length)
+})
+
+test('with a group down a backup names it, and --follow continues when it is back', async () => {
+  const follow = start('--follow', folder, '--every', '100ms', '--timeout', '10')
+  await until('the first cut', () => follow.results.length > 0)
+  await cluster.kill('kv2-0')
+  const failed = await backup(join(folder, 'file'), '--timeout', '10')
+  assert.equal([failed.code, readdirSync(folder).length], [3, 1])
+  assert.match(failed.err, /group 2 does not respond/)
+  await until('--follow says so', () => /group 2 does not respond.*retrying/.test(follow.err))
+  cluster.restart('kv2-0')
+  await cluster.clerk().put('afterwards', 'v')
+  await until('a cut has the key', async () =>
+    (await cutsInFolder(folder)).at(-1)!.contents.has('afterwards'),
+  )
+  assert.is(await follow.kill('SIGINT'), 0)
+})
+
+test('mistakes in the arguments are named before anything is written', async () => {
+  const file = join(folder, 'file')
+  for (const [args, message] of [
+    [[], /give a file/],
+    [[folder], /is a directory/],
+    [[join(file, 'below')], /there is no directory/],
+    [[file, '--rate', 'fast'], /--rate must be/],
+    [[file, '--keep', '1d'], /need --follow/],
+    [['--follow', file, '--keep', '30'], /--keep must .* have a unit/],
+  ]) {
+    const { code, err } = await backup(...args)
+    assert.is(code, 2, err)
+    assert.match(err, message)
+  }
+  assert.equal(readdirSync(folder), [])
+})
+
+test('only an admin may take a backup, and not even an admin may pause writes for a second', async () => {
+  const node = new KvNode()
+  const fence = async (token: string, pauseMs: number) => {
+    const body = JSON.stringify({ gid: 1, step: { op: 'fence', cut: 'c', pauseMs } })
+    const headers = { 'content-type': 'application/json' }
+    return (await node.request('POST', '/v1/backup/step', { token, headers, body })).status
+  }
+  assert.equal([await fence(TOKENS.writer, 100), await fence(TOKENS.admin, 1_000)], [403, 400])
+  assert.equal(node.backend.asked, [])
+})
+
+test.run()
