@@ -248,7 +248,7 @@ class Writer {
       if (did === null) this.releaseFreedPages()
       if (did === 'full') this.workLater(FULL_REST_MS)
       if (did === 'cleared') this.workLater(0)
-      const isUrgent = this.mergers.some(merger => merger.isBehind)
+      const isUrgent = this.isLowOnSpace || this.mergers.some(merger => merger.isBehind)
       if (did === 'merged') this.workLater(isUrgent ? 0 : REST * (performance.now() - start))
     }, ms)
   }
