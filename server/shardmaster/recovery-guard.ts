@@ -5,7 +5,7 @@ import { GROUP_SILENT_MS } from '../base/limits.ts'
 import type { MachineContext } from '../base/machine.ts'
 import { isFormerOf, rootOf } from '../paxos/forced-recovery.ts'
 import type { Config } from './config.ts'
-import { readLife } from './incarnations.ts'
+import { readLife, UNKNOWN_LIFE } from './incarnations.ts'
 import type { AnyChange, ShardmasterReply } from './operation.ts'
 import { NEEDS_VERSION_3 } from './recovery.ts'
 import { isRecoveryChange, type RecoveryChange } from './recovery-change.ts'
@@ -47,7 +47,7 @@ export class RecoveryGuard {
     if (!context.rules.current.recovers) return NEEDS_VERSION_3
     if (change.op !== 'recover' || change.replica === null) return null
     const { id } = readLife(context.store, change.gid)
-    if (id === '' || rootOf(id) === rootOf(change.formation)) return null
+    if (id === '' || id === UNKNOWN_LIFE || rootOf(id) === rootOf(change.formation)) return null
     return `replica ${change.gid}/${change.replica} does not have the data that its group is known by`
   }
 

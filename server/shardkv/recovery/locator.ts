@@ -125,11 +125,14 @@ export class Locator {
 
   /** A source that is gone may never have received the shard: then an earlier owner still has it. */
   private isNowhere(search: Search): boolean {
-    const { shard, sightings, rounds } = search
+    const { shard, config, sightings, rounds } = search
     if (sightings.get(this.state.shard(shard).gid) === 'released') return true
     // Groups that have left may be switched off, and get one round to respond.
     if (rounds < 2 || !this.isSourceGone(search)) return false
-    if ([...sightings.values()].includes('pending')) return false
+    // An abandoned group may have responded before it was lost.
+    for (const [gid, sighting] of sightings) {
+      if (sighting === 'pending' && !this.isAbandoned(gid, config)) return false
+    }
     return this.present().every(gid => gid === this.state.gid || sightings.has(gid))
   }
 
