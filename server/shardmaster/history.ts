@@ -76,8 +76,9 @@ export class ConfigHistory {
     transaction.put(configKey(config.num), encoded)
     transaction.put(LATEST, new ByteWriter(8).uint(config.num).done())
     if (config.cause.op === 'join') this.appendJoin(transaction, config.cause.gid, config.num)
-    this.newest = config
-    this.keep(config.num, { config, bytes: encoded.length })
+    // As a restarted replica reads it: the next one may copy its fields, and their order is stored.
+    this.newest = decodeConfig(encoded)
+    this.keep(config.num, { config: this.newest, bytes: encoded.length })
   }
 
   /** Its groups count as having joined there. */
