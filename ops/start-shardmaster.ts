@@ -44,6 +44,7 @@ async function start(life: Life): Promise<Running> {
     shardCount: options.shards ?? SHARDS,
     partitioner: options.partitioner ?? 'hash',
     isUpgradeHeld,
+    peers,
   })
   const config = () => machine.config()
   const leavers = () => machine.leavers.places()

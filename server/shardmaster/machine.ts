@@ -45,6 +45,8 @@ export type ShardmasterOptions = {
   readonly partitioner: Partitioner
   /** Newer rules begin at the operator's word alone. */
   readonly isUpgradeHeld?: boolean
+  /** Base URLs of the shardmasters by replica id. */
+  readonly peers?: readonly string[]
 }
 
 /** Keys of the replica begin with the character before it: see replica/store-meta.ts. */
@@ -73,12 +75,13 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
   private readonly holdings = new Holdings()
   readonly leavers = new Leavers(this.state.history)
   readonly tokens = this.state.tokens
-  private readonly rebuild = new Rebuild(this.state.history)
+  private readonly rebuild: Rebuild
   private readonly guard = new RecoveryGuard()
   private readonly duties: Duties
   private readonly upgrade: Upgrade
 
   constructor(options: ShardmasterOptions) {
+    this.rebuild = new Rebuild(this.state.history, options.peers ?? [])
     this.duties = new Duties(this.state, options)
     this.upgrade = new Upgrade(this.state.history, options.isUpgradeHeld ?? false)
   }

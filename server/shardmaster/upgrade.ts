@@ -52,6 +52,8 @@ export class Upgrade {
       context.send([{ gid: self.gid, replica: leader }], report)
     }
     if (from.gid === self.gid) return
+    // Shardmasters on an unmounted volume start at the newest version, and must not force it on old groups.
+    if (this.history.latestNum <= 0 && report.rules > 0) return
     const { current, without } = rules
     const to = { gid: from.gid, replica: from.replica }
     context.send([to], { type: 'clusterRules', rules: current.number, without })

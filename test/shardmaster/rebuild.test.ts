@@ -21,6 +21,19 @@ function rebuild(cluster, without = []) {
   return cluster.ask(0, { type: 'rebuild', without, servers: [], actor: 'ada', reason: 'fire' })
 }
 
+/** All nodes support version 3, and the upgrade is not finished. */
+function atVersion2() {
+  const cluster = VirtualCluster.filled({ rules: RULES.slice(0, 3) })
+  cluster.rules = RULES
+  for (const gid of [0, 1, 2, 3]) cluster.start(gid)
+  return cluster
+}
+
+function finishUpgrade(cluster): void {
+  const finish = () => cluster.ask(0, { type: 'finishUpgrade', without: [] })
+  cluster.until('it is upgraded', () => finish().upgrade?.rules === 3)
+}
+
 /** Moves shard 0 to group 2 until group 1 has frozen it, and drops the messages that `isLost` names. */
 function freeze(cluster, isLost): void {
   cluster.isCut = (_from, _to, message) => isLost(message)
@@ -184,8 +197,7 @@ test('at cluster version 2 a survivor that lacks nothing continues, and the upgr
   assert.is(cluster.move(0, 2).config.num, 3)
   cluster.rules = RULES
   for (const gid of [0, 1, 2, 3]) cluster.start(gid)
-  const finish = () => cluster.ask(0, { type: 'finishUpgrade', without: [] })
-  cluster.until('it is upgraded', () => finish().upgrade?.rules === 3)
+  finishUpgrade(cluster)
   assert.is(cluster.move(0, 1).config.num, 4)
 })
 
@@ -197,6 +209,26 @@ test('at cluster version 2 a survivor that is behind changes nothing', () => {
   cluster.startOn(0, stale, { isAlone: true })
   assert.is(cluster.move(3, 1).type, 'refused')
   assert.match(rebuild(cluster).detail, /needs cluster version 3/)
+})
+
+test('a survivor that missed the upgrade takes the cluster version from the groups', () => {
+  const cluster = atVersion2()
+  const stale = cluster.copyOf(0)
+  finishUpgrade(cluster)
+  cluster.move(0, 2)
+  cluster.settle()
+  cluster.startOn(0, stale, { isAlone: true })
+  assert.is(rebuild(cluster).config.num, 2000)
+  cluster.assertHealthy()
+})
+
+test('empty shardmasters upgrade the groups only once they are rebuilt', () => {
+  const cluster = atVersion2()
+  cluster.startOn(0, null)
+  cluster.pass(15_000)
+  assert.match(preview(cluster).warnings.join(), /below cluster version 3 will be upgraded/)
+  rebuild(cluster)
+  cluster.assertHealthy()
 })
 
 test('rebuilds amid random moves and partitions lose no write and give no shard two owners', () => {

@@ -42,13 +42,16 @@ export class Rebuild {
   problem: string | null = null
   wakeAt = NEVER
   private readonly history: ConfigHistory
+  private readonly peers: readonly string[]
   private pending: { readonly request: Request; readonly until: number } | null = null
   private waiters: number[] = []
   private isProposed = false
   private leadsSince = 0
   private first = 0
 
-  constructor(history: ConfigHistory) {
+  /** `peers`: base URLs of the shardmasters by this node's flags. */
+  constructor(history: ConfigHistory, peers: readonly string[]) {
+    this.peers = peers
     this.history = history
     this.witnesses = new Witnesses(history)
   }
@@ -163,11 +166,17 @@ export class Rebuild {
   /** Below cluster version 3 a survivor keeps its history, unless a group shows that it is behind. */
   private continueUnchanged(latest: Config, context: Context): void {
     const { now, rules, store, life } = context
+    if (this.isStale(context) && rules.members().length === 1) {
+      this.survey.open(null, context)
+      const ahead = [...this.survey.reports(now.micros).values()].find(supportsRebuild)
+      // It has missed the upgrade, too.
+      if (ahead !== undefined) return rules.change({ rules: ahead.rules, without: [] })
+      if (now.micros - this.leadsSince < SURVEY_MICROS) return
+    }
     if (this.witnesses.first(store) !== null) return this.respond(this.conflict(TOO_OLD), context)
     if (!this.isStale(context) || life === null) {
       return this.respond({ type: 'config', config: latest, isNew: false }, context)
     }
-    if (rules.members().length === 1 && now.micros - this.leadsSince < SURVEY_MICROS) return
     const before = readLife(store, 0).id
     context.propose(encodeCommand({ type: 'meet', gid: 0, before, life }), null)
   }
@@ -201,8 +210,10 @@ export class Rebuild {
       return null
     }
     const isListed = need === 'recovered' || placesOf(placement.newest, 0) !== null
-    const shardmasters =
-      isListed && request.servers.length > 0 ? request.servers : placesOf(latest, 0)
+    // A survivor promotes only the replicas that a configuration lists.
+    const servers =
+      request.servers.length > 0 ? request.servers : (placesOf(latest, 0) ?? this.peers)
+    const shardmasters = isListed && servers.length > 0 ? servers : placesOf(latest, 0)
     const terms = { ...request, num, shardmasters, at: context.now.wallMs }
     const configs = rebuiltConfigs(placement, terms)
     const formations = formationsOf(placement, reports).set(0, by)
