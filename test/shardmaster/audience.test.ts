@@ -64,6 +64,13 @@ test('a watch that began before configuration 0 sees it', () => {
   assert.is(reply?.type === 'config' ? reply.config.num : null, 0)
 })
 
+/** A join is decided, and not applied yet. Later it would be refused, because a poll is ahead. */
+function decideUnapplied(group: Group, gid: number): void {
+  group.first.isCutOff = true
+  group.join(gid)
+  group.first.isCutOff = false
+}
+
 test('a poll is answered with what follows, in bounded parts, and kept open otherwise', () => {
   const group = new Group().begin()
   const from = { gid: 5, replica: 2 }
@@ -80,11 +87,12 @@ test('a poll is answered with what follows, in bounded parts, and kept open othe
   })
   const nums = Array.from({ length: 20 }, (_, index) => index + 1)
   assert.equal(parts, [nums.slice(0, 16), nums.slice(16), [20]])
+  decideUnapplied(group, 21)
   first.receive(from, { type: 'configPoll', after: 20, sizes: [] })
   first.receive({ gid: 6, replica: 0 }, { type: 'configPoll', after: 20, sizes: [] })
   first.receive({ gid: 7, replica: 0 }, { type: 'configPoll', after: 21, sizes: [] })
   assert.equal(first.sends, [])
-  group.join(21)
+  first.catchUp()
   const configs = [group.query(21)]
   const to = [from, { gid: 6, replica: 0 }]
   assert.equal(first.sends.splice(0), [
@@ -102,9 +110,10 @@ test('a poll is answered with what follows, in bounded parts, and kept open othe
 test('the newest poll of an address counts; the oldest goes when there are too many', () => {
   const group = new Group().begin()
   const { first } = group
+  decideUnapplied(group, 1)
   first.receive({ gid: 1, replica: 0 }, { type: 'configPoll', after: 0, sizes: [] })
   first.receive({ gid: 1, replica: 0 }, { type: 'configPoll', after: 3, sizes: [] })
-  group.join(1)
+  first.catchUp()
   assert.equal(first.sends, [], 'the poll after 0 was given up for the one after 3')
   for (let count = 1; count < CONFIG_POLLS_MAX; count++) {
     first.receive({ gid: 2, replica: count }, { type: 'configPoll', after: 1, sizes: [] })
