@@ -1,6 +1,6 @@
 // Configurations by number. One that was decided never changes, so each is asked for once.
 
-import type { ConfigView } from '../../server/client/clerk.ts'
+import { type ConfigView, ShardglassError } from '../../server/client/clerk.ts'
 
 const KEPT = 256
 
@@ -16,7 +16,12 @@ export class ConfigCache {
   async get(num: number): Promise<ConfigView | null> {
     const known = this.known.get(num)
     if (known !== undefined) return known
-    const found = await this.ask(num)
+    const found = await this.ask(num).catch((error: unknown) => {
+      // A rebuild of the shardmasters leaves a gap.
+      if (error instanceof ShardglassError && error.code === 'not-found') return null
+      throw error
+    })
+    if (found === null) return null
     // A number above the latest is answered with the latest.
     this.put(found)
     return found.num === num ? found : null

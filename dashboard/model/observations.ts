@@ -102,6 +102,12 @@ function groupOfText(gid: number): string {
   return gid === 0 ? 'the shardmasters' : groupName(gid)
 }
 
+const WITHOUT_GROUP: Readonly<Record<string, string>> = {
+  init: 'initial configuration',
+  rebuild: 'rebuild of the shardmasters',
+  reopen: 'reopening of lost shards',
+}
+
 /** `join of group 3 by admin: why`. */
 export function causeText(config: ConfigView): string {
   const { op, actor, reason, gid, shard, moves } = config.cause
@@ -110,7 +116,7 @@ export function causeText(config: ConfigView): string {
     : op === 'move'
       ? `move of shard ${shard} to group ${gid}`
       : gid === undefined
-        ? 'initial configuration'
+        ? (WITHOUT_GROUP[String(op)] ?? String(op ?? 'change'))
         : op === 'address'
           ? `membership change of ${groupOfText(Number(gid))}`
           : `${op} of group ${gid}`

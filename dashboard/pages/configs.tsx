@@ -2,6 +2,7 @@
 // two side by side.
 
 import { cancellationText, replicaChanges } from '../../ops/views/change-details.ts'
+import { HISTORY_MAX } from '../../server/base/limits.ts'
 import type { ConfigView } from '../../server/client/clerk.ts'
 import { type ConfigDiff, diffOf } from '../model/config-diff.ts'
 import { groupsOf, isOutgoing } from '../model/groups.ts'
@@ -48,8 +49,7 @@ export const configs = page<HistoryModel>({
       latest.num,
       wholeParam(context.query.get('to'), 0, latest.num) ?? latest.num,
     )
-    const nums = Array.from({ length: Math.min(count + 1, top + 1) }, (_, index) => top - index)
-    const found = await byNumber(context, nums)
+    const { found, above } = await downFrom(context, top, count + 1)
     const lines = found.slice(0, count).map((config, index) => {
       const before = found[index + 1]
       return {
@@ -61,8 +61,8 @@ export const configs = page<HistoryModel>({
     return {
       latest: latest.num,
       lines,
-      older: top - count >= 0 ? top - count : null,
-      newer: top < latest.num ? Math.min(latest.num, top + count) : null,
+      older: found[count]?.num ?? null,
+      newer: top < latest.num ? Math.min(latest.num, above) : null,
     }
   },
   json: ({ latest, lines, older, newer }) => ({
@@ -167,6 +167,7 @@ function what({ cause, num }: ConfigView): string {
   if (cause.op === 'move') return `shard ${text(cause.shard)} to group ${text(cause.gid)}`
   if (Array.isArray(cause.moves)) return plural(cause.moves.length, 'shard')
   if (cause.op === 'join' || cause.op === 'leave') return `group ${text(cause.gid)} ${cause.op}s`
+  if (cause.op === 'rebuild') return 'shardmasters rebuilt'
   if (cause.op === 'address') return `replicas of group ${text(cause.gid)}`
   return num === 0 ? 'initial configuration' : (cancellationText(cause) ?? text(cause.op))
 }
@@ -393,4 +394,21 @@ async function byNumber(
   for (const known of services.reader.view.recent) cache.put(known)
   const found = await Promise.all(nums.map(num => cache.get(num)))
   return found.filter(config => config !== null)
+}
+
+/** Newest first, across the gaps that rebuilds have left. `above`: the top of the page before. */
+async function downFrom(
+  context: PageContext,
+  top: number,
+  count: number,
+): Promise<{ readonly found: readonly ConfigView[]; readonly above: number }> {
+  const nums = Array.from({ length: Math.min(count, top + 1) }, (_, index) => top - index)
+  const found = await byNumber(context, nums)
+  if (found.length === nums.length) return { found, above: top + count - 1 }
+  const all = await context.services.clients
+    .of(context.session.token)
+    .shardmasters.history(HISTORY_MAX)
+  const older = all.filter(({ num }) => num <= top)
+  const above = all[Math.max(0, all.length - older.length - count + 1)]?.num ?? top
+  return { found: older.length > found.length ? older.slice(0, count) : found, above }
 }
