@@ -27,6 +27,7 @@ import { PAXOS_MUTANTS } from './paxos.ts'
 import { PLAIN_MUTANTS } from './plain.ts'
 import { QUEUE_MUTANTS } from './queue.ts'
 import { READ_MUTANTS } from './reads-and-snapshots.ts'
+import { REBUILD_MUTANTS } from './rebuild.ts'
 import { RELEASE_MUTANTS } from './releases.ts'
 import { REPLACING_MUTANTS } from './replacing.ts'
 import { RULES_MUTANTS } from './rules.ts'
@@ -60,6 +61,7 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...MOVE_MUTANTS,
   ...CANCEL_MUTANTS,
   ...LIFE_MUTANTS,
+  ...REBUILD_MUTANTS,
   ...ADDRESS_MUTANTS,
   ...REPLACING_MUTANTS,
   ...STORE_COPY_MUTANTS,
