@@ -82,6 +82,7 @@ async function start(life: Life): Promise<Running> {
       },
       addresses,
       isJoining: found !== null,
+      formerUrl: found?.formerUrl ?? null,
       createApp: parts => {
         const gateway = createShardmasterGateway(parts.gatewayOptions)
         const moreRoutes = [

@@ -32,6 +32,8 @@ export type NodeParts<Request, Reply> = {
   readonly addresses: Addresses
   /** It was started with `--join`. */
   readonly isJoining: boolean
+  /** Where the cluster knows this replica, if it joins at another address. */
+  readonly formerUrl?: string | null
   readonly createApp: (parts: AppParts<Request, Reply | GroupReply>) => HttpApp
   /** The metrics that this kind of node alone has. */
   readonly ownMetrics: (counted: Counted) => OwnSources

@@ -10,6 +10,7 @@ import type { DataDirectory } from '../node/identity.ts'
 import { type Life, Refusal, type Running } from '../process/lifecycle.ts'
 import type { PeerLines } from '../telemetry/logs/peer-lines.ts'
 import { StorageLines } from '../telemetry/logs/storage-lines.ts'
+import { untilIdIsFree } from './discovery/duplicate-replica.ts'
 import { HostedReplica } from './hosted-replica.ts'
 import type { NodeParts } from './node-parts.ts'
 import { NodeProcess } from './node-process.ts'
@@ -35,6 +36,7 @@ export async function startNode<Request, Reply>(
 ): Promise<StartedNode<Request, Reply | GroupReply>> {
   const { kind, gid, options } = parts
   const process = new NodeProcess(parts, life)
+  await life.unlessStopped(waitIfDuplicate(parts, process))
   const directory = await openDirectory({ node: options, kind, gid })
   const tokensFetched = process.followClusterTokens()
   const copied = await life.unlessStopped(copyIfNew(parts, directory, process))
@@ -71,6 +73,20 @@ export async function startNode<Request, Reply>(
       await replica.close()
     },
   }
+}
+
+/** Before the data directory is opened, which would record the wrong id. */
+async function waitIfDuplicate<Request, Reply>(
+  { kind, gid, options, formerUrl: url = null }: NodeParts<Request, Reply>,
+  { auth, peerTokens, life: { log, onFatal } }: NodeProcess,
+): Promise<void> {
+  if (url === null) return
+  const { cluster, replica } = options
+  const identity = { kind, cluster, gid, replica, incarnation: '' }
+  const anteroom = new Anteroom({ auth, onFault: onFatal, options, identity, log })
+  const token = () => peerTokens()[0]
+  await untilIdIsFree({ identity, url, token, log, onConflict: why => anteroom.refuse(why) })
+  await anteroom.close()
 }
 
 /** A node that joins with an empty directory takes a large store as a file. Null: it has not. */

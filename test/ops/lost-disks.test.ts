@@ -76,7 +76,7 @@ test('shardmasters without their data change nothing, and go on once they have i
     await cluster.kill('sm0')
     renameSync(from, to)
     cluster.restart('sm0')
-    await cluster.ready(['sm0'])
+    await cluster.ready(['sm0'], '/healthz')
   }
   await restartWith(folder, `${folder}.aside`)
   const isTold = (): boolean =>

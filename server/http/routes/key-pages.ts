@@ -4,6 +4,7 @@
 import type { ByteString } from '../../base/bytes.ts'
 import { LIST_BYTES_MAX, LIST_KEYS_MAX, LIST_SHARDS } from '../../base/limits.ts'
 import { isHiddenEntry } from '../../base/lock-entries.ts'
+import { machineProblem } from '../../base/machine-problem.ts'
 import { prefixRange } from '../../base/store.ts'
 import type { ListRequest } from '../../shardkv/operation.ts'
 import type { ListedEntry, ListedReply } from '../../shardkv/reply.ts'
@@ -72,7 +73,9 @@ async function readRange(
   deadlineAt: number,
 ): Promise<Page | Problem> {
   const { shards: count, gids } = options.cluster()
-  if (gids.length === 0) return problem('no-group', 'no group has joined')
+  if (gids.length === 0) {
+    return problem('no-group', machineProblem(options.status()) ?? 'no group has joined')
+  }
   const shards = { first: shard ?? 0, end: shard === undefined ? count : shard + 1 }
   if (shards.end > count) return problem('bad-request', `shard must be 0 to ${count - 1}`)
   const replies = await askAll(options, asked, { gids, shards, deadlineAt })

@@ -3,6 +3,7 @@
 
 import type { ByteString } from '../../base/bytes.ts'
 import { LIST_KEYS_MAX, REQUEST_TIMEOUT_MS, WATCH_SHARDS_MAX } from '../../base/limits.ts'
+import { machineProblem } from '../../base/machine-problem.ts'
 import type { Answer, Exchange } from '../exchange.ts'
 import { keyProblem } from '../gate/auth.ts'
 import { WATCHERS_MAX } from '../gate/bounds.ts'
@@ -118,7 +119,9 @@ function watchedBy(
   const ping = pingFor(exchange)
   if (typeof ping !== 'string') return ping
   const { shards, gids } = options.cluster()
-  if (gids.length === 0) return problem('no-group', 'no group has joined')
+  if (gids.length === 0) {
+    return problem('no-group', machineProblem(options.status()) ?? 'no group has joined')
+  }
   if (shards > WATCH_SHARDS_MAX) {
     const detail = `watches support up to ${WATCH_SHARDS_MAX} shards, and this cluster has ${shards}`
     return problem('bad-request', detail)

@@ -3,6 +3,7 @@
 // of the page; then the groups are asked again.
 
 import { setTimeout as pause } from 'node:timers/promises'
+import { missingDataText } from '../../shardkv/missing-data.ts'
 import type { ListRequest } from '../../shardkv/operation.ts'
 import type { ListedReply } from '../../shardkv/reply.ts'
 import { type Problem, problem } from '../gate/problem.ts'
@@ -27,6 +28,8 @@ export class ShardLists {
   /** Groups whose last response met a lock: gid → `asOf` for the retry. */
   private readonly locked = new Map<number, number>()
   private isRestoring = false
+  /** Of a group that runs without its data. */
+  private missing: string | null = null
   private endRound: () => void = () => undefined
 
   /** `deadlineAt`: ms of `performance.now()`. */
@@ -83,6 +86,9 @@ export class ShardLists {
     const { reply } = await this.sources.gateway.ask(request, { deadlineMs, isDirect: false })
     this.pending.delete(gid)
     this.isRestoring ||= reply?.type === 'restoring'
+    if (reply?.type === 'noGroup' && reply.missing !== undefined) {
+      this.missing = missingDataText(reply.missing, reply.config === 0)
+    }
     if (reply?.type === 'listed') this.take(gid, reply)
     if (this.isCovered || this.pending.size === 0) this.endRound()
   }
@@ -98,6 +104,7 @@ export class ShardLists {
 
   private failure(): Problem {
     if (this.locked.size > 0) return problem('key-locked', KEY_LOCKED)
+    if (this.missing !== null) return problem('no-group', this.missing)
     let shard = this.query.first
     while (this.covered.has(shard)) shard += 1
     return problem('timeout', `the group that serves shard ${shard} did not respond in time`)

@@ -1,6 +1,7 @@
 // What every node tells of itself: whether it is up, whether it serves, how it stands, and its API.
 
 import type { NodeStatus } from '../../base/backend.ts'
+import { machineProblem } from '../../base/machine-problem.ts'
 import type { Answer } from '../exchange.ts'
 import { problem } from '../gate/problem.ts'
 import { jsonAnswer, type Route } from '../route.ts'
@@ -27,7 +28,10 @@ export function statusRoutes(options: StatusRoutesOptions, api: ApiDescription):
   return [
     ...healthRoutes({
       summary: 'The replica has a leader and is caught up; 503 otherwise',
-      unready: () => (options.status().isReady ? null : unready),
+      unready: () => {
+        const status = options.status()
+        return status.isReady ? null : (machineProblem(status) ?? unready)
+      },
     }),
     {
       ...OPEN,

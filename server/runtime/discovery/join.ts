@@ -29,6 +29,8 @@ export type Found = {
   readonly flags: readonly string[]
   /** As others know them. */
   readonly groups: Groups
+  /** Where they know this replica, if that is not its own address. */
+  readonly formerUrl: string | null
 }
 
 /** Asks until somebody knows. Throws Refusal. */
@@ -65,10 +67,17 @@ export async function findGroup(gid: number, options: JoinOptions, log: Log): Pr
       `--join: group ${gid} has no replica ${who}: shardctl members add ${gid} ${url}`,
     )
   }
+  const listed = placeOf(servers, url)
+  if (kept === null && listed !== null && listed !== replica) {
+    throw new Refusal(
+      `--replica ${replica}: ${url} is replica ${gid}/${listed}: leave the flag out`,
+    )
+  }
   const flags = ['--replica', String(replica), '--peers', withIds(servers.with(replica, url))]
   return {
     flags: gid === 0 ? flags : [...flags, '--shardmasters', withIds(found['0'] ?? [])],
     groups: found,
+    formerUrl: listed === replica ? null : (servers[replica] ?? null),
   }
 }
 

@@ -1,4 +1,4 @@
-// What answers at a node's address while it copies a store, and has no replica yet: that it lives, and how far it
+// What answers at a node's address while it copies a store or waits for its id, and has no replica yet: that it lives, and how far it
 // is. All else is told to go elsewhere; a 404 would be taken for a key that is not there.
 
 import type { NodeStatus } from '../../base/backend.ts'
@@ -44,7 +44,12 @@ export class Anteroom {
   /** Rejects with Refusal. */
   async show(progress: Progress): Promise<void> {
     this.progress = progress
-    this.running ??= await open(this.options, () => this.progress)
+    this.running ??= await open(this.options, WHY, () => ({ snapshot: this.progress }))
+  }
+
+  /** It cannot start until an operator acts. Rejects with Refusal. */
+  async refuse(why: string): Promise<void> {
+    this.running ??= await open(this.options, why, () => ({ machine: { problem: why } }))
   }
 
   async close(): Promise<void> {
@@ -52,20 +57,24 @@ export class Anteroom {
   }
 }
 
-async function open(anteroom: AnteroomOptions, progress: () => Progress): Promise<Running> {
+async function open(
+  anteroom: AnteroomOptions,
+  why: string,
+  details: () => Partial<NodeStatus>,
+): Promise<Running> {
   const { auth, onFault, options, identity, log } = anteroom
   const watched = watchProcess(version)
   const registry = registryOfSome(identity.kind, watched.sources)
-  const status = () => jsonAnswer(statusOf(identity, progress()))
+  const status = () => jsonAnswer({ ...statusOf(identity), ...details() })
   const routes: readonly Route[] = [
-    ...healthRoutes({ summary: 'Not ready during the store copy', unready: () => WHY }),
+    ...healthRoutes({ summary: 'Not ready during the store copy', unready: () => why }),
     metricsRoute(registry),
     { method: 'GET', path: '/v1/status', role: 'reader', doc: STATUS_DOC, handle: status },
   ]
   const server = await listen({
-    app: orElsewhere(createApp({ auth, onFault }, routes)),
+    app: orElsewhere(createApp({ auth, onFault }, routes), why),
     ...options.listen,
-    onPeerPost: async () => ({ status: 503, body: JSON.stringify({ detail: WHY }) }),
+    onPeerPost: async () => ({ status: 503, body: JSON.stringify({ detail: why }) }),
     onUpgrade: (_, socket) => socket.destroy(),
   })
   const scrapes = await openScrapes(registry, options.metricsListen, log)
@@ -78,22 +87,22 @@ async function open(anteroom: AnteroomOptions, progress: () => Progress): Promis
 }
 
 /** Before its gate, which would refuse what it does not know as the client's mistake. */
-function orElsewhere(app: HttpApp): HttpApp {
+function orElsewhere(app: HttpApp, why: string): HttpApp {
   const listener: HttpApp['listener'] = (incoming, outgoing) => {
     const { path } = splitTarget(incoming.url ?? '')
     if (app.routes.some(route => route.path === path)) return app.listener(incoming, outgoing)
     const exchange = new NodeExchange({ incoming, outgoing }, app.shared)
     exchange.begin(null)
-    exchange.answer(problem('not-ready', WHY))
+    exchange.answer(problem('not-ready', why))
   }
   return { ...app, listener, router: null }
 }
 
 /** As a replica has it that knows nothing yet. */
-function statusOf(identity: Identity, snapshot: Progress): NodeStatus {
+function statusOf(identity: Identity): NodeStatus {
   return {
     ...{ ...identity, version, commit, uptimeSeconds: process.uptime(), storage: 'disk' },
-    ...{ role: 'stranger', isReady: false, snapshot },
+    ...{ role: 'stranger', isReady: false },
     ...{ leader: null, leaderSilentMicros: null, ballot: formatBallot(ZERO_BALLOT) },
     ...{ formation: null, members: [], machine: {} },
     rules: { current: 0, newest: Math.max(...RULES.map(({ number }) => number)) },

@@ -1,0 +1,60 @@
+// `--join` with `--replica N` takes the place of replica N at a new address. If that replica still
+// runs, the id is most likely a typo, and two processes would push each other off their peers'
+// connections. So the newcomer stays out, and says why, until the other one is gone.
+
+import { setTimeout as sleep } from 'node:timers/promises'
+import { Connections } from '../../client/connections.ts'
+import type { Identity } from '../../node/identity.ts'
+import type { Log } from '../../process/log.ts'
+
+export type Claim = {
+  readonly identity: Pick<Identity, 'cluster' | 'gid' | 'replica'>
+  /** Where the cluster knows this replica. */
+  readonly url: string
+  readonly token: () => string
+  readonly log: Log
+  /** Called once, if it has to wait. */
+  readonly onConflict: (problem: string) => Promise<void>
+}
+
+const PROBE_MS = 3_000
+const PAUSE_MS = 1_000
+/** In a row: a replica that is only restarting keeps its place. */
+const MISSED_PROBES = 5
+
+/** Must be called before this node listens: `url` may be another name of its own address. */
+export async function untilIdIsFree(claim: Claim): Promise<void> {
+  if (!(await isTaken(claim))) return
+  const {
+    identity: { gid, replica },
+    url,
+    log,
+  } = claim
+  const problem =
+    `--replica ${replica}: replica ${gid}/${replica} is already running at ${url}; correct the ` +
+    'flag, or stop that replica if this node is to replace it'
+  log('error', problem, { event: 'duplicateReplica' })
+  await claim.onConflict(problem)
+  for (let missed = 0; missed < MISSED_PROBES; ) {
+    await sleep(PAUSE_MS)
+    missed = (await isTaken(claim)) ? 0 : missed + 1
+  }
+  log('info', 'the other replica has stopped: taking its place', { url })
+}
+
+/** Every release refuses a peer that has its own id with 409, and logs it. */
+async function isTaken({ identity, url, token }: Claim): Promise<boolean> {
+  const headers = {
+    authorization: `Bearer ${token()}`,
+    'shardglass-cluster': identity.cluster,
+    'shardglass-to': `${identity.gid}/${identity.replica}`,
+    'shardglass-gid': String(identity.gid),
+    'shardglass-replica': String(identity.replica),
+    'shardglass-incarnation': '0',
+  }
+  const connections = new Connections({ perNode: 1 })
+  const request = { method: 'POST', path: '/peer/hello', headers, body: '{}' } as const
+  const answer = await connections.exchange(url, request, { timeoutMs: PROBE_MS })
+  await connections.close()
+  return answer.type === 'answer' && answer.status === 409
+}
