@@ -22,6 +22,10 @@ export function addBackupCommand(program: Command, run: Run): Command {
     .option('--every <duration>', 'with --follow: time between restore points (default: 5s)')
     .option('--full-every <duration>', 'with --follow: time between full backups (default: 24h)')
     .option('--keep <duration>', 'with --follow: how far back restores can go (default: 7d)')
+    .option(
+      '--alert-after <duration>',
+      'when the next backup is overdue, or never (default: 26h; with --follow: 15min)',
+    )
     .addHelpText('after', HELP)
     .action(
       run(async (session, file: string | undefined, flags: BackupFlags) =>

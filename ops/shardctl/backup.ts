@@ -17,6 +17,7 @@ import {
 import { BackupWriter } from '../backup/file-writer.ts'
 import { rateOf } from '../backup/rate-limit.ts'
 import { nodeViews } from '../views/cluster-view.ts'
+import { BackupReporter } from './backup-report.ts'
 import { exitCodeOfSignal } from './job.ts'
 import { Progress } from './progress.ts'
 import { CODE, type Session, say, sayFailure, show, UsageError } from './session.ts'
@@ -28,10 +29,13 @@ export type BackupFlags = {
   readonly every?: string
   readonly fullEvery?: string
   readonly keep?: string
+  readonly alertAfter?: string
 }
 
 type Folder = Pick<ContinuousOptions, 'folder' | 'cutEveryMs' | 'fullEveryMs' | 'keepMs'>
-type Source = Omit<ContinuousOptions, keyof Folder | 'onFile' | 'onObstacle'>
+type Source = Omit<ContinuousOptions, keyof Folder | 'onFile' | 'onObstacle'> & {
+  readonly reporter: BackupReporter
+}
 
 const DURATION_MS_MIN = 100
 /** A replica gets this share of `--timeout` before the next one is tried. */
@@ -46,6 +50,8 @@ export async function backup(
   const target = flags.follow === undefined ? fileOf(file, flags) : folderOf(file, flags)
   const scanBytesPerSecond =
     flags.rate === undefined ? Number.POSITIVE_INFINITY : rateOf(flags.rate)
+  const alertAfter = flags.alertAfter ?? (typeof target === 'string' ? '26h' : '15min')
+  const reporter = new BackupReporter(session, alertAfter)
   const cluster = await clusterOf(session)
   const { shardmasters, token, timeoutMs } = session
   const connections = new Connections({ perNode: 4 })
@@ -54,6 +60,7 @@ export async function backup(
   for (const name of SIGNALS) process.once(name, () => stop.abort(name))
   const source: Source = {
     ...cluster,
+    reporter,
     scanBytesPerSecond,
     allowsLost: flags.allowLost === true,
     silenceMs: timeoutMs * SILENCE_SHARE,
@@ -73,7 +80,7 @@ export async function backup(
     sayFailure({ code: 'aborted', detail: 'interrupted: no backup was made' }, session.isJson)
     return exitCodeOfSignal(stop.signal.reason)
   } finally {
-    await connections.close()
+    await Promise.all([connections.close(), reporter.close()])
   }
 }
 
@@ -111,6 +118,7 @@ async function toFile(
   try {
     const cut = await capture.cut()
     const finished = { cut, written: await file.finish(cut), isFull: true }
+    source.reporter.report()
     progress.clear()
     const result = { file: path, ...resultOf(finished), ...capture.counts }
     if (isPiped) say(session.isJson ? JSON.stringify(result) : textOf(finished))
@@ -130,6 +138,7 @@ async function toFolder(
   await backUpContinuously({
     ...options,
     onFile(finished) {
+      options.reporter.report()
       progress.clear()
       const isNews = session.isJson || finished.isFull || obstacle !== null
       if (isNews) show(session, resultOf(finished), textOf(finished))

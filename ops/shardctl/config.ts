@@ -8,6 +8,7 @@ import type { ChangeOptions } from '../../server/client/shardmaster-client.ts'
 import { escaped } from '../../server/process/log.ts'
 import { nodesOf, placesOf, type ShardMove } from '../../server/shardmaster/config.ts'
 import type { Change } from '../../server/shardmaster/operation.ts'
+import { isRestoring, RESTORE_IN_PROGRESS } from '../../server/shardmaster/restore.ts'
 import { ranges } from '../../server/telemetry/logs/move-lines.ts'
 import { cancellationText, replicaChanges } from '../views/change-details.ts'
 import {
@@ -214,9 +215,10 @@ export function configText(found: ConfigView): string {
   const unowned = found.shards.filter(owner => owner === 0).length
   const lost = unowned === 0 ? '' : `\n${unowned} shards have no group`
   const head = `configuration ${found.num}: ${causeText(found)}`
+  const closed = isRestoring(found) ? `\nclients are refused: ${RESTORE_IN_PROGRESS}` : ''
   const { pinned = [] } = found
   const stays = pinned.length === 0 ? '' : `\npinned: ${ranges(pinned)}`
-  return `${head}\n${columns([['GROUP', 'SHARDS', 'SERVERS'], ...rows])}${lost}${stays}`
+  return `${head}\n${columns([['GROUP', 'SHARDS', 'SERVERS'], ...rows])}${lost}${stays}${closed}`
 }
 
 function causeText({ cause }: ConfigView): string {

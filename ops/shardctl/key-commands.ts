@@ -9,6 +9,7 @@ import { addImportCommand } from './import-command.ts'
 import * as keys from './keys.ts'
 import * as lists from './lists.ts'
 import { lock } from './lock.ts'
+import { addBackupCheck, addRestoreCommand } from './restore-command.ts'
 import { type Run, type Session, UsageError } from './session.ts'
 import { watch } from './watch.ts'
 
@@ -17,7 +18,8 @@ export function addKeyCommands(program: Command, run: Run): void {
   addCommon(program, run)
   addLists(program, run)
   addImportCommand(program, run)
-  addBackupCommand(program, run)
+  addBackupCheck(addBackupCommand(program, run), run)
+  addRestoreCommand(program, run)
 }
 
 /** On one key. */

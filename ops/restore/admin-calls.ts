@@ -1,0 +1,71 @@
+// Requests of backups and restores that the client library does not offer. Each is safe to repeat, and is tried at
+// one replica after the other.
+
+import { jsonOf } from '../../server/client/call-node.ts'
+import { Connections, type Exchange, failure } from '../../server/client/connections.ts'
+import { errorOf, readProblem } from '../../server/client/problem.ts'
+import { type Attempt, CallTime, untilDone } from '../../server/client/retry.ts'
+
+export type Post = Omit<Exchange, 'method'> & { readonly isWrite: boolean }
+
+/** `timeoutMs`: for one attempt. */
+export type Credentials = { readonly token: string; readonly timeoutMs: number }
+
+/** A call may take this many timeouts, so that frozen replicas leave time for the others. */
+const TIMEOUTS = 3
+const RETRIED = new Set([408, 421, 429, 500, 502, 503, 504])
+
+export function jsonPost(path: string, body: object, headers: Post['headers'] = {}): Post {
+  return {
+    path,
+    headers: { ...headers, 'content-type': 'application/json' },
+    body: JSON.stringify(body),
+    isWrite: true,
+  }
+}
+
+export class AdminCalls {
+  private readonly credentials: Credentials
+  private readonly connections = new Connections({ perNode: 2 })
+  private readonly closing = new AbortController()
+  /** Of each group, the replica that responded last. */
+  private readonly preferred = new Set<string>()
+
+  constructor(credentials: Credentials) {
+    this.credentials = credentials
+  }
+
+  /** Resolves to the parsed response. `request` is called for each attempt. */
+  post(replicas: readonly string[], request: () => Post): Promise<unknown> {
+    const urls = replicas.filter(Boolean)
+    let turn = Math.max(
+      0,
+      urls.findIndex(url => this.preferred.delete(url)),
+    )
+    const time = new CallTime(TIMEOUTS * this.credentials.timeoutMs, this.closing.signal)
+    return untilDone(time, () => this.attempt(urls[turn++ % urls.length] ?? '', request()))
+  }
+
+  async close(): Promise<void> {
+    this.closing.abort()
+    await this.connections.close()
+  }
+
+  private async attempt(url: string, { isWrite, ...post }: Post): Promise<Attempt<unknown>> {
+    const { token, timeoutMs } = this.credentials
+    const headers = { ...post.headers, authorization: `Bearer ${token}` }
+    const answer = await this.connections.exchange(
+      url,
+      { ...post, method: 'POST', headers },
+      { timeoutMs },
+    )
+    if (answer.type === 'failed') return { type: 'again', error: failure(answer, isWrite, url) }
+    const { status, body } = answer
+    if (status !== 200) {
+      const error = errorOf(readProblem(status, body), status, isWrite)
+      return { type: RETRIED.has(status) ? 'again' : 'failed', error }
+    }
+    this.preferred.add(url)
+    return { type: 'done', value: jsonOf(body) }
+  }
+}

@@ -1,0 +1,121 @@
+// Compares a part of a backup with the same part of a live cluster, key by key.
+
+import { type ByteString, textOf } from '../../server/base/bytes.ts'
+import { isHiddenEntry } from '../../server/base/lock-entries.ts'
+import type { Clerk, ConfigView, ListedKey } from '../../server/client/clerk.ts'
+import type { RestoreEntry } from '../../server/shardkv/restore/batch.ts'
+import { shardOf } from '../../server/shardmaster/config.ts'
+import { entryOf, type Source } from './replay.ts'
+import { SortedEntries } from './sorted-entries.ts'
+
+export type Selection = {
+  readonly prefix: string
+  /** Numbered as in the live cluster, whose configuration this is. Null: all. */
+  readonly shards: {
+    readonly config: ConfigView
+    readonly selected: readonly number[]
+    /** Those of the selected that are lost. */
+    readonly lost: ReadonlySet<number>
+  } | null
+}
+
+/** `expiresAt`: ms since 1970, null for never. */
+type Saved = { readonly value: Uint8Array; readonly expiresAt: number | null }
+
+/** `version`: of the key in the cluster. */
+export type Difference = { readonly key: string } & (
+  | { readonly type: 'missing'; readonly saved: Saved }
+  | { readonly type: 'changed'; readonly saved: Saved; readonly version: number }
+  | { readonly type: 'extra'; readonly version: number }
+  | { readonly type: 'unchanged' | 'expired' | 'lost' }
+)
+
+/** Keys are sorted behind their shard's number, since selected shards are listed one by one. */
+const SHARD_DIGITS = 7
+const sortKey = (shard: number, key: ByteString) => String(shard).padStart(SHARD_DIGITS, '0') + key
+const bytesOf = (text: string): ByteString => Buffer.from(text).toString('latin1')
+
+export class Comparison {
+  private readonly clerk: Pick<Clerk, 'list'>
+  private readonly source: Source
+  private readonly selection: Selection
+  private readonly saved = new SortedEntries()
+  private readonly cutAt: number
+
+  constructor(clerk: Pick<Clerk, 'list'>, source: Source, selection: Selection) {
+    this.clerk = clerk
+    this.source = source
+    this.selection = selection
+    this.cutAt = Math.min(source.cut.at, Date.now())
+  }
+
+  /** Reads the selected keys from the backup. Lock queues are left out, as they are from lists. */
+  async load(onRead?: (bytes: number) => void): Promise<void> {
+    const { shards } = this.selection
+    const prefix = bytesOf(this.selection.prefix)
+    const selected = new Set(shards?.selected ?? [0])
+    for await (const records of this.source.writes(onRead)) {
+      const entries: RestoreEntry[] = []
+      for (const record of records) {
+        const { key } = record
+        if (!key.startsWith(prefix) || isHiddenEntry(key, prefix)) continue
+        const shard = shards
+          ? shardOf(key, shards.config.partitioner, shards.config.shards.length)
+          : 0
+        if (selected.has(shard))
+          entries.push({ ...entryOf(record, this.source.cut), key: sortKey(shard, key) })
+      }
+      await this.saved.add(entries)
+    }
+  }
+
+  /** Lists the cluster anew on each call. */
+  async *differences(): AsyncGenerator<Difference> {
+    const live = this.liveKeys()
+    let next = await live.next()
+    for await (const { key, value, ttlMs } of this.saved.all()) {
+      if (value === null) continue
+      for (; !next.done && next.value[0] < key; next = await live.next()) yield extra(next.value[1])
+      const listed = !next.done && next.value[0] === key ? next.value[1] : null
+      yield this.compare(key, { value, expiresAt: ttlMs === 0 ? null : this.cutAt + ttlMs }, listed)
+      if (listed !== null) next = await live.next()
+    }
+    for (; !next.done; next = await live.next()) yield extra(next.value[1])
+  }
+
+  close(): Promise<void> {
+    return this.saved.close()
+  }
+
+  private compare(sorted: ByteString, saved: Saved, listed: ListedKey | null): Difference {
+    const key = textOf(sorted.slice(SHARD_DIGITS))
+    // Also if it is in the cluster: somebody has renewed it, as with a lock or a session.
+    if (saved.expiresAt !== null && saved.expiresAt <= Date.now()) return { type: 'expired', key }
+    const shard = Number(sorted.slice(0, SHARD_DIGITS))
+    if (this.selection.shards?.lost.has(shard)) return { type: 'lost', key }
+    if (listed === null) return { type: 'missing', key, saved }
+    const isSame =
+      listed.value?.equals(saved.value) && (listed.ttlMs === null) === (saved.expiresAt === null)
+    return isSame
+      ? { type: 'unchanged', key }
+      : { type: 'changed', key, saved, version: listed.version }
+  }
+
+  private async *liveKeys(): AsyncGenerator<readonly [sorted: ByteString, ListedKey], void> {
+    const { prefix, shards } = this.selection
+    for (const shard of shards?.selected ?? [0]) {
+      if (shards?.lost.has(shard)) continue
+      for await (const listed of this.clerk.list({
+        prefix,
+        values: true,
+        ...(shards && { shard }),
+      })) {
+        yield [sortKey(shard, bytesOf(listed.key)), listed]
+      }
+    }
+  }
+}
+
+function extra({ key, version }: ListedKey): Difference {
+  return { type: 'extra', key, version }
+}

@@ -1,0 +1,63 @@
+// Restores keys into a live cluster with ordinary writes, which watchers see. Each is conditional on the version that
+// was compared, so it never overwrites what a client has written since.
+
+import type { Clerk, Operation } from '../../server/client/clerk.ts'
+import type { Difference } from './differences.ts'
+import type { Pace } from './replay.ts'
+
+export type Policy = {
+  /** Keys that exist keep their values. */
+  readonly onlyMissing?: boolean
+  /** Keys that the backup does not have are deleted. */
+  readonly deleteExtra?: boolean
+}
+
+/** `skipped`: a client wrote the key between the comparison and the restore's write. */
+export type Applied = { written: number; deleted: number; skipped: number }
+
+/** Other clients wait behind each batch. */
+const BATCH_KEYS = 500
+const BATCH_BYTES = 512 * 1024
+
+/** Null: the key stays as it is. */
+export function operationFor(difference: Difference, policy: Policy): Operation | null {
+  const { type, key } = difference
+  if (type === 'extra' && policy.deleteExtra) {
+    return { op: 'delete', key, condition: { ifVersion: difference.version } }
+  }
+  if (type !== 'missing' && (type !== 'changed' || policy.onlyMissing)) return null
+  const { value, expiresAt } = difference.saved
+  const ttlMs = expiresAt === null ? undefined : expiresAt - Date.now()
+  if (ttlMs !== undefined && ttlMs <= 0) return null
+  const condition =
+    type === 'missing' ? ({ ifAbsent: true } as const) : { ifVersion: difference.version }
+  return { op: 'put', key, value, ttlMs, condition }
+}
+
+export async function applyDifferences(
+  clerk: Pick<Clerk, 'batch'>,
+  differences: AsyncIterable<Difference>,
+  options: Policy & Pick<Pace, 'throttle'>,
+): Promise<Readonly<Applied>> {
+  const applied: Applied = { written: 0, deleted: 0, skipped: 0 }
+  const batch: Difference[] = []
+  let bytes = 0
+  const flush = async (): Promise<void> => {
+    await options.throttle?.(bytes)
+    bytes = 0
+    // Made only now, so that the wait counts against their TTLs.
+    const operations = batch.splice(0).flatMap(one => operationFor(one, options) ?? [])
+    for (const [index, result] of (await clerk.batch(operations)).entries()) {
+      if (result.type === 'failed') throw result.error
+      if (result.type !== 'written') applied.skipped += 1
+      else applied[operations[index]?.op === 'delete' ? 'deleted' : 'written'] += 1
+    }
+  }
+  for await (const difference of differences) {
+    if (operationFor(difference, options) === null) continue
+    bytes += difference.key.length + ('saved' in difference ? difference.saved.value.length : 0)
+    if (batch.push(difference) >= BATCH_KEYS || bytes >= BATCH_BYTES) await flush()
+  }
+  await flush()
+  return applied
+}

@@ -1,0 +1,68 @@
+// Opens the backup that a command names: a file, a folder, or a pipe.
+
+import { fstatSync, statSync } from 'node:fs'
+import { isCode } from '../../server/credentials/secrets.ts'
+import { escaped } from '../../server/process/log.ts'
+import { bytesText, durationText } from '../archive/figures.ts'
+import { BackupError } from '../backup/frames.ts'
+import { type BackupFile, fileAt, isoOf, type Snapshot } from '../backup/snapshot.ts'
+import type { ScratchFile } from '../restore/scratch-file.ts'
+import type { Progress } from './progress.ts'
+import { CODE, type Output, sayFailure, UsageError } from './session.ts'
+
+/** Standard input or a named pipe, which can be read only once; null for a file or a folder. */
+export function pipeAt(path: string): BackupFile | null {
+  if (path === '-') {
+    if (process.stdin.isTTY || fstatSync(0).isDirectory()) {
+      throw new UsageError('standard input must be a pipe or a backup file')
+    }
+    return { name: 'standard input', read: () => process.stdin }
+  }
+  const stats = statSync(path, { throwIfNoEntry: false })
+  if (stats === undefined) throw new BackupError('no-backup', `${path} does not exist`)
+  return stats.isFile() || stats.isDirectory() ? null : fileAt(path)
+}
+
+/** The first reading keeps a copy for the later ones. */
+export function rereadable(pipe: BackupFile, copy: ScratchFile): BackupFile {
+  async function* copying(): AsyncGenerator<Uint8Array> {
+    for await (const chunk of pipe.read()) {
+      await copy.append(chunk)
+      yield chunk
+    }
+  }
+  return { name: pipe.name, read: () => (copy.size === 0 ? copying() : copy.chunks()) }
+}
+
+/** Shows the bytes that are reported to the result. */
+export function meter(
+  progress: Progress,
+  activity: string,
+  total?: number,
+): (bytes: number) => void {
+  let done = 0
+  return bytes => {
+    done += bytes
+    const share = total ? ` of ${bytesText(total)} (${Math.floor((100 * done) / total)}%)` : ''
+    progress.show(`${activity}: ${bytesText(done)}${share}`)
+  }
+}
+
+export function backupJson({ id, origin, cut, files, bytes, records }: Snapshot): object {
+  return { at: isoOf(cut.at), ...origin, config: cut.config, files, bytes, records, checksum: id }
+}
+
+export function backupText({ origin, cut }: Snapshot): string {
+  const ageMs = Date.now() - cut.at
+  const age = `${durationText(1000 * Math.abs(ageMs))} ${ageMs < 0 ? 'ahead of this clock' : 'ago'}`
+  return `backup of cluster ${escaped(origin.cluster)} as of ${isoOf(cut.at)} (${age})`
+}
+
+/** Reports a backup that cannot be used, and rethrows any other error. */
+export function refuseBackup(error: unknown, { isJson }: Output): number {
+  const isUnreadable = ['EACCES', 'ENOTDIR', 'EISDIR'].some(code => isCode(error, code))
+  if (!(error instanceof BackupError || (isUnreadable && error instanceof Error))) throw error
+  const code = error instanceof BackupError ? error.code : 'no-backup'
+  sayFailure({ code, detail: error.message }, isJson)
+  return code === 'no-backup' ? CODE.usage : CODE.refused
+}

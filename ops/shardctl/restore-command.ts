@@ -1,0 +1,48 @@
+// `shardctl restore` and `backup check`, as their help shows them. Their code is loaded when they run.
+
+import { type Command, Option } from 'commander'
+import type { RestoreFlags } from './restore.ts'
+import type { Output, Run } from './session.ts'
+
+const HELP = `
+Needs an admin token. An interrupted restore resumes when you run it again.
+
+Examples:
+  shardctl restore nightly.backup
+  shardctl restore backups --at "14:02 UTC" --prefix users/
+  shardctl restore backups --shard 32-39`
+
+export function addRestoreCommand(program: Command, run: Run): void {
+  const others = ['at', 'prefix', 'shard', 'onlyMissing', 'deleteExtra', 'dryRun']
+  program
+    .command('restore [backup]')
+    .description('restore a backup file or folder, or - for standard input, into an empty cluster')
+    .option('--at <time>', 'the last cut up to this time, such as "14:02 UTC" or "10min ago"')
+    .option('--prefix <text>', 'only keys with this prefix, into a live cluster')
+    .option('--shard <shards>', 'only these shards of a live cluster: 17, or 3,5-7')
+    .option('--only-missing', 'with --prefix or --shard: do not overwrite existing keys')
+    .option('--delete-extra', 'with --prefix or --shard: delete keys that the backup does not have')
+    .option('--yes', 'with --prefix or --shard: do not ask after the preview')
+    .option('--dry-run', 'check and preview; change nothing')
+    .option('--rate <size>', 'at most this much data per second, such as 20MB')
+    .addOption(
+      new Option('--abandon', 'give up an unfinished restore and discard its data').conflicts(
+        others,
+      ),
+    )
+    .addHelpText('after', HELP)
+    .action(
+      run(async (session, path: string | undefined, flags: RestoreFlags) =>
+        (await import('./restore.ts')).restore(session, path, flags),
+      ),
+    )
+}
+
+export function addBackupCheck(backup: Command, run: Run): void {
+  const check = async (output: Output, path: string): Promise<number> =>
+    (await import('./backup-check.ts')).check(output, path)
+  backup
+    .command('check <backup>')
+    .description('verify a backup file or folder, or - for standard input; needs no cluster')
+    .action(run(check, check))
+}
