@@ -46,6 +46,11 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
     'pass many waiters through one lock, beside etcd',
     '[--waiters 100] [--hold-ms 10] [--rounds 3]',
   ],
+  backup: [
+    'backup/run-backup.ts',
+    'speed and memory of backup and restore, and what --follow costs clients',
+    '[--measure speed,follow,memory] [--speed-mb 30] [--memory-mb 200,2000] [--seconds 12] [--pairs 2]',
+  ],
   job: [
     'run-job.ts',
     'import files, reconfigure, kill nodes, and read everything back',
