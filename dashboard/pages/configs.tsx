@@ -168,6 +168,9 @@ function what({ cause, num }: ConfigView): string {
   if (Array.isArray(cause.moves)) return plural(cause.moves.length, 'shard')
   if (cause.op === 'join' || cause.op === 'leave') return `group ${text(cause.gid)} ${cause.op}s`
   if (cause.op === 'rebuild') return 'shardmasters rebuilt'
+  if (cause.op === 'recover' || cause.op === 'abandon')
+    return `group ${text(cause.gid)} ${cause.op}ed`
+  if (cause.op === 'reopen') return 'lost shards begin empty'
   if (cause.op === 'address') return `replicas of group ${text(cause.gid)}`
   return num === 0 ? 'initial configuration' : (cancellationText(cause) ?? text(cause.op))
 }

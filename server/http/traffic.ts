@@ -19,6 +19,8 @@ export const REQUEST_OPS = [
     'moves',
     'address',
     'cancel',
+    'reopen',
+    'abandon',
     'restore',
     'other',
   ] as const),

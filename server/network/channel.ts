@@ -28,6 +28,7 @@ export type PeerState = Address & {
   readonly roundTripMicros: number | null
   /** Null as long as there is no connection. */
   readonly versions: Versions | null
+  readonly incarnation: string | null
 }
 
 /** A channel that broke sooner than this after it opened counts as one more failed dial. */
@@ -71,6 +72,7 @@ export class PeerChannel {
       gid: to.address.gid,
       replica: to.address.replica,
       isConnected: link !== null,
+      incarnation: link?.peer.incarnation ?? null,
       queuedFrames: queue.length,
       queuedBytes: queue.bytes,
       roundTripMicros: link?.roundTripMicros ?? null,

@@ -13,6 +13,7 @@ import { DASHBOARD_MUTANTS } from './dashboard.ts'
 import { DISK_MUTANTS } from './disks.ts'
 import { EXPIRY_MUTANTS } from './expiry.ts'
 import { EXTENDED_WRITE_MUTANTS } from './extended-writes.ts'
+import { GROUP_RECOVERY_MUTANTS } from './group-recovery.ts'
 import { LIST_MUTANTS } from './lists.ts'
 import { LIFE_MUTANTS } from './lives.ts'
 import { LOCK_MUTANTS } from './locks.ts'
@@ -60,6 +61,7 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...BULK_MUTANTS,
   ...MOVE_MUTANTS,
   ...CANCEL_MUTANTS,
+  ...GROUP_RECOVERY_MUTANTS,
   ...LIFE_MUTANTS,
   ...REBUILD_MUTANTS,
   ...ADDRESS_MUTANTS,

@@ -162,6 +162,39 @@ const handoffs: readonly Panel[] = [
   },
   {
     kind: 'lines',
+    title: 'Lost and suspended shards',
+    description:
+      'After a forced recovery: shards without data, and shards that are not reconciled yet. Neither are served.',
+    unit: 'count',
+    width: 12,
+    page: '/handoffs',
+    queries: [
+      {
+        expr: `max by (group, state) (${chosen('recovery_shards')})`,
+        legend: `${GROUP} {{state}}`,
+      },
+    ],
+  },
+  {
+    kind: 'lines',
+    title: 'Recovery steps',
+    description: 'Per 10 minutes: what recoveries did to shards, and to transactions in doubt.',
+    unit: 'count',
+    width: 12,
+    page: '/handoffs',
+    queries: [
+      {
+        expr: `max by (group, outcome) (increase(${chosen('recovery_steps_total')}[10m]))`,
+        legend: `${GROUP} shards {{outcome}}`,
+      },
+      {
+        expr: `max by (group, outcome) (increase(${chosen('recovery_transactions_total')}[10m]))`,
+        legend: `${GROUP} transactions {{outcome}}`,
+      },
+    ],
+  },
+  {
+    kind: 'lines',
     title: 'Handoff duration by phase',
     description:
       'p95 over the last hour. receive: until the destination serves, including queueing and copying. send: from freeze to release, roughly the client pause. sweep: deletion.',

@@ -153,6 +153,7 @@ const STATUS_MEMBERS = {
       replica: whole,
       isConnected: { type: 'boolean' },
       queuedFrames: whole,
+      incarnation: { type: ['string', 'null'] },
       queuedBytes: whole,
       roundTripMicros: { type: ['number', 'null'] },
       versions: {
@@ -241,6 +242,15 @@ const CONFIG = {
     shards: { ...wholes, description: 'shard to owning gid, 0 for none' },
     groups: { type: 'object', additionalProperties: texts, description: 'gid to base URLs' },
     partitioner: { type: 'string', enum: ['hash', 'first-byte'] },
+    epoch: {
+      ...whole,
+      description: 'all new versions are higher; rises with each recovery and restore',
+    },
+    abandoned: {
+      type: 'object',
+      additionalProperties: whole,
+      description: 'gid to the configuration that abandoned it',
+    },
     pinned: { ...wholes, description: 'pinned shards, which joins and leaves do not move' },
     addresses: {
       type: 'object',
@@ -271,6 +281,9 @@ const CONFIG = {
             'address',
             'cancel',
             'cancelled',
+            'recover',
+            'reopen',
+            'abandon',
             'restore',
           ],
         },
@@ -353,6 +366,12 @@ export const SHARDMASTER_SCHEMAS = {
   },
   get Restore() {
     return input(CHANGE_SCHEMAS.restore)
+  },
+  get Reopen() {
+    return input(CHANGE_SCHEMAS.reopen)
+  },
+  get Abandon() {
+    return input(CHANGE_SCHEMAS.abandon)
   },
   get Cancel() {
     return input(CHANGE_SCHEMAS.cancel)

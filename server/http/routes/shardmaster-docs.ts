@@ -13,6 +13,8 @@ const EXAMPLES: Readonly<Record<string, object>> = {
   join: { gid: 3, servers: ['http://127.0.0.1:4231'], reason: 'add capacity' },
   leave: { gid: 3 },
   restore: { step: 'abandon', backup: '0'.repeat(64), version: 0 },
+  reopen: { shards: [3, 4], reason: 'no backup' },
+  abandon: { gid: 3 },
   cancel: { gid: 1, reason: 'wrong group' },
   move: { shard: 0, gid: 1 },
   moves: {
@@ -74,6 +76,16 @@ export const CHANGE_DOC = {
     'Address',
     "Set the addresses of a group's replicas, in order of id; '' removes a replica, and " +
       'extra entries add replicas. Group 0 is the shardmasters',
+  ),
+  reopen: changeDoc(
+    'reopen',
+    'Reopen',
+    'Let lost shards begin empty. Shards that are not lost keep their keys',
+  ),
+  abandon: changeDoc(
+    'abandon',
+    'Abandon',
+    'Stop waiting for a group that has left and is gone for good. Shards that only it had become lost',
   ),
   cancel: changeDoc(
     'cancel',

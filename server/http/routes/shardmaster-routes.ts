@@ -93,6 +93,8 @@ export const CHANGE_SCHEMAS = {
     version: z.int().min(0).max(BACKUP_VERSION_MAX),
     reason,
   }),
+  reopen: z.strictObject({ shards: z.array(z.int().min(0)).min(1), reason }),
+  abandon: z.strictObject({ gid: gid.min(1), reason }),
   cancel: z.strictObject({
     gid: gid.optional(),
     shards: z.array(z.int()).optional(),
@@ -113,6 +115,11 @@ export function shardmasterRoutes(options: ShardmasterRoutesOptions): readonly R
       gid,
       servers,
     })),
+    changeRoute(options, 'reopen', CHANGE_SCHEMAS.reopen, ({ shards }) => ({
+      op: 'reopen',
+      shards,
+    })),
+    changeRoute(options, 'abandon', CHANGE_SCHEMAS.abandon, ({ gid }) => ({ op: 'abandon', gid })),
     changeRoute(options, 'cancel', cancel, ({ gid = 0, shards = [], force = false }) => ({
       op: 'cancel',
       gid,

@@ -38,6 +38,8 @@ const ON_MASTERS = [
   'moves',
   'address',
   'cancel',
+  'reopen',
+  'abandon',
 ]
 
 const TIMED = REQUEST_OPS.filter(op => op !== 'watch' && op !== 'other')

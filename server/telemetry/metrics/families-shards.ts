@@ -3,6 +3,7 @@
 
 import { GROUPS_MAX, SHARD_EXACT_KEYS } from '../../base/limits.ts'
 import { RESET_REASONS } from '../../http/watch/reset.ts'
+import { SHARD_OUTCOMES, TRANSACTION_OUTCOMES } from '../../shardkv/recovery/event.ts'
 import {
   counter,
   GROUPS,
@@ -21,6 +22,17 @@ export const SHARD_FAMILIES = {
   shards: gauge(GROUPS, 'Shards held here, by phase', {
     phase: ['awaited', 'serving', 'leaving', 'releasing', 'kept'],
   }),
+  recovery_shards: gauge(GROUPS, 'Shards held here that a recovery has left unavailable', {
+    state: ['lost', 'suspended'],
+  }),
+  recovery_steps_total: counter(GROUPS, 'Shards that recoveries have acted on, by outcome', {
+    outcome: [...SHARD_OUTCOMES],
+  }),
+  recovery_transactions_total: counter(
+    GROUPS,
+    'Parts of transactions that a recovery left in doubt, by outcome',
+    { outcome: [...TRANSACTION_OUTCOMES] },
+  ),
   shard_serving: gauge(
     GROUPS,
     '1 when this replica would serve the shard, 0 otherwise; omitted above 256 shards',
@@ -102,7 +114,19 @@ export const SHARD_FAMILIES = {
   ),
   master_shard_spread: gauge(MASTERS, 'Most shards of a group minus fewest; 0 or 1 when balanced'),
   master_changes_total: counter(MASTERS, 'Configuration changes, by outcome', {
-    op: ['join', 'leave', 'move', 'moves', 'address', 'cancel', 'cancelled', 'restore'],
+    op: [
+      'join',
+      'leave',
+      'move',
+      'moves',
+      'address',
+      'cancel',
+      'cancelled',
+      'recover',
+      'reopen',
+      'abandon',
+      'restore',
+    ],
     result: ['decided', 'unknown-group', 'conflict', 'bad-request', 'condition-failed'],
   }),
   master_shards_moved_total: counter(MASTERS, 'Shards reassigned by configuration changes'),

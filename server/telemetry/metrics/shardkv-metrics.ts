@@ -44,6 +44,9 @@ export function shardkvSources(numbers: ShardkvNumbers): OwnSources {
       const { absent, ...held } = status().phases
       return by('phase', Object.entries(held))
     },
+    recovery_shards: () => unavailable(status()),
+    recovery_steps_total: () => by('outcome', Object.entries(shards.reconciled)),
+    recovery_transactions_total: () => by('outcome', Object.entries(shards.resolved)),
     config_number: () => status().config ?? -1,
     config_heard_number: () => Math.max(shards.heard, status().config ?? -1),
     config_settled_number: () => shards.settled,
@@ -51,6 +54,14 @@ export function shardkvSources(numbers: ShardkvNumbers): OwnSources {
     reconfiguration_duration_seconds: () => shards.reconfigurations,
   }
   return { kind: 'shardkv', sources }
+}
+
+function unavailable({ shards }: ShardkvStatus): Iterable<Sample> {
+  const held = shards.filter(({ phase }) => phase === 'serving' || phase === 'leaving')
+  return by('state', [
+    ['lost', held.filter(one => one.isLost && !one.isSuspended).length],
+    ['suspended', held.filter(one => one.isSuspended).length],
+  ])
 }
 
 type ByShard = 'shard_serving' | 'shard_keys' | 'shard_bytes' | 'shard_operations_total'
@@ -70,7 +81,9 @@ function byShard({ status, shardCount, traffic }: ShardkvNumbers): SourcesOf<ByS
 
 /** All shards of the cluster, so that one which nobody serves is seen. */
 function servingShards({ shards }: ShardkvStatus, count: number): Iterable<Sample> {
-  const serving = new Set(shards.filter(({ phase }) => phase === 'serving').map(one => one.shard))
+  const serving = new Set(
+    shards.filter(one => one.phase === 'serving' && !one.isSuspended).map(one => one.shard),
+  )
   return by(
     'shard',
     Array.from({ length: count }, (_, shard) => [shard, Number(serving.has(shard))]),

@@ -1,0 +1,158 @@
+// Forced recovery of a group over HTTP, for shardctl and the dashboard: preview, confirm, and reopen what was lost.
+
+import { setTimeout as sleep } from 'node:timers/promises'
+import { GROUP_SILENT_MS, HISTORY_MAX } from '../../server/base/limits.ts'
+import { callNode } from '../../server/client/call-node.ts'
+import type { ConfigView } from '../../server/client/config-decode.ts'
+import { failure } from '../../server/client/connections.ts'
+import { errorOf, readProblem } from '../../server/client/problem.ts'
+import type { ShardmasterClient } from '../../server/client/shardmaster-client.ts'
+import { nodesOf, placesOf } from '../../server/shardmaster/config.ts'
+import { RETRY_HINT } from '../../server/shardmaster/recovery-guard.ts'
+import { nodeViews } from './cluster-view.ts'
+import {
+  previewRecovery,
+  type RecoveryPreview,
+  type RecoveryRefusal,
+  type Survivor,
+} from './recovery-preview.ts'
+import type { NodeStatus, NodeView } from './recovery-status.ts'
+
+export type ClusterAccess = { readonly shardmasters: ShardmasterClient; readonly token: string }
+
+export type RecoveryResult = {
+  readonly type: 'decided'
+  /** False: the survivor has exited and is not back yet. */
+  readonly isLeading: boolean
+  readonly lost: readonly number[]
+  /** Shards that are suspended or awaited still. */
+  readonly pending: readonly number[]
+}
+
+/** The survivor asks the shardmasters twice. */
+const REQUEST_MS = 10_000
+const POLL_MS = 100
+const RESTART_MS = 30_000
+/** Copying or deleting large shards takes longer, and needs no operator. */
+const RECONCILE_MS = 10_000
+
+/** Changes nothing. Rejects with a ShardglassError if the shardmasters cannot be reached, from here or from the survivor. */
+export async function previewGroupRecovery(
+  { shardmasters, token }: ClusterAccess,
+  gid: number,
+  from?: string,
+): Promise<RecoveryPreview | RecoveryRefusal> {
+  const members = await shardmasters.members()
+  const configs = gid === 0 ? [] : await shardmasters.history(HISTORY_MAX)
+  const groups = { ...everyGroupIn(configs), ...members }
+  const places = groups[gid]
+  if (places === undefined) return { type: 'refused', detail: `there is no group ${gid}` }
+  const views = await nodeViews([...new Set(Object.values(groups).flat())].filter(Boolean), token)
+  const preview = previewRecovery({ gid, from, places, configs, views })
+  if (preview.type === 'refused' || gid === 0) return preview
+  const survivor = views.find(({ url }) => url === preview.chosen.url)
+  const knowsDryRun = (survivor?.status?.rules?.newest ?? 0) >= 3
+  return (knowsDryRun ? await post(token, preview.chosen, '&dryRun=true') : null) ?? preview
+}
+
+/** `onDecided` is called when there is no way back. */
+export async function confirmGroupRecovery(
+  { shardmasters, token }: ClusterAccess,
+  preview: RecoveryPreview,
+  {
+    reason,
+    onDecided,
+  }: { readonly reason?: string | undefined; readonly onDecided?: () => void } = {},
+): Promise<RecoveryResult | RecoveryRefusal> {
+  const { gid, places, chosen, reconciles, shards } = preview
+  const why = reason || `recovered from ${gid}/${chosen.replica}`
+  const refusal = await post(token, chosen, reconciles ? `&reason=${encodeURIComponent(why)}` : '')
+  if (refusal !== null) return refusal
+  onDecided?.()
+  const read = async () => (await nodeViews([chosen.url], token))[0]?.status ?? null
+  const leads = (status: NodeStatus | null) =>
+    status?.role === 'leader' && status.formation !== chosen.formation
+  const result = { type: 'decided', isLeading: true, lost: [], pending: [] } as const
+  if (!leads(await poll(read, leads, RESTART_MS))) return { ...result, isLeading: false }
+  if (!reconciles) {
+    // With its addresses on record, the survivor promotes the replicas that come back empty.
+    await shardmasters.address(gid, places, { reason: why })
+    return result
+  }
+  const isDone = (status: NodeStatus | null) =>
+    (status?.machine.config ?? 0) >= (status?.machine.recovery?.config ?? 1) &&
+    pendingAt(status).every(shard => shards.waiting.includes(shard))
+  const pending = pendingAt(await poll(read, isDone, RECONCILE_MS))
+  return { ...result, pending, lost: await lostShards({ shardmasters, token }) }
+}
+
+/** As the leaders of the groups report them. */
+export async function lostShards({
+  shardmasters,
+  token,
+}: ClusterAccess): Promise<readonly number[]> {
+  return lostIn(await nodeViews(nodesOf(await shardmasters.query()), token))
+}
+
+export function lostIn(views: readonly NodeView[]): readonly number[] {
+  const held = views.flatMap(({ status }) =>
+    status?.role === 'leader' ? status.machine.shards : [],
+  )
+  const lost = held.filter(
+    ({ phase, isLost, isSuspended }) =>
+      isLost && !isSuspended && (phase === 'serving' || phase === 'leaving'),
+  )
+  return [...new Set(lost.map(({ shard }) => shard))].sort((one, other) => one - other)
+}
+
+/** A group that has left may still hold shards. `configs`: newest first. */
+function everyGroupIn(configs: readonly ConfigView[]): ConfigView['groups'] {
+  const groups: Record<string, readonly string[]> = {}
+  for (const config of configs) {
+    for (const gid of Object.keys(config.groups))
+      groups[gid] ??= placesOf(config, Number(gid)) ?? []
+  }
+  return groups
+}
+
+function pendingAt(status: NodeStatus | null): readonly number[] {
+  return (status?.machine.shards ?? [])
+    .filter(
+      ({ phase, isSuspended }) => phase === 'awaited' || (isSuspended && phase !== 'releasing'),
+    )
+    .map(({ shard }) => shard)
+}
+
+/** Null: granted. A group that has just failed counts as alive for a few seconds, which are waited out. */
+function post(
+  token: string,
+  { url, formation }: Survivor,
+  query: string,
+): Promise<RecoveryRefusal | null> {
+  const path = `/v1/recover?formation=${encodeURIComponent(formation)}${query}`
+  const isWrite = !query.startsWith('&dryRun')
+  const attempt = async (): Promise<RecoveryRefusal | null> => {
+    const answer = await callNode(url, { method: 'POST', path, token, timeoutMs: REQUEST_MS })
+    if (answer.type === 'failed') throw failure(answer, isWrite, url)
+    if (answer.status === 200) return null
+    const error = errorOf(readProblem(answer.status, answer.body), answer.status, isWrite)
+    if (answer.status >= 500) throw error
+    return { type: 'refused', detail: error.detail }
+  }
+  return poll(attempt, refusal => !refusal?.detail.endsWith(RETRY_HINT), GROUP_SILENT_MS + 2_000)
+}
+
+/** The last value that was read, done or not. */
+async function poll<T>(
+  read: () => Promise<T>,
+  isDone: (value: T) => boolean,
+  ms: number,
+): Promise<T> {
+  const deadline = performance.now() + ms
+  for (;;) {
+    const isLast = performance.now() >= deadline
+    const value = await read()
+    if (isLast || isDone(value)) return value
+    await sleep(POLL_MS)
+  }
+}

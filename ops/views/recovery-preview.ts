@@ -1,0 +1,121 @@
+// The preview of a forced recovery: from which replica, what becomes of each shard, and what must be switched off.
+// A pure function of what the nodes have reported.
+
+import type { ConfigView } from '../../server/client/config-decode.ts'
+import { isFormerOf } from '../../server/paxos/forced-recovery.ts'
+import { standingOf } from '../shardctl/standing.ts'
+import type { NodeStatus, NodeView } from './recovery-status.ts'
+import { type ShardFates, shardFates } from './shard-fates.ts'
+
+export type Survivor = {
+  readonly url: string
+  readonly replica: number
+  readonly decided: number
+  readonly accepted: number
+  readonly formation: string
+  readonly voters: number
+}
+
+export type RecoveryPreview = {
+  readonly type: 'preview'
+  readonly gid: number
+  /** Base URLs of the group by replica id, '' where there is none. */
+  readonly places: readonly string[]
+  readonly chosen: Survivor
+  readonly left: readonly Survivor[]
+  /** Voters that do not respond. If they still run, they acknowledge writes until they learn of the recovery. */
+  readonly switchOff: readonly { readonly replica: number; readonly url: string }[]
+  readonly shards: ShardFates
+  readonly waitsFor: readonly number[]
+  /** Shards, of any group, with transactions in progress. */
+  readonly unfinished: readonly number[]
+  /** False below cluster version 3: versions do not jump, and lost shards stay awaited. */
+  readonly reconciles: boolean
+}
+
+export type RecoveryRefusal = { readonly type: 'refused'; readonly detail: string }
+
+export type RecoveryFacts = {
+  readonly gid: number
+  /** The id of the replica to recover from; default: the most up to date. */
+  readonly from?: string | undefined
+  readonly places: readonly string[]
+  /** In any order; from before the survivor's, if possible. */
+  readonly configs: readonly ConfigView[]
+  /** Of all groups, also those that have left. */
+  readonly views: readonly NodeView[]
+}
+
+type Candidate = { readonly survivor: Survivor; readonly status: NodeStatus }
+
+export function previewRecovery(facts: RecoveryFacts): RecoveryPreview | RecoveryRefusal {
+  const { gid, from, places, views } = facts
+  const candidates = candidatesIn(gid, views)
+  const voters = candidates.filter(({ status }) => status.role !== 'stranger')
+  const best =
+    from === undefined
+      ? voters[0]
+      : candidates.find(({ status }) => String(status.replica) === from)
+  if (best === undefined) return { type: 'refused', detail: whyNone(facts, candidates) }
+  const detail = whyNeedless(facts, voters)
+  if (detail !== null) return { type: 'refused', detail }
+  const statuses = views.flatMap(({ status }) => status ?? [])
+  const leaders = statuses.filter(
+    one => one.role === 'leader' && one.gid !== gid && !isFenced(one) && !one.machine.isDataMissing,
+  )
+  const configs = gid === 0 ? [] : facts.configs.toSorted((one, other) => one.num - other.num)
+  const held = [best.status, ...leaders].flatMap(({ machine }) => machine.shards)
+  const ids = new Set([
+    ...best.status.members.map(({ replica }) => replica),
+    ...places.flatMap((url, id) => (url ? [id] : [])),
+  ])
+  const silent = [...ids].filter(id => !statuses.some(one => one.gid === gid && one.replica === id))
+  return {
+    ...{ type: 'preview', gid, places, chosen: best.survivor },
+    left: [...new Set([...voters, best])].map(({ survivor }) => survivor),
+    switchOff: silent.map(replica => ({ replica, url: places[replica] ?? '' })),
+    ...shardFates({ survivor: best.status, leaders, configs }),
+    unfinished: [...new Set(held.flatMap(({ shard, unfinished }) => (unfinished ? [shard] : [])))],
+    reconciles: gid !== 0 && statuses.some(({ rules }) => (rules?.current ?? 0) >= 3),
+  }
+}
+
+/** The best first: the log of the latest recovery, and of that the longest. */
+function candidatesIn(gid: number, views: readonly NodeView[]): readonly Candidate[] {
+  const candidates = views.flatMap(({ url, status }) => {
+    if (status?.gid !== gid || status.formation === null) return []
+    const { replica, slots, log, members, formation } = status
+    const { decided } = slots
+    if (status.role === 'stranger' && decided === 0) return []
+    const accepted = Math.max(decided, slots.first + log.entries - 1)
+    return [
+      { status, survivor: { url, replica, decided, accepted, formation, voters: members.length } },
+    ]
+  })
+  return candidates.sort(({ survivor: one }, { survivor: other }) => {
+    if (isFormerOf(one.formation, other.formation)) return 1
+    return isFormerOf(other.formation, one.formation) ? -1 : other.accepted - one.accepted
+  })
+}
+
+function whyNone({ gid, from }: RecoveryFacts, [learner]: readonly Candidate[]): string {
+  if (from !== undefined) return `replica ${from} is unreachable, or has no data`
+  if (learner === undefined) return 'none of its replicas is reachable with its data'
+  return `only learners are reachable: to recover from one, add --from ${gid}/${learner.status.replica}`
+}
+
+function whyNeedless(
+  { gid, places, views }: RecoveryFacts,
+  voters: readonly Candidate[],
+): string | null {
+  const newest = voters[0]?.survivor
+  const peers = voters.filter(({ status }) => status.formation === newest?.formation)
+  if (newest === undefined || peers.some(({ status }) => isFenced(status))) return null
+  const reachable = peers.length + standingOf(String(gid), places, views).leavers.length
+  if (reachable * 2 <= newest.voters) return null
+  return `${reachable} of ${newest.voters} replicas are reachable: nothing is lost, they will elect a leader`
+}
+
+function isFenced({ machine }: NodeStatus): boolean {
+  return machine.recovery?.isFenced === true
+}

@@ -1,0 +1,138 @@
+// What a recovery from one replica will do to each shard, forecast from the configurations and the nodes' statuses.
+// The groups decide for themselves afterwards (server/shardkv/recovery/): this only informs the operator.
+
+import { isRecord } from '../../server/base/json.ts'
+import type { ConfigView } from '../../server/client/config-decode.ts'
+import type { HeldShard, NodeStatus } from './recovery-status.ts'
+
+export type ShardFates = {
+  /** Continue from the survivor's copy, here or at their next owner. Later writes are lost. */
+  readonly kept: number[]
+  /** Another group has installed them. Nothing is lost. */
+  readonly dropped: number[]
+  /** Still at their source. Only writes that the lost replicas took since the handover are lost. */
+  readonly fetched: number[]
+  /** No group has them. */
+  readonly lost: number[]
+  /** Depend on groups without a reachable leader, and may turn out to be any of the above. */
+  readonly waiting: number[]
+}
+
+type Evidence = {
+  readonly survivor: NodeStatus
+  /** Of the other groups. */
+  readonly leaders: readonly NodeStatus[]
+  /** Oldest first. */
+  readonly configs: readonly ConfigView[]
+}
+
+type Holdings = { readonly adopted: number; readonly shards: ReadonlyMap<number, HeldShard> }
+/** From configuration `config` on, the shard belongs to group `gid`. */
+type Stop = { readonly config: number; readonly gid: number }
+
+/** `waitsFor`: the groups on which the waiting shards depend. */
+export function shardFates({ survivor, leaders, configs }: Evidence): {
+  readonly shards: ShardFates
+  readonly waitsFor: readonly number[]
+} {
+  const shards: ShardFates = { kept: [], dropped: [], fetched: [], lost: [], waiting: [] }
+  const waitsFor = new Set<number>()
+  const { gid } = survivor
+  const own = holdingsOf(survivor)
+  const others = new Map(leaders.map(leader => [leader.gid, holdingsOf(leader)]))
+  const cancelled = configs.map(cancelledBy)
+  for (const shard of configs.at(-1)?.shards.keys() ?? []) {
+    const held = own.shards.get(shard)
+    const route = routeOf(shard, configs, cancelled)
+    const ahead = stopsAhead(route, gid, held, own.adopted)
+    if (!isWhole(held) && ahead.length === 0) continue
+    const isFirstOwner = held === undefined && ahead[0] === route[0] && configs[0]?.num === 0
+    const source = route.findLast(({ config }) => config < (ahead[0]?.config ?? 0))?.gid ?? gid
+    const involved = [source, ...ahead.map(stop => stop.gid)]
+    const silent = involved.filter(other => other !== gid && !others.has(other))
+    const hasCopy = isWhole(held) || isFirstOwner
+    const fate =
+      fateOf({ shard, gid, hasCopy, ahead, others }) ?? (silent.length > 0 ? 'waiting' : 'lost')
+    shards[fate === 'kept' && held?.isLost ? 'lost' : fate].push(shard)
+    if (fate === 'waiting') for (const other of silent) waitsFor.add(other)
+  }
+  return { shards, waitsFor: [...waitsFor].sort((one, other) => one - other) }
+}
+
+/** Null: no group that responds has its current data. */
+function fateOf(facts: {
+  readonly shard: number
+  readonly gid: number
+  readonly hasCopy: boolean
+  readonly ahead: readonly Stop[]
+  readonly others: ReadonlyMap<number, Holdings>
+}): keyof ShardFates | null {
+  const { shard, gid, hasCopy, ahead, others } = facts
+  const exit = ahead.find(stop => stop.gid !== gid)
+  if (hasCopy && (exit === undefined || isPending(shard, exit, others))) return 'kept'
+  const since = hasCopy ? (exit?.config ?? 0) : 0
+  const holder = [...others.values()]
+    .map(({ shards }) => shards.get(shard))
+    .find(held => isWhole(held) && held.config >= since)
+  if (holder === undefined) return null
+  if (holder.isLost) return 'lost'
+  const isComing = ahead.some(stop => stop.gid === gid && stop.config >= holder.config)
+  return isComing ? 'fetched' : 'dropped'
+}
+
+function isPending(shard: number, exit: Stop, others: ReadonlyMap<number, Holdings>): boolean {
+  const destination = others.get(exit.gid)
+  if (destination === undefined) return false
+  const held = destination.shards.get(shard)
+  return (
+    destination.adopted < exit.config || (held?.phase === 'awaited' && held.config <= exit.config)
+  )
+}
+
+/** The part of the route that the survivor has yet to follow; empty if it has no part in it. */
+function stopsAhead(
+  route: readonly Stop[],
+  gid: number,
+  held: HeldShard | undefined,
+  adopted: number,
+): readonly Stop[] {
+  const isMoving = held?.phase === 'awaited' || (isWhole(held) && held.peer !== 0)
+  const from = held !== undefined && isMoving ? held.config : adopted + 1
+  const ahead = route.filter(({ config }) => config >= from)
+  if (isWhole(held)) return ahead
+  const arrival = ahead.findIndex(stop => stop.gid === gid)
+  return arrival < 0 ? [] : ahead.slice(arrival)
+}
+
+/** Its owners in order, without cancelled moves. */
+function routeOf(
+  shard: number,
+  configs: readonly ConfigView[],
+  cancelled: readonly ReadonlyMap<number, number>[],
+): readonly Stop[] {
+  let route: Stop[] = []
+  for (const [index, { num, shards }] of configs.entries()) {
+    const voidFrom = cancelled[index]?.get(shard)
+    if (voidFrom !== undefined) route = route.filter(({ config }) => config < voidFrom)
+    const gid = shards[shard] ?? 0
+    if (gid !== 0 && gid !== route.at(-1)?.gid) route.push({ config: num, gid })
+  }
+  return route
+}
+
+/** shard → the configuration from which on its moves are void. */
+function cancelledBy({ cause }: ConfigView): ReadonlyMap<number, number> {
+  const handoffs = cause.op === 'cancelled' && Array.isArray(cause.handoffs) ? cause.handoffs : []
+  return new Map(handoffs.filter(isRecord).map(one => [Number(one.shard), Number(one.config)]))
+}
+
+function holdingsOf({ machine }: NodeStatus): Holdings {
+  const shards = new Map(machine.shards.map(held => [held.shard, held]))
+  return { adopted: machine.config ?? -1, shards }
+}
+
+function isWhole(
+  held: HeldShard | undefined,
+): held is HeldShard & { phase: 'serving' | 'leaving' } {
+  return held?.phase === 'serving' || held?.phase === 'leaving'
+}

@@ -1,0 +1,85 @@
+// Whether this replica may continue without its group. It checks what it can see itself, then has the shardmasters
+// decide. No clock and no I/O of its own: the simulation runs it too.
+
+import type { ReplicaStatus } from '../base/contract.ts'
+import { isRecord } from '../base/json.ts'
+import { RULES } from '../base/rules.ts'
+import type { RecoveryTicket } from '../paxos/forced-recovery.ts'
+import { ticketOf } from '../shardkv/recovery/ticket.ts'
+import type { ShardmasterReply, ShardmasterRequest } from '../shardmaster/operation.ts'
+import { NEEDS_VERSION_3 } from '../shardmaster/recovery.ts'
+import { RETRY_HINT } from '../shardmaster/recovery-guard.ts'
+
+/** The response of the shardmasters' leader; null if none came. */
+export type AskShardmasters = (request: ShardmasterRequest) => Promise<ShardmasterReply | null>
+
+export type RecoveryRequest = {
+  readonly status: ReplicaStatus
+  /** Other voters of its group that it is connected to. */
+  readonly reached: readonly number[]
+  /** The log that the operator means. */
+  readonly formation: string
+  readonly isDryRun: boolean
+  readonly actor: string
+  readonly reason: string
+  /** A client id that is used for nothing else. */
+  readonly client: string
+}
+
+export type RecoveryDecision =
+  /** No ticket: a dry run, the shardmasters themselves, or a cluster below version 3. */
+  | { readonly type: 'granted'; readonly ticket: RecoveryTicket | null }
+  | { readonly type: 'refused'; readonly detail: string }
+  /** `isDefinite`: nothing was decided. */
+  | { readonly type: 'unreachable'; readonly isDefinite: boolean }
+
+/** A leader that is only late is no reason. */
+const SILENT_MICROS = 5_000_000
+const WITHOUT_TICKET = { type: 'granted', ticket: null } as const
+
+export async function requestRecovery(
+  request: RecoveryRequest,
+  ask: AskShardmasters,
+): Promise<RecoveryDecision> {
+  const detail = localObjection(request)
+  if (detail !== null) return { type: 'refused', detail }
+  const { status, formation, isDryRun, actor, reason, client } = request
+  const { gid, replica } = status
+  if (gid === 0) return undecided(status)
+  const cluster = await ask({ type: 'upgrade' })
+  if (cluster?.type !== 'upgrade') return { type: 'unreachable', isDefinite: true }
+  if (RULES[cluster.upgrade.newest]?.recovers === false) return undecided(status)
+  const change = { op: 'recover', gid, replica, formation } as const
+  const session = { client, number: 1, acked: 0 }
+  const reply = await ask(
+    isDryRun
+      ? { type: 'plan', change }
+      : { type: 'change', change, actor, reason, ifConfig: null, session },
+  )
+  if (reply?.type === 'plan') return WITHOUT_TICKET
+  if (reply?.type === 'config') return { type: 'granted', ticket: ticketOf(reply.config) }
+  if (reply?.type !== 'refused') return { type: 'unreachable', isDefinite: isDryRun }
+  return reply.detail === NEEDS_VERSION_3
+    ? undecided(status)
+    : { type: 'refused', detail: reply.detail }
+}
+
+function localObjection({ status, reached, formation }: RecoveryRequest): string | null {
+  const { role, leader, leaderSilentMicros, replica, members, machine } = status
+  if (formation !== status.formation) return 'the formation of its group has changed'
+  // An earlier decision has fenced this log: with or without a majority, it serves nothing.
+  if (isRecord(machine.recovery) && machine.recovery.isFenced === true) return null
+  const there = new Set(role === 'stranger' ? reached : [replica, ...reached])
+  if (members.filter(member => there.has(member.replica)).length * 2 > members.length) {
+    return `it reaches a majority of its group: nothing is lost; ${RETRY_HINT}`
+  }
+  const isLed = role === 'leader' || (leader !== null && (leaderSilentMicros ?? 0) < SILENT_MICROS)
+  return isLed ? `its group has a leader: nothing is lost; ${RETRY_HINT}` : null
+}
+
+/** No log can record the recovery: the operator's word has to do. */
+function undecided({ rules }: ReplicaStatus): RecoveryDecision {
+  if (rules.current > 0) return WITHOUT_TICKET
+  const detail = 'its group is at cluster version 0, which does not support membership changes'
+  return { type: 'refused', detail }
+}

@@ -1,0 +1,93 @@
+// Planted bugs of a group's recovery and of the reconciliation of its shards.
+
+import type { Mutant } from './mutant.ts'
+
+const APPLY = 'server/shardkv/recovery/apply.ts'
+const RECONCILER = 'server/shardkv/recovery/reconciler.ts'
+const HOLDS = 'server/shardkv/atomic/holds.ts'
+
+const inGroups = (test: string) => ({ file: 'test/shardkv/recovery/reconcile.test.ts', test })
+const inMasters = (test: string) => ({ file: 'test/shardmaster/recovery.test.ts', test })
+
+export const GROUP_RECOVERY_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'recovery-serves-unreconciled',
+    row: 'H5',
+    file: APPLY,
+    find: "return report('suspended', suspendAll(state), to)",
+    replace: 'return',
+    by: inGroups('never served again'),
+  },
+  {
+    name: 'recovery-resumes-a-shard-that-left',
+    row: 'H5',
+    file: RECONCILER,
+    find: ' && stays(shard)',
+    replace: '',
+    by: inGroups('never served again'),
+  },
+  {
+    name: 'recovery-serves-what-it-replays',
+    row: 'H5',
+    file: 'server/shardkv/state.ts',
+    find: 'this.isReplaying && !isWhole',
+    replace: 'false && !isWhole',
+    by: inGroups('only passed through'),
+  },
+  {
+    name: 'recovery-reissues-versions',
+    row: 'H5',
+    file: 'server/shardkv/state.ts',
+    find: 'if (epoch <= this.recovery.epoch) return',
+    replace: 'if (this.recovery.epoch > 0 || epoch > 0) return',
+    by: inGroups('versions continue'),
+  },
+  {
+    name: 'recovery-reuses-copy-numbers',
+    row: 'H5',
+    file: 'server/shardkv/handoff/moves.ts',
+    find: 'recovery.epoch + slot',
+    replace: 'slot',
+    by: inGroups('lost replicas began'),
+  },
+  {
+    name: 'recovery-leaves-the-old-log-serving',
+    row: 'H5',
+    file: RECONCILER,
+    find: 'return isReplaced &&',
+    replace: 'return false &&',
+    by: inGroups('old majority'),
+  },
+  {
+    name: 'recovery-loses-a-shard-that-exists',
+    row: 'H5',
+    file: 'server/shardkv/recovery/locator.ts',
+    find: '!this.isAbandoned(gid, config)) return false',
+    replace: '!this.isAbandoned(gid, config)) return true',
+    by: inGroups('never reached it'),
+  },
+  {
+    name: 'recovery-replays-a-reopening',
+    row: 'H5',
+    file: APPLY,
+    find: ' || num < state.recovery.config',
+    replace: '',
+    by: inGroups('reopening from before'),
+  },
+  {
+    name: 'recovery-aborts-a-commit',
+    row: 'H5',
+    file: HOLDS,
+    find: 'isDone || this.hasCommitted(txn, place)',
+    replace: 'isDone',
+    by: inGroups('forgotten a commit'),
+  },
+  {
+    name: 'recovery-of-a-living-group',
+    row: 'H5',
+    file: 'server/shardmaster/recovery-guard.ts',
+    find: '?? since) > since',
+    replace: '?? since) < 0',
+    by: inMasters('while the group is heard'),
+  },
+]
