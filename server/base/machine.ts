@@ -104,6 +104,8 @@ export interface Machine<Request, Reply> {
     transaction: StoreTransaction,
     context: MachineContext<Reply>,
   ): Reply | null
+  /** Whether a forced recovery omits this command if it is not known to be decided. `version`: of the cluster. */
+  omitsUndecided?(command: Uint8Array, version: number): boolean
   /** The state is wanted as a whole: what `apply` changed in memory alone goes in. */
   finish?(transaction: StoreTransaction): void
   /**

@@ -10,7 +10,7 @@ import { changesAt } from './members.ts'
 import type { Formation } from './message.ts'
 import { NOOP } from './proposer.ts'
 import type { PeerState } from './state.ts'
-import { decideTail } from './undecided-tail.ts'
+import { decideTail, type TailFilter } from './undecided-tail.ts'
 
 /** From the shardmasters, who have decided the recovery. */
 export type RecoveryTicket = {
@@ -25,7 +25,11 @@ export type RecoveryTicket = {
 }
 
 /** At its start, with the log as it found it. */
-export function goOnAlone(state: PeerState, ticket: RecoveryTicket | null): void {
+export function goOnAlone(
+  state: PeerState,
+  ticket: RecoveryTicket | null,
+  filter: TailFilter,
+): void {
   const { log, formed, self } = state
   if (formed === null) return
   if (ticket !== null) mark(state, ticket.rules)
@@ -33,7 +37,7 @@ export function goOnAlone(state: PeerState, ticket: RecoveryTicket | null): void
   state.formed = { id, members: [self] }
   state.effects.record({ type: 'formed', formation: state.formed })
   const learnNext = (value = NOOP.value) => learnValue(state, log.decided + 1, value)
-  decideTail(state, ticket?.prelude ?? null)
+  decideTail(state, ticket?.prelude ?? null, filter)
   while (changesAt(state) !== Number.POSITIVE_INFINITY) learnNext()
   const number = (state.change?.number ?? 0) + 1
   learnNext(encodeNewMembers({ number, before: [self], members: [self] }))

@@ -52,6 +52,7 @@ import {
   noteDurable,
   type PeerState,
 } from './state.ts'
+import type { TailFilter } from './undecided-tail.ts'
 
 export type PeerOptions = {
   readonly gid: number
@@ -69,6 +70,7 @@ export type PeerOptions = {
   readonly isAlone?: boolean
   /** With `isAlone`, for a shardkv group from cluster version 3 on. */
   readonly recovery?: RecoveryTicket | null
+  readonly machine?: TailFilter
   /** The store was copied from another replica just now. */
   readonly copied?: CopiedFrom | null
 }
@@ -110,7 +112,7 @@ export function createPeer(options: PeerOptions): PeerState {
   if (formation !== null) state.role = isIn(formation, state) ? 'follower' : 'stranger'
   recallMembers(state)
   delayElection(state)
-  if (options.isAlone === true) goOnAlone(state, options.recovery ?? null)
+  if (options.isAlone === true) goOnAlone(state, options.recovery ?? null, options.machine ?? {})
   const found = { promised, applied, decided: log.decided, entries: log.size }
   state.effects.event({ type: 'recovered', formation: state.formation, ...found })
   if (options.copied) onCopied(state, options.copied)

@@ -1,5 +1,6 @@
 // What a forced recovery makes of the entries that the survivor has accepted and does not know to be decided.
 
+import type { Machine } from '../base/machine.ts'
 import { compareBallots } from './ballot.ts'
 import { encodeBatch, openBatch } from './batch.ts'
 import { learnValue } from './learner.ts'
@@ -8,8 +9,10 @@ import type { Slot } from './message.ts'
 import { NOOP } from './proposer.ts'
 import type { PeerState } from './state.ts'
 
+export type TailFilter = Pick<Machine<never, never>, 'omitsUndecided'>
+
 /** Decides all slots of the log. `prelude`: a command that runs before the first undecided one. */
-export function decideTail(state: PeerState, prelude: Uint8Array | null): void {
+export function decideTail(state: PeerState, prelude: Uint8Array | null, filter: TailFilter): void {
   const { log, effects, promised: ballot } = state
   const { decided, highest } = log
   const last = lastUsable(log)
@@ -19,12 +22,19 @@ export function decideTail(state: PeerState, prelude: Uint8Array | null): void {
       effects.record({ type: 'accept', slot, ballot, value: NOOP.value, decided })
     }
   }
-  let pending = prelude
+  // What the only voter has accepted is decided.
+  const isCertain = state.formation?.members.length === 1 && state.role !== 'stranger'
+  const isKept = (command: Uint8Array): boolean =>
+    isCertain || !filter.omitsUndecided?.(command, state.mark.rules)
+  // A slot of its own would shift slot numbers, which commands refer to.
+  const first = prelude === null ? [] : [prelude]
   for (let slot = decided + 1; slot <= highest; slot++) {
     const value = (slot <= last ? log.get(slot)?.value : undefined) ?? NOOP.value
-    const extended = pending === null ? null : withFirstCommand(value, pending)
-    if (extended !== null) pending = null
-    learnValue(state, slot, extended ?? value)
+    learnValue(
+      state,
+      slot,
+      edited(value, commands => [...first.splice(0), ...commands.filter(isKept)]),
+    )
   }
 }
 
@@ -42,10 +52,13 @@ function lastUsable(log: Log): Slot {
   }
 }
 
-/** Null if the value has no commands. A slot of its own would shift slot numbers, which commands refer to. */
-function withFirstCommand(value: Uint8Array, command: Uint8Array): Uint8Array | null {
+/** A value without commands stays as it is. */
+function edited(
+  value: Uint8Array,
+  edit: (commands: readonly Uint8Array[]) => readonly Uint8Array[],
+): Uint8Array {
   const { wallMs, count, reader } = openBatch(value)
-  if (count === 0) return null
-  const commands = Array.from({ length: count }, () => reader.bytes())
-  return encodeBatch({ wallMs, commands: [command, ...commands] })
+  if (count === 0) return value
+  const commands = edit(Array.from({ length: count }, () => reader.bytes()))
+  return encodeBatch({ wallMs, commands })
 }

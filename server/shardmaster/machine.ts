@@ -15,6 +15,7 @@ import {
 } from '../base/limits.ts'
 import type { Applied, Machine, MachineContext, Taken } from '../base/machine.ts'
 import { type Part, type PartAsked, partOf } from '../base/part.ts'
+import { RULES } from '../base/rules.ts'
 import type { StoreReader, StoreTransaction } from '../base/store.ts'
 import { Audience } from './audience.ts'
 import { planBalance } from './balance.ts'
@@ -152,6 +153,14 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
     const { isLeader } = context
     const place = { applied, transaction, isLeader, tell: context.event.bind(context) }
     return this.state.apply(decodeCommand(command.rest()), place)
+  }
+
+  /** The lost majority may have given its number to another configuration. If it was decided, groups report it. */
+  omitsUndecided(command: Uint8Array, version: number): boolean {
+    const { type } = decodeCommand(command)
+    const takesNumber =
+      type === 'change' || type === 'cancelled' || type === 'rebuild' || type === 'beginEmpty'
+    return takesNumber && RULES[version]?.rebuildsHistory === true
   }
 
   /** All but what the replica itself keeps, which is not of one slot. */

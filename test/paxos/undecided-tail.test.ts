@@ -24,6 +24,7 @@ function accepted(slot, letter, round = 1) {
 
 function recover(records, recovery = null) {
   const machine = new AppendMachine(() => null)
+  machine.omitsUndecided = command => String(command) === 'x'
   const core = createReplica({
     ...{ gid: 1, self: { replica: 0, incarnation: 'b' }, peers: [0, 1, 2], nowMicros: 0 },
     ...{ settings: { ...DEFAULT_SETTINGS, membersWindow: 2 }, random: () => 0.5 },
@@ -54,6 +55,10 @@ test('nothing after a gap is applied, wherever a crash interrupts the recovery',
 test("a later leader's entries are not applied on top of those that it may have replaced", () => {
   assert.is(recover([accepted(1, 'a'), accepted(2, 'b'), accepted(3, 'c', 2)]).log, 'ab')
   assert.is(recover([accepted(1, 'a'), accepted(3, 'c'), accepted(2, 'b', 2)]).log, 'abc')
+})
+
+test('a state machine can have undecided commands omitted', () => {
+  assert.is(recover([accepted(1, 'x'), accepted(2, 'x'), accepted(3, 'c')]).log, 'xc')
 })
 
 test.run()
