@@ -52,8 +52,8 @@ export type ClerkOptions = {
   readonly hasLeaps?: boolean
   /** It pauses before each operation, and longer between retries. */
   readonly isSlow?: boolean
-  /** It asks any group again after some attempts: a whole group may be gone. */
-  readonly forgetsOwners?: boolean
+  /** Groups may be gone or empty: it asks any group again after some attempts, and waits for cluster versions. */
+  readonly expectsLosses?: boolean
 }
 
 /** What was run of a request: its first answer. */
@@ -179,7 +179,7 @@ export class Clerk {
     if (world.now - operation.calledAt >= giveUpAfter) return this.finish(operation, null)
     operation.attempts += 1
     const attempt = operation.attempts
-    if (this.options.forgetsOwners && attempt % 6 === 0)
+    if (this.options.expectsLosses && attempt % 6 === 0)
       this.owners.delete(this.shardOf(operation.key))
     const target = this.target(operation)
     const request = addressed(operation, target.gid)
@@ -218,7 +218,9 @@ export class Clerk {
     }
     if (reply !== null && isEnded(reply)) return this.finish(operation, reply)
     if (reply?.type === 'unknown') operation.isIndefinite = true
-    if (reply?.type === 'olderRules') return this.finish(operation, null)
+    const isCatchingUp =
+      this.options.expectsLosses && reply?.type === 'olderRules' && reply.isPending
+    if (reply?.type === 'olderRules' && !isCatchingUp) return this.finish(operation, null)
     if (reply?.type === 'sessionExpired' || reply?.type === 'requestMismatch') {
       world.count(`clerk: ${reply.type}`)
       operation.isIndefinite = true

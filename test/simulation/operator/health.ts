@@ -20,6 +20,7 @@ export function ailmentOf(site: Site): string | null {
     const ailment = ailmentOfGroup(site, config, gid)
     return ailment === null ? [] : [`group ${gid} ${ailment}`]
   })
+  if (site.full.size > 0) ailments.push('keys cannot be deleted from full disks')
   return ailments.join('; ') || null
 }
 

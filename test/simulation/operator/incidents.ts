@@ -4,7 +4,7 @@ import { gidsOf } from '../../../server/shardmaster/change.ts'
 import type { Config } from '../../../server/shardmaster/config.ts'
 import { Random } from '../../support/random.ts'
 import type { AnyNode } from '../node.ts'
-import type { Runbook } from './runbook.ts'
+import type { Recoveries } from './recoveries.ts'
 import { LAST_GID, type Site } from './site.ts'
 import type { Terminal } from './terminal.ts'
 
@@ -15,15 +15,15 @@ const GIDS = Array.from({ length: LAST_GID - 1 }, (_, index) => index + 1)
 export class Incidents {
   private readonly site: Site
   private readonly terminal: Terminal
-  private readonly runbook: Runbook
+  private readonly recoveries: Recoveries
   private readonly random: Random
   /** The newest that the operator has seen. */
   private config: Config
 
-  constructor(site: Site, terminal: Terminal, runbook: Runbook, config: Config) {
+  constructor(site: Site, terminal: Terminal, recoveries: Recoveries, config: Config) {
     this.site = site
     this.terminal = terminal
-    this.runbook = runbook
+    this.recoveries = recoveries
     this.config = config
     this.random = new Random(site.cluster.options.seed, 'incidents')
   }
@@ -41,16 +41,21 @@ export class Incidents {
       () => this.loseMajority(gid),
       () => this.loseMajority(gid),
       () => this.loseMajority(0),
+      () => this.loseAll(0),
+      () => this.loseAll(gid),
+      () => this.misreadPartition(random.chance(0.25) ? 0 : gid),
+      () => this.fillDisks(gid),
+      () => this.changeOfMind(),
     ]
     await random.pick(incidents)()
     await this.pause()
   }
 
   /** An ordinary move, join or leave, without waiting for it. */
-  private async reconfigure(): Promise<void> {
+  private async reconfigure(pauseMsMax?: number): Promise<void> {
     const { random, site, config } = this
     const present = gidsOf(config.groups)
-    const absent = GIDS.filter(gid => !present.includes(gid))
+    const absent = this.absent()
     const drawn = random.next()
     if (drawn < 0.15 && absent.length > 0) {
       const gid = this.install(random.pick(absent))
@@ -62,7 +67,7 @@ export class Incidents {
       const others = present.filter(gid => gid !== config.shards[shard])
       if (others.length > 0) await this.change({ op: 'move', shard, gid: random.pick(others) })
     }
-    await this.pause()
+    await this.pause(pauseMsMax)
   }
 
   private async joinPhantom(): Promise<void> {
@@ -74,7 +79,7 @@ export class Incidents {
 
   /** The group runs and hears of its shards, but not where the others look for it. */
   private async mistypeJoin(): Promise<void> {
-    const gid = GIDS.find(one => this.config.groups[one] === undefined)
+    const [gid] = this.absent()
     if (gid === undefined) return
     const servers = this.withTypos(this.install(gid), 3)
     if (await this.change({ op: 'join', gid, servers }))
@@ -85,6 +90,21 @@ export class Incidents {
     const servers = this.withTypos(gid, gid === 0 ? 2 : 3)
     if (!(await this.change({ op: 'address', gid, servers }))) return
     this.site.note('incident', `mistyped addresses of ${nameOf(gid)}`)
+  }
+
+  private async changeOfMind(): Promise<void> {
+    await this.reconfigure(30)
+    if (!(await this.change({ op: 'cancel', gid: 0, shards: [], force: false }))) return
+    this.site.note('incident', 'cancelled the last change')
+  }
+
+  private async fillDisks(gid: number): Promise<void> {
+    const { random, site } = this
+    const isAll = random.chance(0.5)
+    const some = random.shuffled(site.cluster.group(gid)).slice(0, random.between(1, 3))
+    site.setFull(isAll ? site.cluster.nodes : some, true)
+    site.note('incident', isAll ? 'filled all disks' : 'filled disks of a group', String(gid))
+    await this.reconfigure()
   }
 
   /** The survivor may have been down for a while, and have missed writes and configurations. */
@@ -102,20 +122,70 @@ export class Incidents {
     site.switchOn([survivor])
     const name = `lost the majority of ${nameOf(gid)}${isStale ? ', with a stale survivor' : ''}`
     site.note('incident', name, survivor.name)
-    this.runbook.damaged.add(gid)
+    site.damaged.set(gid, 'majority')
   }
 
-  /** Its replicas in random order; none if it awaits its recovery. */
+  private async loseAll(gid: number): Promise<void> {
+    const { site } = this
+    // Without any other group nothing is left to recover: that takes a backup.
+    const others = this.running().filter(one => one !== gid && one in this.config.groups)
+    if (this.intact(gid).length === 0 || others.length === 0) return
+    if (gid === 0) site.destroy(site.cluster.group(0))
+    else {
+      this.recoveries.writeOff(gid)
+      site.uninstall(gid)
+    }
+    site.damaged.set(gid, 'all')
+    site.note('incident', `lost all disks of ${nameOf(gid)}`, String(gid))
+  }
+
+  /** Nothing is lost, but the operator takes a partition for a loss and tries to recover. */
+  private async misreadPartition(gid: number): Promise<void> {
+    const { random, site, terminal, recoveries } = this
+    const [minority, ...majority] = this.intact(gid).map(({ place }) => place)
+    if (minority === undefined) return
+    const rest = site.cluster.nodes
+      .filter(node => node.address.gid !== gid)
+      .map(({ place }) => place)
+    const [where, near, far] = random.pick([
+      ['beside the minority', [minority], [...majority, ...rest]],
+      ['beside the minority, while the cluster hears both sides', [minority], majority],
+      ['with the majority cut off', [minority, ...rest], majority],
+      ['beside the majority', [...majority, ...rest], [minority]],
+    ] as const)
+    const heal = site.partition([terminal.place, ...near], far)
+    site.note('incident', `partition of ${nameOf(gid)}, operator ${where}`, String(gid))
+    await this.reconfigure()
+    await site.time.sleep(random.between(4_000, 7_000))
+    const isDone = await (gid === 0
+      ? recoveries.recoverShardmasters()
+      : recoveries.recoverGroup(gid))
+    const hasActed = isDone || site.damaged.has(gid)
+    site.note('outcome', `recovery in a partition ${hasActed ? 'went ahead' : 'was refused'}`)
+    await this.pause()
+    heal()
+  }
+
+  /** Its replicas in random order; none until it is back to full strength. */
   private intact(gid: number): readonly AnyNode[] {
-    return this.runbook.damaged.has(gid) ? [] : this.random.shuffled(this.site.cluster.group(gid))
+    const { cluster, damaged, invariants } = this.site
+    const group = cluster.group(gid)
+    return damaged.has(gid) || !group.every(node => invariants.isVoter(node))
+      ? []
+      : this.random.shuffled(group)
   }
 
   private running(): readonly number[] {
-    return GIDS.filter(gid => this.site.cluster.node(gid, 0).starts > 0)
+    return GIDS.filter(gid => this.site.installed.has(gid))
+  }
+
+  /** Those that may join. */
+  private absent(): readonly number[] {
+    return GIDS.filter(gid => !(gid in this.config.groups) && !this.site.damaged.has(gid))
   }
 
   private install(gid: number): number {
-    if (!this.running().includes(gid)) this.site.switchOn(this.site.cluster.group(gid))
+    this.site.install(gid)
     return gid
   }
 
@@ -132,8 +202,8 @@ export class Incidents {
   }
 
   /** Often short enough to fall into a handoff. */
-  private pause(): Promise<void> {
-    return this.site.time.sleep(this.random.skewed(0, 2_000))
+  private pause(msMax = 2_000): Promise<void> {
+    return this.site.time.sleep(this.random.skewed(0, msMax))
   }
 }
 

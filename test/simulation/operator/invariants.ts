@@ -92,6 +92,15 @@ export class Invariants {
     return this.shards.filter(shard => state.refusal(shard, RULES.at(-1)!) === null)
   }
 
+  /** As far as it knows itself. */
+  isVoter(node: AnyNode): boolean {
+    const { members = [] } = this.formations.get(node) ?? {}
+    return (
+      members.length === this.cluster.options.replicas &&
+      members.some(({ incarnation }) => incarnation === node.incarnation)
+    )
+  }
+
   private canDecide({ gid, members }: Log): boolean {
     const left = members.filter(({ replica, incarnation }) => {
       const node = this.cluster.node(gid, replica)

@@ -16,6 +16,7 @@ import { Violation } from '../world.ts'
 import { ailmentOf, leftoverOf } from './health.ts'
 import { Incidents } from './incidents.ts'
 import { Ledger } from './ledger.ts'
+import { Recoveries } from './recoveries.ts'
 import { Runbook } from './runbook.ts'
 import { LAST_GID, Site } from './site.ts'
 import { Terminal } from './terminal.ts'
@@ -65,6 +66,7 @@ class OperatorRun {
   private readonly random: Random
   private readonly terminal: Terminal
   private readonly workload: Workload
+  private readonly recoveries: Recoveries
   private readonly runbook: Runbook
   private faultsUntil = 0
 
@@ -75,16 +77,17 @@ class OperatorRun {
     const ledger = new Ledger(this.site.world)
     this.terminal = new Terminal(this.site)
     this.workload = new Workload(this.site, ledger)
-    this.runbook = new Runbook(this.site, this.terminal, ledger)
+    this.recoveries = new Recoveries(this.site, this.terminal, ledger)
+    this.runbook = new Runbook(this.site, this.terminal, this.recoveries, this.workload)
   }
 
   async play(): Promise<void> {
     const { site, random, workload } = this
-    site.switchOn(site.cluster.group(0))
+    site.install(0)
     await this.join(1)
     workload.start()
     const checkBackup = this.options.hasBackups ? followThroughDisasters(site) : null
-    const incidents = new Incidents(site, this.terminal, this.runbook, await this.join(2))
+    const incidents = new Incidents(site, this.terminal, this.recoveries, await this.join(2))
     await site.time.sleep(random.between(500, 1_500))
     if (random.chance(0.7)) this.injectFaults()
     for (let rounds = random.between(1, 2); rounds > 0; rounds--) {
@@ -131,7 +134,7 @@ class OperatorRun {
     const deadline = Math.max(site.world.now, this.faultsUntil) + HEALTHY_WITHIN
     for (;;) {
       await runbook.follow()
-      const [damaged] = runbook.damaged
+      const [damaged] = site.damaged.keys()
       const ailment =
         damaged === undefined ? ailmentOf(site) : `group ${damaged} cannot be recovered`
       if (ailment === null) return
@@ -156,7 +159,7 @@ class OperatorRun {
 
   private join(gid: number): Promise<Config> {
     const { cluster } = this.site
-    this.site.switchOn(cluster.group(gid))
+    this.site.install(gid)
     return this.complete({ op: 'join', gid, servers: cluster.servers(gid) })
   }
 

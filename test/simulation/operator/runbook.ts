@@ -1,51 +1,62 @@
-// The remedies of the runbook, each applied where its symptom shows.
+// The remedies of docs/recovery.md, each applied where its symptom shows.
 
-import { dataKey } from '../../../server/shardkv/keyspace.ts'
+import { lostIn } from '../../../ops/views/group-recovery.ts'
 import { gidsOf } from '../../../server/shardmaster/change.ts'
 import { type Config, placesOf } from '../../../server/shardmaster/config.ts'
 import { Random } from '../../support/random.ts'
-import type { Ledger } from './ledger.ts'
+import type { Recoveries } from './recoveries.ts'
 import type { Site } from './site.ts'
 import type { Terminal } from './terminal.ts'
+import type { Workload } from './workload.ts'
 
 export class Runbook {
-  /** Groups that the operator knows to have lost a majority of their disks. */
-  readonly damaged = new Set<number>()
   private readonly site: Site
   private readonly terminal: Terminal
-  private readonly ledger: Ledger
+  private readonly recoveries: Recoveries
+  private readonly workload: Workload
   private readonly random: Random
+  /** gid → when it may be abandoned once more, µs. */
+  private readonly repeatAt = new Map<number, number>()
 
-  constructor(site: Site, terminal: Terminal, ledger: Ledger) {
+  constructor(site: Site, terminal: Terminal, recoveries: Recoveries, workload: Workload) {
     this.site = site
     this.terminal = terminal
-    this.ledger = ledger
+    this.recoveries = recoveries
+    this.workload = workload
     this.random = new Random(site.cluster.options.seed, 'runbook')
   }
 
   /** One pass. A command may fail: the next pass sees the symptom again. */
   async follow(): Promise<void> {
-    for (const gid of [...this.damaged].sort()) await this.recover(gid)
-    const config = await this.terminal.latest()
-    if (config !== null) await this.undoMistakes(config)
+    const { site, terminal, recoveries } = this
+    if (site.damaged.has(0)) await recoveries.recoverShardmasters()
+    const config = site.damaged.has(0) ? null : await terminal.latest()
+    if (config === null) return
+    await this.undoMistakes(config)
+    for (const [gid, damage] of this.random.shuffled([...site.damaged])) {
+      if (damage === 'majority') await recoveries.recoverGroup(gid)
+      else await this.abandon(gid)
+    }
+    if (recoveries.hasLostData) await this.stopWaiting()
+    const shards = lostIn(terminal.views())
+    if (shards.length > 0 && (await terminal.change({ op: 'reopen', shards })))
+      site.note('remedy', 'reopen')
+    if (site.full.size > 0) await this.freeSpace()
   }
 
   private async undoMistakes(config: Config): Promise<void> {
-    const { site, terminal } = this
+    const { site, terminal, random } = this
+    const { cause } = config
     const present = gidsOf(config.groups)
-    const real = present.filter(gid => site.cluster.group(gid).some(node => node.starts > 0))
-    if (real.length === 0)
-      await terminal.change({ op: 'join', gid: 1, servers: site.cluster.servers(1) })
+    const real = present.filter(gid => site.installed.has(gid))
+    const [spare] = [...site.installed].filter(gid => gid !== 0)
+    if (real.length === 0 && spare !== undefined) {
+      await terminal.change({ op: 'join', gid: spare, servers: site.cluster.servers(spare) })
+    }
     for (const gid of [0, ...present]) {
-      if (!hasTypo(config, gid)) continue
-      const isPhantom = gid !== 0 && !real.includes(gid)
-      if (
-        isPhantom ||
-        (gid === config.cause.gid &&
-          config.cause.op === 'join' &&
-          real.length > 1 &&
-          this.random.chance(0.5))
-      ) {
+      if (site.installed.has(gid) && !hasTypo(config, gid)) continue
+      const mayUndoJoin = cause.op === 'join' && cause.gid === gid && real.length > 1
+      if (!site.installed.has(gid) || (mayUndoJoin && random.chance(0.5))) {
         if (await terminal.change({ op: 'leave', gid })) site.note('remedy', 'leave')
       } else if (
         await terminal.change({ op: 'address', gid, servers: site.cluster.servers(gid) })
@@ -55,21 +66,43 @@ export class Runbook {
     }
   }
 
-  private async recover(gid: number): Promise<void> {
+  /** For a group that has left and is gone for good. */
+  private async abandon(gid: number): Promise<void> {
     const { site, terminal } = this
-    const group = site.cluster.group(gid)
-    const survivor = group.find(node => terminal.status(node) !== null)
-    if (survivor === undefined) return
-    // The preview names no shard, only "later acknowledged writes".
-    const all = [...Array(site.cluster.options.shardCount).keys()]
-    if (gid !== 0)
-      this.ledger.allowLoss(all, ({ shard, key }) => !!survivor.store.get(dataKey(shard, key)))
-    site.restartAlone(survivor)
-    site.note('remedy', 'recover', survivor.name)
-    await site.time.until(() => terminal.status(survivor)?.role === 'leader', 30_000)
-    await terminal.change({ op: 'address', gid, servers: site.cluster.servers(gid) })
-    site.switchOn(group)
-    this.damaged.delete(gid)
+    const reply = await terminal.submit({ op: 'abandon', gid })
+    if (reply?.type === 'refused' && reply.kind === 'unknown-group') site.damaged.delete(gid)
+    if (reply?.type !== 'config') return
+    if (!(await terminal.change({ op: 'cancel', gid, shards: [], force: true }))) return
+    this.repeatAt.set(gid, site.world.now + 8_000_000)
+    site.note('remedy', 'abandon and cancel --force', String(gid))
+    site.damaged.delete(gid)
+  }
+
+  /** After a loss nobody can tell what a silent group was handed, even one that never existed. */
+  private async stopWaiting(): Promise<void> {
+    const { site, terminal } = this
+    const leaders = terminal
+      .views()
+      .flatMap(({ status }) => (status?.role === 'leader' ? status : []))
+    const stuck = leaders
+      .flatMap(({ machine }) => machine.shards)
+      .filter(
+        ({ phase, isSuspended }) =>
+          phase === 'awaited' || phase === 'leaving' || (phase === 'serving' && isSuspended),
+      )
+    for (const gid of new Set(stuck.map(({ peer }) => peer))) {
+      const isRecent = site.world.now < (this.repeatAt.get(gid) ?? 0)
+      if (!isRecent && !site.installed.has(gid) && !site.damaged.has(gid)) await this.abandon(gid)
+    }
+  }
+
+  /** Reads and deletes must work in every shard, unless a recovery may have suspended it. */
+  private async freeSpace(): Promise<void> {
+    const { site } = this
+    const expected = this.recoveries.hasLostData ? 0 : site.cluster.options.shardCount
+    if ((await this.workload.deleteKeys()) < expected) return
+    site.setFull([...site.full], false)
+    site.note('remedy', 'delete keys')
   }
 }
 

@@ -2,6 +2,7 @@
 // Also does for each replica what its process does around the core: restart for a recovery, quarantine a directory.
 
 import type { Event } from '../../../server/base/contract.ts'
+import type { RecoveryTicket } from '../../../server/paxos/forced-recovery.ts'
 import { Random } from '../../support/random.ts'
 import { AsyncWorld } from '../async-world.ts'
 import { Cluster, newIncarnation } from '../cluster.ts'
@@ -20,6 +21,12 @@ export class Site {
   readonly world: World
   readonly time: AsyncWorld
   readonly invariants: Invariants
+  /** Their disks are down to the reserve. */
+  readonly full = new Set<AnyNode>()
+  /** The gids that have machines. */
+  readonly installed = new Set<number>()
+  /** gid → what it has lost and not got back. `history`: the shardmasters run again, and await their rebuild. */
+  readonly damaged = new Map<number, 'majority' | 'all' | 'history'>()
   private readonly random: Random
 
   constructor(options: RunOptions) {
@@ -30,7 +37,10 @@ export class Site {
         isConnected: (sender, target) => dialing.isConnected(sender, target),
         watcher: {
           ...{ onRecovered: ignore, onWiped: ignore, onCrash: ignore, onDurable: ignore },
-          onStart: node => dialing.onStart(node),
+          onStart: node => {
+            dialing.onStart(node)
+            if (this.full.has(node)) node.deliver({ type: 'disk', isFull: true })
+          },
           onSend: (_, message) => this.invariants.onSend(message),
           onEvent: (node, event) => this.onEvent(node, event),
           onStep: node => this.invariants.onStep(node),
@@ -58,6 +68,16 @@ export class Site {
     this.world.trace?.(`${this.world.now} operator ${text}`)
   }
 
+  install(gid: number): void {
+    if (!this.installed.has(gid)) this.switchOn(this.cluster.group(gid))
+    this.installed.add(gid)
+  }
+
+  uninstall(gid: number): void {
+    this.destroy(this.cluster.group(gid))
+    this.installed.delete(gid)
+  }
+
   switchOn(nodes: readonly AnyNode[]): void {
     for (const node of nodes) {
       node.isOff = false
@@ -75,7 +95,16 @@ export class Site {
   /** They stay off, with empty disks. */
   destroy(nodes: readonly AnyNode[]): void {
     this.switchOff(nodes)
+    this.setFull(nodes, false)
     for (const node of nodes) this.cluster.wipe(node)
+  }
+
+  setFull(nodes: readonly AnyNode[], isFull: boolean): void {
+    for (const node of nodes) {
+      if (isFull) this.full.add(node)
+      else this.full.delete(node)
+      node.deliver({ type: 'disk', isFull })
+    }
   }
 
   /** Cuts all links between two sets of places, until the returned function is called. */
@@ -89,10 +118,10 @@ export class Site {
   }
 
   /** Until it leads, each start of the replica is a forced recovery under a new incarnation. */
-  restartAlone(node: AnyNode): void {
+  restartAlone(node: AnyNode, recovery: RecoveryTicket | null): void {
     node.beforeStart = () => {
       node.incarnation = newIncarnation(this.random)
-      return { isAlone: true }
+      return { isAlone: true, recovery }
     }
     this.restart(node)
   }

@@ -1,12 +1,15 @@
 // The operator's place in the network: what shardctl can see and ask from there.
 
+import type { NodeView } from '../../../ops/views/cluster-view.ts'
+import { decodeStatus } from '../../../ops/views/node-status.ts'
 import type { ReplicaStatus } from '../../../server/base/contract.ts'
 import type { Config } from '../../../server/shardmaster/config.ts'
 import type {
-  Change,
+  AnyChange,
   ShardmasterReply,
   ShardmasterRequest,
 } from '../../../server/shardmaster/operation.ts'
+import { urlOf } from '../cluster.ts'
 import type { AnyNode } from '../node.ts'
 import type { Site } from './site.ts'
 
@@ -20,14 +23,33 @@ export class Terminal {
   private requests = 0
   private master = 0
 
-  constructor(site: Site) {
+  constructor(site: Site, place = site.cluster.newPlace()) {
     this.site = site
-    this.place = site.cluster.newPlace()
+    this.place = place
   }
 
   /** Null: it is down or cut off. */
   status(node: AnyNode): ReplicaStatus | null {
     return this.site.cluster.network.isCut(this.place, node.place) ? null : node.status()
+  }
+
+  views(): readonly NodeView[] {
+    return this.site.cluster.nodes.map(node => {
+      const url = urlOf(node.address)
+      const kind = node.address.gid === 0 ? 'shardmaster' : 'shardkv'
+      const own = this.status(node)
+      const status =
+        own &&
+        decodeStatus({
+          ...own,
+          kind,
+          cluster: 'simulation',
+          version: '',
+          uptimeSeconds: 0,
+          storage: 'disk',
+        })
+      return status === null ? { url, status, error: 'unreachable' } : { url, status, error: null }
+    })
   }
 
   async latest(): Promise<Config | null> {
@@ -36,7 +58,12 @@ export class Terminal {
   }
 
   /** Null: it was refused, or its outcome is unknown. */
-  async change(change: Change): Promise<Config | null> {
+  async change(change: AnyChange): Promise<Config | null> {
+    const reply = await this.submit(change)
+    return reply?.type === 'config' ? reply.config : null
+  }
+
+  async submit(change: AnyChange): Promise<ShardmasterReply | null> {
     const session = { client: `operator${this.requests++}`, number: 1, acked: 0 }
     const reply = await this.ask({
       type: 'change',
@@ -48,17 +75,20 @@ export class Terminal {
     })
     const outcome = reply?.type === 'config' ? reply.config.num : JSON.stringify(reply)
     this.site.trace(`${JSON.stringify(change)}: ${outcome}`)
-    return reply?.type === 'config' ? reply.config : null
+    return reply
   }
 
   /** Null: no leader of the shardmasters responded in time. */
-  async ask(request: ShardmasterRequest): Promise<ShardmasterReply | null> {
+  async ask(
+    request: ShardmasterRequest,
+    attemptMicros = ATTEMPT_MICROS,
+  ): Promise<ShardmasterReply | null> {
     const { cluster, time, world, invariants } = this.site
     const deadline = world.now + PATIENCE_MICROS
     while (world.now < deadline) {
       const reply = await time.promise<ShardmasterReply | null>(resolve => {
         cluster.callMaster(this.place, this.master, request, resolve)
-        world.after(ATTEMPT_MICROS, () => resolve(null))
+        world.after(attemptMicros, () => resolve(null))
       })
       if (reply?.type === 'config') invariants.onConfig(reply.config)
       if (reply !== null && !RETRIED.includes(reply.type)) return reply

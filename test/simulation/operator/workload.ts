@@ -6,13 +6,15 @@ import { Random } from '../../support/random.ts'
 import { Clerk, type Ended } from '../clerk.ts'
 import { Violation } from '../world.ts'
 import type { Entry, Ledger } from './ledger.ts'
-import { LAST_GID, type Site } from './site.ts'
+import type { Site } from './site.ts'
 
 const NONE = { type: 'none' } as const
 const CLIENTS = 3
 const PAUSE_MAX = 600_000
 /** A multiple of every shard count in use, so that this byte + n belongs to shard n. */
 const FIRST_BYTE = 100
+
+type Done = (ended: Ended | null) => void
 
 export class Workload {
   private readonly site: Site
@@ -55,6 +57,21 @@ export class Workload {
     await Promise.all(this.shards.map(shard => this.auditShard(shard)))
   }
 
+  /** Fresh clients read and delete a key in each shard. Returns in how many shards both were executed. */
+  async deleteKeys(): Promise<number> {
+    const { time } = this.site
+    const results = this.shards.map(async shard => {
+      const clerk = this.newClerk(3_000_000)
+      const entry =
+        this.ledger.entries.find(
+          one => one.shard === shard && isKnown(one) && one.deletion === null,
+        ) ?? this.newEntries([shard])[0]!
+      const read = await time.promise<Ended | null>(done => this.read(clerk, entry, done))
+      return read && time.promise<Ended | null>(done => this.delete(clerk, entry, done))
+    })
+    return (await Promise.all(results)).filter(ended => ended !== null).length
+  }
+
   private async auditShard(shard: number): Promise<void> {
     const { time, world } = this.site
     const calledAt = world.now
@@ -73,7 +90,7 @@ export class Workload {
     if (this.isStopped) return
     const { random, ledger } = this
     const done = () => this.site.world.after(random.skewed(0, PAUSE_MAX), () => this.next(clerk))
-    const known = ledger.entries.filter(({ put }) => Number.isFinite(put.knownAt))
+    const known = ledger.entries.filter(isKnown)
     const recent = known.at(-random.skewed(1, known.length))
     const drawn = random.next()
     if (recent !== undefined && drawn < 0.35) return this.read(clerk, recent, done)
@@ -82,27 +99,27 @@ export class Workload {
     this.transact(clerk, random.shuffled(this.shards).slice(0, random.between(2, 3)), done)
   }
 
-  private read(clerk: Clerk, entry: Entry, done: () => void): void {
+  private read(clerk: Clerk, entry: Entry, done: Done): void {
     const calledAt = this.site.world.now
     clerk.get(entry.key, ended => {
       if (ended !== null)
         this.ledger.onRead(entry, calledAt, ended.type === 'ok' ? ended.version : null)
-      done()
+      done(ended)
     })
   }
 
-  private put(clerk: Clerk, shard: number, done: () => void): void {
+  private put(clerk: Clerk, shard: number, done: Done): void {
     const entry = this.newEntries([shard])[0]!
     clerk.write(putOf(entry), ended => {
       if (ended?.type === 'ok') {
         this.ledger.confirm(entry.put)
         this.ledger.onVersion(entry, entry.put, ended.version)
       }
-      done()
+      done(ended)
     })
   }
 
-  private delete(clerk: Clerk, entry: Entry, done: () => void): void {
+  private delete(clerk: Clerk, entry: Entry, done: Done): void {
     const deletion = this.ledger.newEffect()
     entry.deletion = deletion
     clerk.write({ key: entry.key, condition: NONE, write: { op: 'delete' } }, ended => {
@@ -110,15 +127,11 @@ export class Workload {
         this.ledger.confirm(deletion)
         this.ledger.onVersion(entry, deletion, ended.version)
       }
-      done()
+      done(ended)
     })
   }
 
-  private transact(
-    clerk: Clerk,
-    shards: readonly number[],
-    done: (ended: Ended | null) => void,
-  ): void {
+  private transact(clerk: Clerk, shards: readonly number[], done: Done): void {
     const entries = this.newEntries(shards)
     const locks = shards.map(
       (shard): Item => ({ key: keyIn(shard, 'hot'), condition: NONE, write: null }),
@@ -139,12 +152,9 @@ export class Workload {
 
   /** Clients reach both sides of every partition, which is the worst case for safety. */
   private newClerk(giveUpAfter = 15_000_000): Clerk {
-    const { cluster, world } = this.site
+    const { cluster, world, installed } = this.site
     const { seed, replicas, shardCount } = cluster.options
     const name = `c${this.clerks++}`
-    const running = Array.from({ length: LAST_GID }, (_, index) => index + 1).filter(
-      gid => cluster.node(gid, 0).starts > 0,
-    )
     return new Clerk({
       ...{ world, name, replicas, shardCount, giveUpAfter },
       random: new Random(seed, `clerk ${name}`),
@@ -152,14 +162,20 @@ export class Workload {
       call: (from, { gid, replica }, request, done) => {
         return cluster.call(from, cluster.kv.get(`${gid}/${replica}`), request, done)
       },
-      gids: running,
+      get gids() {
+        return [...installed].filter(gid => gid !== 0)
+      },
       history: [],
       attemptTimeout: 400_000,
       stray: 0.1,
       isSlow: true,
-      forgetsOwners: true,
+      expectsLosses: true,
     })
   }
+}
+
+function isKnown({ put }: Entry): boolean {
+  return Number.isFinite(put.knownAt)
 }
 
 function keyIn(shard: number, name: string): string {

@@ -1,0 +1,160 @@
+// `shardctl recover`, with the product's preview, guards and decision. The operator switches off what the preview
+// names, and the ledger tolerates the loss that it names.
+
+import { previewRecovery, type RecoveryPreview } from '../../../ops/views/recovery-preview.ts'
+import { HISTORY_MAX } from '../../../server/base/limits.ts'
+import { requestRecovery } from '../../../server/runtime/recovery-request.ts'
+import { dataKey } from '../../../server/shardkv/keyspace.ts'
+import type { ShardkvStatus } from '../../../server/shardkv/status.ts'
+import { Random } from '../../support/random.ts'
+import type { AnyNode } from '../node.ts'
+import type { Entry, Ledger } from './ledger.ts'
+import type { Site } from './site.ts'
+import { Terminal } from './terminal.ts'
+
+export class Recoveries {
+  hasLostData = false
+  private readonly site: Site
+  private readonly terminal: Terminal
+  private readonly ledger: Ledger
+  private readonly random: Random
+  private requests = 0
+
+  constructor(site: Site, terminal: Terminal, ledger: Ledger) {
+    this.site = site
+    this.terminal = terminal
+    this.ledger = ledger
+    this.random = new Random(site.cluster.options.seed, 'recoveries')
+  }
+
+  /** False: it was refused, or has to be repeated. */
+  async recoverGroup(gid: number): Promise<boolean> {
+    const { site, terminal } = this
+    const history = await terminal.ask({ type: 'history', limit: HISTORY_MAX })
+    if (history?.type !== 'history') return false
+    if (site.damaged.has(gid) && !history.configs.some(({ groups }) => gid in groups)) {
+      site.uninstall(gid)
+      site.damaged.delete(gid)
+      site.note('remedy', 'discard a group that is in no configuration', String(gid))
+      return false
+    }
+    if (!(await this.force(gid, history.configs))) return false
+    this.replaceOthers(gid)
+    site.note('remedy', 'recover a group', String(gid))
+    return true
+  }
+
+  async recoverShardmasters(): Promise<boolean> {
+    const { site, terminal } = this
+    if (site.damaged.get(0) === 'all') site.switchOn(site.cluster.group(0))
+    else if (site.damaged.get(0) !== 'history' && !(await this.force(0, []))) return false
+    site.damaged.set(0, 'history')
+    const preview = await terminal.ask({ type: 'planRebuild' })
+    if (preview?.type !== 'rebuildPlan' || !preview.plan.isComplete) return false
+    const { absent: without } = preview.plan
+    const servers = site.cluster.servers(0)
+    const reply = await terminal.ask(
+      { type: 'rebuild', without, servers, actor: 'operator', reason: '' },
+      9_000_000,
+    )
+    site.trace(
+      `rebuild without [${without}]: ${reply?.type === 'refused' ? reply.detail : reply?.type}`,
+    )
+    if (reply?.type !== 'config' || reply.config.num === 0) return false
+    const isUnlisted =
+      reply.config.addresses?.[0] === undefined && site.cluster.masters.some(node => node.isOff)
+    if (isUnlisted && !(await terminal.change({ op: 'address', gid: 0, servers }))) return false
+    this.replaceOthers(0)
+    site.note('remedy', 'recover the shardmasters')
+    return true
+  }
+
+  /** All disks of the group are about to be lost, and with them the shards that it holds. */
+  writeOff(gid: number): void {
+    const { cluster } = this.site
+    const [furthest] = cluster.group(gid).sort((a, b) => b.store.applied() - a.store.applied())
+    const holders = cluster.group(gid).filter(node => node === furthest || !node.isUp)
+    const records = holders.flatMap(
+      node => (cluster.machineOf(node).status() as ShardkvStatus).shards,
+    )
+    const held = records.filter(({ phase }) => phase !== 'releasing' && phase !== 'kept')
+    this.ledger.allowLoss(held.map(({ shard }) => shard))
+    this.hasLostData = true
+  }
+
+  private async force(
+    gid: number,
+    configs: Parameters<typeof previewRecovery>[0]['configs'],
+  ): Promise<boolean> {
+    const { site, terminal } = this
+    const { cluster } = site
+    const preview = previewRecovery({
+      gid,
+      configs,
+      places: cluster.servers(gid),
+      views: terminal.views(),
+    })
+    if (preview.type === 'refused') {
+      site.trace(`recover ${gid}: ${preview.detail}`)
+      return false
+    }
+    if ((await this.request(preview, true))?.type !== 'granted') return false
+    site.trace(`recover ${gid}/${preview.chosen.replica}: ${JSON.stringify(preview.shards)}`)
+    site.switchOff(preview.switchOff.map(({ replica }) => cluster.node(gid, replica)))
+    site.damaged.set(gid, 'majority')
+    const survivor = cluster.node(gid, preview.chosen.replica)
+    if (gid !== 0) this.accept(preview, survivor)
+    const decision = await this.request(preview, false)
+    if (decision?.type !== 'granted') return false
+    site.restartAlone(survivor, decision.ticket)
+    return site.time.until(() => survivor.beforeStart === null, 30_000)
+  }
+
+  /** What the survivor's route does. Null: the process died. */
+  private async request({ gid, chosen }: RecoveryPreview, isDryRun: boolean) {
+    const { site } = this
+    const { cluster } = site
+    const node = cluster.node(gid, chosen.replica)
+    const { starts } = node
+    const status = node.status()
+    if (status === null) return null
+    const own = new Terminal(site, node.place)
+    const reached = status.members
+      .filter(
+        ({ replica, incarnation }) =>
+          replica !== chosen.replica &&
+          own.status(cluster.node(gid, replica))?.incarnation === incarnation,
+      )
+      .map(({ replica }) => replica)
+    const who = { actor: 'operator', reason: '', client: `recovery${this.requests++}` }
+    const decision = await requestRecovery(
+      { status, reached, formation: chosen.formation, isDryRun, ...who },
+      request => own.ask(request),
+    )
+    if (decision.type !== 'granted') site.trace(`recover ${gid}: ${JSON.stringify(decision)}`)
+    return node.isUp && node.starts === starts ? decision : null
+  }
+
+  private accept({ gid, shards }: RecoveryPreview, survivor: AnyNode): void {
+    const others = [...this.site.cluster.kv.values()].filter(
+      node => node.address.gid !== gid && node.status()?.role === 'leader',
+    )
+    this.ledger.allowLoss(shards.kept, entry => has(survivor, entry))
+    this.ledger.allowLoss(shards.fetched, entry => others.some(node => has(node, entry)))
+    this.ledger.allowLoss([...shards.lost, ...shards.waiting])
+    this.hasLostData = true
+  }
+
+  /** They are to start empty. One of them may come back with its old disk all the same. */
+  private replaceOthers(gid: number): void {
+    const { site, random } = this
+    const others = random.shuffled(site.cluster.group(gid).filter(node => node.isOff))
+    site.destroy(others.slice(random.between(0, 1)))
+    site.switchOn(others)
+    site.damaged.delete(gid)
+  }
+}
+
+function has({ store }: AnyNode, { shard, key }: Entry): boolean {
+  return store.get(dataKey(shard, key)) !== undefined
+}
