@@ -128,13 +128,14 @@ export class Incidents {
   private async loseAll(gid: number): Promise<void> {
     const { site } = this
     // Without any other group nothing is left to recover: that takes a backup.
-    const others = this.running().filter(one => one !== gid && one in this.config.groups)
+    const others = this.running().filter(
+      one => one !== gid && one in this.config.groups && site.damaged.get(one) !== 'all',
+    )
     if (this.intact(gid).length === 0 || others.length === 0) return
-    if (gid === 0) site.destroy(site.cluster.group(0))
-    else {
-      this.recoveries.writeOff(gid)
-      site.uninstall(gid)
-    }
+    if (gid !== 0) this.recoveries.writeOff(gid)
+    const hasNewMachines = gid === 0 || this.random.chance(0.5)
+    if (hasNewMachines) site.destroy(site.cluster.group(gid))
+    else site.uninstall(gid)
     site.damaged.set(gid, 'all')
     site.note('incident', `lost all disks of ${nameOf(gid)}`, String(gid))
   }

@@ -69,6 +69,20 @@ export class Recoveries {
     return true
   }
 
+  /** For a group that has new, empty disks. One that is in no configuration needs no command. */
+  async beginEmpty(gid: number): Promise<void> {
+    const { site, terminal } = this
+    site.switchOn(site.cluster.group(gid))
+    const status = site.cluster.leader(gid)?.status()
+    if (!status?.formation) return
+    const { formation, machine } = status
+    if (machine.isDataMissing) {
+      if (!(await terminal.change({ op: 'recover', gid, replica: null, formation }))) return
+      site.note('remedy', 'begin empty', String(gid))
+    } else if (!machine.config) return
+    site.damaged.delete(gid)
+  }
+
   /** All disks of the group are about to be lost, and with them the shards that it holds. */
   writeOff(gid: number): void {
     const { cluster } = this.site

@@ -35,6 +35,7 @@ export class Runbook {
     await this.undoMistakes(config)
     for (const [gid, damage] of this.random.shuffled([...site.damaged])) {
       if (damage === 'majority') await recoveries.recoverGroup(gid)
+      else if (site.installed.has(gid)) await recoveries.beginEmpty(gid)
       else await this.abandon(gid)
     }
     if (recoveries.hasLostData) await this.stopWaiting()
