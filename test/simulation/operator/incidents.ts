@@ -4,7 +4,9 @@ import { gidsOf } from '../../../server/shardmaster/change.ts'
 import type { Config } from '../../../server/shardmaster/config.ts'
 import { Random } from '../../support/random.ts'
 import type { AnyNode } from '../node.ts'
+import { Violation } from '../world.ts'
 import type { Recoveries } from './recoveries.ts'
+import { hasTypo } from './runbook.ts'
 import { LAST_GID, type Site } from './site.ts'
 import type { Terminal } from './terminal.ts'
 
@@ -33,6 +35,7 @@ export class Incidents {
     const { random } = this
     this.config = (await this.terminal.latest()) ?? this.config
     if (random.chance(0.4)) await this.reconfigure()
+    if (random.chance(0.08)) this.isolate(random.pick(this.running()))
     const gid = random.pick(this.running())
     const incidents = [
       () => this.joinPhantom(),
@@ -107,22 +110,40 @@ export class Incidents {
     await this.reconfigure()
   }
 
-  /** The survivor may have been down for a while, and have missed writes and configurations. */
+  /** Survivors may have missed writes and configurations. A leader that was cut off has also accepted others. */
   private async loseMajority(gid: number): Promise<void> {
     const { random, site } = this
-    const [survivor, ...others] = this.intact(gid)
-    if (survivor === undefined) return
-    const isStale = random.chance(0.7)
-    if (isStale) {
-      site.switchOff([survivor])
+    const past = random.pick(['current', 'down', 'down', 'cut off'])
+    const leader = past === 'cut off' ? site.cluster.leader(gid) : null
+    const group = this.intact(gid).toSorted((a, b) => Number(b === leader) - Number(a === leader))
+    if (group.length === 0) return
+    const survivors = group.splice(0, group.length >> 1)
+    const heal = site.partition(placesOf(past === 'cut off' ? survivors : []), placesOf(group))
+    if (past === 'down') site.switchOff(survivors)
+    if (past !== 'current') {
       await this.pause()
       for (let left = random.between(0, 3); left > 0; left--) await this.reconfigure()
     }
-    site.destroy(others)
-    site.switchOn([survivor])
-    const name = `lost the majority of ${nameOf(gid)}${isStale ? ', with a stale survivor' : ''}`
-    site.note('incident', name, survivor.name)
+    site.destroy(group)
+    site.switchOn(survivors)
+    heal()
+    site.note(
+      'incident',
+      `lost the majority of ${nameOf(gid)}, survivor was ${past}`,
+      survivors[0]?.name,
+    )
     site.damaged.set(gid, 'majority')
+  }
+
+  /** Only clients reach the group, so it misses what the operator does meanwhile. */
+  private isolate(gid: number): void {
+    const { random, site, terminal } = this
+    const { cluster, world } = site
+    const rest = cluster.nodes.filter(node => node.address.gid !== gid)
+    const lasts = random.between(3_000_000, 15_000_000)
+    world.after(lasts, site.partition(placesOf(cluster.group(gid)), placesOf([terminal, ...rest])))
+    site.faultsUntil = Math.max(site.faultsUntil, world.now + lasts)
+    site.note('incident', 'a whole group is cut off', `${gid} for ${lasts} µs`)
   }
 
   private async loseAll(gid: number): Promise<void> {
@@ -143,7 +164,7 @@ export class Incidents {
   /** Nothing is lost, but the operator takes a partition for a loss and tries to recover. */
   private async misreadPartition(gid: number): Promise<void> {
     const { random, site, terminal, recoveries } = this
-    const [minority, ...majority] = this.intact(gid).map(({ place }) => place)
+    const [minority, ...majority] = placesOf(this.intact(gid))
     if (minority === undefined) return
     const rest = site.cluster.nodes
       .filter(node => node.address.gid !== gid)
@@ -154,6 +175,8 @@ export class Incidents {
       ['with the majority cut off', [minority, ...rest], majority],
       ['beside the majority', [...majority, ...rest], [minority]],
     ] as const)
+    const isHeard = gid in this.config.groups && where !== 'with the majority cut off'
+    const mustRefuse = isHeard && site.world.now > site.faultsUntil && !hasTypo(this.config, gid)
     const heal = site.partition([terminal.place, ...near], far)
     site.note('incident', `partition of ${nameOf(gid)}, operator ${where}`, String(gid))
     await this.reconfigure()
@@ -162,6 +185,8 @@ export class Incidents {
       ? recoveries.recoverShardmasters()
       : recoveries.recoverGroup(gid))
     const hasActed = isDone || site.damaged.has(gid)
+    if (hasActed && mustRefuse)
+      throw new Violation(`the working majority of group ${gid} is given up`)
     site.note('outcome', `recovery in a partition ${hasActed ? 'went ahead' : 'was refused'}`)
     await this.pause()
     heal()
@@ -206,6 +231,10 @@ export class Incidents {
   private pause(msMax = 2_000): Promise<void> {
     return this.site.time.sleep(this.random.skewed(0, msMax))
   }
+}
+
+function placesOf(hosts: readonly { readonly place: number }[]): readonly number[] {
+  return hosts.map(({ place }) => place)
 }
 
 function mistyped(url: string): string {

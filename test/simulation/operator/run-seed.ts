@@ -34,7 +34,7 @@ export async function runOperatorSeed(
   trace?: (line: string) => void,
 ): Promise<RunResult> {
   const startedAt = process.cpuUsage()
-  const run = new OperatorRun(withLargerSteps(options))
+  const run = new OperatorRun(adapted(options))
   const { world, time } = run.site
   world.trace = trace ?? null
   const violation = await time.run(run.play()).then(() => null, violationOf)
@@ -50,11 +50,12 @@ export async function runOperatorSeed(
   }
 }
 
-/** Shards hold dozens of keys here. Moving them one key per slot would take most of the run. */
-function withLargerSteps(options: RunOptions): RunOptions {
+function adapted(options: RunOptions): RunOptions {
   const { shardkv, rules } = options
   return {
     ...options,
+    replicas: new Random(options.seed, 'replicas').chance(0.1) ? 5 : 3,
+    // Shards hold dozens of keys here. Moving them one key per slot would take most of the run.
     shardkv: { ...shardkv, handoffChunkBytes: Math.max(shardkv.handoffChunkBytes, 200) },
     rules: RULES.map(row => ({ ...row, sweepKeys: Math.max(rules[row.number]!.sweepKeys, 10) })),
   }
@@ -68,7 +69,6 @@ class OperatorRun {
   private readonly workload: Workload
   private readonly recoveries: Recoveries
   private readonly runbook: Runbook
-  private faultsUntil = 0
 
   constructor(options: RunOptions) {
     this.options = options
@@ -92,9 +92,11 @@ class OperatorRun {
     if (random.chance(0.7)) this.injectFaults()
     for (let rounds = random.between(1, 2); rounds > 0; rounds--) {
       for (let left = random.pick([1, 1, 2, 2, 3]); left > 0; left--) await incidents.cause()
-      await this.repair()
+      // The next round may strike before this one is repaired.
+      await this.repair(random.chance(0.4) ? random.between(1, 16) : undefined)
     }
-    await site.time.sleep((this.faultsUntil - site.world.now) / 1000)
+    await this.repair()
+    await site.time.sleep((site.faultsUntil - site.world.now) / 1000)
     await this.repair()
     workload.stop()
     await workload.audit()
@@ -122,17 +124,17 @@ class OperatorRun {
       inject(cluster, fault, { ...options, admin: null, chaosUntil: Number.POSITIVE_INFINITY })
     }
     cluster.network.weather = options.weather
-    this.faultsUntil = until + options.weather.lateMax
+    this.site.faultsUntil = until + options.weather.lateMax
     world.after(until - world.now, () => {
       cluster.network.weather = CALM
       for (const node of cluster.nodes) node.spare()
     })
   }
 
-  private async repair(): Promise<void> {
+  private async repair(passes = Number.POSITIVE_INFINITY): Promise<void> {
     const { site, runbook } = this
-    const deadline = Math.max(site.world.now, this.faultsUntil) + HEALTHY_WITHIN
-    for (;;) {
+    const deadline = Math.max(site.world.now, site.faultsUntil) + HEALTHY_WITHIN
+    for (let pass = 0; pass < passes; pass++) {
       await runbook.follow()
       const [damaged] = site.damaged.keys()
       const ailment =

@@ -27,12 +27,20 @@ export class Site {
   readonly installed = new Set<number>()
   /** gid → what it has lost and not got back. `history`: the shardmasters run again, and await their rebuild. */
   readonly damaged = new Map<number, 'majority' | 'all' | 'history'>()
+  /** When the last fault that passes by itself is over, µs. */
+  faultsUntil = 0
   private readonly random: Random
 
   constructor(options: RunOptions) {
     const ignore = () => {}
     this.cluster = new Cluster(
-      { ...options, kind: 'sharded', groups: LAST_GID, shardmasters: 3, weather: CALM },
+      {
+        ...options,
+        kind: 'sharded',
+        groups: LAST_GID,
+        shardmasters: options.replicas,
+        weather: CALM,
+      },
       {
         isConnected: (sender, target) => dialing.isConnected(sender, target),
         watcher: {
