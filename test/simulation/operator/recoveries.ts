@@ -60,6 +60,9 @@ export class Recoveries {
     site.trace(
       `rebuild without [${without}]: ${reply?.type === 'refused' ? reply.detail : reply?.type}`,
     )
+    if (reply?.type === 'refused' && reply.detail.includes('upgrade finish')) {
+      await terminal.ask({ type: 'finishUpgrade', without: [] })
+    }
     if (reply?.type !== 'config' || reply.config.num === 0) return false
     const isUnlisted =
       reply.config.addresses?.[0] === undefined && site.cluster.masters.some(node => node.isOff)
