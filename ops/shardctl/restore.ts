@@ -16,6 +16,7 @@ import {
   statusesIn,
 } from '../restore/whole-cluster.ts'
 import { backupJson, backupText, meter, pipeAt, refuseBackup, rereadable } from './backup-source.ts'
+import { exitCodeOfSignal } from './job.ts'
 import { Progress } from './progress.ts'
 import { type PartFlags, type RestoreJob, restorePart, selectionOf } from './restore-part.ts'
 import { CODE, type Session, say, sayFailure, show, UsageError } from './session.ts'
@@ -100,6 +101,13 @@ async function restoreAll({
   progress,
   throttle,
 }: RestoreJob): Promise<number> {
+  const onSignal = (signal: NodeJS.Signals): void => {
+    progress.clear()
+    const detail = `interrupted; the cluster may refuse clients ${wayOut(snapshot)}`
+    sayFailure({ code: 'not-restored', outcome: 'unknown', detail }, session.isJson)
+    process.exit(exitCodeOfSignal(signal))
+  }
+  process.once('SIGINT', onSignal).once('SIGTERM', onSignal)
   const onRead = meter(progress, 'restoring', snapshot.bytes)
   const { config, isResumed } = await restoreCluster(target, snapshot, { onRead, throttle }).catch(
     async error => {
@@ -125,14 +133,16 @@ async function restoreAll({
 }
 
 /** Says so if the failure has left the cluster closed. */
-async function explained(error: unknown, target: Target, { id, cut }: Snapshot): Promise<unknown> {
+async function explained(error: unknown, target: Target, snapshot: Snapshot): Promise<unknown> {
   const config = await target.query().catch(() => null)
-  const isClosed = isRestoring(config) && config?.restore?.backup === id
+  const isClosed = isRestoring(config) && config?.restore?.backup === snapshot.id
   if (!isClosed || !(error instanceof Error)) return error
-  const detail =
-    `${error.message}; the cluster refuses clients until you resume with the same backup ` +
-    `(--at ${isoOf(cut.at)}), or run shardctl restore --abandon`
+  const detail = `${error.message}; the cluster refuses clients ${wayOut(snapshot)}`
   return new ShardglassError({ code: 'not-restored', outcome: 'unknown', detail })
+}
+
+function wayOut({ cut }: Snapshot): string {
+  return `until you resume with the same backup (--at ${isoOf(cut.at)}), or run shardctl restore --abandon`
 }
 
 async function abandon(session: Session, target: Target): Promise<number> {

@@ -73,7 +73,10 @@ export class Requests {
     if (this.parts.state.config !== null) this.versionLag.onConfigured(context.now.micros)
     const request = this.asLogged(given, context)
     if (request.type === 'backup') return this.parts.backups.onRequest(id, request, context)
-    if (request.type === 'restore') return this.parts.loader.onRequest(id, request, context)
+    if (request.type === 'restore') {
+      if (context.rules.current.restores) return this.parts.loader.onRequest(id, request, context)
+      return context.reply(id, this.versionLag.refusal(context))
+    }
     const { state, feeds, giver } = this.parts
     if (state.isRestoring) return context.reply(id, { type: 'restoring' })
     if (request.type === 'changes') return feeds.onRequest(id, request, context)

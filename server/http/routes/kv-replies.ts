@@ -292,7 +292,7 @@ function outcomeProblem(reply: Exclude<RunReply, { type: 'ok' }>): Problem {
 }
 
 function lostDetail(shard: number): string {
-  return `the data of shard ${shard} was lost: an operator must run shardctl reopen ${shard}`
+  return `the data of shard ${shard} was lost: an operator must restore it from a backup, or run shardctl reopen ${shard}`
 }
 
 export const KEY_LOCKED = 'a transaction has not released its lock yet: retry the request'

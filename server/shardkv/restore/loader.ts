@@ -41,7 +41,6 @@ export class RestoreLoader {
   onRequest(id: number, batch: RestoreRequest, context: Context): void {
     const refusal = refusalOf(batch, this.state)
     if (refusal !== null) return context.reply(id, refusal)
-    if (!context.rules.current.restores) return context.reply(id, { type: 'olderRules' })
     const notLeader = { type: 'notLeader', leader: context.leader } as const
     if (!context.isLeader) return context.reply(id, notLeader)
     if (batch.entries.length > 0 && context.space !== 'free')

@@ -63,7 +63,7 @@ async function request(url, init = {}) {
 }
 
 /** At this rate the small keys take a second or two, and the large one would take a minute. */
-async function killHalfway() {
+async function killHalfway(signal = 'SIGKILL') {
   const child = new Child('restore').run(
     built('ops/shardctl.js', ['restore', file, '--rate', '20kB']),
     env,
@@ -73,7 +73,8 @@ async function killHalfway() {
   await until('all replicas have a part', async () => {
     assert.ok(child.isRunning, child.output)
     return (await Promise.all(cluster.nodes.slice(1).map(hasKeys))).every(Boolean)
-  }).finally(() => child.kill())
+  }).finally(() => child.kill(signal))
+  return child.output
 }
 
 test('a pipe that breaks, a damaged file and wrong flags change nothing', async () => {
@@ -91,8 +92,8 @@ test('a pipe that breaks, a damaged file and wrong flags change nothing', async 
   assert.equal((await latest()).num, 2)
 })
 
-test('a killed restore leaves every node closed until it is abandoned', async () => {
-  await killHalfway()
+test('an interrupted restore leaves every node closed until it is abandoned', async () => {
+  assert.match(await killHalfway('SIGINT'), /interrupted.*restore --abandon/)
   for (const { url } of cluster.nodes.slice(1)) {
     for (const path of ['kv/key/1', 'kv/key/1?consistency=stale', 'keys', 'keys?count=true']) {
       assert.match(await request(`${url}/v1/${path}`), /^503 .*shardglass:restoring/)
