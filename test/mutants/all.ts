@@ -31,6 +31,7 @@ import { READ_MUTANTS } from './reads-and-snapshots.ts'
 import { REBUILD_MUTANTS } from './rebuild.ts'
 import { RELEASE_MUTANTS } from './releases.ts'
 import { REPLACING_MUTANTS } from './replacing.ts'
+import { RESTORE_MUTANTS } from './restore.ts'
 import { RULES_MUTANTS } from './rules.ts'
 import { SHARD_MUTANTS } from './shards.ts'
 import { SHELL_MUTANTS } from './shell-and-storage.ts'
@@ -69,6 +70,7 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...STORE_COPY_MUTANTS,
   ...LIST_MUTANTS,
   ...WATCH_MUTANTS,
+  ...RESTORE_MUTANTS,
   ...EXPIRY_MUTANTS,
   ...EXTENDED_WRITE_MUTANTS,
   ...LOCK_MUTANTS,
