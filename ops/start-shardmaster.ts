@@ -73,7 +73,12 @@ async function start(life: Life): Promise<Running> {
       calls: shardmasterCalls,
       overloaded: { type: 'overloaded' },
       ownMetrics: ({ events: { shards: events } }) =>
-        shardmasterSources({ config, sessions: () => machine.status().sessions, events }),
+        shardmasterSources({
+          config,
+          sessions: () => machine.status().sessions,
+          lastBackup: () => machine.status().lastBackup,
+          events,
+        }),
       moreRoutes: [targetsRoute({ cluster, shardmasters: masters, config, leavers })],
       misfit,
       onEvents: () => {

@@ -11,7 +11,7 @@ const WINDOW_MS = 300_000
 /** So often one is kept to compare with. */
 const KEPT_EVERY_MS = 60_000
 
-type Seen = { readonly at: number; readonly scrape: Scrape }
+export type Seen = { readonly at: number; readonly scrape: Scrape }
 /** Two moments of one node, apart by up to the window. */
 type Span = { readonly before: Seen; readonly now: Seen; readonly node: NodeView }
 
@@ -28,6 +28,11 @@ export class Alarms {
       if (isNear && last.at - previous.at < KEPT_EVERY_MS) known.pop()
       this.seen.set(url, [...known, { at, scrape }])
     }
+  }
+
+  /** The newest scrape of each node. */
+  latest(): readonly Seen[] {
+    return [...this.seen.values()].flatMap(all => all.at(-1) ?? [])
   }
 
   findings(nodes: readonly NodeView[]): readonly Finding[] {

@@ -42,6 +42,8 @@ const SIGNS = {
   logFull: ['shardglass_wal_is_full', /^/],
   storeFull: ['shardglass_store_full_rounds_total', /^/],
   pollAge: ['shardglass_config_poll_age_seconds', /^/],
+  backupAge: ['shardglass_backup_age_seconds', /^/],
+  backupAlertAfter: ['shardglass_backup_alert_after_seconds', /^/],
   files: ['process_open_fds', /^/],
   filesMax: ['process_max_fds', /^/],
 } as const

@@ -1,5 +1,6 @@
 // The overview: health in words, where every shard is, the groups, what runs and what happened.
 
+import { backupFindings, type LastBackup, lastBackupOf } from '../model/backups.ts'
 import type { ClusterView } from '../model/cluster-reader.ts'
 import { type GroupView, groupsOf, shardsOf } from '../model/groups.ts'
 import type { Moving } from '../model/handoff-tracker.ts'
@@ -9,6 +10,7 @@ import { answers, type NodeView } from '../model/node-status.ts'
 import { causeText, type Observation } from '../model/observations.ts'
 import { upgradeFindings } from '../model/upgrade.ts'
 import { page } from '../page.ts'
+import { BackupPanel } from '../views/backup-panel.tsx'
 import { ago, bytes, micros, plural, short, time, whole } from '../views/format.ts'
 import { HandoffList } from '../views/handoff-list.tsx'
 import { visible } from '../views/html.ts'
@@ -20,6 +22,7 @@ export type OverviewModel = {
   readonly at: number
   readonly findings: readonly Finding[]
   readonly config: ClusterView['config']
+  readonly lastBackup: LastBackup | null
   readonly groups: readonly GroupView[]
   readonly moving: readonly Moving[]
   readonly events: readonly Observation[]
@@ -44,9 +47,11 @@ export const overview = page<OverviewModel>({
     const { archive } = services.clients.of(session.token)
     const { advancedAt } = reader.handoffs
     const moving = reader.handoffs.list().filter(({ phase }) => phase !== 'arrived')
+    const lastBackup = lastBackupOf(reader.metrics.alarms.latest())
     const others = [
       ...reader.metrics.alarms.findings(view.nodes),
       ...upgradeFindings(view.nodes),
+      ...backupFindings(view, lastBackup),
       ...reader.observations.unrest(nowMs()),
       ...(await services.archiveWatch.findings(archive, decided)),
     ]
@@ -54,6 +59,7 @@ export const overview = page<OverviewModel>({
       at: view.at,
       findings: healthOf(view, groups, { nowMs: nowMs(), others, moving, advancedAt }),
       config: view.config,
+      lastBackup,
       groups,
       moving,
       events: reader.observations.newest(EVENTS_SHOWN),
@@ -77,6 +83,7 @@ export const overview = page<OverviewModel>({
         </div>
         <div>
           {part('config')}
+          {part('backup')}
           {part('events')}
         </div>
       </div>
@@ -120,6 +127,7 @@ export const overview = page<OverviewModel>({
         )}
       </Panel>
     ),
+    backup: ({ lastBackup, at }) => <BackupPanel last={lastBackup} nowMs={at} />,
     events: ({ events }) => (
       <Panel title="Recent events" note="as seen by this dashboard">
         {events.length === 0 ? <Empty>No events yet.</Empty> : <Events events={events} />}

@@ -1,7 +1,7 @@
 // What is on disk: the write-ahead log that makes promises durable, and the store behind it.
 
 import type { Board, Panel } from '../board.ts'
-import { bucketsOf, chosen, maxBy, quantileOf, rateOf, sumBy } from '../query.ts'
+import { bucketsOf, chosen, inCluster, maxBy, quantileOf, rateOf, sumBy } from '../query.ts'
 
 const WHO = '{{role}} {{group}}-{{replica}}'
 const BY_WHO = 'role, group, replica'
@@ -244,6 +244,32 @@ const store: readonly Panel[] = [
   },
 ]
 
+const backups: readonly Panel[] = [
+  {
+    kind: 'lines',
+    title: 'Age of the last backup',
+    description:
+      'Time since shardctl backup last reported a finished backup. -1: none was ever made.',
+    unit: 'seconds',
+    width: 12,
+    page: '/overview',
+    queries: [
+      { expr: `min(${inCluster('backup_age_seconds')})`, legend: 'age' },
+      { expr: `max(${inCluster('backup_alert_after_seconds')})`, legend: 'overdue after' },
+    ],
+  },
+  {
+    kind: 'lines',
+    title: 'Restore in progress',
+    description:
+      '1 while a backup is restored into the whole cluster. Clients are refused meanwhile.',
+    unit: 'count',
+    width: 12,
+    page: '/overview',
+    queries: [{ expr: `max(${inCluster('restore_in_progress')})`, legend: 'restoring' }],
+  },
+]
+
 export const STORAGE: Board = {
   name: 'storage',
   title: 'Shardglass: storage',
@@ -252,5 +278,6 @@ export const STORAGE: Board = {
     { title: 'Write-ahead log', panels: log },
     { title: 'Slots', panels: slots },
     { title: 'Store', panels: store },
+    { title: 'Backups', panels: backups },
   ],
 }

@@ -106,6 +106,9 @@ export const SHARD_FAMILIES = {
     MASTERS,
     'Unix time at which the latest configuration was decided',
   ),
+  backup_age_seconds: gauge(MASTERS, 'Time since the last backup; -1 when none was ever made'),
+  backup_alert_after_seconds: gauge(MASTERS, 'Age at which the next backup is overdue; 0: never'),
+  restore_in_progress: gauge(MASTERS, '1 while the cluster is restored and refuses clients'),
   master_groups: gauge(MASTERS, 'Groups in the latest configuration'),
   master_group_shards: gauge(
     MASTERS,

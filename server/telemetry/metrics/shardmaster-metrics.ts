@@ -1,7 +1,9 @@
 // The metrics that shardmasters alone have: the newest configuration, and the changes that made it.
 
 import type { Config } from '../../shardmaster/config.ts'
+import type { LastBackup } from '../../shardmaster/last-backup.ts'
 import { countShards } from '../../shardmaster/rebalance.ts'
+import { isRestoring } from '../../shardmaster/restore.ts'
 import { OWNER_SERIES_MAX } from './metric-family.ts'
 import { by } from './metric-sources.ts'
 import { named } from './named-counts.ts'
@@ -12,6 +14,7 @@ export type ShardmasterNumbers = {
   /** Null before the first. */
   readonly config: () => Config | null
   readonly sessions: () => number
+  readonly lastBackup?: () => LastBackup | undefined
   readonly events: ShardMetrics
 }
 
@@ -21,6 +24,12 @@ export function shardmasterSources(numbers: ShardmasterNumbers): OwnSources {
     client_sessions: sessions,
     master_config_number: () => config()?.num ?? -1,
     master_config_timestamp_seconds: () => (config()?.at ?? 0) / 1000,
+    backup_age_seconds: () => {
+      const last = numbers.lastBackup?.()
+      return last === undefined ? -1 : Math.max(0, Date.now() - last.at) / 1000
+    },
+    backup_alert_after_seconds: () => (numbers.lastBackup?.()?.alertAfterMs ?? 0) / 1000,
+    restore_in_progress: () => Number(isRestoring(config())),
     master_groups: () => Object.keys(config()?.groups ?? {}).length,
     master_group_shards: () => {
       const owned = ownedShards(config())
