@@ -381,7 +381,7 @@ groups:
           severity: critical
         annotations:
           summary: "Group {{ $labels.group }}: a handoff has been running for {{ $value | humanizeDuration }} and is making no progress"
-          description: "Usually the other group has no quorum or is unreachable. No data is lost: the source keeps the shard until the destination has it."
+          description: "Usually the other group has no quorum or is unreachable. No data is lost: the source keeps the shard until the destination has it. A move to a group that will not come can be cancelled."
           panel: "shards-and-handoff: Age of the oldest handoff"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglasshandoffstuck"
       - alert: ShardglassMovedShardDiffers

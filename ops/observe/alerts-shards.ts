@@ -41,7 +41,7 @@ export const SHARD_ALERTS: readonly Alert[] = [
     summary:
       'Group {{ $labels.group }}: a handoff has been running for {{ $value | humanizeDuration }} and is making no progress',
     description:
-      'Usually the other group has no quorum or is unreachable. No data is lost: the source keeps the shard until the destination has it.',
+      'Usually the other group has no quorum or is unreachable. No data is lost: the source keeps the shard until the destination has it. A move to a group that will not come can be cancelled.',
     panel: ['shards-and-handoff', 'Age of the oldest handoff'],
   },
   {
