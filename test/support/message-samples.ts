@@ -90,6 +90,7 @@ export const MESSAGES: readonly Message[] = [
     isLast: true,
     checksum: 2 ** 32 - 1,
   },
+  { type: 'survey', reservation: { num: 2000, by: 'a-b' } },
   { type: 'configPoll', after: 0, sizes: [{ shard: 0, keys: 1, bytes: 2 }] },
   { type: 'configs', after: 0, configs: [initialConfig(4, 'first-byte'), CONFIG], latest: 3 },
   {
