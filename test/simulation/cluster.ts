@@ -350,7 +350,10 @@ export class Cluster {
       world.count('network: not heard')
       return
     }
+    const { incarnation } = target
     this.network.send(fromPlace, target.place, () => {
+      // No connection outlives the replacement of a disk.
+      if (this.hooks !== undefined && target.incarnation !== incarnation) return
       world.trace?.(`${world.now} ${nameOf(from)} → ${target.name} ${describe(message)}`)
       if (this.rollout.isApart(sender, target, message)) return
       if (target.isStranger && target.isUp) this.rare.onStrangerTold(message)

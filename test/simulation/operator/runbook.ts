@@ -39,7 +39,12 @@ export class Runbook {
       else await this.abandon(gid)
     }
     if (recoveries.hasLostData) await this.stopWaiting()
-    const shards = lostIn(terminal.views())
+    const views = terminal.views()
+    for (const { status } of views) {
+      const isMissing = status?.role === 'leader' && status.machine.isDataMissing
+      if (isMissing && !site.damaged.has(status.gid)) await recoveries.beginEmpty(status.gid)
+    }
+    const shards = lostIn(views)
     if (shards.length > 0 && (await terminal.change({ op: 'reopen', shards })))
       site.note('remedy', 'reopen')
     if (site.full.size > 0) await this.freeSpace()
