@@ -8,7 +8,7 @@ import type { Message } from '../base/contract.ts'
 import { CONFIG_POLL_TIMEOUT_MS, GROUP_SILENT_MS } from '../base/limits.ts'
 import type { MachineContext } from '../base/machine.ts'
 import type { StoreReader, StoreTransaction } from '../base/store.ts'
-import { isPresent } from './change.ts'
+import { gidsOf, isPresent } from './change.ts'
 import { encodeCommand } from './command.ts'
 import type { ConfigHistory } from './history.ts'
 import { type Callers, readLife } from './incarnations.ts'
@@ -33,11 +33,16 @@ export class EmptyStarts {
     this.leadsSince = now.micros
   }
 
-  onPoll(gid: number, { life, isNew, hasFlag = false, settled }: Poll, context: Context): void {
+  onPoll(
+    gid: number,
+    { after, life, isNew, hasFlag = false, settled }: Poll,
+    context: Context,
+  ): void {
     const { isLeader, rules, store, now } = context
     const { latest } = this.history
     if (!isLeader || !rules.current.recovers || life === undefined || latest === null) return
-    if (settled !== undefined) this.settled.set(gid, { num: settled, at: now.micros })
+    if (after > 0)
+      this.settled.set(gid, { num: settled ?? Number.POSITIVE_INFINITY, at: now.micros })
     if (!(isNew || hasFlag) || !isPresent(latest, gid)) return
     const before = readLife(store, gid).id
     if (before === '' || (hasFlag && isFlagUsed(store, gid))) return
@@ -55,10 +60,13 @@ export class EmptyStarts {
     const { history } = this
     if (history.read(store, decided)?.cause.op !== 'recover') return decided
     if (!isLeader || now.micros - this.leadsSince < CONFIG_POLL_TIMEOUT_MS * 1000) return null
-    let first = decided
+    // A group that this leader has not heard may be in the middle of any move.
+    const members = gidsOf(history.latest?.groups ?? {})
+    let first = members.some(other => other !== gid && !this.settled.has(other)) ? 0 : decided
     for (const [other, { num, at }] of this.settled) {
-      const isMember = history.latest !== null && isPresent(history.latest, other)
-      const counts = isMember || now.micros - at < GROUP_SILENT_MS * 1000
+      const then = history.read(store, num)
+      const mayHold = members.includes(other) || (then !== null && isPresent(then, other))
+      const counts = mayHold || now.micros - at < GROUP_SILENT_MS * 1000
       if (other !== gid && counts) first = Math.min(first, num)
     }
     // The decision itself moves nothing.
