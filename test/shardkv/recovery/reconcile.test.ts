@@ -169,6 +169,23 @@ test('a shard from a silent group is awaited until that group is abandoned', () 
   assert.equal(world.phases(2).slice(2), ['kept', 'kept'], 'if it returns, its data is not deleted')
 })
 
+test('what a group said before it was abandoned keeps no shard awaited', () => {
+  const world = RecoveringShards.filled()
+  const { num: config } = world.configure(1, 1, 1, 2)
+  world.pass(5_000, [1, 3])
+  const message = {
+    type: 'shardsLocated',
+    adopted: config,
+    handoffs: [{ shard: 2, config }],
+    sightings: ['pending'],
+  }
+  world.step(1, [{ type: 'message', from: { gid: 2, replica: 0, incarnation: 'one' }, message }])
+  world.configure(1, 1, 1, 3)
+  world.order({ op: 'abandon', gid: 2 })
+  world.pass(8_000, [1, 3])
+  assert.is(world.read(1, 'f'), 'shardLost')
+})
+
 test('abandoning a group does not lose a shard that never reached it', () => {
   const world = RecoveringShards.filled()
   world.onReport = () => undefined

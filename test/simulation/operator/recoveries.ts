@@ -14,6 +14,8 @@ import { Terminal } from './terminal.ts'
 
 export class Recoveries {
   hasLostData = false
+  /** Groups that have lost all their disks at some time. */
+  readonly emptied = new Set<number>()
   private readonly site: Site
   private readonly terminal: Terminal
   private readonly ledger: Ledger
@@ -88,6 +90,7 @@ export class Recoveries {
 
   /** All disks of the group are about to be lost, and with them the shards that it holds. */
   writeOff(gid: number): void {
+    this.emptied.add(gid)
     const { cluster } = this.site
     const [furthest] = cluster.group(gid).sort((a, b) => b.store.applied() - a.store.applied())
     const holders = cluster.group(gid).filter(node => node === furthest || !node.isUp)

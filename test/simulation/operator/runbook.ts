@@ -1,6 +1,7 @@
 // The remedies of docs/recovery.md, each applied where its symptom shows.
 
 import { lostIn } from '../../../ops/views/group-recovery.ts'
+import type { HeldShard, NodeStatus } from '../../../ops/views/node-status.ts'
 import { gidsOf } from '../../../server/shardmaster/change.ts'
 import { type Config, placesOf } from '../../../server/shardmaster/config.ts'
 import { Random } from '../../support/random.ts'
@@ -15,6 +16,8 @@ export class Runbook {
   private readonly recoveries: Recoveries
   private readonly workload: Workload
   private readonly random: Random
+  /** By shard and configuration, µs. */
+  private readonly stuckSince = new Map<string, number>()
   /** gid → when it may be abandoned once more, µs. */
   private readonly repeatAt = new Map<number, number>()
 
@@ -99,6 +102,35 @@ export class Runbook {
     for (const gid of new Set(stuck.map(({ peer }) => peer))) {
       const isRecent = site.world.now < (this.repeatAt.get(gid) ?? 0)
       if (!isRecent && !site.installed.has(gid) && !site.damaged.has(gid)) await this.abandon(gid)
+    }
+    const isCalm = site.damaged.size + site.full.size === 0 && site.world.now >= site.faultsUntil
+    if (isCalm) await this.cancelSkipped(stuck, leaders)
+  }
+
+  /** Moves to a group that runs on new disks, and has begun with a later configuration. */
+  private async cancelSkipped(
+    stuck: readonly HeldShard[],
+    leaders: readonly NodeStatus[],
+  ): Promise<void> {
+    const { site, terminal } = this
+    for (const { shard, config, phase, peer: gid } of stuck) {
+      const destination = leaders.find(
+        one => one.gid === gid && this.recoveries.emptied.has(gid),
+      )?.machine
+      const isAwaited = destination?.shards.some(
+        one => one.shard === shard && one.config === config,
+      )
+      if (phase === 'awaited' || (destination?.config ?? 0) < config || isAwaited) continue
+      const since = this.stuckSince.get(`${shard} ${config}`) ?? site.world.now
+      this.stuckSince.set(`${shard} ${config}`, since)
+      if (site.world.now - since < 5_000_000) continue
+      site.switchOff(site.cluster.group(gid))
+      await site.time.sleep(6_000)
+      if (await terminal.change({ op: 'cancel', gid, shards: [], force: true }))
+        site.note('remedy', 'cancel --force')
+      await site.time.sleep(2_000)
+      this.stuckSince.clear()
+      return site.switchOn(site.cluster.group(gid))
     }
   }
 

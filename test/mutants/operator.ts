@@ -1,0 +1,106 @@
+// Planted bugs that the simulated operator must find: one for each of its checks. Then bugs that it has found.
+
+import type { Mutant } from './mutant.ts'
+
+/** These seeds have no ordinary faults, and their first incident shows the bug. */
+const seed = (number: number) => ({ simulation: `--operator --quiet --from ${number} --seeds 1` })
+
+export const OPERATOR_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'operator-two-owners',
+    row: 'H5',
+    file: 'server/shardkv/recovery/apply.ts',
+    find: "report('suspended', suspendAll(state), to)",
+    replace: 'undefined',
+    by: seed(2),
+  },
+  {
+    name: 'operator-configuration-number-reused',
+    row: 'H5',
+    file: 'server/shardmaster/rebuild/rebuild.ts',
+    find: "need(context: Context): RebuildPlan['need'] {",
+    replace:
+      "need(context: Context): RebuildPlan['need'] { if (this.isStale(context)) return null;",
+    by: seed(1),
+  },
+  {
+    name: 'operator-leave-stays-stuck',
+    row: 'H5',
+    file: 'server/shardkv/handoff/cancellations.ts',
+    find: 'isRequested || isPointless',
+    replace: 'isRequested',
+    by: seed(24),
+  },
+  {
+    name: 'operator-version-issued-twice',
+    row: 'H5',
+    file: 'server/shardkv/state.ts',
+    find: 'state.version < epoch',
+    replace: 'false',
+    by: seed(2),
+  },
+  {
+    name: 'operator-working-majority-given-up',
+    row: 'H5',
+    file: 'server/shardmaster/recovery-guard.ts',
+    find: '(this.heard.get(gid) ?? since) > since',
+    replace: 'false',
+    by: seed(78),
+  },
+  {
+    name: 'operator-preview-hides-a-loss',
+    row: 'H5',
+    file: 'ops/views/shard-fates.ts',
+    find: "? 'waiting' : 'lost'",
+    replace: "? 'waiting' : 'dropped'",
+    by: seed(165),
+  },
+  {
+    name: 'tail-applied-across-a-gap',
+    row: 'H5',
+    file: 'server/paxos/undecided-tail.ts',
+    find: 'const last = lastUsable(log)',
+    replace: 'const last = highest',
+    by: { file: 'test/paxos/undecided-tail.test.ts', test: 'nothing after a gap' },
+  },
+  {
+    name: 'tail-without-prelude',
+    row: 'H5',
+    file: 'server/paxos/undecided-tail.ts',
+    find: 'prelude === null ? [] : [prelude]',
+    replace: '[]',
+    by: { file: 'test/paxos/undecided-tail.test.ts', test: 'the prelude runs' },
+  },
+  {
+    name: 'tail-never-omitted',
+    row: 'H5',
+    file: 'server/paxos/undecided-tail.ts',
+    find: 'commands.filter(isKept)',
+    replace: 'commands',
+    by: { file: 'test/paxos/undecided-tail.test.ts', test: 'commands omitted' },
+  },
+  {
+    name: 'latest-configuration-not-as-stored',
+    row: 'H5',
+    file: 'server/shardmaster/history.ts',
+    find: 'this.newest = decodeConfig(encoded)',
+    replace: 'this.newest = config',
+    by: { file: 'test/shardmaster/history.test.ts', test: 'the same bytes' },
+  },
+  {
+    name: 'empty-start-skips-unheard-moves',
+    row: 'H5',
+    file: 'server/shardmaster/empty-start.ts',
+    find: '!this.settled.has(other)',
+    replace: 'false',
+    by: { file: 'test/shardmaster/empty-start.test.ts', test: 'have not heard since' },
+  },
+  {
+    name: 'abandoned-group-still-pending',
+    row: 'H5',
+    file: 'server/shardkv/recovery/locator.ts',
+    find: "'pending' && !this.isAbandoned(gid, config)",
+    replace: "'pending'",
+    by: { file: 'test/shardkv/recovery/reconcile.test.ts', test: 'before it was abandoned' },
+  },
+]
