@@ -55,7 +55,7 @@ function assertRoundTrip<T>(schema: Schema<T>, value: T): void {
 test('every message survives both forms exactly', () => {
   for (const message of MESSAGES) assertRoundTrip(messageSchema, message)
   const types = new Set(MESSAGES.map(message => message.type))
-  assert.is(types.size, 20, 'all types are there')
+  assert.is(types.size, 21, 'all types are there')
 })
 
 test('every request and reply survives both forms exactly', () => {
