@@ -80,11 +80,10 @@ export class Backups {
     while (!isOver()) {
       const backup = this.start(['--follow', this.folder, '--every', '200ms', '--full-every', '4s'])
       const { child } = backup
-      for (
-        let turns = random.between(4, 12);
-        turns > 0 && !isOver() && child.exitCode === null;
-        turns--
-      ) {
+      const isRunning = () => !isOver() && child.exitCode === null
+      // On a slow machine it would otherwise never live to make a cut.
+      while (isRunning() && backup.out === '') await pause(100)
+      for (let turns = random.between(6, 16); turns > 0 && isRunning(); turns--) {
         await pause(random.between(500, 1_500))
         child.kill('SIGSTOP')
         await pause(random.between(0, 400))

@@ -123,7 +123,7 @@ function withBackups(
   return [...writers, ...readers]
 }
 
-/** Needs no versions: another write came wholly between that of the value and the backup. */
+/** Needs no versions: a write that began after the value's has returned before the backup, or is partly in it. */
 function findOverwritten(
   transactions: readonly TransactionRecord[],
   backups: readonly BackupRead[],
@@ -134,7 +134,11 @@ function findOverwritten(
   for (const { client, calledAt, contents } of backups) {
     const missed = writes.find(({ key, ...write }) => {
       const at = writtenAt.get(`${key}=${contents.get(key)?.value}`)
-      return at !== undefined && at < write.calledAt && write.returnedAt < calledAt
+      if (at === undefined || at >= write.calledAt) return false
+      return (
+        write.returnedAt < calledAt ||
+        write.writes.some(one => contents.get(one.key)?.value === one.value)
+      )
     })
     if (missed !== undefined) return `${client} at ${calledAt} misses ${missed.key}=${missed.value}`
   }

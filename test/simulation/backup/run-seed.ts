@@ -12,6 +12,7 @@ import { Run, type RunResult, resultOf, violationOf } from '../run-seed.ts'
 import { Violation } from '../world.ts'
 import { renewLeases } from './leases.ts'
 import { BackupProcess } from './process.ts'
+import { Racer } from './racer.ts'
 
 class Killed extends Error {}
 
@@ -40,6 +41,7 @@ class Backups {
   private readonly tasks: AsyncWorld
   private readonly random: Random
   private readonly place: number
+  private readonly racer: Racer
   private readonly taken: BackupRead[] = []
   private processes = 0
   private isHealed = false
@@ -50,6 +52,7 @@ class Backups {
     this.tasks = new AsyncWorld(run.cluster.world)
     this.random = new Random(options.seed, 'backups')
     this.place = run.cluster.newPlace()
+    this.racer = new Racer(run.cluster.world, this.random, run.newClerk('racer', []))
   }
 
   async play(): Promise<void> {
@@ -77,7 +80,7 @@ class Backups {
     await tasks.run(backups)
     const anomaly = findBackupAnomaly(this.taken, {
       operations: [...run.history, ...leases],
-      transactions: run.transactions,
+      transactions: [...run.transactions, ...this.racer.history],
       accounts: { keys: ACCOUNTS, sum: SUM },
     })
     if (anomaly !== null) throw new Violation(`I9: a backup is of no instant: ${anomaly}`)
@@ -116,6 +119,7 @@ class Backups {
     const before = async ({ step }: BackupRequest): Promise<void> => {
       isKilled ||= !this.isHealed && random.chance(killChance)
       if (isKilled) throw new Killed()
+      if (step.op === 'fence') await tasks.sleep(this.racer.onFence(step.cut))
       const isStalled = !this.isHealed && random.chance('cut' in step ? 0.05 : 0.01)
       if (isStalled) await tasks.sleep(random.between(1, 600))
     }
