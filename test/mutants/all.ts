@@ -23,6 +23,7 @@ import { METRIC_MUTANTS } from './metrics.ts'
 import { MOVE_MUTANTS } from './moves.ts'
 import type { Mutant } from './mutant.ts'
 import { OBSERVE_MUTANTS } from './observe.ts'
+import { OPERATOR_MUTANTS } from './operator.ts'
 import { OUTCOME_MUTANTS } from './outcomes.ts'
 import { PAXOS_MUTANTS } from './paxos.ts'
 import { PLAIN_MUTANTS } from './plain.ts'
@@ -89,4 +90,5 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...DASHBOARD_MUTANTS,
   ...METRIC_MUTANTS,
   ...OBSERVE_MUTANTS,
+  ...OPERATOR_MUTANTS,
 ]
