@@ -24,7 +24,7 @@ export const GROUP_RECOVERY_MUTANTS: readonly Mutant[] = [
     file: RECONCILER,
     find: ' && stays(shard)',
     replace: '',
-    by: inGroups('never served again'),
+    by: inGroups('only passed through'),
   },
   {
     name: 'recovery-serves-what-it-replays',
