@@ -29,6 +29,7 @@ const files = new Map<string, ReturnType<typeof tlsFiles>>()
 let cluster: TestCluster
 let clerk: Clerk
 let writers: Writers
+const watched = new Set<string>()
 let archiveUrl = ''
 let metricsPort = 0
 let scheme = 'http'
@@ -51,6 +52,10 @@ prepare(test, async () => {
   clerk = new Clerk({ shardmasters, token: TOKEN, ca: BOTH, timeoutMs: 120_000 })
   await until('both groups', async () => (await cluster.shardmasters().query()).num >= 2)
   writers = new Writers(clerk, 1)
+  const watch = async () => {
+    for await (const { key } of clerk.watch({ prefix: 'last/' })) watched.add(key)
+  }
+  watch().catch(error => console.log(`the watch ended: ${error}`))
 })
 
 test.after(async () => {
@@ -225,6 +230,15 @@ test('a replica with a certificate of the old CA is rejected, and both sides say
     [node, cluster.node('kv1-0')].every(({ output }) => output.includes(cause)),
   )
   await progress()
+})
+
+test('a watch that began over http sees a transaction across the groups', async () => {
+  const keys = [...'abcd'].map(letter => `last/${letter}`)
+  await clerk.atomic(
+    [],
+    keys.map(key => ({ op: 'put', key, value: 'v' })),
+  )
+  await until('its changes', () => keys.every(key => watched.has(key)))
 })
 
 test('no request failed, and no write was lost', async () => {
