@@ -5,6 +5,11 @@
 usage='usage: shardglass start [--data DIR]   run a local cluster with its data in DIR (default: data)
        shardglass reset [--data DIR]   delete the data of that cluster
        shardglass observe              run Prometheus for it, if installed
+       shardglass init --machines A,B,C --out DIR
+                                       write certificates, secrets and settings for several machines
+       shardglass run DIR/A            run one of those machines
+       shardglass add|replace|remove   change the machines in DIR; --help lists the flags
+       shardglass renew --out DIR      renew their certificates
        shardglass shardmaster|shardkv|archive|dashboard FLAGS…
                                        run one process of a multi-host cluster; --help lists its flags
 The command-line client is shardctl: see shardctl --help'
@@ -29,6 +34,14 @@ case $command in
     export SHARDGLASS_HOME
     [ "$command" != observe ] || command=observe/start-prometheus
     exec "${NODE:-node}" "$ops/../dist/ops/$command.js" "$@"
+    ;;
+  init | run | add | replace | remove | renew)
+    exec "${NODE:-node}" "$ops/../dist/ops/deploy.js" "$command" "$@"
+    ;;
+  supervise) # for the Procfiles that init writes
+    name=${1:?usage: shardglass supervise NAME COMMAND FLAGS…}
+    shift
+    exec sh "$ops/supervise.sh" "$name" sh "$ops/shardglass.sh" "$@"
     ;;
   shardmaster | shardkv | archive) exec sh "$ops/node.sh" "$ops/../dist/ops/start-$command.js" "$@" ;;
   dashboard) exec sh "$ops/node.sh" "$ops/../dist/dashboard/start.js" "$@" ;;

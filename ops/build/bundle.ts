@@ -15,6 +15,7 @@ const PROGRAMS = [
   'ops/start-archive',
   'ops/start',
   'ops/reset',
+  'ops/deploy',
   'ops/observe/start-prometheus',
   'ops/shardctl',
   'ops/archive/reader-thread',

@@ -1,0 +1,18 @@
+// `shardglass init`, `run`, `add`, `replace`, `remove` and `renew`: see docs/deploy.md.
+
+import { describe, EXIT, Refusal } from '../server/process/lifecycle.ts'
+import { add, init, remove, renew, replace } from './deploy/commands.ts'
+import { run } from './deploy/run.ts'
+
+const COMMANDS = new Map(Object.entries({ init, add, replace, remove, renew }))
+const [name = '', ...argv] = process.argv.slice(2)
+
+try {
+  const command = COMMANDS.get(name)
+  if (name === 'run') process.exitCode = await run(argv)
+  else if (command === undefined) throw new Refusal('there is no such command')
+  else console.log((await command(argv)).join('\n'))
+} catch (error) {
+  console.error(`shardglass ${name}: ${describe(error)}`)
+  process.exitCode = EXIT.refused
+}

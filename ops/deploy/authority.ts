@@ -1,0 +1,54 @@
+// A deployment's CA in its admin folder. ca.crt holds every trusted CA, ca.key the key of the one
+// that signs, and next-ca.key that of its successor during a rotation.
+
+import { createPrivateKey, X509Certificate } from 'node:crypto'
+import { existsSync, renameSync } from 'node:fs'
+import { join } from 'node:path'
+import { readSecret } from '../../server/credentials/secrets.ts'
+import { writeWhole } from '../../server/node/whole-file.ts'
+import { Refusal } from '../../server/process/lifecycle.ts'
+import { issuersOf, readCertificates, toPem } from '../../server/tls/certificates.ts'
+import { createCa, type Issued } from './openssl.ts'
+
+const NEXT_KEY = 'next-ca.key'
+
+export function readSigner(admin: string): Issued {
+  const [keyFile, bundle] = [join(admin, 'ca.key'), join(admin, 'ca.crt')]
+  if (!existsSync(keyFile)) throw new Refusal(`${keyFile} is missing: it signs the certificates`)
+  const key = `${readSecret(keyFile)}\n`
+  const found = readCertificates(bundle).find(one => one.checkPrivateKey(createPrivateKey(key)))
+  if (found === undefined) throw new Refusal(`${keyFile} matches no certificate in ${bundle}`)
+  return { cert: found.toString(), key }
+}
+
+export function readBundle(admin: string): string {
+  return toPem(readCertificates(join(admin, 'ca.crt')))
+}
+
+/** A repeated call keeps the first new CA, which machines may have been given already. */
+export function addNextCa(admin: string): void {
+  if (existsSync(join(admin, NEXT_KEY))) return
+  const { cert, key } = createCa()
+  writeWhole(admin, 'ca.crt', readBundle(admin) + cert)
+  writeWhole(admin, NEXT_KEY, key)
+}
+
+export function switchToNextCa(admin: string): void {
+  if (!existsSync(join(admin, NEXT_KEY))) {
+    throw new Refusal('there is no new CA to switch to: run renew --ca add first')
+  }
+  renameSync(join(admin, NEXT_KEY), join(admin, 'ca.key'))
+}
+
+/** `issued`: the paths of the machines' certificates. */
+export function dropOldCas(admin: string, issued: readonly string[]): void {
+  if (existsSync(join(admin, NEXT_KEY))) {
+    throw new Refusal('the machines still use the old CA: run renew --ca switch first')
+  }
+  const { cert } = readSigner(admin)
+  const isOld = (path: string): boolean =>
+    existsSync(path) && issuersOf(readCertificates(path), [new X509Certificate(cert)]) === null
+  const old = issued.find(isOld)
+  if (old !== undefined) throw new Refusal(`${old} is signed by the old CA: run renew first`)
+  writeWhole(admin, 'ca.crt', cert)
+}

@@ -1,0 +1,60 @@
+// `shardglass run DIR`: checks a machine's folder, and runs its Procfile under foreman.
+
+import { once } from 'node:events'
+import { existsSync } from 'node:fs'
+import { createServer } from 'node:net'
+import { join, resolve } from 'node:path'
+import { Command } from 'commander'
+import { isCode, readSecret } from '../../server/credentials/secrets.ts'
+import { hostPort } from '../../server/process/flag-values.ts'
+import { EXIT, Refusal } from '../../server/process/lifecycle.ts'
+import { readTextFile } from '../../server/process/text-file.ts'
+import { TlsContext } from '../../server/tls/tls-context.ts'
+import { ROOT, startForeman, stopOnSignal } from '../local/foreman.ts'
+
+/** Resolves with the exit code when all processes have stopped. */
+export async function run(argv: readonly string[]): Promise<number> {
+  const [folder = ''] = new Command('shardglass run')
+    .argument('<dir>', "this machine's folder, as shardglass init wrote it")
+    .exitOverride(({ exitCode }) => process.exit(exitCode === 0 ? 0 : EXIT.refused))
+    .parse(argv, { from: 'user' }).args
+  await checkFolder(folder)
+  const env = { SHARDGLASS: join(ROOT, 'ops/shardglass.sh'), NODE: process.execPath }
+  // npm passes no signal on, so behind npx the end of the parent has to count as one.
+  const isDaemon = process.env.npm_command === undefined && !process.stdout.isTTY
+  return await stopOnSignal(startForeman(resolve(folder), env), { isDaemon })
+}
+
+/** The supervisors would restart for ever what fails for these reasons. */
+async function checkFolder(folder: string): Promise<void> {
+  const procfile = join(folder, 'Procfile')
+  if (!existsSync(procfile)) {
+    throw new Refusal(`${procfile} does not exist: name one machine's folder, such as DIR/10.0.0.1`)
+  }
+  const text = readTextFile(procfile).replace(/^#.*/gm, '')
+  const values = (flag: string): string[] =>
+    [...text.matchAll(new RegExp(` --${flag} '?([^\\s']+)`, 'g'))].map(([, value = '']) => value)
+  const paths = (flag: string): string[] => values(flag).map(path => resolve(folder, path))
+  for (const secret of new Set([...paths('peer-token-file'), ...paths('tokens-file')]))
+    readSecret(secret)
+  const [tlsCert, tlsKey, tlsCa] = ['tls-cert', 'tls-key', 'tls-ca'].map(flag => paths(flag)[0])
+  new TlsContext({ tlsCert, tlsKey, tlsCa }, { isPeer: true })
+  for (const address of values('listen')) await checkAddress(address)
+}
+
+async function checkAddress(address: string): Promise<void> {
+  const { data: place } = hostPort.safeParse(address)
+  if (place === undefined) return
+  const server = createServer(socket => socket.destroy())
+  try {
+    await once(server.listen(place), 'listening')
+    await once(server.close(), 'close')
+  } catch (error) {
+    if (isCode(error, 'EADDRINUSE'))
+      throw new Refusal(`${address} is in use: is this machine running already?`)
+    if (!isCode(error, 'EADDRNOTAVAIL')) throw error
+    throw new Refusal(
+      `${place.host} is not an address of this machine: use its own folder, or init --bind 0.0.0.0 behind NAT`,
+    )
+  }
+}

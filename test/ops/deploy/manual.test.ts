@@ -1,0 +1,189 @@
+// Runs the commands of docs/deploy.md from the packed tarball. Machines are loopback addresses with a
+// home folder each, and `scp` is a shell function that copies there. Install scripts are left out, as
+// in package.test.ts.
+
+import { execFileSync } from 'node:child_process'
+import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { freePorts, reservePort } from '../../../ops/local/ports.ts'
+import { expiryMs, readCertificates } from '../../../server/tls/certificates.ts'
+import { hasProgram } from '../../lab/chaos/command.ts'
+import { freeBase, until } from '../../support/cluster.ts'
+import { prepare } from '../../support/prepare.ts'
+import { Child, ROOT } from '../../support/rig/child.ts'
+
+const missing = ['prometheus', 'systemd-analyze', 'curl'].filter(name => !hasProgram(name))
+if (missing.length > 0) console.log(`SKIPPED: the deployment page needs ${missing.join(', ')}`)
+const test = suite('the deployment page')
+const PAGE = readFileSync(join(ROOT, 'docs/deploy.md'), 'utf8')
+const NATIVE = 'node_modules/better-sqlite3/build/Release/better_sqlite3.node'
+const NET = `127.61.${process.pid % 250}.`
+const SCP =
+  'scp() { to=homes/$(echo "$3" | tr : /); mkdir -p "$(dirname "$to")"; cp "$1" "$2" "$to"; }'
+const CTL = 'shardctl --context prod/admin --timeout 2min'
+const folder = mkdtempSync(join(tmpdir(), 'deploy-'))
+const running = new Map<number | string, Child>()
+let hasFailed = false
+let base = 0
+let prometheusAddress = ''
+
+prepare(test, async () => {
+  base = await freeBase()
+  prometheusAddress = `127.0.0.1:${(await freePorts(1))[0]}`
+})
+
+test.after(async () => {
+  await Promise.all([...running.values()].map(child => child.kill('SIGTERM')))
+  rmSync(folder, { recursive: true, force: true })
+})
+
+/** Each builds on those before it. */
+function step(name, work) {
+  if (missing.length > 0) return
+  test(name, async () => {
+    assert.not(hasFailed, 'an earlier step failed')
+    await work().catch(error => {
+      hasFailed = true
+      for (const [who, { output }] of running) console.log(`\n${who}: ${output.slice(-3_000)}`)
+      throw error
+    })
+  })
+}
+
+function blocks(heading) {
+  const section = PAGE.split('\n## ').find(text => text.startsWith(`${heading}\n`))
+  return [...section.matchAll(/```sh\n(.*?)\n```/gs)].map(([, text]) => text)
+}
+
+function start(script, cwd = folder) {
+  const local = script
+    .replaceAll('10.0.0.', NET)
+    .replace(/:(4\d{3})\b/g, (_, port) => `:${port - 4100 + base}`)
+  return new Child('sh').run(['sh', '-ec', `cd '${cwd}'\n${SCP}\n${local}`], {
+    PATH: `${join(folder, 'global/bin')}:${process.env.PATH}`,
+    SHARDGLASS_BASE_PORT: String(base),
+    SHARDGLASS_SHARDS: '6',
+    no_proxy: '*',
+    // Makes `shardglass run` stop when this process is gone.
+    npm_command: 'test',
+    npm_config_prefix: join(folder, 'global'),
+    npm_config_ignore_scripts: 'true',
+    npm_config_prefer_offline: 'true',
+  })
+}
+
+async function sh(script, expected = 0) {
+  const child = start(script)
+  const code = await child.gone()
+  assert.is(code, expected, [script, child.output].join('\n'))
+  return child.output
+}
+
+function startMachine(number) {
+  running.set(
+    number,
+    start(`exec ${blocks('Create the cluster')[1]}`, join(folder, 'homes', NET + number)),
+  )
+}
+
+function untilSeen(expression) {
+  return until(expression, async () => {
+    const url = `http://${prometheusAddress}/api/v1/query?query=${encodeURIComponent(expression)}`
+    const response = await fetch(url).catch(() => null)
+    await new Promise(done => setTimeout(done, 250))
+    return response?.ok && (await response.json()).data.result.length > 0
+  })
+}
+
+step('the tarball installs, and three machines serve a key', async () => {
+  // From a copy without sources, so that npm cannot rebuild the dist/ that other tests run.
+  const tree = join(folder, 'tree')
+  mkdirSync(tree)
+  const parts = ['package.json', 'dist', 'ops', 'dashboard', 'grafana', 'docs']
+  execFileSync('cp', ['-R', ...parts, tree], { cwd: ROOT })
+  await sh('cd tree; npm pack --silent --pack-destination ..')
+  await sh(blocks('Install')[0])
+  cpSync(join(ROOT, NATIVE), join(folder, 'global/lib/node_modules/shardglass', NATIVE))
+  const [create, , use] = blocks('Create the cluster')
+  await sh(create)
+  for (const number of [1, 2, 3]) startMachine(number)
+  running.set(
+    'prometheus',
+    start(`exec ${blocks('Monitor')[0]} --web.listen-address=${prometheusAddress}`),
+  )
+  await untilSeen('count(up == 1) == 10')
+  await until('both groups', async () => JSON.parse(await sh(`${CTL} config --json`)).num >= 2)
+  assert.match(await sh(`curl() { command curl -fsS --retry 20 "$@"; }\n${use}`), /hello$/)
+  assert.match(await sh('shardglass run homes/10.0.0.1/shardglass', 78), 'running already')
+})
+
+step('systemd-analyze accepts the units', async () => {
+  assert.is(readdirSync(join(folder, 'prod', `${NET}1`, 'systemd')).length, 6)
+  assert.not.match(await sh('systemd-analyze verify prod/10.0.0.1/systemd/*'), 'shardglass')
+})
+
+step('Prometheus scrapes everything over TLS, and spans reach the archive', async () => {
+  const { data } = await (await fetch(`http://${prometheusAddress}/api/v1/targets`)).json()
+  assert.equal(
+    data.activeTargets.map(({ scrapeUrl }) => new URL(scrapeUrl).protocol),
+    Array(10).fill('https:'),
+  )
+  await untilSeen('shardglass_archive_stored_spans > 0')
+})
+
+step('the dashboard reads the nodes over TLS', async () => {
+  const token = readFileSync(join(folder, 'prod/admin/admin.token'), 'utf8').trim()
+  const curl = 'curl -s --cacert prod/admin/ca.crt -b jar -c jar https://10.0.0.1:4400'
+  await until('a leader on the page', async () => {
+    const page = await sh(
+      `${curl}/login -d token=${token} -o login.html && ${curl}/groups/1.json; sleep 0.5`,
+    )
+    return /"role": ?"leader"/.test(page)
+  })
+})
+
+step('renewed certificates are in use without a restart', async () => {
+  await sh(`export SHARDGLASS_DAYS=400\n${blocks('Renew the certificates')[0]}`)
+  const seconds =
+    expiryMs(readCertificates(join(folder, 'prod', `${NET}1`, 'tls/node.crt'))[0]) / 1000
+  assert.ok(seconds > Date.now() / 1000 + 399 * 86_400)
+  await untilSeen(
+    `count(shardglass_tls_expiry_timestamp_seconds{certificate="own"} >= ${seconds}) == 10`,
+  )
+  for (const { output } of running.values()) assert.not.match(output, 'restarting in')
+})
+
+step('a machine stops whole, and another replaces it', async () => {
+  await running.get(3).kill('SIGTERM')
+  assert.is(running.get(3).ended, 'code 0')
+  await until('its port is free', () => reservePort(base + 101, `${NET}3`))
+  await sh(blocks('Replace a machine')[0])
+  startMachine(4)
+  await untilSeen(`count(up{instance=~"${NET}4:.*"} == 1) == 3`)
+})
+
+step('a machine is added and removed', async () => {
+  const [write, add] = blocks('Add machines')
+  assert.match(await sh(write), await sh(`echo ${add}`))
+  startMachine(5)
+  await sh(`export SHARDGLASS_TIMEOUT=120\n${add}`)
+  const [remove] = blocks('Remove a machine')
+  assert.match(await sh(remove.split('\n')[1], 78), remove.split('\n')[0])
+  await sh(`export SHARDGLASS_TIMEOUT=120\n${remove}`)
+  await running.get(5).kill('SIGTERM')
+})
+
+step("a new group, started with its unit's command, receives shards", async () => {
+  await sh('shardglass add --machines 10.0.0.6 --groups 1 --replicas 1 --out prod')
+  const home = join(folder, 'prod', `${NET}6`)
+  const unit = readFileSync(join(home, 'systemd/shardglass-kv3.service'), 'utf8')
+  running.set(6, start(`exec ${/ExecStart=(.*?[^\\])\n/s.exec(unit)[1]}`, home))
+  await untilSeen('up{group="3"} == 1')
+  await sh(`${CTL} move 0-5 3 --wait`)
+  assert.is(await sh(`${CTL} get greeting`), 'hello')
+})
+
+test.run()
