@@ -97,13 +97,13 @@ test('no shard moves and no other backup is restored meanwhile, but addresses ma
 
 test('late duplicates of batches change nothing, during the restore or after it', async () => {
   const rig = new RestoreRig()
-  const source = rig.sourceOf(MANY)
+  const source = rig.sourceOf(['1', '2', '3'].map(fill => put('d', fill.repeat(BATCH_BYTES))))
   rig.onStep = () => {
     for (const batch of rig.batches.toReversed()) rig.ask(batch.gid, batch)
   }
   await restoreCluster(rig, source)
   rig.settle()
-  const [first, last] = rig.batches.filter(({ gid }) => gid === 1)
+  const [first, , last] = rig.batches
   rig.ask(1, { ...first, after: last.upTo, upTo: last.upTo + 1 })
   assert.deepEqual(rig.contents(), await stateOf(source))
 })
@@ -139,6 +139,7 @@ test('nothing of an abandoned restore is ever served, also if its shards move at
     if (turn === 4) rig.restart(1)
     rig.tell(1)
     rig.sync(1)
+    if (rig.adopted(1) === rig.latest.num) assert.equal(rig.held(1, 0) + rig.held(1, 1), 0)
     rig.settle([2])
     rig.deliver()
     for (const gid of rig.gids) assert.deepEqual(rig.list(gid).entries ?? [], [])
