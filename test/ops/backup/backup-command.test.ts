@@ -13,6 +13,7 @@ import { chainsIn } from '../../../ops/backup/folder.ts'
 import { openSnapshot } from '../../../ops/backup/snapshot.ts'
 import { cutsInFiles, cutsInFolder } from '../../lab/history/backup-files.ts'
 import { TestCluster, until } from '../../support/cluster.ts'
+import { ClusterArchive } from '../../support/cluster-archive.ts'
 import { KvNode, TOKENS } from '../../support/kv-node.ts'
 import { settled } from '../../support/recovered.ts'
 import { RunningShardctl } from '../../support/running-shardctl.ts'
@@ -22,6 +23,7 @@ const test = suite('shardctl backup')
 
 const ACCOUNTS = Array.from({ length: 8 }, (_, index) => `account-${index}`)
 const LARGE = Buffer.alloc(1024 * 1024, '\x00\xff\r\n', 'latin1')
+const archive = await ClusterArchive.plan()
 let cluster: TestCluster
 let folder: string
 
@@ -49,7 +51,13 @@ async function besideTransfers<T>(work: () => Promise<T>): Promise<T> {
 
 test.before(async () => {
   const shardmasterFlags = ['--shards', '8']
-  cluster = await TestCluster.start({ groups: [1, 1], shardmasters: 1, shardmasterFlags })
+  cluster = await TestCluster.start({
+    groups: [1, 1],
+    shardmasters: 1,
+    shardmasterFlags,
+    flags: ['--archive', archive.url],
+  })
+  archive.start(cluster.folder)
   const masters = cluster.shardmasters()
   await until('both groups have joined', async () => (await masters.query()).num >= 2)
   await settled(cluster, await masters.query())
@@ -62,7 +70,7 @@ test.before(async () => {
 test.before.each(() => {
   folder = mkdtempSync(join(cluster.folder, 'backups-'))
 })
-test.after(() => cluster.stop())
+test.after(() => archive.stop().then(() => cluster.stop()))
 
 test('a file and a pipe get one instant of a busy cluster, and no request fails', async () => {
   const [file, copy] = [join(folder, 'file'), join(folder, 'copy')]
@@ -81,6 +89,19 @@ test('a file and a pipe get one instant of a busy cluster, and no request fails'
     assert.is([...cut.contents.keys()].filter(key => key.startsWith('k')).length, 2_000)
     assert.is(sumOf(cut), 0)
   }
+})
+
+test("a cut's trace has the fence and the release of each group", async () => {
+  await until('the archive responds', async () =>
+    ['found', 'absent'].includes((await archive.client.instance(1, 1)).type),
+  )
+  const { trace } = JSON.parse(`${(await backup(join(folder, 'file'), '--json')).out}`)
+  await until(
+    'all spans have arrived',
+    async () => (await archive.client.request(trace)).value?.spans.length === 4,
+  )
+  const { out } = await runShardctl(['trace', 'request', trace, '--archive', archive.url], env())
+  assert.match(`${out}`, /^backup fence: fenced/)
 })
 
 test('an interrupted or killed backup keeps the earlier file, and leaves none that passes for whole', async () => {
