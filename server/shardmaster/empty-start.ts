@@ -5,7 +5,7 @@
 // Store: `b` + gid in decimal → nothing, once the flag is used up. Deleted when the group joins.
 
 import type { Message } from '../base/contract.ts'
-import { CONFIG_POLL_TIMEOUT_MS, GROUP_SILENT_MS } from '../base/limits.ts'
+import { CONFIG_POLL_TIMEOUT_MS, GROUP_SILENT_MS, HISTORY_MAX } from '../base/limits.ts'
 import type { MachineContext } from '../base/machine.ts'
 import type { StoreReader, StoreTransaction } from '../base/store.ts'
 import { gidsOf, isPresent } from './change.ts'
@@ -15,6 +15,9 @@ import { type Callers, readLife } from './incarnations.ts'
 
 type Poll = Extract<Message, { type: 'configPoll' }>
 type Context = Pick<MachineContext<never>, 'isLeader' | 'now' | 'store' | 'rules' | 'propose'>
+
+/** A silent group that left longer ago is taken to be switched off, with all its shards handed over. */
+const DRAINED_AFTER_MS = 3_600_000
 
 export class EmptyStarts {
   private readonly history: ConfigHistory
@@ -60,18 +63,32 @@ export class EmptyStarts {
     const { history } = this
     if (history.read(store, decided)?.cause.op !== 'recover') return decided
     if (!isLeader || now.micros - this.leadsSince < CONFIG_POLL_TIMEOUT_MS * 1000) return null
-    // A group that this leader has not heard may be in the middle of any move.
-    const members = gidsOf(history.latest?.groups ?? {})
-    let first = members.some(other => other !== gid && !this.settled.has(other)) ? 0 : decided
+    // Moves that the group itself had finished need no word from a silent peer.
+    const own = this.settled.get(gid)?.num ?? 0
+    const finished = Number.isFinite(own) ? own : 0
+    let first = Math.min(decided, Math.max(finished, this.firstOfUnheard(gid, context)))
     for (const [other, { num, at }] of this.settled) {
-      const then = history.read(store, num)
-      const mayHold = members.includes(other) || (then !== null && isPresent(then, other))
-      const counts = mayHold || now.micros - at < GROUP_SILENT_MS * 1000
-      if (other !== gid && counts) first = Math.min(first, num)
+      if (other === gid) continue
+      const mayHold = [history.latest, history.read(store, num)].some(
+        config => config !== null && isPresent(config, other),
+      )
+      if (now.micros - at < GROUP_SILENT_MS * 1000) first = Math.min(first, num)
+      else if (mayHold) first = Math.min(first, Math.max(finished, num))
     }
     // The decision itself moves nothing.
     const isIdle = first + 1 >= decided
     return isIdle ? decided : Math.max(first, history.firstFor(store, gid))
+  }
+
+  /** A group that this leader has not heard may be in the middle of any move: 0 if there is one. */
+  private firstOfUnheard(gid: number, { now, store }: Context): number {
+    const { abandoned = {} } = this.history.latest ?? {}
+    for (const { groups, num, at } of this.history.newestFirst(store, HISTORY_MAX)) {
+      const others = gidsOf(groups).filter(other => other !== gid && (abandoned[other] ?? 0) < num)
+      if (others.some(other => !this.settled.has(other))) return 0
+      if (now.wallMs - at > DRAINED_AFTER_MS) break
+    }
+    return Number.POSITIVE_INFINITY
   }
 }
 

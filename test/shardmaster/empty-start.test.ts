@@ -69,19 +69,24 @@ test('a shard that is still at its source is fetched, and never served empty', (
   cluster.assertHealthy(EMPTIED)
 })
 
-test('it is also fetched from a source that the shardmasters have not heard since their restart', () => {
-  const cluster = VirtualCluster.filled()
-  cluster.stop(2)
-  cluster.move(0, 2)
-  cluster.stop(1)
-  cluster.start(0)
-  cluster.startOn(2, null, FLAG)
-  cluster.pass(15_000)
-  assert.equal([cluster.latest.cause.op, cluster.groupsWith(0)], ['recover', []])
-  cluster.start(1)
-  cluster.settle()
-  assert.is(cluster.values()[0], KEYS[0])
-})
+for (const change of [
+  { op: 'move', shard: 0, gid: 2 },
+  { op: 'leave', gid: 1 },
+]) {
+  test(`after a ${change.op} it is also fetched from a source that the shardmasters have not heard since their restart`, () => {
+    const cluster = VirtualCluster.filled()
+    cluster.stop(2)
+    cluster.change(change)
+    cluster.stop(1)
+    cluster.start(0)
+    cluster.startOn(2, null, FLAG)
+    cluster.pass(15_000)
+    assert.equal([cluster.latest.cause.op, cluster.groupsWith(0)], ['recover', []])
+    cluster.start(1)
+    cluster.settle()
+    assert.is(cluster.values()[0], KEYS[0])
+  })
+}
 
 test('the real directories are taken back, without the shards that have moved since', () => {
   const cluster = VirtualCluster.filled()

@@ -179,7 +179,7 @@ test('what a group said before it was abandoned keeps no shard awaited', () => {
     handoffs: [{ shard: 2, config }],
     sightings: ['pending'],
   }
-  world.step(1, [{ type: 'message', from: { gid: 2, replica: 0, incarnation: 'one' }, message }])
+  world.step(1, { type: 'message', from: { gid: 2, replica: 0, incarnation: 'one' }, message })
   world.configure(1, 1, 1, 3)
   world.order({ op: 'abandon', gid: 2 })
   world.pass(8_000, [1, 3])
