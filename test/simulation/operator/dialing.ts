@@ -51,8 +51,15 @@ export class Dialing {
     return isRight || to.dialed.has(from)
   }
 
+  /** A node also finds a shardmaster that responds only at the address in its flags. */
   private keepAsking(): void {
     const { world, network, masters } = this.cluster
+    for (const [node, { addresses }] of this.processes) {
+      addresses.fallbacks = addresses.movedShardmasters().filter(({ id }) => {
+        const master = this.cluster.node(0, id)
+        return master.isUp && !network.isCut(node.place, master.place)
+      })
+    }
     for (const master of masters) {
       const asked = this.processes.get(master)
       if (asked === undefined || !master.isUp) continue

@@ -222,6 +222,8 @@ export class Incidents {
   }
 
   private async change(change: Parameters<Terminal['change']>[0]): Promise<boolean> {
+    // Until a group reaches them, empty shardmasters cannot tell themselves from a new cluster.
+    if (this.recoveries.areShardmastersEmpty) return false
     const config = await this.terminal.change(change)
     this.config = config ?? this.config
     return config !== null

@@ -14,6 +14,7 @@ import { Terminal } from './terminal.ts'
 
 export class Recoveries {
   hasLostData = false
+  areShardmastersEmpty = false
   /** Groups that have lost all their disks at some time. */
   readonly emptied = new Set<number>()
   private readonly site: Site
@@ -21,6 +22,7 @@ export class Recoveries {
   private readonly ledger: Ledger
   private readonly random: Random
   private requests = 0
+  private wasRebuilt = false
 
   constructor(site: Site, terminal: Terminal, ledger: Ledger) {
     this.site = site
@@ -48,12 +50,16 @@ export class Recoveries {
 
   async recoverShardmasters(): Promise<boolean> {
     const { site, terminal } = this
+    this.areShardmastersEmpty ||= site.damaged.get(0) === 'all'
     if (site.damaged.get(0) === 'all') site.switchOn(site.cluster.group(0))
     else if (site.damaged.get(0) !== 'history' && !(await this.force(0, []))) return false
     site.damaged.set(0, 'history')
     const preview = await terminal.ask({ type: 'planRebuild' })
     if (preview?.type !== 'rebuildPlan' || !preview.plan.isComplete) return false
     const { absent: without } = preview.plan
+    // Only the groups know which numbers an earlier rebuild took, so those that can return are waited for.
+    if (this.wasRebuilt && without.length > 0 && site.world.now < site.faultsUntil + 3_000_000)
+      return false
     const servers = site.cluster.servers(0)
     const reply = await terminal.ask(
       { type: 'rebuild', without, servers, actor: 'operator', reason: '' },
@@ -70,6 +76,8 @@ export class Recoveries {
       reply.config.addresses?.[0] === undefined && site.cluster.masters.some(node => node.isOff)
     if (isUnlisted && !(await terminal.change({ op: 'address', gid: 0, servers }))) return false
     this.replaceOthers(0)
+    this.areShardmastersEmpty = false
+    this.wasRebuilt = true
     site.note('remedy', 'recover the shardmasters')
     return true
   }
