@@ -103,4 +103,12 @@ export const OPERATOR_MUTANTS: readonly Mutant[] = [
     replace: "'pending'",
     by: { file: 'test/shardkv/recovery/reconcile.test.ts', test: 'before it was abandoned' },
   },
+  {
+    name: 'rebuild-resumes-a-shard-in-doubt',
+    row: 'H5',
+    file: 'server/shardkv/handoff/rebase.ts',
+    find: 'record.isSuspended && isSending(record)',
+    replace: 'false',
+    by: { file: 'test/shardkv/recovery/across-rebuild.test.ts', test: 'stays suspended' },
+  },
 ]

@@ -8,7 +8,7 @@ import type { StoreReader, StoreTransaction } from '../../base/store.ts'
 import type { Config } from '../../shardmaster/config.ts'
 import { decodeConfig, encodeConfig } from '../../shardmaster/decode.ts'
 import type { Reservation } from '../../shardmaster/rebuild/messages.ts'
-import { ABSENT, isGiven, isWhole, type ShardState } from '../shard.ts'
+import { ABSENT, isGiven, isSending, isWhole, type ShardState } from '../shard.ts'
 
 export type RebaseStep =
   | ({ readonly type: 'reserve' } & Reservation)
@@ -61,6 +61,8 @@ export class Rebase {
   recordOf(shard: number, record: ShardState): ShardState {
     if (record.config >= this.num) return record
     if (isGiven(record) && record.cancelled === 'no') return record
+    // The lost end of a recovered log may have frozen it.
+    if (record.isSuspended && isSending(record)) return { ...record, phase: 'leaving' }
     if (isWhole(record)) return this.held(shard, record)
     const { phase, installed } = record
     const config = this.num

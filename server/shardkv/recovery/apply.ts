@@ -49,6 +49,8 @@ function suspendAll(state: GroupState): readonly number[] {
 export function mayResume(state: GroupState, shard: number): boolean {
   const { phase, gid, config } = state.shard(shard)
   if (state.recovery.isFenced || !state.suspended.has(shard) || phase === 'leaving') return false
+  // A rebuild renumbers moves, also those that the lost end may have finished.
+  if (gid !== 0 && config === state.rebase.num) return false
   return gid === 0 || config > state.recovery.config
 }
 
