@@ -60,6 +60,8 @@ export class Recoveries {
     // Only the groups know which numbers an earlier rebuild took, so those that can return are waited for.
     if (this.wasRebuilt && without.length > 0 && site.world.now < site.faultsUntil + 3_000_000)
       return false
+    const nodes = [...site.cluster.kv.values()]
+    this.ledger.allowLoss(preview.plan.unlocated, entry => nodes.some(node => has(node, entry)))
     const servers = site.cluster.servers(0)
     const reply = await terminal.ask(
       { type: 'rebuild', without, servers, actor: 'operator', reason: '' },

@@ -78,6 +78,10 @@ export class Runbook {
   /** For a group that has left and is gone for good. */
   private async abandon(gid: number): Promise<void> {
     const { site, terminal } = this
+    // All other groups must be up: one that has left and is silent is taken to hold nothing.
+    const isUp = (one: number) =>
+      site.cluster.group(one).some(node => terminal.status(node)?.role === 'leader')
+    if (![...site.installed].every(isUp)) return
     const reply = await terminal.submit({ op: 'abandon', gid })
     if (reply?.type === 'refused' && reply.kind === 'unknown-group') site.damaged.delete(gid)
     if (reply?.type !== 'config') return
@@ -120,10 +124,14 @@ export class Runbook {
       const isAwaited = destination?.shards.some(
         one => one.shard === shard && one.config === config,
       )
-      if (phase === 'awaited' || (destination?.config ?? 0) < config || isAwaited) continue
+      const isSkipped = phase !== 'awaited' && (destination?.config ?? 0) >= config && !isAwaited
+      const isDrained = leaders.some(one => one.gid === gid && one.machine.isSafeToStop)
+      if (!isSkipped && !isDrained) continue
       const since = this.stuckSince.get(`${shard} ${config}`) ?? site.world.now
       this.stuckSince.set(`${shard} ${config}`, since)
       if (site.world.now - since < 5_000_000) continue
+      // It has left, perhaps with wrong addresses. A later pass abandons it.
+      if (!isSkipped) return site.uninstall(gid)
       site.switchOff(site.cluster.group(gid))
       await site.time.sleep(6_000)
       if (await terminal.change({ op: 'cancel', gid, shards: [], force: true }))
