@@ -8,6 +8,7 @@ import type { Message } from '../base/contract.ts'
 import { CONFIG_POLL_TIMEOUT_MS, GROUP_SILENT_MS, HISTORY_MAX } from '../base/limits.ts'
 import type { MachineContext } from '../base/machine.ts'
 import type { StoreReader, StoreTransaction } from '../base/store.ts'
+import { cancelledIn } from './cancel.ts'
 import { gidsOf, isPresent } from './change.ts'
 import { encodeCommand } from './command.ts'
 import type { ConfigHistory } from './history.ts'
@@ -74,6 +75,12 @@ export class EmptyStarts {
       )
       if (now.micros - at < GROUP_SILENT_MS * 1000) first = Math.min(first, num)
       else if (mayHold) first = Math.min(first, Math.max(finished, num))
+    }
+    // Between a cancelled move and its record, configurations name the wrong holder.
+    for (const later of history.newestFirst(store, HISTORY_MAX)) {
+      if (later.num <= first) break
+      for (const { config } of cancelledIn(later)?.handoffs ?? [])
+        first = Math.min(first, config - 1)
     }
     // The decision itself moves nothing.
     const isIdle = first + 1 >= decided
