@@ -21,12 +21,17 @@ import type { Options } from './options.ts'
 import { ACTIONS, PAGES } from './pages.ts'
 import { Clients, type Services } from './services.ts'
 
-export type AssemblyOptions = Omit<Options, 'listen' | 'linkTokenFile' | 'linkFile'> & {
+export type AssemblyOptions = Omit<
+  Options,
+  'listen' | 'linkTokenFile' | 'linkFile' | 'peerTokenFile'
+> & {
   readonly auth: Auth
   readonly onFault: (error: unknown) => void
   readonly nowMs: () => number
   readonly loginLink: LoginLink | null
   readonly ask?: Asker
+  /** Where they are now, if that may differ from the flags. */
+  readonly currentShardmasters?: () => readonly string[]
 }
 
 export type AssembledDashboard = {
@@ -43,11 +48,20 @@ export function createDashboard(options: AssemblyOptions): AssembledDashboard {
   const sessions = new Sessions(auth, nowMs)
   const ask = options.ask === undefined ? {} : { ask: options.ask }
   const token = () => sessions.readingToken()
-  const reader = new ClusterReader({ shardmasters, nodes, token, nowMs, onFault, ...ask })
+  const { currentShardmasters = () => shardmasters } = options
+  const reader = new ClusterReader({
+    shardmasters,
+    currentShardmasters,
+    nodes,
+    token,
+    nowMs,
+    onFault,
+    ...ask,
+  })
   const services: Services = {
     reader,
     nowMs,
-    clients: new Clients({ shardmasters, archive }),
+    clients: new Clients({ shardmasters: currentShardmasters, archive }),
     connections: new Connections({ perNode: 4 }),
     keyNodes: nodes.map(({ url }) => url).filter(url => !shardmasters.includes(url)),
     audit: new Audit(join(options.data, 'audit.jsonl'), nowMs),

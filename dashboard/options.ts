@@ -28,6 +28,7 @@ export type Options = TlsOptions & {
   /** Folder for the audit log and the login link. */
   readonly data: string
   readonly tokensFile: string
+  readonly peerTokenFile: string | null
   /** The token behind the link that logs in once; null: no such link. */
   readonly linkTokenFile: string | null
   readonly linkFile: string
@@ -55,6 +56,11 @@ const FLAGS = {
   ),
   archive: flag('<url>', 'base URL of the trace archive', optionalUrl),
   grafana: flag('<url>', 'base URL of Grafana, for links', optionalUrl),
+  peerTokenFile: flag(
+    '<path>',
+    "the nodes' token, to follow the cluster's tokens while no admin is logged in",
+    path.nullable().default(null),
+  ),
   linkTokenFile: flag(
     '<path>',
     'write a one-time login link for the token in this file',
@@ -84,6 +90,7 @@ function local(): Options {
     grafana: null,
     data: join(folder, 'dashboard'),
     tokensFile: files.tokens,
+    peerTokenFile: files.peerToken,
     linkTokenFile: files.adminToken,
     linkFile: cluster.loginLink,
   }

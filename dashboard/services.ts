@@ -39,20 +39,21 @@ const KEPT = 50
 /** One set of clients per token, the ones not used for longest closed first. */
 export class Clients {
   private readonly urls: {
-    readonly shardmasters: readonly string[]
+    readonly shardmasters: () => readonly string[]
     readonly archive: string | null
   }
   /** An archive that hangs holds up one page once, and not everybody's pages again and again. */
   private readonly silence = new Silence()
   private readonly byToken = new Map<string, TokenClients>()
 
-  constructor(urls: { readonly shardmasters: readonly string[]; readonly archive: string | null }) {
+  constructor(urls: Clients['urls']) {
     this.urls = urls
   }
 
   of(token: string): TokenClients {
     const known = this.byToken.get(token)
     const clients = known ?? this.open(token)
+    clients.shardmasters.alsoTry(this.urls.shardmasters())
     this.byToken.delete(token)
     this.byToken.set(token, clients)
     const [oldest] = this.byToken.keys()
@@ -68,7 +69,7 @@ export class Clients {
     const { silence } = this
     const { shardmasters, archive } = this.urls
     const client = new ShardmasterClient({
-      shardmasters,
+      shardmasters: shardmasters(),
       token,
       attemptTimeoutMs: 1_000,
       timeoutMs: 5_000,

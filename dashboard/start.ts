@@ -1,8 +1,9 @@
 // The process `dashboard`: the admin pages over HTTP. Everything is configured by flags or
 // environment variables: see --help.
 
-import { followTokens, readTokens } from '../server/credentials/tokens-file.ts'
-import { createAuth } from '../server/http/gate/auth.ts'
+import { type Following, followCluster } from '../ops/views/follow-cluster.ts'
+import { AcceptedTokens } from '../server/credentials/accepted-tokens.ts'
+import { followPeerTokens } from '../server/credentials/peer-tokens.ts'
 import { startHttpServer } from '../server/http/server.ts'
 import { describe, type Life, live, Refusal, type Running } from '../server/process/lifecycle.ts'
 import { startTls } from '../server/tls/process-tls.ts'
@@ -17,14 +18,23 @@ const REQUESTS_MS = 500
 async function start(life: Life): Promise<Running> {
   const options = dashboardOptions(argv)
   startTls(options, { isPeer: false }, life)
-  const auth = createAuth({ tokens: readTokens(options.tokensFile), peerTokens: () => [] })
-  const tokens = followTokens(options.tokensFile, auth, life)
+  const { peerTokenFile } = options
+  const tokens = new AcceptedTokens(options.tokensFile, () => [], life)
+  const peerTokens = peerTokenFile === null ? null : followPeerTokens(peerTokenFile, life)
+  if (peerTokens === null) {
+    life.log(
+      'warn',
+      'without --peer-token-file, token changes arrive only while an admin is logged in',
+    )
+  }
+  let following: Following | null = null
   const onFault = (error: unknown): void => {
     life.log('error', 'a request failed unexpectedly', { error: describe(error) })
   }
   const dashboard = createDashboard({
     ...options,
-    auth,
+    auth: tokens.auth,
+    currentShardmasters: () => following?.shardmasters() ?? options.shardmasters,
     onFault,
     nowMs: Date.now,
     loginLink:
@@ -36,6 +46,13 @@ async function start(life: Life): Promise<Running> {
             tokenFile: options.linkTokenFile,
           }),
   })
+  following = await followCluster(`dashboard ${options.advertise}`, tokens, {
+    folder: options.data,
+    shardmasters: options.shardmasters,
+    nodes: options.nodes.map(({ url }) => url),
+    credential: () => peerTokens?.()[0] ?? dashboard.sessions.readingToken('admin'),
+    log: life.log,
+  })
   const server = await startHttpServer({ ...options.listen, ...dashboard.http }).catch(cause => {
     const { host, port } = options.listen
     throw new Refusal(`cannot listen on ${host}:${port}`, { cause })
@@ -43,7 +60,7 @@ async function start(life: Life): Promise<Running> {
   life.log('info', 'serving', { url: options.advertise })
   return {
     stop: async () => {
-      tokens.stop()
+      following?.stop()
       await server.close({ graceMs: REQUESTS_MS })
       await dashboard.close()
     },

@@ -1,4 +1,5 @@
 #!/usr/bin/env node
+
 // shardctl: the command line of a cluster. Flags come from the environment too (SHARDGLASS_…);
 // without any, it finds the local cluster of the current folder.
 
@@ -12,6 +13,7 @@ import type { Change } from '../server/shardmaster/operation.ts'
 import * as configs from './shardctl/config.ts'
 import { optionsInContext } from './shardctl/context.ts'
 import { addKeyCommands } from './shardctl/key-commands.ts'
+import { addMaintenanceCommands } from './shardctl/maintenance-commands.ts'
 import * as memberships from './shardctl/members.ts'
 import { type RecoverFlags, recover } from './shardctl/recover.ts'
 import { changeScheme } from './shardctl/scheme.ts'
@@ -27,6 +29,7 @@ import {
   UsageError,
   wholeNumber,
 } from './shardctl/session.ts'
+import { addTokenCommands } from './shardctl/token-commands.ts'
 import { addTraceCommands } from './shardctl/trace-commands.ts'
 import * as upgrades from './shardctl/upgrade.ts'
 import { shardsIn } from './views/shard-list.ts'
@@ -52,7 +55,7 @@ Examples:
 
 Exit codes:
   0  done
-  1  the key is absent, a condition does not hold, or the archive has no such trace
+  1  the key is absent, a condition does not hold, there is no such trace, or a node must not stop
   2  usage error
   3  timeout, or the outcome of the change is unknown
   4  refused: token, conflict, unknown group, a value that is too large
@@ -216,6 +219,8 @@ program
   .option('--yes', 'perform the recovery; without it, only print the plan')
   .action(run((session, gid: string, flags: RecoverFlags) => recover(session, gid, flags)))
 
+addMaintenanceCommands(program, run)
+addTokenCommands(program, run)
 addTraceCommands(program, run)
 
 process.stdout.on('error', error => {

@@ -1,9 +1,8 @@
 // The archive of traces. Everything is configured by flags or environment variables: see --help.
 
 import { constants, setPriority } from 'node:os'
+import { AcceptedTokens } from '../server/credentials/accepted-tokens.ts'
 import { followPeerTokens } from '../server/credentials/peer-tokens.ts'
-import { followTokens, readTokens } from '../server/credentials/tokens-file.ts'
-import { createAuth } from '../server/http/gate/auth.ts'
 import { startHttpServer } from '../server/http/server.ts'
 import { describe, type Life, live, Refusal, type Running } from '../server/process/lifecycle.ts'
 import { version } from '../server/process/version.ts'
@@ -15,6 +14,7 @@ import { createArchiveApp } from './archive/archive-app.ts'
 import { ArchiveMetrics } from './archive/archive-metrics.ts'
 import { archiveOptions } from './archive/archive-options.ts'
 import { expandLocal } from './local/setup.ts'
+import { followCluster } from './views/follow-cluster.ts'
 
 const argv = process.argv.slice(2)
 const DAY_MS = 86_400_000
@@ -44,9 +44,12 @@ async function start(life: Life): Promise<Running> {
   standBack(life) // before there are threads: they take it from this one
   const options = archiveOptions(expandLocal(argv))
   startTls(options, { isPeer: true }, life)
-  const tokens = readTokens(options.tokensFile)
   const { peerTokenFile, keepBytes, keepDays, sync, data, listen, bodyBytes } = options
   const peerTokens = peerTokenFile === undefined ? () => [] : followPeerTokens(peerTokenFile, life)
+  if (options.shardmasters.length > 0 && peerTokenFile === undefined) {
+    throw new Refusal('--shardmasters needs --peer-token-file')
+  }
+  const tokens = new AcceptedTokens(options.tokensFile, peerTokens, life)
   const archive = await Archive.start({
     ...{ folder: data, sync, bytesMax: keepBytes, bodyBytesMax: bodyBytes },
     ageMsMax: keepDays * DAY_MS,
@@ -58,11 +61,17 @@ async function start(life: Life): Promise<Running> {
   const metrics = new ArchiveMetrics(() => archive.status(), version)
   const onFault = (error: unknown): void =>
     life.log('error', 'a request failed unexpectedly', { error: describe(error) })
-  const auth = createAuth({ tokens, peerTokens })
+  const following = await followCluster('archive', tokens, {
+    folder: data,
+    shardmasters: options.shardmasters,
+    nodes: [],
+    credential: () => peerTokens()[0] ?? null,
+    log: life.log,
+  })
   const app = createArchiveApp({
     archive,
     version,
-    auth,
+    auth: tokens.auth,
     onFault,
     ...(options.corsOrigin && { corsOrigins: options.corsOrigin }),
     nowMs: Date.now,
@@ -79,7 +88,6 @@ async function start(life: Life): Promise<Running> {
   }).catch(cause => {
     throw new Refusal(`cannot listen on ${listen.host}:${listen.port}`, { cause })
   })
-  const following = followTokens(options.tokensFile, auth, life)
   life.log('info', 'serving', { port: server.port, spans: archive.status().spans })
   return {
     stop: async () => {

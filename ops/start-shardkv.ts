@@ -16,6 +16,7 @@ import { openMasters } from '../server/runtime/discovery/ask-shardmasters.ts'
 import { startAutoJoin } from '../server/runtime/discovery/auto-join.ts'
 import { startHearingAddresses } from '../server/runtime/discovery/hear-addresses.ts'
 import { type Found, findGroup } from '../server/runtime/discovery/join.ts'
+import { targetsRoute } from '../server/runtime/discovery/targets-route.ts'
 import { startTellingAddress } from '../server/runtime/discovery/tell-address.ts'
 import { type StartedNode, startNode } from '../server/runtime/node.ts'
 import {
@@ -69,6 +70,14 @@ async function start(life: Life): Promise<Running> {
           traffic,
           nowMicros,
         }),
+      moreRoutes: [
+        targetsRoute({
+          cluster,
+          shardmasters: () => addresses.of(0) ?? [],
+          config,
+          leavers: () => ({}),
+        }),
+      ],
       addresses,
       isJoining: found !== null,
       createApp: parts =>

@@ -3,7 +3,7 @@
 // revoked ends its sessions at once. Kept in memory alone.
 
 import { createHash, randomBytes, timingSafeEqual } from 'node:crypto'
-import type { Auth, Grant } from '../../server/http/gate/auth.ts'
+import { type Auth, type Grant, type Role, roleProblem } from '../../server/http/gate/auth.ts'
 
 export type Session = {
   readonly id: string
@@ -62,8 +62,10 @@ export class Sessions {
   }
 
   /** A token that may see the whole cluster, of the session used last; null: nobody is there. */
-  readingToken(): string | null {
-    const sessions = [...this.open_.values()].reverse()
+  readingToken(role: Role = 'reader'): string | null {
+    const sessions = [...this.open_.values()]
+      .reverse()
+      .filter(({ grant }) => !roleProblem(grant, role))
     const found = sessions.find(session => session.grant.keyPrefix === '' && this.isValid(session))
     return found?.token ?? null
   }

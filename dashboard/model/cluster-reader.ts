@@ -24,6 +24,7 @@ export type KnownNode = { readonly name: string; readonly url: string }
 
 export type ClusterReaderOptions = {
   readonly shardmasters: readonly string[]
+  readonly currentShardmasters?: () => readonly string[]
   /** Nodes known beside those of the configuration: spares, and names for all. */
   readonly nodes: readonly KnownNode[]
   /** A token that may read; null: nobody is logged in, and nothing is asked. */
@@ -226,9 +227,10 @@ export class ClusterReader {
   }
 
   private master(token: string): ShardmasterClient {
+    const shardmasters = this.options.currentShardmasters?.() ?? this.options.shardmasters
+    this.masters?.client.alsoTry(shardmasters)
     if (this.masters?.token === token) return this.masters.client
     void this.masters?.client.close()
-    const { shardmasters } = this.options
     const client = new ShardmasterClient({ shardmasters, token, attemptTimeoutMs: 800 })
     this.masters = { token, client }
     return client

@@ -1,24 +1,31 @@
 // Tokens: who may do what. And the log of what was changed, by whom, with which result.
 
-import { changeTokens, readTokens } from '../../server/credentials/tokens-file.ts'
-import { hashToken, newToken, type TokenRecord } from '../../server/http/gate/auth.ts'
+import { TOKEN_NAME } from '../../server/base/tokens.ts'
+import { ShardglassError } from '../../server/client/clerk.ts'
+import type { Delivery, ListedToken } from '../../server/client/token-calls.ts'
 import type { AuditEntry } from '../auth/audit.ts'
 import type { Session } from '../auth/session.ts'
 import { causeText } from '../model/observations.ts'
-import { type Action, type Outcome, type PageContext, page } from '../page.ts'
+import { tokenStore } from '../model/token-store.ts'
+import { type Action, type Outcome, type PageContext, page, sentenceOf } from '../page.ts'
 import { isSure, Question } from '../views/confirmation.tsx'
 import { time } from '../views/format.ts'
 import { visible } from '../views/html.ts'
 import { Csrf, Empty, Notice, Panel, Table, Time } from '../views/layout.tsx'
 
 type SettingsModel = {
-  readonly tokens: readonly Omit<TokenRecord, 'hash'>[]
+  readonly tokens: readonly ListedToken[]
+  /** Why they cannot be listed. */
+  readonly tokensError: string | null
+  readonly isFile: boolean
   readonly audit: readonly AuditEntry[]
   /** Of the configurations themselves, who changed them from elsewhere too. */
   readonly configs: readonly { readonly num: number; readonly at: number; readonly text: string }[]
 }
 
 const AUDIT_SHOWN = 100
+const DAY_MS = 86_400_000
+const FILE_ONLY = "before cluster version 3, changes apply only to this machine's tokens file"
 
 export const settings = page<SettingsModel>({
   path: '/settings',
@@ -29,11 +36,17 @@ export const settings = page<SettingsModel>({
   view: (model, { session }) => <Settings model={model} session={session} />,
 })
 
-async function modelOf({ services }: PageContext): Promise<SettingsModel> {
+async function modelOf({ services, session }: PageContext): Promise<SettingsModel> {
   const view = await services.reader.current()
-  const tokens = services.tokensFile === null ? [] : readTokens(services.tokensFile)
+  const store = await tokenStore(services, session)
+  const tokens = await store.list().catch(error => {
+    if (!(error instanceof ShardglassError)) throw error
+    return sentenceOf(error)
+  })
   return {
-    tokens: tokens.map(({ hash: _, ...token }) => token),
+    tokens: typeof tokens === 'string' ? [] : tokens.filter(({ state }) => state === 'valid'),
+    tokensError: typeof tokens === 'string' ? tokens : null,
+    isFile: store.isFile,
     audit: services.audit.newest(AUDIT_SHOWN),
     configs: view.recent.map(config => ({
       num: config.num,
@@ -43,7 +56,7 @@ async function modelOf({ services }: PageContext): Promise<SettingsModel> {
   }
 }
 
-type Made = { readonly name: string; readonly token: string }
+type Made = Delivery & { readonly name: string; readonly token: string }
 type Shown = {
   readonly model: SettingsModel
   readonly session: Session
@@ -81,24 +94,29 @@ function Settings({ model, session, made, problem }: Shown) {
   )
 }
 
-function NewToken({ name, token }: Made) {
+function NewToken({ name, token, unconfirmed }: Made) {
   return (
     <Notice level="ok">
       <p>{`The token ${name} was created. It is shown only once; only its hash is stored:`}</p>
       <pre tabindex={0}>{token}</pre>
+      {unconfirmed.length > 0 && <p>{`Not yet accepted by: ${unconfirmed.join(', ')}.`}</p>}
     </Notice>
   )
 }
 
 function Tokens({ model, session }: Shown) {
   return (
-    <Panel title="Tokens" note="nodes pick up changes automatically">
-      <Table label="Tokens" head={['Name', 'Role', 'Keys', '']}>
-        {model.tokens.map(({ name, role, prefix }) => (
+    <Panel title="Tokens" note={model.isFile ? FILE_ONLY : 'changes apply to the whole cluster'}>
+      {model.tokensError !== null && <Notice level="bad">{visible(model.tokensError)}</Notice>}
+      <Table label="Tokens" head={['Name', 'Role', 'Keys', 'Expires', '']}>
+        {model.tokens.map(({ name, role, prefix, expiresAt }) => (
           <tr>
             <th scope="row">{name}</th>
             <td>{role}</td>
             <td class="mono">{prefix === undefined ? 'all' : `${visible(prefix)}…`}</td>
+            <td>
+              {expiresAt === undefined ? 'never' : <Time ms={expiresAt} text={time(expiresAt)} />}
+            </td>
             <td>
               <form method="post" action="/settings/revoke">
                 <Csrf session={session} />
@@ -147,6 +165,10 @@ function CreateToken({ session }: { readonly session: Session }) {
           Only keys that begin with (empty: all)
           <input name="prefix" maxlength={200} autocomplete="off" spellcheck={false} />
         </label>
+        <label>
+          Days until it expires (empty: never)
+          <input name="days" type="number" min={1} max={3650} />
+        </label>
         <div class="buttons">
           <button class="primary" type="submit">
             Create token
@@ -175,75 +197,61 @@ function AuditTable({ entries }: { readonly entries: readonly AuditEntry[] }) {
   )
 }
 
-export const createTokenAction: Action = {
-  path: '/settings/tokens',
-  role: 'admin',
-  async run(context, form) {
-    const { services, session } = context
-    const file = services.tokensFile
-    if (file === null)
-      return shown(context, 409, { problem: 'This dashboard may not change the tokens file.' })
-    const name = (form.get('name') ?? '').trim()
-    const role = form.get('role')
-    const prefix = form.get('prefix') ?? ''
-    if (!/^[A-Za-z0-9._@-]{1,64}$/.test(name))
-      return shown(context, 400, {
-        problem: 'A name must have 1 to 64 characters from A–Z a–z 0–9 . _ @ -',
-      })
-    if (role !== 'reader' && role !== 'writer' && role !== 'admin')
-      return shown(context, 400, { problem: 'Choose a role.' })
-    if (prefix !== '' && role === 'admin')
-      return shown(context, 400, {
-        problem: 'An admin token cannot be restricted: leave the prefix empty.',
-      })
-    if (readTokens(file).some(token => token.name === name))
-      return shown(context, 409, { problem: `A token named ${name} already exists.` })
-    const token = newToken()
-    const record: TokenRecord = {
-      name,
-      role,
-      hash: hashToken(token),
-      ...(prefix === '' ? {} : { prefix }),
-    }
-    const what = `make the token ${name} with the role ${role}${prefix === '' ? '' : ' for a prefix'}`
-    await services.audit.around(session.grant.name, what, async () =>
-      changeTokens(file, known => [...known, record]),
-    )
-    return shown(context, 200, { made: { name, token } })
-  },
+export const createTokenAction = tokenAction('/settings/tokens', async (context, form) => {
+  const { services, session } = context
+  const refuse = (problem: string): Promise<Outcome> => shown(context, 400, { problem })
+  const name = (form.get('name') ?? '').trim()
+  const role = form.get('role')
+  const prefix = form.get('prefix') || undefined
+  const days = (form.get('days') ?? '').trim()
+  if (!TOKEN_NAME.test(name))
+    return refuse('A name must have 1 to 64 characters from A–Z a–z 0–9 . _ @ -')
+  if (role !== 'reader' && role !== 'writer' && role !== 'admin') return refuse('Choose a role.')
+  if (prefix && role === 'admin')
+    return refuse('An admin token cannot be restricted: leave the prefix empty.')
+  if (!/^(?:[1-9]\d{0,3})?$/.test(days)) return refuse('The expiry must be a whole number of days.')
+  const ttlMs = days === '' ? undefined : Number(days) * DAY_MS
+  const store = await tokenStore(services, session)
+  const what = `make the token ${name} with the role ${role}${prefix ? ' for a prefix' : ''}`
+  const created = await services.audit.around(session.grant.name, what, () =>
+    store.create({ name, role, prefix, ttlMs }),
+  )
+  return shown(context, 200, { made: { name, ...created } })
+})
+
+export const revokeTokenAction = tokenAction('/settings/revoke', async (context, form) => {
+  const { services, session } = context
+  const name = form.get('name') ?? ''
+  const store = await tokenStore(services, session)
+  const named = (await store.list()).filter(token => token.name === name)
+  const token = named.find(({ state }) => state === 'valid') ?? named[0]
+  if (token === undefined)
+    return shown(context, 404, { problem: 'There is no token of that name.' })
+  if (name === session.grant.name) {
+    const problem = 'You are logged in with this token: revoke it from another session.'
+    return shown(context, 409, { problem })
+  }
+  if (!isSure(form)) return asked(token, session, store.isFile)
+  const { unconfirmed } = await services.audit.around(
+    session.grant.name,
+    `revoke the token ${name}`,
+    () => store.revoke(name),
+  )
+  if (unconfirmed.length === 0 || store.isFile) return { type: 'go', to: '/settings' }
+  const problem = `${name} is revoked, but these processes may accept it until they reach a shardmaster: ${unconfirmed.join(', ')}.`
+  return shown(context, 200, { problem })
+})
+
+function tokenAction(path: string, work: Action['run']): Action {
+  const run: Action['run'] = (context, form) =>
+    work(context, form).catch(error => {
+      if (!(error instanceof ShardglassError)) throw error
+      return shown(context, error.status ?? 503, { problem: sentenceOf(error) })
+    })
+  return { path, role: 'admin', run }
 }
 
-export const revokeTokenAction: Action = {
-  path: '/settings/revoke',
-  role: 'admin',
-  async run(context, form) {
-    const { services, session } = context
-    const file = services.tokensFile
-    const name = form.get('name') ?? ''
-    if (file === null)
-      return shown(context, 409, { problem: 'This dashboard may not change the tokens file.' })
-    const tokens = readTokens(file)
-    const left = tokens.filter(token => token.name !== name)
-    const gone = tokens.find(token => token.name === name)
-    if (gone === undefined)
-      return shown(context, 404, { problem: 'There is no token of that name.' })
-    if (name === session.grant.name)
-      return shown(context, 409, {
-        problem: 'You are logged in with this token: revoke it from another session.',
-      })
-    if (!left.some(({ role }) => role === 'admin'))
-      return shown(context, 409, {
-        problem: 'The last admin token cannot be revoked.',
-      })
-    if (!isSure(form)) return asked(gone, session)
-    await services.audit.around(session.grant.name, `revoke the token ${name}`, async () =>
-      changeTokens(file, () => left),
-    )
-    return { type: 'go', to: '/settings' }
-  },
-}
-
-function asked({ name, role, prefix }: TokenRecord, session: Session): Outcome {
+function asked({ name, role, prefix }: ListedToken, session: Session, isFile: boolean): Outcome {
   const keys = prefix === undefined ? '' : `, for keys that begin with ${visible(prefix)}`
   const body = (
     <Question
@@ -258,6 +266,7 @@ function asked({ name, role, prefix }: TokenRecord, session: Session): Outcome {
         <b>{name}</b>
         {`, with the role ${role}${keys}. Every client that uses it will be rejected and will need a new token.`}
       </p>
+      {isFile && <p>{`Remove it on the other machines too: ${FILE_ONLY}.`}</p>}
     </Question>
   )
   return { type: 'show', status: 200, section: 'settings', title: 'Revoke a token', body }

@@ -5,6 +5,8 @@ import {
   identifier,
   numberWhere,
   oneOf,
+  parseList,
+  parseUrl,
   path,
   valueKind,
 } from '../../server/process/flag-values.ts'
@@ -25,6 +27,11 @@ const FLAGS = {
   ...API_SERVER_FLAGS,
   name: { ...API_SERVER_FLAGS.name, schema: identifier.default('archive') },
   peerTokenFile: flag('<path>', 'token with which nodes send their spans', path.optional()),
+  shardmasters: flag(
+    '<list>',
+    "base URLs of the shardmasters, to follow the cluster's tokens; needs --peer-token-file",
+    valueKind('a list of http:// or https:// URLs', text => parseList(text, parseUrl)).default([]),
+  ),
   keepDays: flag(
     '<n>',
     'days to keep spans (default: 7)',

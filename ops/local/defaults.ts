@@ -113,11 +113,11 @@ export function localFlags(
   return [...flags, '--gid', String(self.gid), '--shardmasters', shardmasters, ...joins]
 }
 
-function archiveFlags({ archive, folder, files }: LocalCluster): readonly string[] {
+function archiveFlags({ archive, folder, files, shardmasters }: LocalCluster): readonly string[] {
   return [
     ...['--listen', `127.0.0.1:${archive.port}`, '--data', join(folder, archive.name)],
     ...['--tokens-file', files.tokens, '--peer-token-file', files.peerToken],
-    ...['--name', archive.name],
+    ...['--name', archive.name, '--shardmasters', shardmasters.join(',')],
   ]
 }
 

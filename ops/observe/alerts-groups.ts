@@ -15,6 +15,15 @@ export const QUORUM_ALERTS: readonly Alert[] = [
     panel: ['overview', 'Replicas that are down'],
   },
   {
+    name: 'ShardglassNoTargets',
+    expr: 'absent(up{role="shardmaster"})',
+    forSeconds: 120,
+    severity: 'critical',
+    summary: 'Prometheus knows no shardmaster',
+    description: 'Service discovery returns no targets, so no other alert can fire.',
+    panel: ['overview', 'Replicas that are down'],
+  },
+  {
     name: 'ShardglassOneFailureFromLoss',
     expr: 'group:shardglass_failures_survived:min == 0 and group:shardglass_voters:sum < group:shardglass_members:min',
     forSeconds: 300,

@@ -5,6 +5,7 @@ import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { readSecret } from '../../server/credentials/secrets.ts'
 import { type Life, live, Refusal, type Running } from '../../server/process/lifecycle.ts'
 import { type LocalCluster, localCluster } from '../local/defaults.ts'
 import { ensureSecrets } from '../local/setup.ts'
@@ -35,7 +36,7 @@ async function start({ log, onFatal }: Life): Promise<Running> {
   const place = writeConfig(cluster)
   const { shardmasters, files } = cluster
   const following = followTargets({
-    ...{ path: place.targetFile, shardmasters, tokenFile: files.readerToken },
+    ...{ path: place.targetFile, shardmasters, token: () => readSecret(files.readerToken) },
     intervalMs: INTERVAL_SECONDS * 1000,
   })
   const child = startPrometheus(place, address)

@@ -10,12 +10,13 @@ export type TargetFile = {
   readonly path: string
   /** Base URLs. */
   readonly shardmasters: readonly string[]
-  /** File with a token of the reader role. */
-  readonly tokenFile: string
+  /** Of the reader role. */
+  readonly token: () => string
   readonly intervalMs: number
 }
 
 const ASK_MS_MAX = 3_000
+const NODES_ASKED = 12
 
 /** Writes the file now and then, until it is told to stop. */
 export function followTargets(options: TargetFile): { stop(): void } {
@@ -23,8 +24,7 @@ export function followTargets(options: TargetFile): { stop(): void } {
   let timer: NodeJS.Timeout | undefined
   let isStopped = false
   const next = async (): Promise<void> => {
-    const found = await newestTargets(options)
-    if (found !== null) write(options.path, found)
+    await updateTargets(options)
     if (!isStopped) timer = setTimeout(next, options.intervalMs)
   }
   void next()
@@ -36,11 +36,32 @@ export function followTargets(options: TargetFile): { stop(): void } {
   }
 }
 
+/** Resolves to the number of targets; null if no node responds. */
+export async function updateTargets(
+  options: Omit<TargetFile, 'intervalMs'>,
+): Promise<number | null> {
+  const shardmasters = [...new Set([...options.shardmasters, ...nodesIn(options.path)])]
+  const found = await newestTargets({ ...options, shardmasters })
+  if (found !== null) write(options.path, found)
+  return found?.length ?? null
+}
+
+/** The file's first nodes, shardmasters first: the ones given may all have been replaced. */
+function nodesIn(path: string): readonly string[] {
+  const text = existsSync(path) ? readFileSync(path) : Buffer.from('')
+  const list = text.length === 0 ? [] : jsonOf(text)
+  if (!Array.isArray(list)) throw new RangeError(`${path} exists and is not a list of targets`)
+  return list.slice(0, NODES_ASKED).flatMap(({ targets, labels }: Partial<TargetGroup>) => {
+    const base = labels?.__metrics_path__?.replace(/\/metrics$/, '')
+    return base === undefined ? [] : [`${labels?.__scheme__}://${targets?.[0]}${base}`]
+  })
+}
+
 /** Null: no shardmaster answers, and what was known stays. */
 export async function newestTargets(
-  options: Pick<TargetFile, 'shardmasters' | 'tokenFile'>,
+  options: Pick<TargetFile, 'shardmasters' | 'token'>,
 ): Promise<readonly TargetGroup[] | null> {
-  const token = readFileSync(options.tokenFile, 'utf8').trim()
+  const token = options.token()
   const lists = await Promise.all(options.shardmasters.map(url => targetsFrom(url, token)))
   const known = lists.filter(list => list !== null)
   // Not each of them hears of groups that have left and still hold shards.

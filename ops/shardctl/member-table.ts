@@ -39,6 +39,7 @@ const STATES: Readonly<Record<string, string>> = {
 
 function stateOf(view: NodeView | undefined, leader: NodeView | undefined): string {
   const role = String(view?.status?.role)
+  if (view?.status?.isDraining) return `${STATES[role] ?? 'learner'}, drained`
   if (role !== 'stranger') return STATES[role] ?? `silent (${view?.error ?? 'unknown'})`
   const snapshot = view?.status?.snapshot
   if (snapshot) return `learner: ${copied(snapshot, leader)}`

@@ -87,9 +87,15 @@ export function openSession(options: GlobalOptions): Session {
     ...trace,
     token,
     timeoutMs,
-    ...(usesEndpoints ? { endpoints } : { shardmasters }),
+    ...(usesEndpoints ? { endpoints } : { shardmasters, endpoints: endpoints ?? [] }),
   })
-  const masters = new ShardmasterClient({ ...trace, shardmasters, token, timeoutMs })
+  const masters = new ShardmasterClient({
+    ...trace,
+    shardmasters,
+    endpoints: endpoints ?? [],
+    token,
+    timeoutMs,
+  })
   const isLocal = given === null && endpoints === null
   const localNodes = isLocal ? local.nodes.map(({ url }) => url) : []
   const others = [...(endpoints ?? []), ...localNodes].filter(url => !shardmasters.includes(url))

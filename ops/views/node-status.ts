@@ -67,6 +67,7 @@ const status = z.object({
   slots: z.object({ first: count, decided: count, applied: count, durable: count }),
   members: z.array(member).catch([]),
   isReady: z.boolean(),
+  isDraining: z.boolean().optional(),
   log: z.object({ entries: count, bytes: count, inFlight: count }),
   formation: z.string().nullable().catch(null),
   /** While it copies the state of another replica. */

@@ -52,7 +52,7 @@ export type Input<Request> =
   /** Time has passed; comes at `wakeAt` at the latest. */
   | { readonly type: 'tick' }
   /** The process is about to stop: give the leadership away. */
-  | { readonly type: 'handOver' }
+  | { readonly type: 'handOver'; readonly to?: number | undefined }
   /** That replica copies the store's file, or has: the log from here on is kept, as behind a snapshot. */
   | { readonly type: 'lent'; readonly replica: number; readonly copied?: Copied }
 

@@ -126,7 +126,9 @@ export class Clerk {
     this.connections = new Connections({ perNode: NODE_CONNECTIONS, tls })
     this.unbatched = new Connections({ perNode: 64, tls })
     this.shardmasters =
-      shardmasters === undefined ? null : new ShardmasterClient({ ...this.options, shardmasters })
+      shardmasters === undefined
+        ? null
+        : new ShardmasterClient({ ...this.options, shardmasters, endpoints })
     if (this.shardmasters === null && endpoints.length === 0) {
       throw new ArgumentError('no node was given')
     }

@@ -235,6 +235,11 @@ export class ShardmasterClient {
     return this.places.shardmasters.some(url => !before.includes(url))
   }
 
+  /** Adds addresses of shardmasters that the caller has learned of. */
+  alsoTry(shardmasters: readonly string[]): void {
+    this.places.goTo([...this.places.shardmasters, ...shardmasters])
+  }
+
   private followed(config: ConfigView): ConfigView {
     this.places.onConfig(config)
     return config

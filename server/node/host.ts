@@ -125,8 +125,8 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
   }
 
   /** Gives the leadership to another replica, if this one has it; it goes on as a follower. */
-  handOver(): void {
-    if (this.life === 'running') this.feed({ type: 'handOver' })
+  handOver(to?: number): void {
+    if (this.life === 'running') this.feed({ type: 'handOver', to })
   }
 
   /** Another replica copies the store's file, or has. Resolves when the core knows: its step is due before. */

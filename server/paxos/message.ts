@@ -156,7 +156,7 @@ export const PAXOS_MESSAGES = {
   }),
 
   // The leader gives up its lease and its leadership, and asks the receivers to take over at once.
-  handOver: message({ ballot }),
+  handOver: message<{ ballot: Ballot; to?: number }>({ ballot, to: optional(uint) }),
 
   // Catch-up of decided slots, then of a snapshot of the store.
   fetch: message({ from: slot }, ['entries']),

@@ -226,7 +226,7 @@ function onVote(state: PeerState, from: Sender, message: Vote): void {
     case 'reject':
       return onReject(state, from, message)
     case 'handOver':
-      return onHandOver(state, from, message.ballot)
+      return onHandOver(state, from, message)
     default:
       return unreachable(message)
   }

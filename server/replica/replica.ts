@@ -141,7 +141,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
       case 'disk':
         return this.disks.onOwnDisk(input.isFull)
       case 'handOver':
-        return handOver(this.peer)
+        return handOver(this.peer, input.to)
       case 'lent':
         return onLent(this.peer, input.replica, input.copied)
       case 'tick':

@@ -4,6 +4,7 @@
 import { InvariantError } from '../base/assert.ts'
 import type { Address, CopiedFrom } from '../base/contract.ts'
 import type { GroupReply } from '../base/machine.ts'
+import { callNode } from '../client/call-node.ts'
 import { DeadlineList } from '../client/deadline-list.ts'
 import type { HttpApp } from '../http/app.ts'
 import type { Route } from '../http/route.ts'
@@ -22,6 +23,7 @@ import { metricsRoute } from '../telemetry/metrics/metrics-route.ts'
 import { type EventSink, fanOut } from '../telemetry/telemetry.ts'
 import { idsIn } from './discovery/addresses.ts'
 import { hasGoneOn, recoveryRoute } from './forced-recovery.ts'
+import { LeaderPlacement, PLACEMENT_CHECK_MS } from './leader-placement.ts'
 import type { NodeParts } from './node-parts.ts'
 import type { NodeProcess, Service } from './node-process.ts'
 import type { Storage } from './storage.ts'
@@ -38,6 +40,8 @@ export class HostedReplica<Request, Reply> {
   private readonly process: NodeProcess
   private readonly storage: Storage
   private readonly donor: Lender | null
+  private readonly placement: LeaderPlacement
+  private readonly placementTimer: NodeJS.Timeout
   private readonly deadlines = new DeadlineList()
   private isQuarantined = false
 
@@ -66,6 +70,11 @@ export class HostedReplica<Request, Reply> {
     this.core = core
     this.transport = this.createTransport()
     this.host = this.createHost()
+    this.placement = this.createPlacement()
+    this.placementTimer = setInterval(
+      () => this.placement.check(performance.now()),
+      PLACEMENT_CHECK_MS,
+    )
     this.donor =
       onDisk === null ? null : new Lender({ cluster, store: onDisk, core, host: this.host })
   }
@@ -95,6 +104,7 @@ export class HostedReplica<Request, Reply> {
 
   /** Transfers leadership and closes the log and the store. Forwarding works until `close`. */
   async stop(): Promise<void> {
+    clearInterval(this.placementTimer)
     await this.host.stop({ graceMs: HAND_OVER_MS })
   }
 
@@ -156,6 +166,21 @@ export class HostedReplica<Request, Reply> {
     })
   }
 
+  private createPlacement(): LeaderPlacement {
+    const { gid, options, addresses } = this.parts
+    const claimFrom = (leader: number): void => {
+      const url = this.resolve({ gid, replica: leader })
+      if (url === null) return
+      this.process.life.log('info', 'asking for leadership, to spread leaders over the machines')
+      const path = `/v1/leader/transfer?to=${options.replica}`
+      const [token] = this.process.peerTokens()
+      void callNode(url, { method: 'POST', path, token, timeoutMs: HAND_OVER_MS })
+    }
+    const groups = options.spreadLeaders ? () => addresses.all().groups : null
+    const host = { status: () => this.host.status(), handOver: () => this.host.handOver() }
+    return new LeaderPlacement({ ...host, groups, claimFrom }, performance.now())
+  }
+
   private createRegistry(): MetricRegistry {
     const { host, transport } = this
     const { telemetry, tracing } = this.process
@@ -183,13 +208,21 @@ export class HostedReplica<Request, Reply> {
       onFault,
       ownHosts: [new URL(options.advertise).host],
       ...(options.corsOrigin && { corsOrigins: options.corsOrigin }),
-      status: () => ({ ...host.status(), peers: transport.peers() }),
+      status: () => ({
+        ...host.status(),
+        peers: transport.peers(),
+        ...(this.placement.isDraining && { isDraining: true }),
+      }),
       version,
       backend: host,
       traffic: telemetry.traffic,
       trace: tracing?.requests,
       moreRoutes: [
-        ...leaderRoutes({ status: () => host.status(), handOver: () => host.handOver() }),
+        ...leaderRoutes({
+          status: () => host.status(),
+          handOver: to => host.handOver(to),
+          setDraining: isOn => this.placement.setDraining(isOn),
+        }),
         ...(tracing?.routes ?? []),
         metricsRoute(registry),
         this.parts.addresses.route(),

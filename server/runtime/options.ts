@@ -75,6 +75,11 @@ const NODE_FLAGS = {
     'quorum, or lease if clock drift is bounded (default: quorum)',
     oneOf(['quorum', 'lease']).default('quorum'),
   ),
+  spreadLeaders: flag(
+    '<kind>',
+    'on, or off to leave leadership wherever elections put it (default: on)',
+    boolean.default(true),
+  ),
   peerTransport: flag(
     '<kind>',
     'channel, or post for one HTTP request per message (default: channel)',

@@ -42,6 +42,7 @@ import { SPREAD_MUTANTS } from './spread.ts'
 import { STORE_MUTANTS } from './store.ts'
 import { STORE_COPY_MUTANTS } from './store-copy.ts'
 import { TLS_MUTANTS } from './tls.ts'
+import { TOKEN_AND_LEADER_MUTANTS } from './tokens-and-leaders.ts'
 import { TRACE_MUTANTS } from './traces.ts'
 import { WATCH_MUTANTS } from './watches.ts'
 import { WIRE_MUTANTS } from './wire.ts'
@@ -88,6 +89,7 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...WIRE_MUTANTS,
   ...ARCHIVE_MUTANTS,
   ...DASHBOARD_MUTANTS,
+  ...TOKEN_AND_LEADER_MUTANTS,
   ...METRIC_MUTANTS,
   ...OBSERVE_MUTANTS,
   ...OPERATOR_MUTANTS,

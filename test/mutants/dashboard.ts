@@ -78,7 +78,7 @@ export const DASHBOARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'last-name-is-made-twice',
     row: 'dashboard',
-    file: 'dashboard/pages/settings.tsx',
+    file: 'dashboard/model/token-store.ts',
     find: 'if (readTokens(file).some(token => token.name === name))',
     replace: 'if (readTokens(file).length > 99)',
     by: { file: GATE, test: 'nobody revokes' },

@@ -176,4 +176,14 @@ test('a leader that hands over is replaced within a few messages', () => {
   assert.ok([1, 2].some(replica => group.status(replica).role === 'leader'))
 })
 
+test('a leader that names its successor is replaced by that one', () => {
+  for (const to of [1, 2]) {
+    const group = ledGroup()
+    group.step(0, { type: 'handOver', to })
+    group.settle()
+    group.pass(100)
+    assert.is(group.status(to).role, 'leader')
+  }
+})
+
 test.run()

@@ -55,6 +55,19 @@ export const QUORUM_CASES: readonly AlertCase[] = [
     sparesToo: { what: LEFT, series: afterItLeft({ [of('up', gone)]: '0x200' }), at: '5m' },
   },
   {
+    alert: 'ShardglassNoTargets',
+    fires: {
+      what: 'only static targets are left',
+      series: { 'up{role="archive"}': '1x100' },
+      at: '3m',
+    },
+    spares: {
+      what: 'a shardmaster is known, though down',
+      series: { 'up{role="shardmaster"}': '0x100' },
+      at: '3m',
+    },
+  },
+  {
     alert: 'ShardglassOneFailureFromLoss',
     fires: { what: 'two of three are up', series: group([1, 0, 1]), at: '7m' },
     spares: { what: 'three of three, or the only one of one', series: group([1, 1, 1]), at: '7m' },

@@ -29,7 +29,7 @@ const health: readonly Panel[] = [
     unit: 'count',
     width: 4,
     page: '/',
-    alerts: ['ShardglassReplicaDown'],
+    alerts: ['ShardglassReplicaDown', 'ShardglassNoTargets'],
     warnFrom: 1,
     badFrom: 2,
     queries: [

@@ -3,15 +3,28 @@
 // lost, and requests under way are repeated inside.
 
 import type { NodeStatus } from '../../base/backend.ts'
-import { problem } from '../gate/problem.ts'
-import { jsonAnswer, jsonOf, type Route } from '../route.ts'
+import { ELECTION_TIMEOUT_MAX_MS } from '../../base/limits.ts'
+import { type Problem, problem } from '../gate/problem.ts'
+import { jsonAnswer, jsonOf, jsonWith, type Route } from '../route.ts'
 
 export type LeaderRoutesOptions = {
   readonly status: () => NodeStatus
-  readonly handOver: () => void
+  readonly handOver: (to?: number) => void
+  readonly setDraining: (isDraining: boolean) => void
 }
 
-export function leaderRoutes({ status, handOver }: LeaderRoutesOptions): readonly Route[] {
+/** Before this cluster version a follower may not understand a transfer that names its target. */
+export const TRANSFER_VERSION = 3
+const LAG_SLOTS_MAX = 1_000
+
+/** Whether a follower, as its leader sees it, could take over without delay. */
+export function canLead({ lagSlots, silentMicros }: NodeStatus['members'][number]): boolean {
+  if (lagSlots === null || silentMicros === null) return false
+  return lagSlots <= LAG_SLOTS_MAX && silentMicros <= ELECTION_TIMEOUT_MAX_MS * 1_000
+}
+
+export function leaderRoutes(options: LeaderRoutesOptions): readonly Route[] {
+  const { status, handOver } = options
   return [
     {
       method: 'POST',
@@ -30,14 +43,72 @@ export function leaderRoutes({ status, handOver }: LeaderRoutesOptions): readonl
       },
       handle: () => {
         const { role, leader, ballot, members } = status()
-        if (role !== 'leader') {
-          return problem('conflict', 'this replica is not the leader', { members: { leader } })
-        }
+        if (role !== 'leader') return notLeader(leader)
         if (members.length < 2)
           return problem('conflict', 'there is no other replica to transfer leadership to')
         handOver()
         return jsonAnswer({ ballot })
       },
     },
+    transferRoute(options),
+    drainRoute(options, true),
+    drainRoute(options, false),
   ]
+}
+
+const BY_ADMIN = { method: 'POST', role: 'admin' } as const
+
+function transferRoute({ status, handOver }: LeaderRoutesOptions): Route {
+  return {
+    ...BY_ADMIN,
+    path: '/v1/leader/transfer',
+    isForPeers: true,
+    query: ['to'],
+    doc: {
+      operationId: 'transferLeadership',
+      summary: 'Transfer leadership to one particular replica of the group',
+      parameters: [
+        { name: 'to', in: 'query', required: true, schema: { type: 'integer' }, example: '1' },
+      ],
+      responses: {
+        200: { description: 'The replica stepped down', ...jsonOf('SteppedDown') },
+        409: { description: 'This replica is not the leader, or the other cannot take over' },
+      },
+    },
+    handle: ({ query }) => {
+      const { role, leader, ballot, members, rules } = status()
+      const to = query.get('to') ?? ''
+      if (!/^\d$/.test(to)) return problem('bad-request', 'to must be a replica id')
+      if (role !== 'leader') return notLeader(leader)
+      if (rules.current < TRANSFER_VERSION) {
+        return problem('conflict', 'choosing the leader needs cluster version 3')
+      }
+      if (!members.some(member => member.replica === Number(to) && canLead(member))) {
+        return problem('conflict', `replica ${to} is not a voting follower that is up to date`)
+      }
+      handOver(Number(to))
+      return jsonAnswer({ ballot })
+    },
+  }
+}
+
+function drainRoute({ setDraining }: LeaderRoutesOptions, isDraining: boolean): Route {
+  const response = jsonWith({ isDraining: { type: 'boolean' } })
+  return {
+    ...BY_ADMIN,
+    path: isDraining ? '/v1/drain' : '/v1/drain/undo',
+    doc: {
+      operationId: isDraining ? 'drain' : 'undoDrain',
+      summary: isDraining ? 'Avoid leadership until the next restart' : 'Accept leadership again',
+      responses: { 200: { description: 'the new state', ...response } },
+    },
+    handle: () => {
+      setDraining(isDraining)
+      return jsonAnswer({ isDraining })
+    },
+  }
+}
+
+function notLeader(leader: number | null): Problem {
+  return problem('conflict', 'this replica is not the leader', { members: { leader } })
 }

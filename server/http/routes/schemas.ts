@@ -165,6 +165,7 @@ const STATUS_MEMBERS = {
     }),
   },
   isReady: { type: 'boolean' },
+  isDraining: { type: 'boolean' },
   log: object({ entries: whole, bytes: whole, inFlight: whole }),
   snapshot: {
     ...object({ from: whole, bytes: whole, total: whole }, ['total']),
@@ -177,7 +178,7 @@ const STATUS_MEMBERS = {
     description: 'specific to the kind of node',
   },
 }
-const STATUS = object(STATUS_MEMBERS, ['peers', 'snapshot', 'disk', 'isGroupFull'])
+const STATUS = object(STATUS_MEMBERS, ['peers', 'snapshot', 'isDraining', 'disk', 'isGroupFull'])
 
 /** Every process has it. */
 export const HEALTH_SCHEMA = object({ status: { type: 'string', enum: ['ok', 'ready'] } })

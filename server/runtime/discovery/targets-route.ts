@@ -1,4 +1,4 @@
-// `GET /v1/targets` on shardmasters: whom Prometheus is to scrape, in the form of its http_sd. It follows
+// `GET /v1/targets` on every node: whom Prometheus is to scrape, in the form of its http_sd. It follows
 // joins and leaves by itself. What this replica has applied is told, whoever leads: discovery must
 // not end with a quorum.
 

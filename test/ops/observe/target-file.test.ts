@@ -1,6 +1,6 @@
 // Of several shardmasters, one is down and one is behind: the list of the newest configuration counts.
 
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
@@ -13,10 +13,9 @@ import { until } from '../../support/cluster.ts'
 
 const test = suite('one list of targets')
 const folder = mkdtempSync(join(tmpdir(), 'targets-'))
-const tokenFile = join(folder, 'reader.token')
+const token = () => 'secret'
 const servers: Server[] = []
 
-test.before(() => writeFileSync(tokenFile, 'secret\n'))
 test.after(() => {
   for (const server of servers) server.close()
   rmSync(folder, { recursive: true, force: true })
@@ -44,25 +43,25 @@ test('one that is behind, fails or is down does not count', async () => {
   const down = await shardmaster({ config: 12, groups: ['y'] })
   await new Promise(done => servers.pop()?.close(done))
   const shardmasters = [behind, down, newest, failing]
-  const found = await newestTargets({ shardmasters, tokenFile })
+  const found = await newestTargets({ shardmasters, token })
   assert.equal(
     found?.map(({ targets }) => targets),
     [['a']],
   )
-  assert.is(await newestTargets({ shardmasters: [down, failing], tokenFile }), null)
+  assert.is(await newestTargets({ shardmasters: [down, failing], token }), null)
 })
 
 test('of those with the newest configuration, one counts that also knows a group that is leaving', async () => {
   const follower = await shardmaster({ config: 10, groups: ['a'] })
   const leader = await shardmaster({ config: 10, groups: ['a', 'leaving'] })
-  assert.is((await newestTargets({ shardmasters: [follower, leader], tokenFile }))?.length, 2)
+  assert.is((await newestTargets({ shardmasters: [follower, leader], token }))?.length, 2)
 })
 
 test('the file follows, and keeps what is known while nobody answers', async () => {
   const told: Told = { config: 1, groups: ['a', 'b'] }
   const path = join(folder, 'targets.json')
   const shardmasters = [await shardmaster(told)]
-  const following = followTargets({ path, shardmasters, tokenFile, intervalMs: 5 })
+  const following = followTargets({ path, shardmasters, token, intervalMs: 5 })
   const groups = (): string =>
     (JSON.parse(readFileSync(path, 'utf8')) as { targets: string[] }[])
       .flatMap(({ targets }) => targets)

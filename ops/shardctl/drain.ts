@@ -1,0 +1,97 @@
+// `shardctl drain`: moves leadership off some replicas and decides whether they may stop. They are
+// marked before the deciding check, so of two concurrent drains at least one sees the other.
+
+import { setTimeout as sleep } from 'node:timers/promises'
+import { spareOf } from '../../server/shardmaster/survival.ts'
+import { allReplicas, nameOf, postTo, type Replica, select, withStatus } from './replicas.ts'
+import { CODE, type Session, show } from './session.ts'
+
+const POLL_MS = 200
+
+export async function drain(
+  session: Session,
+  node: string,
+  flags: { readonly undo?: boolean },
+): Promise<number> {
+  const all = await allReplicas(session)
+  const going = select(all, node)
+  const names = going.map(nameOf)
+  if (flags.undo === true) {
+    await mark(session, going, '/v1/drain/undo')
+    show(session, { replicas: names }, `${names.join(', ')} may lead again`)
+    return CODE.ok
+  }
+  const affected = all.filter(({ gid }) => going.some(other => other.gid === gid))
+  let reasons = await settled(session, affected, now => quorumReasons(now, names))
+  if (reasons.length === 0) reasons = await handOver(session, affected, names)
+  const mayStop = reasons.length === 0
+  const verdict = `${names.join(', ')} ${mayStop ? 'may stop' : 'must not stop'}`
+  show(session, { replicas: names, mayStop, reasons }, [verdict, ...reasons].join('\n  '))
+  return mayStop ? CODE.ok : CODE.notMet
+}
+
+async function handOver(
+  session: Session,
+  affected: readonly Replica[],
+  names: readonly string[],
+): Promise<readonly string[]> {
+  const going = affected.filter(one => names.includes(nameOf(one)))
+  const unmarked = (await withStatus(session, going)).filter(({ status }) => !status?.isDraining)
+  await mark(session, unmarked, '/v1/drain')
+  const reasons = await settled(session, affected, now => [
+    ...quorumReasons(now, names),
+    ...leaderReasons(now, names),
+  ])
+  if (reasons.length > 0) await mark(session, unmarked, '/v1/drain/undo')
+  return reasons
+}
+
+async function mark(session: Session, replicas: readonly Replica[], path: string): Promise<void> {
+  for (const replica of replicas.filter(({ status }) => status !== null)) {
+    const error = await postTo(session, replica, path)
+    if (error === null) continue
+    if (error.status !== 404) throw error
+    // Earlier releases have no mark, but can step down.
+    if (path === '/v1/drain') await postTo(session, replica, '/v1/leader/step-down')
+  }
+}
+
+/** Polls until there is no reason left, or --timeout has passed. */
+async function settled(
+  session: Session,
+  replicas: readonly Replica[],
+  reasonsIn: (now: readonly Replica[]) => readonly string[],
+): Promise<readonly string[]> {
+  const deadline = performance.now() + session.timeoutMs
+  for (;;) {
+    const reasons = reasonsIn(await withStatus(session, replicas))
+    if (reasons.length === 0 || performance.now() >= deadline) return reasons
+    await sleep(POLL_MS)
+  }
+}
+
+/** One sentence for each group that would lack a majority without the replicas named. */
+export function quorumReasons(all: readonly Replica[], going: readonly string[]): string[] {
+  return [...new Set(all.map(({ gid }) => gid))].flatMap(gid => {
+    const group = all.filter(one => one.gid === gid)
+    const leader = group.find(({ status }) => status?.role === 'leader' && status.isReady)?.status
+    if (!leader) return [`group ${gid} has no leader`]
+    const voters = leader.members.map(({ replica, incarnation }) => {
+      const name = `${gid}/${replica}`
+      const status = group.find(one => one.replica === replica)?.status
+      if (going.includes(name)) return `${name} would stop`
+      if (!status) return `${name} does not respond`
+      if (status.isDraining) return `${name} is drained`
+      return status.isReady && status.incarnation === incarnation ? null : `${name} is not ready`
+    })
+    const absent = voters.filter(reason => reason !== null)
+    if (spareOf(voters.length - absent.length, voters.length) >= 0) return []
+    return [`group ${gid} would lose its majority: ${absent.join(', ')}`]
+  })
+}
+
+function leaderReasons(all: readonly Replica[], going: readonly string[]): string[] {
+  return all
+    .filter(one => going.includes(nameOf(one)) && one.status?.role === 'leader')
+    .map(one => `${nameOf(one)} is still the leader`)
+}

@@ -1,0 +1,51 @@
+// shardctl's commands for routine operation: drain, leader, targets and completion.
+
+import { once } from 'node:events'
+import { Argument, type Command } from 'commander'
+import { followTargets, updateTargets } from '../observe/target-file.ts'
+import { completionScript, SHELLS, type Shell } from './completion.ts'
+import { drain } from './drain.ts'
+import { leader } from './leader.ts'
+import { CODE, type Run, type Session, show } from './session.ts'
+
+const TARGETS_INTERVAL_MS = 5_000
+
+export function addMaintenanceCommands(program: Command, run: Run): void {
+  program
+    .command('drain <node>')
+    .description('move leadership off GROUP/REPLICA, a URL or a host; exits with 0 if it may stop')
+    .option('--undo', 'let it lead again; a restart does this too')
+    .action(run(drain))
+  program
+    .command('leader [gid]')
+    .description("show each group's leader, or transfer leadership")
+    .option('--to <replica>', 'the new leader: GROUP/REPLICA, a URL or a host')
+    .action(run(leader))
+  program
+    .command('targets <file>')
+    .description("write all nodes to a file for Prometheus's file_sd_configs")
+    .option('--follow', 'keep the file up to date until interrupted')
+    .action(run(targets))
+  program
+    .command('completion')
+    .description('print a completion script, for example: source <(shardctl completion bash)')
+    .addArgument(new Argument('<shell>').choices(SHELLS))
+    .action((shell: Shell) => void process.stdout.write(completionScript(program, shell)))
+}
+
+async function targets(
+  session: Session,
+  path: string,
+  flags: { readonly follow?: boolean },
+): Promise<number> {
+  const shardmasters = [...session.givenMasters, ...session.knownNodes]
+  const file = { path, shardmasters, token: () => session.token }
+  const count = await updateTargets(file)
+  if (count === null) throw new Error('no node listed its targets: check addresses and token')
+  show(session, { targets: count }, `wrote ${count} targets to ${path}`)
+  if (flags.follow !== true) return CODE.ok
+  const following = followTargets({ ...file, intervalMs: TARGETS_INTERVAL_MS })
+  await Promise.race([once(process, 'SIGINT'), once(process, 'SIGTERM')])
+  following.stop()
+  return CODE.ok
+}

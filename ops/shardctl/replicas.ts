@@ -1,0 +1,75 @@
+// The cluster's replicas with their status, and how a command line names some of them.
+
+import { callNode } from '../../server/client/call-node.ts'
+import { failure } from '../../server/client/connections.ts'
+import { errorOf, readProblem, type ShardglassError } from '../../server/client/problem.ts'
+import { nodeViews } from '../views/cluster-view.ts'
+import type { NodeStatus } from '../views/node-status.ts'
+import { type Session, UsageError } from './session.ts'
+
+export type Replica = {
+  readonly gid: number
+  readonly replica: number
+  readonly url: string
+  /** Null: it does not respond. */
+  readonly status: NodeStatus | null
+}
+
+export function nameOf({ gid, replica }: Replica): string {
+  return `${gid}/${replica}`
+}
+
+/** Those of the configuration, and of groups that have left it but still hold shards. */
+export async function allReplicas(session: Session): Promise<readonly Replica[]> {
+  const groups = await session.shardmasters.members()
+  const listed = await withStatus(session, replicasIn(groups))
+  const awaited = listed.flatMap(({ status }) => status?.machine.shards ?? [])
+  const sources = new Set(awaited.filter(({ phase }) => phase === 'awaited').map(one => one.peer))
+  if ([...sources].every(gid => gid in groups)) return listed
+  const history = await session.shardmasters.history()
+  const former = Object.assign({}, ...history.toReversed().map(config => config.groups))
+  const leavers = replicasIn(former).filter(({ gid }) => sources.has(gid) && !(gid in groups))
+  return [...listed, ...(await withStatus(session, leavers))]
+}
+
+function replicasIn(groups: Readonly<Record<string, readonly string[]>>): readonly Replica[] {
+  return Object.entries(groups)
+    .flatMap(([gid, urls]) => urls.map((url, replica) => ({ gid: Number(gid), replica, url })))
+    .filter(({ url }) => url !== '')
+    .map(place => ({ ...place, status: null }))
+}
+
+export async function withStatus(
+  session: Session,
+  replicas: readonly Replica[],
+): Promise<readonly Replica[]> {
+  const urls = replicas.map(({ url }) => url)
+  const views = await nodeViews(urls, session.token)
+  return replicas.map((replica, index) => ({ ...replica, status: views[index]?.status ?? null }))
+}
+
+/** `text`: GROUP/REPLICA, a base URL, HOST:PORT, or a host for all its replicas. */
+export function select(replicas: readonly Replica[], text: string): readonly Replica[] {
+  const wanted = text.trim().toLowerCase().replace(/\/+$/, '')
+  const found = replicas.filter(replica => {
+    const { host, hostname } = new URL(replica.url)
+    const names = [nameOf(replica), replica.url.toLowerCase(), host, hostname]
+    return names.includes(wanted) || hostname === `[${wanted}]`
+  })
+  if (found.length > 0) return found
+  throw new UsageError(
+    `no replica matches "${text}": give GROUP/REPLICA, a URL or a host from shardctl members`,
+  )
+}
+
+/** Resolves to the error, if there is one. */
+export async function postTo(
+  { token, timeoutMs }: Session,
+  { url }: Replica,
+  path: string,
+): Promise<ShardglassError | null> {
+  const answer = await callNode(url, { method: 'POST', path, token, timeoutMs })
+  if (answer.type === 'failed') return failure(answer, true, url)
+  const { status, body } = answer
+  return status === 200 ? null : errorOf(readProblem(status, body), status, true)
+}

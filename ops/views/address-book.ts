@@ -1,0 +1,102 @@
+// Where the shardmasters are now, for the archive and the dashboard, whose flags may name only
+// replaced ones. It asks the nodes it knows, and keeps what it learns in `addresses.json`.
+
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import * as z from 'zod'
+import { callNode, jsonOf } from '../../server/client/call-node.ts'
+import { writeWhole } from '../../server/node/whole-file.ts'
+import { describe } from '../../server/process/lifecycle.ts'
+import type { Log } from '../../server/process/log.ts'
+
+export type AddressBookOptions = {
+  readonly folder: string
+  /** Base URLs from the flags. */
+  readonly shardmasters: readonly string[]
+  readonly nodes: readonly string[]
+  readonly credential: () => string | null
+  readonly log: Log
+}
+
+const FILE = 'addresses.json'
+const REFRESH_MS = 2_000
+/** While the shardmasters are as they were, only every so many refreshes ask. */
+const QUIET_REFRESHES = 5
+const OTHERS_ASKED = 6
+
+const urls = z.array(z.string())
+const MEMBERS = z.object({
+  cluster: z.string(),
+  config: z.int(),
+  groups: z.record(z.string(), urls),
+  moved: z.record(z.string(), urls),
+})
+const SAVED = z.object({ flags: urls, members: MEMBERS })
+type Members = z.infer<typeof MEMBERS>
+
+export class AddressBook {
+  private readonly options: AddressBookOptions
+  private readonly timer: NodeJS.Timeout
+  private members: Members | null
+  private skips = 0
+  private turn = 0
+
+  constructor(options: AddressBookOptions) {
+    this.options = options
+    this.members = this.load()
+    this.timer = setInterval(() => void this.refresh(), REFRESH_MS)
+    void this.refresh()
+  }
+
+  shardmasters(): readonly string[] {
+    return this.members?.moved['0']?.filter(Boolean) ?? this.options.shardmasters
+  }
+
+  stop(): void {
+    clearInterval(this.timer)
+  }
+
+  private async refresh(): Promise<void> {
+    const token = this.options.credential()
+    if (token === null || this.skips-- > 0) return
+    const answers = await Promise.all(this.whomToAsk().map(url => this.ask(url, token)))
+    const [newest] = answers.flat().sort((one, other) => other.config - one.config)
+    if (newest === undefined) return
+    if (newest.config <= (this.members?.config ?? -2)) this.skips = QUIET_REFRESHES
+    else this.save(newest)
+  }
+
+  /** A removed shardmaster may still respond, with old news: so some other nodes are asked too. */
+  private whomToAsk(): readonly string[] {
+    const all = [...this.options.nodes, ...Object.values(this.members?.groups ?? {}).flat()]
+    const others = Array.from({ length: OTHERS_ASKED }, () => all[this.turn++ % all.length] ?? '')
+    return [...new Set([...this.shardmasters(), ...others])].filter(Boolean)
+  }
+
+  private async ask(url: string, token: string): Promise<Members[]> {
+    const answer = await callNode(url, { path: '/v1/members', token, timeoutMs: REFRESH_MS })
+    const found = answer.type === 'answer' && MEMBERS.safeParse(jsonOf(answer.body)).data
+    return found && found.cluster === (this.members ?? found).cluster ? [found] : []
+  }
+
+  /** Flags that were changed since take precedence. */
+  private load(): Members | null {
+    const { folder, shardmasters } = this.options
+    try {
+      const { flags, members } = SAVED.parse(jsonOf(readFileSync(join(folder, FILE))))
+      return flags.join() === shardmasters.join() ? members : null
+    } catch {
+      return null // only a cache
+    }
+  }
+
+  private save(members: Members): void {
+    const { folder, shardmasters: flags, log } = this.options
+    this.members = members
+    try {
+      writeWhole(folder, FILE, `${JSON.stringify({ flags, members })}\n`)
+    } catch (error) {
+      log('warn', "failed to save the nodes' addresses", { error: describe(error) })
+    }
+  }
+}

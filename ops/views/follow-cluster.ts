@@ -1,0 +1,28 @@
+// Keeps the archive or the dashboard up to date with the cluster's addresses and tokens.
+
+import type { AcceptedTokens } from '../../server/credentials/accepted-tokens.ts'
+import { TokenFollower } from '../../server/credentials/token-follower.ts'
+import { AddressBook, type AddressBookOptions } from './address-book.ts'
+
+export type Following = { shardmasters(): readonly string[]; stop(): void }
+
+/** `process`: its name in the output of `shardctl token`. The folder must exist. */
+export async function followCluster(
+  process: string,
+  tokens: AcceptedTokens,
+  options: AddressBookOptions,
+): Promise<Following> {
+  const { folder, credential, log } = options
+  tokens.keepIn(folder)
+  const book = new AddressBook(options)
+  const shardmasters = (): readonly string[] => book.shardmasters()
+  const who = { process, cluster: null, usesArchive: false }
+  const follower = new TokenFollower({ ...who, tokens, shardmasters, credential, log })
+  await follower.start()
+  const stop = (): void => {
+    follower.stop()
+    book.stop()
+    tokens.stop()
+  }
+  return { shardmasters, stop }
+}
