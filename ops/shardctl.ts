@@ -10,6 +10,7 @@ import { brokenArgument } from '../server/process/arguments.ts'
 import { escaped } from '../server/process/log.ts'
 import { versionText } from '../server/process/version.ts'
 import type { Change } from '../server/shardmaster/operation.ts'
+import { type CancelFlags, cancel, cancelOf } from './shardctl/cancel.ts'
 import * as configs from './shardctl/config.ts'
 import { optionsInContext } from './shardctl/context.ts'
 import { addKeyCommands } from './shardctl/key-commands.ts'
@@ -128,6 +129,15 @@ withWeight(
   .option('--pin', 'pin the moved shards, so that joins and leaves do not move them')
   .action(run((session, flags: configs.BalanceFlags) => configs.balance(session, flags)))
 
+withDestination(withChange(program.command('cancel [shards]')))
+  .description('cancel moves that are not handed over yet; the shards stay at their source')
+  .option('--yes', 'do not ask for confirmation of --force')
+  .action(
+    run((session, shards: string | undefined, flags: CancelFlags) =>
+      cancel(session, shards, flags),
+    ),
+  )
+
 const plan = program.command('plan').description('preview a change without applying it')
 plan
   .command('join <gid> <urls...>')
@@ -136,6 +146,11 @@ plan.command('leave <gid>').action(run((session, gid: string) => configs.plan(se
 withPin(plan.command('move <shards> <gid>')).action(
   run((session, shards: string, gid: string, flags: PinFlags) =>
     configs.plan(session, move(shards, gid, flags)),
+  ),
+)
+withDestination(plan.command('cancel [shards]')).action(
+  run((session, shards: string | undefined, flags: CancelFlags) =>
+    configs.plan(session, cancelOf(shards, flags)),
   ),
 )
 withWeight(plan.command('balance')).action(
@@ -309,10 +324,15 @@ function withChange(command: Command): Command {
 type PinFlags = { readonly pin?: boolean; readonly unpin?: boolean }
 
 function withMembers(command: Command): Command {
-  return withChange(command).option(
-    '--plan',
-    "only print the group's fault tolerance before, during and after the change",
-  )
+  return withChange(command)
+    .option('--yes', 'do not ask before a change that may cost the group its majority')
+    .option('--plan', "only print the group's fault tolerance before, during and after the change")
+}
+
+function withDestination(command: Command): Command {
+  return command
+    .option('--to <gid>', 'only moves to this group')
+    .option('--force', 'also frozen shards; stop the destination for good first')
 }
 
 function withPin(command: Command): Command {

@@ -89,7 +89,7 @@ async function start(life: Life): Promise<Running> {
             movedSince: (num, other) => addresses.movedSince(num, other),
           }),
           describe: key => places.of(key),
-          cluster: () => places.cluster(),
+          cluster: () => ({ ...places.cluster(), sourceOf: shard => machine.sourceOf(shard) }),
         }),
     },
     life,

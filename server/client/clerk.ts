@@ -305,7 +305,7 @@ export class Clerk {
     const { timeoutMs = REQUEST_TIMEOUT_MS, token, traceParent } = this.options
     const trace = traceParent === undefined ? {} : { traceparent: traceParent }
     const headers = { authorization: `Bearer ${token}`, ...trace }
-    const refresh = () => void router.refresh()
+    const refresh = () => router.onNodeFailed()
     return { connections, headers, timeoutMs, nodes: call => router.nodes(call), refresh }
   }
 

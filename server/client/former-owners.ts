@@ -33,6 +33,12 @@ export class FormerOwners {
     this.refusals.clear()
   }
 
+  /** The shardmasters say that it still holds these shards. */
+  onFound(source: Owner, shards: readonly number[], atMs: number): void {
+    for (const shard of shards) this.byShard.set(shard, source)
+    this.servedAt.set(source.gid, atMs)
+  }
+
   onServed(gid: number, atMs: number): void {
     this.servedAt.set(gid, atMs)
   }

@@ -9,6 +9,7 @@ import { nodesOf, shardOf } from '../shardmaster/config.ts'
 import type { ConfigView } from './config-decode.ts'
 import { TIMER_MS_MAX } from './deadline-list.ts'
 import { FormerOwners, type Owner, ownerIn } from './former-owners.ts'
+import { MoveSources } from './move-sources.ts'
 import { type Problem, ShardglassError } from './problem.ts'
 import type { CallOptions } from './retry.ts'
 import type { ShardmasterClient } from './shardmaster-client.ts'
@@ -76,11 +77,13 @@ export class Router {
   /** Base URL → until when it is left to that node to pass requests on, ms. */
   private readonly lagging = new Map<string, number>()
   private readonly formerOwners = new FormerOwners()
+  private readonly sources: MoveSources
   private refreshing: Promise<ShardglassError | null> | null = null
   private refreshedAt = Number.NEGATIVE_INFINITY
 
   constructor(shardmasters: ShardmasterClient | null, endpoints: readonly string[] = []) {
     this.shardmasters = shardmasters
+    this.sources = new MoveSources(shardmasters, this.formerOwners)
     this.config = shardmasters === null ? anyOf(endpoints) : null
     const isOnly = shardmasters === null && endpoints.length === 1
     this.patienceMs = isOnly ? Number.POSITIVE_INFINITY : NODE_PATIENCE_MS
@@ -106,7 +109,13 @@ export class Router {
     const { config } = this
     if (config === null) return []
     const own = shard === undefined ? [] : ownerIn(config, shard).servers.filter(url => url !== '')
-    return own.length > 0 ? own : nodesOf(config)
+    return [...new Set([...(own.length > 0 ? own : nodesOf(config)), ...this.sources.nodes(shard)])]
+  }
+
+  /** One of the `nodes` has failed: its group may have left, or never have come. */
+  onNodeFailed(): void {
+    void this.refresh()
+    void this.sources.find()
   }
 
   /** Null when no group owns the key's shard, as far as is known. */
@@ -127,6 +136,7 @@ export class Router {
   /** `atMs`: of `performance.now()`. */
   onServed({ gid }: Target, atMs: number): void {
     this.formerOwners.onServed(gid, atMs)
+    this.sources.onServed(gid)
   }
 
   /** Who serves the lowest of these keys' shards: an atomic change is decided there. */
@@ -156,6 +166,7 @@ export class Router {
   /** This replica did not serve: the next one is asked next, unless somebody moved on already. */
   suspect(target: Target): void {
     this.formerOwners.onFailed(target.gid)
+    this.sources.onFailed(target)
     const { servers } = target
     const position = this.turnOf(target)
     if (servers[position] !== target.base) return
@@ -185,6 +196,8 @@ export class Router {
     if (problem.leader !== null) this.leaders.set(target.gid, problem.leader)
     if ((problem.config ?? -1) > known) return 'config'
     if (problem.leader !== null) return 'elsewhere'
+    // It runs, but has not formed its group or cannot reach the shardmasters.
+    if (problem.code === 'no-group') this.sources.onFailed(target)
     if (!NOT_ITS_FAULT.has(problem.code)) this.suspect(target)
     return 'wait'
   }
@@ -240,6 +253,7 @@ export class Router {
   private note(config: ConfigView): void {
     if (this.config !== null && config.num <= this.config.num) return
     if (this.config !== null) this.formerOwners.onConfig(this.config, config)
+    this.sources.onConfig()
     this.config = config
   }
 }

@@ -3,6 +3,7 @@
 
 import { isRecord } from '../base/json.ts'
 import { REQUEST_TIMEOUT_MS } from '../base/limits.ts'
+import type { PendingHandoff } from '../shardmaster/holdings.ts'
 import type { Change } from '../shardmaster/operation.ts'
 import {
   ArgumentError,
@@ -25,6 +26,7 @@ import {
 import {
   type ConfigView,
   decodeConfig,
+  decodeHandoffs,
   decodeMembers,
   decodePlan,
   type PlanView,
@@ -173,6 +175,16 @@ export class ShardmasterClient {
     checkOptions(options, CALL_OPTIONS)
     const path = `/v1/config/history?limit=${limit}`
     return this.call({ method: 'GET', path, headers: {} }, options, decodeHistory)
+  }
+
+  /** Shards that are not at their owner yet, as the groups last reported them. */
+  async handoffs(options: CallOptions = NO_OPTIONS): Promise<readonly PendingHandoff[]> {
+    checkOptions(options, CALL_OPTIONS)
+    return this.call(
+      { method: 'GET', path: '/v1/config/handoffs', headers: {} },
+      options,
+      decodeHandoffs,
+    )
   }
 
   /** Which rules the cluster goes by, and what newer ones wait for. */

@@ -15,7 +15,7 @@ const SILENCE = { type: 'failed', reason: 'timeout', isDefinite: false, cause: n
 
 async function routerOf(servers) {
   const config = { num: 1, shards: [1], groups: { 1: servers }, partitioner: 'hash' }
-  const router = new Router({ query: async () => config })
+  const router = new Router({ query: async () => config, handoffs: async () => [] })
   await router.latest({})
   return router
 }

@@ -47,4 +47,21 @@ test('shardmasters that are silent do not hold up the next replica', async () =>
   assert.is(alive.got.length, 1)
 })
 
+test('a new client finds the source of a shard whose owner never came', async () => {
+  const owner = await node(() => 'reset')
+  const source = await node(() => OK)
+  const handoffs = [{ from: 1, to: 2, shards: [0, 1], servers: [source.url] }]
+  const master = await node(({ target }) =>
+    target === '/v1/config/handoffs'
+      ? { status: 200, body: JSON.stringify({ handoffs }) }
+      : configOf(3, [2, 2], { 2: [owner.url] }),
+  )
+  const clerk = new Clerk({ shardmasters: [master.url], token: 't', timeoutMs: 3_000 })
+  open.push(clerk)
+  await clerk.put('a', 'x')
+  const asked = owner.got.length
+  await clerk.put('b', 'y')
+  assert.equal([source.got.length, owner.got.length], [2, asked])
+})
+
 test.run()

@@ -1,0 +1,64 @@
+// Finds the groups that still serve shards whose owner does not respond, such as a group that joined
+// with wrong addresses. A new client cannot know them, so it asks the shardmasters.
+
+import type { PendingHandoff } from '../shardmaster/holdings.ts'
+import type { FormerOwners, Owner } from './former-owners.ts'
+import { ShardglassError } from './problem.ts'
+import type { ShardmasterClient } from './shardmaster-client.ts'
+
+/** Between two lookups. All clients of a group that is simply down make them, in vain. */
+const PAUSE_MS = 500
+const TIMEOUT_MS = 2_000
+
+export class MoveSources {
+  private readonly shardmasters: ShardmasterClient | null
+  private readonly formerOwners: FormerOwners
+  /** gid → failed attempts since it last served a request. */
+  private readonly failures = new Map<number, number>()
+  private handoffs: readonly PendingHandoff[] = []
+  private nextAt = 0
+
+  constructor(shardmasters: ShardmasterClient | null, formerOwners: FormerOwners) {
+    this.shardmasters = shardmasters
+    this.formerOwners = formerOwners
+  }
+
+  onServed(gid: number): void {
+    if (this.failures.size > 0) this.failures.delete(gid)
+  }
+
+  onFailed({ gid, servers }: Owner): void {
+    const count = (this.failures.get(gid) ?? 0) + 1
+    this.failures.set(gid, count)
+    if (count >= servers.length) void this.find()
+  }
+
+  /** What was found belongs to an older configuration. */
+  onConfig(): void {
+    this.handoffs = []
+  }
+
+  /** Base URLs of the sources that were found; with a shard, only of its source. */
+  nodes(shard?: number): readonly string[] {
+    return this.handoffs
+      .filter(({ shards }) => shard === undefined || shards.includes(shard))
+      .flatMap(({ servers }) => servers.filter(url => url !== ''))
+  }
+
+  async find(): Promise<void> {
+    if (this.shardmasters === null || performance.now() < this.nextAt) return
+    this.nextAt = Number.POSITIVE_INFINITY
+    try {
+      this.handoffs = await this.shardmasters.handoffs({ timeoutMs: TIMEOUT_MS })
+      for (const { from: gid, to, shards, servers } of this.handoffs) {
+        if (!this.failures.has(to) || servers.length === 0) continue
+        this.formerOwners.onFound({ gid, servers }, shards, performance.now())
+      }
+    } catch (error) {
+      // Shardmasters of earlier releases refuse the request.
+      if (!(error instanceof ShardglassError)) throw error
+    } finally {
+      this.nextAt = performance.now() + PAUSE_MS
+    }
+  }
+}
