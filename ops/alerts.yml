@@ -395,6 +395,28 @@ groups:
           description: "The destination serves its copy. The source keeps its own copy of {{ $value }} shards until they are moved back."
           panel: "shards-and-handoff: Shards by phase"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassmovedsharddiffers"
+      - alert: ShardglassShardsLost
+        expr: |
+          max by (cluster, group) (shardglass_recovery_shards{state="lost"}) > 0
+        for: 0s
+        labels:
+          severity: critical
+        annotations:
+          summary: "Group {{ $labels.group }} has {{ $value }} lost shards"
+          description: "No group has their data. Requests for their keys fail until an operator reopens them."
+          panel: "shards-and-handoff: Lost and suspended shards"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglassshardslost"
+      - alert: ShardglassRecoveryStuck
+        expr: |
+          max by (cluster, group) (shardglass_recovery_shards{state="suspended"}) > 0
+        for: 60s
+        labels:
+          severity: critical
+        annotations:
+          summary: "Group {{ $labels.group }} has not reconciled {{ $value }} shards after a recovery"
+          description: "They are not served. The group waits for the shardmasters or for another group, or its log was replaced."
+          panel: "shards-and-handoff: Lost and suspended shards"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglassrecoverystuck"
       - alert: ShardglassConfigBehind
         expr: |
           max by (cluster) (shardglass_master_config_number) - on (cluster) group_right () max by (cluster, group) (shardglass_config_number) > 0 unless on (cluster, group) group:shardglass_left:max unless on (cluster) (sum by (cluster) (increase(shardglass_handoff_bytes_total{direction="in"}[1m])) > 0 or sum by (cluster) (increase(shardglass_handoffs_total{direction="in"}[1m])) > 0)

@@ -16,7 +16,7 @@ import { optionsInContext } from './shardctl/context.ts'
 import { addKeyCommands } from './shardctl/key-commands.ts'
 import { addMaintenanceCommands } from './shardctl/maintenance-commands.ts'
 import * as memberships from './shardctl/members.ts'
-import { type RecoverFlags, recover } from './shardctl/recover.ts'
+import { addRecoveryCommands } from './shardctl/recover.ts'
 import { changeScheme } from './shardctl/scheme.ts'
 import {
   CODE,
@@ -224,15 +224,7 @@ withMembers(
   ),
 )
 
-program
-  .command('recover <gid>')
-  .description('force recovery of a group that has permanently lost a majority of its disks')
-  .option(
-    '--from <replica>',
-    'the replica to recover from, such as 1/2; default: the most up to date',
-  )
-  .option('--yes', 'perform the recovery; without it, only print the plan')
-  .action(run((session, gid: string, flags: RecoverFlags) => recover(session, gid, flags)))
+addRecoveryCommands(program, run)
 
 addMaintenanceCommands(program, run)
 addTokenCommands(program, run)

@@ -122,7 +122,7 @@ export function findingsOf(group: GroupView): readonly Finding[] {
   if (group.replicas.length === 0) return []
   if (group.answering < group.majority) return [lostMajority(group)]
   if (group.leader?.status?.machine.isDataMissing === true) return [missingData(group)]
-  const found = [...silentFindings(group), ...laggingFindings(group)]
+  const found = [...recoveryFindings(group), ...silentFindings(group), ...laggingFindings(group)]
   if (group.leader !== null) return found
   const text = `${titleOf(group)} ${hasOf(group)} no leader at the moment; an election takes about a second.`
   return [{ level: 'bad', text, href: hrefOf(group) }, ...found]
@@ -140,6 +140,21 @@ function neverCame(group: GroupView, served: ReadonlySet<number>): readonly Find
     return null
   const text = `${titleOf(group)} does not respond, so other groups still serve its ${plural(assigned.length, 'shard')}. Start it, correct its addresses, or remove it.`
   return [{ level: 'warn', text, href: hrefOf(group) }]
+}
+
+function recoveryFindings(group: GroupView): readonly Finding[] {
+  const held = group.leader?.status?.machine.shards ?? []
+  const whole = held.filter(({ phase }) => phase === 'serving' || phase === 'leaving')
+  const suspended = whole.filter(one => one.isSuspended).length
+  const lost = whole.filter(one => one.isLost && !one.isSuspended).length
+  const texts = [
+    lost > 0 &&
+      `has lost the data of ${plural(lost, 'shard')}. Requests fail until you run shardctl reopen.`,
+    suspended > 0 && `is not serving ${plural(suspended, 'shard')} until its recovery is complete.`,
+  ]
+  return texts
+    .filter(Boolean)
+    .map(text => ({ level: 'bad', text: `${titleOf(group)} ${text}`, href: hrefOf(group) }))
 }
 
 function lostMajority(group: GroupView): Finding {

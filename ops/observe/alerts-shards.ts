@@ -55,6 +55,26 @@ export const SHARD_ALERTS: readonly Alert[] = [
     panel: ['shards-and-handoff', 'Shards by phase'],
   },
   {
+    name: 'ShardglassShardsLost',
+    expr: 'max by (cluster, group) (shardglass_recovery_shards{state="lost"}) > 0',
+    forSeconds: 0,
+    severity: 'critical',
+    summary: 'Group {{ $labels.group }} has {{ $value }} lost shards',
+    description:
+      'No group has their data. Requests for their keys fail until an operator reopens them.',
+    panel: ['shards-and-handoff', 'Lost and suspended shards'],
+  },
+  {
+    name: 'ShardglassRecoveryStuck',
+    expr: 'max by (cluster, group) (shardglass_recovery_shards{state="suspended"}) > 0',
+    forSeconds: 60,
+    severity: 'critical',
+    summary: 'Group {{ $labels.group }} has not reconciled {{ $value }} shards after a recovery',
+    description:
+      'They are not served. The group waits for the shardmasters or for another group, or its log was replaced.',
+    panel: ['shards-and-handoff', 'Lost and suspended shards'],
+  },
+  {
     name: 'ShardglassConfigBehind',
     expr: `max by (cluster) (shardglass_master_config_number) - on (cluster) group_right () max by (cluster, group) (shardglass_config_number) > 0 unless on (cluster, group) group:shardglass_left:max ${UNLESS_ARRIVING}`,
     forSeconds: 120,

@@ -20,6 +20,7 @@ import {
   progressOf,
   statusTable,
 } from '../views/cluster-view.ts'
+import { recoveryNotes } from '../views/recovery-text.ts'
 import { movesUnderWay } from '../views/under-way.ts'
 import { upgradeLine } from '../views/upgrade-text.ts'
 import { checkJoin } from './join-check.ts'
@@ -62,6 +63,7 @@ function nothingNew(wanted: Change): string {
   if (wanted.op === 'address')
     return `group ${wanted.gid} already has these addresses: nothing changes`
   if (wanted.op === 'moves') return 'these shards are already in place: nothing changes'
+  if (!('gid' in wanted)) return 'nothing changes'
   const { op, gid } = wanted
   if (op === 'move') return `group ${gid} already owns shard ${wanted.shard}: nothing changes`
   return `group ${gid} has already ${op === 'join' ? 'joined' : 'left'}: nothing changes`
@@ -129,7 +131,7 @@ export async function status(session: Session): Promise<number> {
   const upgrade = upgradeLine(views)
   const last = upgrade === null ? '' : `\n\n${upgrade}`
   const nodes = views.map(({ url, json = null, error }) => ({ url, status: json, error }))
-  show(session, { config: latest, nodes }, head + statusTable(views) + last)
+  show(session, { config: latest, nodes }, head + statusTable(views) + recoveryNotes(views) + last)
   return latest === null ? CODE.unavailable : CODE.ok
 }
 
@@ -225,7 +227,9 @@ function causeText({ cause }: ConfigView): string {
   const { op, actor, reason } = cause
   const who = typeof actor === 'string' && actor !== '' ? ` by ${actor}` : ''
   const why = typeof reason === 'string' && reason !== '' ? ` (${reason})` : ''
-  const what = cancellationText(cause) ?? `${String(op)}${subjectOf(cause)}`
+  const what =
+    cancellationText(cause) ??
+    `${String(op)}${op === 'reopen' && Array.isArray(cause.shards) ? ` of shards ${ranges(cause.shards)}` : subjectOf(cause)}`
   return escaped(`${what}${who}${why}`)
 }
 

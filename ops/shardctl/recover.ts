@@ -1,118 +1,129 @@
-// `shardctl recover`: the majority of a group's disks is lost for good. Says what there is left, and what may be missing;
-// with --yes one replica goes on with it.
+// `shardctl recover`, `reopen` and `abandon`: the commands that accept a loss of data. Each prints what it would do,
+// and does it with --yes.
 
-import { setTimeout as sleep } from 'node:timers/promises'
-import { callNode } from '../../server/client/call-node.ts'
-import { failure } from '../../server/client/connections.ts'
-import { errorOf, readProblem } from '../../server/client/problem.ts'
-import { columns, type NodeView, nodeViews } from '../views/cluster-view.ts'
-import { CODE, type Session, say, show, UsageError } from './session.ts'
-import { standingOf } from './standing.ts'
+import type { Command } from 'commander'
+import { SHARDS_MAX } from '../../server/base/limits.ts'
+import { ranges } from '../../server/telemetry/logs/move-lines.ts'
+import { columns } from '../views/cluster-view.ts'
+import {
+  confirmGroupRecovery,
+  lostShards,
+  previewGroupRecovery,
+  reopenShards,
+} from '../views/group-recovery.ts'
+import { previewLines, resultLines } from '../views/recovery-text.ts'
+import { shardsIn } from '../views/shard-list.ts'
+import { allNodes } from './config.ts'
+import { CODE, type Run, type Session, say, show, UsageError, wholeNumber } from './session.ts'
 
-export type RecoverFlags = { readonly from?: string; readonly yes?: boolean }
-
-type Survivor = {
-  readonly url: string
-  readonly replica: number
-  readonly decided: number
-  readonly accepted: number
-  readonly formation: string
-  readonly voters: number
+export type RecoverFlags = {
+  readonly from?: string
+  readonly reason?: string
+  readonly yes?: boolean
 }
 
-const ATTEMPT_MS = 2_000
-const POLL_MS = 100
-const PATIENCE_MS = 30_000
-
-export async function recover(session: Session, gid: string, flags: RecoverFlags): Promise<number> {
-  const places = (await session.shardmasters.members())[gid]
-  if (places === undefined) throw new UsageError(`there is no group ${gid}`)
-  const views = await nodeViews(places.filter(Boolean), session.token)
-  const left = survivorsIn(views)
-  const chosen = choose(left, flags.from?.replace(`${gid}/`, ''))
-  const missing = chosen.voters - left.length
-  const well = left.length + standingOf(gid, places, views).leavers.length
-  if (well * 2 > chosen.voters) {
-    throw new UsageError(
-      `${well} of ${chosen.voters} replicas are reachable: nothing is lost, they will elect a leader`,
+export function addRecoveryCommands(program: Command, run: Run): void {
+  const command = (usage: string, description: string) =>
+    program
+      .command(usage)
+      .description(description)
+      .option('--yes', 'do it; without it, only print the plan')
+      .option('--reason <text>', 'recorded in the history')
+  command(
+    'recover <gid>',
+    'force recovery of a group that has permanently lost a majority of its disks',
+  )
+    .option(
+      '--from <replica>',
+      'the replica to recover from, such as 1/2; default: the most up to date',
     )
+    .action(run(recover))
+  command('reopen [shards]', 'let lost shards, such as 3,8-11, begin empty; default: all').action(
+    run(reopen),
+  )
+  command(
+    'abandon <gid>',
+    'stop waiting for shards from a group that has left and is gone for good',
+  ).action(run(abandon))
+}
+
+async function recover(session: Session, name: string, flags: RecoverFlags): Promise<number> {
+  const gid = wholeNumber(name, 'gid')
+  const preview = await previewGroupRecovery(session, gid, flags.from?.replace(`${gid}/`, ''))
+  if (preview.type === 'refused') throw new UsageError(preview.detail)
+  const rows = preview.left.map(({ replica, url, decided, accepted }) => {
+    return [`${gid}/${replica}`, url, String(decided), String(accepted)]
+  })
+  const table = columns([['REPLICA', 'ADDRESS', 'DECIDED', 'ACCEPTED'], ...rows])
+  if (!isConfirmed(session, flags, preview, [table, ...previewLines(preview)])) return CODE.usage
+  const onDecided = () => {
+    session.hasChanged = true
   }
-  const how = flags.yes === true ? '' : '\nTo proceed, run the same command with --yes'
-  show(session, { chosen, left }, textOf(gid, { chosen, left, missing }) + how)
-  if (flags.yes !== true) return CODE.usage
-  await begin(session, chosen)
-  session.hasChanged = true
-  const isBack = await serves(session, chosen.url)
-  if (!isBack) {
-    if (!session.isJson)
-      say(`shardctl: ${chosen.url} is not the leader yet: has it been restarted?`)
-    return CODE.unavailable
+  const result = await confirmGroupRecovery(session, preview, { reason: flags.reason, onDecided })
+  if (result.type === 'refused') throw new UsageError(result.detail)
+  if (!session.isJson) say(resultLines(preview, result).join('\n'))
+  return result.isLeading ? CODE.ok : CODE.unavailable
+}
+
+async function reopen(
+  session: Session,
+  text: string | undefined,
+  flags: RecoverFlags,
+): Promise<number> {
+  const named = text === undefined ? null : shardsIn([text], SHARDS_MAX)
+  if (typeof named === 'string') throw new UsageError(named)
+  const lost = new Set(await lostShards(session))
+  const shards = named?.filter(shard => lost.has(shard)) ?? [...lost]
+  if (shards.length === 0) {
+    const others = lost.size === 0 ? '' : `; lost: ${ranges([...lost])}`
+    show(
+      session,
+      { shards },
+      `no group reports ${named ? 'these shards' : 'a shard'} as lost: nothing changes${others}`,
+    )
+    return CODE.ok
   }
-  // From here on the group knows whom it is to have: new disks get their votes.
-  const reason = `recovered from ${gid}/${chosen.replica}: ${missing} of ${chosen.voters} were lost`
-  await session.shardmasters.address(Number(gid), places, { reason })
+  const plan = `Lost shards ${ranges(shards)} begin empty: their keys, locks included, read as absent. If you have a backup, run shardctl restore BACKUP --shard ${ranges(shards)} instead.`
+  if (!isConfirmed(session, flags, { shards }, [plan])) return CODE.usage
+  const left = await reopenShards(session, shards, flags.reason)
+  const outcome =
+    left.length === 0
+      ? 'they are served again'
+      : `shards ${ranges(left)} are still lost: repeat the command once their moves have finished`
+  if (!session.isJson) say(outcome)
+  return left.length === 0 ? CODE.ok : CODE.unavailable
+}
+
+async function abandon(session: Session, name: string, flags: RecoverFlags): Promise<number> {
+  const change = { op: 'abandon', gid: wholeNumber(name, 'gid', 1) } as const
+  await session.shardmasters.plan(change)
+  const { views } = await allNodes(session)
+  const held = views.flatMap(({ status }) =>
+    status?.role === 'leader' ? status.machine.shards : [],
+  )
+  const shards = held
+    .filter(({ phase, peer }) => phase === 'awaited' && peer === change.gid)
+    .map(({ shard }) => shard)
+  const plan = [
+    `Shards that only group ${change.gid} has become LOST. Awaited from it now: ${ranges(shards) || 'none'}.`,
+    `If one of its disks exists, run shardctl recover ${change.gid} instead.`,
+    `Switch off first: all replicas of group ${change.gid}.`,
+  ]
+  if (!isConfirmed(session, flags, { gid: change.gid, shards }, plan)) return CODE.usage
+  const { num } = await session.shardmasters.change(change, { reason: flags.reason ?? '' })
   if (!session.isJson)
-    say(`group ${gid} is available again: start its other replicas with empty directories`)
+    say(`configuration ${num}: shardctl status shows the lost shards in a few seconds`)
   return CODE.ok
 }
 
-function survivorsIn(views: readonly NodeView[]): readonly Survivor[] {
-  return views.flatMap(({ url, status }) => {
-    if (status === null || ['stranger', 'forming'].includes(status.role)) return []
-    const { replica, slots, log, members } = status
-    const { decided } = slots
-    const accepted = Math.max(decided, slots.first + log.entries - 1)
-    const formation = String(status.formation)
-    return [{ url, replica, decided, accepted, formation, voters: members.length }]
-  })
-}
-
-/** The one that has most, unless another is named. */
-function choose(left: readonly Survivor[], from: string | undefined): Survivor {
-  const [most] = [...left].sort((one, other) => other.accepted - one.accepted)
-  const chosen = from === undefined ? most : left.find(({ replica }) => String(replica) === from)
-  if (chosen !== undefined) return chosen
-  throw new UsageError(
-    from === undefined ? 'none of its replicas is reachable' : `replica ${from} is unreachable`,
-  )
-}
-
-function textOf(
-  gid: string,
-  {
-    chosen,
-    left,
-    missing,
-  }: { chosen: Survivor; left: readonly Survivor[]; readonly missing: number },
-): string {
-  const rows = left.map(({ replica, url, decided, accepted }) => {
-    return [`${gid}/${replica}`, url, String(decided), String(accepted)]
-  })
-  return [
-    columns([['REPLICA', 'ADDRESS', 'DECIDED', 'ACCEPTED'], ...rows]),
-    `${missing} of ${chosen.voters} replicas of group ${gid} are unreachable. If their ` +
-      'disks exist, start them instead: nothing is lost then.',
-    `Otherwise the group can be recovered from ${gid}/${chosen.replica}, with everything ` +
-      `it accepted up to slot ${chosen.accepted}. Later acknowledged writes are lost, and ` +
-      'the data of the other replicas is quarantined if they return.',
-  ].join('\n')
-}
-
-async function begin({ token }: Session, { url, formation }: Survivor): Promise<void> {
-  const path = `/v1/recover?formation=${encodeURIComponent(formation)}`
-  const answer = await callNode(url, { method: 'POST', path, token, timeoutMs: ATTEMPT_MS })
-  if (answer.type === 'failed') throw failure(answer, true, url)
-  if (answer.status === 200) return
-  const error = errorOf(readProblem(answer.status, answer.body), answer.status, true)
-  throw error.outcome === 'unknown' ? error : new UsageError(error.detail)
-}
-
-async function serves({ token }: Session, url: string): Promise<boolean> {
-  const deadline = performance.now() + PATIENCE_MS
-  while (performance.now() < deadline) {
-    await sleep(POLL_MS)
-    const [view] = await nodeViews([url], token)
-    if (view?.status?.role === 'leader' && view.status.members.length === 1) return true
-  }
-  return false
+/** Prints the plan. */
+function isConfirmed(
+  session: Session,
+  { yes = false }: RecoverFlags,
+  json: unknown,
+  lines: readonly string[],
+): boolean {
+  const how = yes ? [] : ['To proceed, run the same command with --yes']
+  show(session, json, [...lines, ...how].join('\n'))
+  return yes
 }

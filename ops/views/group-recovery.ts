@@ -9,14 +9,15 @@ import { errorOf, readProblem } from '../../server/client/problem.ts'
 import type { ShardmasterClient } from '../../server/client/shardmaster-client.ts'
 import { nodesOf, placesOf } from '../../server/shardmaster/config.ts'
 import { RETRY_HINT } from '../../server/shardmaster/recovery-guard.ts'
+import type { NodeView } from './cluster-view.ts'
 import { nodeViews } from './cluster-view.ts'
+import type { NodeStatus } from './node-status.ts'
 import {
   previewRecovery,
   type RecoveryPreview,
   type RecoveryRefusal,
   type Survivor,
 } from './recovery-preview.ts'
-import type { NodeStatus, NodeView } from './recovery-status.ts'
 
 export type ClusterAccess = { readonly shardmasters: ShardmasterClient; readonly token: string }
 
@@ -103,6 +104,18 @@ export function lostIn(views: readonly NodeView[]): readonly number[] {
       isLost && !isSuspended && (phase === 'serving' || phase === 'leaving'),
   )
   return [...new Set(lost.map(({ shard }) => shard))].sort((one, other) => one - other)
+}
+
+/** Lets those of the shards begin empty that are lost. Returns those that are still lost after a wait. */
+export async function reopenShards(
+  access: ClusterAccess,
+  shards: readonly number[],
+  reason = '',
+): Promise<readonly number[]> {
+  await access.shardmasters.change({ op: 'reopen', shards }, { reason })
+  const named = new Set(shards)
+  const read = async () => (await lostShards(access)).filter(shard => named.has(shard))
+  return poll(read, lost => lost.length === 0, RESTART_MS)
 }
 
 /** A group that has left may still hold shards. `configs`: newest first. */

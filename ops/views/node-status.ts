@@ -22,6 +22,9 @@ const heldShard = z.object({
   peer: count,
   keys: count,
   bytes: count,
+  isLost: z.boolean().optional(),
+  isSuspended: z.boolean().optional(),
+  unfinished: z.number().optional(),
 })
 
 const transfer = z.object({
@@ -39,6 +42,7 @@ const machine = z.object({
   shards: z.array(heldShard).catch([]),
   shardCount: known,
   handoffs: z.array(transfer).catch([]),
+  recovery: z.object({ config: count, epoch: count, isFenced: z.boolean() }).optional(),
   isSafeToStop: z.boolean().catch(false),
   isDataMissing: z.boolean().catch(false),
 })

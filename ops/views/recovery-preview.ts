@@ -4,7 +4,8 @@
 import type { ConfigView } from '../../server/client/config-decode.ts'
 import { isFormerOf } from '../../server/paxos/forced-recovery.ts'
 import { standingOf } from '../shardctl/standing.ts'
-import type { NodeStatus, NodeView } from './recovery-status.ts'
+import type { NodeView } from './cluster-view.ts'
+import type { NodeStatus } from './node-status.ts'
 import { type ShardFates, shardFates } from './shard-fates.ts'
 
 export type Survivor = {

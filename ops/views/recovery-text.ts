@@ -1,9 +1,9 @@
 // The preview and the result of a forced recovery in words, for shardctl and the dashboard.
 
 import { ranges } from '../../server/telemetry/logs/move-lines.ts'
+import type { NodeView } from './cluster-view.ts'
 import { lostIn, type RecoveryResult } from './group-recovery.ts'
 import type { RecoveryPreview } from './recovery-preview.ts'
-import type { NodeView } from './recovery-status.ts'
 
 /** One paragraph each. */
 export function previewLines(preview: RecoveryPreview): readonly string[] {

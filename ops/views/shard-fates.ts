@@ -3,7 +3,7 @@
 
 import { isRecord } from '../../server/base/json.ts'
 import type { ConfigView } from '../../server/client/config-decode.ts'
-import type { HeldShard, NodeStatus } from './recovery-status.ts'
+import type { HeldShard, NodeStatus } from './node-status.ts'
 
 export type ShardFates = {
   /** Continue from the survivor's copy, here or at their next owner. Later writes are lost. */

@@ -346,6 +346,8 @@ const CHANGES = {
     ['shards', isShards],
     ['force', isBoolean],
   ]),
+  reopen: new Map([['shards', isShards]]),
+  abandon: new Map([['gid', isWhole]]),
   leave: new Map([['gid', isWhole]]),
   move: new Map([
     ['shard', isWhole],

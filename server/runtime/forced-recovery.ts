@@ -1,17 +1,45 @@
 // `shardctl recover`: the majority of a group's disks is lost for good, and this replica is to go on with what it has
 // (server/paxos/forced-recovery.ts). It does so at its next start, for which it ends: so nothing of what it was takes part.
 
-import { existsSync, rmSync, writeFileSync } from 'node:fs'
+import { randomUUID } from 'node:crypto'
+import { existsSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import type { NodeStatus } from '../base/backend.ts'
-import { problem } from '../http/gate/problem.ts'
+import { REASON_LENGTH_MAX } from '../base/limits.ts'
+import type { Answer, Exchange } from '../http/exchange.ts'
+import { type Problem, problem } from '../http/gate/problem.ts'
 import { jsonAnswer, jsonWith, type Route } from '../http/route.ts'
+import { writeWhole } from '../node/whole-file.ts'
+import type { RecoveryTicket } from '../paxos/forced-recovery.ts'
+import { askLeader, type Masters } from './discovery/ask-shardmasters.ts'
+import { requestRecovery } from './recovery-request.ts'
 
-/** In the data directory, until the replica leads. */
+/** In the data directory, until the replica leads. Lines: the log's name; with a ticket, its four fields. */
 const FILE = 'goes-on-alone'
 
 export function isToGoOnAlone(dir: string): boolean {
   return existsSync(join(dir, FILE))
+}
+
+export function storedTicket(dir: string): RecoveryTicket | null {
+  if (!isToGoOnAlone(dir)) return null
+  const [, formation, rules, prelude, command] = readFileSync(join(dir, FILE), 'utf8').split('\n')
+  if (!formation || !prelude || !command) return null
+  return {
+    formation,
+    rules: Number(rules),
+    prelude: Buffer.from(prelude, 'base64'),
+    command: Buffer.from(command, 'base64'),
+  }
+}
+
+function store(dir: string, formation: string, ticket: RecoveryTicket | null): void {
+  const base64 = (bytes: Uint8Array) => Buffer.from(bytes).toString('base64')
+  const more =
+    ticket === null
+      ? []
+      : [ticket.formation, ticket.rules, base64(ticket.prelude), base64(ticket.command)]
+  writeWhole(dir, FILE, `${[formation, ...more].join('\n')}\n`)
 }
 
 export function hasGoneOn(dir: string): void {
@@ -22,59 +50,90 @@ export type RecoveryOptions = {
   /** Data directory; undefined: it keeps nothing. */
   readonly dir: string | undefined
   readonly status: () => NodeStatus
-  /** Replicas of its group that it reaches. */
+  /** Voters of its group that it reaches. */
   readonly reached: () => readonly number[]
+  /** For one request; the caller closes it. */
+  readonly openMasters: () => Masters
   /** Ends the process; whoever keeps it up starts it again. */
   readonly end: (why: string) => void
 }
 
-export function recoveryRoute({ dir, status, reached, end }: RecoveryOptions): Route {
+export function recoveryRoute(options: RecoveryOptions): Route {
+  // One at a time: a second decision would supersede the ticket of the first.
+  let last: Promise<unknown> = Promise.resolve()
   return {
     method: 'POST',
     path: '/v1/recover',
     role: 'admin',
-    query: ['formation'],
+    query: ['formation', 'dryRun', 'reason'],
     doc: {
       operationId: 'recover',
       summary: 'Force recovery from this replica after its group has permanently lost its majority',
       description:
         'Writes that only the other replicas had are lost. `formation` comes from /v1/status ' +
-        'and makes retries safe. The process exits and recovers at its next start.',
-      parameters: [{ name: 'formation', in: 'query', required: true, schema: { type: 'string' } }],
+        'and makes retries safe. A shardkv replica first has the shardmasters decide the recovery. ' +
+        'The process then exits and recovers at its next start. With dryRun=true nothing is changed.',
+      parameters: [
+        { name: 'formation', in: 'query', required: true, schema: { type: 'string' } },
+        { name: 'dryRun', in: 'query', schema: { type: 'string', enum: ['true', 'false'] } },
+        { name: 'reason', in: 'query', schema: { type: 'string', maxLength: REASON_LENGTH_MAX } },
+      ],
       responses: {
         200: {
-          description: 'the process is exiting',
+          description: 'the process is exiting; with dryRun=true, it would',
           ...jsonWith({ formation: { type: 'string' } }),
         },
-        409: { description: 'the group has a leader, or its formation has changed' },
+        409: { description: 'a majority of the group is alive, or its formation has changed' },
+        503: { description: 'no-leader: this replica cannot reach the shardmasters' },
       },
     },
-    handle: ({ query }) => {
-      const { formation, role, leader, leaderSilentMicros, rules, replica, members } = status()
-      const isLed =
-        role === 'leader' || (leader !== null && (leaderSilentMicros ?? 0) < SILENT_MICROS)
-      if (query.get('formation') !== formation || dir === undefined) {
-        return problem('conflict', 'the formation of its group has changed')
-      }
-      const there = new Set([replica, ...reached()])
-      if (members.filter(member => there.has(member.replica)).length * 2 > members.length) {
-        return problem('conflict', 'it reaches a majority of its group: nothing is lost')
-      }
-      if (isLed) return problem('conflict', 'its group has a leader: nothing is lost')
-      if (rules.current === 0) {
-        return problem(
-          'conflict',
-          'its group is at cluster version 0, which does not support membership changes',
-        )
-      }
-      writeFileSync(join(dir, FILE), `${formation}\n`, { mode: 0o600, flush: true })
-      setTimeout(end, ANSWER_MS, 'restarting for forced recovery')
-      return jsonAnswer({ formation })
+    handle: exchange => {
+      const answer = last.then(() => recover(options, exchange))
+      last = answer.catch(() => undefined)
+      return answer
     },
   }
 }
 
-/** A leader that is only late is no reason. */
-const SILENT_MICROS = 5_000_000
+async function recover(
+  options: RecoveryOptions,
+  { query, grant }: Exchange,
+): Promise<Answer | Problem> {
+  const { dir } = options
+  const status = options.status()
+  const formation = query.get('formation') ?? ''
+  const dryRun = query.get('dryRun') ?? 'false'
+  const reason = query.get('reason') ?? `recovered from ${status.gid}/${status.replica}`
+  if (dryRun !== 'true' && dryRun !== 'false')
+    return problem('bad-request', 'dryRun must be true or false')
+  if (reason.length > REASON_LENGTH_MAX)
+    return problem('bad-request', `reason: at most ${REASON_LENGTH_MAX} characters`)
+  if (dir === undefined)
+    return problem('conflict', 'it keeps its data in memory, which a recovery would empty')
+  if (isToGoOnAlone(dir) && formation === status.formation) return jsonAnswer({ formation })
+  const isDryRun = dryRun === 'true'
+  const asker = { actor: grant?.name ?? '', reason, client: `recover-${randomUUID()}` }
+  const request = { status, reached: options.reached(), formation, isDryRun, ...asker }
+  const masters = options.openMasters()
+  const decision = await requestRecovery(request, asked => askLeader(masters, asked)).finally(() =>
+    masters.close(),
+  )
+  if (decision.type === 'refused') return problem('conflict', decision.detail)
+  if (decision.type === 'unreachable') {
+    if (decision.isDefinite) return problem('no-leader', UNREACHED, { outcome: 'not_applied' })
+    return problem('no-leader', UNCONFIRMED, { outcome: 'unknown' })
+  }
+  if (!isDryRun) {
+    store(dir, formation, decision.ticket)
+    setTimeout(options.end, ANSWER_MS, 'restarting for forced recovery')
+  }
+  return jsonAnswer({ formation })
+}
+
+const UNREACHED =
+  "the survivor cannot reach the shardmasters' leader, so nothing was changed: it may be on the " +
+  'minority side of a partition. If the shardmasters are lost too, recover them first'
+const UNCONFIRMED =
+  'the shardmasters may have decided the recovery, and did not respond: repeat the command'
 /** For the answer to leave. */
 const ANSWER_MS = 200

@@ -22,7 +22,8 @@ import type { MetricRegistry } from '../telemetry/metrics/metric-registry.ts'
 import { metricsRoute } from '../telemetry/metrics/metrics-route.ts'
 import { type EventSink, fanOut } from '../telemetry/telemetry.ts'
 import { idsIn } from './discovery/addresses.ts'
-import { hasGoneOn, recoveryRoute } from './forced-recovery.ts'
+import { openMasters } from './discovery/ask-shardmasters.ts'
+import { hasGoneOn, recoveryRoute, storedTicket } from './forced-recovery.ts'
 import { LeaderPlacement, PLACEMENT_CHECK_MS } from './leader-placement.ts'
 import type { NodeParts } from './node-parts.ts'
 import type { NodeProcess, Service } from './node-process.ts'
@@ -64,6 +65,7 @@ export class HostedReplica<Request, Reply> {
       peers: idsIn(options.peers),
       settings: { ...DEFAULT_SETTINGS, readPath: options.reads },
       random: Math.random,
+      recovery: isAlone && options.data !== undefined ? storedTicket(options.data) : null,
       nowMicros: systemClock.now().micros,
       ...{ store, records, machine, isAlone, copied },
     })
@@ -248,8 +250,20 @@ export class HostedReplica<Request, Reply> {
     return recoveryRoute({
       reached: () => {
         const own = transport.peers().filter(peer => peer.gid === gid && peer.isConnected)
-        return own.map(({ replica }) => replica)
+        // One that has come back with an empty directory is connected, and has no vote.
+        const voters = host
+          .status()
+          .members.filter(({ incarnation }) => own.some(peer => peer.incarnation === incarnation))
+        return voters.map(({ replica }) => replica)
       },
+      openMasters: () =>
+        openMasters({
+          options: { ...options, gid },
+          incarnation: this.storage.incarnation,
+          peerTokens: this.process.peerTokens,
+          peerLines: this.process.peerLines,
+          urlOf: replica => this.resolve({ gid: 0, replica }),
+        }),
       dir: storage === 'disk' ? data : undefined,
       status: () => host.status(),
       end,

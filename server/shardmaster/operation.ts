@@ -13,6 +13,7 @@ import type { RestoreChange } from './restore.ts'
 import type { TokenAction } from './tokens.ts'
 
 export type Change =
+  | Exclude<RecoveryChange, { readonly op: 'recover' }>
   | { readonly op: 'join'; readonly gid: number; readonly servers: readonly string[] }
   | { readonly op: 'leave'; readonly gid: number }
   | { readonly op: 'move'; readonly shard: number; readonly gid: number }

@@ -87,6 +87,32 @@ export const SHARD_CASES: readonly AlertCase[] = [
     },
   },
   {
+    alert: 'ShardglassShardsLost',
+    fires: {
+      what: 'two shards are lost',
+      series: { [of('recovery_shards', {}, 'state="lost"')]: '2x100' },
+      at: '2m',
+    },
+    spares: {
+      what: 'they were reopened',
+      series: { [of('recovery_shards', {}, 'state="lost"')]: '2x3 0x100' },
+      at: '2m',
+    },
+  },
+  {
+    alert: 'ShardglassRecoveryStuck',
+    fires: {
+      what: 'two shards stay suspended',
+      series: { [of('recovery_shards', {}, 'state="suspended"')]: '2x100' },
+      at: '2m',
+    },
+    spares: {
+      what: 'they were reconciled',
+      series: { [of('recovery_shards', {}, 'state="suspended"')]: '2x3 0x100' },
+      at: '2m',
+    },
+  },
+  {
     alert: 'ShardglassConfigBehind',
     fires: {
       what: 'one of two groups stays at 3',

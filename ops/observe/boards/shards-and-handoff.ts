@@ -163,6 +163,7 @@ const handoffs: readonly Panel[] = [
   {
     kind: 'lines',
     title: 'Lost and suspended shards',
+    alerts: ['ShardglassShardsLost', 'ShardglassRecoveryStuck'],
     description:
       'After a forced recovery: shards without data, and shards that are not reconciled yet. Neither are served.',
     unit: 'count',

@@ -1,7 +1,9 @@
 // How a group's replica asks the shardmasters as a client of theirs, with its own credential.
 
+import { setTimeout as sleep } from 'node:timers/promises'
 import type { GroupReply } from '../../base/machine.ts'
 import { type PeerTokens, Transport } from '../../network/transport.ts'
+import { possibleReplicas } from '../../shardkv/possible-replicas.ts'
 import { shardmasterCalls } from '../../shardmaster/calls.ts'
 import type { ShardmasterReply, ShardmasterRequest } from '../../shardmaster/operation.ts'
 import type { PeerLines } from '../../telemetry/logs/peer-lines.ts'
@@ -10,12 +12,36 @@ import type { ShardkvOptions } from '../options.ts'
 export type Masters = Transport<ShardmasterRequest, ShardmasterReply | GroupReply>
 
 export type Asker = {
-  readonly options: ShardkvOptions
+  readonly options: Pick<ShardkvOptions, 'gid' | 'replica' | 'cluster'>
   readonly incarnation: string
   readonly peerTokens: PeerTokens
   readonly peerLines: PeerLines
   /** Base URL of a shardmaster. */
   readonly urlOf: (replica: number) => string | null
+}
+
+/** Enough for an election. */
+const LEADER_MS = 4_000
+const RETRY_MS = 100
+const RETRIED: ReadonlySet<string> = new Set(['notLeader', 'overloaded', 'unknown'])
+
+/** Asks all at once, so that a silent one costs no time. Null: no leader responded. The request must be safe to repeat. */
+export async function askLeader(
+  masters: Pick<Masters, 'call'>,
+  request: ShardmasterRequest,
+): Promise<ShardmasterReply | null> {
+  const deadline = performance.now() + LEADER_MS
+  while (performance.now() < deadline) {
+    const attempts = possibleReplicas(0).map(async address => {
+      const reply = await masters.call(address, request, LEADER_MS / 2)
+      if (reply.type === 'unreachable' || RETRIED.has(reply.type)) throw new Error(reply.type)
+      return reply
+    })
+    const reply = await Promise.any(attempts).catch(() => null)
+    if (reply !== null) return reply
+    await sleep(RETRY_MS)
+  }
+  return null
 }
 
 export function openMasters({
