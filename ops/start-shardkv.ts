@@ -49,7 +49,7 @@ async function start(life: Life): Promise<Running> {
   const machine = createShardkvMachine({
     gid,
     shardmasters: shardmasters.length,
-    mayBeginEmpty: options.beginEmpty || options.storage === 'memory',
+    mayBeginEmpty: options.storage === 'memory' || (options.beginEmpty && 'once'),
   })
   const config = () => machine.config()
   const places = new KeyPlaces(config)
@@ -80,6 +80,7 @@ async function start(life: Life): Promise<Running> {
       ],
       addresses,
       isJoining: found !== null,
+      formerUrl: found?.formerUrl ?? null,
       createApp: parts =>
         createShardkvApp({
           ...parts,

@@ -94,8 +94,9 @@ export function statusTable(views: readonly NodeView[]): string {
     const place = [url, group, text(status.replica), text(status.role), ready, text(status.leader)]
     return [...place, text(slots.applied), text(machine.config), text(machine.shardCount)]
   })
+  const problems = new Set(views.flatMap(({ status }) => status?.machine.problem ?? []))
   const causes = views.flatMap(({ url, cause }) => (cause ? [`${url}: ${cause}`] : []))
-  return [columns([head, ...rows]), ...causes].join('\n')
+  return [columns([head, ...rows]), ...causes, ...problems].join('\n')
 }
 
 /** Left-aligned columns, two spaces apart. */

@@ -45,6 +45,7 @@ const machine = z.object({
   recovery: z.object({ config: count, epoch: count, isFenced: z.boolean() }).optional(),
   isSafeToStop: z.boolean().catch(false),
   isDataMissing: z.boolean().catch(false),
+  problem: z.string().nullable().catch(null),
 })
 
 /** A shardmaster's `shards` is a number, a group's a list. */

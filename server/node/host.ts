@@ -13,6 +13,7 @@ import {
   STORE_FLUSH_MS,
   WAITERS_MAX,
 } from '../base/limits.ts'
+import { machineProblem } from '../base/machine-problem.ts'
 import type { Slot } from '../paxos/message.ts'
 import type { LogRecord } from '../paxos/record.ts'
 import { Alarm } from './clock.ts'
@@ -116,8 +117,10 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
   status(): NodeStatus {
     const { replica, clock, node, log } = this.options
     const now = clock.now()
+    const status = replica.status(now)
     return {
-      ...replica.status(now),
+      ...status,
+      isReady: status.isReady && machineProblem(status) === null,
       ...node,
       uptimeSeconds: (now.micros - this.startedAt) / 1e6,
       storage: log === null ? 'memory' : 'disk',

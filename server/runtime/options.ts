@@ -139,7 +139,7 @@ const SHARDKV_FLAGS = {
     valueKind(`${URLS}, or ${URLS_BY_ID}`, text => parseUrls(text) ?? parseUrlsById(text)),
   ),
   autoJoin: toggle('add the group to the cluster, unless it has been a member before'),
-  beginEmpty: toggle("accept that the group's data is lost, and serve its shards empty"),
+  beginEmpty: toggle("accept that the group's data is lost, and serve its shards empty; acts once"),
 }
 
 /** What a node needs to discover its group. */
