@@ -127,7 +127,9 @@ export async function history(session: Session, flags: { limit: string }): Promi
 export async function status(session: Session): Promise<number> {
   const { latest, views: known } = await allNodes(session)
   const views = [...known, ...(await leaverViews(session, latest, known))]
-  const head = latest === null ? 'no shardmaster is reachable\n' : `${configText(latest)}\n\n`
+  const isEmpty = views.some(({ status }) => status?.gid === 0 && status.machine.isDataMissing)
+  const unread = isEmpty ? 'the shardmasters have no configuration' : 'no shardmaster is reachable'
+  const head = latest === null ? `${unread}\n` : `${configText(latest)}\n\n`
   const upgrade = upgradeLine(views)
   const last = upgrade === null ? '' : `\n\n${upgrade}`
   const nodes = views.map(({ url, json = null, error }) => ({ url, status: json, error }))

@@ -5,13 +5,8 @@ import type { Command } from 'commander'
 import { SHARDS_MAX } from '../../server/base/limits.ts'
 import { ranges } from '../../server/telemetry/logs/move-lines.ts'
 import { columns } from '../views/cluster-view.ts'
-import {
-  confirmGroupRecovery,
-  lostShards,
-  previewGroupRecovery,
-  reopenShards,
-} from '../views/group-recovery.ts'
-import { previewLines, resultLines } from '../views/recovery-text.ts'
+import { lostShards, reopenShards } from '../views/group-recovery.ts'
+import { chooseRecovery } from '../views/recovery-choice.ts'
 import { shardsIn } from '../views/shard-list.ts'
 import { allNodes } from './config.ts'
 import { CODE, type Run, type Session, say, show, UsageError, wholeNumber } from './session.ts'
@@ -31,7 +26,7 @@ export function addRecoveryCommands(program: Command, run: Run): void {
       .option('--reason <text>', 'recorded in the history')
   command(
     'recover <gid>',
-    'force recovery of a group that has permanently lost a majority of its disks',
+    'recover a group (0: the shardmasters) that has lost most or all of its disks',
   )
     .option(
       '--from <replica>',
@@ -49,20 +44,19 @@ export function addRecoveryCommands(program: Command, run: Run): void {
 
 async function recover(session: Session, name: string, flags: RecoverFlags): Promise<number> {
   const gid = wholeNumber(name, 'gid')
-  const preview = await previewGroupRecovery(session, gid, flags.from?.replace(`${gid}/`, ''))
-  if (preview.type === 'refused') throw new UsageError(preview.detail)
-  const rows = preview.left.map(({ replica, url, decided, accepted }) => {
-    return [`${gid}/${replica}`, url, String(decided), String(accepted)]
-  })
-  const table = columns([['REPLICA', 'ADDRESS', 'DECIDED', 'ACCEPTED'], ...rows])
-  if (!isConfirmed(session, flags, preview, [table, ...previewLines(preview)])) return CODE.usage
+  const procedure = await chooseRecovery(session, gid, flags.from?.replace(`${gid}/`, ''))
+  if (procedure.type === 'refused') throw new UsageError(procedure.detail)
+  const [head = [], ...rows] = procedure.table
+  const table = rows.length === 0 ? [] : [columns([head.map(name => name.toUpperCase()), ...rows])]
+  if (!isConfirmed(session, flags, procedure.facts, [...table, ...procedure.lines]))
+    return CODE.usage
   const onDecided = () => {
     session.hasChanged = true
   }
-  const result = await confirmGroupRecovery(session, preview, { reason: flags.reason, onDecided })
+  const result = await procedure.run({ reason: flags.reason, onDecided })
   if (result.type === 'refused') throw new UsageError(result.detail)
-  if (!session.isJson) say(resultLines(preview, result).join('\n'))
-  return result.isLeading ? CODE.ok : CODE.unavailable
+  if (!session.isJson) say(result.lines.join('\n'))
+  return result.type === 'done' ? CODE.ok : CODE.unavailable
 }
 
 async function reopen(

@@ -12,6 +12,7 @@ import { RETRY_HINT } from '../../server/shardmaster/recovery-guard.ts'
 import type { NodeView } from './cluster-view.ts'
 import { nodeViews } from './cluster-view.ts'
 import type { NodeStatus } from './node-status.ts'
+import type { RunOptions } from './procedure.ts'
 import {
   previewRecovery,
   type RecoveryPreview,
@@ -56,14 +57,15 @@ export async function previewGroupRecovery(
   return (knowsDryRun ? await post(token, preview.chosen, '&dryRun=true') : null) ?? preview
 }
 
-/** `onDecided` is called when there is no way back. */
+/** `onLeading` runs before any further change of the configuration. */
 export async function confirmGroupRecovery(
   { shardmasters, token }: ClusterAccess,
   preview: RecoveryPreview,
   {
     reason,
     onDecided,
-  }: { readonly reason?: string | undefined; readonly onDecided?: () => void } = {},
+    onLeading,
+  }: RunOptions & { readonly onLeading?: () => Promise<unknown> } = {},
 ): Promise<RecoveryResult | RecoveryRefusal> {
   const { gid, places, chosen, reconciles, shards } = preview
   const why = reason || `recovered from ${gid}/${chosen.replica}`
@@ -75,6 +77,7 @@ export async function confirmGroupRecovery(
     status?.role === 'leader' && status.formation !== chosen.formation
   const result = { type: 'decided', isLeading: true, lost: [], pending: [] } as const
   if (!leads(await poll(read, leads, RESTART_MS))) return { ...result, isLeading: false }
+  await onLeading?.()
   if (!reconciles) {
     // With its addresses on record, the survivor promotes the replicas that come back empty.
     await shardmasters.address(gid, places, { reason: why })
@@ -95,7 +98,7 @@ export async function lostShards({
   return lostIn(await nodeViews(nodesOf(await shardmasters.query()), token))
 }
 
-export function lostIn(views: readonly NodeView[]): readonly number[] {
+export function lostIn(views: readonly Pick<NodeView, 'status'>[]): readonly number[] {
   const held = views.flatMap(({ status }) =>
     status?.role === 'leader' ? status.machine.shards : [],
   )
@@ -156,7 +159,7 @@ function post(
 }
 
 /** The last value that was read, done or not. */
-async function poll<T>(
+export async function poll<T>(
   read: () => Promise<T>,
   isDone: (value: T) => boolean,
   ms: number,

@@ -52,7 +52,7 @@ export function decodePlan(value: unknown): PlanView | null {
   return { ...value, base, warnings }
 }
 
-function decodeOrNull<T>(schema: Schema<T>, value: unknown): T | null {
+export function decodeOrNull<T>(schema: Schema<T>, value: unknown): T | null {
   try {
     return fromJson(schema, value)
   } catch (error) {

@@ -34,6 +34,7 @@ import {
 import { type Answer, Connections, type Exchange, failure } from './connections.ts'
 import { Numbering, sessionHeaders } from './numbering.ts'
 import { errorOf, notUnderstood, readProblem } from './problem.ts'
+import { RecoveryCalls } from './recovery-calls.ts'
 import { type Attempt, type CallOptions, CallTime, untilDone } from './retry.ts'
 import { Whereabouts } from './shardmaster-discovery.ts'
 import { TokenCalls } from './token-calls.ts'
@@ -75,6 +76,9 @@ const FIND_NODES_MAX = 9
 const RETRIED = new Set([408, 429, 500, 502, 503, 504])
 
 export class ShardmasterClient {
+  readonly recovery = new RecoveryCalls((request, options, decode) =>
+    this.call(request, options, decode),
+  )
   readonly tokens = new TokenCalls((request, options, decode) =>
     this.call(request, options, decode),
   )

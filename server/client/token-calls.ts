@@ -25,7 +25,7 @@ export type Delivery = {
   readonly unconfirmed: readonly string[]
 }
 
-type Call = <T>(
+export type Call = <T>(
   request: Exchange,
   options: CallOptions & { readonly attemptMs?: number },
   decode: (value: unknown) => T | null,

@@ -50,11 +50,7 @@ const PLAN = {
   warnings: { type: 'array', items: { type: 'string' } },
 }
 
-/** `servers`: base URLs of the shardmasters, as this one knows them. */
-export function rebuildRoutes(
-  execute: Execute,
-  servers: () => readonly string[],
-): readonly Route[] {
+export function rebuildRoutes(execute: Execute): readonly Route[] {
   return [
     {
       method: 'GET',
@@ -94,7 +90,7 @@ export function rebuildRoutes(
         if (isProblem(body)) return body
         const { without = [], reason = '' } = body
         const actor = exchange.grant?.name ?? ''
-        return execute(exchange, { type: 'rebuild', without, servers: servers(), actor, reason })
+        return execute(exchange, { type: 'rebuild', without, servers: [], actor, reason })
       },
     },
   ]

@@ -282,6 +282,7 @@ const CONFIG = {
             'address',
             'cancel',
             'cancelled',
+            'rebuild',
             'recover',
             'reopen',
             'abandon',

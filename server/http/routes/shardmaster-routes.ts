@@ -43,6 +43,7 @@ import { createForwarder, type Gateway, type GatewayOptions } from '../gateway.t
 import { AGAIN, FINAL, type Judgement, PERHAPS_RUN } from '../judgement.ts'
 import { PLACELESS } from '../request-trace.ts'
 import { jsonAnswer, type Route } from '../route.ts'
+import { acceptDataRoute } from './accept-data-route.ts'
 import { backupReportRoute } from './backup-report.ts'
 import { type ConfigWatchOptions, configView, configWatch } from './config-watch.ts'
 import { rebuildRoutes } from './rebuild-routes.ts'
@@ -68,8 +69,6 @@ export type ShardmasterRoutesOptions = ConfigWatchOptions & {
    * names below it, or `*` for any. A node sends requests there, with its credential.
    */
   readonly allowedHosts?: () => readonly string[]
-  /** Base URLs of the shardmasters by replica id. */
-  readonly shardmasters?: () => readonly string[]
 }
 
 const gid = z.int()
@@ -142,10 +141,10 @@ export function shardmasterRoutes(options: ShardmasterRoutesOptions): readonly R
     })),
     backupReportRoute((exchange, request) => execute(options, exchange, request)),
     ...configRoutes(options),
-    ...rebuildRoutes(
-      (exchange, request) => execute(options, exchange, request),
-      () => options.shardmasters?.() ?? [],
+    acceptDataRoute((exchange, change, reason) =>
+      applyChange(options, exchange, { change, reason }),
     ),
+    ...rebuildRoutes((exchange, request) => execute(options, exchange, request)),
     ...upgradeRoutes((exchange, request) => execute(options, exchange, request)),
   ]
 }

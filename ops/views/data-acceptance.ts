@@ -1,0 +1,148 @@
+// A whole group runs on directories that the shardmasters do not know it by: empty ones, or its real
+// ones after it has begun empty. The operator lets it continue with them.
+
+import { GROUP_SILENT_MS, HISTORY_MAX } from '../../server/base/limits.ts'
+import { ShardglassError } from '../../server/client/problem.ts'
+import { nodesOf, placesOf } from '../../server/shardmaster/config.ts'
+import { RETRY_HINT } from '../../server/shardmaster/recovery-guard.ts'
+import { ranges } from '../../server/telemetry/logs/move-lines.ts'
+import { leaderOf, nodeViews } from './cluster-view.ts'
+import { type ClusterAccess, lostShards, poll } from './group-recovery.ts'
+import type { NodeStatus } from './node-status.ts'
+import type { Procedure, ProcedureResult, RunOptions } from './procedure.ts'
+import type { RecoveryRefusal } from './recovery-preview.ts'
+import { reopenHint } from './recovery-text.ts'
+import { type ShardFates, shardFates } from './shard-fates.ts'
+
+type Target = {
+  readonly gid: number
+  readonly formation: string
+  readonly urls: readonly string[]
+  readonly isEmpty: boolean
+}
+
+const SERVING_MS = 30_000
+
+/** Null: that is not the group's trouble. */
+export async function acceptanceProcedure(
+  access: ClusterAccess,
+  gid: number,
+): Promise<Procedure | RecoveryRefusal | null> {
+  const { shardmasters, token } = access
+  const latest = await shardmasters.query()
+  const urls = (placesOf(latest, gid) ?? []).filter(Boolean)
+  const own = leaderOf(String(gid), await nodeViews(urls, token))?.status
+  if (!own?.machine.isDataMissing || own.formation === null) return null
+  if ((own.rules?.current ?? 0) < 3) {
+    const detail = `group ${gid} runs without its data, below cluster version 3: mount its directories, or start it with --begin-empty`
+    return { type: 'refused', detail }
+  }
+  const leaders = (await nodeViews(nodesOf(latest), token)).flatMap(({ status }) =>
+    status?.role === 'leader' && !status.machine.isDataMissing ? [status] : [],
+  )
+  const isEmpty = (own.machine.config ?? 0) === 0
+  const configs = isEmpty ? [] : (await shardmasters.history(HISTORY_MAX)).toReversed()
+  const shards = isEmpty
+    ? emptyFates(gid, latest.shards, leaders)
+    : shardFates({ survivor: own, leaders, configs }).shards
+  const target = { gid, formation: own.formation, urls, isEmpty }
+  return {
+    type: 'procedure',
+    title: isEmpty ? `Let group ${gid} begin empty` : `Take back the directories of group ${gid}`,
+    table: [],
+    lines: [
+      ...(isEmpty ? emptyLines(gid, shards) : takeBackLines(own, shards)),
+      'Versions jump above all that were issued, and watchers get a reset.',
+      `Switch off first: any replica of group ${gid} that runs on other directories.`,
+    ],
+    facts: { ...target, shards },
+    terms: [own.formation, shards],
+    run: options => accept(access, target, options),
+  }
+}
+
+function emptyFates(
+  gid: number,
+  owners: readonly number[],
+  leaders: readonly NodeStatus[],
+): ShardFates {
+  const records = leaders.flatMap(({ machine }) => machine.shards)
+  const held = new Set(
+    records
+      .filter(({ phase }) => phase === 'serving' || phase === 'leaving')
+      .map(({ shard }) => shard),
+  )
+  const owed = new Set(
+    records
+      .filter(({ phase, peer }) => phase === 'awaited' && peer === gid)
+      .map(({ shard }) => shard),
+  )
+  const concerned = [...owners.keys()].filter(shard => owners[shard] === gid || owed.has(shard))
+  const fetched = concerned.filter(shard => held.has(shard))
+  return {
+    kept: [],
+    dropped: [],
+    waiting: [],
+    fetched,
+    lost: concerned.filter(shard => !held.has(shard)),
+  }
+}
+
+function emptyLines(gid: number, { lost, fetched }: ShardFates): readonly string[] {
+  return [
+    `Group ${gid} started with empty directories. If its disks exist, mount them instead: nothing is lost then.`,
+    lost.length > 0 && `LOST: all keys of shards ${ranges(lost)}. They begin empty.`,
+    fetched.length > 0 && `Fetched: shards ${ranges(fetched)}, from their previous group.`,
+  ].filter(line => line !== false)
+}
+
+function takeBackLines({ gid, machine }: NodeStatus, fates: ShardFates): readonly string[] {
+  const { kept, dropped, fetched, lost, waiting } = fates
+  return [
+    `Group ${gid} runs on its directories of configuration ${machine.config}, which were replaced by ` +
+      'others. LOST: everything that was written to the group since.',
+    kept.length > 0 && `Kept: shards ${ranges(kept)} return to their state in these directories.`,
+    dropped.length > 0 &&
+      `Dropped: shards ${ranges(dropped)} have moved to other groups. Their old keys here are DELETED: ` +
+        'copy a directory first if you need them.',
+    fetched.length > 0 && `Fetched: shards ${ranges(fetched)}, from their previous group.`,
+    lost.length > 0 && `LOST: shards ${ranges(lost)}, which arrived since. ${reopenHint(lost)}`,
+    waiting.length > 0 && `Waiting: shards ${ranges(waiting)} depend on groups without a leader.`,
+  ].filter(line => line !== false)
+}
+
+async function accept(
+  access: ClusterAccess,
+  target: Target,
+  options: RunOptions,
+): Promise<ProcedureResult> {
+  const { gid, formation, urls, isEmpty } = target
+  const what = isEmpty ? 'began empty' : 'took its directories back'
+  const reason = options.reason ? `${what}: ${options.reason}` : what
+  const decide = () =>
+    access.shardmasters.recovery.acceptData(gid, formation, reason).catch((error: unknown) => {
+      if (error instanceof ShardglassError && error.status === 409) return error.detail
+      throw error
+    })
+  // Replicas that have just stopped count as alive for a few seconds.
+  const decision = await poll(
+    decide,
+    result => typeof result !== 'string' || !result.endsWith(RETRY_HINT),
+    2 * GROUP_SILENT_MS,
+  )
+  if (typeof decision === 'string') return { type: 'refused', detail: decision }
+  options.onDecided?.()
+  const hasAdopted = async () => {
+    const leader = leaderOf(String(gid), await nodeViews(urls, access.token))
+    return (leader?.status?.machine.config ?? 0) >= decision.num
+  }
+  if (!(await poll(hasAdopted, Boolean, SERVING_MS))) {
+    return {
+      type: 'decided',
+      lines: [`group ${gid} is still reconciling its shards: see shardctl status`],
+    }
+  }
+  const lost = await lostShards(access)
+  const hint = lost.length > 0 ? [`LOST: shards ${ranges(lost)}. ${reopenHint(lost)}`] : []
+  return { type: 'done', lines: [`group ${gid} ${what}, and is available again`, ...hint] }
+}

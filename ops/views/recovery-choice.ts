@@ -1,0 +1,44 @@
+// Which recovery a group needs, from the state that it is in.
+
+import { acceptanceProcedure } from './data-acceptance.ts'
+import { type ClusterAccess, confirmGroupRecovery, previewGroupRecovery } from './group-recovery.ts'
+import type { Procedure } from './procedure.ts'
+import type { RecoveryPreview, RecoveryRefusal } from './recovery-preview.ts'
+import { previewLines, resultLines } from './recovery-text.ts'
+import { shardmasterProcedure } from './shardmaster-recovery.ts'
+
+/** Changes nothing. `from`: the id of the survivor. Rejects with a ShardglassError. */
+export async function chooseRecovery(
+  access: ClusterAccess,
+  gid: number,
+  from?: string,
+): Promise<Procedure | RecoveryRefusal> {
+  const rebuild = gid === 0 ? await shardmasterProcedure(access, from) : null
+  if (rebuild !== null) return rebuild
+  const preview = await previewGroupRecovery(access, gid, from)
+  if (preview.type === 'preview') return forcedProcedure(access, preview)
+  return (gid === 0 ? null : await acceptanceProcedure(access, gid)) ?? preview
+}
+
+function forcedProcedure(access: ClusterAccess, preview: RecoveryPreview): Procedure {
+  const { gid, left, chosen, shards } = preview
+  const rows = left.map(({ replica, url, decided, accepted }) => [
+    `${gid}/${replica}`,
+    url,
+    String(decided),
+    String(accepted),
+  ])
+  return {
+    type: 'procedure',
+    title: `Recover group ${gid} from replica ${chosen.replica}`,
+    table: [['Replica', 'Address', 'Decided', 'Accepted'], ...rows],
+    lines: previewLines(preview),
+    facts: preview,
+    terms: [chosen.url, chosen.formation, shards],
+    async run(options) {
+      const result = await confirmGroupRecovery(access, preview, options)
+      if (result.type === 'refused') return result
+      return { type: result.isLeading ? 'done' : 'decided', lines: resultLines(preview, result) }
+    },
+  }
+}

@@ -1,0 +1,125 @@
+// Recovery of the shardmasters: a rebuild from the groups, after a forced recovery if one of them is left.
+
+import type { RebuildPlan } from '../../server/shardmaster/rebuild/messages.ts'
+import { ranges } from '../../server/telemetry/logs/move-lines.ts'
+import { nodeViews } from './cluster-view.ts'
+import {
+  type ClusterAccess,
+  confirmGroupRecovery,
+  poll,
+  previewGroupRecovery,
+} from './group-recovery.ts'
+import type { Procedure, ProcedureResult, RunOptions } from './procedure.ts'
+import type { RecoveryPreview, RecoveryRefusal } from './recovery-preview.ts'
+import { previewLines, resultLines } from './recovery-text.ts'
+
+const SURVEY_MS = 30_000
+const ALL_LOST = 'if all their disks are lost, start all shardmasters with empty directories first'
+
+/** Null: they run a release that cannot rebuild. */
+export async function shardmasterProcedure(
+  access: ClusterAccess,
+  from?: string,
+): Promise<Procedure | RecoveryRefusal | null> {
+  const { shardmasters, token } = access
+  const views = await nodeViews(((await shardmasters.members())[0] ?? []).filter(Boolean), token)
+  const running = views.flatMap(({ status }) => status ?? [])
+  if (running.some(({ rules }) => (rules?.newest ?? 0) < 3)) return null
+  const forced = await previewGroupRecovery(access, 0, from)
+  if (forced.type === 'refused' && !running.some(({ role }) => role === 'leader')) {
+    const isEmpty = running.every(({ formation }) => formation === null)
+    return isEmpty ? { ...forced, detail: `${forced.detail}: ${ALL_LOST}` } : forced
+  }
+  const plan = await poll(
+    () => shardmasters.recovery.planRebuild(),
+    ({ isComplete }) => isComplete,
+    SURVEY_MS,
+  )
+  if (forced.type === 'refused' && plan.need === null) return forced
+  const survivor = forced.type === 'preview' ? forced : null
+  const canRebuild = running.some(({ rules }) => (rules?.current ?? 0) >= 3)
+  const rows = plan.groups.map(({ gid, state, config, shards }) =>
+    [gid, state, config ?? '-', shards].map(String),
+  )
+  return {
+    type: 'procedure',
+    title: 'Recover the shardmasters',
+    table: [['Group', 'State', 'Config', 'Shards'], ...rows],
+    lines: [
+      ...(survivor === null ? withoutSurvivor(plan) : previewLines(survivor)),
+      ...(canRebuild ? planLines(plan) : [belowVersion3(plan)]),
+    ],
+    facts: { ...survivor, rebuild: plan },
+    terms: [survivor?.chosen.url, plan.newest, plan.absent, plan.warnings],
+    run: options => run(access, survivor, plan, options),
+  }
+}
+
+async function run(
+  access: ClusterAccess,
+  survivor: RecoveryPreview | null,
+  plan: RebuildPlan,
+  options: RunOptions,
+): Promise<ProcedureResult> {
+  const source = survivor === null ? 'the groups' : `0/${survivor.chosen.replica}`
+  const reason = options.reason || `recovered from ${source}`
+  const rebuild = () => access.shardmasters.recovery.rebuild(plan.absent, reason)
+  if (survivor === null) {
+    const { num } = await rebuild()
+    options.onDecided?.()
+    return {
+      type: 'done',
+      lines: [`the shardmasters are available again, at configuration ${num}`],
+    }
+  }
+  const result = await confirmGroupRecovery(access, survivor, { ...options, onLeading: rebuild })
+  if (result.type === 'refused') return result
+  const lines = resultLines(survivor, result)
+  if (result.isLeading) return { type: 'done', lines }
+  return {
+    type: 'decided',
+    lines: [...lines, 'if it then refuses changes, run this recovery again'],
+  }
+}
+
+function withoutSurvivor({ need, own, newest }: RebuildPlan): readonly string[] {
+  return [
+    need === 'recovered'
+      ? 'The shardmasters were recovered by force, and refuse changes until they are rebuilt.'
+      : `The shardmasters are at configuration ${own}, and lack what the groups know (up to ${newest}). ` +
+        'If their data directories exist, mount them instead: nothing is lost then.',
+    'Switch off first: all former shardmasters, for good. Changes that they accept would be lost.',
+  ]
+}
+
+function planLines({
+  own,
+  newest,
+  next,
+  absent,
+  unlocated,
+  moving,
+  warnings,
+}: RebuildPlan): readonly string[] {
+  const entries = newest > own ? `, and the history entries after ${own}` : ''
+  return [
+    `The placement of configuration ${newest} continues as configuration ${next}. No key is lost. ` +
+      `LOST: any later join, leave, move or address change${entries}.`,
+    moving.length > 0 && `The unfinished moves of shards ${ranges(moving)} start again.`,
+    absent.length > 0 &&
+      `No leader of group ${absent.join(', ')} has reported its data, and it may know later changes. ` +
+        'Start it first if you can; otherwise it catches up when it returns, or can be recovered afterwards.',
+    unlocated.length > 0 &&
+      `No reporting group holds shards ${ranges(unlocated)}. They are unavailable until their group ` +
+        'returns, and are marked as lost if no group listed here has them.',
+    ...warnings.map(warning => `Warning: ${warning}.`),
+  ].filter(line => line !== false)
+}
+
+function belowVersion3({ own, newest }: RebuildPlan): string {
+  return newest > own
+    ? `The groups know configuration ${newest}, and the cluster is below version 3. Changes stay refused ` +
+        'until you run shardctl upgrade finish, and then this recovery again.'
+    : 'The cluster is below version 3: the number of a configuration that no running group has seen ' +
+        'may be used again. Start all groups first, and restart clients afterwards.'
+}

@@ -1,0 +1,38 @@
+// The shardmasters' routes for lost data, as `ShardmasterClient.recovery`. All need the admin role.
+
+import { type RebuildPlan, rebuildPlan } from '../shardmaster/rebuild/messages.ts'
+import { type ConfigView, decodeConfig, decodeOrNull } from './config-decode.ts'
+import type { Call } from './token-calls.ts'
+
+/** The shardmasters wait several seconds for the groups. */
+const PATIENT = { attemptMs: 10_000, timeoutMs: 30_000 }
+
+export class RecoveryCalls {
+  private readonly call: Call
+
+  constructor(call: Call) {
+    this.call = call
+  }
+
+  /** Repeat it until `isComplete`. */
+  planRebuild(): Promise<RebuildPlan> {
+    const request = { method: 'GET', path: '/v1/rebuild', headers: {} } as const
+    return this.call(request, {}, value => decodeOrNull(rebuildPlan, value))
+  }
+
+  /** `without`: the groups that are absent in the plan. */
+  rebuild(without: readonly number[], reason = ''): Promise<ConfigView> {
+    return this.post('/v1/rebuild', { without, reason })
+  }
+
+  /** The group continues with the directories of this formation, whether they are empty or not. */
+  acceptData(gid: number, formation: string, reason = ''): Promise<ConfigView> {
+    return this.post('/v1/config/recover', { gid, formation, reason })
+  }
+
+  private post(path: string, body: object): Promise<ConfigView> {
+    const headers = { 'content-type': 'application/json', 'idempotency-key': crypto.randomUUID() }
+    const request = { method: 'POST', path, headers, body: JSON.stringify(body) } as const
+    return this.call(request, PATIENT, decodeConfig)
+  }
+}
