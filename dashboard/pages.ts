@@ -10,6 +10,7 @@ import { writeAction } from './pages/key-write.tsx'
 import { keysPage } from './pages/keys.tsx'
 import { overview } from './pages/overview.tsx'
 import { applyAction, planPage, reconfigure } from './pages/reconfigure.tsx'
+import { recoverAction, recoveryPage, reopenAction } from './pages/recovery.tsx'
 import { runbook } from './pages/runbook.tsx'
 import { createTokenAction, revokeTokenAction, settings } from './pages/settings.tsx'
 
@@ -26,6 +27,7 @@ export const PAGES: readonly AnyPage[] = [
   groupsPage,
   groupPage,
   upgradePage,
+  recoveryPage,
   instances,
   instancePage,
   handoffs,
@@ -42,6 +44,8 @@ export const ACTIONS: readonly Action[] = [
   applyAction,
   stepDownAction,
   finishUpgradeAction,
+  recoverAction,
+  reopenAction,
   writeAction,
   createTokenAction,
   revokeTokenAction,

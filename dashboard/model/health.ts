@@ -10,7 +10,13 @@ import { answers, type NodeView } from './node-status.ts'
 export type Level = 'ok' | 'note' | 'warn' | 'bad'
 
 /** One sentence on how something stands; the link tells more. */
-export type Finding = { readonly level: Level; readonly text: string; readonly href: string | null }
+export type Finding = {
+  readonly level: Level
+  readonly text: string
+  readonly href: string | null
+  /** The page of the disaster recovery that may be needed. */
+  readonly recovery?: string
+}
 
 export type Known = {
   readonly nowMs: number
@@ -152,9 +158,12 @@ function recoveryFindings(group: GroupView): readonly Finding[] {
       `has lost the data of ${plural(lost, 'shard')}. Requests fail until you run shardctl reopen.`,
     suspended > 0 && `is not serving ${plural(suspended, 'shard')} until its recovery is complete.`,
   ]
-  return texts
-    .filter(Boolean)
-    .map(text => ({ level: 'bad', text: `${titleOf(group)} ${text}`, href: hrefOf(group) }))
+  return texts.filter(Boolean).map(text => ({
+    level: 'bad',
+    text: `${titleOf(group)} ${text}`,
+    recovery: recoveryOf(group),
+    href: hrefOf(group),
+  }))
 }
 
 function lostMajority(group: GroupView): Finding {
@@ -165,13 +174,15 @@ function lostMajority(group: GroupView): Finding {
   const count = `${answering} of ${replicas.length} replicas are up`
   const advice = `Start ${silentOf(group).join(', ')} again.`
   const text = `${titleOf(group)} ${hasOf(group)} lost quorum: ${count}, and ${loss}. ${advice}`
-  return { level: 'bad', text, href: hrefOf(group) }
+  return { level: 'bad', text, href: hrefOf(group), recovery: recoveryOf(group) }
 }
 
 function missingData(group: GroupView): Finding {
-  const folders = 'Restore its replicas’ data directories'
-  const text = `${titleOf(group)} restarted without its data and is not serving. ${folders}, or start them with --begin-empty to accept the data loss.`
-  return { level: 'bad', text, href: hrefOf(group) }
+  const text =
+    group.gid === 0
+      ? 'The shardmasters have lost configurations and refuse changes. Mount their data directories, or rebuild them from the groups.'
+      : `${titleOf(group)} restarted without its data and is not serving. Mount its current data directories, or let it continue with those it has.`
+  return { level: 'bad', text, href: hrefOf(group), recovery: recoveryOf(group) }
 }
 
 function silentFindings(group: GroupView): readonly Finding[] {
@@ -246,6 +257,10 @@ function hasOf({ gid }: GroupView): string {
 
 function hrefOf({ gid }: GroupView): string {
   return `/groups/${gid}`
+}
+
+function recoveryOf({ gid }: GroupView): string {
+  return `/groups/${gid}/recovery`
 }
 
 function spareFindings(group: GroupView): readonly Finding[] {

@@ -123,6 +123,12 @@ export const groupPage = page<GroupModel>({
       {hasRole(context.session, 'admin') && model.group.places.length > 0 ? (
         <Members group={model.group} />
       ) : null}
+      {hasRole(context.session, 'admin') ? (
+        <p>
+          Disks lost for good?{' '}
+          <a href={`/groups/${model.group.gid}/recovery`}>Preview a recovery</a>.
+        </p>
+      ) : null}
       <div class="halves">
         {part('shards')}
         {part('tail')}

@@ -167,10 +167,16 @@ export function Panel(props: {
 export function Findings({ findings }: { readonly findings: readonly Finding[] }) {
   return (
     <ul class="findings">
-      {findings.map(({ level, text, href }) => (
+      {findings.map(({ level, text, href, recovery }) => (
         <li class={`finding ${level}`}>
           <b class="mark">{LEVEL_WORDS[level]}</b> <span>{visible(text)}</span>{' '}
           {href === null ? null : <a href={href}>details</a>}
+          {recovery === undefined ? null : (
+            <>
+              {' '}
+              <a href={recovery}>recovery</a>
+            </>
+          )}
         </li>
       ))}
     </ul>

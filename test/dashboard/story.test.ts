@@ -299,6 +299,7 @@ const paths = () => [
   '/groups/0',
   '/groups/2',
   '/upgrade',
+  '/groups/1/recovery',
   '/instances',
   instancePath,
   '/handoffs',

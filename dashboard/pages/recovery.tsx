@@ -1,0 +1,275 @@
+// Disaster recovery of one group, or of the shardmasters: the preview of `shardctl recover`, and the
+// group's lost shards. Nothing here can be undone, so each action needs a typed confirmation.
+
+import { createHash } from 'node:crypto'
+import { type ClusterAccess, lostIn, reopenShards } from '../../ops/views/group-recovery.ts'
+import type { Procedure, ProcedureResult } from '../../ops/views/procedure.ts'
+import { chooseRecovery } from '../../ops/views/recovery-choice.ts'
+import type { RecoveryRefusal } from '../../ops/views/recovery-preview.ts'
+import { ShardglassError } from '../../server/client/clerk.ts'
+import type { Session } from '../auth/session.ts'
+import {
+  type Action,
+  Missing,
+  type Outcome,
+  type PageContext,
+  page,
+  sentenceOf,
+  wholeParam,
+} from '../page.ts'
+import { ranges } from '../views/format.ts'
+import { visible } from '../views/html.ts'
+import { Csrf, Notice, Panel, Table } from '../views/layout.tsx'
+
+type RecoveryModel = {
+  readonly gid: number
+  readonly recovery: Procedure | RecoveryRefusal
+  readonly lost: readonly number[]
+}
+
+/** Leaves room for what the procedure adds. */
+const REASON_MAX = 150
+const CHANGED = 'The cluster has changed since the preview: read it again.'
+
+export const recoveryPage = page<RecoveryModel>({
+  path: '/groups/{gid}/recovery',
+  role: 'admin',
+  section: 'groups',
+  title: ({ gid }) => titleOf(gid),
+  async load(context) {
+    const gid = gidIn(context.params.gid)
+    if (gid === null) return new Missing(404, 'The group number must be 0 or greater.')
+    const recovery = await chooseRecovery(accessOf(context), gid).catch(asRefusal)
+    return { gid, recovery, lost: await lostAt(context, gid) }
+  },
+  json: ({ gid, recovery, lost }) => ({
+    gid,
+    preview: recovery.type === 'procedure' ? recovery.facts : null,
+    refusal: recovery.type === 'refused' ? recovery.detail : null,
+    lost,
+  }),
+  view: ({ gid, recovery, lost }, { session }) => (
+    <>
+      <h1>{titleOf(gid)}</h1>
+      {lost.length === 0 ? null : (
+        <Panel title="Lost shards" class="danger">
+          <p>
+            {`No group has the keys of shards ${ranges(lost)}, so requests for them fail. Reopen them to serve them empty, then restore them from a backup if you have one.`}
+          </p>
+          <Confirm
+            verb="reopen"
+            gid={gid}
+            terms={lost}
+            label="Reopen them empty"
+            session={session}
+          />
+        </Panel>
+      )}
+      {recovery.type === 'refused' ? (
+        <Notice level="note">{visible(`No recovery to preview: ${recovery.detail}`)}</Notice>
+      ) : (
+        <Panel title={recovery.title} note="a preview: nothing has changed yet" class="danger">
+          <Preview procedure={recovery} />
+          <Confirm
+            verb="recover"
+            gid={gid}
+            terms={recovery.terms}
+            label={recovery.title}
+            session={session}
+          />
+        </Panel>
+      )}
+      <p>
+        <a href={`/groups/${gid}`}>Back to the group</a>
+      </p>
+    </>
+  ),
+})
+
+function Preview({ procedure }: { readonly procedure: Procedure }) {
+  const [head = [], ...rows] = procedure.table
+  return (
+    <>
+      {rows.length === 0 ? null : (
+        <Table label="What is left" head={[...head]}>
+          {rows.map(row => (
+            <tr>
+              {row.map(cell => (
+                <td>{visible(cell)}</td>
+              ))}
+            </tr>
+          ))}
+        </Table>
+      )}
+      <ul>
+        {procedure.lines.map(line => (
+          <li>{visible(line)}</li>
+        ))}
+      </ul>
+    </>
+  )
+}
+
+type Verb = 'recover' | 'reopen'
+
+function Confirm(props: {
+  readonly verb: Verb
+  readonly gid: number
+  readonly terms: unknown
+  readonly label: string
+  readonly session: Session
+}) {
+  const { verb, gid, terms, label, session } = props
+  const words = wordsOf(verb, gid)
+  return (
+    <form class="stack" method="post" action={`/recovery/${verb}`}>
+      <Csrf session={session} />
+      <input type="hidden" name="gid" value={gid} />
+      <input type="hidden" name="terms" value={digestOf(terms)} />
+      <label>
+        Reason, for the history
+        <input name="reason" maxlength={REASON_MAX} autocomplete="off" />
+      </label>
+      <label>
+        {`Type “${words}” to confirm`}
+        <input name="confirm" required autocomplete="off" pattern={`\\s*${words}\\s*`} />
+      </label>
+      <div class="buttons">
+        <button class="danger" type="submit">
+          {label}
+        </button>
+      </div>
+    </form>
+  )
+}
+
+export const recoverAction = confirmed('recover', (context, gid) =>
+  chooseRecovery(accessOf(context), gid),
+)
+
+export const reopenAction = confirmed('reopen', async (context, gid) => {
+  const lost = await lostAt(context, gid)
+  return {
+    type: 'procedure',
+    title: `Reopen shards ${ranges(lost)}`,
+    terms: lost,
+    async run({ reason }) {
+      const left = await reopenShards(accessOf(context), lost, reason)
+      if (left.length === 0) return { type: 'done', lines: ['The shards are served again, empty.'] }
+      return {
+        type: 'decided',
+        lines: [`Shards ${ranges(left)} reopen when their group has caught up.`],
+      }
+    },
+  }
+})
+
+type Prepare = (
+  context: PageContext,
+  gid: number,
+) => Promise<Pick<Procedure, 'type' | 'title' | 'terms' | 'run'> | RecoveryRefusal>
+
+/** Runs what `prepare` finds now, if that is what the page showed. */
+function confirmed(verb: Verb, prepare: Prepare): Action {
+  return {
+    path: `/recovery/${verb}`,
+    role: 'admin',
+    async run(context, form) {
+      const { services, session } = context
+      const gid = gidIn(form.get('gid'))
+      if (gid === null) return notDone(0, 400, 'The group number must be 0 or greater.')
+      if (form.get('confirm')?.trim() !== wordsOf(verb, gid))
+        return notDone(gid, 400, `Type “${wordsOf(verb, gid)}” to confirm.`)
+      const reason = form.get('reason') ?? ''
+      if (reason.length > REASON_MAX)
+        return notDone(gid, 400, `The reason is limited to ${REASON_MAX} characters.`)
+      let progress = ''
+      const onDecided = () => {
+        progress = 'The recovery has begun, and then: '
+      }
+      try {
+        const step = await prepare(context, gid)
+        if (step.type === 'refused') return notDone(gid, 409, step.detail)
+        if (digestOf(step.terms) !== form.get('terms')) return notDone(gid, 409, CHANGED)
+        const result = await services.audit.around(
+          session.grant.name,
+          step.title.toLowerCase(),
+          () => step.run({ reason, onDecided }),
+          ({ type }) => type,
+        )
+        await services.reader.refresh()
+        return outcomeOf(gid, result)
+      } catch (error) {
+        if (!(error instanceof ShardglassError)) throw error
+        return notDone(gid, error.status ?? 503, progress + sentenceOf(error))
+      }
+    },
+  }
+}
+
+function outcomeOf(gid: number, result: ProcedureResult): Outcome {
+  if (result.type === 'refused') return notDone(gid, 409, result.detail)
+  const body = (
+    <>
+      <h1>{titleOf(gid)}</h1>
+      {result.lines.map((line, index) => (
+        <Notice level={result.type === 'done' && index === 0 ? 'ok' : 'warn'}>
+          {visible(line)}
+        </Notice>
+      ))}
+      <p>
+        <a href={`/groups/${gid}`}>Back to the group</a>
+      </p>
+    </>
+  )
+  return { type: 'show', status: 200, section: 'groups', title: titleOf(gid), body }
+}
+
+function notDone(gid: number, status: number, text: string): Outcome {
+  const body = (
+    <>
+      <h1>The recovery was not completed</h1>
+      <Notice level="warn">{visible(text)}</Notice>
+      <p>
+        <a href={`/groups/${gid}/recovery`}>Back to the preview</a>
+      </p>
+    </>
+  )
+  return { type: 'show', status, section: 'groups', title: 'Request failed', body }
+}
+
+async function lostAt({ services }: PageContext, gid: number): Promise<readonly number[]> {
+  const { nodes } = await services.reader.current()
+  return lostIn(nodes.filter(({ status, error }) => error === null && status?.gid === gid))
+}
+
+function accessOf({ services, session: { token } }: PageContext): ClusterAccess {
+  return { shardmasters: services.clients.of(token).shardmasters, token }
+}
+
+function asRefusal(error: unknown): RecoveryRefusal {
+  if (!(error instanceof ShardglassError)) throw error
+  const advice =
+    'The shardmasters come first: start them, with empty directories if all disks are lost.'
+  return {
+    type: 'refused',
+    detail: error.code === 'timeout' ? `${sentenceOf(error)} ${advice}` : sentenceOf(error),
+  }
+}
+
+function gidIn(text: string | null | undefined): number | null {
+  return wholeParam(text, 0, 2 ** 31 - 1)
+}
+
+function titleOf(gid: number): string {
+  return gid === 0 ? 'Recovery of the shardmasters' : `Recovery of group ${gid}`
+}
+
+function wordsOf(verb: Verb, gid: number): string {
+  if (verb === 'reopen') return 'reopen empty'
+  return gid === 0 ? 'recover shardmasters' : `recover group ${gid}`
+}
+
+function digestOf(terms: unknown): string {
+  return createHash('sha256').update(JSON.stringify(terms)).digest('hex')
+}
