@@ -428,6 +428,17 @@ groups:
           description: "It has not adopted the newest configuration: it is waiting for shards from an earlier one, has no quorum, or cannot reach a shardmaster."
           panel: "shards-and-handoff: Configuration by group"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassconfigbehind"
+      - alert: ShardglassDataMissing
+        expr: |
+          max by (cluster, role, group) (shardglass_data_missing) > 0
+        for: 15s
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.role }} {{ $labels.group }} runs without its data"
+          description: "It started on empty or outdated directories. Check that its volumes are mounted before you recover it."
+          panel: "shards-and-handoff: Groups without their data"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglassdatamissing"
       - alert: ShardglassMasterUnreachable
         expr: |
           max by (cluster, group) (shardglass_config_poll_age_seconds) > 10 unless on (cluster, group) group:shardglass_left:max

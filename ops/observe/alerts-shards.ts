@@ -85,6 +85,16 @@ export const SHARD_ALERTS: readonly Alert[] = [
     panel: ['shards-and-handoff', 'Configuration by group'],
   },
   {
+    name: 'ShardglassDataMissing',
+    expr: 'max by (cluster, role, group) (shardglass_data_missing) > 0',
+    forSeconds: 15,
+    severity: 'critical',
+    summary: '{{ $labels.role }} {{ $labels.group }} runs without its data',
+    description:
+      'It started on empty or outdated directories. Check that its volumes are mounted before you recover it.',
+    panel: ['shards-and-handoff', 'Groups without their data'],
+  },
+  {
     name: 'ShardglassMasterUnreachable',
     expr: 'max by (cluster, group) (shardglass_config_poll_age_seconds) > 10 unless on (cluster, group) group:shardglass_left:max',
     forSeconds: 30,

@@ -143,6 +143,15 @@ export const SHARD_CASES: readonly AlertCase[] = [
     },
   },
   {
+    alert: 'ShardglassDataMissing',
+    fires: { what: 'no volume is mounted', series: { [of('data_missing')]: '1x100' }, at: '1m' },
+    spares: {
+      what: 'it began empty as requested',
+      series: { [of('data_missing')]: '1 0x100' },
+      at: '1m',
+    },
+  },
+  {
     alert: 'ShardglassMasterUnreachable',
     fires: {
       what: 'no answer any more',

@@ -162,6 +162,18 @@ const handoffs: readonly Panel[] = [
   },
   {
     kind: 'lines',
+    title: 'Groups without their data',
+    description: '1: the group, or the shardmasters, started on empty or outdated directories.',
+    unit: 'count',
+    width: 24,
+    page: '/groups',
+    alerts: ['ShardglassDataMissing'],
+    queries: [
+      { expr: maxBy('role, group', inCluster('data_missing')), legend: '{{role}} {{group}}' },
+    ],
+  },
+  {
+    kind: 'lines',
     title: 'Lost and suspended shards',
     alerts: ['ShardglassShardsLost', 'ShardglassRecoveryStuck'],
     description:

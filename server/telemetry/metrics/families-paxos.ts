@@ -23,6 +23,10 @@ export const PAXOS_FAMILIES = {
   paxos_is_leader: gauge(NODES, '1 when this replica leads its group'),
   paxos_has_leader: gauge(NODES, '1 when this replica leads or knows who does'),
   paxos_is_ready: gauge(NODES, '1 when this replica has a leader and is caught up (as /readyz)'),
+  data_missing: gauge(
+    NODES,
+    '1 while its group runs without the data that the cluster knows it by',
+  ),
   paxos_is_voter: gauge(
     NODES,
     '1 unless the group is bootstrapping or this replica is not a voter',

@@ -125,6 +125,7 @@ export const SHARD_FAMILIES = {
       'address',
       'cancel',
       'cancelled',
+      'rebuild',
       'recover',
       'reopen',
       'abandon',

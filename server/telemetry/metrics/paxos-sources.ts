@@ -16,6 +16,7 @@ type PaxosName =
   | Exclude<Extract<CommonName, `paxos_${string}` | `snapshot${string}`>, InstanceName>
   | RulesName
   | 'reads_total'
+  | 'data_missing'
   | 'state_comparisons_total'
   | 'read_wait_seconds'
 
@@ -87,6 +88,7 @@ type StandingName =
   | Extract<PaxosName, `paxos_peer_${string}`>
   | RulesName
   | 'paxos_members'
+  | 'data_missing'
   | 'paxos_ballot_round'
   | 'paxos_leader_contact_age_seconds'
 
@@ -100,6 +102,7 @@ function standingSources({ status }: NodeNumbers): SourcesOf<StandingName> {
   return {
     paxos_is_leader: () => Number(status().role === 'leader'),
     paxos_has_leader: () => Number(status().leader !== null),
+    data_missing: () => Number(status().machine.isDataMissing === true),
     paxos_is_ready: () => Number(status().isReady),
     paxos_is_voter: () => Number(isVoter(status())),
     paxos_members: () => status().members.length,
