@@ -42,7 +42,11 @@ export function addRecoveryCommands(program: Command, run: Run): void {
   ).action(run(abandon))
 }
 
-async function recover(session: Session, name: string, flags: RecoverFlags): Promise<number> {
+export async function recover(
+  session: Session,
+  name: string,
+  flags: RecoverFlags,
+): Promise<number> {
   const gid = wholeNumber(name, 'gid')
   const procedure = await chooseRecovery(session, gid, flags.from?.replace(`${gid}/`, ''))
   if (procedure.type === 'refused') throw new UsageError(procedure.detail)

@@ -45,9 +45,9 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
   {
     name: 'leaver-missed-by-recover',
     row: 'C1',
-    file: 'ops/shardctl/recover.ts',
-    find: 'if (well * 2 >',
-    replace: 'if (left.length * 2 >',
+    file: 'ops/views/recovery-preview.ts',
+    find: 'if (reachable * 2 <=',
+    replace: 'if (peers.length * 2 <=',
     by: { file: 'test/ops/shardctl-members.test.ts', test: 'not taken for lost' },
   },
   {

@@ -188,6 +188,7 @@ test('a group that has its majority with one that is to go is not taken for lost
     gid: 1,
     replica: 0,
     incarnation: 'i0',
+    formation: 'a-b-c',
     slots: { first: 1, decided: 9 },
     log: { entries: 9 },
   }
