@@ -92,6 +92,9 @@ function emptyLines(gid: number, { lost, fetched }: ShardFates): readonly string
   return [
     `Group ${gid} started with empty directories. If its disks exist, mount them instead: nothing is lost then.`,
     lost.length > 0 && `LOST: all keys of shards ${ranges(lost)}. They begin empty.`,
+    'Start every other group first, also one that has left and still holds shards. Shards from a ' +
+      'silent group wait until it responds or is abandoned; one that left over an hour ago counts ' +
+      'as drained, so switch it off.',
     fetched.length > 0 && `Fetched: shards ${ranges(fetched)}, from their previous group.`,
   ].filter(line => line !== false)
 }
