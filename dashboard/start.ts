@@ -17,7 +17,7 @@ const REQUESTS_MS = 500
 
 async function start(life: Life): Promise<Running> {
   const options = dashboardOptions(argv)
-  startTls(options, { isPeer: false }, life)
+  startTls(options, { isPeer: options.peerTokenFile !== null && options.tlsCa !== undefined }, life)
   const { peerTokenFile } = options
   const tokens = new AcceptedTokens(options.tokensFile, () => [], life)
   const peerTokens = peerTokenFile === null ? null : followPeerTokens(peerTokenFile, life)

@@ -13,6 +13,17 @@ groups:
           description: "Prometheus cannot scrape the replica. Its group stays available while a majority is up; clients see one short pause if it was the leader."
           panel: "overview: Replicas that are down"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassreplicadown"
+      - alert: ShardglassNoTargets
+        expr: |
+          absent(up{role="shardmaster"})
+        for: 120s
+        labels:
+          severity: critical
+        annotations:
+          summary: "Prometheus knows no shardmaster"
+          description: "Service discovery returns no targets, so no other alert can fire."
+          panel: "overview: Replicas that are down"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglassnotargets"
       - alert: ShardglassOneFailureFromLoss
         expr: |
           group:shardglass_failures_survived:min == 0 and group:shardglass_voters:sum < group:shardglass_members:min
@@ -472,6 +483,30 @@ groups:
           description: "Shards were moved manually. The next join or leave rebalances unpinned shards."
           panel: "shards-and-handoff: Group count and shard imbalance"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassunbalanced"
+  - name: shardglass-backups
+    rules:
+      - alert: ShardglassBackupOverdue
+        expr: |
+          min by (cluster) (shardglass_backup_age_seconds >= 0) > max by (cluster) (shardglass_backup_alert_after_seconds > 0)
+        for: 60s
+        labels:
+          severity: warning
+        annotations:
+          summary: "The last backup is {{ $value | humanizeDuration }} old"
+          description: "Backups were made and have stopped. Clients are not affected, but newer writes cannot be restored."
+          panel: "storage: Age of the last backup"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglassbackupoverdue"
+      - alert: ShardglassRestoreUnfinished
+        expr: |
+          min by (cluster) (shardglass_restore_in_progress) == 1
+        for: 1800s
+        labels:
+          severity: warning
+        annotations:
+          summary: "A restore has not finished within 30 minutes"
+          description: "The cluster refuses all clients until the restore is finished or abandoned."
+          panel: "storage: Restore in progress"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglassrestoreunfinished"
   - name: shardglass-traces
     rules:
       - alert: ShardglassSpansLost

@@ -1,6 +1,7 @@
 // Every alert rule, in the groups in which Prometheus evaluates them.
 
 import type { Alert, AlertGroup } from './alert.ts'
+import { BACKUP_ALERTS } from './alerts-backups.ts'
 import { QUORUM_ALERTS, RELEASE_ALERTS, REPLICA_ALERTS } from './alerts-groups.ts'
 import { CLIENT_ALERTS, DISK_ALERTS, PROCESS_ALERTS } from './alerts-service.ts'
 import { SHARD_ALERTS, TRACE_ALERTS } from './alerts-shards.ts'
@@ -13,6 +14,7 @@ export const ALERT_GROUPS: readonly AlertGroup[] = [
   { name: 'shardglass-processes', alerts: PROCESS_ALERTS },
   { name: 'shardglass-disks', alerts: DISK_ALERTS },
   { name: 'shardglass-shards', alerts: SHARD_ALERTS },
+  { name: 'shardglass-backups', alerts: BACKUP_ALERTS },
   { name: 'shardglass-traces', alerts: TRACE_ALERTS },
 ]
 

@@ -8,6 +8,13 @@ const serving = (where: Where, value: number): Record<string, string> => ({
 const master = { role: 'shardmaster', group: 0 }
 const archive = { role: 'archive', group: 0 }
 
+const shardmaster = (replica = 0) => ({ role: 'shardmaster', group: 0, replica })
+const restoring = (values: string) => ({ [of('restore_in_progress', shardmaster())]: values })
+const backup = (ages: string, alertAfter: number, replica = 0) => ({
+  [of('backup_age_seconds', shardmaster(replica))]: ages,
+  [of('backup_alert_after_seconds', shardmaster(replica))]: `${alertAfter}x100`,
+})
+
 export const SHARD_CASES: readonly AlertCase[] = [
   {
     alert: 'ShardglassShardTwoOwners',
@@ -203,6 +210,25 @@ const stored = (values: string): Record<string, string> => ({
 })
 
 export const TRACE_CASES: readonly AlertCase[] = [
+  {
+    alert: 'ShardglassBackupOverdue',
+    fires: { what: 'backups have stopped', series: backup('900+5x100', 900), at: '5m' },
+    spares: { what: 'none was ever made', series: backup('-1x100', 0), at: '5m' },
+    sparesToo: [
+      { what: 'the alert is turned off', series: backup('900+5x100', 0), at: '5m' },
+      {
+        what: 'one shardmaster is behind',
+        series: { ...backup('900+5x100', 900), ...backup('3x100', 900, 1) },
+        at: '5m',
+      },
+    ],
+  },
+  {
+    alert: 'ShardglassRestoreUnfinished',
+    stepSeconds: 60,
+    fires: { what: 'interrupted', series: restoring('1x60'), at: '40m' },
+    spares: { what: 'finished', series: restoring('1x20 0x40'), at: '40m' },
+  },
   {
     alert: 'ShardglassSpansLost',
     fires: {

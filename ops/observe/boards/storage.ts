@@ -253,6 +253,7 @@ const backups: readonly Panel[] = [
     unit: 'seconds',
     width: 12,
     page: '/overview',
+    alerts: ['ShardglassBackupOverdue'],
     queries: [
       { expr: `min(${inCluster('backup_age_seconds')})`, legend: 'age' },
       { expr: `max(${inCluster('backup_alert_after_seconds')})`, legend: 'overdue after' },
@@ -266,6 +267,7 @@ const backups: readonly Panel[] = [
     unit: 'count',
     width: 12,
     page: '/overview',
+    alerts: ['ShardglassRestoreUnfinished'],
     queries: [{ expr: `max(${inCluster('restore_in_progress')})`, legend: 'restoring' }],
   },
 ]

@@ -134,8 +134,9 @@ step('Prometheus scrapes everything over TLS, and spans reach the archive', asyn
   await untilSeen('shardglass_archive_stored_spans > 0')
 })
 
-step('the dashboard reads the nodes over TLS', async () => {
-  const token = readFileSync(join(folder, 'prod/admin/admin.token'), 'utf8').trim()
+step("the dashboard takes a cluster's token, and reads the nodes over TLS", async () => {
+  await sh(`${CTL} token create viewer --role reader > viewer.token`)
+  const token = readFileSync(join(folder, 'viewer.token'), 'utf8').trim()
   const curl = 'curl -s --cacert prod/admin/ca.crt -b jar -c jar https://10.0.0.1:4400'
   await until('a leader on the page', async () => {
     const page = await sh(

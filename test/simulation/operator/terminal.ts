@@ -48,7 +48,6 @@ export class Terminal {
           uptimeSeconds: 0,
           storage: 'disk',
         })
-      if (status !== null && kind === 'shardkv') Object.assign(status.machine, own?.machine)
       return status === null ? { url, status, error: 'unreachable' } : { url, status, error: null }
     })
   }
