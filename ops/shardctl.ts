@@ -1,5 +1,4 @@
 #!/usr/bin/env node
-
 // shardctl: the command line of a cluster. Flags come from the environment too (SHARDGLASS_…);
 // without any, it finds the local cluster of the current folder.
 
