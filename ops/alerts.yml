@@ -324,15 +324,26 @@ groups:
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassfsyncslow"
       - alert: ShardglassDiskFull
         expr: |
-          shardglass_wal_is_full == 1 or increase(shardglass_store_full_rounds_total[5m]) > 0
+          shardglass_disk_is_full == 1 or shardglass_wal_is_full == 1 or increase(shardglass_store_full_rounds_total[5m]) > 0
         for: 0s
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} has no space left on its disk"
-          description: "A write to the WAL or the store failed. The replica keeps its data and retries; it acknowledges nothing that is not on disk."
+          summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }}: its disk is full"
+          description: "At most the reserve is left. Unless a majority of its group has space, writes that add data get 507; reads and deletes continue."
           panel: "storage: Disk full"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassdiskfull"
+      - alert: ShardglassWritesMayBeLost
+        expr: |
+          shardglass_disk_lost_writes_directories > 0
+        for: 0s
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }}: acknowledged writes may be lost"
+          description: "While this replica was away, its group continued with one that was restored from a snapshot. This replica has quarantined its data, which may hold the only copy of those writes."
+          panel: "storage: Possibly lost writes"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglasswritesmaybelost"
       - alert: ShardglassDiskFilling
         expr: |
           shardglass_disk_free_bytes / shardglass_disk_size_bytes < 0.1

@@ -12,6 +12,7 @@ import type { Change } from '../server/shardmaster/operation.ts'
 import { type CancelFlags, cancel, cancelOf } from './shardctl/cancel.ts'
 import * as configs from './shardctl/config.ts'
 import { optionsInContext } from './shardctl/context.ts'
+import { addDefragCommand } from './shardctl/defrag.ts'
 import { addKeyCommands } from './shardctl/key-commands.ts'
 import { addMaintenanceCommands } from './shardctl/maintenance-commands.ts'
 import * as memberships from './shardctl/members.ts'
@@ -227,6 +228,7 @@ addRecoveryCommands(program, run)
 
 addMaintenanceCommands(program, run)
 addTokenCommands(program, run)
+addDefragCommand(program, run)
 addTraceCommands(program, run)
 
 process.stdout.on('error', error => {

@@ -1,5 +1,6 @@
 // How the cluster stands, in sentences that say what to do.
 
+import { diskFindings } from '../../ops/views/disk-text.ts'
 import type { ConfigView } from '../../server/client/clerk.ts'
 import { plural, ranges, seconds, whole } from '../views/format.ts'
 import type { ClusterView } from './cluster-reader.ts'
@@ -124,6 +125,11 @@ function allWell(groups: readonly GroupView[]): string {
 
 /** What there is to say about one group; nothing when all is well. */
 export function findingsOf(group: GroupView): readonly Finding[] {
+  const disks = group.replicas.filter(answers).flatMap(({ status }) => diskFindings(status))
+  return [...serviceFindings(group), ...disks.map(found => ({ ...found, href: hrefOf(group) }))]
+}
+
+function serviceFindings(group: GroupView): readonly Finding[] {
   if (group.isPlaced && !group.isMember) return spareFindings(group)
   if (group.replicas.length === 0) return []
   if (group.answering < group.majority) return [lostMajority(group)]

@@ -138,13 +138,23 @@ export const DISK_ALERTS: readonly Alert[] = [
   },
   {
     name: 'ShardglassDiskFull',
-    expr: 'shardglass_wal_is_full == 1 or increase(shardglass_store_full_rounds_total[5m]) > 0',
+    expr: 'shardglass_disk_is_full == 1 or shardglass_wal_is_full == 1 or increase(shardglass_store_full_rounds_total[5m]) > 0',
     forSeconds: 0,
     severity: 'critical',
-    summary: `${WHO} has no space left on its disk`,
+    summary: `${WHO}: its disk is full`,
     description:
-      'A write to the WAL or the store failed. The replica keeps its data and retries; it acknowledges nothing that is not on disk.',
+      'At most the reserve is left. Unless a majority of its group has space, writes that add data get 507; reads and deletes continue.',
     panel: ['storage', 'Disk full'],
+  },
+  {
+    name: 'ShardglassWritesMayBeLost',
+    expr: 'shardglass_disk_lost_writes_directories > 0',
+    forSeconds: 0,
+    severity: 'critical',
+    summary: `${WHO}: acknowledged writes may be lost`,
+    description:
+      'While this replica was away, its group continued with one that was restored from a snapshot. This replica has quarantined its data, which may hold the only copy of those writes.',
+    panel: ['storage', 'Possibly lost writes'],
   },
   {
     name: 'ShardglassDiskFilling',

@@ -153,6 +153,7 @@ export function reportAfterChange(error: unknown, isJson: boolean): number {
 export function codeOf({ code, outcome, status }: ShardglassError): number {
   if (outcome === 'unknown') return CODE.unavailable
   if (code === 'condition-failed' || code === 'no-such-key') return CODE.notMet
+  if (code === 'disk-full') return CODE.refused
   if (status !== null && status >= 400 && status < 500 && status !== 429) {
     return status === 421 ? CODE.unavailable : CODE.refused
   }

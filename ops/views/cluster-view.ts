@@ -3,6 +3,7 @@
 
 import { callNode, jsonOf, type NodeCall } from '../../server/client/call-node.ts'
 import { TlsError } from '../../server/client/tls-error.ts'
+import { diskFindings } from './disk-text.ts'
 import type { HeldShard, NodeStatus } from './node-status.ts'
 
 /** A node's status, or why it gave none. `json` is the response with all its fields; `cause` explains the error `tls`. */
@@ -72,7 +73,7 @@ export function isKept(gid: string, slot: number, views: readonly NodeView[]): b
   return keepers.length * 2 > voters.length
 }
 
-/** One line per node, in columns. */
+/** One line per node, in columns, and below them what is wrong with disks. */
 export function statusTable(views: readonly NodeView[]): string {
   const head = [
     'NODE',
@@ -96,7 +97,8 @@ export function statusTable(views: readonly NodeView[]): string {
   })
   const problems = new Set(views.flatMap(({ status }) => status?.machine.problem ?? []))
   const causes = views.flatMap(({ url, cause }) => (cause ? [`${url}: ${cause}`] : []))
-  return [columns([head, ...rows]), ...causes, ...problems].join('\n')
+  const disks = views.flatMap(({ status }) => diskFindings(status)).map(({ text }) => text)
+  return [columns([head, ...rows]), ...causes, ...problems, ...disks].join('\n')
 }
 
 /** Left-aligned columns, two spaces apart. */

@@ -55,6 +55,21 @@ const countedMachine = z.preprocess(value => {
   return { ...fields, shardCount: Array.isArray(shards) ? shards.length : shards }
 }, machine)
 
+const defrag = z.object({
+  state: z.string(),
+  beforeBytes: count,
+  copiedBytes: count,
+  afterBytes: count,
+  error: z.string().catch(''),
+})
+
+const disk = z.object({
+  isFull: z.boolean(),
+  reclaimableBytes: count,
+  defrag: defrag.nullable().catch(null),
+  lostWrites: z.array(z.string()).catch([]),
+})
+
 const status = z.object({
   kind: z.enum(['shardmaster', 'shardkv']),
   cluster: z.string(),
@@ -77,6 +92,8 @@ const status = z.object({
   formation: z.string().nullable().catch(null),
   /** While it copies the state of another replica. */
   snapshot: z.object({ bytes: count, total: known }).nullable().catch(null),
+  disk: disk.nullable().catch(null),
+  isGroupFull: z.boolean().catch(false),
   machine: countedMachine,
 })
 

@@ -132,6 +132,10 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
     if (this.life === 'running') this.feed({ type: 'handOver', to })
   }
 
+  setDiskFull(isFull: boolean): void {
+    this.feed({ type: 'disk', isFull })
+  }
+
   /** Another replica copies the store's file, or has. Resolves when the core knows: its step is due before. */
   async lend(replica: number, copied?: Copied): Promise<void> {
     this.feed({ type: 'lent', replica, ...(copied && { copied }) })

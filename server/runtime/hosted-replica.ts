@@ -2,6 +2,7 @@
 // and reads no credentials: those belong to the process (node-process.ts).
 
 import { InvariantError } from '../base/assert.ts'
+import type { NodeStatus } from '../base/backend.ts'
 import type { Address, CopiedFrom } from '../base/contract.ts'
 import type { GroupReply } from '../base/machine.ts'
 import { callNode } from '../client/call-node.ts'
@@ -23,10 +24,13 @@ import { metricsRoute } from '../telemetry/metrics/metrics-route.ts'
 import { type EventSink, fanOut } from '../telemetry/telemetry.ts'
 import { idsIn } from './discovery/addresses.ts'
 import { openMasters } from './discovery/ask-shardmasters.ts'
+import { defragRoute } from './disk/defrag.ts'
+import { ReplicaDisk } from './disk/replica-disk.ts'
 import { hasGoneOn, recoveryRoute, storedTicket } from './forced-recovery.ts'
 import { LeaderPlacement, PLACEMENT_CHECK_MS } from './leader-placement.ts'
 import type { NodeParts } from './node-parts.ts'
 import type { NodeProcess, Service } from './node-process.ts'
+import { keepLostWrites } from './quarantine.ts'
 import type { Storage } from './storage.ts'
 import { Lender } from './store-copy/donor.ts'
 
@@ -43,6 +47,7 @@ export class HostedReplica<Request, Reply> {
   private readonly donor: Lender | null
   private readonly placement: LeaderPlacement
   private readonly placementTimer: NodeJS.Timeout
+  private readonly disk: ReplicaDisk | null
   private readonly deadlines = new DeadlineList()
   private isQuarantined = false
 
@@ -70,8 +75,10 @@ export class HostedReplica<Request, Reply> {
       ...{ store, records, machine, isAlone, copied },
     })
     this.core = core
+    this.disk = this.createDisk()
     this.transport = this.createTransport()
     this.host = this.createHost()
+    this.disk?.monitor.start()
     this.placement = this.createPlacement()
     this.placementTimer = setInterval(
       () => this.placement.check(performance.now()),
@@ -84,6 +91,12 @@ export class HostedReplica<Request, Reply> {
   /** The records with which a new log segment starts. */
   header(): readonly Uint8Array[] {
     return this.core.durableState().map(encodeRecord)
+  }
+
+  /** For the log's `onDurable`. */
+  onDurable(upTo: number): void {
+    this.disk?.onDurable()
+    this.host.onDurable(upTo)
   }
 
   /** What the process's listener serves for this replica. */
@@ -107,6 +120,7 @@ export class HostedReplica<Request, Reply> {
   /** Transfers leadership and closes the log and the store. Forwarding works until `close`. */
   async stop(): Promise<void> {
     clearInterval(this.placementTimer)
+    this.disk?.monitor.stop()
     await this.host.stop({ graceMs: HAND_OVER_MS })
   }
 
@@ -114,7 +128,38 @@ export class HostedReplica<Request, Reply> {
   async close(): Promise<void> {
     this.transport.close()
     this.deadlines.close()
+    this.disk?.close()
     await this.storage.release()
+  }
+
+  private createDisk(): ReplicaDisk | null {
+    const { gid, options } = this.parts
+    const { data: dir, replica, diskReserve: reserveMib } = options
+    const { onDisk: store, wal, incarnation, pasts } = this.storage
+    if (store === null || wal === null || dir === undefined) return null
+    return new ReplicaDisk({
+      ...{ dir, store, wal, reserveMib, log: this.process.life.log },
+      self: { replica, incarnation },
+      count: pasts.count,
+      status: () => this.host.status(),
+      onChange: isFull => this.host.setDiskFull(isFull),
+      send: (ids, message) => {
+        const peers = ids.map(id => ({ gid, replica: id }))
+        this.transport.send(
+          peers.filter(peer => this.resolve(peer) !== null),
+          message,
+        )
+      },
+      onLostWrites: peer => {
+        const cause = `the group continued with replica ${gid}/${peer}, which was rolled back`
+        const next = `this replica's data is kept in ${keepLostWrites(dir)}; restarting empty, as a learner`
+        this.host.fail(new Error(`acknowledged writes may be lost: ${cause}; ${next}`))
+      },
+    })
+  }
+
+  private diskStatus(): Pick<NodeStatus, 'disk'> {
+    return this.disk === null ? {} : { disk: this.disk.status() }
   }
 
   private createTransport(): Transport<Request, Reply | GroupReply> {
@@ -129,9 +174,11 @@ export class HostedReplica<Request, Reply> {
       leastRules: () => this.core.marked,
       mode: options.peerTransport,
       calls,
-      pasts,
+      pasts: this.disk === null ? pasts : { ...pasts, witness: this.disk.witness },
       resolve: address => this.resolve(address),
-      onMessage: (from, message) => this.host.deliver(from, message),
+      onMessage: (from, message) => {
+        if (!this.disk?.intercepts(from, message)) this.host.deliver(from, message)
+      },
       onCall: (request, done) => this.host.submit(request, done),
       onRoundTrip: (_, micros) => telemetry.onRoundTrip(micros),
       // A rolled-back directory has forgotten promises, so its vote could undo a decision.
@@ -189,7 +236,7 @@ export class HostedReplica<Request, Reply> {
     const { store, wal } = this.storage
     const parts = {
       name: this.parts.options.name,
-      status: () => host.status(),
+      status: () => ({ ...host.status(), ...this.diskStatus() }),
       waiting: () => host.waiting,
       counters: host.counters,
       transport,
@@ -212,6 +259,7 @@ export class HostedReplica<Request, Reply> {
       ...(options.corsOrigin && { corsOrigins: options.corsOrigin }),
       status: () => ({
         ...host.status(),
+        ...this.diskStatus(),
         peers: transport.peers(),
         ...(this.placement.isDraining && { isDraining: true }),
       }),
@@ -227,6 +275,7 @@ export class HostedReplica<Request, Reply> {
         }),
         ...(tracing?.routes ?? []),
         metricsRoute(registry),
+        defragRoute(this.disk?.defrag ?? null),
         this.parts.addresses.route(),
         this.recoveryRoute(),
         ...(this.parts.moreRoutes ?? []),
@@ -275,7 +324,7 @@ export class HostedReplica<Request, Reply> {
     const { incarnation } = this.storage
     const { gid, options, onEvents } = this.parts
     const lines = eventLines({ log: life.log, gid, replica: options.replica, incarnation })
-    const sinks = [telemetry.events.sink, onEvents, tracing?.onEvents, lines]
+    const sinks = [telemetry.events.sink, onEvents, this.disk?.onEvents, tracing?.onEvents, lines]
     return sinks.filter(sink => sink !== undefined)
   }
 

@@ -46,7 +46,7 @@ export async function startNode<Request, Reply>(
   const [storage] = await Promise.all([
     openStorage(directory, {
       header: () => replica?.header() ?? [],
-      onDurable: upTo => replica?.host.onDurable(upTo),
+      onDurable: upTo => replica?.onDurable(upTo),
       onFailure: error => (replica === null ? life.onFatal(error) : replica.host.fail(error)),
       metrics: process.telemetry.storage,
       lines: new StorageLines(life.log),

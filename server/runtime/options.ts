@@ -69,6 +69,11 @@ const NODE_FLAGS = {
     'disk, or memory to keep nothing across restarts (default: disk)',
     oneOf(['disk', 'memory']).default('disk'),
   ),
+  diskReserve: flag(
+    '<MiB>',
+    'refuse new data when only this much is free; 0: never (default: 256, at most 1/4 of the disk)',
+    integer(0, 2 ** 30).optional(),
+  ),
   peerTokenFile: flag('<path>', 'token with which nodes authenticate to each other', path),
   reads: flag(
     '<kind>',

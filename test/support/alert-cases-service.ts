@@ -148,17 +148,31 @@ export const SERVICE_CASES: readonly AlertCase[] = [
   {
     alert: 'ShardglassDiskFull',
     fires: {
-      what: 'the log of one, the store of another',
+      what: 'the log of one, the store of another, the reserve of a third',
       series: {
         [of('wal_is_full')]: '1x20',
         [of('store_full_rounds_total', { replica: 1 })]: '0+1x20',
+        [of('disk_is_full', { replica: 2 })]: '1x20',
       },
       at: '1m',
-      firing: 2,
+      firing: 3,
     },
     spares: {
       what: 'there is room again',
       series: { [of('wal_is_full')]: '1x3 0x20', [of('store_full_rounds_total')]: '7x20' },
+      at: '1m',
+    },
+  },
+  {
+    alert: 'ShardglassWritesMayBeLost',
+    fires: {
+      what: 'a directory is quarantined',
+      series: { [of('disk_lost_writes_directories')]: '1x20' },
+      at: '1m',
+    },
+    spares: {
+      what: 'it was removed',
+      series: { [of('disk_lost_writes_directories')]: '1x3 0x20' },
       at: '1m',
     },
   },

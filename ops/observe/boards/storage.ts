@@ -67,7 +67,7 @@ const log: readonly Panel[] = [
     kind: 'states',
     title: 'Disk full',
     description:
-      'While the disk is full, records stay in memory and are retried, and the replica acknowledges nothing that needs its disk.',
+      'At most the reserve is left, or the WAL cannot grow. A group refuses new data unless a majority has space.',
     unit: 'state',
     width: 8,
     page: '/groups',
@@ -76,7 +76,7 @@ const log: readonly Panel[] = [
       [0, 'ok', 'green'],
       [1, 'full', 'red'],
     ],
-    queries: [{ expr: chosen('wal_is_full'), legend: WHO }],
+    queries: [{ expr: `${chosen('disk_is_full')} == 1 or ${chosen('wal_is_full')}`, legend: WHO }],
   },
   {
     kind: 'lines',
@@ -241,6 +241,27 @@ const store: readonly Panel[] = [
         legend: WHO,
       },
     ],
+  },
+  {
+    kind: 'lines',
+    title: 'Reclaimable space',
+    description:
+      'Free pages in the store. New data reuses them, and shardctl defrag returns them to the file system.',
+    unit: 'bytes',
+    width: 12,
+    page: '/groups',
+    queries: [{ expr: chosen('store_reclaimable_bytes'), legend: WHO }],
+  },
+  {
+    kind: 'lines',
+    title: 'Possibly lost writes',
+    description:
+      'Quarantined directories that may hold acknowledged writes which the group has lost. Should be 0.',
+    unit: 'count',
+    width: 12,
+    page: '/groups',
+    alerts: ['ShardglassWritesMayBeLost'],
+    queries: [{ expr: chosen('disk_lost_writes_directories'), legend: WHO }],
   },
 ]
 

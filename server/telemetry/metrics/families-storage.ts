@@ -33,5 +33,14 @@ export const STORAGE_FAMILIES = {
     NODES,
     "Free space on the data directory's disk; absent with in-memory storage",
   ),
+  disk_is_full: gauge(NODES, '1 while the disk has no space left except its reserve'),
+  disk_lost_writes_directories: gauge(
+    NODES,
+    'Quarantined directories that may hold acknowledged writes which the group has lost',
+  ),
+  store_reclaimable_bytes: gauge(
+    NODES,
+    'Free pages of the store, which shardctl defrag returns to the file system',
+  ),
   disk_size_bytes: gauge(NODES, "Size of the data directory's disk"),
 } as const

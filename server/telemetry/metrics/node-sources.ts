@@ -48,7 +48,7 @@ export function* outcomes(
 }
 
 export function storageSources(numbers: NodeNumbers): SourcesOf<StorageName> {
-  const { storage, store, wal } = numbers
+  const { storage, store, wal, status } = numbers
   return {
     wal_sync_duration_seconds: () => storage.syncs,
     wal_written_bytes_total: () => storage.syncedBytes,
@@ -65,6 +65,9 @@ export function storageSources(numbers: NodeNumbers): SourcesOf<StorageName> {
     store_unmerged_changes: () => store.unmergedChanges ?? 0,
     store_bytes: () => store.sizeBytes,
     disk_free_bytes: () => ofDisk(storage.space()?.freeBytes),
+    disk_is_full: () => Number(status().disk?.isFull ?? false),
+    disk_lost_writes_directories: () => status().disk?.lostWrites.length ?? 0,
+    store_reclaimable_bytes: () => status().disk?.reclaimableBytes ?? 0,
     disk_size_bytes: () => ofDisk(storage.space()?.sizeBytes),
   }
 }
