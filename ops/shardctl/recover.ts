@@ -2,9 +2,9 @@
 // and does it with --yes.
 
 import type { Command } from 'commander'
-import { SHARDS_MAX } from '../../server/base/limits.ts'
+import { HISTORY_MAX, SHARDS_MAX } from '../../server/base/limits.ts'
 import { ranges } from '../../server/telemetry/logs/move-lines.ts'
-import { columns } from '../views/cluster-view.ts'
+import { columns, leaderOf, nodeViews } from '../views/cluster-view.ts'
 import { lostShards, reopenShards } from '../views/group-recovery.ts'
 import { chooseRecovery } from '../views/recovery-choice.ts'
 import { shardsIn } from '../views/shard-list.ts'
@@ -106,12 +106,25 @@ async function abandon(session: Session, name: string, flags: RecoverFlags): Pro
     `Shards that only group ${change.gid} has become LOST. Awaited from it now: ${ranges(shards) || 'none'}.`,
     `If one of its disks exists, run shardctl recover ${change.gid} instead.`,
     `Switch off first: all replicas of group ${change.gid}.`,
+    ...(await silentLeavers(session, change.gid)).map(
+      gid =>
+        `Start first, unless it has handed over all its shards: group ${gid}. It has left and has no leader, so any shard it still holds may be declared LOST.`,
+    ),
   ]
   if (!isConfirmed(session, flags, { gid: change.gid, shards }, plan)) return CODE.usage
   const { num } = await session.shardmasters.change(change, { reason: flags.reason ?? '' })
   if (!session.isJson)
     say(`configuration ${num}: shardctl status shows the lost shards in a few seconds`)
   return CODE.ok
+}
+
+/** Former groups without a leader. The search for a shard takes them to hold nothing. */
+async function silentLeavers(session: Session, except: number): Promise<readonly string[]> {
+  const history = await session.shardmasters.history(HISTORY_MAX)
+  const places = new Map(history.toReversed().flatMap(({ groups }) => Object.entries(groups)))
+  for (const gid of [String(except), ...Object.keys(history[0]?.groups ?? {})]) places.delete(gid)
+  const views = await nodeViews([...places.values()].flat().filter(Boolean), session.token)
+  return [...places.keys()].filter(gid => leaderOf(gid, views) === undefined)
 }
 
 /** Prints the plan. */

@@ -108,7 +108,8 @@ function planLines({
     moving.length > 0 && `The unfinished moves of shards ${ranges(moving)} start again.`,
     absent.length > 0 &&
       `No leader of group ${absent.join(', ')} has reported its data, and it may know later changes. ` +
-        'Start it first if you can; otherwise it catches up when it returns, or can be recovered afterwards.',
+        'Start it first if you can; otherwise it catches up when it returns, or can be recovered afterwards. ' +
+        'If only it knows of an earlier rebuild, configuration numbers would be used twice.',
     unlocated.length > 0 &&
       `No reporting group holds shards ${ranges(unlocated)}. They are unavailable until their group ` +
         'returns, and are marked as lost if no group listed here has them.',

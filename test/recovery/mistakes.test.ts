@@ -10,7 +10,7 @@ import { TestCluster, TOKEN, until } from '../support/cluster.ts'
 import { reachVersion } from '../support/cluster-version.ts'
 import { assertRecovered, keyPerShard, settled } from '../support/recovered.ts'
 import { ROOT } from '../support/rig/child.ts'
-import { shardctlSays } from '../support/shardctl.ts'
+import { runShardctl, shardctlSays } from '../support/shardctl.ts'
 
 const test = suite('mistakes of an operator')
 let cluster: TestCluster
@@ -69,6 +69,15 @@ test('a group that has left serves on while its successor does not come', async 
   await masters.join(2, urlsOf(2))
   await masters.leave(5)
   await assertRecovered(cluster)
+})
+
+test('the preview of abandon names other former groups that are silent', async () => {
+  let preview = ''
+  await until('a preview', async () => {
+    preview = String((await runShardctl(['abandon', '5'], cluster.shardctlEnv)).out)
+    return preview.includes('Switch off first')
+  })
+  assert.equal(preview.match(/(?<=Start first.*: group )\d+/g), ['4'])
 })
 
 test('cancel returns the shards, and a destination that starts late can still get some', async () => {
