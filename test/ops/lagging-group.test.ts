@@ -33,8 +33,9 @@ test('it soon finds a replica of another group at its new address', async () => 
     const clerk = cluster.clerk(GENEROUS_MS)
     await Promise.all(keys.map(one => clerk.put(one, 'value')))
     await cluster.kill('kv3-0')
-    const stuck = shards.indexOf(1)
-    for (const gid of [3, 1, 3]) await masters.move(stuck, gid)
+    const stuck = shards.indexOf(3)
+    // The group needs the shard from a dead source before it can pass it on.
+    for (const gid of [1, 3, 1]) await masters.move(stuck, gid)
 
     const { folder } = cluster.node('kv2-0')
     await cluster.kill('kv2-0')

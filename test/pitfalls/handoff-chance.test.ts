@@ -7,6 +7,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { fnv1aBytes } from '../../server/base/bytes.ts'
 import { RULES } from '../../server/base/rules.ts'
+import { recordCancelled } from '../../server/shardmaster/change.ts'
 import { DirectedShards, KEYS, type Passing } from '../support/directed-shards.ts'
 import { Random } from '../support/random.ts'
 
@@ -65,6 +66,10 @@ class Run {
   constructor(seed: number, rules: number) {
     this.random = new Random(seed, 'handoffs by chance')
     this.world = new DirectedShards(this.random.between(2, 3), {}, () => rules)
+    this.world.onReport = report => {
+      const latest = this.world.configs.at(-1)
+      if (report.base === latest.num) this.world.configs.push(recordCancelled(latest, report, 0))
+    }
     this.reconfigure()
     this.world.settle()
   }

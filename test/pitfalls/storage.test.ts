@@ -25,6 +25,7 @@ const FOLLOWER: Omit<MachineContext<ShardkvReply>, 'store' | 'reply'> = {
   life: null,
   leaderSilentMicros: 0,
   hasStraggler: false,
+  space: 'free',
   answerMicros: 0,
   rules: fixedRules(),
   propose: () => 'notLeader',

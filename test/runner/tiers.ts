@@ -26,6 +26,7 @@ export const LISTED: Readonly<Record<Tier, readonly string[]>> = {
     '/real-prometheus.test',
     '/real-job.test',
     '/ops/idle.test',
+    '/deploy/manual.test',
     '/simulation/', // .ci/run simulates 120 seeds itself
   ],
 }

@@ -22,10 +22,11 @@ test('who does not lead wants no turn for what is held', () => {
   const task = { type: 'hold', txn, shard: 1, items: [add('g', 5)] } as const
   leader.isLeader = false
   leader.machine.onLeadership(leader.context())
+  const idleWake = leader.machine.wakeAt()
   leader.propose(encodeCommand({ type: 'task', task, time: 0 }))
   leader.turn()
   assert.equal(leader.entries('h').length, 1)
-  assert.is(leader.machine.wakeAt(), Number.POSITIVE_INFINITY)
+  assert.is(leader.machine.wakeAt(), idleWake)
 })
 
 test('keys get the same versions where a replica has begun since they were held', () => {

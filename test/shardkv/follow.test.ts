@@ -55,6 +55,7 @@ class Leader {
       life: null,
       leaderSilentMicros: 0,
       hasStraggler: false,
+      space: 'free',
       answerMicros: 0,
       rules: fixedRules(),
       store,

@@ -63,6 +63,7 @@ const CONTEXT: Omit<MachineContext<ShardkvReply>, 'store'> = {
   life: null,
   leaderSilentMicros: 0,
   hasStraggler: false,
+  space: 'free',
   answerMicros: 0,
   rules: fixedRules(),
   propose: () => 'notLeader',

@@ -199,6 +199,7 @@ export class Member {
       life: null,
       leaderSilentMicros: 0,
       hasStraggler: false,
+      space: 'free',
       answerMicros: 0,
       rules: group.rules,
       store: this.store,

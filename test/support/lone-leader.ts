@@ -115,6 +115,7 @@ export class LoneLeader {
       life: null,
       leaderSilentMicros: 0,
       hasStraggler: false,
+      space: 'free',
       answerMicros: 0,
       rules: fixedRules(this.rules),
       store: this.store,

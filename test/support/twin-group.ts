@@ -189,6 +189,7 @@ export class TwinGroup<Request, Reply> {
         life: null,
       },
       hasStraggler: false,
+      space: 'free',
       answerMicros: 0,
       propose: command => {
         if (!isLeader()) return 'notLeader'
