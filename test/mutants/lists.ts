@@ -136,9 +136,9 @@ export const LIST_MUTANTS: readonly Mutant[] = [
   {
     name: 'stream-outlives-its-token',
     row: 'http',
-    file: 'server/http/node-exchange.ts',
-    find: 'if (!isGranted())',
-    replace: 'if (false)',
+    file: 'server/http/exchange.ts',
+    find: 'if (grant === null) return true',
+    replace: 'if (grant !== undefined) return true',
     by: { file: 'test/http/streams.test.ts', test: 'a stream tells no more' },
   },
   {
