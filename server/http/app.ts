@@ -13,7 +13,7 @@ import {
   newShared,
   type SharedOptions,
 } from './exchange.ts'
-import { type Grant, roleProblem } from './gate/auth.ts'
+import { DASHBOARD_GRANT, type Grant, roleProblem } from './gate/auth.ts'
 import { LANE_OUTSTANDING_MAX } from './gate/bounds.ts'
 import { preflightHeaders } from './gate/cors.ts'
 import { partProblem } from './gate/headers.ts'
@@ -204,6 +204,9 @@ function grantFor(
   }
   const grant = auth.authenticate(exchange)
   if (isProblem(grant)) return grant
+  // Like the peer token from which it derives, it is of no use without the cluster's certificate.
+  const uncertified = grant === DASHBOARD_GRANT ? peerCertificateProblem(exchange.connection) : null
+  if (uncertified !== null) return uncertified
   if (route.scope !== 'key' && grant.keyPrefix !== '') {
     return problem('forbidden', 'the token is restricted to a key prefix')
   }

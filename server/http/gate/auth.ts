@@ -2,7 +2,7 @@
 // the time of a lookup reveals nothing about a token itself. Replicas have a credential
 // of their own: a client's token opens no peer route, and a peer's no other.
 
-import { createHash, randomBytes, timingSafeEqual } from 'node:crypto'
+import { createHash, createHmac, randomBytes, timingSafeEqual } from 'node:crypto'
 import * as z from 'zod'
 import { ROLES, type Role, type TokenRecord } from '../../base/tokens.ts'
 import { TOKEN_RECORD } from '../../credentials/token-sync.ts'
@@ -63,6 +63,17 @@ export function hashToken(token: string): string {
   return createHash('sha256').update(token).digest('hex')
 }
 
+/** Of the token from `dashboardToken`. */
+export const DASHBOARD_GRANT: Grant = { name: 'dashboard', role: 'reader', keyPrefix: '' }
+
+/**
+ * The reader token with which the dashboard polls. Every node can derive it, so it needs no setup and
+ * works while the shardmasters are down; it does not reveal the peer token, and changes with it.
+ */
+export function dashboardToken(peerToken: string): string {
+  return createHmac('sha256', peerToken).update('shardglass: dashboard reader').digest('base64url')
+}
+
 export function createAuth(options: AuthOptions): Auth {
   const refusals = new Refusals(options.nowMs ?? (() => performance.now()))
   const listeners = new Set<() => void>()
@@ -77,6 +88,9 @@ export function createAuth(options: AuthOptions): Auth {
     const hash = token === null ? '' : hashToken(token)
     const grant = known.get(hash)
     if (grant === undefined) {
+      // Not remembered for the connection: it must end when the peer token is replaced.
+      if (options.peerTokens().some(peer => hashToken(dashboardToken(peer)) === hash))
+        return DASHBOARD_GRANT
       // A former token is no guess, and a 429 would make its client retry.
       const reason = ended?.get(hash)
       return reason === undefined ? refusals.refuse(caller, token === null) : unauthorized(reason)

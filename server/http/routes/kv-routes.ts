@@ -2,6 +2,7 @@
 // path: no promise, no web object, no schema between the socket and the replica.
 
 import type { ByteString } from '../../base/bytes.ts'
+import { isProbeKey } from '../../base/probe-key.ts'
 import type { Condition, KeyRequest, Write } from '../../shardkv/operation.ts'
 import { type KeyReply, replyAlone } from '../../shardkv/reply.ts'
 import type { Exchange } from '../exchange.ts'
@@ -115,6 +116,7 @@ function startRead(asked: Asked): Problem | null {
   if (consistency !== 'linearizable' && consistency !== 'stale') {
     return problem('bad-request', 'consistency must be linearizable or stale')
   }
+  if (isProbeKey(key)) exchange.op = 'other'
   execute(asked, { request: { type: 'get', key, consistency }, numbered: null, others: [] })
   return null
 }
@@ -172,6 +174,12 @@ function execute(asked: Asked, job: Job): void {
       const { isDirect } = terms
       const place = options.describe(request.key)
       const isRead = request.type === 'get'
+      if (exchange.op === 'other') {
+        // A probe is not client traffic.
+        return exchange.answer(
+          kvAnswer(exchange, reply, isDefinite, { request, isRead, place, trace: [], isDirect }),
+        )
+      }
       countRun(options.traffic, isRead, reply, place.shard)
       const trace = exchange.traced(isFailed(reply, isDirect), () => ({
         op: isRead ? 'get' : request.write.op,
