@@ -2,12 +2,14 @@
 
 import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
+import { readStatus } from '../ops/views/cluster-view.ts'
 import { Connections } from '../server/client/connections.ts'
 import { createOnce } from '../server/credentials/secrets.ts'
 import { newShared } from '../server/http/exchange.ts'
 import type { Auth } from '../server/http/gate/auth.ts'
 import { listenerOf } from '../server/http/listener.ts'
 import type { HttpServerOptions } from '../server/http/server.ts'
+import type { Log } from '../server/process/log.ts'
 import { Dashboard } from './app.tsx'
 import { Assets } from './assets.ts'
 import { Audit } from './auth/audit.ts'
@@ -19,16 +21,21 @@ import { type Asker, ClusterReader } from './model/cluster-reader.ts'
 import { WrittenSlots } from './model/written-slots.ts'
 import type { Options } from './options.ts'
 import { ACTIONS, PAGES } from './pages.ts'
+import { ReaderToken } from './recorder/reader-token.ts'
+import { createRecording } from './recorder/recording.ts'
 import { Clients, type Services } from './services.ts'
 
 export type AssemblyOptions = Omit<
   Options,
-  'listen' | 'linkTokenFile' | 'linkFile' | 'peerTokenFile'
+  'listen' | 'linkTokenFile' | 'linkFile' | 'peerTokenFile' | 'readerTokenFile'
 > & {
   readonly auth: Auth
   readonly onFault: (error: unknown) => void
   readonly nowMs: () => number
   readonly loginLink: LoginLink | null
+  /** The dashboard's reader token, if it has one. */
+  readonly ownToken?: () => string | null
+  readonly log?: Log
   readonly ask?: Asker
   /** Where they are now, if that may differ from the flags. */
   readonly currentShardmasters?: () => readonly string[]
@@ -47,7 +54,13 @@ export function createDashboard(options: AssemblyOptions): AssembledDashboard {
   const { auth, onFault, nowMs, advertise, shardmasters, nodes, archive } = options
   const sessions = new Sessions(auth, nowMs)
   const ask = options.ask === undefined ? {} : { ask: options.ask }
-  const token = () => sessions.readingToken()
+  const readerToken = new ReaderToken({
+    own: options.ownToken ?? (() => null),
+    ofSession: () => sessions.readingToken(),
+    isAccepted: async (url, own) =>
+      (await readStatus(url, { token: own, timeoutMs: 1_000 })).status !== null,
+  })
+  const token = () => readerToken.current()
   const { currentShardmasters = () => shardmasters } = options
   const reader = new ClusterReader({
     shardmasters,
@@ -58,8 +71,18 @@ export function createDashboard(options: AssemblyOptions): AssembledDashboard {
     onFault,
     ...ask,
   })
+  const recording = createRecording({
+    folder: join(options.data, 'history'),
+    reader,
+    token: readerToken,
+    isProbing: options.ask === undefined,
+    nowMs,
+    onFault,
+    log: options.log ?? (() => undefined),
+  })
   const services: Services = {
     reader,
+    recorder: recording.recorder,
     nowMs,
     clients: new Clients({ shardmasters: currentShardmasters, archive }),
     connections: new Connections({ perNode: 4 }),
@@ -94,6 +117,7 @@ export function createDashboard(options: AssemblyOptions): AssembledDashboard {
     http: { app: httpApp(app, auth, onFault), ...NO_PEERS, hasPeers: false },
     close: async () => {
       app.endStreams()
+      await recording.close()
       await Promise.all([reader.close(), services.clients.close(), services.connections.close()])
       services.audit.close()
     },

@@ -25,10 +25,12 @@ export type Options = TlsOptions & {
   readonly nodes: readonly KnownNode[]
   readonly archive: string | null
   readonly grafana: string | null
-  /** Folder for the audit log and the login link. */
+  /** Folder for the recorded history, the audit log and the login link. */
   readonly data: string
   readonly tokensFile: string
   readonly peerTokenFile: string | null
+  /** For polling; null: the token that derives from the peer token. */
+  readonly readerTokenFile: string | null
   /** The token behind the link that logs in once; null: no such link. */
   readonly linkTokenFile: string | null
   readonly linkFile: string
@@ -58,7 +60,12 @@ const FLAGS = {
   grafana: flag('<url>', 'base URL of Grafana, for links', optionalUrl),
   peerTokenFile: flag(
     '<path>',
-    "the nodes' token, to follow the cluster's tokens while no admin is logged in",
+    "the nodes' token, to record and to follow the cluster's tokens while nobody is logged in",
+    path.nullable().default(null),
+  ),
+  readerTokenFile: flag(
+    '<path>',
+    'a reader token to record with (default: derived from the peer token)',
     path.nullable().default(null),
   ),
   linkTokenFile: flag(
@@ -91,6 +98,7 @@ function local(): Options {
     data: join(folder, 'dashboard'),
     tokensFile: files.tokens,
     peerTokenFile: files.peerToken,
+    readerTokenFile: null,
     linkTokenFile: files.adminToken,
     linkFile: cluster.loginLink,
   }

@@ -28,6 +28,8 @@ export class Missing {
 
 export type Section =
   | 'overview'
+  | 'timeline'
+  | 'requests'
   | 'reconfigure'
   | 'configs'
   | 'groups'

@@ -13,12 +13,13 @@ import { applyAction, planPage, reconfigure } from './pages/reconfigure.tsx'
 import { recoverAction, recoveryPage, reopenAction } from './pages/recovery.tsx'
 import { runbook } from './pages/runbook.tsx'
 import { createTokenAction, revokeTokenAction, settings } from './pages/settings.tsx'
-
+import { timeline } from './pages/timeline.tsx'
 import { tracePage, traces } from './pages/traces.tsx'
 import { finishUpgradeAction, upgradePage } from './pages/upgrade.tsx'
 
 export const PAGES: readonly AnyPage[] = [
   overview,
+  timeline,
   reconfigure,
   planPage,
   configs,

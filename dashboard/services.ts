@@ -10,9 +10,11 @@ import type { ArchiveWatch } from './model/archive-watch.ts'
 import type { ClusterReader } from './model/cluster-reader.ts'
 import { ConfigCache } from './model/config-cache.ts'
 import type { WrittenSlots } from './model/written-slots.ts'
+import type { Recorder } from './recorder/recorder.ts'
 
 export type Services = {
   readonly reader: ClusterReader
+  readonly recorder: Recorder
   readonly clients: Clients
   readonly connections: Connections
   /** Base URLs of nodes that serve keys, for tokens that may not see which those are now. */

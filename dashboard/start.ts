@@ -4,6 +4,8 @@
 import { type Following, followCluster } from '../ops/views/follow-cluster.ts'
 import { AcceptedTokens } from '../server/credentials/accepted-tokens.ts'
 import { followPeerTokens } from '../server/credentials/peer-tokens.ts'
+import { readSecret } from '../server/credentials/secrets.ts'
+import { dashboardToken } from '../server/http/gate/auth.ts'
 import { startHttpServer } from '../server/http/server.ts'
 import { describe, type Life, live, Refusal, type Running } from '../server/process/lifecycle.ts'
 import { startTls } from '../server/tls/process-tls.ts'
@@ -18,7 +20,7 @@ const REQUESTS_MS = 500
 async function start(life: Life): Promise<Running> {
   const options = dashboardOptions(argv)
   startTls(options, { isPeer: options.peerTokenFile !== null && options.tlsCa !== undefined }, life)
-  const { peerTokenFile } = options
+  const { peerTokenFile, readerTokenFile } = options
   const tokens = new AcceptedTokens(options.tokensFile, () => [], life)
   const peerTokens = peerTokenFile === null ? null : followPeerTokens(peerTokenFile, life)
   if (peerTokens === null) {
@@ -34,6 +36,11 @@ async function start(life: Life): Promise<Running> {
   const dashboard = createDashboard({
     ...options,
     auth: tokens.auth,
+    ownToken:
+      readerTokenFile === null
+        ? () => peerTokens && dashboardToken(peerTokens()[0])
+        : followReaderToken(readerTokenFile, life),
+    log: life.log,
     currentShardmasters: () => following?.shardmasters() ?? options.shardmasters,
     onFault,
     nowMs: Date.now,
@@ -57,6 +64,7 @@ async function start(life: Life): Promise<Running> {
     const { host, port } = options.listen
     throw new Refusal(`cannot listen on ${host}:${port}`, { cause })
   })
+  dashboard.services.reader.start()
   life.log('info', 'serving', { url: options.advertise })
   return {
     stop: async () => {
@@ -65,6 +73,26 @@ async function start(life: Life): Promise<Running> {
       await dashboard.close()
     },
   }
+}
+
+/** Throws at first; later, a file that cannot be used leaves the previous token. */
+function followReaderToken(path: string, { log, onReread }: Life): () => string {
+  const read = (): string => {
+    const text = readSecret(path)
+    if (/^[\w.~+/=-]{1,512}$/.test(text)) return text
+    throw new Refusal(`--reader-token-file: ${path} must contain one token and nothing else`)
+  }
+  let token = read()
+  onReread(() => {
+    try {
+      token = read()
+    } catch (error) {
+      log('error', 'failed to reload the reader token: keeping the previous one', {
+        error: describe(error),
+      })
+    }
+  })
+  return () => token
 }
 
 await live('dashboard', start)

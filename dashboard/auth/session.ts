@@ -1,5 +1,5 @@
-// Who is logged in. A session stands for a token that somebody showed: everything is asked of the
-// cluster with that very token, so the dashboard has no power of its own, and a token that is
+// Who is logged in. A session stands for a token that somebody showed: keys are read and changes
+// are made with that very token, never with the dashboard's own, and a token that is
 // revoked ends its sessions at once. Kept in memory alone.
 
 import { createHash, randomBytes, timingSafeEqual } from 'node:crypto'

@@ -27,7 +27,7 @@ export type ClusterReaderOptions = {
   readonly currentShardmasters?: () => readonly string[]
   /** Nodes known beside those of the configuration: spares, and names for all. */
   readonly nodes: readonly KnownNode[]
-  /** A token that may read; null: nobody is logged in, and nothing is asked. */
+  /** A token that may read; null: there is none, and nothing is asked. */
   readonly token: () => string | null
   readonly nowMs: () => number
   readonly onFault: (error: unknown) => void
@@ -61,8 +61,8 @@ export type ClusterView = {
 
 const STATUS_TIMEOUT_MS = 1_000
 const WATCHED_MS = 1_000
-/** With open sessions that nobody looks at, so that charts have no gap. */
-const UNWATCHED_MS = 15_000
+/** While nobody looks: for the recorder. */
+const UNWATCHED_MS = 5_000
 /** Who asked for something this long ago is still looking. */
 const INTEREST_MS = 12_000
 /** A page does not wait longer for a new look: what is known is shown, with its age. */
@@ -125,6 +125,11 @@ export class ClusterReader {
     await this.look()
   }
 
+  /** Polls from now on, for as long as there is a token. */
+  start(): void {
+    void this.look()
+  }
+
   /** Somebody has a page open. */
   keepLooking(): void {
     this.interestAt = this.options.nowMs()
@@ -138,6 +143,8 @@ export class ClusterReader {
   }
 
   private look(): Promise<void> {
+    if (this.timer !== null) clearTimeout(this.timer)
+    this.timer = null
     this.looking ??= this.lookOnce()
       .catch(this.options.onFault)
       .finally(() => {

@@ -1,14 +1,22 @@
 // The few charts that matter, drawn here; Grafana has the others.
 
 import { groupName } from '../model/groups.ts'
-import type { Heat, Point } from '../model/metrics-reader.ts'
+import type { Heat } from '../model/metrics-reader.ts'
+import { rangeOf, type TimeRange } from '../model/time-range.ts'
 import { page } from '../page.ts'
-import { bytes, clock, micros, short } from '../views/format.ts'
+import { gidsIn, type RecordedPoint as Point, pointsOf } from '../recorder/sample.ts'
+import { bytes, micros, short, time } from '../views/format.ts'
 import { HeatMap } from '../views/heat-map.tsx'
 import { colourOf, Empty, Notice, Panel } from '../views/layout.tsx'
-import { chart, type Series } from '../views/svg.ts'
+import { RangeLinks } from '../views/range-fields.tsx'
+import { Ignored } from '../views/search-fields.tsx'
+import { chart, GAP_MS, type Series } from '../views/svg.ts'
 
 type ChartsModel = {
+  readonly range: TimeRange
+  readonly stepMs: number
+  /** Why recording is incomplete. */
+  readonly problem: string | null
   readonly series: readonly { readonly gid: number; readonly points: readonly Point[] }[]
   /** Groups beyond those that one can tell apart. */
   readonly more: number
@@ -25,32 +33,42 @@ export const charts = page<ChartsModel>({
   section: 'charts',
   title: () => 'Metrics',
   isReloading: true,
-  async load({ services }) {
-    const { reader } = services
+  async load({ services, query }) {
+    const { reader, recorder, nowMs } = services
     const { config } = await reader.current()
-    const all = reader.metrics.gids.map(gid => ({ gid, points: reader.metrics.of(gid) }))
+    const range = rangeOf(query, nowMs(), '15m')
+    const { samples, stepMs } = await recorder.samples(range.from, range.to)
+    const all = gidsIn(samples).map(gid => ({ gid, points: pointsOf(samples, gid) }))
     const busiest = [...all]
       .sort((one, other) => weight(other.points) - weight(one.points))
       .slice(0, GROUPS_DRAWN)
     const series = busiest.sort((one, other) => one.gid - other.gid)
     return {
+      range,
+      stepMs,
+      problem: recorder.problem,
       series,
       more: all.length - series.length,
       grafana: services.grafana,
-      heat: reader.metrics.heat,
+      heat: samples.map(({ since, at, shards }) => {
+        const rates = new Map(Object.entries(shards).map(([shard, rate]) => [Number(shard), rate]))
+        return { since, at, rates }
+      }),
       shards: config?.shards.length ?? 0,
     }
   },
-  view: ({ grafana }, _context, part) => (
+  view: ({ grafana, range, problem }, _context, part) => (
     <>
       <h1>Metrics</h1>
+      {problem === null ? null : <Notice level="warn">{problem}</Notice>}
+      <Ignored fields={range.ignored} />
+      <RangeLinks path="/charts" range={range} />
       <p class="dim">
-        The last 15 minutes, collected only while a user is logged in. Prometheus keeps a longer
-        history;{' '}
+        The dashboard keeps these for 7 days. Prometheus has all other metrics;{' '}
         {grafana === null ? (
           'Grafana’s dashboards are in grafana/.'
         ) : (
-          <a href={grafana}>view it in Grafana.</a>
+          <a href={grafana}>view them in Grafana.</a>
         )}{' '}
         For troubleshooting, see the <a href="/runbook">runbook</a>.
       </p>
@@ -139,9 +157,13 @@ const CHARTS: readonly Chart[] = [
   },
 ]
 
-function Charts({ series, more }: ChartsModel) {
+function Charts({ series, more, stepMs }: ChartsModel) {
   if (series.every(({ points }) => points.length === 0))
-    return <Empty>The first data points appear within ten seconds.</Empty>
+    return (
+      <Empty>
+        No data in this time range. The first points appear 20 seconds after recording starts.
+      </Empty>
+    )
   return (
     <>
       {more > 0 ? (
@@ -170,7 +192,8 @@ function Charts({ series, more }: ChartsModel) {
                 series: drawn,
                 unit,
                 isBinary,
-                time: ms => clock(ms).slice(0, 8),
+                gapMs: GAP_MS + 2 * stepMs,
+                time: ms => time(ms).slice(5),
               })}
               <p class="dim">{lastText(drawn, unit)}</p>
             </Panel>

@@ -1,7 +1,7 @@
 // Which shards are asked for, and when: shards downwards, time to the right, darker where it is more.
 
 import type { Heat } from '../model/metrics-reader.ts'
-import { clock, short } from './format.ts'
+import { short, time } from './format.ts'
 import { markup } from './html.ts'
 import { Empty, Panel } from './layout.tsx'
 import { round } from './svg.ts'
@@ -18,7 +18,7 @@ export function HeatMap({
   readonly heat: readonly Heat[]
   readonly shards: number
 }) {
-  const max = Math.max(0, ...heat.flatMap(({ rates }) => [...rates.values()]))
+  const max = Math.max(0, ...heat.map(({ rates }) => Math.max(0, ...rates.values())))
   const [first, last] = [heat[0], heat.at(-1)]
   if (first === undefined || last === undefined || max === 0) {
     return (
@@ -36,9 +36,9 @@ export function HeatMap({
       note={`darker is busier; the peak is ${short(max)} operations per second`}
     >
       {markup(picture(heat, shards, max))}
-      <p class="dim">{`${clock(first.since).slice(0, 8)} to ${clock(last.at).slice(0, 8)}, shard 0 at the top.`}</p>
+      <p class="dim">{`${time(first.since)} to ${time(last.at)}, shard 0 at the top.`}</p>
       <p>
-        {'Now: '}
+        {'At the end: '}
         {hottest.length === 0 ? 'none' : null}
         {hottest.map(([shard, rate]) => (
           <>

@@ -7,25 +7,7 @@ import type { Finding, Level } from '../model/health.ts'
 import type { Section } from '../page.ts'
 import type { Html } from './html.ts'
 import { visible } from './html.ts'
-
-/** Those that a token opens; the others would be an error to who follows them. */
-function sectionsOf({ grant }: Session) {
-  if (grant.keyPrefix !== '') return SECTIONS.filter(([key]) => key === 'keys')
-  return SECTIONS.filter(([key]) => key !== 'settings' || grant.role === 'admin')
-}
-
-const SECTIONS: readonly (readonly [Section, string, string])[] = [
-  ['overview', '/', 'Overview'],
-  ['reconfigure', '/reconfigure', 'Reconfigure'],
-  ['configs', '/configs', 'Configurations'],
-  ['groups', '/groups', 'Groups'],
-  ['handoffs', '/handoffs', 'Handoffs'],
-  ['instances', '/instances', 'Instances'],
-  ['traces', '/traces', 'Traces'],
-  ['keys', '/keys', 'Keys'],
-  ['charts', '/charts', 'Metrics'],
-  ['settings', '/settings', 'Settings'],
-]
+import { Areas, Tabs } from './navigation.tsx'
 
 export type FrameOptions = {
   readonly title: string
@@ -75,6 +57,7 @@ export function Frame(options: FrameOptions) {
           Skip to content
         </a>
         {session === null ? null : <Head {...options} session={session} />}
+        {session === null ? null : <Tabs session={session} section={options.section} />}
         <main id="main" tabindex={-1}>
           {options.children}
         </main>
@@ -90,17 +73,7 @@ function Head({ session, section, cluster, live, twin }: FrameOptions & { sessio
       <a class="brand" href="/">
         Shardglass
       </a>
-      <nav aria-label="Pages">
-        <ul>
-          {sectionsOf(session).map(([key, href, text]) => (
-            <li>
-              <a href={href} aria-current={key === section ? 'page' : undefined}>
-                {text}
-              </a>
-            </li>
-          ))}
-        </ul>
-      </nav>
+      <Areas session={session} section={section} />
       <div class="who">
         {cluster === null ? null : (
           <span class="cluster" title={visible(cluster)}>

@@ -42,6 +42,8 @@ const SPARK_MS = 300_000
 export type ChartOptions = {
   readonly label: string
   readonly series: readonly Series[]
+  /** Samples further apart are not joined; default GAP_MS. */
+  readonly gapMs?: number
   /** Its round numbers are multiples of 1024. */
   readonly isBinary?: boolean
   /** How a value reads at the axis. */
@@ -53,7 +55,7 @@ export type ChartOptions = {
 const CHART = { width: 560, height: 180, left: 76, right: 552, top: 10, bottom: 156 } as const
 
 /** To the right is time: what was not looked at is as wide as it took. */
-export function chart({ label, series, unit, time, isBinary = false }: ChartOptions): Html {
+export function chart({ label, series, unit, time, isBinary = false, gapMs }: ChartOptions): Html {
   const all = series.flatMap(({ samples }) => samples)
   const max = niceMax(Math.max(0, ...all.map(({ value }) => value ?? 0)), isBinary)
   const [from, to] = [Math.min(...all.map(({ at }) => at)), Math.max(...all.map(({ at }) => at))]
@@ -64,7 +66,7 @@ export function chart({ label, series, unit, time, isBinary = false }: ChartOpti
     return `<path class="grid" d="M${left} ${y}H${right}"/><text x="${left - 6}" y="${y + 4}" text-anchor="end">${text}</text>`
   })
   const lines = series.map(({ samples, tone }) => {
-    const line = pathOf(samples, { left, right, top, bottom, max, from, to })
+    const line = pathOf(samples, { left, right, top, bottom, max, from, to }, gapMs)
     return `<path class="line ${tone}" d="${line}"/>`
   })
   const ends =
@@ -87,7 +89,7 @@ type Frame = {
   readonly to: number
 }
 
-function pathOf(samples: readonly Sample[], frame: Frame): string {
+function pathOf(samples: readonly Sample[], frame: Frame, gapMs = GAP_MS): string {
   const { left, right, top, bottom, max, from, to } = frame
   const perMs = (right - left) / Math.max(1, to - from)
   let path = ''
@@ -98,7 +100,7 @@ function pathOf(samples: readonly Sample[], frame: Frame): string {
       continue
     }
     const y = bottom - (Math.min(value, max) / (max || 1)) * (bottom - top)
-    const isJoined = before !== null && at - before <= GAP_MS
+    const isJoined = before !== null && at - before <= gapMs
     path += `${isJoined ? 'L' : 'M'}${round(right - (to - at) * perMs)} ${round(y)}`
     before = at
   }

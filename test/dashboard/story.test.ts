@@ -67,6 +67,7 @@ test('the link logs in, and the overview is live', async () => {
 })
 
 test('group 3 joins after a preview, and its shards arrive', async () => {
+  await page.getByRole('link', { name: 'Cluster', exact: true }).click()
   await page.getByRole('link', { name: 'Reconfigure' }).click()
   await press(/Plan the join/)
   await sees(/21 shards; fewer than 21 cannot balance the groups/)
@@ -271,6 +272,9 @@ test('the whole change of a shard by keyboard alone', async () => {
   await page.goto(`${site.url}/`)
   await page.keyboard.press('Tab')
   assert.is(await page.evaluate('document.activeElement.textContent.trim()'), 'Skip to content')
+  await tabTo(page, 'nav a[href="/groups"]')
+  await page.keyboard.press('Enter')
+  await page.waitForURL(/\/groups$/)
   await tabTo(page, 'nav a[href="/reconfigure"]')
   await page.keyboard.press('Enter')
   await page.waitForURL(/\/reconfigure$/)
@@ -307,6 +311,7 @@ const paths = () => [
   '/traces',
   '/keys?key=a',
   '/charts',
+  '/timeline',
   '/settings',
   '/runbook',
 ]

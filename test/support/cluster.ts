@@ -206,6 +206,8 @@ export class TestCluster {
       ...['--listen', listen, '--data', join(this.folder, 'dashboard')],
       ...['--tokens-file', join(this.folder, 'tokens.json')],
       ...['--link-token-file', join(this.folder, 'admin.token')],
+      // Earlier releases have no such flag.
+      ...(root === ROOT ? ['--peer-token-file', join(this.folder, 'peer.token')] : []),
       ...['--shardmasters', this.shardmasterUrls.join(), ...flags],
     ]
     return this.serve(new Child('dashboard').run(built('dashboard/start.js', all, root)), listen)

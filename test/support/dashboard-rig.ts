@@ -26,7 +26,9 @@ export class DashboardRig {
   readonly linkFile = join(this.folder, 'login.link')
   readonly auth: Auth
   readonly cluster: Simulated
-  readonly dashboard: AssembledDashboard
+  dashboard: AssembledDashboard
+  ownToken: string | null = null
+  private readonly create: () => AssembledDashboard
   readonly faults: unknown[] = []
   nowMs = 1_700_000_000_000
 
@@ -47,14 +49,24 @@ export class DashboardRig {
     const tokenFile = join(this.folder, 'admin.token')
     writeFileSync(tokenFile, TOKEN.admin, { mode: 0o600 })
     this.auth = createAuth({ tokens: readTokens(this.tokensFile), peerTokens: () => [] })
-    this.dashboard = createDashboard({
-      ...{ auth: this.auth, advertise, shardmasters: MASTERS, nodes },
-      ...{ archive, grafana: null, data: this.folder, tokensFile: this.tokensFile },
-      nowMs: () => this.nowMs,
-      onFault: error => void this.faults.push(error),
-      loginLink: new LoginLink({ url: advertise, file: this.linkFile, tokenFile }),
-      ask: this.cluster.ask,
-    })
+    this.create = () =>
+      createDashboard({
+        ...{ auth: this.auth, advertise, shardmasters: MASTERS, nodes },
+        ...{ archive, grafana: null, data: this.folder, tokensFile: this.tokensFile },
+        nowMs: () => this.nowMs,
+        ownToken: () => this.ownToken,
+        onFault: error => void this.faults.push(error),
+        loginLink: new LoginLink({ url: advertise, file: this.linkFile, tokenFile }),
+        ask: this.cluster.ask,
+      })
+    this.dashboard = this.create()
+  }
+
+  /** A new dashboard on the same folder. */
+  async restart(downMs = 0): Promise<void> {
+    await this.dashboard.close()
+    this.nowMs += downMs
+    this.dashboard = this.create()
   }
 
   /** As a browser that follows nothing by itself. */

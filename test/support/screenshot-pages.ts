@@ -7,6 +7,7 @@ export function pagesOf(at: {
   const { config, slot } = at
   return [
     ['overview', '/'],
+    ['timeline', '/timeline?from=15m'],
     ['reconfigure', '/reconfigure'],
     ['plan', '/reconfigure/plan?op=leave&gid=1'],
     ['configs', '/configs'],

@@ -1,0 +1,193 @@
+// Finds elections, restarts, membership changes, configurations and backups by comparing polls. What
+// it compares with is saved, so it also finds what changed while the dashboard was down.
+
+import { readFileSync } from 'node:fs'
+import { rename, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import * as z from 'zod'
+import type { ConfigView } from '../../server/client/clerk.ts'
+import type { ClusterView } from '../model/cluster-reader.ts'
+import type { GroupView } from '../model/groups.ts'
+import { answers, type NodeView } from '../model/node-status.ts'
+import { causeText } from '../model/observations.ts'
+import { plural } from '../views/format.ts'
+import { type EventKind, type EventLog, endOf, type TimelineEvent } from './event-log.ts'
+import { RETENTION_MS } from './journal.ts'
+import { theGroup } from './states.ts'
+
+const BASELINE = z.object({
+  /** By URL. */
+  nodes: z.record(
+    z.string(),
+    z.object({ startedAt: z.number(), incarnation: z.string(), version: z.string() }),
+  ),
+  /** By gid. */
+  groups: z.record(
+    z.string(),
+    z.object({ ballot: z.string(), leader: z.string(), voters: z.string() }),
+  ),
+})
+
+/** Times that are computed from an age vary by the duration of the request. */
+const JITTER_MS = 2_000
+/** Backups that follow each other this closely are one event. */
+const BACKUP_SERIES_MS = 600_000
+const CONFIG_KINDS: Readonly<Record<string, EventKind>> = {
+  move: 'move',
+  moves: 'move',
+  cancel: 'move',
+  cancelled: 'move',
+  address: 'membership',
+  restore: 'backup',
+}
+
+export class Changes {
+  private readonly log: EventLog
+  private readonly path: string
+  private readonly baseline: z.infer<typeof BASELINE>
+  private saved = ''
+  private lastBackup: TimelineEvent | undefined
+  /** URL → uptime at the last poll. */
+  private readonly uptimes = new Map<string, number>()
+
+  constructor(log: EventLog, folder: string) {
+    this.log = log
+    this.path = join(folder, 'baseline.json')
+    this.baseline = readBaseline(this.path)
+    this.lastBackup = log.between(0).find(({ id }) => id.startsWith('backup'))
+  }
+
+  /** `isAfterGap`: the previous poll was long ago, so the time of a change is not known. */
+  note(view: ClusterView, groups: readonly GroupView[], isAfterGap: boolean): void {
+    for (const node of view.nodes.filter(answers)) this.noteStart(node)
+    for (const group of groups) this.noteGroup(group, view.at, isAfterGap)
+    for (const [index, config] of view.recent.entries()) {
+      if (config.num > 0 && config.at > view.at - RETENTION_MS)
+        this.noteConfig(config, view.recent[index + 1])
+    }
+    if (view.config === null) return
+    const urls = new Set(view.nodes.map(({ url }) => url))
+    for (const url of Object.keys(this.baseline.nodes).filter(known => !urls.has(known))) {
+      delete this.baseline.nodes[url]
+      this.uptimes.delete(url)
+    }
+  }
+
+  noteBackup(at: number): void {
+    const last = this.lastBackup
+    if (last !== undefined && at <= endOf(last) + JITTER_MS) return
+    if (last !== undefined && at <= endOf(last) + BACKUP_SERIES_MS) {
+      this.lastBackup = {
+        ...last,
+        endedAt: at,
+        text: 'Backups were made, less than 10 minutes apart.',
+      }
+      return this.log.amend(this.lastBackup)
+    }
+    const text = 'A backup was made.'
+    this.lastBackup = {
+      id: `backup@${at}`,
+      at,
+      kind: 'backup',
+      level: 'note',
+      text,
+      href: null,
+      gids: [],
+    }
+    this.log.put(this.lastBackup)
+  }
+
+  /** Never rejects. */
+  async save(): Promise<void> {
+    const text = JSON.stringify(this.baseline)
+    if (text === this.saved) return
+    try {
+      await writeFile(`${this.path}.new`, text, { mode: 0o600 })
+      await rename(`${this.path}.new`, this.path)
+      this.saved = text
+    } catch {
+      // The journals in the same folder report the cause, and the next poll tries again.
+    }
+  }
+
+  private noteStart({ url, name, status, seenAt }: NodeView): void {
+    if (status === null || seenAt === null) return
+    const { gid, incarnation, version, uptimeSeconds } = status
+    const startedAt = Math.round(seenAt - 1000 * uptimeSeconds)
+    const known = this.baseline.nodes[url]
+    const lastUptime = this.uptimes.get(url) ?? 0
+    this.uptimes.set(url, uptimeSeconds)
+    const isYounger = uptimeSeconds < lastUptime
+    const shiftMs = startedAt - (known?.startedAt ?? 0)
+    if (!isYounger && Math.abs(shiftMs) <= JITTER_MS) return
+    this.baseline.nodes[url] = { startedAt, incarnation, version }
+    // A start before the node was last seen running is a drift between the clocks.
+    if (known === undefined || (!isYounger && shiftMs < 1000 * lastUptime)) return
+    const data = incarnation === known.incarnation ? '' : ' without its data'
+    const release = version === known.version ? '' : `, from version ${known.version} to ${version}`
+    this.log.put({
+      id: `restart/${url}@${startedAt}`,
+      at: startedAt,
+      kind: 'restart',
+      level: data === '' ? 'note' : 'warn',
+      text: `${name} restarted${data}${release}.`,
+      href: `/groups/${gid}`,
+      gids: [gid],
+      node: url,
+    })
+  }
+
+  private noteGroup({ gid, leader }: GroupView, at: number, isAfterGap: boolean): void {
+    if (!leader?.status) return
+    const { ballot, members } = leader.status
+    const voters = members
+      .map(({ replica }) => replica)
+      .sort()
+      .join(', ')
+    const known = this.baseline.groups[gid]
+    this.baseline.groups[gid] = { ballot, leader: leader.name, voters }
+    if (known === undefined) return
+    const put = (kind: EventKind, change: string): void => {
+      const text = `${change}${isAfterGap ? ', while nothing was recorded' : ''}.`
+      const href = `/groups/${gid}`
+      this.log.put({ id: `${kind}/${gid}@${at}`, at, kind, level: 'note', text, href, gids: [gid] })
+    }
+    if (ballot !== known.ballot) {
+      const former = known.leader === leader.name ? ' again' : `, replacing ${known.leader}`
+      put('election', `${leader.name} became leader of ${theGroup(gid)}${former}`)
+    }
+    if (voters !== known.voters)
+      put(
+        'membership',
+        `The voters of ${theGroup(gid)} changed from replicas ${known.voters} to ${voters}`,
+      )
+  }
+
+  private noteConfig(config: ConfigView, before: ConfigView | undefined): void {
+    const { num, at, shards, cause } = config
+    const id = `config/${num}@${at}`
+    if (this.log.has(id)) return
+    const moves = (before?.shards ?? []).flatMap((from, shard) => {
+      return shards[shard] === from ? [] : [[from, shards[shard] ?? 0]]
+    })
+    const effect = moves.length === 0 ? '' : `; ${plural(moves.length, 'shard')} reassigned`
+    const gids = [...moves.flat(), ...(typeof cause.gid === 'number' ? [cause.gid] : [])]
+    this.log.put({
+      id,
+      at,
+      kind: CONFIG_KINDS[String(cause.op)] ?? 'config',
+      level: 'note',
+      text: `Configuration ${num}: ${causeText(config)}${effect}.`,
+      href: `/configs/${num}`,
+      gids: before === undefined ? [] : [...new Set(gids)],
+    })
+  }
+}
+
+function readBaseline(path: string): z.infer<typeof BASELINE> {
+  try {
+    return BASELINE.parse(JSON.parse(readFileSync(path, 'utf8')))
+  } catch {
+    return { nodes: {}, groups: {} } // the first poll becomes the baseline
+  }
+}

@@ -1,0 +1,74 @@
+// Turns the states that hold at each poll into events with a start and an end.
+
+import type { EventLog, TimelineEvent } from './event-log.ts'
+
+/** Something that holds now. `at`: since when, if that is known. */
+export type State = Omit<TimelineEvent, 'id' | 'at' | 'endedAt' | 'key'> & {
+  readonly key: string
+  readonly at?: number
+}
+
+/** A state that is back this soon continues its event, so that flapping makes one row. */
+const FLAP_MS = 12_000
+/** The same across a restart, after which findings take a while to be established again. */
+const RESTART_MS = 60_000
+const SYMPTOMS_MAX = 12
+
+export class Episodes {
+  private readonly log: EventLog
+  /** key → its event, while that is ongoing or may be continued. */
+  private readonly latest = new Map<string, TimelineEvent>()
+
+  /** `stoppedAt`: when the previous process last recorded. */
+  constructor(log: EventLog, stoppedAt: number) {
+    this.log = log
+    for (const event of log.between(0)) {
+      if (event.endedAt === null) this.latest.set(event.key ?? event.id, event)
+    }
+    this.cutOff(stoppedAt)
+  }
+
+  /** Nothing was observed after that time. */
+  cutOff(at: number): void {
+    for (const [key, event] of this.latest) {
+      if (event.endedAt !== null) continue
+      this.save(key, { ...event, endedAt: Math.max(at, event.at), isCutOff: true })
+    }
+  }
+
+  update(states: readonly State[], now: number): void {
+    const current = new Set(states.map(({ key }) => key))
+    for (const [key, event] of this.latest) {
+      if (typeof event.endedAt === 'number') {
+        if (now - event.endedAt > (event.isCutOff ? RESTART_MS : FLAP_MS)) this.latest.delete(key)
+      } else if (!current.has(key)) this.save(key, { ...event, endedAt: now })
+    }
+    for (const state of states) this.hold(state, now)
+  }
+
+  private hold(state: State, now: number): void {
+    const { key, at = now } = state
+    const known = this.latest.get(key)
+    const symptoms = distinct([...(known?.symptoms ?? []), ...(state.symptoms ?? [])])
+    if (known?.endedAt === null && symptoms.length === (known.symptoms?.length ?? 0)) return
+    const event = known ?? { ...state, id: `${key}@${now}`, at }
+    this.save(key, { ...event, endedAt: null, isCutOff: undefined, symptoms })
+  }
+
+  private save(key: string, event: TimelineEvent): void {
+    this.latest.set(key, event)
+    this.log.put(event)
+  }
+}
+
+function distinct(texts: readonly string[]): string[] {
+  return [...new Map(texts.map(text => [withoutFigures(text), text])).values()].slice(
+    0,
+    SYMPTOMS_MAX,
+  )
+}
+
+/** What stays the same in a sentence whose measurements change. */
+export function withoutFigures(text: string): string {
+  return text.replace(/(?:(?<![\w:.])\d[\d.,]* ?(?:(?:[µm]?s|min|[mhdk]|[KMGT]i?B|B)\b ?)?)+/g, '#')
+}

@@ -1,0 +1,202 @@
+// An append-only series of JSON lines in segment files, bounded by age and size. A damaged line
+// costs that line alone. While the disk refuses writes, lines wait in memory.
+
+import { readdirSync, readFileSync, statSync } from 'node:fs'
+import { mkdir, open, readFile, rm } from 'node:fs/promises'
+import { join } from 'node:path'
+import type * as z from 'zod'
+import { isCode } from '../../server/credentials/secrets.ts'
+
+export const RETENTION_MS = 7 * 86_400_000
+
+const SEGMENT_MS = 3 * 3_600_000
+/** The size limit is reached with this many full segments. */
+const SEGMENTS = 64
+const PENDING_BYTES_MAX = 4 * 2 ** 20
+
+export type JournalOptions<T> = {
+  readonly folder: string
+  /** Prefix of its files, which includes the format version. */
+  readonly name: string
+  readonly schema: z.ZodType<T>
+  readonly bytesMax: number
+  /** Whether each write is synced, at the expense of nodes on the same disk. */
+  readonly isSynced?: boolean
+}
+
+type Segment = { readonly startedAt: number; bytes: number }
+type Line = { readonly at: number; readonly text: string }
+
+export class Journal<T> {
+  /** Why the last write failed; null after one that succeeded. */
+  problem: string | null = null
+  private readonly options: JournalOptions<T>
+  /** Oldest first. */
+  private readonly segments: Segment[]
+  private pending: Line[] = []
+  private pendingBytes = 0
+  private writing: Promise<void> = Promise.resolve()
+  private mayBeTorn = true
+
+  constructor(options: JournalOptions<T>) {
+    this.options = options
+    this.segments = this.listSegments()
+  }
+
+  get bytes(): number {
+    return this.segments.reduce((sum, { bytes }) => sum + bytes, 0)
+  }
+
+  get oldestAt(): number | null {
+    return this.segments[0]?.startedAt ?? null
+  }
+
+  /** When the last segment starts. */
+  get newestAt(): number | null {
+    return this.segments.at(-1)?.startedAt ?? null
+  }
+
+  /** Written by the next `flush`. When the buffer is full, the start of an incident is what stays. */
+  append(at: number, record: T): void {
+    if (this.pendingBytes >= PENDING_BYTES_MAX) return
+    const text = `${JSON.stringify(record)}\n`
+    this.pending.push({ at: Math.floor(at), text })
+    this.pendingBytes += text.length
+  }
+
+  /** Never rejects. */
+  flush(now: number): Promise<void> {
+    this.writing = this.writing.then(async () => {
+      try {
+        await this.prune(now)
+        await this.write()
+        this.problem = null
+      } catch (error) {
+        this.mayBeTorn = true
+        this.problem = causeOf(error)
+      }
+    })
+    return this.writing
+  }
+
+  /** For the start: the records of all segments that reach beyond that time. */
+  load(from: number): readonly T[] {
+    return this.overlapping(from, Number.POSITIVE_INFINITY).flatMap(segment => {
+      try {
+        return this.parse(readFileSync(this.pathOf(segment), 'utf8'))
+      } catch (error) {
+        this.problem = causeOf(error)
+        return []
+      }
+    })
+  }
+
+  /** A segment at a time, so also records around the range. One that is gone is a gap. */
+  async *read(from: number, to: number): AsyncIterable<readonly T[]> {
+    for (const segment of this.overlapping(from, to)) {
+      yield this.parse(await readFile(this.pathOf(segment), 'utf8').catch(() => ''))
+    }
+  }
+
+  private overlapping(from: number, to: number): readonly Segment[] {
+    return this.segments
+      .filter(({ startedAt }) => startedAt <= to && startedAt + SEGMENT_MS >= from)
+      .filter((_, index, all) => (all[index + 1]?.startedAt ?? from) >= from)
+  }
+
+  private parse(text: string): readonly T[] {
+    return text.split('\n').flatMap(line => {
+      try {
+        return line === '' ? [] : [this.options.schema.parse(JSON.parse(line))]
+      } catch {
+        return [] // torn by a crash, or damaged
+      }
+    })
+  }
+
+  private async write(): Promise<void> {
+    for (let [first] = this.pending; first !== undefined; [first] = this.pending) {
+      const segment = this.segmentFor(first.at)
+      const end = this.pending.findIndex(({ at }) => !covers(segment, at))
+      const lines = this.pending.slice(0, end < 0 ? undefined : end)
+      const text = lines.map(line => line.text).join('')
+      await this.appendTo(segment, text)
+      this.pending = this.pending.slice(lines.length)
+      this.pendingBytes -= text.length
+    }
+  }
+
+  private async appendTo(segment: Segment, text: string): Promise<void> {
+    if (this.mayBeTorn) await mkdir(this.options.folder, { recursive: true, mode: 0o700 })
+    const file = await open(this.pathOf(segment), 'a', 0o600)
+    try {
+      segment.bytes = (await file.stat()).size
+      const bytes = Buffer.from(this.mayBeTorn && segment.bytes > 0 ? `\n${text}` : text)
+      await file.appendFile(bytes)
+      if (this.options.isSynced === true) await file.datasync()
+      segment.bytes += bytes.length
+      this.mayBeTorn = false
+    } catch (error) {
+      // Or the retry would repeat the lines that did fit.
+      await file.truncate(segment.bytes).catch(() => undefined)
+      throw error
+    } finally {
+      await file.close()
+    }
+  }
+
+  /** Not always the last one: the clock may have been set back. */
+  private segmentFor(at: number): Segment {
+    const index = this.segments.findLastIndex(({ startedAt }) => startedAt <= at)
+    const known = this.segments[index]
+    if (known !== undefined && covers(known, at)) {
+      if (known.bytes < this.options.bytesMax / SEGMENTS || known.startedAt === at) return known
+    }
+    const segment = { startedAt: at, bytes: 0 }
+    this.segments.splice(index + 1, 0, segment)
+    return segment
+  }
+
+  private async prune(now: number): Promise<void> {
+    for (let [oldest] = this.segments; oldest !== undefined; [oldest] = this.segments) {
+      const isExpired = oldest.startedAt + SEGMENT_MS < now - RETENTION_MS
+      if (!isExpired && this.bytes + this.pendingBytes < this.options.bytesMax) return
+      await rm(this.pathOf(oldest), { force: true })
+      this.segments.shift()
+    }
+  }
+
+  private listSegments(): Segment[] {
+    const { folder, name } = this.options
+    const pattern = new RegExp(`^${name}-(\\d{1,15})\\.jsonl$`)
+    try {
+      return readdirSync(folder)
+        .flatMap(file => {
+          const time = pattern.exec(file)?.[1]
+          if (time === undefined) return []
+          return { startedAt: Number(time), bytes: statSync(join(folder, file)).size }
+        })
+        .sort((one, other) => one.startedAt - other.startedAt)
+    } catch (error) {
+      if (!isCode(error, 'ENOENT')) this.problem = causeOf(error)
+      return []
+    }
+  }
+
+  private pathOf({ startedAt }: Segment): string {
+    return join(this.options.folder, `${this.options.name}-${startedAt}.jsonl`)
+  }
+}
+
+function covers({ startedAt }: Segment, at: number): boolean {
+  return at >= startedAt && at < startedAt + SEGMENT_MS
+}
+
+export function isDiskFull(error: unknown): boolean {
+  return isCode(error, 'ENOSPC') || isCode(error, 'EDQUOT')
+}
+
+function causeOf(error: unknown): string {
+  if (isDiskFull(error)) return 'the disk is full'
+  return error instanceof Error ? error.message : String(error)
+}

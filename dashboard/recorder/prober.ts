@@ -1,0 +1,141 @@
+// Reads through every group as a client would, so that an outage counts even if no node is left to
+// report it. A probe is a linearizable read of an absent key: it needs a quorum and writes nothing.
+
+import { probeKeyIn, shardOfKey } from '../../ops/views/key-shards.ts'
+import type { ConfigView } from '../../server/client/clerk.ts'
+import type { Connections } from '../../server/client/connections.ts'
+import { readProblem } from '../../server/client/problem.ts'
+import type { ClusterView } from '../model/cluster-reader.ts'
+import type { GroupView } from '../model/groups.ts'
+import { answers } from '../model/node-status.ts'
+import { rejectsToken } from './reader-token.ts'
+
+export type Probe = {
+  readonly at: number
+  /** Null for the shardmasters, whose probe is the poll's query of the configuration. */
+  readonly ms: number | null
+  readonly error: string | null
+  readonly failingSince: number | null
+  readonly counts: { readonly ok: number; readonly failed: number }
+}
+
+/** Null: the token was rejected, which says nothing about the group. */
+type Result = Pick<Probe, 'ms' | 'error'> | null
+
+/** Polls come every 1 or 5 s, and a little early at times. */
+const INTERVAL_MS = 4_500
+/** For one replica, which forwards and retries by itself. Enough for an election. */
+const DEADLINE_MS = 2_000
+const RESPONSE_MS = 500
+/** No further replica is tried after this time. */
+const FAILOVER_MS = 3_000
+const STALE_MS = 30_000
+const TOKEN_REJECTED = new Set([401, 403, 429])
+
+export class Prober {
+  private readonly connections: Pick<Connections, 'exchange'>
+  private readonly nowMs: () => number
+  private readonly latest = new Map<number, Probe>()
+  private readonly keys = new Map<number, string>()
+  private readonly running = new Set<number>()
+  private startedAt = Number.NEGATIVE_INFINITY
+
+  constructor(connections: Pick<Connections, 'exchange'>, nowMs: () => number) {
+    this.connections = connections
+    this.nowMs = nowMs
+  }
+
+  /** By gid. Without a token nothing is probed, and old results must not pass for new ones. */
+  get results(): ReadonlyMap<number, Probe> {
+    return this.nowMs() - this.startedAt > STALE_MS ? new Map() : this.latest
+  }
+
+  /** Runs a round if one is due. */
+  async probe(view: ClusterView, groups: readonly GroupView[], token: string): Promise<void> {
+    const at = this.nowMs()
+    if (Math.abs(at - this.startedAt) < INTERVAL_MS) return
+    this.startedAt = at
+    const gids = new Set(groups.map(({ gid }) => gid))
+    for (const gid of this.latest.keys()) if (!gids.has(gid)) this.note(gid, at, null)
+    const idle = groups.filter(({ gid }) => !this.running.has(gid))
+    await Promise.all(
+      idle.map(async group => {
+        const { gid } = group
+        if (gid === 0) return this.note(gid, at, shardmasterResult(view))
+        const key = view.config === null ? null : this.keyFor(group, view.config)
+        if (key === null) return this.note(gid, at, null)
+        this.running.add(gid)
+        this.note(
+          gid,
+          at,
+          await this.read(group, key, token).finally(() => this.running.delete(gid)),
+        )
+      }),
+    )
+  }
+
+  /** Prefers a shard that is at rest: one that is moving or lost has findings of its own. */
+  private keyFor({ gid, held, assigned }: GroupView, config: ConfigView): string | null {
+    const served = held
+      .filter(
+        ({ phase, isLost, shard }) =>
+          phase === 'serving' && !isLost && config.shards[shard] === gid,
+      )
+      .map(({ shard }) => shard)
+    const shards = new Set(served.length > 0 ? served : assigned)
+    const known = this.keys.get(gid)
+    if (known !== undefined && shards.has(shardOfKey(known, config))) return known
+    const key = probeKeyIn(shards, config)
+    if (key !== null) this.keys.set(gid, key)
+    return key
+  }
+
+  private async read({ leader, replicas }: GroupView, key: string, token: string): Promise<Result> {
+    const headers = { authorization: `Bearer ${token}`, 'shardglass-timeout-ms': `${DEADLINE_MS}` }
+    const request = {
+      method: 'GET',
+      path: `/v1/kv?key=${encodeURIComponent(key)}`,
+      headers,
+    } as const
+    const startedAt = performance.now()
+    const elapsed = (): number => performance.now() - startedAt
+    let error = 'no replica responded'
+    let isRejected = false
+    for (const { url } of new Set([
+      ...(leader ? [leader] : []),
+      ...replicas.filter(answers),
+      ...replicas,
+    ])) {
+      if (elapsed() > FAILOVER_MS) break
+      const answer = await this.connections.exchange(url, request, {
+        timeoutMs: DEADLINE_MS + RESPONSE_MS,
+      })
+      if (answer.type === 'failed') continue
+      const problem = answer.status === 200 ? null : readProblem(answer.status, answer.body)
+      if (problem === null || problem.code === 'no-such-key') return { ms: elapsed(), error: null }
+      isRejected ||= TOKEN_REJECTED.has(answer.status)
+      error = problem.detail
+    }
+    return isRejected ? null : { ms: elapsed(), error }
+  }
+
+  private note(gid: number, at: number, result: Result): void {
+    if (result === null) {
+      this.latest.delete(gid)
+      this.keys.delete(gid)
+      return
+    }
+    const before = this.latest.get(gid)
+    const counts = { ok: 0, failed: 0, ...before?.counts }
+    counts[result.error === null ? 'ok' : 'failed'] += 1
+    const failingSince = result.error === null ? null : (before?.failingSince ?? at)
+    this.latest.set(gid, { at, ...result, failingSince, counts })
+  }
+}
+
+function shardmasterResult({ configError, nodes }: ClusterView): Result {
+  if (configError === null) return { ms: null, error: null }
+  return nodes.some(rejectsToken)
+    ? null
+    : { ms: null, error: 'no shardmaster returned the configuration' }
+}

@@ -1,0 +1,184 @@
+// Records the cluster after every poll, whether or not anybody is logged in.
+
+import type { Log } from '../../server/process/log.ts'
+import { lastBackupOf } from '../model/backups.ts'
+import type { ClusterReader } from '../model/cluster-reader.ts'
+import { groupsOf } from '../model/groups.ts'
+import { Changes } from './changes.ts'
+import { Episodes } from './episodes.ts'
+import { EventLog, type TimelineEvent } from './event-log.ts'
+import { RETENTION_MS } from './journal.ts'
+import type { Prober } from './prober.ts'
+import type { ReaderToken } from './reader-token.ts'
+import { rounded, rowOf, type Sample } from './sample.ts'
+import { SampleStore, type Samples } from './sample-store.ts'
+import { moves, outages, recorderTrouble, silentNodes } from './states.ts'
+
+export type RecorderOptions = {
+  readonly folder: string
+  readonly reader: ClusterReader
+  readonly prober: Prober
+  readonly token: ReaderToken
+  readonly nowMs: () => number
+  readonly log: Log
+}
+
+/** While no node yields metrics, samples hold the probes alone. */
+const SAMPLE_MS_MAX = 15_000
+/** Polls that are further apart leave a gap in the record. */
+const GAP_MS = 30_000
+
+export class Recorder {
+  private readonly options: RecorderOptions
+  private readonly store: SampleStore
+  private readonly eventLog: EventLog
+  private readonly episodes: Episodes
+  private readonly changes: Changes
+  private polledAt: number | null
+  private sampledAt: number
+  /** gid → the prober's counts at the last sample. */
+  private probeCounts = new Map<number, { readonly ok: number; readonly failed: number }>()
+  private isFirstPoll = true
+  private reported: string | null = null
+  private flushing: Promise<void> | null = null
+
+  constructor(options: RecorderOptions) {
+    const { folder, nowMs } = options
+    this.options = options
+    this.store = new SampleStore(folder, nowMs())
+    this.eventLog = new EventLog(folder, nowMs)
+    this.polledAt = this.store.lastAt
+    this.sampledAt = nowMs()
+    this.episodes = new Episodes(this.eventLog, this.polledAt ?? 0)
+    this.changes = new Changes(this.eventLog, folder)
+    this.report()
+  }
+
+  /** Why the record is incomplete, and the remedy; null while all is recorded. */
+  get problem(): string | null {
+    const cause = this.journals.find(({ problem }) => problem !== null)?.problem
+    if (cause === undefined) return this.options.token.problem
+    return `The dashboard cannot save its history in ${this.options.folder}: ${cause}. New records wait in memory, and are lost if it restarts.`
+  }
+
+  get bytes(): number {
+    return this.journals.reduce((sum, { bytes }) => sum + bytes, 0)
+  }
+
+  /** How far back the samples reach. */
+  get oldestAt(): number | null {
+    const times = [this.store.detail, this.store.rollups].flatMap(({ oldestAt }) => oldestAt ?? [])
+    return times.length === 0 ? null : Math.min(...times)
+  }
+
+  /** Newest first. */
+  events(from: number, to?: number): readonly TimelineEvent[] {
+    return this.eventLog.between(from, to)
+  }
+
+  samples(from: number, to: number): Promise<Samples> {
+    return this.store.between(from, to, this.options.nowMs())
+  }
+
+  onPoll(): void {
+    const { reader, prober } = this.options
+    const { view, metrics } = reader
+    this.changes.note(view, groupsOf(view), this.noteGap(view.at))
+    const backup = lastBackupOf(metrics.alarms.latest())
+    if (backup !== null && backup.at > view.at - RETENTION_MS) this.changes.noteBackup(backup.at)
+    const states = [
+      ...outages(prober.results),
+      ...silentNodes(view.nodes),
+      ...moves(reader.handoffs.list()),
+      ...recorderTrouble(this.problem),
+    ]
+    this.episodes.update(states, view.at)
+    this.takeSample(view.at)
+    this.eventLog.tick()
+    void this.flush()
+  }
+
+  /** A disk that hangs has one flush waiting for it, and never delays a poll. */
+  flush(): Promise<void> {
+    const now = this.options.nowMs()
+    this.flushing ??= Promise.all(this.journals.map(journal => journal.flush(now)))
+      .then(() => this.changes.save())
+      .then(() => {
+        this.flushing = null
+        this.report()
+      })
+    return this.flushing
+  }
+
+  async close(): Promise<void> {
+    await this.flushing
+    this.eventLog.saveAmendments()
+    await this.flush()
+  }
+
+  private get journals() {
+    return [this.eventLog.journal, this.store.detail, this.store.rollups]
+  }
+
+  private noteGap(now: number): boolean {
+    const { polledAt: at, isFirstPoll } = this
+    this.polledAt = now
+    this.isFirstPoll = false
+    if (at === null || at > now || (!isFirstPoll && now - at < GAP_MS)) return false
+    const text = isFirstPoll
+      ? 'Nothing was recorded: the dashboard restarted.'
+      : 'Nothing was recorded.'
+    this.episodes.cutOff(at)
+    this.eventLog.put({
+      id: `gap@${at}`,
+      at,
+      endedAt: now,
+      kind: 'recorder',
+      level: 'note',
+      text,
+      href: null,
+      gids: [],
+    })
+    return true
+  }
+
+  private takeSample(now: number): void {
+    const { metrics } = this.options.reader
+    const probes = this.options.prober.results
+    const isNew = ({ at }: { readonly at: number }): boolean => at > this.sampledAt && at <= now
+    const points = new Map(metrics.gids.map(gid => [gid, metrics.of(gid).findLast(isNew)]))
+    const scrapedAt = [...points.values()].find(Boolean)?.at
+    if (scrapedAt === undefined && Math.abs(now - this.sampledAt) < SAMPLE_MS_MAX) return
+    const at = scrapedAt ?? now
+    const since = Math.min(at, Math.max(this.sampledAt, at - GAP_MS))
+    const sample: Sample = { since, at, groups: {}, shards: {} }
+    for (const gid of new Set([...points.keys(), ...probes.keys()])) {
+      sample.groups[gid] = rowOf({ ...points.get(gid), ...this.probeFigures(gid) })
+    }
+    for (const [shard, rate] of metrics.heat.findLast(isNew)?.rates ?? [])
+      sample.shards[shard] = rounded(rate)
+    this.probeCounts = new Map([...probes].map(([gid, { counts }]) => [gid, counts]))
+    this.sampledAt = at
+    this.store.add(sample)
+  }
+
+  private probeFigures(gid: number): { readonly probe?: number; readonly probeFailed?: number } {
+    const last = this.options.prober.results.get(gid)
+    if (last === undefined) return {}
+    const before = this.probeCounts.get(gid)
+    const ok = Math.max(0, last.counts.ok - (before?.ok ?? 0))
+    const failed = Math.max(0, last.counts.failed - (before?.failed ?? 0))
+    return {
+      probeFailed: ok + failed === 0 ? Number(last.error !== null) : failed / (ok + failed),
+      ...(last.error === null && last.ms !== null && { probe: last.ms / 1000 }),
+    }
+  }
+
+  private report(): void {
+    const { problem } = this
+    if (problem === this.reported) return
+    this.reported = problem
+    if (problem === null) this.options.log('info', 'recording has resumed')
+    else this.options.log('warn', 'recording is incomplete', { reason: problem })
+  }
+}

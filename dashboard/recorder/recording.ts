@@ -1,0 +1,42 @@
+// Connects the recorder and the prober to the polls of the cluster.
+
+import { Connections } from '../../server/client/connections.ts'
+import { groupsOf } from '../model/groups.ts'
+import { Prober } from './prober.ts'
+import { Recorder, type RecorderOptions } from './recorder.ts'
+
+export type Recording = {
+  readonly recorder: Recorder
+  readonly prober: Prober
+  close(): Promise<void>
+}
+
+type RecordingOptions = Omit<RecorderOptions, 'prober'> & {
+  /** False where statuses do not come from the network. */
+  readonly isProbing: boolean
+  readonly onFault: (error: unknown) => void
+}
+
+export function createRecording(options: RecordingOptions): Recording {
+  const { reader, token, nowMs, onFault } = options
+  const connections = new Connections({ perNode: 1 })
+  const prober = new Prober(connections, nowMs)
+  const recorder = new Recorder({ ...options, prober })
+  const onPoll = (): void => {
+    const { view } = reader
+    token.note(view.nodes, view.at).catch(onFault)
+    const current = token.current()
+    if (options.isProbing && current !== null)
+      prober.probe(view, groupsOf(view), current).catch(onFault)
+    recorder.onPoll()
+  }
+  reader.changes.on('look', onPoll)
+  return {
+    recorder,
+    prober,
+    close: async () => {
+      reader.changes.off('look', onPoll)
+      await Promise.all([connections.close(), recorder.close()])
+    },
+  }
+}

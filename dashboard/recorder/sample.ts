@@ -1,0 +1,119 @@
+// The figures of all groups over one interval, as they are stored, and how intervals are merged.
+
+import * as z from 'zod'
+
+/** In stored order: append only. Latencies keep their peak, so that a spike shows at any scale. */
+const MERGES = {
+  requests: 'mean',
+  failed: 'mean',
+  instances: 'mean',
+  p50: 'mean',
+  p99: 'max',
+  sync: 'max',
+  keys: 'last',
+  bytes: 'last',
+  logBytes: 'last',
+  /** Seconds. */
+  probe: 'max',
+  /** Share of the probes. */
+  probeFailed: 'mean',
+} as const
+
+export type Figure = keyof typeof MERGES
+export type Figures = Readonly<Record<Figure, number | null>>
+export type RecordedPoint = Figures & { readonly at: number }
+
+const FIGURES = Object.keys(MERGES) as readonly Figure[]
+
+export const SAMPLE = z.object({
+  since: z.number(),
+  at: z.number(),
+  /** gid → its figures. */
+  groups: z.record(z.string(), z.array(z.number().nullable())),
+  /** shard → operations per second. */
+  shards: z.record(z.string(), z.number()),
+})
+
+export type Sample = z.infer<typeof SAMPLE>
+
+export function rowOf(figures: Partial<Figures>): (number | null)[] {
+  return FIGURES.map(name => {
+    const value = figures[name] ?? null
+    return value === null ? null : rounded(value)
+  })
+}
+
+export function rounded(value: number): number {
+  return value >= 100 ? Math.round(value) : Number(value.toPrecision(3))
+}
+
+export function gidsIn(samples: readonly Sample[]): readonly number[] {
+  const gids = new Set(samples.flatMap(({ groups }) => Object.keys(groups)))
+  return [...gids].map(Number).sort((one, other) => one - other)
+}
+
+export function pointsOf(samples: readonly Sample[], gid: number): readonly RecordedPoint[] {
+  return samples.map(({ at, groups }) => {
+    const entries = FIGURES.map((name, index) => [name, groups[gid]?.[index] ?? null])
+    return { at, ...(Object.fromEntries(entries) as Figures) }
+  })
+}
+
+/** The known values of a figure: of one group, or of all. */
+export function valuesOf({ groups }: Sample, figure: Figure, gid: number | null): number[] {
+  const index = FIGURES.indexOf(figure)
+  const rows = gid === null ? Object.values(groups) : [groups[gid]]
+  return rows.flatMap(row => row?.[index] ?? [])
+}
+
+/** One sample for each multiple of `stepMs` that has any, oldest first. */
+export function downsample(samples: readonly Sample[], stepMs: number): readonly Sample[] {
+  const buckets = new Map<number, Sample[]>()
+  for (const sample of samples.toSorted((one, other) => one.at - other.at)) {
+    const key = Math.floor(sample.at / stepMs)
+    const bucket = buckets.get(key) ?? []
+    bucket.push(sample)
+    buckets.set(key, bucket)
+  }
+  return [...buckets.values()].flatMap(bucket => (bucket.length === 1 ? bucket : merge(bucket)))
+}
+
+function merge(samples: readonly Sample[]): Sample {
+  const total = samples.reduce((sum, sample) => sum + weightOf(sample), 0)
+  const shards: Record<string, number> = {}
+  for (const sample of samples) {
+    for (const [shard, rate] of Object.entries(sample.shards)) {
+      shards[shard] = (shards[shard] ?? 0) + (rate * weightOf(sample)) / total
+    }
+  }
+  const rows = gidsIn(samples).map(gid => [
+    gid,
+    FIGURES.map(name => mergeFigure(samples, gid, name)),
+  ])
+  return {
+    since: samples[0]?.since ?? 0,
+    at: samples.at(-1)?.at ?? 0,
+    groups: Object.fromEntries(rows),
+    shards: Object.fromEntries(Object.entries(shards).map(([key, rate]) => [key, rounded(rate)])),
+  }
+}
+
+function mergeFigure(samples: readonly Sample[], gid: number, figure: Figure): number | null {
+  const index = FIGURES.indexOf(figure)
+  let [sum, weight, max, last] = [0, 0, 0, 0]
+  for (const sample of samples) {
+    const value = sample.groups[gid]?.[index] ?? null
+    if (value === null) continue
+    sum += value * weightOf(sample)
+    weight += weightOf(sample)
+    max = Math.max(max, value)
+    last = value
+  }
+  if (weight === 0) return null
+  if (MERGES[figure] === 'mean') return rounded(sum / weight)
+  return MERGES[figure] === 'max' ? max : last
+}
+
+function weightOf({ since, at }: Sample): number {
+  return Math.max(1, at - since)
+}

@@ -1,0 +1,59 @@
+// What holds at one poll, in the words of the timeline: silent nodes, outages, moves and findings.
+
+import type { Moving } from '../model/handoff-tracker.ts'
+import type { NodeView } from '../model/node-status.ts'
+import { plural } from '../views/format.ts'
+import type { State } from './episodes.ts'
+import type { Probe } from './prober.ts'
+import { rejectsToken } from './reader-token.ts'
+
+export function theGroup(gid: number): string {
+  return gid === 0 ? 'the shardmasters' : `group ${gid}`
+}
+
+/** One that has never responded may only be starting; if not, a finding says so. */
+export function silentNodes(nodes: readonly NodeView[]): readonly State[] {
+  return nodes.flatMap((node): State[] => {
+    const { url, name, status, error } = node
+    if (status === null || error === null || rejectsToken(node) || status.machine.isSafeToStop)
+      return []
+    const { gid, role } = status
+    const text = `${name} (${role} of ${theGroup(gid)}) did not respond: ${error}.`
+    const href = `/groups/${gid}`
+    return [{ key: `node/${url}`, kind: 'node', level: 'warn', text, href, gids: [gid], node: url }]
+  })
+}
+
+export function outages(probes: ReadonlyMap<number, Probe>): readonly State[] {
+  return [...probes].flatMap(([gid, { error, failingSince: at }]): State[] => {
+    if (at === null) return []
+    const text = `Reads through ${theGroup(gid)} failed: ${error}.`
+    const href = `/groups/${gid}`
+    return [{ key: `outage/${gid}`, at, kind: 'outage', level: 'bad', text, href, gids: [gid] }]
+  })
+}
+
+/** One for each configuration whose shards are still in transit. */
+export function moves(handoffs: readonly Moving[]): readonly State[] {
+  const open = handoffs.filter(({ phase }) => phase !== 'arrived')
+  return [...new Set(open.map(({ config }) => config))].map(config => {
+    const own = open.filter(handoff => handoff.config === config)
+    const [only] = own.length === 1 ? own : []
+    const what = only
+      ? `Shard ${only.shard} was moving from group ${only.from} to group ${only.to}`
+      : `${plural(own.length, 'shard')} were moving`
+    return {
+      key: `move/${config}`,
+      kind: 'move',
+      level: 'note',
+      text: `${what} for configuration ${config}.`,
+      href: `/handoffs?config=${config}`,
+      gids: [...new Set(own.flatMap(({ from, to }) => [from, to]))],
+    }
+  })
+}
+
+export function recorderTrouble(text: string | null): readonly State[] {
+  if (text === null) return []
+  return [{ key: 'recorder', kind: 'recorder', level: 'warn', text, href: null, gids: [] }]
+}

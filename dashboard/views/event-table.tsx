@@ -1,0 +1,72 @@
+// Recorded events as a table.
+
+import { around, linkTo } from '../model/time-range.ts'
+import type { EventKind, TimelineEvent } from '../recorder/event-log.ts'
+import { seconds, time } from './format.ts'
+import { visible } from './html.ts'
+import { Table, Time } from './layout.tsx'
+
+export const KIND_NAMES: Readonly<Record<EventKind, string>> = {
+  finding: 'Finding',
+  outage: 'Outage',
+  election: 'Election',
+  restart: 'Restart',
+  node: 'Node down',
+  config: 'Configuration',
+  move: 'Move',
+  membership: 'Membership',
+  backup: 'Backup',
+  recorder: 'Recording',
+}
+
+export function EventTable(props: {
+  readonly events: readonly TimelineEvent[]
+  readonly now: number
+}) {
+  return (
+    <div class="stacked">
+      <Table label="Events" head={['Start (UTC)', 'Duration', 'Kind', 'What happened']}>
+        {props.events.map(event => (
+          <Row event={event} now={props.now} />
+        ))}
+      </Table>
+    </div>
+  )
+}
+
+function Row({ event, now }: { readonly event: TimelineEvent; readonly now: number }) {
+  const { at, endedAt = at, kind, level, text, href, action, symptoms = [] } = event
+  const severity = level === 'bad' ? 'Critical' : 'Warning'
+  return (
+    <tr>
+      <td>
+        <a href={linkTo('/timeline', around(at, endedAt ?? now))}>
+          <Time ms={at} text={time(at).slice(5)} />
+        </a>
+      </td>
+      <td>{durationText(event, now)}</td>
+      <td class={level}>{kind === 'finding' ? <b>{severity}</b> : KIND_NAMES[kind]}</td>
+      <td class="wrap">
+        <p>
+          {visible(text)} {href === null ? null : <a href={href}>details</a>}
+        </p>
+        {action === undefined ? null : (
+          <details>
+            <summary>{symptoms.length === 0 ? 'What to do' : 'What to do, and symptoms'}</summary>
+            <p>{visible(action)}</p>
+            {symptoms.map(symptom => (
+              <p class="dim">{visible(symptom)}</p>
+            ))}
+          </details>
+        )}
+      </td>
+    </tr>
+  )
+}
+
+function durationText({ at, endedAt, isCutOff }: TimelineEvent, now: number): string {
+  if (endedAt === undefined) return ''
+  const text = seconds(Math.max(1, Math.round(((endedAt ?? now) - at) / 1000)))
+  if (endedAt === null) return `${text}, ongoing`
+  return isCutOff ? `at least ${text}` : text
+}

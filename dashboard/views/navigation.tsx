@@ -1,0 +1,78 @@
+// The navigation: a few areas in the header, and the pages of the current one as tabs below it.
+
+import type { Session } from '../auth/session.ts'
+import type { Section } from '../page.ts'
+
+type Tab = readonly [section: Section, href: string, text: string]
+type Area = { readonly name: string; readonly tabs: readonly [Tab, ...Tab[]] }
+
+const AREAS: readonly Area[] = [
+  { name: 'Overview', tabs: [['overview', '/', 'Overview']] },
+  {
+    name: 'Timeline',
+    tabs: [
+      ['timeline', '/timeline', 'Events'],
+      ['charts', '/charts', 'Metrics'],
+    ],
+  },
+  {
+    name: 'Cluster',
+    tabs: [
+      ['groups', '/groups', 'Groups'],
+      ['configs', '/configs', 'Configurations'],
+      ['handoffs', '/handoffs', 'Handoffs'],
+      ['reconfigure', '/reconfigure', 'Reconfigure'],
+    ],
+  },
+  {
+    name: 'Traces',
+    tabs: [
+      ['traces', '/traces', 'Spans'],
+      ['instances', '/instances', 'Instances'],
+    ],
+  },
+  { name: 'Keys', tabs: [['keys', '/keys', 'Keys']] },
+  { name: 'Settings', tabs: [['settings', '/settings', 'Settings']] },
+]
+
+type Place = { readonly session: Session; readonly section: Section | null }
+
+/** Those that the token may open. */
+function areasOf({ grant }: Session): readonly Area[] {
+  if (grant.keyPrefix !== '') return AREAS.filter(area => has(area, 'keys'))
+  return AREAS.filter(area => !has(area, 'settings') || grant.role === 'admin')
+}
+
+function has({ tabs }: Area, section: Section | null): boolean {
+  return tabs.some(([key]) => key === section)
+}
+
+export function Areas({ session, section }: Place) {
+  return (
+    <nav aria-label="Pages">
+      <ul>
+        {areasOf(session).map(area => (
+          <li>
+            <a href={area.tabs[0][1]} aria-current={has(area, section) ? 'true' : undefined}>
+              {area.name}
+            </a>
+          </li>
+        ))}
+      </ul>
+    </nav>
+  )
+}
+
+export function Tabs({ session, section }: Place) {
+  const area = areasOf(session).find(one => has(one, section))
+  if (area === undefined || area.tabs.length === 1) return null
+  return (
+    <nav class="tabs" aria-label={`${area.name} pages`}>
+      {area.tabs.map(([key, href, text]) => (
+        <a href={href} aria-current={key === section ? 'page' : undefined}>
+          {text}
+        </a>
+      ))}
+    </nav>
+  )
+}

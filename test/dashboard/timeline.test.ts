@@ -1,0 +1,180 @@
+import { rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { Changes } from '../../dashboard/recorder/changes.ts'
+import { withoutFigures } from '../../dashboard/recorder/episodes.ts'
+import { EventLog } from '../../dashboard/recorder/event-log.ts'
+import { DashboardRig, TOKEN } from '../support/dashboard-rig.ts'
+import { serving, urlsOf } from '../support/simulated-asker.ts'
+
+const test = suite('the recorder and the timeline')
+const [A, B, C] = urlsOf(1)
+let rig: DashboardRig
+
+test.before.each(async () => {
+  rig = new DashboardRig()
+  rig.ownToken = 'own'
+  await poll()
+})
+
+test.after.each(async () => {
+  await rig.stop()
+  assert.equal(rig.faults, [])
+})
+
+async function poll(times = 1) {
+  for (let count = 0; count < times; count++) {
+    rig.nowMs += 5_000
+    age(5)
+    await rig.dashboard.services.reader.refresh()
+    await rig.dashboard.services.recorder.flush()
+  }
+}
+
+function age(seconds) {
+  for (const [url, { uptimeSeconds }] of rig.cluster.statuses)
+    change(url, { uptimeSeconds: uptimeSeconds + seconds })
+}
+
+function change(url, fields) {
+  rig.cluster.statuses.set(url, { ...rig.cluster.statuses.get(url), ...fields })
+}
+
+async function restart(seconds) {
+  await rig.restart(1000 * seconds)
+  age(seconds)
+  await poll()
+}
+
+async function get(path) {
+  const { cookie } = await rig.login(TOKEN.reader)
+  return (await rig.get(path, { cookie })).text()
+}
+
+const events = async (query = '') => JSON.parse(await get(`/timeline.json?${query}`)).events
+const texts = async kind => (await events(`kind=${kind}`)).map(({ text }) => text)
+
+test('a crash with nobody logged in is on the timeline after a restart of the dashboard', async () => {
+  const former = rig.cluster.statuses.get(A)
+  rig.cluster.statuses.delete(A)
+  change(B, { role: 'leader', ballot: '2.1' })
+  await poll(4)
+  change(A, { ...former, role: 'follower', uptimeSeconds: 0, incarnation: 'new' })
+  await poll(4)
+  await restart(600)
+  assert.equal(await texts('election'), [
+    '127.0.1.2:4000 became leader of group 1, replacing 127.0.1.1:4000.',
+  ])
+  assert.equal(await texts('restart'), ['127.0.1.1:4000 restarted without its data.'])
+  assert.equal(await texts('config'), ['Configuration 2: join of group 2 by admin.'])
+  assert.equal(await texts('recorder'), ['Nothing was recorded: the dashboard restarted.'])
+  assert.equal(
+    (await events('kind=node')).map(({ at, endedAt, node }) => [node, endedAt - at]),
+    [[A, 20_000]],
+  )
+  assert.equal(await events('kind=election&gid=2'), [])
+  assert.equal(await events('kind=election&from=5m'), [])
+  assert.match(await get('/timeline'), '(leader of group 1) did not respond: not reachable.')
+})
+
+test('what changed while the dashboard was down is found, and marked', async () => {
+  await poll(3)
+  const { members } = rig.cluster.statuses.get(A)
+  change(A, { ballot: '5.0', members: members.slice(0, 2) })
+  change(C, { uptimeSeconds: -30, version: '9.0.0' })
+  await restart(60)
+  assert.match((await texts('election')).join(), /group 1 again, while nothing was recorded/)
+  assert.match((await texts('membership')).join(), /from replicas 0, 1, 2 to 0, 1/)
+  const [event, ...others] = await events('kind=restart')
+  assert.equal([rig.nowMs - event.at, others], [35_000, []])
+  assert.match(event.text, 'from version 0.1.0 to 9.0.0')
+})
+
+test('a flapping node is one event, and a clock that jumps is no restart', async () => {
+  const status = rig.cluster.statuses.get(C)
+  for (let round = 0; round < 5; round++) {
+    rig.cluster.statuses.delete(C)
+    await poll()
+    change(C, { ...status, uptimeSeconds: rig.cluster.statuses.get(A).uptimeSeconds })
+    await poll()
+  }
+  rig.nowMs += 20_000
+  await poll()
+  assert.is((await events('kind=node')).length, 1)
+  assert.equal(await events('kind=restart'), [])
+})
+
+test('a stuck move continues across a short restart, and is cut off by a long one', async () => {
+  const { machine } = rig.cluster.statuses.get(A)
+  const shards = [{ ...serving(0), phase: 'leaving', config: 3, peer: 2 }]
+  change(A, { machine: { ...machine, shards } })
+  await poll(4)
+  await restart(2)
+  const [move, ...others] = await events('kind=move')
+  assert.match(move.text, 'Shard 0 was moving from group 1 to group 2')
+  assert.equal([move.endedAt, others], [null, []])
+  change(A, { machine })
+  await restart(600)
+  assert.match(await get('/timeline?kind=move'), /at least \d+ s/)
+})
+
+test('a continuous backup is one event', () => {
+  const log = new EventLog(rig.folder, () => rig.nowMs)
+  const changes = new Changes(log, rig.folder)
+  for (const seconds of [0, 0.3, 3_600, 3_610, 3_620])
+    changes.noteBackup(rig.nowMs + 1000 * seconds)
+  assert.equal(
+    log.between(0).map(({ at, endedAt = at }) => endedAt - at),
+    [20_000, 0],
+  )
+})
+
+test('a sentence is the same whatever it measures, but not whichever node it names', () => {
+  assert.is(withoutFigures('kv1a takes 950 ms.'), withoutFigures('kv1a takes 1 min 2.5 s.'))
+  assert.is.not(withoutFigures('kv1a is slow'), withoutFigures('kv2a is slow'))
+})
+
+test('without a token of its own the dashboard says what to do', async () => {
+  assert.not.match(await get('/timeline'), 'logged in')
+  rig.ownToken = null
+  for (const path of ['/timeline', '/charts'])
+    assert.match(await get(path), /records only while a user is logged in.*--peer-token-file/)
+})
+
+test("nodes that reject its token are no outage, and are polled with a user's", async () => {
+  const { status } = rig.cluster.ask
+  rig.cluster.ask.status = async (url, token) =>
+    url === C && token === 'own' ? { error: 'token rejected' } : status(url)
+  await poll()
+  assert.equal(await events('kind=node'), [])
+  await poll()
+  assert.ok(rig.dashboard.services.reader.view.nodes.every(({ error }) => error === null))
+  assert.match(await get('/timeline'), /token is rejected by 127.0.1.3:4000.*--reader-token-file/)
+})
+
+test('a folder that cannot be written is reported, and its events are saved later', async () => {
+  const folder = join(rig.folder, 'history')
+  rmSync(folder, { recursive: true })
+  writeFileSync(folder, '')
+  await restart(1)
+  change(A, { ballot: '2.0' })
+  await poll()
+  assert.match(await get('/timeline'), /cannot save its history.*became leader/)
+  rmSync(folder)
+  await poll()
+  assert.is(rig.dashboard.services.recorder.problem, null)
+  await restart(1)
+  assert.is((await events('kind=election')).length, 1)
+})
+
+test('filters that are not understood are named', async () => {
+  assert.match(
+    await get('/timeline?from=yesterday&gid=x&kind=y'),
+    /Ignored filters: from “yesterday”.*group.*kind/,
+  )
+  for (const query of ['from=1h&to=2h', 'from=2999-01-01', 'to=0'])
+    assert.match(await get(`/timeline?${query}`), 'Ignored filters: the time range', query)
+})
+
+test.run()
