@@ -30,6 +30,7 @@ import { shardkvCalls } from '../server/shardkv/calls.ts'
 import { createShardkvMachine } from '../server/shardkv/machine.ts'
 import type { ShardkvRequest } from '../server/shardkv/operation.ts'
 import type { ShardkvReply } from '../server/shardkv/reply.ts'
+import { topRoute } from '../server/telemetry/keys/top-route.ts'
 import { heldFor } from '../server/telemetry/metrics/metric-sources.ts'
 import { shardkvSources } from '../server/telemetry/metrics/shardkv-metrics.ts'
 import { READING_MS } from '../server/telemetry/node-telemetry.ts'
@@ -52,6 +53,7 @@ async function start(life: Life): Promise<Running> {
     mayBeginEmpty: options.storage === 'memory' || (options.beginEmpty && 'once'),
   })
   const config = () => machine.config()
+  const shardCount = () => config()?.shards.length ?? 0
   const places = new KeyPlaces(config)
   const addresses = new Addresses({ cluster, gid, peers, shardmasters, config })
   const node = await startNode<ShardkvRequest, ShardkvReply>(
@@ -65,7 +67,8 @@ async function start(life: Life): Promise<Running> {
       ownMetrics: ({ traffic, events, nowMicros }) =>
         shardkvSources({
           status: heldFor(READING_MS, () => machine.status()),
-          shardCount: () => machine.config()?.shards.length ?? 0,
+          shardCount,
+          expiryBacklog: () => machine.dueKeys.backlog(nowMicros()),
           shards: events.shards,
           traffic,
           nowMicros,
@@ -81,9 +84,16 @@ async function start(life: Life): Promise<Running> {
       addresses,
       isJoining: found !== null,
       formerUrl: found?.formerUrl ?? null,
-      createApp: parts =>
+      createApp: ({ counted: { events, nowMicros }, moreRoutes = [], ...parts }) =>
         createShardkvApp({
           ...parts,
+          moreRoutes: [
+            ...moreRoutes,
+            topRoute({
+              shardCount,
+              report: query => events.shards.byKey.activity.report(query, nowMicros()),
+            }),
+          ],
           gateway: createGateway({
             ...parts.gatewayOptions,
             groups: () => machine.config()?.groups ?? {},

@@ -36,6 +36,7 @@ export function SpanFigure({ spans }: { readonly spans: readonly ArchivedSpan[] 
 
 export function labelOf({ name, node, attributes }: ArchivedSpan): string {
   const side = attributes[ATTR.side]
+  if (side === 'waiter') return `lock wait, shard ${attributes[ATTR.shard]}`
   return `${side === undefined ? name : sideText(String(side))} ${node}`
 }
 

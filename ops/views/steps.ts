@@ -189,6 +189,7 @@ function handoffText(span: ArchivedSpan, event: Event, part: number): string {
 function atomicSteps(span: ArchivedSpan): readonly Step[] {
   const { attributes: of, events } = span
   const shard = `shard ${String(of[ATTR.shard])}`
+  if (of[ATTR.side] === 'waiter') return [lockWaitStep(span)]
   return events.map((event, at) => {
     const where = `in slot ${textIn(event, ATTR.slot)}`
     const { atMicros } = event
@@ -204,6 +205,18 @@ function atomicSteps(span: ArchivedSpan): readonly Step[] {
     if (name === EVENT.held) return 'locks its keys'
     if (name === EVENT.decided) return `coordinator decision: ${String(of[ATTR.outcome] ?? '?')}`
     return of[ATTR.outcome] === 'done' ? 'commits its writes' : 'unlocks its keys, unchanged'
+  }
+}
+
+function lockWaitStep(span: ArchivedSpan): Step {
+  const { attributes: of, startMicros, durationMicros } = span
+  const verb = of[ATTR.outcome] === 'timeout' ? 'timed out after' : 'waited'
+  const text = `shard ${String(of[ATTR.shard])} ${verb} ${durationText(durationMicros)} behind another transaction's lock`
+  return {
+    atMicros: startMicros + durationMicros,
+    sinceMicros: startMicros,
+    who: whoOf(span),
+    text,
   }
 }
 

@@ -4,7 +4,7 @@
 import { assert } from '../base/assert.ts'
 import { LATENCY_SECONDS, MarkedTally } from '../base/tally.ts'
 import type { Answer } from './exchange.ts'
-import { PROBLEM_CODES } from './gate/problem.ts'
+import { PROBLEM_CODES, type ProblemCode } from './gate/problem.ts'
 
 /** What a request asks for; `other` is all that no route has a name for, and what does not exist. */
 export const REQUEST_OPS = [
@@ -34,6 +34,18 @@ export type BatchOpName = (typeof BATCH_OPS)[number]
 export const ANSWER_CODES: readonly string[] = ['ok', ...PROBLEM_CODES]
 const CODE_PLACES = new Map(ANSWER_CODES.map((code, place) => [code, place]))
 
+/** Problems that are ours: the request was right, and was not served. Alerts count them. */
+export const FAILURES: readonly ProblemCode[] = [
+  'internal',
+  'no-leader',
+  'no-group',
+  'shard-moving',
+  'overloaded',
+  'not-ready',
+  'timeout',
+  'disk-full',
+]
+
 /** Problems of an operation that was run: their time is that of the operation. */
 const RUN = new Set(['no-such-key', 'condition-failed'])
 
@@ -52,6 +64,25 @@ type Passing = {
 /** What counts of an answer. */
 type Result = Pick<Answer, 'problem' | 'slot' | 'group'>
 
+export const WATCH_STATES = ['live', 'catching-up', 'stalled'] as const
+
+/** The changes that a watch has buffered for its client, and the age of the oldest. */
+export type WatchBacklog = {
+  readonly state: (typeof WATCH_STATES)[number]
+  readonly bytes: number
+  readonly lagMs: number
+}
+
+/**
+ * What a batch is counted as, given the codes of its operations (undefined: ok). Its status is 200 in any case, and a
+ * Clerk batches by itself, so an outage would otherwise count as success.
+ */
+export function codeOfBatch(codes: ReadonlySet<ProblemCode | undefined>): ProblemCode | undefined {
+  const all = [...codes]
+  const failure = all.find(code => code !== undefined && FAILURES.includes(code))
+  return failure ?? (all.some(code => code === undefined || RUN.has(code)) ? undefined : all[0])
+}
+
 export class Traffic {
   /** Requests that got in, and those that ended in whatever way. */
   begun = 0
@@ -62,6 +93,7 @@ export class Traffic {
   readonly internalStreams = new Set<AbortController>()
   /** reason → `reset` events sent to watches. */
   readonly watchResets = new Map<string, number>()
+  readonly watches = new Set<{ backlog(): WatchBacklog }>()
   bytesIn = 0
   bytesOut = 0
   /** Key operations that were run for this node's clients. */

@@ -266,6 +266,7 @@ export class HostedReplica<Request, Reply> {
       version,
       backend: host,
       traffic: telemetry.traffic,
+      counted: telemetry,
       trace: tracing?.requests,
       moreRoutes: [
         ...leaderRoutes({

@@ -19,6 +19,7 @@ export type AppParts<Request, Reply> = AppOptions &
   StatusRoutesOptions & {
     readonly gatewayOptions: GatewayOptions<Request, Reply>
     readonly backend: Backend<Request, Reply>
+    readonly counted: Counted
     readonly trace: RequestTrace | undefined
   }
 

@@ -3,8 +3,13 @@
 // catches up, old commands are told too: `loggedMs` is the wall time that the command's leader logged.
 
 import { unreachable } from '../base/assert.ts'
+import type { KeyEvent } from './key-event.ts'
 import type { RecoveryEvent } from './recovery/event.ts'
 import type { Change, ShardState } from './shard.ts'
+
+/** `timeout`: it did not get its locks in time, or a disk was full. `abandoned`: a participant found it stalled. */
+export const ABORT_REASONS = ['check-failed', 'not-a-number', 'timeout', 'abandoned'] as const
+export type AbortReason = (typeof ABORT_REASONS)[number]
 
 type RequestName = { readonly client: string; readonly number: number }
 
@@ -17,6 +22,7 @@ type AtomicStep = RequestName & {
 
 export type ShardkvEvent =
   | RecoveryEvent
+  | KeyEvent
   /** On the leader: the configuration is known, and not in this group's log yet. */
   | { readonly type: 'configHeard'; readonly config: number }
   | {
@@ -146,6 +152,7 @@ export type ShardkvEvent =
       readonly type: 'atomicDecided'
       /** `late`: others held its keys for too long. */
       readonly outcome: 'done' | 'failed' | 'late'
+      readonly reason?: AbortReason
       /** Others that hold their keys for it. */
       readonly others: number
     } & AtomicStep)

@@ -22,6 +22,9 @@ type Accounts = {
   readonly held: HeldKeys
 }
 
+/** Shards with keys that are past their TTL, and by how much the oldest of those keys is. */
+export type ExpiryBacklog = { readonly shards: number; readonly overdueMs: number }
+
 const MS = 1000
 /** Between two looks, so that one slot deletes what ended meanwhile. */
 const PAUSE_MICROS = 250 * MS
@@ -38,6 +41,7 @@ export class DueKeys {
   private readonly firsts = new Map<number, number>()
   private earliest = Number.POSITIVE_INFINITY
   private isProposed = false
+  private isLeading = false
   private askedAt = 0
   private nextAt = 0
   private wake = Number.POSITIVE_INFINITY
@@ -55,6 +59,7 @@ export class DueKeys {
 
   /** Another leader may have begun. */
   clear(): void {
+    this.isLeading = false
     this.isProposed = false
     this.nextAt = 0
     this.wake = Number.POSITIVE_INFINITY
@@ -86,6 +91,7 @@ export class DueKeys {
     if (this.firsts.size === 0 || this.isProposed) return
     const { time } = this.state
     const now = time.at(micros)
+    this.isLeading = true
     const dueAt = Math.min(time.microsAt(this.earliest), this.askedAt + KEEP_MICROS)
     const at = Math.max(this.nextAt, dueAt)
     if (micros < at) {
@@ -95,6 +101,19 @@ export class DueKeys {
     this.askedAt = micros
     const command = { type: 'lapse', time: now, shards: this.dueBy(now) } as const
     this.isProposed = context.propose(encodeCommand(command), null) === 'taken'
+  }
+
+  /** Empty on a follower, which does not measure the group's time. */
+  backlog(micros: number): ExpiryBacklog {
+    const backlog = { shards: 0, overdueMs: 0 }
+    if (!this.isLeading) return backlog
+    for (const [shard, at] of this.firsts) {
+      const overdueMs = (micros - this.state.time.microsAt(at)) / MS
+      if (overdueMs < 0 || !isServed(this.state.shard(shard))) continue
+      backlog.shards += 1
+      backlog.overdueMs = Math.max(backlog.overdueMs, overdueMs)
+    }
+    return backlog
   }
 
   private dueBy(now: number): readonly number[] {

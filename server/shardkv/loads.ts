@@ -1,5 +1,12 @@
 // How many requests each shard gets, for plans that even them out (shardmaster/balance.ts). Each replica
-// counts what it runs or answers; the leader's word counts.
+// counts what it runs or answers; the leader's word counts. It also reports a sample of the keys, and their conflicts.
+
+import type { ByteString } from '../base/bytes.ts'
+import type { MachineContext } from '../base/machine.ts'
+import type { Condition } from './operation.ts'
+import { Sampler } from './sampler.ts'
+
+type Context = Pick<MachineContext<never>, 'now' | 'isLeader' | 'event'>
 
 const SECOND = 1e6
 /** The means are those of about so long. */
@@ -9,8 +16,39 @@ export class Loads {
   private counts = new Map<number, number>()
   private readonly rates = new Map<number, number>()
   private countedAt: number | null = null
+  private readonly sampler = new Sampler()
 
-  add(shard: number): void {
+  onRead(shard: number, key: ByteString, context: Context): void {
+    this.add(shard)
+    this.sample(shard, key, false, context)
+  }
+
+  /** A write, or a transaction's check. Every replica applies it, so only the leader samples it. */
+  onApplied(shard: number, key: ByteString, isWrite: boolean, context: Context): void {
+    this.add(shard)
+    if (context.isLeader) this.sample(shard, key, isWrite, context)
+  }
+
+  /**
+   * A condition failed on a key at `version`. Only a version that another writer has replaced is a conflict: to find
+   * a lock taken, or a job already deleted, is a normal result that nobody retries at once.
+   */
+  onUnmet(
+    shard: number,
+    { key, condition }: { readonly key: ByteString; readonly condition: Condition },
+    version: number,
+    context: Context,
+  ): void {
+    const isConflict = condition.type === 'ifVersion' && condition.version > 0 && version > 0
+    if (isConflict && context.isLeader) context.event({ type: 'keyConflicted', shard, key })
+  }
+
+  private sample(shard: number, key: ByteString, isWrite: boolean, context: Context): void {
+    const weight = this.sampler.weigh(context.now.micros)
+    if (weight > 0) context.event({ type: 'keySampled', shard, key, isWrite, weight })
+  }
+
+  private add(shard: number): void {
     this.counts.set(shard, (this.counts.get(shard) ?? 0) + 1)
   }
 

@@ -87,7 +87,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
   private readonly feeds: Feeds
   private readonly writes: Writes
   private readonly expiry: SessionExpiry
-  private readonly dueKeys: DueKeys
+  readonly dueKeys: DueKeys
   private readonly loader: RestoreLoader
   private readonly held: HeldKeys
   private readonly holds: Holds

@@ -22,8 +22,14 @@ type Parts = {
   readonly waits: LockWaits
 }
 
-/** `asOf`: locks of later slots are ignored. `met` collects the locks that block the read. */
-type View = { readonly asOf: number; readonly met?: Lock[] }
+type View = {
+  /** Locks of later slots are ignored. */
+  readonly asOf: number
+  /** Collects the locks that block the read. */
+  readonly met?: Lock[]
+  /** When a read is repeated: the keys that have not been counted as load yet. */
+  readonly uncounted?: ReadonlySet<ByteString>
+}
 
 const EVERY_LOCK: View = { asOf: Number.POSITIVE_INFINITY }
 const NO_LOCK: View = { asOf: -1 }
@@ -56,10 +62,12 @@ export class Reads {
     const { state, waits } = this.parts
     const asOf = state.slot
     const locks: Lock[] = []
-    const reply = this.read(request, context, { asOf, met: locks })
-    const resume = (later: Context) => later.reply(id, this.read(request, later, { asOf }))
+    const reply = this.read(request, context, { asOf, met: locks, uncounted: new Set() })
+    const uncounted = new Set(locks.map(({ item }) => item.key))
+    const resume = (later: Context) =>
+      later.reply(id, this.read(request, later, { asOf, uncounted }))
     const isBatch = request.type === 'gets'
-    if (!waits.add({ locks, isBatch, resume }, context)) context.reply(id, reply)
+    if (!waits.add({ waiter: 'read', locks, isBatch, resume }, context)) context.reply(id, reply)
   }
 
   private readPage(request: ListRequest, context: Context, view: View): ShardkvReply {
@@ -95,7 +103,7 @@ export class Reads {
       view.met?.push(lock)
       return { type: 'keyHeld' }
     }
-    loads.add(shard)
+    if (view.uncounted?.has(key) !== false) loads.onRead(shard, key, context)
     const { slot } = state
     const stored = context.store.find(dataKey(shard, key))
     if (stored === undefined) return { type: 'noSuchKey', slot }

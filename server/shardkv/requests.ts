@@ -144,7 +144,8 @@ export class Requests {
       later.reply(id, taken === 'overloaded' ? { type: taken } : notLeader(later))
     }
     const locks = this.locksOn(request, context)
-    return this.parts.waits.add({ locks, isBatch: request.type === 'writes', resume }, context)
+    const isBatch = request.type === 'writes'
+    return this.parts.waits.add({ waiter: 'write', locks, isBatch, resume }, context)
   }
 
   private locksOn(request: Writing, { store }: Context): readonly Lock[] {

@@ -57,7 +57,7 @@ export class Writes {
     const record = state.shard(shard)
     const isHeld = record.underWay > 0 && held.of(shard, write.key, transaction) !== null
     if (isHeld) return { type: 'keyHeld' }
-    loads.add(shard)
+    loads.onApplied(shard, write.key, true, context)
     if (write.ttlMs > 0) {
       state.time.pass(write.time, context)
       dueKeys.note(shard, state.time.latest + write.ttlMs)
@@ -67,6 +67,9 @@ export class Writes {
     const options = { shard, applied, transaction, sessions, recent, time, changed }
     const result = runWrite(write, record, options)
     if (result.isRepeated) context.event({ type: 'requestRepeated', shard })
+    else if (result.reply.type === 'conditionFailed') {
+      loads.onUnmet(shard, write, result.reply.version, context)
+    }
     if (result.isNewSession) state.sessions.add(shard, 1)
     if (result.isChanged) state.countChanged(shard)
     if (changed !== null) changes.note(shard, changed)

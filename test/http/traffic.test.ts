@@ -3,7 +3,7 @@
 import { connect } from 'node:net'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { Traffic } from '../../server/http/traffic.ts'
+import { codeOfBatch, Traffic } from '../../server/http/traffic.ts'
 import { KvNode, rawExchange, TOKENS, withServer } from '../support/kv-node.ts'
 import { ShardmasterNode } from '../support/shardmaster-node.ts'
 import { until } from '../support/wal-run.ts'
@@ -131,7 +131,7 @@ test('operations of a batch count on their own, those that are left out too', as
     'delete no-such-key': 1,
     'cas condition-failed': 1,
   })
-  assert.equal(counts(traffic), { 'batch ok': 2 })
+  assert.equal(counts(traffic), { 'batch ok': 1, 'batch timeout': 1 })
   assert.is(shardsOf(traffic.shardOps), 5)
   assert.equal([traffic.reads, traffic.writes], [2, 3])
 })
@@ -183,6 +183,13 @@ test('shardmasters count their own operations', async () => {
   assert.is(found['config ok'], 2)
   assert.is(found['history ok'], 1)
   assert.is(found['leave not-found'], 1)
+})
+
+test('a batch counts as its first failure, and as ok only if an operation was executed', () => {
+  const codeOf = (...codes) => codeOfBatch(new Set(codes))
+  assert.is(codeOf(undefined, 'wrong-group', 'no-leader', 'timeout'), 'no-leader')
+  assert.is(codeOf('wrong-group', 'no-such-key'), undefined)
+  assert.is(codeOf('wrong-group'), 'wrong-group')
 })
 
 test.run()

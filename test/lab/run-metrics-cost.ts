@@ -117,6 +117,7 @@ const registry = telemetry.registry(
   shardkvSources({
     status: () => status,
     shardCount: () => SHARDS,
+    expiryBacklog: () => ({ shards: 0, overdueMs: 0 }),
     shards: events.shards,
     traffic,
     nowMicros: telemetry.nowMicros,

@@ -38,7 +38,7 @@ export const LOCKED_KEY_MUTANTS: readonly Mutant[] = [
     name: 'read-waits-for-later-locks',
     row: 'shards',
     file: READS,
-    find: 'this.read(request, later, { asOf })',
+    find: 'this.read(request, later, { asOf, uncounted })',
     replace: 'this.read(request, later)',
     by: by('reads do not wait for transactions'),
   },

@@ -5,9 +5,34 @@ import type { Mutant } from './mutant.ts'
 const EVENTS = 'test/telemetry/metrics/event-metrics.test.ts'
 const REGISTRY = 'test/telemetry/metrics/metric-registry.test.ts'
 const TRAFFIC = 'test/http/traffic.test.ts'
+const KEYS = 'test/telemetry/keys.test.ts'
 const SESSIONS = 'test/shardkv/session-counts.test.ts'
 
 export const METRIC_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'top-names-keys-of-other-tenants',
+    row: 'metrics',
+    file: 'server/telemetry/keys/top-route.ts',
+    find: "grant?.keyPrefix ?? ''",
+    replace: "''",
+    by: { file: KEYS, test: 'names only the keys' },
+  },
+  {
+    name: 'top-takes-claimed-jobs-for-conflicts',
+    row: 'metrics',
+    file: 'server/shardkv/loads.ts',
+    find: ' && version > 0',
+    replace: '',
+    by: { file: KEYS, test: 'a lost version check' },
+  },
+  {
+    name: 'failed-batch-counted-as-ok',
+    row: 'metrics',
+    file: 'server/http/routes/kv-batch.ts',
+    find: '{ problem: code }',
+    replace: '{}',
+    by: { file: TRAFFIC, test: 'operations of a batch count' },
+  },
   {
     name: 'request-of-a-lost-client-in-flight-for-ever',
     row: 'metrics',

@@ -33,7 +33,7 @@ export const OBSERVE_MUTANTS: readonly Mutant[] = [
   {
     name: 'timeouts-no-errors',
     row: 'observe',
-    file: 'server/telemetry/metrics/families-requests.ts',
+    file: 'server/http/traffic.ts',
     find: "  'timeout',\n  'disk-full',",
     replace: "  'disk-full',",
     by: CASES,

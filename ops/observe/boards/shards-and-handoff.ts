@@ -2,6 +2,7 @@
 
 import type { Board, Panel } from '../board.ts'
 import { bucketsOf, chosen, inCluster, maxBy, quantileWithin, rateOf, sumBy } from '../query.ts'
+import { BACKLOGS, HOT_KEYS } from './keys.ts'
 
 const GROUP = 'group {{group}}'
 /** What only a leader knows for certain: followers apply a little later. */
@@ -412,5 +413,7 @@ export const SHARDS_AND_HANDOFF: Board = {
     { title: 'Configurations', panels: configurations },
     { title: 'Handoffs', panels: handoffs },
     { title: 'Shards', panels: shards },
+    HOT_KEYS,
+    BACKLOGS,
   ],
 }

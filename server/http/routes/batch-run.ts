@@ -10,7 +10,14 @@ import { bytesOf, type NumberedWrite, type ShardkvRequest } from '../../shardkv/
 import { isFinal, type KeyReply, type KeysReply, replyAlone } from '../../shardkv/reply.ts'
 import { BATCH_ANSWER_BYTES_MAX } from '../gate/bounds.ts'
 import { TOO_MANY_WRITES } from '../gate/headers.ts'
-import { forAttempt, type Problem, problem, problemBody, statusOf } from '../gate/problem.ts'
+import {
+  forAttempt,
+  type Problem,
+  type ProblemCode,
+  problem,
+  problemBody,
+  statusOf,
+} from '../gate/problem.ts'
 import type { BatchOp } from './kv-batch.ts'
 import { countRun, type KvRoutesOptions, replyProblem } from './kv-replies.ts'
 
@@ -41,6 +48,8 @@ export class BatchRun {
   readonly results: BatchResult[] = []
   /** The system did not do one of them that it owed: a problem of the 500s. */
   isFailed = false
+  /** Of its operations, in the order in which they ended; undefined: ok. */
+  readonly codes = new Set<ProblemCode | undefined>()
   private readonly options: KvRoutesOptions
   private readonly terms: BatchTerms
   private valueBytes = 0
@@ -188,6 +197,7 @@ export class BatchRun {
   private end({ op, index }: Placed, found: BatchResult | Problem): boolean {
     const isRefused = 'code' in found
     this.options.traffic.batchOp(op.name, isRefused ? found.code : undefined)
+    this.codes.add(isRefused ? found.code : undefined)
     if (!isRefused) {
       this.results[index] = found
       return false

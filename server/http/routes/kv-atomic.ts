@@ -30,7 +30,7 @@ import {
   writeOf,
 } from './json-operations.ts'
 import { ATOMIC_DOC } from './kv-docs.ts'
-import { isFailed, type KvRoutesOptions, replyProblem } from './kv-replies.ts'
+import { countRun, isFailed, type KvRoutesOptions, replyProblem } from './kv-replies.ts'
 
 export const ATOMIC_SCHEMA = z.strictObject({
   checks: z.array(VERSIONED_KEY).max(ATOMIC_KEYS_MAX).default([]),
@@ -77,6 +77,9 @@ async function handleAtomic(
     // It had no effect. Only who has given the number can choose another one.
     const isOver = given !== null || performance.now() >= deadlineAt
     if (heard.reply?.type === 'givenUp' && !isOver) continue
+    for (const { key, write } of heard.reply?.type === 'givenUp' ? [] : items) {
+      countRun(options.traffic, write === null, heard.reply, options.describe(key).shard)
+    }
     return answerOf(options, exchange, { heard, ...body, isDirect: terms.isDirect })
   }
 }

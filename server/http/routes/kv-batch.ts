@@ -30,7 +30,7 @@ import { isProblem, type Problem, problem } from '../gate/problem.ts'
 import { checkedKey } from '../gate/target.ts'
 import { PLACELESS } from '../request-trace.ts'
 import { contentHeaders, jsonAnswer, type Route } from '../route.ts'
-import type { BatchOpName } from '../traffic.ts'
+import { type BatchOpName, codeOfBatch } from '../traffic.ts'
 import { BatchRun } from './batch-run.ts'
 import {
   BATCH_OPERATION,
@@ -87,13 +87,15 @@ async function handleBatch(
   const headers = exchange.traced(isFailed, () => {
     return { op: 'batch', outcome, ...PLACELESS, attempts: [], tries: 1 }
   })
+  const code = codeOfBatch(batch.codes)
+  const counted = code === undefined ? {} : { problem: code }
   if (!isCompact) {
     const items = results.map((result, index) => shown(result, ops[index]?.write === null))
-    return jsonAnswer({ results: items }, headers)
+    return { ...jsonAnswer({ results: items }, headers), ...counted }
   }
   const own = [...contentHeaders(COMPACT_BATCH_TYPE), ...headers]
   const hasTtls = exchange.header('accept')?.replaceAll(' ', '').includes(COMPACT_BATCH_WITH_TTL)
-  return { status: 200, headers: own, body: encodeBatchResults(results, hasTtls) }
+  return { status: 200, headers: own, body: encodeBatchResults(results, hasTtls), ...counted }
 }
 
 function batchProblem(

@@ -92,6 +92,7 @@ class Watches {
       page: after => (isExact ? pageOfKey : pageOfPrefix)(options, prefix, after),
       permits: isExact ? this.keyPermits(shardOf(prefix)) : this.pagePermits,
       hasOldNodes: () => this.hasOldNodes(),
+      open: options.traffic.watches,
       onReset: reason => watchResets.set(reason, (watchResets.get(reason) ?? 0) + 1),
     }
   }

@@ -4,6 +4,7 @@
 import type { ByteString } from '../../base/bytes.ts'
 import { isHiddenEntry } from '../../base/lock-entries.ts'
 import type { Change } from '../../shardkv/recent.ts'
+import type { WatchBacklog } from '../traffic.ts'
 import type { Listener } from './audience.ts'
 import { CatchUp, type CatchUpClient } from './catch-up.ts'
 import type { ClusterFeed } from './cluster-feed.ts'
@@ -28,6 +29,8 @@ export class Follower implements Listener, CatchUpClient {
   private bytes = 0
   /** Of `bytes`, those from the feed. Catching up is bounded by `hasRoom` instead. */
   private fedBytes = 0
+  /** When the oldest waiting change was buffered, ms. */
+  private bufferedAt = 0
   private failure: Error | null = null
   private catchUp: CatchUp | null = null
   /** shard → version, where the client has come further than the feed. */
@@ -70,6 +73,14 @@ export class Follower implements Listener, CatchUpClient {
     if (this.catchUp !== null || this.stalledShards > 0) return false
     if (shard !== null) return feed.versionOf(shard) !== UNKNOWN
     return !feed.place.versions.includes(UNKNOWN)
+  }
+
+  backlog(): WatchBacklog {
+    const { bytes, failure } = this
+    const lagMs = bytes === 0 ? 0 : performance.now() - this.bufferedAt
+    if (this.stalledShards > 0) return { state: 'stalled', bytes, lagMs }
+    const isLive = failure === null && this.lastKey === null && this.isLive
+    return { state: isLive ? 'live' : 'catching-up', bytes, lagMs }
   }
 
   get stalledShards(): number {
@@ -174,6 +185,7 @@ export class Follower implements Listener, CatchUpClient {
   private buffer(changes: readonly Told[]): number {
     if (this.failure !== null || changes.length === 0) return 0
     const before = this.bytes
+    if (before === 0) this.bufferedAt = performance.now()
     for (const { bytes } of changes) this.bytes += bytes
     this.waiting.push(changes)
     if (this.bytes >= this.wakeBytes) this.wake()

@@ -18,6 +18,8 @@ export type WatchSources = ListingSources & {
   /** The cluster may still have nodes that accept only the old format of cursors. */
   readonly hasOldNodes: () => boolean
   readonly onReset: (reason: ResetReason) => void
+  /** Where metrics find the open watches. */
+  readonly open?: Set<Pick<Follower, 'backlog'>>
   readonly heartbeatMs?: number
   readonly cutOffMs?: number
   readonly tickMs?: number
@@ -69,7 +71,7 @@ class Watch {
   }
 
   async *events(signal: AbortSignal): AsyncGenerator<string> {
-    const { feed, shardOf, onReset } = this.sources
+    const { feed, shardOf, onReset, open } = this.sources
     const { prefix, isExact, after, hasListing, ping } = this.watched
     // At once, so that the client and what is between know that the stream is open.
     yield `retry: 1000\n: changes\n\n${ping}`
@@ -78,6 +80,7 @@ class Watch {
     while (!signal.aborted) {
       const follower = new Follower(feed, prefix, isExact ? shardOf(prefix) : null)
       this.follower = follower
+      open?.add(follower)
       try {
         const origin = this.begin(follower, reason === null ? after : null)
         if (reason !== null) {
@@ -96,6 +99,7 @@ class Watch {
         reason = error.reason
       } finally {
         follower.end()
+        open?.delete(follower)
       }
     }
   }

@@ -5,7 +5,7 @@ import { unreachable } from '../../base/assert.ts'
 import type { ByteString } from '../../base/bytes.ts'
 import type { Applied, MachineContext } from '../../base/machine.ts'
 import type { StoreReader, StoreTransaction } from '../../base/store.ts'
-import type { ShardkvEvent } from '../event.ts'
+import type { AbortReason, ShardkvEvent } from '../event.ts'
 import type { DueKeys } from '../expiry.ts'
 import type { Changes } from '../handoff/changes.ts'
 import {
@@ -26,7 +26,7 @@ import type { RunReply, ShardkvReply } from '../reply.ts'
 import { isServed } from '../shard.ts'
 import type { GroupState } from '../state.ts'
 import { isMet, replace, valueAfter } from '../value.ts'
-import type { HeldKeys } from './held-keys.ts'
+import type { HeldKeys, Lock } from './held-keys.ts'
 import { encodeResults, type WriteResult } from './results.ts'
 import {
   decodeDecision,
@@ -41,10 +41,10 @@ import {
 type Of<Type extends Task['type']> = Extract<Task, { type: Type }>
 type Context = MachineContext<ShardkvReply>
 
-type Teller = Pick<Context, 'event' | 'isLeader'>
+type Teller = Pick<Context, 'event' | 'isLeader' | 'now'>
 /** What is told of a step; where, when and by whom is added. */
 type Told =
-  | Pick<Extract<ShardkvEvent, { type: 'atomicDecided' }>, 'type' | 'outcome' | 'others'>
+  | Pick<Extract<ShardkvEvent, { type: 'atomicDecided' }>, 'type' | 'outcome' | 'others' | 'reason'>
   | Pick<Extract<ShardkvEvent, { type: 'atomicFinished' }>, 'type' | 'isDone'>
   | { readonly type: 'atomicHeld' }
 
@@ -78,11 +78,16 @@ export class Holds {
 
   /** Whether somebody else holds one of them. */
   isBusy(txn: Txn, items: readonly Item[], store: Pick<StoreReader, 'range'>): boolean {
-    const { held } = this.accounts
-    return items.some(({ key }) => {
-      const hold = held.of(this.shardOf(key), key, store)
-      return hold !== null && !isSame(hold.txn, txn)
-    })
+    return this.blockerOf(txn, items, store) !== null
+  }
+
+  /** The first lock of another transaction on one of them. */
+  blockerOf(txn: Txn, items: readonly Item[], store: Pick<StoreReader, 'range'>): Lock | null {
+    for (const { key } of items) {
+      const lock = this.accounts.held.of(this.shardOf(key), key, store)
+      if (lock !== null && !isSame(lock.txn, txn)) return lock
+    }
+    return null
   }
 
   private shardOf(key: ByteString): number {
@@ -100,7 +105,6 @@ export class Holds {
     if (!this.isServed(task.shard)) return ELSEWHERE
     if (this.accounts.state.isRestoring) return ELSEWHERE
     if (time > 0) this.accounts.state.time.pass(time, context)
-    this.accounts.loads.add(task.shard)
     switch (task.type) {
       case 'hold':
         return this.hold(task, place, context)
@@ -132,7 +136,7 @@ export class Holds {
     const { held } = this.accounts
     const isHeld = items.some(({ key }) => held.of(shard, key, transaction) !== null)
     if (isHeld) return { type: 'held' }
-    const reply = this.whyNot(items, place)
+    const reply = this.check(items, place, teller)
     if (reply !== null) return { type: 'failed', reply }
     for (const item of items) {
       held.add(shard, { txn, item }, transaction)
@@ -158,12 +162,13 @@ export class Holds {
       if (!own.every(shard => this.isServed(shard))) return ELSEWHERE
       if (this.isBusy(txn, items, transaction)) return BUSY
     }
-    const reason = failure ?? this.whyNot(items, place)
+    const reason = failure ?? this.check(items, place, teller)
     if (reason !== null) {
       const reply = { ...reason, slot }
       this.remember(txn.home, txn, reply, place)
       const outcome = reason.type === 'givenUp' ? 'late' : 'failed'
-      tell({ type: 'atomicDecided', outcome, others: others.length }, at, place, teller)
+      const abort = { outcome, reason: abortReason(reason), others: others.length } as const
+      tell({ type: 'atomicDecided', ...abort }, at, place, teller)
       return { type: 'decided', reply }
     }
     const results: WriteResult[] = []
@@ -224,7 +229,8 @@ export class Holds {
     if (!isDone && this.lookUp(shard, txn, place).type === 'new') {
       const { slot } = place.applied
       this.remember(shard, txn, { type: 'givenUp', slot }, place)
-      tell({ type: 'atomicDecided', outcome: 'late', others: 1 }, { txn, shard }, place, teller)
+      const abort = { outcome: 'late', reason: 'abandoned', others: 1 } as const
+      tell({ type: 'atomicDecided', ...abort }, { txn, shard }, place, teller)
     }
     return { type: 'settled', isDone: isDone || this.hasCommitted(txn, place) }
   }
@@ -258,6 +264,19 @@ export class Holds {
       place.transaction.put(shardPrefix(home) + key, encodeDecision({ txn, others: left }))
       this.note(home, [key])
     }
+  }
+
+  /** `whyNot`, with each key counted as load on its shard. */
+  private check(items: readonly Item[], place: Place, teller: Teller): RunReply | null {
+    const { loads } = this.accounts
+    const reply = this.whyNot(items, place)
+    for (const item of items) {
+      const shard = this.shardOf(item.key)
+      loads.onApplied(shard, item.key, item.write !== null, teller)
+      const hasFailed = reply?.type === 'checkFailed' && reply.key === item.key
+      if (hasFailed) loads.onUnmet(shard, item, reply.version, teller)
+    }
+    return reply
   }
 
   /** What keeps it from happening; null: nothing. */
@@ -364,6 +383,11 @@ function tell(
   const { client, number } = txn
   const { slot, wallMs: loggedMs } = applied
   event({ ...told, client, number, shard, slot, loggedMs, isLeader })
+}
+
+function abortReason({ type }: RunReply): AbortReason {
+  if (type === 'givenUp') return 'timeout'
+  return type === 'notNumber' ? 'not-a-number' : 'check-failed'
 }
 
 function committed(results: readonly WriteResult[], slot: number): RunReply {

@@ -9,6 +9,7 @@ import type { HeldKeys, Lock } from './held-keys.ts'
 type Context = MachineContext<ShardkvReply>
 
 type Wait = {
+  readonly waiter: 'read' | 'write'
   readonly locks: readonly Lock[]
   /** The request has other keys too, which a stuck transaction must not slow down. */
   readonly isBatch: boolean
@@ -16,10 +17,12 @@ type Wait = {
   readonly resume: (context: Context) => void
 }
 
+type Waiting = Wait & { readonly since: number; readonly until: number }
+
 export class LockWaits {
   private readonly held: HeldKeys
   /** In order of arrival, which is also the order of their deadlines. */
-  private readonly waiting = new Set<Wait & { readonly until: number }>()
+  private readonly waiting = new Set<Waiting>()
   /** When a request first met the lock, µs. */
   private readonly metAt = new WeakMap<Lock, number>()
 
@@ -39,7 +42,7 @@ export class LockWaits {
     const isRecent = (lock: Lock) => micros - (this.metAt.get(lock) ?? 0) < LOCK_STUCK_MS * 1000
     const locks = wait.isBatch ? wait.locks.filter(isRecent) : wait.locks
     if (locks.length === 0 || this.waiting.size >= LOCK_WAITS_MAX) return false
-    this.waiting.add({ ...wait, locks, until: micros + LOCK_WAIT_MS * 1000 })
+    this.waiting.add({ ...wait, locks, since: micros, until: micros + LOCK_WAIT_MS * 1000 })
     return true
   }
 
@@ -50,7 +53,21 @@ export class LockWaits {
     for (const wait of this.waiting) {
       if (isLeader && now.micros < wait.until && wait.locks.some(isHeld)) continue
       this.waiting.delete(wait)
+      if (isLeader) report(wait, wait.locks.find(isHeld), context)
       wait.resume(context)
     }
   }
+}
+
+/** `remaining`: a lock that outlasted the wait. */
+function report(
+  { waiter, locks, since }: Waiting,
+  remaining: Lock | undefined,
+  context: Context,
+): void {
+  const lock = remaining ?? locks[0]
+  if (lock === undefined) return
+  const place = { shard: lock.shard, key: lock.item.key, holder: lock.txn }
+  const end = { until: context.now.micros, isTimedOut: remaining !== undefined }
+  context.event({ type: 'lockWaited', waiter, since, ...end, ...place })
 }

@@ -12,6 +12,7 @@ import type { GroupState } from '../state.ts'
 import type { Holds } from './holds.ts'
 import type { AtomicMessage } from './messages.ts'
 import { nameOf, type Task, type TaskResult, type Txn } from './task.ts'
+import { TransactionWaits } from './transaction-waits.ts'
 
 type Context = MachineContext<ShardkvReply>
 type Done = (result: TaskResult, context: Context) => void
@@ -61,6 +62,7 @@ export class Tasks {
   private readonly queued = new Map<string, Address[]>()
   /** Shards whose last task was run by their previous owner. */
   private readonly atSource = new Set<number>()
+  private readonly waits = new TransactionWaits()
   private results: { readonly task: Task; readonly result: TaskResult }[] = []
   private wake = Number.POSITIVE_INFINITY
 
@@ -73,6 +75,7 @@ export class Tasks {
     this.asked.clear()
     this.steps.clear()
     this.queued.clear()
+    this.waits.clear()
     this.results = []
     this.wake = Number.POSITIVE_INFINITY
   }
@@ -151,12 +154,15 @@ export class Tasks {
   }
 
   /** Its turn would come and go without an effect: the log need not know. */
-  private isBusy(task: Task, { store, rules, now }: Context): boolean {
+  private isBusy(task: Task, context: Context): boolean {
+    const { store, rules, now } = context
     // The coordinator's group may reach a cluster version first. Until this one has, a replica may not know the task.
     if (!rules.current.extendsWrites && isExtended(task)) return true
     if (task.type === 'settle') return this.isAdvancing(task.txn, now.micros)
     if (task.type !== 'hold' && task.type !== 'decide') return false
-    return this.holds.isBusy(task.txn, task.items, store)
+    const lock = this.holds.blockerOf(task.txn, task.items, store)
+    this.waits.onChecked(task, lock, context)
+    return lock !== null
   }
 
   /** This leader is still taking its locks. Over many shards that takes longer than the first participant waits. */
@@ -192,6 +198,7 @@ export class Tasks {
       const name = nameOf(task)
       const askers = this.queued.get(name) ?? []
       this.queued.delete(name)
+      if (result.type !== 'busy') this.waits.end(name, context)
       if (askers.length > 0) context.send(askers, { type: 'taskDone', name, result })
       this.take(name, result, context)
     }
@@ -280,6 +287,7 @@ export class Tasks {
   }
 
   tick(context: Context): void {
+    this.waits.tick(context)
     const { micros } = context.now
     if (micros < this.wake) return
     this.wake = Number.POSITIVE_INFINITY

@@ -65,6 +65,9 @@ function lineOf(event: Event, now: Now, { paxos, moves }: Makers): Line | null {
     case 'atomicBegun':
     case 'atomicHeld':
     case 'atomicFinished':
+    case 'keySampled':
+    case 'keyConflicted':
+    case 'lockWaited':
       return shardkvLine(event)
     case 'configDecided':
     case 'changeRefused':

@@ -16,6 +16,9 @@ export function shardkvLine(event: Exclude<ShardkvEvent, MoveEvent>): Line | nul
     case 'atomicBegun':
     case 'atomicHeld':
     case 'atomicFinished':
+    case 'keySampled':
+    case 'keyConflicted':
+    case 'lockWaited':
       return null
     case 'configHeard':
       return debug('received a configuration', { config: event.config })

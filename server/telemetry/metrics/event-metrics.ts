@@ -42,6 +42,11 @@ export class EventMetrics {
       case 'atomicBegun':
       case 'atomicHeld':
       case 'atomicFinished':
+      case 'shardsReconciled':
+      case 'transactionResolved':
+      case 'keySampled':
+      case 'keyConflicted':
+      case 'lockWaited':
         return this.shards.on(event, micros)
       case 'configDecided':
         return this.shards.onDecided(event)
@@ -51,8 +56,6 @@ export class EventMetrics {
       case 'stateDiffers':
         return this.paxos.onCompared(event)
       case 'copyDiffers': // a line says it
-      case 'shardsReconciled':
-      case 'transactionResolved':
       case 'dataMissing':
       case 'tokenChanged':
       case 'historyMissing':

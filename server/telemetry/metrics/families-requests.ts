@@ -1,7 +1,6 @@
 // Metrics of requests: what clients ask of a node's HTTP API, and how they are answered.
 
-import type { ProblemCode } from '../../http/gate/problem.ts'
-import { ANSWER_CODES, BATCH_OPS, REQUEST_OPS } from '../../http/traffic.ts'
+import { ANSWER_CODES, BATCH_OPS, FAILURES, REQUEST_OPS } from '../../http/traffic.ts'
 import {
   counter,
   GROUPS,
@@ -14,20 +13,9 @@ import {
   withZeros,
 } from './metric-family.ts'
 
-/** Problems that are ours: the request was right, and was not served. Alerts count them. */
-const FAILURES: readonly ProblemCode[] = [
-  'internal',
-  'no-leader',
-  'no-group',
-  'shard-moving',
-  'overloaded',
-  'not-ready',
-  'timeout',
-  'disk-full',
-]
 export const FAILURE_CODES: readonly string[] = FAILURES
 
-const ON_GROUPS = ['get', 'put', 'puthash', 'delete', 'batch', 'list']
+const ON_GROUPS = ['get', 'put', 'puthash', 'delete', 'touch', 'add', 'atomic', 'batch', 'list']
 const ON_MASTERS = [
   'config',
   'history',

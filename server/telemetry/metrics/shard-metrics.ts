@@ -5,6 +5,7 @@ import { unreachable } from '../../base/assert.ts'
 import { Tally } from '../../base/tally.ts'
 import type { ShardkvEvent } from '../../shardkv/event.ts'
 import type { ShardmasterEvent } from '../../shardmaster/event.ts'
+import { KeyMetrics } from './key-metrics.ts'
 import { LONG } from './metric-family.ts'
 import { NamedCounts } from './named-counts.ts'
 
@@ -41,6 +42,7 @@ export class ShardMetrics {
   readonly atomic = { done: 0, failed: 0, late: 0 }
   readonly reconciled = { suspended: 0, fenced: 0, resumed: 0, dropped: 0, lost: 0, reopened: 0 }
   readonly resolved = { committed: 0, aborted: 0, missing: 0 }
+  readonly byKey = new KeyMetrics()
   private readonly gid: number
   /** config → when it was adopted. */
   private readonly adoptedAt = new Map<number, number>()
@@ -54,6 +56,10 @@ export class ShardMetrics {
 
   on(event: ShardkvEvent, micros: number): void {
     switch (event.type) {
+      case 'keySampled':
+      case 'keyConflicted':
+      case 'lockWaited':
+        return this.byKey.on(event, micros)
       case 'requestRepeated':
         this.repeated += 1
         return
@@ -88,6 +94,7 @@ export class ShardMetrics {
         return
       case 'atomicDecided':
         this.atomic[event.outcome] += 1
+        if (event.isLeader && event.reason !== undefined) this.byKey.onAborted(event.reason)
         return
       case 'keysExpired':
         this.expired += event.count

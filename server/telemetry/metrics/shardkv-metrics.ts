@@ -3,20 +3,18 @@
 import type { Traffic } from '../../http/traffic.ts'
 import { RESET_REASONS } from '../../http/watch/reset.ts'
 import type { ShardkvStatus } from '../../shardkv/status.ts'
+import { type KeyNumbers, keySources } from './key-metrics.ts'
 import { SHARD_SERIES_MAX } from './metric-family.ts'
 import { by, type Sample, type SourcesOf, spreadBy } from './metric-sources.ts'
 import type { OwnSources, ShardkvSources } from './node-metrics.ts'
 import { outcomes } from './node-sources.ts'
 import { isMoving, type ShardMetrics } from './shard-metrics.ts'
 
-export type ShardkvNumbers = {
+export type ShardkvNumbers = KeyNumbers & {
   readonly status: () => ShardkvStatus
   /** Shards of the cluster; 0 before the first configuration. */
   readonly shardCount: () => number
   readonly shards: ShardMetrics
-  readonly traffic: Traffic
-  /** The clock of the events. */
-  readonly nowMicros: () => number
 }
 
 export function shardkvSources(numbers: ShardkvNumbers): OwnSources {
@@ -24,6 +22,7 @@ export function shardkvSources(numbers: ShardkvNumbers): OwnSources {
   const sources: ShardkvSources = {
     ...byShard(numbers),
     ...onTheMove(numbers),
+    ...keySources(shards.byKey, numbers),
     batch_operations_total: () => outcomes(traffic.batchOps()),
     operations_total: () =>
       by('kind', [

@@ -173,7 +173,11 @@ export class EventSpans {
         return this.atomics.onDecided(event)
       case 'atomicFinished':
         return this.atomics.onFinished(event)
+      case 'lockWaited':
+        return this.atomics.onWaited(event)
       // For metrics alone.
+      case 'keySampled':
+      case 'keyConflicted':
       case 'requestRepeated':
       case 'sessionsRetired':
       case 'keysExpired':

@@ -44,6 +44,34 @@ export class AtomicChanges {
     keep(this.holding, partOf(event), this.moment(EVENT.held, event))
   }
 
+  /** A span of its own, linked to the transaction that had the lock. It names the shard, never the key. */
+  onWaited({ txn, holder, shard, since, until, isTimedOut }: Of<'lockWaited'>): void {
+    if (txn === undefined) return
+    const { context } = this
+    const [start, end] = [context.time.of(since), context.time.of(until)]
+    const span = (): Span => {
+      const { traceId, spanId: parentSpanId } = atomicIds(context.cluster, txn)
+      return {
+        name: SPAN.atomic,
+        kind: 'server',
+        traceId,
+        spanId: spanIdOf(`lock-wait/${traceId}/${shard}/${context.author}/${since}`),
+        parentSpanId,
+        start,
+        end,
+        status: 'ok',
+        attributes: {
+          [ATTR.shard]: shard,
+          [ATTR.side]: 'waiter',
+          [ATTR.outcome]: isTimedOut ? 'timeout' : 'released',
+        },
+        events: [],
+        links: [atomicIds(context.cluster, holder)],
+      }
+    }
+    this.spans.tell({ name: SPAN.atomic, isOrdinary: false, span })
+  }
+
   onDecided(event: Of<'atomicDecided'>): void {
     const name = `${event.client}/${event.number}`
     const begunAt = this.begun.get(name)

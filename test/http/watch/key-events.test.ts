@@ -218,4 +218,22 @@ test('without the listing a watch has only later changes, also after a reset', a
   assert.equal([fresh.texts, reset.texts], [['b=after'], ['reset:other-cluster', 'b=after']])
 })
 
+test('a client that stops reading shows as lag, and an unavailable group as a stalled watch', async () => {
+  const groups = new Groups({ stallMs: 300 })
+  const [open, reading] = [new Set(), deferred()]
+  const onEvent = ({ name }) => name === 'changes' && reading.promise
+  const client = await caughtUp(groups, { open, onEvent })
+  const backlog = () => [...open][0].backlog()
+  await until('a backlog', () => {
+    groups.write('a', 'unread')
+    return backlog().lagMs > 50 && backlog().bytes > 0
+  })
+  reading.resolve()
+  await until('it is read', () => backlog().lagMs === 0 && backlog().state === 'live')
+  groups.down.add(2)
+  await until('stalled', () => backlog().state === 'stalled')
+  client.end()
+  await until('closed', () => open.size === 0)
+})
+
 test.run()

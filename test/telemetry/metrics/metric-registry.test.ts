@@ -148,7 +148,14 @@ function fresh(kind: 'shardkv' | 'shardmaster') {
   const own =
     kind === 'shardmaster'
       ? shardmasterSources({ config: () => null, sessions: () => 0, events: shards })
-      : shardkvSources({ status: () => IDLE, shardCount: () => 0, shards, traffic, nowMicros })
+      : shardkvSources({
+          status: () => IDLE,
+          shardCount: () => 0,
+          expiryBacklog: () => ({ shards: 0, overdueMs: 0 }),
+          shards,
+          traffic,
+          nowMicros,
+        })
   return { telemetry, registry: telemetry.registry(numbers, own) }
 }
 
@@ -177,7 +184,9 @@ test('what alerts count is there before it has happened', async () => {
   }
   for (const code of FAILURE_CODES) {
     const series = (op: string) => `\nshardglass_requests_total{op="${op}",code="${code}"} 0\n`
-    assert.ok(found.get('shardkv')?.includes(series('put')), code)
+    for (const op of ['put', 'add', 'touch', 'atomic', 'batch']) {
+      assert.ok(found.get('shardkv')?.includes(series(op)), `${op} ${code}`)
+    }
     assert.ok(found.get('shardmaster')?.includes(series('config')), code)
   }
   const slow = '\nshardglass_request_duration_seconds_bucket{le="0.256",op="put"} 0\n'

@@ -1,0 +1,168 @@
+// Panels of hot and contended keys, transaction locks, watches and expiry.
+
+import type { Row } from '../board.ts'
+import { chosen, maxBy, quantileOf, rateOf, sumBy } from '../query.ts'
+
+const GROUP = 'group {{group}}'
+
+export const HOT_KEYS: Row = {
+  title: 'Hot and contended keys',
+  panels: [
+    {
+      kind: 'lines',
+      title: 'Load on the hottest key',
+      description: "Operations per second on each group's busiest key. shardctl top names it.",
+      unit: 'operationsPerSecond',
+      width: 8,
+      page: '/keys',
+      queries: [{ expr: maxBy('group', chosen('hot_key_operations_per_second')), legend: GROUP }],
+    },
+    {
+      kind: 'lines',
+      title: 'Share of the hottest key',
+      description:
+        "That key's share of its node's operations. A high share matters only under load.",
+      unit: 'ratio',
+      width: 8,
+      page: '/keys',
+      queries: [{ expr: maxBy('group', chosen('hot_key_load_ratio')), legend: GROUP }],
+    },
+    {
+      kind: 'lines',
+      title: 'Shards of the hottest and most contended keys',
+      description:
+        'The shard number to give to shardctl top --shard; -1 when there is no such key.',
+      unit: 'count',
+      width: 8,
+      page: '/keys',
+      queries: [
+        { expr: maxBy('group', chosen('hot_key_shard')), legend: `${GROUP} hottest` },
+        { expr: maxBy('group', chosen('contended_key_shard')), legend: `${GROUP} contended` },
+      ],
+    },
+    {
+      kind: 'lines',
+      title: 'Conflicts',
+      description:
+        'Version checks lost to another writer. Where the two lines of a group meet, one key causes them all.',
+      unit: 'perSecond',
+      width: 12,
+      page: '/keys',
+      queries: [
+        { expr: sumBy('group', rateOf('key_conflicts_total')), legend: `${GROUP} all keys` },
+        {
+          expr: maxBy('group', chosen('contended_key_conflicts_per_second')),
+          legend: `${GROUP} worst key`,
+        },
+      ],
+    },
+    {
+      kind: 'lines',
+      title: 'Waiters for the most contended key',
+      description:
+        "Mean number of requests waiting for a transaction's lock on one key. Above 1 there is a queue.",
+      unit: 'count',
+      width: 12,
+      page: '/keys',
+      queries: [{ expr: maxBy('group', chosen('contended_key_waiters')), legend: GROUP }],
+    },
+    {
+      kind: 'lines',
+      title: 'Lock waits',
+      description: "Requests that waited for a transaction's lock, and those whose wait timed out.",
+      unit: 'perSecond',
+      width: 8,
+      page: '/keys',
+      queries: [
+        { expr: sumBy('waiter', rateOf('lock_wait_seconds_count')), legend: '{{waiter}}' },
+        {
+          expr: sumBy('waiter', rateOf('lock_wait_timeouts_total')),
+          legend: '{{waiter}} timed out',
+        },
+      ],
+    },
+    {
+      kind: 'lines',
+      title: 'Lock wait time, p99',
+      description: 'A read or write waits up to 200 ms per attempt, a transaction several seconds.',
+      unit: 'seconds',
+      width: 8,
+      page: '/keys',
+      queries: [
+        {
+          expr: quantileOf(0.99, 'lock_wait_seconds', { by: 'waiter' }),
+          legend: '{{waiter}}',
+          emptyWhile: 'no request waits for a lock',
+        },
+      ],
+    },
+    {
+      kind: 'lines',
+      title: 'Transaction aborts',
+      description:
+        'Clients retry failed checks. A timeout means that locks were not granted in time; abandoned, that the coordinator stalled or changed.',
+      unit: 'perSecond',
+      width: 8,
+      page: '/keys',
+      queries: [
+        { expr: sumBy('reason', rateOf('transaction_aborts_total')), legend: '{{reason}}' },
+      ],
+    },
+  ],
+}
+
+export const BACKLOGS: Row = {
+  title: 'Watch and expiry backlogs',
+  panels: [
+    {
+      kind: 'lines',
+      title: 'Watches by state',
+      description:
+        'A watch catches up after it starts or resumes. It is stalled while a group that it needs does not respond.',
+      unit: 'count',
+      width: 8,
+      page: '/keys',
+      queries: [{ expr: sumBy('state', chosen('watches')), legend: '{{state}}' }],
+    },
+    {
+      kind: 'lines',
+      title: 'Watch lag',
+      description:
+        'Age of the oldest change buffered for a watch. More than a second means a slow client.',
+      unit: 'seconds',
+      width: 8,
+      page: '/keys',
+      queries: [{ expr: maxBy('group', chosen('watch_lag_seconds')), legend: GROUP }],
+    },
+    {
+      kind: 'lines',
+      title: 'Largest watch buffer',
+      description:
+        'Changes that the slowest client has not read yet. Above 8 MiB its watch is reset.',
+      unit: 'bytes',
+      width: 8,
+      page: '/keys',
+      queries: [{ expr: maxBy('group', chosen('watch_buffered_bytes')), legend: GROUP }],
+    },
+    {
+      kind: 'lines',
+      title: 'Expiry backlog',
+      description:
+        'How long ago the oldest undeleted key expired. It is normally under a second; such keys can still be read.',
+      unit: 'seconds',
+      width: 12,
+      page: '/keys',
+      queries: [{ expr: maxBy('group', chosen('expiry_backlog_seconds')), legend: GROUP }],
+    },
+    {
+      kind: 'lines',
+      title: 'Shards with expired keys to delete',
+      description:
+        'A single shard that stays here suggests a locked key; many, that keys expire faster than they are deleted.',
+      unit: 'count',
+      width: 12,
+      page: '/keys',
+      queries: [{ expr: maxBy('group', chosen('expiry_backlog_shards')), legend: GROUP }],
+    },
+  ],
+}

@@ -1,0 +1,74 @@
+// Measures how long transactions wait for each other's locks, on the leader of the group that has the key. A waiting
+// task is retried, so one wait is a series of checks that find a lock. Nothing in the protocol depends on this.
+
+import { LOCK_WAITS_MAX } from '../../base/limits.ts'
+import type { MachineContext } from '../../base/machine.ts'
+import type { Lock } from './held-keys.ts'
+import { nameOf, type Task, type Txn } from './task.ts'
+
+type Context = Pick<MachineContext<never>, 'now' | 'event'>
+type Wait = {
+  readonly txn: Txn
+  readonly lock: Lock
+  readonly since: number
+  checkedAt: number
+  isBlocked: boolean
+}
+
+/** A task that is not retried for this long was aborted by its coordinator. */
+const ABANDONED_MICROS = 1_000_000
+
+export class TransactionWaits {
+  private readonly waits = new Map<string, Wait>()
+  private sweepAt = 0
+
+  clear(): void {
+    this.waits.clear()
+  }
+
+  /** `lock`: one that blocks the task; null: it is proposed now, and may still lose the key to another. */
+  onChecked(task: Task, lock: Lock | null, { now: { micros } }: Context): void {
+    if (lock === null && this.waits.size === 0) return
+    const name = nameOf(task)
+    const wait = this.waits.get(name)
+    if (wait !== undefined) {
+      wait.checkedAt = micros
+      wait.isBlocked = lock !== null
+    } else if (lock !== null && this.waits.size < LOCK_WAITS_MAX) {
+      this.waits.set(name, {
+        txn: task.txn,
+        lock,
+        since: micros,
+        checkedAt: micros,
+        isBlocked: true,
+      })
+    }
+  }
+
+  /** The task was applied without meeting a lock, or is no longer retried. */
+  end(name: string, context: Context): void {
+    const wait = this.waits.get(name)
+    if (wait === undefined) return
+    this.waits.delete(name)
+    const { txn, lock, since, checkedAt: until, isBlocked: isTimedOut } = wait
+    const place = { shard: lock.shard, key: lock.item.key, holder: lock.txn }
+    context.event({
+      type: 'lockWaited',
+      waiter: 'transaction',
+      txn,
+      since,
+      until,
+      isTimedOut,
+      ...place,
+    })
+  }
+
+  tick(context: Context): void {
+    const { micros } = context.now
+    if (this.waits.size === 0 || micros < this.sweepAt) return
+    this.sweepAt = micros + ABANDONED_MICROS
+    for (const [name, { checkedAt }] of this.waits) {
+      if (micros - checkedAt >= ABANDONED_MICROS) this.end(name, context)
+    }
+  }
+}

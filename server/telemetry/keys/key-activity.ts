@@ -1,0 +1,151 @@
+// What happened to single keys on this node in the last few seconds: one bounded table per second, summed when
+// somebody asks. This is the only place in telemetry that keeps the names of keys.
+
+import type { ByteString } from '../../base/bytes.ts'
+import type { KeyEvent } from '../../shardkv/key-event.ts'
+import {
+  addFigures,
+  contentionOf,
+  type Figures,
+  KEY_WINDOW_SECONDS,
+  type KeyReport,
+  noFigures,
+  operationsOf,
+  topBy,
+} from './key-report.ts'
+
+/** New keys per second, for load and for contention each. A key that matters is among the first to appear. */
+export const KEYS_PER_SECOND_MAX = 256
+/** Under an even load many keys are sampled once or twice by chance, and their estimates are far too high. */
+const SAMPLES_MIN = 4
+const SECOND = 1e6
+
+/** Totals; `waiters` is in seconds waited. `exact`: operations that were seen while all were sampled. */
+type Entry = { readonly shard: number; readonly figures: Figures; samples: number; exact: number }
+
+type Table = {
+  readonly second: number
+  readonly keys: Map<ByteString, Entry>
+  readonly shards: Map<number, Figures>
+  readonly added: { load: number; contention: number }
+}
+
+export type KeyQuery = {
+  readonly limit: number
+  readonly shard?: number | undefined
+  /** Only keys that start with it. The figures of shards cover other keys too, and are left out. */
+  readonly prefix?: ByteString
+}
+
+export class KeyActivity {
+  private tables: Table[] = []
+
+  on(event: KeyEvent, micros: number): void {
+    const table = this.tableAt(micros)
+    count(figuresOf(table.shards, event.shard), event)
+    const entry = table.keys.get(event.key) ?? admit(table, event)
+    if (entry === null) return
+    count(entry.figures, event)
+    if (event.type !== 'keySampled') return
+    entry.samples += 1
+    if (event.weight === 1) entry.exact += 1
+  }
+
+  /** Keys are byte strings. `shards` is not cut to the limit. */
+  report({ limit, shard: only, prefix = '' }: KeyQuery, micros: number): KeyReport {
+    this.tableAt(micros)
+    const perSecond = 1 / (KEY_WINDOW_SECONDS - 1 + ((micros / SECOND) % 1))
+    const isWanted = (shard: number): boolean => only === undefined || shard === only
+    const rows = [...this.sumKeys(perSecond)]
+      .filter(([key, entry]) => isWanted(entry.shard) && key.startsWith(prefix) && isNotable(entry))
+      .map(([key, entry]) => {
+        const load = isMeasured(entry) ? {} : { reads: 0, writes: 0 }
+        return { key, shard: entry.shard, ...entry.figures, ...load }
+      })
+    const shards = [...this.sumShards(perSecond)]
+      .filter(([shard]) => prefix === '' && isWanted(shard))
+      .map(([shard, figures]) => ({ shard, ...figures }))
+      .sort((one, other) => operationsOf(other) - operationsOf(one))
+    const hottest = topBy(rows, operationsOf, limit)
+    return {
+      seconds: KEY_WINDOW_SECONDS,
+      shards,
+      hottest,
+      contended: topBy(rows, contentionOf, limit),
+    }
+  }
+
+  private sumKeys(factor: number): ReadonlyMap<ByteString, Entry> {
+    const sums = new Map<ByteString, Entry>()
+    for (const { keys } of this.tables) {
+      for (const [key, { shard, figures, samples, exact }] of keys) {
+        const sum = sums.get(key) ?? newEntry(shard)
+        sums.set(key, sum)
+        addFigures(sum.figures, figures, factor)
+        sum.samples += samples
+        sum.exact += exact
+      }
+    }
+    return sums
+  }
+
+  private sumShards(factor: number): ReadonlyMap<number, Figures> {
+    const sums = new Map<number, Figures>()
+    for (const { shards } of this.tables) {
+      for (const [shard, figures] of shards) addFigures(figuresOf(sums, shard), figures, factor)
+    }
+    return sums
+  }
+
+  /** Also drops the tables that have left the window. */
+  private tableAt(micros: number): Table {
+    const second = Math.floor(micros / SECOND)
+    const last = this.tables.at(-1)
+    if (last !== undefined && last.second >= second) return last
+    const table: Table = {
+      second,
+      keys: new Map(),
+      shards: new Map(),
+      added: { load: 0, contention: 0 },
+    }
+    this.tables = [...this.tables.filter(old => old.second > second - KEY_WINDOW_SECONDS), table]
+    return table
+  }
+}
+
+function admit({ keys, added }: Table, { type, key, shard }: KeyEvent): Entry | null {
+  const kind = type === 'keySampled' ? 'load' : 'contention'
+  if (added[kind] >= KEYS_PER_SECOND_MAX) return null
+  added[kind] += 1
+  const entry = newEntry(shard)
+  // A copy: the key may be a slice of its request, and would keep all of that alive.
+  keys.set(Buffer.from(key, 'latin1').toString('latin1'), entry)
+  return entry
+}
+
+function newEntry(shard: number): Entry {
+  return { shard, figures: noFigures(), samples: 0, exact: 0 }
+}
+
+function figuresOf(shards: Map<number, Figures>, shard: number): Figures {
+  const figures = shards.get(shard) ?? noFigures()
+  shards.set(shard, figures)
+  return figures
+}
+
+function count(figures: Figures, event: KeyEvent): void {
+  if (event.type === 'keySampled') figures[event.isWrite ? 'writes' : 'reads'] += event.weight
+  else if (event.type === 'keyConflicted') figures.conflicts += 1
+  else {
+    figures.lockWaits += 1
+    figures.waiters += (event.until - event.since) / SECOND
+  }
+}
+
+function isMeasured({ samples, exact }: Entry): boolean {
+  return samples >= SAMPLES_MIN || samples === exact
+}
+
+function isNotable(entry: Entry): boolean {
+  return isMeasured(entry) || contentionOf(entry.figures) > 0
+}

@@ -1,0 +1,58 @@
+// The body of `GET /v1/top`, and what counts as a hot or a contended key.
+
+/** All figures are means over this time. */
+export const KEY_WINDOW_SECONDS = 10
+export const TOP_LIMIT = 10
+export const TOP_LIMIT_MAX = 100
+
+/** A key is hot when it reaches both. `share`: of its node's key operations. */
+export const HOT_KEY = { operationsPerSecond: 200, share: 0.5 } as const
+/** A key is contended when it reaches either. */
+export const CONTENDED_KEY = { conflictsPerSecond: 10, waiters: 2 } as const
+
+export const FIGURES = ['reads', 'writes', 'conflicts', 'lockWaits', 'waiters'] as const
+
+/** Per second, except `waiters`: the mean number of requests that wait for a transaction's lock. */
+export type Figures = Record<(typeof FIGURES)[number], number>
+export type ShardFigures = Readonly<Figures> & { readonly shard: number }
+export type KeyFigures = ShardFigures & { readonly key: string }
+
+export type KeyReport = {
+  readonly seconds: number
+  readonly shards: readonly ShardFigures[]
+  readonly hottest: readonly KeyFigures[]
+  readonly contended: readonly KeyFigures[]
+}
+
+export function noFigures(): Figures {
+  return { reads: 0, writes: 0, conflicts: 0, lockWaits: 0, waiters: 0 }
+}
+
+export function addFigures(sum: Figures, more: Readonly<Figures>, factor = 1): void {
+  sum.reads += more.reads * factor
+  sum.writes += more.writes * factor
+  sum.conflicts += more.conflicts * factor
+  sum.lockWaits += more.lockWaits * factor
+  sum.waiters += more.waiters * factor
+}
+
+export function operationsOf({ reads, writes }: Readonly<Figures>): number {
+  return reads + writes
+}
+
+/** 1 or more: the key is contended. */
+export function contentionOf({ conflicts, waiters }: Readonly<Figures>): number {
+  return Math.max(conflicts / CONTENDED_KEY.conflictsPerSecond, waiters / CONTENDED_KEY.waiters)
+}
+
+/** The rows with the highest scores above 0, highest first. */
+export function topBy<Row>(
+  rows: readonly Row[],
+  score: (row: Row) => number,
+  limit: number,
+): readonly Row[] {
+  return rows
+    .filter(row => score(row) > 0)
+    .sort((one, other) => score(other) - score(one))
+    .slice(0, limit)
+}

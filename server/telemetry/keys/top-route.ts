@@ -1,0 +1,116 @@
+// `GET /v1/top`: the hottest and the most contended keys that this node has served. A token sees only the names of
+// keys that it may read.
+
+import { textOf } from '../../base/bytes.ts'
+import type { Answer, Exchange } from '../../http/exchange.ts'
+import { type Problem, problem } from '../../http/gate/problem.ts'
+import { jsonAnswer, jsonWith, type OperationDoc, type Route } from '../../http/route.ts'
+import type { KeyQuery } from './key-activity.ts'
+import {
+  FIGURES,
+  type Figures,
+  KEY_WINDOW_SECONDS,
+  type KeyFigures,
+  type KeyReport,
+  TOP_LIMIT,
+  TOP_LIMIT_MAX,
+} from './key-report.ts'
+
+export type TopOptions = {
+  readonly report: (query: KeyQuery) => KeyReport
+  /** 0 before the first configuration. */
+  readonly shardCount: () => number
+}
+
+const SHARD_ROW = {
+  shard: { type: 'integer' },
+  reads: { type: 'number', description: 'per second, estimated from a sample' },
+  writes: { type: 'number', description: 'per second, estimated from a sample' },
+  conflicts: { type: 'number', description: 'version checks lost to another writer, per second' },
+  lockWaits: { type: 'number', description: "waits for a transaction's lock, per second" },
+  waiters: { type: 'number', description: 'mean number of requests waiting for such a lock' },
+}
+const KEY_ROW = { key: { type: 'string' }, ...SHARD_ROW }
+
+const TOP_DOC: OperationDoc = {
+  operationId: 'top',
+  summary: `The busiest shards and keys of this node in the last ${KEY_WINDOW_SECONDS} seconds`,
+  description:
+    'A leader reports the operations of its group, a follower only its stale reads. ' +
+    'A token with a prefix gets its own keys, and no shards.',
+  parameters: [
+    {
+      name: 'shard',
+      in: 'query',
+      description: 'only this shard',
+      schema: { type: 'integer', minimum: 0 },
+    },
+    {
+      name: 'limit',
+      in: 'query',
+      description: 'rows in each list',
+      schema: { type: 'integer', minimum: 1, maximum: TOP_LIMIT_MAX, default: TOP_LIMIT },
+    },
+  ],
+  responses: {
+    200: {
+      description: 'three lists, each in descending order',
+      ...jsonWith({
+        seconds: { type: 'number' },
+        shards: listOf(SHARD_ROW),
+        hottest: listOf(KEY_ROW),
+        contended: listOf(KEY_ROW),
+      }),
+    },
+  },
+}
+
+export function topRoute(options: TopOptions): Route {
+  return {
+    method: 'GET',
+    path: '/v1/top',
+    role: 'reader',
+    scope: 'key',
+    query: ['shard', 'limit'],
+    doc: TOP_DOC,
+    handle: exchange => handleTop(options, exchange),
+  }
+}
+
+function handleTop(
+  { report, shardCount }: TopOptions,
+  { query, grant }: Exchange,
+): Answer | Problem {
+  const [limit = TOP_LIMIT, shard] = ['limit', 'shard'].map(name => wholeOf(query.get(name)))
+  if (limit < 1 || limit > TOP_LIMIT_MAX) {
+    return problem('bad-request', `limit must be 1 to ${TOP_LIMIT_MAX}`)
+  }
+  if (shard === -1) return problem('bad-request', 'shard must be a shard number')
+  const count = shardCount()
+  if (shard !== undefined && count > 0 && shard >= count) {
+    return problem('bad-request', `shard must be 0 to ${count - 1}`)
+  }
+  const found = report({ limit, shard, prefix: grant?.keyPrefix ?? '' })
+  const named = (row: KeyFigures): KeyFigures => ({ ...rounded(row), key: textOf(row.key) })
+  return jsonAnswer({
+    seconds: found.seconds,
+    shards: found.shards.slice(0, limit).map(rounded),
+    hottest: found.hottest.map(named),
+    contended: found.contended.map(named),
+  })
+}
+
+/** −1: it is not a whole number. */
+function wholeOf(text: string | undefined): number | undefined {
+  if (text === undefined) return undefined
+  return /^\d{1,9}$/.test(text) ? Number(text) : -1
+}
+
+function rounded<Row extends Readonly<Figures>>(row: Row): Row {
+  const figures = FIGURES.map(name => [name, Number(row[name].toPrecision(3))])
+  return { ...row, ...Object.fromEntries(figures) }
+}
+
+function listOf(properties: object): object {
+  return { type: 'array', items: { type: 'object', required: Object.keys(properties), properties } }
+}
