@@ -4,6 +4,7 @@
 // own: node --import tsx full-disk-script.ts FOLDER STEPS [runs]; FOLDER is on the small disk, and with
 // `runs` rounds are kept beside the tree.
 
+import { execFileSync } from 'node:child_process'
 import fs from 'node:fs'
 import path from 'node:path'
 import { openLmdbStore } from '../../server/storage/lmdb/lmdb-store.ts'
@@ -23,6 +24,22 @@ function fill(pagesLeft: number): void {
   fs.closeSync(fd)
 }
 
+/** btrfs frees deleted blocks at its next commit and only estimates its free space: write until it refuses. */
+function fillCompletely(): void {
+  const fd = fs.openSync(ballast, 'w')
+  const chunk = Buffer.alloc(16 * PAGE_BYTES, 1)
+  for (let size = -1; size < fs.fstatSync(fd).size; ) {
+    size = fs.fstatSync(fd).size
+    execFileSync('sync', ['--file-system', folder])
+    try {
+      for (;;) fs.writeSync(fd, chunk)
+    } catch (error) {
+      if (error.code !== 'ENOSPC') throw error
+    }
+  }
+  fs.closeSync(fd)
+}
+
 let refused = 0
 let onFull = () => {}
 const options = {
@@ -39,7 +56,9 @@ const store = await openLmdbStore(dir, options)
 const model = new Map<string, Buffer>()
 const random = new Random(1, 'full disk')
 for (let step = 0; step < Number(steps); step++) {
-  fill(step)
+  const isLast = step === Number(steps) - 1
+  if (isLast) fillCompletely()
+  else fill(step)
   store.transact(transaction => {
     // Mostly new keys: old pages are used again first, and this is about new ones.
     for (let count = random.between(1, 40); count > 0; count--) {
@@ -48,7 +67,7 @@ for (let step = 0; step < Number(steps); step++) {
       model.set(key, value)
       transaction.put(key, value)
     }
-    if (step < Number(steps) - 1) return
+    if (!isLast) return
     // Small rounds may all fit into the file as runs; this one cannot.
     const large = Buffer.alloc(1024 * 1024, step)
     model.set('key large', large)
