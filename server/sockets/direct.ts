@@ -112,6 +112,8 @@ export class DirectWriter {
 
   /** It has bytes that were not sent yet. */
   get isBehind(): boolean {
+    // TLS reports a completed write one turn late, often after the client's next request has come.
+    if (this.socket instanceof TLSSocket) return this.socket.writableNeedDrain
     if (this.hasLeft) this.hasLeft = (this.handle?.writeQueueSize ?? 0) > 0
     return this.hasLeft || this.socket.writableLength > 0
   }

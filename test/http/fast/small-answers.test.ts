@@ -1,6 +1,7 @@
 // When small answers leave a plain connection: on sockets that note what is written to them.
 
 import type { Socket } from 'node:net'
+import { TLSSocket } from 'node:tls'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { PlainConnections } from '../../../server/http/fast/plain-connections.ts'
@@ -18,7 +19,7 @@ function connections() {
   const options = { router, shared, toNode, checkMs: 1_000, keepAliveMs: 1_000 }
   const accepting = new PlainConnections(options)
   /** Sends a request on a new connection. */
-  const ask = (more: Partial<Socket> = {}): void => {
+  const ask = (more: Partial<Socket> = {}, prototype = Object.prototype): void => {
     let onData: (bytes: Buffer) => void = () => undefined
     const chained = () => socket
     const on = (event: string, listener: typeof onData): Socket => {
@@ -29,7 +30,7 @@ function connections() {
     const own = { writable: true, writableLength: 0, on, write, unshift: () => undefined }
     const streaming = { off: chained, pause: chained, resume: chained }
     const socket = { ...own, ...streaming, ...more } as unknown as Socket
-    accepting.accept(socket)
+    accepting.accept(Object.setPrototypeOf(socket, prototype))
     onData(Buffer.from(PUT))
   }
   return { told, ask }
@@ -42,6 +43,14 @@ test('who has not got the last answer yet is left to Node, which waits for it', 
   const { told, ask } = connections()
   ask({ writableLength: 1 })
   assert.equal(told, ['left to Node'])
+})
+
+test('a TLS connection stays on the fast path until its write buffer is full', async () => {
+  const { told, ask } = connections()
+  ask({ writableLength: 100, writableNeedDrain: false }, TLSSocket.prototype)
+  await tick()
+  ask({ writableLength: 100_000, writableNeedDrain: true }, TLSSocket.prototype)
+  assert.equal(told, [ANSWER, 'left to Node'])
 })
 
 test('they leave together: eight at once, and the rest when the turn ends', async () => {
