@@ -4,6 +4,7 @@
 
 import type { ByteReader } from './bytes.ts'
 import type { Address, Event, Message, Now, Sender, Slot } from './contract.ts'
+import type { Ownership } from './ownership.ts'
 import type { Part, PartAsked } from './part.ts'
 import type { Rules } from './rules.ts'
 import type { Store, StoreReader, StoreTransaction } from './store.ts'
@@ -126,6 +127,8 @@ export interface Machine<Request, Reply> {
   replicas?(): readonly number[] | null
   /** Base URL of a replica of another group, as far as known; null otherwise. */
   urlOf(address: Address): string | null
+  /** For the audit; null while it has no configuration or refuses all requests. */
+  ownership?(rules: Rules): Ownership | null
   /** Its part of `/v1/status`: plain JSON, small. */
   status(): Readonly<Record<string, unknown>>
 }

@@ -15,6 +15,7 @@ import type {
   Sender,
 } from '../base/contract.ts'
 import type { GroupReply, Machine, MachineContext, Taken } from '../base/machine.ts'
+import type { Attestation } from '../base/ownership.ts'
 import { RULES, type Rules } from '../base/rules.ts'
 import type { StoreTransaction } from '../base/store.ts'
 import { encodeBatch, openBatch } from '../paxos/batch.ts'
@@ -40,6 +41,7 @@ import { noReads, type Reads, readAhead, readsReady } from '../paxos/reads.ts'
 import type { LogRecord } from '../paxos/record.ts'
 import { onLent } from '../paxos/snapshot.ts'
 import type { PeerState } from '../paxos/state.ts'
+import { attest } from './attestation.ts'
 import { CommandQueue } from './command-queue.ts'
 import { Comparison } from './compare.ts'
 import { contextOf } from './context.ts'
@@ -370,6 +372,10 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
 
   urlOf(address: Address): string | null {
     return this.machine.urlOf(address)
+  }
+
+  attest(): Attestation | null {
+    return attest(this.peer, () => this.machine.ownership?.(this.rules.current) ?? null)
   }
 
   status(now: Now): ReplicaStatus {

@@ -79,6 +79,7 @@ export class HostedReplica<Request, Reply> {
     this.transport = this.createTransport()
     this.host = this.createHost()
     this.disk?.monitor.start()
+    process.tracing?.reportOwnership(() => core.attest())
     this.placement = this.createPlacement()
     this.placementTimer = setInterval(
       () => this.placement.check(performance.now()),

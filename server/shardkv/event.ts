@@ -30,6 +30,7 @@ export type ShardkvEvent =
       readonly config: number
       readonly slot: number
       readonly loggedMs: number
+      readonly digest: string
       readonly gained: number
       readonly lost: number
       readonly isLeader: boolean
@@ -110,6 +111,7 @@ export type ShardkvEvent =
       readonly shard: number
       readonly to: number
       readonly isEqual: boolean
+      readonly checksums: { readonly source: number; readonly destination: number }
     }
   /** The source has ruled the move out, or a destination has stopped waiting for it. */
   | {

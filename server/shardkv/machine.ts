@@ -6,7 +6,9 @@ import { unreachable } from '../base/assert.ts'
 import type { ByteReader } from '../base/bytes.ts'
 import type { Address, Message, Sender } from '../base/contract.ts'
 import type { Applied, Machine, MachineContext } from '../base/machine.ts'
+import type { Ownership } from '../base/ownership.ts'
 import type { Part, PartAsked } from '../base/part.ts'
+import type { Rules } from '../base/rules.ts'
 import type { StoreReader, StoreTransaction } from '../base/store.ts'
 import { type Config, idsOf } from '../shardmaster/config.ts'
 import { admitsMessage } from './admission.ts'
@@ -28,6 +30,7 @@ import { Giver } from './handoff/source.ts'
 import { Loads } from './loads.ts'
 import { OpenSessions } from './open-sessions.ts'
 import type { ShardkvRequest } from './operation.ts'
+import { ownershipOf } from './ownership.ts'
 import { partOfGroup } from './part.ts'
 import { RecentChanges } from './recent.ts'
 import { applyRecoveryStep } from './recovery/apply.ts'
@@ -399,6 +402,11 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
     // A group that replays configurations looks for its shards in groups that joined later.
     const servers = this.state.servers.get(gid) ?? this.follow.pending.at(-1)?.groups[gid]
     return servers?.[replica] ?? null
+  }
+
+  ownership({ recovers }: Rules): Ownership | null {
+    const { isMissing, isEmpty } = this.follow.missing
+    return isMissing && (isEmpty || recovers) ? null : ownershipOf(this.state)
   }
 
   status(): ShardkvStatus {

@@ -7,6 +7,7 @@ export type ShardmasterEvent =
   | {
       readonly type: 'configDecided'
       readonly num: number
+      readonly digest: string
       readonly slot: number
       readonly loggedMs: number
       readonly cause: Cause

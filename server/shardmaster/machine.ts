@@ -14,6 +14,7 @@ import {
   SHARDS_MAX,
 } from '../base/limits.ts'
 import type { Applied, Machine, MachineContext, Taken } from '../base/machine.ts'
+import type { Ownership } from '../base/ownership.ts'
 import { type Part, type PartAsked, partOf } from '../base/part.ts'
 import { RULES } from '../base/rules.ts'
 import type { StoreReader, StoreTransaction } from '../base/store.ts'
@@ -23,6 +24,7 @@ import type { CancelReport } from './cancel.ts'
 import { problemOf, whyNotAll, whyNotYet } from './change.ts'
 import { decodeCommand, encodeCommand } from './command.ts'
 import { type Config, idsOf, type Partitioner, placesOf } from './config.ts'
+import { ownershipAt } from './config-digest.ts'
 import { isReadRequest, type ReadRequest } from './decode.ts'
 import { Duties } from './duties.ts'
 import { EmptyStarts } from './empty-start.ts'
@@ -271,6 +273,10 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
   /** The latest configuration; null before the first. */
   config(): Config | null {
     return this.state.history.latest
+  }
+
+  ownership(): Ownership | null {
+    return ownershipAt(this.state.history.latest, new Map())
   }
 
   status() {

@@ -18,6 +18,7 @@ import {
   type Outcome,
 } from './command.ts'
 import { type Config, initialConfig } from './config.ts'
+import { digestOf } from './config-digest.ts'
 import { isFlagUsed, setFlagUsed } from './empty-start.ts'
 import type { ShardmasterEvent } from './event.ts'
 import { ConfigHistory } from './history.ts'
@@ -183,7 +184,17 @@ export class ShardmasterState {
     }
     const groups = Object.keys(config.groups).length
     const { slot, wallMs: loggedMs } = applied
-    tell({ type: 'configDecided', num, slot, loggedMs, cause, movedShards, groups, isLeader })
+    tell({
+      type: 'configDecided',
+      num,
+      digest: digestOf(config),
+      slot,
+      loggedMs,
+      cause,
+      movedShards,
+      groups,
+      isLeader,
+    })
   }
 
   private changeTokens(action: TokenAction, place: Place): ShardmasterReply {

@@ -36,7 +36,7 @@ export class LeadersBatches {
     const offset = endMicros - (count + 1) * SLOT_MICROS
     const formation = 'f'
     const log = { cluster: 'bench', gid: this.gid, formation }
-    const group = { log, quorum: 2, members: 3, offset }
+    const group = { log, quorum: 2, members: 3, voters: '0, 1, 2', offset }
     const batch = Array.from({ length: count }, (_, index) => {
       const source = this.instance(firstSlot + index, (index + 1) * SLOT_MICROS, group)
       return { source, isThin: false }

@@ -87,6 +87,7 @@ test('one span tells every step, each acceptor with its times, when all have ans
     'shardglass.batch.bytes': 100,
     'shardglass.quorum': 2,
     'shardglass.members': 3,
+    'shardglass.voters': '0, 1, 2',
     'shardglass.outcome': 'ok',
   })
 })

@@ -18,7 +18,7 @@ const RESOURCE = {
 } as const
 const GROUP: GroupFacts = {
   log: { cluster: 'c', gid: 1, formation: 'f' },
-  ...{ quorum: 2, members: 3, offset: 1_790_000_000_000_000 },
+  ...{ quorum: 2, members: 3, voters: '0, 1, 2', offset: 1_790_000_000_000_000 },
 }
 const BALLOT = { round: 3, replica: 2, incarnation: 'a' }
 

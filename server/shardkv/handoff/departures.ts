@@ -88,7 +88,8 @@ export class Departures {
     const theirs = result.type === 'installed' ? result.sum : undefined
     if (theirs !== undefined) {
       const isEqual = theirs === departure.sum.value
-      context.event({ type: 'shardCompared', config, shard, to: from.gid, isEqual })
+      const checksums = { source: departure.sum.value, destination: theirs }
+      context.event({ type: 'shardCompared', config, shard, to: from.gid, isEqual, checksums })
       if (!isEqual) {
         departure.isKept = true
         return this.keep(shard, departure, context)

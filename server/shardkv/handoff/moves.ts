@@ -6,6 +6,7 @@ import type { Applied, MachineContext } from '../../base/machine.ts'
 import type { StoreTransaction } from '../../base/store.ts'
 import { withHolders } from '../../shardmaster/cancel.ts'
 import type { Config } from '../../shardmaster/config.ts'
+import { digestOf } from '../../shardmaster/config-digest.ts'
 import type { Command } from '../command.ts'
 import { eventOf } from '../event.ts'
 import { canAdopt } from '../follow.ts'
@@ -77,7 +78,8 @@ export class Moves {
     const { slot, wallMs: loggedMs } = applied
     const { isLeader } = context
     const { num: config } = next
-    context.event({ type: 'configAdopted', config, slot, loggedMs, gained, lost, isLeader })
+    const digest = digestOf(next)
+    context.event({ type: 'configAdopted', config, digest, slot, loggedMs, gained, lost, isLeader })
   }
 
   private adoptRebuilt(
@@ -91,7 +93,8 @@ export class Moves {
     for (const shard of next.shards.keys()) this.rebase(shard, applied, context)
     state.setConfig(next, transaction)
     const place = { slot: applied.slot, loggedMs: applied.wallMs, isLeader: context.isLeader }
-    context.event({ type: 'configAdopted', config: next.num, gained: 0, lost: 0, ...place })
+    const digest = digestOf(next)
+    context.event({ type: 'configAdopted', config: next.num, digest, gained: 0, lost: 0, ...place })
   }
 
   applyRebase(

@@ -17,6 +17,7 @@ export type OtlpRequest = {
   readonly body: Uint8Array
   /** For all of it, the answer included. */
   readonly timeoutMs: number
+  readonly onHeaders?: (headers: IncomingMessage['headers']) => void
 }
 
 /** What is read of an answer; a longer one is cut. */
@@ -45,6 +46,7 @@ export function postSpans(options: OtlpRequest): Promise<Sent> {
       end(code ?? message)
     })
     outgoing.on('response', response => {
+      options.onHeaders?.(response.headers)
       answer = { response, body: Buffer.alloc(0) }
       const parts: Buffer[] = []
       response.on('data', (part: Buffer) => {

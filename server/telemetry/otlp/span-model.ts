@@ -32,7 +32,20 @@ export const SPAN = {
   change: 'shardmaster.change',
   /** One client request on the node that received it. */
   request: 'request',
+  /** A leader's periodic report of the shards that its group serves. */
+  ownership: 'audit.ownership',
+  /** The digest of a configuration that a group has decided or adopted. */
+  configuration: 'audit.configuration',
+  /** The comparisons of a group's states since the previous such span. */
+  comparison: 'audit.comparison',
+  /** A moved shard's checksums at its source and at its destination. */
+  checksum: 'audit.checksum',
 } as const
+
+export const AUDIT_CHECKS = ['quorum', 'ownership', 'configuration', 'state', 'handoff'] as const
+
+/** Of the archive's response to an export: the audit's logical time (traces/ownership-reports.ts). */
+export const AUDIT_STAMP_HEADER = 'Shardglass-Audit-Stamp'
 
 export type SpanName = (typeof SPAN)[keyof typeof SPAN]
 
@@ -125,6 +138,22 @@ export const ATTR = {
   leaderBefore: 'shardglass.leader.before',
   slotFrom: 'shardglass.slot.from',
   slotTo: 'shardglass.slot.to',
+  // Of the audit's evidence.
+  /** The id of the group's formation, which a forced recovery changes. */
+  log: 'shardglass.log',
+  digest: 'shardglass.config.digest',
+  /** Counts the ownership reports of one process. */
+  sequence: 'shardglass.sequence',
+  stamp: 'shardglass.stamp',
+  shardCount: 'shardglass.shards.count',
+  /** `0-31,40`. */
+  served: 'shardglass.shards.served',
+  comparisons: 'shardglass.comparisons',
+  /** Replicas in the latest comparison, and those that differ from the majority. */
+  compared: 'shardglass.replicas.compared',
+  different: 'shardglass.replicas.different',
+  sourceChecksum: 'shardglass.checksum.source',
+  destinationChecksum: 'shardglass.checksum.destination',
 } as const
 
 /** Events inside spans, each with its own time. */
@@ -169,6 +198,9 @@ export const EVENT = {
   /** Recovery: log and store were read; all that is decided is applied, and a leader known. */
   recovered: 'recovered',
   ready: 'ready',
+  /** Ownership: shards served without a break since the previous report, and the other served ones. */
+  stillServes: 'still_serves',
+  serves: 'serves',
 } as const
 
 export type TraceIds = { readonly traceId: string; readonly spanId: string }
@@ -236,6 +268,11 @@ export function atomicIds(
 /** One trace for a configuration: the change that made it, and each group's way through it. */
 export function configTraceId(cluster: string, config: number): string {
   return digest('config', cluster, config).slice(0, 32)
+}
+
+/** One trace for all of the audit's evidence about a subject. */
+export function auditTraceId(cluster: string, ...subject: readonly (string | number)[]): string {
+  return digest('audit', cluster, ...subject).slice(0, 32)
 }
 
 /** The span of that name and author inside a computed trace. */

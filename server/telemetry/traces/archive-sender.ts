@@ -2,10 +2,12 @@
 // credential. Spans are encoded straight from what the node keeps of them, a few in each turn of the
 // event loop: clients do not wait for a batch.
 
+import type { IncomingHttpHeaders } from 'node:http'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { createAgent } from '../../client/connect.ts'
 import type { PeerTokens } from '../../network/transport.ts'
 import { postSpans } from '../otlp/otlp-post.ts'
+import { AUDIT_STAMP_HEADER } from '../otlp/span-model.ts'
 import { type Resource, resourceAttributes, SCOPE } from './resource.ts'
 import { SpanEncoder } from './span-encoder.ts'
 import type { Sender, Sent } from './span-export.ts'
@@ -17,13 +19,20 @@ export type ArchiveReceiver = {
   readonly peerTokens: PeerTokens
 }
 
+/** Takes the audit's stamp from each response of the archive. */
+export type OnStamp = (stamp: string) => void
+
 const SEND_MS_MAX = 3_000
 
 /** Encoding so many instances takes 0.3 ms. */
 const SLICE_SPANS = 64
 
-export function archiveSender(receiver: ArchiveReceiver, resource: Resource): Sender {
-  const post = postTo(receiver)
+export function archiveSender(
+  receiver: ArchiveReceiver,
+  resource: Resource,
+  onStamp?: OnStamp,
+): Sender {
+  const post = postTo(receiver, onStamp)
   const { version } = resource
   const encoder = new SpanEncoder({ resource: resourceAttributes(resource), scope: SCOPE, version })
   return batch => {
@@ -45,14 +54,21 @@ async function encoded(batch: readonly Queued[], encoder: SpanEncoder): Promise<
   return Buffer.concat(parts)
 }
 
-function postTo({ url, peerTokens }: ArchiveReceiver): (body: Uint8Array) => Promise<Sent> {
+function postTo(
+  { url, peerTokens }: ArchiveReceiver,
+  onStamp?: OnStamp,
+): (body: Uint8Array) => Promise<Sent> {
   const agent = createAgent(new URL(url), { keepAlive: true, maxSockets: 1 }, null)
   const place = `${url.replace(/\/+$/, '')}/v1/traces`
+  const onHeaders = (headers: IncomingHttpHeaders): void => {
+    const stamp = headers[AUDIT_STAMP_HEADER.toLowerCase()]
+    if (typeof stamp === 'string') onStamp?.(stamp)
+  }
   return body => {
     const headers = {
       Authorization: `Bearer ${peerTokens()[0]}`,
       'Content-Type': 'application/x-protobuf',
     }
-    return postSpans({ url: place, agent, headers, body, timeoutMs: SEND_MS_MAX })
+    return postSpans({ url: place, agent, headers, body, onHeaders, timeoutMs: SEND_MS_MAX })
   }
 }

@@ -5,12 +5,14 @@ import { unreachable } from '../../base/assert.ts'
 import type { Event, Now } from '../../base/contract.ts'
 import type { PaxosEvent } from '../../paxos/event.ts'
 import { Acceptances } from './acceptances.ts'
+import { AuditSpans } from './audit-spans.ts'
 import { CatchingUp } from './catching-up.ts'
 import { Configurations } from './configurations.ts'
 import { Elections } from './elections.ts'
 import { Handoffs } from './handoffs.ts'
 import { HeldSpans } from './held-spans.ts'
 import { Instances } from './instances.ts'
+import { OwnershipReports } from './ownership-reports.ts'
 import type { SpanContext } from './span-context.ts'
 import { AtomicChanges } from './transactions.ts'
 
@@ -27,6 +29,7 @@ type Frequent =
 export class EventSpans {
   readonly instances: Instances
   readonly acceptances: Acceptances
+  readonly ownership: OwnershipReports
   /** µs of the core's clock. Until then nothing is kept of what is told for each slot. */
   pausedUntil = Number.NEGATIVE_INFINITY
   /** Instances that ended in pauses. */
@@ -37,6 +40,7 @@ export class EventSpans {
   private readonly handoffs: Handoffs
   private readonly configurations: Configurations
   private readonly atomics: AtomicChanges
+  private readonly audit: AuditSpans
   private readonly held: HeldSpans
 
   /** `startedAt`: when the process began, monotonic µs. */
@@ -45,6 +49,8 @@ export class EventSpans {
     this.held = new HeldSpans(context)
     this.acceptances = new Acceptances(context)
     this.instances = new Instances(context, this.acceptances)
+    this.audit = new AuditSpans(context)
+    this.ownership = new OwnershipReports(context)
     this.elections = new Elections(context)
     this.catchingUp = new CatchingUp(context, startedAt)
     this.handoffs = new Handoffs(context, this.held)
@@ -120,6 +126,8 @@ export class EventSpans {
       case 'leaderChanged':
         this.elections.onLeaderChanged(event)
         if (this.context.leading === null) return
+        this.ownership.onChange()
+        this.audit.onLeading()
         this.held.release()
         return this.atomics.release()
       case 'steppedDown':
@@ -140,6 +148,7 @@ export class EventSpans {
       case 'snapshotInstalled':
         return this.catchingUp.onInstalled(event)
       case 'membersChanged':
+        this.context.onMembers(event)
         return this.elections.onMembers(event)
       // In the span of the election or the instance; the rest is for metrics alone.
       case 'electionStarted':
@@ -158,10 +167,13 @@ export class EventSpans {
       case 'configHeard':
         return this.configurations.onHeard(event)
       case 'configAdopted':
+        this.ownership.onChange()
+        this.audit.onConfig(event.config, event)
         return this.configurations.onAdopted(event)
       case 'configSettled':
         return this.configurations.onSettled(event)
       case 'configDecided':
+        this.audit.onConfig(event.num, event)
         return this.configurations.onDecided(event)
       case 'changeRefused':
         return this.configurations.onRefused(event)
@@ -175,13 +187,16 @@ export class EventSpans {
         return this.atomics.onFinished(event)
       case 'lockWaited':
         return this.atomics.onWaited(event)
+      case 'statesCompared':
+        return this.audit.onStatesCompared(event)
+      case 'shardCompared':
+        return this.audit.onShardCompared(event)
       // For metrics alone.
       case 'keySampled':
       case 'keyConflicted':
       case 'requestRepeated':
       case 'sessionsRetired':
       case 'keysExpired':
-      case 'statesCompared':
       case 'stateDiffers':
       case 'rulesChanged':
       case 'copyDiffers':
@@ -190,7 +205,6 @@ export class EventSpans {
       case 'dataMissing':
       case 'tokenChanged':
       case 'historyMissing':
-      case 'shardCompared':
         return
       default:
         return this.onHandoff(event)
@@ -208,6 +222,7 @@ export class EventSpans {
       case 'handoffChunk':
         return this.handoffs.onChunk(event)
       case 'handoffInstalled':
+        this.ownership.onChange()
         return this.handoffs.onInstalled(event)
       case 'handoffAcknowledged':
         return this.handoffs.onAcknowledged(event)

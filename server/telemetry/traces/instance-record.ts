@@ -26,6 +26,8 @@ export type GroupFacts = {
   readonly log: LogName
   readonly quorum: number
   readonly members: number
+  /** Their ids: `0, 1, 3`. */
+  readonly voters: string
   /** From the core's µs to µs since 1970. */
   readonly offset: number
 }
@@ -183,6 +185,7 @@ export class InstanceRecord implements SpanSource {
     form.attribute(ATTR.bytes, facts.bytes)
     form.attribute(ATTR.quorum, group.quorum)
     form.attribute(ATTR.members, group.members)
+    form.attribute(ATTR.voters, group.voters)
     form.attribute(ATTR.outcome, abandoned === null ? 'ok' : abandoned.reason)
     if (this.isLearned) form.attribute(ATTR.reason, 'learned')
   }

@@ -4,6 +4,7 @@
 
 import { compareBallots } from '../../paxos/ballot.ts'
 import type { AcceptorTiming, PaxosEvent, ProposalFacts } from '../../paxos/event.ts'
+import type { Member } from '../../paxos/message.ts'
 import { ATTR, EVENT } from '../otlp/span-model.ts'
 import type { Acceptances } from './acceptances.ts'
 import { type Abandoned, type GroupFacts, InstanceRecord, type Phase1 } from './instance-record.ts'
@@ -28,6 +29,7 @@ export class Instances {
   private first = 0
   private newest = 0
   private group: GroupFacts | null = null
+  private voters: readonly Member[] = []
   private won: Of<'electionWon'> | null = null
   private rejected: Of<'rejected'> | null = null
   private timer: NodeJS.Timeout | null = null
@@ -130,7 +132,7 @@ export class Instances {
     const phase1 = this.phase1Of(facts)
     const record = new InstanceRecord({
       facts,
-      group: this.groupFacts(),
+      group: this.groupFacts(facts.slot),
       phase1,
       toldAt,
       ...outcome,
@@ -143,11 +145,19 @@ export class Instances {
   }
 
   /** Shared by all instances for as long as nothing in it changes. */
-  private groupFacts(): GroupFacts {
-    const { log, quorum, members, time } = this.context
-    const { group } = this
-    if (group !== null && group.log === log && group.offset === time.offset) return group
-    this.group = { log, quorum, members, offset: time.offset }
+  private groupFacts(slot: number): GroupFacts {
+    const { group, context } = this
+    const { log, time } = context
+    const voters = context.votersAt(slot)
+    if (group?.log === log && group.offset === time.offset && voters === this.voters) return group
+    this.voters = voters
+    this.group = {
+      log,
+      quorum: Math.floor(voters.length / 2) + 1,
+      members: voters.length,
+      voters: voters.map(({ replica }) => replica).join(', '),
+      offset: time.offset,
+    }
     return this.group
   }
 

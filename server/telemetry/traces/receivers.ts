@@ -4,7 +4,7 @@
 import type { PeerTokens } from '../../network/transport.ts'
 import type { Life } from '../../process/lifecycle.ts'
 import type { Log } from '../../process/log.ts'
-import { type ArchiveReceiver, archiveSender } from './archive-sender.ts'
+import { type ArchiveReceiver, archiveSender, type OnStamp } from './archive-sender.ts'
 import { collectorIn, type Encoding, isDisabled } from './otel-environment.ts'
 import type { Resource } from './resource.ts'
 import { type ExportOptions, type Sender, SpanExport } from './span-export.ts'
@@ -21,6 +21,7 @@ export type ReceiverOptions = {
   readonly log: Log
   readonly onReread?: Life['onReread']
   readonly env?: NodeJS.ProcessEnv
+  readonly onStamp?: OnStamp
   /** For tests: shorter waits. */
   readonly waits?: Pick<ExportOptions, 'delayMs' | 'retryMsMin' | 'quietMs'>
 }
@@ -59,9 +60,9 @@ export function openExports(
 async function senderTo(
   receiver: Receiver,
   resource: Resource,
-  { log, onReread = () => undefined }: ReceiverOptions,
+  { log, onStamp, onReread = () => undefined }: ReceiverOptions,
 ): Promise<Sender> {
-  if (receiver.type === 'archive') return archiveSender(receiver, resource)
+  if (receiver.type === 'archive') return archiveSender(receiver, resource, onStamp)
   const { collectorSender } = await import('./open-telemetry.ts')
   return collectorSender({ resource, encoding: receiver.encoding, log, onReread })
 }

@@ -2,13 +2,21 @@
 
 import { monotonicMicros } from '../../node/clock.ts'
 import type { Ballot } from '../../paxos/ballot.ts'
-import type { Formation } from '../../paxos/message.ts'
+import type { PaxosEvent } from '../../paxos/event.ts'
+import type { Formation, Member } from '../../paxos/message.ts'
 import type { LogName } from '../otlp/span-model.ts'
 import type { Spans } from './span.ts'
 import { WallTime } from './wall-time.ts'
 
 /** Clocks of replicas differ, and a command may wait for its application. */
 const OLD_MS = 10_000
+
+/** `members` vote from `slot` on. */
+type Voters = {
+  readonly slot: number
+  readonly before: readonly Member[]
+  readonly members: readonly Member[]
+}
 
 export class SpanContext {
   readonly cluster: string
@@ -28,7 +36,7 @@ export class SpanContext {
   /** These events are of commands that a restarted replica applies again. */
   isReplay = false
   log: LogName
-  members = 0
+  private voters: Voters = { slot: 0, before: [], members: [] }
 
   constructor(options: {
     readonly cluster: string
@@ -45,14 +53,19 @@ export class SpanContext {
     this.log = { cluster: this.cluster, gid: this.gid, formation: '' }
   }
 
-  get quorum(): number {
-    return Math.floor(this.members / 2) + 1
-  }
-
   formed({ id, members }: Formation): void {
     const { cluster, gid } = this
     this.log = { cluster, gid, formation: id }
-    this.members = members.length
+    this.voters = { slot: 0, before: members, members }
+  }
+
+  onMembers({ slot, before, formation }: Extract<PaxosEvent, { type: 'membersChanged' }>): void {
+    this.voters = { slot, before, members: formation.members }
+  }
+
+  /** A change is announced before the decision of the former voters' last slot. */
+  votersAt(slot: number): readonly Member[] {
+    return slot < this.voters.slot ? this.voters.before : this.voters.members
   }
 
   /** Whether a command that was logged then is old news: whoever led then has told of it. */

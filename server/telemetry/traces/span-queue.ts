@@ -32,8 +32,14 @@ export type QueueBounds = {
 /** About 0.5 KB each: 16 MB at the most, or half a minute of a busy leader. */
 export const QUEUE_BOUNDS: QueueBounds = { thinFrom: 8_192, many: 32_768, max: 34_816 }
 
-/** As many as there are instances, or requests: they may not fill the places of the rare ones. */
-export const MANY: ReadonlySet<SpanName> = new Set([SPAN.instance, SPAN.accept, SPAN.request])
+/** Their number grows with the load or with time: they may not fill the places of the rare ones. */
+export const MANY: ReadonlySet<SpanName> = new Set([
+  SPAN.instance,
+  SPAN.accept,
+  SPAN.request,
+  SPAN.ownership,
+  SPAN.comparison,
+])
 
 export class SpanQueue {
   readonly counters: SpanCounters
@@ -101,5 +107,9 @@ export function noFates(): SpanCounters {
     [SPAN.atomic]: none(),
     [SPAN.change]: none(),
     [SPAN.request]: none(),
+    [SPAN.ownership]: none(),
+    [SPAN.configuration]: none(),
+    [SPAN.comparison]: none(),
+    [SPAN.checksum]: none(),
   }
 }

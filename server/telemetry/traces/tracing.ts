@@ -1,6 +1,7 @@
 // Traces of one node, put together: events and requests become spans, spans go to the archive and to
 // whatever collector the environment names, and the last instances are kept here as well.
 
+import type { Attestation } from '../../base/ownership.ts'
 import type { Tally } from '../../base/tally.ts'
 import type { RequestTrace } from '../../http/request-trace.ts'
 import type { Route } from '../../http/route.ts'
@@ -11,6 +12,7 @@ import type { Log } from '../../process/log.ts'
 import { SPAN } from '../otlp/span-model.ts'
 import type { EventSink } from '../telemetry.ts'
 import { EventSpans } from './event-spans.ts'
+import { OWNERSHIP_TICK_MS } from './ownership-reports.ts'
 import { openExports } from './receivers.ts'
 import { keySecretOf, RequestSpans } from './request-spans.ts'
 import type { Resource } from './resource.ts'
@@ -48,6 +50,8 @@ export type Tracing = {
   readonly requests: RequestTrace
   readonly routes: readonly Route[]
   counters(): TraceCounters
+  /** Starts the periodic reports for the audit, if there is an archive. */
+  reportOwnership(attest: () => Attestation | null): void
   /** Sends what is there, for so long at most. */
   stop(graceMs: number): Promise<void>
 }
@@ -55,7 +59,7 @@ export type Tracing = {
 export async function startTracing(options: TracingOptions): Promise<Tracing> {
   const { resource, ratio, slowMs, reads } = options
   const { cluster, gid, replica } = resource
-  const exports = await openExports(options)
+  const exports = await openExports({ ...options, onStamp: stamp => ownership.onStamp(stamp) })
   const context = new SpanContext({
     cluster,
     gid,
@@ -66,7 +70,7 @@ export async function startTracing(options: TracingOptions): Promise<Tracing> {
   })
   const startedAt = monotonicMicros() - Math.round(process.uptime() * 1e6)
   const events = new EventSpans(context, startedAt)
-  const { instances, acceptances } = events
+  const { instances, acceptances, ownership } = events
   if (options.isDeep) acceptances.deepUntil = Number.POSITIVE_INFINITY
   const keySecret = (): string => keySecretOf(options.peerTokens()[0])
   const lookDeep = (seconds: number): void => {
@@ -79,12 +83,18 @@ export async function startTracing(options: TracingOptions): Promise<Tracing> {
     if (seconds > 0) options.log('warn', 'paused tracing of instances and requests', { seconds })
     else options.log('info', 'resumed tracing of instances and requests')
   }
+  let reporting: NodeJS.Timeout | undefined
   return {
     onEvents: (told, now) => events.onEvents(told, now),
     requests,
     routes: traceRoutes({ events, resource, lookDeep, pause }),
     counters: () => countersOf(exports, events.missed),
+    reportOwnership: attest => {
+      if (options.archive === null) return
+      reporting = setInterval(() => ownership.tick(attest), OWNERSHIP_TICK_MS).unref()
+    },
     stop: async graceMs => {
+      clearInterval(reporting)
       events.stop()
       await Promise.all(exports.map(one => one.stop(graceMs)))
     },

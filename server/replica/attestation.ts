@@ -1,0 +1,17 @@
+// Joins what a state machine owns to the proof that its replica led the group.
+
+import type { Attestation, Ownership } from '../base/ownership.ts'
+import { formatBallot } from '../paxos/ballot.ts'
+import type { PeerState } from '../paxos/state.ts'
+
+/** Null unless the replica leads, and has applied all that earlier leaders may have decided. */
+export function attest(peer: PeerState, owned: () => Ownership | null): Attestation | null {
+  const { leadership, applied: slot, now } = peer
+  if (leadership === null || slot < leadership.barrier) return null
+  const ownership = owned()
+  if (ownership === null) return null
+  const acknowledged = [...leadership.followers.values()].map(({ ackedSentAt }) => ackedSentAt)
+  const times = [now, ...acknowledged].sort((a, b) => b - a)
+  const confirmedAt = times[times.length >> 1] ?? Number.NEGATIVE_INFINITY
+  return { ...ownership, ballot: formatBallot(leadership.ballot), slot, confirmedAt }
+}
