@@ -22,6 +22,7 @@ import {
 import type { ShardmasterReply, ShardmasterRequest } from '../../server/shardmaster/operation.ts'
 import { Random } from '../support/random.ts'
 import { Atlas } from './atlas.ts'
+import type { SimulatedAudit } from './audit.ts'
 import { Disk } from './disk.ts'
 import { Membership } from './membership.ts'
 import { Network, type NetworkWeather } from './network.ts'
@@ -61,6 +62,7 @@ export type ClusterOptions = {
   readonly drift: number
   readonly isFrozenMessages: boolean
   readonly isEncodedMessages?: boolean
+  readonly audit?: SimulatedAudit
 }
 
 /** For runs in which logs fork and addresses can be wrong. */
@@ -283,6 +285,7 @@ export class Cluster {
     const { seed, drift } = this.options
     const place = this.newPlace()
     const random = new Random(seed, `node ${place}`)
+    const watcher = this.hooks?.watcher ?? this.watcher
     const node = new SimulatedNode<Request, Reply>({
       world: this.world,
       place,
@@ -292,7 +295,7 @@ export class Cluster {
       coreRandom: new Random(seed, `core ${place}`),
       disk: new Disk(this.world, new Random(seed, `disk ${place}`), this.options),
       store: new ObservedStore(),
-      watcher: this.hooks?.watcher ?? this.watcher,
+      watcher: this.options.audit?.around(watcher, this.world) ?? watcher,
       makeCore,
       transmit: (from, fromPlace, to, message) => this.transmit(from, fromPlace, to, message),
       clock: {

@@ -11,9 +11,10 @@ import type {
   Replica,
   Sender,
 } from '../../server/base/contract.ts'
+import type { Attestation } from '../../server/base/ownership.ts'
 import { RULES } from '../../server/base/rules.ts'
 import type { LogRecord } from '../../server/paxos/record.ts'
-import type { ReplicaOptions } from '../../server/replica/replica.ts'
+import { GroupReplica, type ReplicaOptions } from '../../server/replica/replica.ts'
 import { WalDamageError } from '../../server/storage/log/segment.ts'
 import type { Random } from '../support/random.ts'
 import { SimulatedClock } from './clock.ts'
@@ -297,6 +298,10 @@ export class SimulatedNode<Request, Reply> {
   /** null while it is down. */
   status(): ReturnType<Replica<Request, Reply>['status']> | null {
     return this.core?.status(this.clock.now()) ?? null
+  }
+
+  attest(): Attestation | null {
+    return this.core instanceof GroupReplica ? this.core.attest() : null
   }
 
   /** `done` is called once, or never when the process dies first. */

@@ -5,6 +5,7 @@ import type { Rules } from '../../server/base/rules.ts'
 import type { Settings } from '../../server/paxos/settings.ts'
 import type { ShardkvSettings } from '../../server/shardkv/settings.ts'
 import { Random } from '../support/random.ts'
+import type { SimulatedAudit } from './audit.ts'
 import { drawRules, drawSettings, drawShardkvSettings } from './buggify.ts'
 import { drawFaults, type Fault } from './faults.ts'
 import { lighten } from './light.ts'
@@ -28,6 +29,7 @@ export type RunOptions = {
   /** A further client uses the writes of cluster version 3: counters.ts. */
   readonly hasCounters: boolean
   readonly hasBackups: boolean
+  readonly audit?: SimulatedAudit
   readonly keys: readonly string[]
   /** µs between a clerk's operations. */
   readonly thinkMax: number
@@ -68,6 +70,7 @@ export type RunShape = {
   /** See operator/run-seed.ts. */
   readonly hasOperator?: boolean
   readonly hasBackups?: boolean
+  readonly hasAudit?: boolean
 }
 
 export function drawOptions(seed: number, shape: RunShape): RunOptions {

@@ -1,8 +1,9 @@
 // Runs one seed of whichever kind of simulation the shape asks for.
 
+import { SimulatedAudit } from './audit.ts'
 import { runBackupSeed } from './backup/run-seed.ts'
 import { runOperatorSeed } from './operator/run-seed.ts'
-import { drawOptions, type RunShape } from './options.ts'
+import { drawOptions, type RunOptions, type RunShape } from './options.ts'
 import { type RunResult, runSeed } from './run-seed.ts'
 
 export async function playSeed(
@@ -11,6 +12,19 @@ export async function playSeed(
   trace?: (line: string) => void,
 ): Promise<RunResult> {
   const options = drawOptions(seed, shape)
+  if (!shape.hasAudit) return play(options, shape, trace)
+  const audit = new SimulatedAudit(seed)
+  const result = await play({ ...options, audit }, shape, trace)
+  const { checks, violations } = audit.finish()
+  const counters = new Map(result.counters)
+  for (const { check, checked, unseen } of checks) {
+    counters.set(`audit: ${check} checked`, checked).set(`audit: ${check} not seen`, unseen)
+  }
+  const found = violations.length === 0 ? null : `audit: ${JSON.stringify(violations)}`
+  return { ...result, counters, violation: result.violation ?? found }
+}
+
+function play(options: RunOptions, shape: RunShape, trace?: (line: string) => void) {
   if (shape.hasBackups && !shape.hasOperator) return runBackupSeed(options, trace)
   return shape.hasOperator ? runOperatorSeed(options, trace) : runSeed(options, trace)
 }

@@ -20,6 +20,7 @@ const USAGE = `npm run sim -- [flags]
   --operator                    light seeds with mistakes and disasters, repaired by the runbook
   --backups                     light seeds with backups, each checked as one read of all keys;
                                 with --operator, a continuous backup through its disasters
+  --audit                       with any of these: the audit gets the spans, and must find nothing
   --replay SEED [--messages]    one seed, everything that happens, a line each
   --shrink SEED                 the smallest schedule of faults that still fails
   --twice                       each seed again, and once more in another process: equal runs
@@ -32,6 +33,7 @@ const { values } = flagsOf(USAGE, {
     seconds: { type: 'string' },
     operator: { type: 'boolean', default: false },
     backups: { type: 'boolean', default: false },
+    audit: { type: 'boolean', default: false },
     light: { type: 'boolean', default: false },
     jobs: { type: 'string', default: '1' },
     single: { type: 'boolean', default: false },
@@ -53,6 +55,7 @@ const shape = {
   ...(isLight && { isLight }),
   ...(values.operator && { hasOperator: true }),
   ...(values.backups && { hasBackups: true }),
+  ...(values.audit && { hasAudit: true }),
 }
 const seeds = { first: Number(values.from), count: Number(values.seeds) }
 const jobs = Number(values.jobs)
@@ -77,6 +80,7 @@ async function replay(seed: number): Promise<boolean> {
 function shrinkSeed(seed: number): boolean {
   if (values.operator) throw new Error('--shrink does not work with --operator: use --replay')
   if (values.backups) throw new Error('--shrink does not work with --backups: use --replay')
+  if (values.audit) throw new Error('--shrink does not work with --audit: use --replay')
   const smallest = shrink(drawOptions(seed, shape))
   console.log(smallest === null ? 'everything held' : describeShrunk(smallest))
   return smallest === null
@@ -91,7 +95,8 @@ async function runMany(): Promise<boolean> {
     console.log(`seed ${result.seed}: ${result.violation}`)
     console.log(`  again: npm run sim -- --replay ${result.seed} ${describeShape()}`)
   })
-  if (!values.quiet) printCounters(totals, values.operator ? /^(incident|remedy|outcome):/ : /./)
+  if (!values.quiet)
+    printCounters(totals, values.operator ? /^(incident|remedy|outcome|audit):/ : /./)
   console.log(summary(totals, (performance.now() - startedAt) / 1000))
   return totals.failed === 0 && sawEverything(totals)
 }
@@ -141,7 +146,9 @@ function printCounters(totals: Totals, shown: RegExp): void {
 }
 
 function describeShape(): string {
-  const modes = (['single', 'light', 'operator', 'backups'] as const).filter(mode => values[mode])
+  const modes = (['single', 'light', 'operator', 'backups', 'audit'] as const).filter(
+    mode => values[mode],
+  )
   return `--seconds ${seconds}${modes.map(mode => ` --${mode}`).join('')} (${commit()})`
 }
 

@@ -1,0 +1,77 @@
+// The list of violations. One stays open until an operator acknowledges it; further occurrences
+// are added to it, and open a new one after that.
+
+import * as z from 'zod'
+import { type Check, type Violation, violation } from './report.ts'
+
+/** Per check, so that a flood of one kind hides no other. */
+export const VIOLATIONS_MAX = 50
+
+/** Occurrences with the same check and subject are one violation. */
+export type Occurrence = Pick<Violation, 'check' | 'summary' | 'evidence'> & {
+  readonly subject: string
+}
+
+export const savedViolations = z.object({
+  list: z.array(violation.extend({ subject: z.string() })),
+  lastId: z.number(),
+  omitted: z.number(),
+})
+
+export class Violations {
+  readonly state: z.infer<typeof savedViolations>
+
+  constructor(saved?: z.infer<typeof savedViolations>) {
+    this.state = saved ?? { list: [], lastId: 0, omitted: 0 }
+  }
+
+  /** Returns the violation if it is a new one. */
+  add(occurrence: Occurrence, nowMs: number): Violation | null {
+    const { state } = this
+    const alike = state.list.filter(({ check }) => check === occurrence.check)
+    const open = alike.find(one => one.subject === occurrence.subject && isOpen(one))
+    if (open !== undefined) {
+      open.occurrences += 1
+      open.lastAt = nowMs
+      return null
+    }
+    if (alike.length >= VIOLATIONS_MAX) {
+      const closed = alike.find(one => !isOpen(one))
+      if (closed === undefined) {
+        state.omitted += 1
+        return null
+      }
+      state.list.splice(state.list.indexOf(closed), 1)
+    }
+    state.lastId += 1
+    const times = { firstAt: nowMs, lastAt: nowMs, occurrences: 1 }
+    const added = { id: state.lastId, ...occurrence, ...times, acknowledged: null }
+    state.list.push(added)
+    return added
+  }
+
+  /** Null: there is no such violation. Repeating it changes nothing. */
+  acknowledge(id: number, by: string, at: number): Violation | null {
+    const found = this.state.list.find(one => one.id === id)
+    if (found === undefined) return null
+    found.acknowledged ??= { at, by }
+    return violation.parse(found)
+  }
+
+  countOpen(check: Check): number {
+    return this.state.list.filter(one => one.check === check && isOpen(one)).length
+  }
+
+  report(): Violation[] {
+    const list = this.state.list.map(({ subject: _, ...one }) => one)
+    return list.sort((a, b) => Number(isOpen(b)) - Number(isOpen(a)) || b.id - a.id)
+  }
+}
+
+export function isOpen({ acknowledged }: Violation): boolean {
+  return acknowledged === null
+}
+
+export function groupName(gid: number): string {
+  return gid === 0 ? 'the shardmasters' : `group ${gid}`
+}
