@@ -154,7 +154,7 @@ export class Dashboard {
       return this.loginForm(request, 403, text)
     }
     const session = sessions.open(token, grant)
-    services.audit.note(grant.name, 'log in', 'done')
+    services.audit.noteSession(grant.name, 'log in')
     return redirect(to, { 'set-cookie': setCookie(cookie, session.id) })
   }
 
@@ -298,7 +298,7 @@ export class Dashboard {
   private logout(session: Session): Response {
     const { sessions, services, cookie } = this.options
     sessions.close(session.id)
-    services.audit.note(session.grant.name, 'log out', 'done')
+    services.audit.noteSession(session.grant.name, 'log out')
     return redirect('/login', { 'set-cookie': endCookie(cookie) })
   }
 

@@ -7,6 +7,7 @@ import { closeSync, fsyncSync, mkdirSync, openSync, readFileSync, writeSync } fr
 import { dirname } from 'node:path'
 import * as z from 'zod'
 import { ShardglassError } from '../../server/client/clerk.ts'
+import { isDiskFull } from '../recorder/journal.ts'
 
 const auditEntry = z.object({
   id: z.string(),
@@ -56,6 +57,15 @@ export class Audit {
 
   note(who: string, what: string, result: string): void {
     this.write({ id: randomBytes(8).toString('hex'), at: this.nowMs(), who, what, result })
+  }
+
+  /** A full disk must not lock out whoever comes to look at it. Changes still need their line. */
+  noteSession(who: string, what: 'log in' | 'log out'): void {
+    try {
+      this.note(who, what, 'done')
+    } catch (error) {
+      if (!isDiskFull(error)) throw error
+    }
   }
 
   /** Newest first, each with its last result. */

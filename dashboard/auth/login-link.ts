@@ -1,9 +1,10 @@
 // A link that logs in once, for who can read the cluster's folder anyway: `npm start` prints it. Its
 // code is no token; it is spent by its use, and a new link is then written for the next time.
 
-import { chmodSync, mkdirSync, renameSync, writeFileSync } from 'node:fs'
+import { chmodSync, mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { readSecret } from '../../server/credentials/secrets.ts'
+import { isDiskFull } from '../recorder/journal.ts'
 import { isSame, secret } from './session.ts'
 
 export type LoginLinkOptions = {
@@ -36,8 +37,14 @@ export class LoginLink {
     this.code = secret()
     mkdirSync(dirname(file), { recursive: true, mode: 0o700 })
     const aside = `${file}.${process.pid}`
-    writeFileSync(aside, `${url}/login?once=${this.code}\n`, { mode: 0o600 })
-    chmodSync(aside, 0o600)
-    renameSync(aside, file)
+    try {
+      writeFileSync(aside, `${url}/login?once=${this.code}\n`, { mode: 0o600 })
+      chmodSync(aside, 0o600)
+      renameSync(aside, file)
+    } catch (error) {
+      if (!isDiskFull(error)) throw error
+      // The dashboard runs without a link, and users log in with a token.
+      for (const path of [aside, file]) rmSync(path, { force: true })
+    }
   }
 }

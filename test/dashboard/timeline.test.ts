@@ -1,4 +1,4 @@
-import { rmSync, writeFileSync } from 'node:fs'
+import { existsSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -166,6 +166,16 @@ test('a folder that cannot be written is reported, and its events are saved late
   assert.is(rig.dashboard.services.recorder.problem, null)
   await restart(1)
   assert.is((await events('kind=election')).length, 1)
+})
+
+test('on a full disk the dashboard starts, and a user can log in and see the history', async () => {
+  if (!existsSync('/dev/full')) return console.log('SKIPPED: a full disk: there is no /dev/full')
+  for (const file of [join(rig.folder, 'audit.jsonl'), `${rig.linkFile}.${process.pid}`]) {
+    rmSync(file, { force: true })
+    symlinkSync('/dev/full', file)
+  }
+  await restart(1)
+  assert.match(await get('/timeline'), 'Configuration 2: join of group 2')
 })
 
 test('filters that are not understood are named', async () => {

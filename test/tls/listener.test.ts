@@ -1,3 +1,4 @@
+import { dashboardToken } from '../../server/http/gate/auth.ts'
 import '../support/steady-clock.ts'
 import { X509Certificate } from 'node:crypto'
 import { once } from 'node:events'
@@ -96,6 +97,7 @@ test('the peer token counts only with a certificate of the cluster', async () =>
   const requests = [
     head('POST /peer/hello'),
     head('GET /v1/members'),
+    head('GET /v1/status', dashboardToken(TOKENS.peer)),
     head('GET /peer/channel', TOKENS.peer, upgrade),
   ]
   await serving(context().tls, async port => {
