@@ -47,7 +47,13 @@ export type Panel = {
   readonly badFrom?: number
   /** For numbers that are better the higher they are: red below the first, yellow below the second. */
   readonly goodFrom?: readonly [warn: number, good: number]
-  /** For states: value → words and colour. */
+  /** Zero is bad news here, so a series that is always zero stays in the legend. */
+  readonly isZeroBad?: true
+  /** For tiles: shown instead of "no data". */
+  readonly emptyText?: string
+  /** For tables: the labels, from left to right. */
+  readonly columns?: readonly string[]
+  /** For states and tiles: value → words and colour. */
   readonly words?: readonly (readonly [value: number, text: string, color: string])[]
 }
 

@@ -30,8 +30,11 @@ export function dashboardOf(board: Board, address: string): sdk.Dashboard {
 
 /** The SDK puts every link and annotation into a menu; they are to be seen. */
 function withoutMenus(dashboard: sdk.Dashboard): sdk.Dashboard {
-  const text = JSON.stringify(dashboard, (key, value) => (key === 'placement' ? undefined : value))
-  return JSON.parse(text)
+  // Legends have a placement too, and need it.
+  const isMenu = (key: string, value: unknown) => key === 'placement' && value === 'inControlsMenu'
+  return JSON.parse(
+    JSON.stringify(dashboard, (key, value) => (isMenu(key, value) ? undefined : value)),
+  )
 }
 
 /** Rows from top to bottom, panels from left to right; ids count up. */
@@ -138,15 +141,16 @@ function variables(address: string): Parameters<sdk.DashboardBuilder['variables'
     .current({ text: address, value: address })
   return [
     new sdk.DatasourceVariableBuilder('datasource').label('Prometheus').type('prometheus'),
-    labelVariable('cluster', 'Cluster', 'label_values(shardglass_build_info, cluster)'),
-    narrowed('role', 'Role', 'label_values(shardglass_build_info{cluster="$cluster"}, role)'),
+    labelVariable('cluster', 'Cluster', 'label_values(up{role=~"shardmaster|shardkv"}, cluster)'),
+    narrowed('role', 'Role', 'label_values(up{cluster="$cluster"}, role)'),
     narrowed('group', 'Group', `label_values(${IN_ROLE}, group)`),
     narrowed('replica', 'Replica', `label_values(${IN_ROLE}, replica)`),
     pages,
   ]
 }
 
-const IN_ROLE = 'shardglass_build_info{cluster="$cluster", role=~"$role"}'
+/** `up` exists for dead processes too, so they can still be selected. */
+const IN_ROLE = 'up{cluster="$cluster", role=~"$role"}'
 
 function labelVariable(name: string, label: string, query: string): sdk.QueryVariableBuilder {
   return new sdk.QueryVariableBuilder(name)

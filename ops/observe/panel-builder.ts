@@ -23,6 +23,9 @@ const UNITS: Readonly<Record<Unit, string>> = {
   state: units.NoUnit,
 }
 
+const UNKNOWN_COLOR = '#8e8e8e'
+const NO_DATA = 'no data'
+
 type LookBuilder =
   | heatmap.PanelBuilder
   | stat.PanelBuilder
@@ -32,9 +35,12 @@ type LookBuilder =
 
 /** Ids, titles, queries and places are set by the caller. */
 export function panelBuilder(panel: Panel): LookBuilder {
-  const builder = lookOf(panel).unit(UNITS[panel.unit]).thresholds(thresholds(panel))
+  // The unit of a heatmap belongs to its axis; its cells are rates.
+  const unit = UNITS[panel.kind === 'heat' ? 'perSecond' : panel.unit]
+  const builder = lookOf(panel).unit(unit).thresholds(thresholds(panel))
   if (panel.unit === 'ratio') builder.min(0)
-  return panel.words === undefined ? builder : builder.mappings(wordsOf(panel))
+  const mappings = [...wordsOf(panel), ...(panel.kind === 'number' ? [missingValue(panel)] : [])]
+  return mappings.length === 0 ? builder : builder.mappings(mappings)
 }
 
 function lookOf(panel: Panel): LookBuilder {
@@ -52,37 +58,71 @@ function lookOf(panel: Panel): LookBuilder {
           hasLimits(panel) ? common.BigValueColorMode.Value : common.BigValueColorMode.None,
         )
         .colorScheme(byThresholds())
-        .noValue('no data')
+        .noValue(panel.emptyText ?? NO_DATA)
         .reduceOptions(new common.ReduceDataOptionsBuilder().calcs(['lastNotNull']))
     case 'heat':
       return new heatmap.PanelBuilder()
         .calculate(false)
         .yAxis(new heatmap.YAxisConfigBuilder().unit(UNITS[panel.unit]))
-        .color(new heatmap.HeatmapColorOptionsBuilder().scheme('Spectral').steps(64))
+        .color(
+          new heatmap.HeatmapColorOptionsBuilder()
+            .mode(heatmap.HeatmapColorMode.Scheme)
+            .scheme('Spectral')
+            .steps(64),
+        )
         .exemplarsColor('rgba(31, 120, 193, 0.9)')
     case 'states':
-      return new statetimeline.PanelBuilder().mergeValues(true).rowHeight(0.9)
+      // With colors from thresholds, which is the default, Grafana ignores the value mappings.
+      return new statetimeline.PanelBuilder()
+        .mergeValues(true)
+        .rowHeight(0.9)
+        .legend(legend())
+        .colorScheme(
+          new sdk.FieldColorBuilder().mode(sdk.FieldColorModeId.Fixed).fixedColor(UNKNOWN_COLOR),
+        )
     case 'table':
-      // The labels are what is to be read; when, and that the value is 1, is not.
-      return new table.PanelBuilder().withTransformation({
-        id: 'organize',
-        options: { excludeByName: { Time: true, Value: true }, indexByName: {}, renameByName: {} },
-      })
+      return labelTable(panel)
   }
 }
 
-function lines(panel: Panel): timeseries.PanelBuilder {
-  const legend = new common.VizLegendOptionsBuilder()
+/** Shows the labels of each series, without its time and value. */
+function labelTable({ columns = [] }: Panel): table.PanelBuilder {
+  const indexByName = Object.fromEntries(columns.map((label, index) => [label, index]))
+  return new table.PanelBuilder().withTransformation({
+    id: 'organize',
+    options: { excludeByName: { Time: true, Value: true }, indexByName, renameByName: {} },
+  })
+}
+
+function legend(): common.VizLegendOptionsBuilder {
+  return new common.VizLegendOptionsBuilder()
     .displayMode(common.LegendDisplayMode.List)
     .placement(common.LegendPlacement.Bottom)
     .showLegend(true)
+}
+
+/**
+ * Counters start at zero for every outcome, and would crowd out the few that matter. Their line is
+ * still drawn, so that zero looks different from no data.
+ */
+const WITHOUT_ZEROS = {
+  matcher: { id: 'byValue', options: { reducer: 'allIsZero', op: 'gte', value: 0 } },
+  properties: [{ id: 'custom.hideFrom', value: { legend: true, tooltip: true, viz: false } }],
+}
+
+function lines(panel: Panel): timeseries.PanelBuilder {
   const builder = new timeseries.PanelBuilder()
     .lineWidth(1)
     .fillOpacity(5)
     .showPoints(common.VisibilityMode.Never)
-    .legend(legend)
+    .legend(legend())
     .axisSoftMin(0)
-    .tooltip(new common.VizTooltipOptionsBuilder().mode(common.TooltipDisplayMode.Multi))
+    .tooltip(
+      new common.VizTooltipOptionsBuilder()
+        .mode(common.TooltipDisplayMode.Multi)
+        .sort(common.SortOrder.Descending),
+    )
+  if (!panel.isZeroBad) builder.withOverride(WITHOUT_ZEROS)
   if (!hasLimits(panel)) return builder
   const dashed = common.GraphThresholdsStyleMode.Dashed
   return builder.thresholdsStyle(new common.GraphThresholdsStyleConfigBuilder().mode(dashed))
@@ -107,7 +147,17 @@ function byThresholds(): sdk.FieldColorBuilder {
   return new sdk.FieldColorBuilder().mode(sdk.FieldColorModeId.Thresholds)
 }
 
-function wordsOf({ words = [] }: Panel): sdk.ValueMapping[] {
+/** Without this mapping, a missing value gets the color of the lowest threshold: usually green. */
+function missingValue({ emptyText = NO_DATA }: Panel): sdk.ValueMapping {
+  const result = { text: emptyText, color: UNKNOWN_COLOR }
+  return {
+    type: sdk.MappingType.SpecialValue,
+    options: { match: sdk.SpecialValueMatch.NullAndNan, result },
+  }
+}
+
+function wordsOf({ words }: Panel): sdk.ValueMapping[] {
+  if (words === undefined) return []
   const options: Record<string, sdk.ValueMappingResult> = {}
   for (const [index, [value, text, color]] of words.entries()) {
     options[String(value)] = { text, color, index }

@@ -46,6 +46,15 @@ export function maxBy(labels: string, expr: string): string {
   return labels === '' ? `max(${expr})` : `max by (${labels}) (${expr})`
 }
 
+/** The state of a replica that cannot be scraped, for `words`. */
+export const DOWN = [-2, 'down', 'dark-red'] as const
+
+/** One state per replica. A dead replica gets `DOWN` instead of a gap. */
+export function stateOrDown(expr: string): string {
+  const down = `(${chosen('up', 'role=~"shardmaster|shardkv"')} == 0) + ${DOWN[0]}`
+  return maxBy('role, group, replica', `(${expr}) or ${down}`)
+}
+
 /** A quantile of a histogram, over all chosen replicas, apart by the labels. */
 export function quantileOf(
   quantile: number,

@@ -9,6 +9,7 @@ const TARGET_LABELS = ['cluster', 'role', 'group', 'replica', 'job', 'instance']
 /** prom-client's own, as far as anything asks for them: name → labels. */
 const DEFAULTS: readonly (readonly [string, readonly string[]])[] = [
   ['up', []],
+  ['ALERTS', ['alertname', 'alertstate', 'severity', 'peer', 'shard']],
   ['process_cpu_seconds_total', []],
   ['process_resident_memory_bytes', []],
   ['process_start_time_seconds', []],

@@ -2,103 +2,7 @@
 
 import type { Board, Panel } from '../board.ts'
 import { chosen, inCluster, maxBy, quantileOf, rateOf, sumBy } from '../query.ts'
-import { BUT_LEFT } from '../recording-rules.ts'
-
-const health: readonly Panel[] = [
-  {
-    kind: 'number',
-    title: 'Groups without a leader',
-    description: 'Groups with no leader, which cannot serve requests. Should be 0.',
-    unit: 'count',
-    width: 4,
-    page: '/',
-    alerts: ['ShardglassNoLeader', 'ShardglassTwoLeaders'],
-    badFrom: 1,
-    queries: [
-      {
-        expr: `count(${maxBy('cluster, role, group', chosen('paxos_is_leader'))} == 0 ${BUT_LEFT}) or 0 * count(${chosen('paxos_is_leader')})`,
-        legend: 'without a leader',
-      },
-    ],
-  },
-  {
-    kind: 'number',
-    title: 'Replicas that are down',
-    description:
-      'Replicas that Prometheus cannot scrape, among groups in the configuration. Should be 0.',
-    unit: 'count',
-    width: 4,
-    page: '/',
-    alerts: ['ShardglassReplicaDown', 'ShardglassNoTargets'],
-    warnFrom: 1,
-    badFrom: 2,
-    queries: [
-      {
-        expr: `sum(${inCluster('group:shardglass_replicas:count')}) - sum(${inCluster('group:shardglass_replicas_up:count')})`,
-        legend: 'down',
-      },
-    ],
-  },
-  {
-    kind: 'number',
-    title: 'Fault tolerance of the weakest group',
-    description:
-      'Voters the weakest group can lose and keep quorum. At 0 the next failure stops it; below 0 it has lost quorum.',
-    unit: 'count',
-    width: 4,
-    page: '/',
-    alerts: ['ShardglassOneFailureFromLoss', 'ShardglassQuorumLost'],
-    goodFrom: [0, 1],
-    queries: [
-      {
-        expr: `min(${inCluster('group:shardglass_failures_survived:min')})`,
-        legend: 'failures',
-      },
-    ],
-  },
-  {
-    kind: 'number',
-    title: 'Configuration',
-    description: 'Number of the newest configuration; each join, leave and move makes a new one.',
-    unit: 'state',
-    width: 4,
-    page: '/configs',
-    queries: [{ expr: `max(${inCluster('master_config_number')})`, legend: 'newest' }],
-  },
-  {
-    kind: 'number',
-    title: 'Shards in transit',
-    description: 'Handoffs in progress, counted at the destination.',
-    unit: 'count',
-    width: 4,
-    page: '/handoffs',
-    alerts: ['ShardglassHandoffStuck'],
-    queries: [
-      {
-        expr: `sum(${maxBy('group', chosen('handoffs_in_progress', 'direction="in"'))})`,
-        legend: 'handoffs',
-      },
-    ],
-  },
-  {
-    kind: 'number',
-    title: 'Error budget used in the last hour',
-    description:
-      'Error rate of the last hour divided by the 0.1 % budget. 1 (100 %) is the highest sustainable burn rate.',
-    unit: 'ratio',
-    width: 4,
-    page: '/runbook',
-    alerts: ['ShardglassErrorBudgetBurnsFast', 'ShardglassErrorBudgetBurns'],
-    warnFrom: 1,
-    badFrom: 14.4,
-    queries: [
-      {
-        expr: `max(${inCluster('cluster:shardglass_request_errors:ratio_rate1h')}) / 0.001`,
-        legend: 'of the budget',
-      },
-    ],
-  },
-]
+import { ALERT_PANELS, HEALTH } from './health.ts'
 
 const requests: readonly Panel[] = [
   {
@@ -303,6 +207,7 @@ const more: readonly Panel[] = [
   {
     kind: 'table',
     title: 'Build versions',
+    columns: ['role', 'group', 'replica', 'version', 'node_version'],
     description: 'Shardglass and Node.js version of each process.',
     unit: 'state',
     width: 24,
@@ -321,7 +226,8 @@ export const OVERVIEW: Board = {
   title: 'Shardglass: overview',
   description: 'Cluster health, request rates, errors and latency.',
   rows: [
-    { title: 'Health', panels: health },
+    { title: 'Health', panels: HEALTH },
+    { title: 'Alerts', panels: ALERT_PANELS },
     { title: 'Requests', panels: requests },
     { title: 'Reads, batches, versions', panels: more },
   ],

@@ -4,11 +4,13 @@ import type { Board, Panel } from '../board.ts'
 import {
   bucketsOf,
   chosen,
+  DOWN,
   maxBy,
   meanOf,
   quantileOf,
   quantileWithin,
   rateOf,
+  stateOrDown,
   sumBy,
 } from '../query.ts'
 import { FOLLOWERS } from './paxos-followers.ts'
@@ -25,14 +27,12 @@ const leaders: readonly Panel[] = [
     width: 12,
     page: '/groups',
     alerts: ['ShardglassNoLeader', 'ShardglassTwoLeaders', 'ShardglassLeaderFlapping'],
-    words: [
-      [0, 'follower', 'blue'],
-      [1, 'leader', 'green'],
-      [-1, 'no known leader', 'red'],
-    ],
+    words: [DOWN, [0, 'follower', 'blue'], [1, 'leader', 'green'], [-1, 'no known leader', 'red']],
     queries: [
       {
-        expr: `${chosen('paxos_is_leader')} - (${chosen('paxos_has_leader')} == bool 0)`,
+        expr: stateOrDown(
+          `${chosen('paxos_is_leader')} - (${chosen('paxos_has_leader')} == bool 0)`,
+        ),
         legend: WHO,
       },
     ],
@@ -47,13 +47,17 @@ const leaders: readonly Panel[] = [
     page: '/groups',
     alerts: ['ShardglassReplicaNotReady', 'ShardglassReplicaHasNoVote'],
     words: [
+      DOWN,
       [0, 'non-voter, not ready', 'red'],
       [1, 'non-voter, ready', 'orange'],
       [2, 'voter, not ready', 'yellow'],
       [3, 'ready', 'green'],
     ],
     queries: [
-      { expr: `2 * ${chosen('paxos_is_voter')} + ${chosen('paxos_is_ready')}`, legend: WHO },
+      {
+        expr: stateOrDown(`2 * ${chosen('paxos_is_voter')} + ${chosen('paxos_is_ready')}`),
+        legend: WHO,
+      },
     ],
   },
   {

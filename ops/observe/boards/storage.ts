@@ -1,7 +1,17 @@
 // What is on disk: the write-ahead log that makes promises durable, and the store behind it.
 
 import type { Board, Panel } from '../board.ts'
-import { bucketsOf, chosen, inCluster, maxBy, quantileOf, rateOf, sumBy } from '../query.ts'
+import {
+  bucketsOf,
+  chosen,
+  DOWN,
+  inCluster,
+  maxBy,
+  quantileOf,
+  rateOf,
+  stateOrDown,
+  sumBy,
+} from '../query.ts'
 
 const WHO = '{{role}} {{group}}-{{replica}}'
 const BY_WHO = 'role, group, replica'
@@ -72,15 +82,18 @@ const log: readonly Panel[] = [
     width: 8,
     page: '/groups',
     alerts: ['ShardglassDiskFull'],
-    words: [
-      [0, 'ok', 'green'],
-      [1, 'full', 'red'],
+    words: [DOWN, [0, 'ok', 'green'], [1, 'full', 'red']],
+    queries: [
+      {
+        expr: stateOrDown(`${chosen('disk_is_full')} == 1 or ${chosen('wal_is_full')}`),
+        legend: WHO,
+      },
     ],
-    queries: [{ expr: `${chosen('disk_is_full')} == 1 or ${chosen('wal_is_full')}`, legend: WHO }],
   },
   {
     kind: 'lines',
     title: 'Free disk space',
+    isZeroBad: true,
     description: 'Free share of the disk with the data directory. Replicas may share a disk.',
     unit: 'ratio',
     width: 8,
@@ -270,13 +283,17 @@ const backups: readonly Panel[] = [
     kind: 'lines',
     title: 'Age of the last backup',
     description:
-      'Time since shardctl backup last reported a finished backup. -1: none was ever made.',
+      'Time since shardctl backup last reported a finished backup. No line: none was ever made.',
     unit: 'seconds',
     width: 12,
     page: '/overview',
     alerts: ['ShardglassBackupOverdue'],
     queries: [
-      { expr: `min(${inCluster('backup_age_seconds')})`, legend: 'age' },
+      {
+        expr: `min(${inCluster('backup_age_seconds')} >= 0)`,
+        legend: 'age',
+        emptyWhile: 'no backup was made',
+      },
       { expr: `max(${inCluster('backup_alert_after_seconds')})`, legend: 'overdue after' },
     ],
   },

@@ -12,7 +12,9 @@ import { BOARDS } from '../../../ops/observe/boards/all.ts'
 import { generatedFiles } from '../../../ops/observe/generated.ts'
 import { CATALOG } from '../../../server/telemetry/metrics/metric-catalog.ts'
 import { type DashboardJson, expressionsOf, lint } from '../../support/dashboard-lint.ts'
+import { displayOf, PANELS } from '../../support/grafana-display.ts'
 import { familiesIn, unknownIn } from '../../support/known-series.ts'
+import { TILES } from './tile-expectations.ts'
 
 const test = suite('Grafana dashboards')
 const ROOT = resolve(fileURLToPath(import.meta.url), '../../../..')
@@ -90,12 +92,11 @@ test('a title is a thing or a question, and ends in no stop', () => {
 })
 
 test('the numbers of health say what is good and what is not', () => {
-  const overview = dashboards.find(({ uid }) => uid === 'shardglass-overview')
-  const colorOf = (title: string, value: number): string | undefined => {
-    const panel = overview?.panels.find(one => one.title === title) as unknown as Limited
-    const { steps } = panel.fieldConfig.defaults.thresholds
-    return steps.filter(step => step.value === null || step.value <= value).at(-1)?.color
-  }
+  const colorOf = (title, value) =>
+    displayOf(
+      PANELS.find(one => one.title === title),
+      value,
+    ).color
   const survived = 'Fault tolerance of the weakest group'
   assert.equal(
     [-1, 0, 1].map(value => colorOf(survived, value)),
@@ -111,15 +112,50 @@ test('the numbers of health say what is good and what is not', () => {
   )
 })
 
-type Limited = {
-  readonly fieldConfig: {
-    readonly defaults: {
-      readonly thresholds: {
-        readonly steps: readonly { readonly value: number | null; readonly color: string }[]
-      }
+const ofType = (...types) => PANELS.filter(({ type }) => types.includes(type))
+
+test('no tile is green without data', () => {
+  for (const tile of ofType('stat')) {
+    for (const value of [null, Number.NaN]) {
+      const { text, color } = displayOf(tile, value)
+      assert.ok(['gray', 'plain'].includes(color), `${tile.title}: ${color}`)
+      assert.match(text, /^[a-z ]+$/, tile.title)
     }
   }
-}
+})
+
+test('every tile has an expectation for the test against Prometheus', () => {
+  assert.equal(
+    ofType('stat')
+      .map(({ title }) => title)
+      .sort(),
+    Object.keys(TILES).sort(),
+  )
+})
+
+test('each state of a timeline has its own color, and an unknown state is gray', () => {
+  for (const panel of ofType('state-timeline')) {
+    const { words } = BOARDS.flatMap(panelsOf).find(({ title }) => title === panel.title)
+    for (const [value, text, color] of words) assert.equal(displayOf(panel, value), { text, color })
+    assert.is(new Set(words.map(([, , color]) => color)).size, words.length, panel.title)
+    assert.is(displayOf(panel, 99).color, 'gray', panel.title)
+  }
+})
+
+test('every legend has a placement, and no link or annotation is hidden in a menu', () => {
+  for (const { title, options } of ofType('timeseries', 'state-timeline'))
+    assert.is(options.legend.placement, 'bottom', title)
+  assert.not.match(JSON.stringify(dashboards), 'inControlsMenu')
+})
+
+test('a series that is always zero is not in the legend, unless zero is bad news', () => {
+  const hidesZeros = title =>
+    PANELS.find(one => one.title === title).fieldConfig.overrides.some(
+      ({ matcher, properties }) =>
+        matcher.options.reducer === 'allIsZero' && properties[0].value.legend,
+    )
+  assert.equal(['Errors by code', 'Free disk space'].map(hidesZeros), [true, false])
+})
 
 test('the linter finds what it is for', () => {
   const [sound] = dashboards

@@ -1,0 +1,192 @@
+// The tiles and alerts at the top of the overview. They cover the whole cluster, whatever group is
+// selected. A dead process reports nothing, so they start from what should exist.
+
+import type { Panel } from '../board.ts'
+import { inCluster, maxBy } from '../query.ts'
+
+const GROUPS = inCluster('group:shardglass_replicas:count')
+const LEADERLESS = `${GROUPS} unless on (role, group) ${inCluster('paxos_is_leader')} == 1`
+const ASSIGNED = inCluster('group:shardglass_configured:max')
+const SERVING = `${inCluster('paxos_is_leader', 'role="shardkv"')} == 1 unless ${inCluster('data_missing')} == 1`
+const UNRECOVERED = `sum by (group) (${inCluster('recovery_shards')} and on (instance) (${SERVING}))`
+
+/** Zero only while Prometheus has targets and evaluates the rules; otherwise no data. */
+function countOf(expr: string): string {
+  return `count(${expr}) or 0 * count(${GROUPS})`
+}
+
+/** An alert about missing targets has no cluster label. */
+function firing(severity: string): string {
+  const matchers = `alertname=~"Shardglass.+", alertstate="firing", severity="${severity}"`
+  return `ALERTS{${matchers}, cluster="$cluster"} or ALERTS{${matchers}, cluster=""}`
+}
+
+export const HEALTH: readonly Panel[] = [
+  {
+    kind: 'number',
+    title: 'Groups without a leader',
+    description:
+      'Groups that cannot serve requests, including the shardmasters and groups whose replicas are all down. Should be 0.',
+    unit: 'count',
+    width: 6,
+    page: '/',
+    alerts: ['ShardglassNoLeader', 'ShardglassTwoLeaders'],
+    badFrom: 1,
+    queries: [
+      {
+        expr: countOf(LEADERLESS),
+        legend: 'without a leader',
+      },
+    ],
+  },
+  {
+    kind: 'number',
+    title: 'Unavailable shards',
+    description:
+      'Shards assigned to no group, or to one without a leader or without its data, and shards that a recovery has left closed. No data while the shardmasters are down, or above 64 groups.',
+    unit: 'count',
+    width: 6,
+    page: '/',
+    alerts: ['ShardglassShardNoOwner', 'ShardglassShardsLost'],
+    badFrom: 1,
+    queries: [
+      {
+        expr: `sum((${ASSIGNED} unless on (group) (${SERVING})) or ${UNRECOVERED} or on (group) 0 * ${ASSIGNED}) and on () ${ASSIGNED}`,
+        legend: 'shards',
+      },
+    ],
+  },
+  {
+    kind: 'number',
+    title: 'Critical alerts',
+    description: 'Critical alerts that fire now. The table below lists them, and the warnings.',
+    unit: 'count',
+    width: 6,
+    page: '/',
+    badFrom: 1,
+    queries: [{ expr: countOf(firing('critical')), legend: 'alerts' }],
+  },
+  {
+    kind: 'number',
+    title: 'Replicas that are down',
+    description:
+      'Replicas that Prometheus cannot scrape, among groups in the configuration. Should be 0.',
+    unit: 'count',
+    width: 6,
+    page: '/',
+    alerts: ['ShardglassReplicaDown', 'ShardglassNoTargets'],
+    warnFrom: 1,
+    badFrom: 2,
+    queries: [
+      {
+        expr: `sum(${inCluster('group:shardglass_replicas:count')}) - sum(${inCluster('group:shardglass_replicas_up:count')})`,
+        legend: 'down',
+      },
+    ],
+  },
+  {
+    kind: 'number',
+    title: 'Fault tolerance of the weakest group',
+    description:
+      'Voters the weakest group can lose and keep quorum. At 0 the next failure stops it; below 0 it has lost quorum.',
+    unit: 'count',
+    width: 6,
+    page: '/',
+    alerts: ['ShardglassOneFailureFromLoss', 'ShardglassQuorumLost'],
+    goodFrom: [0, 1],
+    queries: [
+      {
+        expr: `min(${inCluster('group:shardglass_failures_survived:min')})`,
+        legend: 'failures',
+      },
+    ],
+  },
+  {
+    kind: 'number',
+    title: 'Configuration',
+    description: 'Number of the newest configuration; each join, leave and move makes a new one.',
+    unit: 'state',
+    width: 6,
+    page: '/configs',
+    queries: [{ expr: `max(${inCluster('master_config_number')})`, legend: 'newest' }],
+  },
+  {
+    kind: 'number',
+    title: 'Shards in transit',
+    description: 'Handoffs in progress, counted at the destination.',
+    unit: 'count',
+    width: 6,
+    page: '/handoffs',
+    alerts: ['ShardglassHandoffStuck'],
+    queries: [
+      {
+        expr: `sum(${maxBy('group', inCluster('handoffs_in_progress', 'direction="in"'))})`,
+        legend: 'handoffs',
+      },
+    ],
+  },
+  {
+    kind: 'number',
+    title: 'Error budget used in the last hour',
+    description:
+      'Error rate of the last hour divided by the 0.1 % budget. 1 (100 %) is the highest sustainable burn rate. Unknown without requests, and while a group has no leader: dead nodes count no errors.',
+    unit: 'ratio',
+    width: 6,
+    page: '/runbook',
+    alerts: ['ShardglassErrorBudgetBurnsFast', 'ShardglassErrorBudgetBurns'],
+    warnFrom: 1,
+    badFrom: 14.4,
+    emptyText: 'unknown',
+    queries: [
+      {
+        expr: `max(${inCluster('cluster:shardglass_request_errors:ratio_rate1h')}) / 0.001 unless on () (${LEADERLESS})`,
+        legend: 'of the budget',
+      },
+    ],
+  },
+]
+
+const ALERT_COLUMNS = ['severity', 'alertname', 'role', 'group', 'replica', 'peer', 'shard']
+const SEVERITIES = ['info', 'warning', 'critical']
+
+export const ALERT_PANELS: readonly Panel[] = [
+  {
+    kind: 'table',
+    title: 'Firing alerts',
+    description:
+      'Empty while no alert fires. Includes symptoms that Alertmanager inhibits; the admin dashboard folds them under their cause.',
+    unit: 'state',
+    width: 12,
+    page: '/',
+    columns: ALERT_COLUMNS,
+    queries: [
+      {
+        expr: `sort_desc(${bySeverity(ALERT_COLUMNS.join(', '))})`,
+        legend: '',
+        emptyWhile: 'no alert fires',
+      },
+    ],
+  },
+  {
+    kind: 'states',
+    title: 'Alert history',
+    description: 'When each alert fired. Empty if none fired in the selected time.',
+    unit: 'state',
+    width: 12,
+    page: '/',
+    words: [
+      [1, 'info', 'blue'],
+      [2, 'warning', 'yellow'],
+      [3, 'critical', 'red'],
+    ],
+    queries: [
+      { expr: bySeverity('alertname'), legend: '{{alertname}}', emptyWhile: 'no alert fires' },
+    ],
+  },
+]
+
+/** Firing alerts, valued from 1 (info) to 3 (critical). */
+function bySeverity(labels: string): string {
+  const ranked = SEVERITIES.map((severity, index) => `${index + 1} * (${firing(severity)})`)
+  return maxBy(labels, ranked.join(' or '))
+}
