@@ -1,6 +1,8 @@
 // What lies between two configurations.
 
+import { replicaDifferences } from '../../ops/views/change-details.ts'
 import type { ConfigView } from '../../server/client/clerk.ts'
+import { ranges } from '../views/format.ts'
 
 export type ConfigDiff = {
   readonly from: number
@@ -14,6 +16,8 @@ export type ConfigDiff = {
     readonly before: number
     readonly after: number
   }[]
+  /** All other differences, one sentence each: replicas, pins, recoveries and restores. */
+  readonly details: readonly string[]
 }
 
 export function diffOf(before: ConfigView, after: ConfigView): ConfigDiff {
@@ -36,7 +40,38 @@ export function diffOf(before: ConfigView, after: ConfigView): ConfigDiff {
       before: countBefore.get(gid) ?? 0,
       after: countAfter.get(gid) ?? 0,
     })),
+    details: [
+      ...[0, ...has.filter(gid => had.includes(gid))]
+        .flatMap(gid => replicaDifferences(gid, { before, after }))
+        .map(change => `Replica ${change}`),
+      ...pinDifferences(before, after),
+      ...recoveryDifferences(before, after),
+    ],
   }
+}
+
+function pinDifferences(before: ConfigView, after: ConfigView): readonly string[] {
+  const [was, is] = [new Set(before.pinned), new Set(after.pinned)]
+  const pinned = [...is].filter(shard => !was.has(shard))
+  const unpinned = [...was].filter(shard => !is.has(shard))
+  return [
+    ...(pinned.length === 0 ? [] : [`Shards pinned: ${ranges(pinned)}`]),
+    ...(unpinned.length === 0 ? [] : [`Shards unpinned: ${ranges(unpinned)}`]),
+  ]
+}
+
+function recoveryDifferences(before: ConfigView, after: ConfigView): readonly string[] {
+  const found = Object.entries(after.abandoned ?? {})
+    .filter(([gid, num]) => before.abandoned?.[gid] !== num)
+    .map(([gid]) => `Group ${gid} abandoned: no group waits for its shards`)
+  const { restore, epoch } = after
+  if (
+    restore &&
+    (restore.since !== before.restore?.since || restore.phase !== before.restore.phase)
+  )
+    found.push(`Restore begun in configuration ${restore.since}: ${restore.phase}`)
+  if (epoch !== before.epoch) found.push('New epoch: key versions continue above all earlier ones')
+  return found
 }
 
 function gidsOf(config: ConfigView): readonly number[] {

@@ -3,6 +3,7 @@
 import type { ConfigView } from '../../server/client/clerk.ts'
 import type { ConfigDiff } from '../model/config-diff.ts'
 import { ranges, whole } from './format.ts'
+import { visible } from './html.ts'
 import { Empty, GroupTag, Table } from './layout.tsx'
 import { shardMap } from './shard-map.ts'
 
@@ -23,6 +24,7 @@ export function MapAt({
     from: before.get(shard) ?? null,
     keys: null,
     bytes: null,
+    outage: null,
   }))
   return shardMap({ cells, href: null, marked })
 }
@@ -30,9 +32,25 @@ export function MapAt({
 const LISTED = 400
 
 export function DiffTable({ diff }: { readonly diff: ConfigDiff }) {
-  if (diff.moved.length === 0 && diff.joined.length === 0 && diff.left.length === 0) {
-    return <Empty>No differences.</Empty>
-  }
+  const { moved, joined, left, details } = diff
+  const isReassigned = moved.length + joined.length + left.length > 0
+  if (!isReassigned && details.length === 0)
+    return <Empty>Groups, replicas and shard assignments are the same.</Empty>
+  return (
+    <>
+      {details.length > 0 && (
+        <ul>
+          {details.map(detail => (
+            <li>{visible(detail)}</li>
+          ))}
+        </ul>
+      )}
+      {isReassigned && <Assignments diff={diff} />}
+    </>
+  )
+}
+
+function Assignments({ diff }: { readonly diff: ConfigDiff }) {
   return (
     <Table
       label="Difference"

@@ -3,7 +3,8 @@
 
 import { SHARD_EXACT_KEYS } from '../../server/base/limits.ts'
 import type { GroupView } from '../model/groups.ts'
-import { bytes, plural, whole } from './format.ts'
+import { outagesOf } from '../model/shard-outages.ts'
+import { bytes, plural, ranges, whole } from './format.ts'
 import { escapeText, type Html, markup } from './html.ts'
 import { colourOf } from './layout.tsx'
 
@@ -17,10 +18,15 @@ export type Cell = {
   readonly from: number | null
   readonly keys: number | null
   readonly bytes: number | null
+  /** Why requests for it fail; null: nothing is known against it. */
+  readonly outage: string | null
 }
 
 const NAMED_MAX = 1_024
 const COLUMNS = 125
+/** Below the map: causes of outages, and shards per cause. */
+const CAUSES_SHOWN = 5
+const SHARDS_SHOWN = 32
 
 /** Assigned by the configuration; where it really is, by what the groups hold. */
 export function cellsOf(shards: readonly number[], groups: readonly GroupView[]): readonly Cell[] {
@@ -34,6 +40,7 @@ export function cellsOf(shards: readonly number[], groups: readonly GroupView[])
         serving.set(shard, { gid: group.gid, keys, bytes: size })
     }
   }
+  const outages = outagesOf(shards, groups)
   return shards.map((gid, shard) => {
     const place = serving.get(shard)
     const isHere = place === undefined || place.gid === gid
@@ -46,6 +53,7 @@ export function cellsOf(shards: readonly number[], groups: readonly GroupView[])
       from: waits?.from ?? (isHere ? null : (place?.gid ?? null)),
       keys: place?.keys ?? null,
       bytes: place?.bytes ?? null,
+      outage: outages[shard] ?? null,
     }
   })
 }
@@ -59,20 +67,37 @@ export type MapOptions = {
 }
 
 export function shardMap({ cells, href, marked }: MapOptions): Html {
-  if (cells.length > NAMED_MAX) return markup(picture(cells))
+  if (cells.length > NAMED_MAX) return markup(picture(cells) + outageList(cells))
   const items = cells.map(cell => {
-    const { shard, gid, phase, from } = cell
+    const { shard, gid, phase, from, outage } = cell
     const mark = marked?.has(shard) === true ? ' marked' : ''
     const where = from === null || from === gid ? `g${gid}` : `g${from}→g${gid}`
-    const inner = `<b>${shard}</b><i>${gid === 0 ? 'none' : where}</i>`
+    const inner = `<b>${shard}${outage === null ? '' : ' ✕'}</b><i>${gid === 0 ? 'none' : where}</i>`
     const title = escapeText(titleOf(cell))
     const link = href === null ? inner : `<a href="${escapeText(href(shard))}">${inner}</a>`
-    return `<li class="cell g${colourOf(gid)} ${phase}${mark}" title="${title}">${link}</li>`
+    return `<li class="cell ${fillOf(cell)} ${phase}${mark}" title="${title}">${link}</li>`
   })
-  return markup(`<ol class="map" aria-label="Shards">${items.join('')}</ol>`)
+  return markup(`<ol class="map" aria-label="Shards">${items.join('')}</ol>${outageList(cells)}`)
 }
 
-function titleOf({ shard, gid, phase, from, keys, bytes: size }: Cell): string {
+function outageList(cells: readonly Cell[]): string {
+  const byCause = new Map<string, number[]>()
+  for (const { shard, outage } of cells) {
+    if (outage === null) continue
+    if (!byCause.has(outage)) byCause.set(outage, [])
+    byCause.get(outage)?.push(shard)
+  }
+  const lines = [...byCause].slice(0, CAUSES_SHOWN).map(([cause, shards]) => {
+    const listed =
+      ranges(shards.slice(0, SHARDS_SHOWN)) + (shards.length > SHARDS_SHOWN ? ', …' : '')
+    return `✕ ${plural(shards.length, 'shard is', 'shards are')} unavailable: ${cause} (${listed}).`
+  })
+  if (byCause.size > CAUSES_SHOWN)
+    lines.push(`And ${plural(byCause.size - CAUSES_SHOWN, 'more cause')}.`)
+  return lines.map(line => `<p class="bad">${escapeText(line)}</p>`).join('')
+}
+
+function titleOf({ shard, gid, phase, from, keys, bytes: size, outage }: Cell): string {
   const owner = gid === 0 ? 'no group' : `group ${gid}`
   const way =
     phase === 'steady'
@@ -80,7 +105,7 @@ function titleOf({ shard, gid, phase, from, keys, bytes: size }: Cell): string {
       : `, ${phase === 'moving' ? 'in transit' : 'waiting'} from group ${from ?? '?'}`
   const about = keys !== null && keys >= SHARD_EXACT_KEYS ? 'about ' : ''
   const amount = keys === null ? '' : `, ${about}${plural(keys, 'key')}, ${bytes(size)}`
-  return `shard ${shard}: ${owner}${way}${amount}`
+  return `shard ${shard}: ${owner}${way}${amount}${outage === null ? '' : `; unavailable: ${outage}`}`
 }
 
 /** One path per colour: ten thousand elements would be a megabyte, and slow. */
@@ -106,8 +131,10 @@ function picture(cells: readonly Cell[]): string {
   return `<svg class="bigmap" viewBox="0 0 ${columns} ${rows}" role="img" aria-label="${label}">${drawn.join('')}</svg>`
 }
 
+function fillOf({ gid, outage }: Cell): string {
+  return outage === null ? `g${colourOf(gid)}` : 'unavailable'
+}
+
 function toneOf(cell: Cell | undefined): string {
-  return cell === undefined
-    ? ''
-    : `g${colourOf(cell.gid)}${cell.phase === 'steady' ? '' : ' moving'}`
+  return cell === undefined ? '' : `${fillOf(cell)}${cell.phase === 'steady' ? '' : ' moving'}`
 }

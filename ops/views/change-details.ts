@@ -30,9 +30,17 @@ export function replicaChanges(
   before: ConfigView | undefined,
 ): readonly string[] {
   if (config.cause.op !== 'address') return []
-  const gid = Number(config.cause.gid)
-  const urls = placesOf(config, gid) ?? []
-  const old = before?.num === config.num - 1 ? placesOf(before, gid) : null
+  const previous = before?.num === config.num - 1 ? before : null
+  return replicaDifferences(Number(config.cause.gid), { before: previous, after: config })
+}
+
+/** How a group's replicas differ between any two configurations. */
+export function replicaDifferences(
+  gid: number,
+  { before, after }: { readonly before: ConfigView | null; readonly after: ConfigView },
+): readonly string[] {
+  const urls = placesOf(after, gid) ?? []
+  const old = before === null ? null : placesOf(before, gid)
   // No configuration names the shardmasters until their first change.
   if (old === null) return urls.flatMap((url, id) => (url === '' ? [] : `${gid}/${id} at ${url}`))
   return [...Array(Math.max(urls.length, old.length)).keys()].flatMap(id => {
