@@ -298,7 +298,8 @@ const shards: readonly Panel[] = [
     ],
     queries: [
       {
-        expr: sumBy('shard', maxBy('group, shard', onLeaders(inCluster('shard_serving')))),
+        // Followers keep the rows red when no group has a leader.
+        expr: `${sumBy('shard', maxBy('group, shard', onLeaders(inCluster('shard_serving'))))} or 0 * ${maxBy('shard', inCluster('shard_serving'))}`,
         legend: 'shard {{shard}}',
       },
     ],
