@@ -24,9 +24,9 @@ async function main(): Promise<void> {
   }
   const besides = ['archive', 'dashboard', 'prometheus', 'prometheus.yml']
   const known = new Set([...nodes.map(({ name }) => name), ...besides])
-  const secrets = Object.values(files).map(file => basename(file))
+  const stems = [...Object.values(files), cluster.log].map(file => basename(file))
   const isOurs = (name: string): boolean =>
-    known.has(name) || secrets.some(secret => name === secret || name.startsWith(`${secret}.`))
+    known.has(name) || stems.some(stem => name === stem || name.startsWith(`${stem}.`))
   const entries = readdirSync(folder)
   for (const name of entries.filter(isOurs)) {
     rmSync(join(folder, name), { recursive: true, force: true })

@@ -4,12 +4,14 @@
 import { rmSync, writeFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { parseFlags } from '../server/process/flags.ts'
+import { checkFlags, type GivenFlags, readFlags } from '../server/process/flags.ts'
 import { describe } from '../server/process/lifecycle.ts'
 import { JOINING, type LocalCluster, localCluster } from './local/defaults.ts'
-import { LOCAL_CLUSTER_FLAGS } from './local/flags.ts'
+import { START_FLAGS } from './local/flags.ts'
 import { ROOT, startForeman, stopOnSignal } from './local/foreman.ts'
+import { logFileWriter } from './local/log-file.ts'
 import { refuseIfTaken } from './local/neighbours.ts'
+import type { OutputLine } from './local/output.ts'
 import { unreadyNodes } from './local/ports.ts'
 import { ensureSecrets } from './local/setup.ts'
 
@@ -23,24 +25,51 @@ const COMMAND = SHARDGLASS_HOME === undefined ? 'npm start' : 'npx shardglass st
 
 async function main(): Promise<void> {
   process.chdir(SHARDGLASS_HOME ?? ROOT)
-  const { data } = parseFlags(COMMAND, LOCAL_CLUSTER_FLAGS, process.argv.slice(2))
+  const given = readFlags(COMMAND, START_FLAGS, process.argv.slice(2))
+  const { data, logs } = checkFlags(START_FLAGS, given)
+  const logSettings = logSettingsOf(given)
+  const isQuiet = !logs && Object.keys(logSettings).length === 0
   if (typeof data === 'string') process.env.SHARDGLASS_DATA = data
   const cluster = localCluster()
   await refuseIfTaken(cluster, COMMAND)
   ensureSecrets(cluster)
   writeFileSync(cluster.loading, '', { mode: 0o600 })
-  const foreman = startForeman(ROOT, {
+  const variables = {
+    ...logSettings,
     SHARDGLASS_DATA: resolve(cluster.folder), // the Procfile runs in another folder
     SHARDGLASS_LOADING: resolve(cluster.loading),
-  })
+  }
+  if (isQuiet) console.log('Starting the local cluster …')
+  const foreman = startForeman(ROOT, variables, printer(cluster, isQuiet))
   const stopped = stopOnSignal(foreman)
   const isOver = (): boolean => foreman.exitCode !== null || foreman.signalCode !== null
   await firstServe(cluster, isOver)
   rmSync(cluster.loading, { force: true })
   // Only now: it takes as long to load as a node.
   const { announce } = await import('./local/announce.ts')
-  await Promise.race([stopped, announce(cluster, { isOver, command: COMMAND })])
+  await Promise.race([stopped, announce(cluster, { isOver, command: COMMAND, isQuiet })])
   process.exitCode = await stopped
+}
+
+/** As variables for the processes. Whoever chooses a level or a format wants to see the logs. */
+function logSettingsOf(given: GivenFlags): NodeJS.ProcessEnv {
+  const settings = {
+    SHARDGLASS_LOG_LEVEL: given.get('logLevel')?.text,
+    SHARDGLASS_LOG_FORMAT: given.get('logFormat')?.text,
+    SHARDGLASS_LOG: process.env.SHARDGLASS_LOG,
+  }
+  return Object.fromEntries(Object.entries(settings).filter(([, value]) => value))
+}
+
+function printer({ log }: LocalCluster, isQuiet: boolean): (line: OutputLine) => void {
+  const keep = logFileWriter(log, error => {
+    console.error(`cannot write ${log}: ${describe(error)}`)
+  })
+  return ({ text, notice }) => {
+    keep(text)
+    const shown = isQuiet ? notice : text
+    if (shown !== null) console.log(shown)
+  }
 }
 
 /**

@@ -7,7 +7,10 @@
 name=${1:?usage: supervise.sh NAME [COMMAND…]}
 shift
 folder=$(dirname "$0")
+has_welcome=
 if [ $# -eq 0 ]; then
+  # `npm start`, which sets this variable, prints the login link itself.
+  [ "$name" != dashboard ] || [ -n "${SHARDGLASS_LOADING:-}" ] || has_welcome=yes
   case $name in
     sm*) set -- sh "$folder/node.sh" "$folder/../dist/ops/start-shardmaster.js" --local "$name" ;;
     kv*) set -- sh "$folder/node.sh" "$folder/../dist/ops/start-shardkv.js" --local "$name" ;;
@@ -80,6 +83,8 @@ case $name in
       sleep 0.3
     done ;;
 esac
+
+if [ -n "$has_welcome" ]; then "${NODE:-node}" "$folder/../dist/ops/start-welcome.js" & fi
 
 attempt=0
 refusals=0

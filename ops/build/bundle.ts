@@ -14,6 +14,7 @@ const PROGRAMS = [
   'ops/start-shardkv',
   'ops/start-archive',
   'ops/start',
+  'ops/start-welcome',
   'ops/reset',
   'ops/deploy',
   'ops/observe/start-prometheus',

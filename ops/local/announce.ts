@@ -25,10 +25,17 @@ type Progress = {
   readonly missing: readonly string[]
 }
 
+type Start = {
+  readonly isOver: () => boolean
+  readonly command: string
+  /** The logs go to their file only. */
+  readonly isQuiet: boolean
+}
+
 /** Says what is waited for, then what is there. */
 export async function announce(
   cluster: LocalCluster,
-  { isOver, command }: { readonly isOver: () => boolean; readonly command: string },
+  { isOver, command, isQuiet }: Start,
 ): Promise<void> {
   const { shardmasters, files } = cluster
   const client = new ShardmasterClient({ shardmasters, token: readSecret(files.adminToken) })
@@ -41,20 +48,13 @@ export async function announce(
       const nowMs = performance.now() // since this process began, as people count
       servesSinceMs = config === null ? Number.POSITIVE_INFINITY : Math.min(servesSinceMs, nowMs)
       if (config !== null && (missing.length === 0 || nowMs - servesSinceMs > REST_MS_MAX)) {
-        console.log(
-          welcome({
-            cluster,
-            config,
-            missing,
-            link: await loginLink(cluster),
-            run: runOf(command),
-          }),
-        )
+        const link = await loginLink(cluster)
+        console.log(welcome({ cluster, config, missing, link, command, isQuiet }))
         return
       }
       if (nowMs < nextWordMs) continue
       const seconds = Math.round(nowMs / 1000)
-      console.log(`${command} is waiting for ${missing.join(', ')} (${seconds} s)`)
+      console.log(`Waiting for ${missing.join(', ')} (${seconds} s)`)
       nextWordMs += Math.min(nextWordMs, WORDS_MS_MAX)
     }
   } finally {
@@ -100,15 +100,15 @@ type Welcome = {
   readonly config: ConfigView
   readonly missing: readonly string[]
   readonly link: string | null
-  /** What stands before `observe` and `reset`. */
-  readonly run: string
-}
+} & Pick<Start, 'command' | 'isQuiet'>
 
+/** What stands before `observe` and `reset`. */
 function runOf(command: string): string {
   return command === 'npm start' ? 'npm run' : command.replace(/ start$/, '')
 }
 
-function welcome({ cluster, config, missing, link, run }: Welcome): string {
+function welcome({ cluster, config, missing, link, command, isQuiet }: Welcome): string {
+  const run = runOf(command)
   const urls = (gid: number): readonly string[] =>
     cluster.nodes.filter(node => node.gid === gid).map(({ url }) => url)
   const serving = Object.keys(config.groups).map(Number)
@@ -117,27 +117,27 @@ function welcome({ cluster, config, missing, link, run }: Welcome): string {
   const file = (path: string): string => relative(process.cwd(), path) || path
   const token = `-H "Authorization: Bearer $(cat ${file(cluster.files.adminToken)})"`
   const join = `npx shardctl join 3 ${urls(3).join(' ')} --wait`
-  return `
-Shardglass is up: 3 shardmasters, ${listed(serving)} of 3 replicas each${
-    spare.length === 0 ? '' : `, ${listed(spare)} running as a spare`
-  }.${missing.length === 0 ? '' : `\nStill missing: ${missing.join(', ')}; see the lines above.`}
-  dashboard     ${link ?? `is not responding yet; its link will be in ${file(cluster.loginLink)}`}
-                (this link logs in once; the next one is then in ${file(cluster.loginLink)})
-  keys          ${serving.map(gid => urls(gid).join(' ')).join('\n                ')}
-                (any node answers for any key)
-  shardmasters  ${cluster.shardmasters.join(' ')}
-  admin token   ${file(cluster.files.adminToken)}
-  API           ${first}/docs
-  archive       ${cluster.archive.url}/docs (a trace of every Paxos instance and handoff)
-  metrics       ${run} observe starts Prometheus beside it; dashboards for Grafana are in grafana/
-
-Try, in another terminal, in ${process.cwd()}:
-  curl -X PUT ${token} --data-binary hello ${first}/v1/kv/greeting
-  curl ${token} ${second}/v1/kv/greeting
-  ${settings(cluster)}${spare.includes(3) ? join : 'npx shardctl status'}
-
-Ctrl-C stops the cluster; its data stays in ${file(cluster.folder)}/ (${run} reset removes it).
-`
+  const spares = spare.length === 0 ? '' : `, spare ${listed(spare)}`
+  const verbose = command === 'npm start' ? 'npm start -- --logs' : `${command} --logs`
+  const linkFile = file(cluster.loginLink)
+  return [
+    `Shardglass is up: 3 shardmasters, ${listed(serving)} of 3 replicas${spares}.`,
+    ...(missing.length === 0 ? [] : [`Still missing: ${missing.join(', ')}.`]),
+    `  API           ${first}/docs (any node serves any key)`,
+    `  shardmasters  ${cluster.shardmasters[0]} and the next two ports`,
+    `  metrics       ${run} observe starts Prometheus`,
+    ...(isQuiet ? [`  logs          ${file(cluster.log)}, or ${verbose}`] : []),
+    '',
+    `Try, in another terminal, in ${process.cwd()}:`,
+    `  curl -X PUT ${token} --data-binary hello ${first}/v1/kv/greeting`,
+    `  curl ${token} ${second}/v1/kv/greeting`,
+    `  ${settings(cluster)}${spare.includes(3) ? join : 'npx shardctl status'}`,
+    '',
+    `Ctrl-C stops the cluster; its data stays in ${file(cluster.folder)}/ (${run} reset removes it).`,
+    link === null
+      ? `The dashboard is not responding yet; its link will be in ${linkFile}`
+      : `Dashboard (logs in once; the next link is in ${linkFile}):\n  ${link}`,
+  ].join('\n')
 }
 
 function listed(gids: readonly number[]): string {

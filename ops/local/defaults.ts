@@ -36,6 +36,8 @@ export type LocalCluster = {
   readonly loading: string
   /** File with a link that logs in to the dashboard once. */
   readonly loginLink: string
+  /** File with the output of all processes under `npm start`. */
+  readonly log: string
   /** Keeps the traces of all nodes. */
   readonly archive: LocalService
   /** Processes beside the nodes, one of each. */
@@ -84,6 +86,7 @@ export function localCluster(env: NodeJS.ProcessEnv = process.env): LocalCluster
     },
     loading: join(folder, 'loading'),
     loginLink: join(folder, 'dashboard', 'login.link'),
+    log: join(folder, 'cluster.log'),
     archive,
     services: [archive, service('dashboard', base + 300)],
     ports: { archive: base + 200, prometheus: base + 290, dashboard: base + 300 },

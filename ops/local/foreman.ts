@@ -3,7 +3,9 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { createRequire } from 'node:module'
 import { join, resolve } from 'node:path'
+import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
+import { type OutputLine, parseOutput } from './output.ts'
 
 /** The package's folder: above the built files. */
 export const ROOT = resolve(fileURLToPath(import.meta.url), '../../../..')
@@ -13,7 +15,11 @@ const POLL_MS = 500
 const STOP_MS_MAX = 4_700
 
 /** In a process group of its own: a Ctrl-C of the terminal reaches us alone, and we pass on one. */
-export function startForeman(folder: string, variables: NodeJS.ProcessEnv): ChildProcess {
+export function startForeman(
+  folder: string,
+  variables: NodeJS.ProcessEnv,
+  onLine: (line: OutputLine) => void = ({ text }) => console.log(text),
+): ChildProcess {
   const script = createRequire(import.meta.url).resolve('foreman/nf.js')
   const env = { ...process.env, ...variables, SHARDGLASS_STARTER: String(process.pid) }
   // It calls util._extend, of which Node warns for every start.
@@ -24,12 +30,17 @@ export function startForeman(folder: string, variables: NodeJS.ProcessEnv): Chil
     join(folder, 'Procfile'),
     'start',
   ]
-  return spawn(process.execPath, args, {
+  const foreman = spawn(process.execPath, args, {
     env,
     cwd: folder,
     detached: true,
-    stdio: ['ignore', 'inherit', 'inherit'],
+    stdio: ['ignore', 'pipe', 'pipe'],
   })
+  process.stdout.on('error', () => undefined) // the processes outlive a reader of the log
+  for (const input of [foreman.stdout, foreman.stderr]) {
+    createInterface({ input }).on('line', line => onLine(parseOutput(line, new Date())))
+  }
+  return foreman
 }
 
 /** Resolves to the exit code once foreman and all below it are gone. A daemon outlives its login session. */

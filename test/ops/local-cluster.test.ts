@@ -13,6 +13,7 @@ import { hasProc } from '../support/process-cost.ts'
 
 const test = suite('local cluster')
 const ROOT = resolve(fileURLToPath(import.meta.url), '../../..')
+const LOG_LINE = /^\d{4}-\S+Z kv1a info starting pid=\d+$/m
 let folder = ''
 let env: NodeJS.ProcessEnv
 let runner: Runner | null = null
@@ -48,7 +49,10 @@ function run(command: string, args: readonly string[]): Runner {
   return started
 }
 
-const npmStart = () => run(process.execPath, ['dist/ops/start.js'])
+const npmStart = (...flags) => run(process.execPath, ['dist/ops/start.js', ...flags])
+
+/** On a slow machine the welcome does not wait for the dashboard, and names the link's file. */
+const LINK = /http:\S+\/login\?once=\S+|its link will be in \S+/
 
 /** Waits until it says that the cluster is up. */
 async function welcomed(started: Runner): Promise<void> {
@@ -123,6 +127,11 @@ async function stopsClean(signal: NodeJS.Signals, times: number): Promise<void> 
 test('npm start comes up, says what to try, survives kill -9, and Ctrl-C twice ends all', async () => {
   const started = npmStart()
   await welcomed(started)
+  await until('the link', () => LINK.test(started.output))
+  const screen = started.output.split('\n').filter(line => !/^(\d\d:|Waiting|$)/.test(line))
+  assert.ok(screen.length <= 16, started.output)
+  assert.match(screen.at(-1), LINK)
+  assert.match(readFileSync(localCluster(env).log, 'utf8'), LOG_LINE)
   const commands = started.output.split('\n').filter(line => /^ {2}(?:curl|SHARD)/.test(line))
   assert.is(commands.length, 3, started.output)
   const [put = '', get = '', join = ''] = commands.map(line => line.trim())
@@ -136,8 +145,9 @@ test('npm start comes up, says what to try, survives kill -9, and Ctrl-C twice e
   assert.match(started.output, /kv1b supervisor: exited with code 137; restarting in 0\.2 s/)
   await stopsClean('SIGINT', 2)
   assert.is(runner?.child.exitCode, 0)
-  const again = npmStart()
+  const again = npmStart('--logs')
   await until('the welcome again', () => again.output.includes('Ctrl-C stops'), 60_000)
+  assert.match(again.output, LOG_LINE)
   assert.is(shell(get.replace('curl', 'curl -sS')), 'hello', 'data outlives the processes')
   await stopsClean('SIGTERM', 1)
 })
@@ -168,8 +178,9 @@ if (rubyForeman === undefined) {
   console.log('SKIPPED: the Procfile under Debian’s foreman: ruby-foreman is not installed')
 } else {
   test("the Procfile works under Debian's foreman as well", async () => {
-    run(rubyForeman, ['start'])
+    const started = run(rubyForeman, ['start'])
     await allReady()
+    await until('the link', () => LINK.test(started.output))
     await survivesKill('sm1')
     await stopsClean('SIGTERM', 2)
   })

@@ -24,7 +24,7 @@ export async function wholeStart(node: NodeBinary): Promise<string> {
   }
   const env = { ...process.env, ...place, PATH: `${node.folder}:${process.env.PATH}` }
   const stdio: ['ignore', 'pipe', 'pipe'] = ['ignore', 'pipe', 'pipe']
-  const child = spawn(node.path, ['dist/ops/start.js'], { cwd: ROOT, env, stdio })
+  const child = spawn(node.path, ['dist/ops/start.js', '--logs'], { cwd: ROOT, env, stdio })
   const printed = { text: '' }
   for (const stream of [child.stdout, child.stderr]) {
     stream.on('data', (chunk: Buffer) => {

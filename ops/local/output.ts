@@ -1,0 +1,35 @@
+// Reads foreman's output: removes the name and time that it puts before lines which have both already,
+// and picks out the lines that need attention.
+
+/** `10:41:07 AM kv1a.1 |  text`. The time depends on the locale; foreman's own remarks have no bar. */
+const PREFIXED = /^[^|[]+? ([a-z][\w-]*)\.\d+ +(\| {2})?(.*)$/
+const LOG_LINE = /^\d{4}-\S+Z (\S+) (error|warn|info|debug) (.*)$/
+const FOREMAN_ROUTINE = /^\[(?:OKAY|DONE)\]|^\[WARN\] (?:No ENV file|Interrupted by User)/
+const FINDING = /^(?:finding|resolved): /
+
+export type OutputLine = {
+  /** For the full log. */
+  readonly text: string
+  /** A short form for the terminal; null for a routine line. */
+  readonly notice: string | null
+}
+
+/** `now` dates the lines that have no time of their own, such as stack traces. */
+export function parseOutput(raw: string, now: Date): OutputLine {
+  const [, name = 'foreman', bar, rest = raw] = PREFIXED.exec(raw) ?? []
+  const clock = now.toTimeString().slice(0, 8)
+  if (rest.startsWith('{"time":')) return { text: rest, notice: null }
+  const [, source, level, message] = LOG_LINE.exec(rest) ?? []
+  if (message !== undefined) {
+    if (source === 'dashboard' && FINDING.test(message)) {
+      return { text: rest, notice: `${clock} ${message.replace(/ condition=\w+$/, '')}` }
+    }
+    return { text: rest, notice: level === 'error' ? `${clock} ${name} error: ${message}` : null }
+  }
+  const named = rest.startsWith(`${name} supervisor: `) ? rest : `${name} ${rest}`
+  const isRoutine =
+    bar === undefined
+      ? FOREMAN_ROUTINE.test(rest) || rest === 'Exited Successfully'
+      : rest === `${name} supervisor: stopped` || rest === 'Killed' // the supervisor reports it too
+  return { text: `${now.toISOString()} ${named}`, notice: isRoutine ? null : `${clock} ${named}` }
+}
