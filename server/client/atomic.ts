@@ -119,6 +119,7 @@ class Change {
       ...sessionHeaders(numbers, numbers.first),
       'content-type': 'application/json',
       ...router.headersFor(target.base),
+      ...time.retries?.headers(),
       'shardglass-timeout-ms': String(Math.ceil(timeoutMs)),
     }
     const request = { method: 'POST', path: '/v1/atomic', headers, body } as const

@@ -142,7 +142,8 @@ export class NodeQueue {
     const session = first?.numbers ? sessionHeaders(first.numbers, first.number) : {}
     const nodeMs = this.nodeTimeoutMs(calls, request.body?.length ?? 0)
     const timeout = { 'shardglass-timeout-ms': String(nodeMs) }
-    const all = { ...headers(), ...timeout, ...request.headers, ...session }
+    const retried = calls.find(({ retries }) => retries !== null)?.retries?.headers()
+    const all = { ...headers(), ...timeout, ...retried, ...request.headers, ...session }
     const limits = {
       ...this.limitsOf(calls),
       ...(isSingle && { signal: only.signal }),

@@ -5,6 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { addAbortListener, removeAbortListener } from './abort-listeners.ts'
 import { DeadlineList, TIMER_MS_MAX, type Timed } from './deadline-list.ts'
 import { ShardglassError } from './problem.ts'
+import { RetryReport } from './retry-report.ts'
 
 const BACKOFF_MS_MIN = 10
 /** An election is over within a second: whoever paused much longer would wait long after it. */
@@ -31,13 +32,16 @@ export class CallTime implements Timed {
   after: Timed | null = null
   isTimed = false
   deadlineAt: number
+  /** Null until an attempt has failed. */
+  retries: RetryReport | null = null
+  readonly startedAt = performance.now()
   private readonly dueAt: number
   readonly signal: AbortSignal | undefined
   private readonly onAbort: (() => void) | null
   private onEnd: (() => void) | null = null
 
   constructor(timeoutMs: number, signal: AbortSignal | undefined) {
-    this.dueAt = performance.now() + Math.min(timeoutMs, TIMER_MS_MAX)
+    this.dueAt = this.startedAt + Math.min(timeoutMs, TIMER_MS_MAX)
     this.deadlineAt = this.dueAt
     this.signal = signal
     this.onAbort = signal === undefined ? null : () => this.finish('aborted')
@@ -125,6 +129,8 @@ export async function untilDone<T>(
       if (step.error.outcome === 'unknown') mayHaveRun = true
       if (step.type === 'failed') throw mayHaveRun ? step.error.asUnknown() : step.error
       last = moreTelling(last, step.error)
+      time.retries ??= new RetryReport(time.startedAt)
+      time.retries.add(step.error)
       if (step.isFree === true && free < FREE_MAX) {
         free += 1
         continue

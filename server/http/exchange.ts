@@ -2,6 +2,7 @@
 // socket (fast/). Answers are plain values; an answer's body may be a stream.
 
 import { STATUS_CODES } from 'node:http'
+import { parseRetried, RETRIED_HEADER } from '../client/retry-report.ts'
 import { type Auth, type Caller, type Grant, roleProblem } from './gate/auth.ts'
 import { ANSWER_TIMEOUT_MS, BODIES_BYTES_MAX } from './gate/bounds.ts'
 import { Cors } from './gate/cors.ts'
@@ -142,16 +143,25 @@ export abstract class Exchange implements Caller {
 
   /**
    * The headers that join its answer to a trace: of its own span where that is kept, else as they came.
-   * `tell` is called for those that are kept alone; `isAlways`: it is one of them in any case.
+   * `tell` is called only for those and for retries; `isAlways`: it is one of them in any case.
    */
   traced(isFailed: boolean, tell: () => Told, isAlways = false): readonly string[] {
     const { trace } = this.shared
     const { wholeAt: startedAt } = this
     const came = traceParentOf(this)
     let traceParent = came
-    if (trace && (isAlways || trace.isKept(startedAt, performance.now(), isFailed, came))) {
-      const request = { startedAt, traceParent: came, traceState: traceStateOf(this), isFailed }
-      traceParent = trace.keep({ ...tell(), ...request })
+    if (trace) {
+      const now = performance.now()
+      const report = this.header(RETRIED_HEADER)
+      const retried = report === undefined ? null : parseRetried(report)
+      const isKept =
+        isAlways ||
+        trace.isKept(startedAt, now, isFailed, came) ||
+        (retried !== null && trace.isRetryKept(now - startedAt + retried.waitedMs, now, tell()))
+      if (isKept) {
+        const request = { startedAt, traceParent: came, traceState: traceStateOf(this), isFailed }
+        traceParent = trace.keep({ ...tell(), ...request, retried })
+      }
     }
     if (traceParent === null) return NO_HEADERS
     const traceState = traceStateOf(this)

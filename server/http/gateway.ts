@@ -120,7 +120,7 @@ type Visit = {
 
 /** Nearly all requests share it: their own replica answers. */
 const NO_ATTEMPTS: readonly Attempt[] = []
-/** Enough to see what went wrong. */
+/** The first ones show what went wrong, and the last one until when. */
 const ATTEMPTS_NOTED = 32
 
 /** Given up before it answered: it may have an effect yet. */
@@ -339,10 +339,12 @@ class Errand<Request, Reply extends { readonly type: string }> implements Timed 
   }
 
   private noteAttempt(whom: Address, outcome: string, askedAt: number): void {
-    if (this.attempts.length >= ATTEMPTS_NOTED) return
     const afterMs = askedAt - this.startedAt
     const tookMs = this.context.nowMs() - askedAt
-    this.attempts = [...this.attempts, { ...whom, afterMs, tookMs, outcome }]
+    this.attempts = [
+      ...this.attempts.slice(0, ATTEMPTS_NOTED - 1),
+      { ...whom, afterMs, tookMs, outcome },
+    ]
   }
 
   /** Whom to ask after a refusal: a group's servers, nobody for now (null), or nobody at all. */

@@ -2,6 +2,7 @@
 // when they are answered, from two times and the outcome; until then a request costs a number.
 
 import type { ByteString } from '../base/bytes.ts'
+import type { Retried } from '../client/retry-report.ts'
 import type { RequestId } from '../replica/session.ts'
 
 /** A replica that refused or did not answer, and what it was asked after it. */
@@ -23,6 +24,8 @@ export type AnsweredRequest = Told & {
   /** W3C tracestate that came with it, as it was. */
   readonly traceState?: string | null
   readonly isFailed: boolean
+  /** What the client reports of its earlier attempts. */
+  readonly retried?: Retried | null
 }
 
 /** What a request tells of itself when it is answered. */
@@ -33,13 +36,17 @@ export type Told = {
   readonly outcome: string
   readonly key: ByteString | null
   readonly shard: number | null
+  /** Of a batch or transaction. */
+  readonly keys?: () => readonly { readonly key: ByteString; readonly shard: number }[]
+  /** Of a batch: the error code of an operation that was not served. */
+  readonly reason?: string | undefined
   readonly config: number | null
   /** The group and slot that decided a write, or up to which a read saw. */
   readonly gid: number | null
   readonly slot: number | null
   /** Null: not a read. */
   readonly read: 'linearizable' | 'stale' | null
-  /** The first few. */
+  /** The first few, and the last. */
   readonly attempts: readonly Attempt[]
   /** How often a replica was asked, whatever it said. */
   readonly tries: number
@@ -50,6 +57,8 @@ export type Told = {
 export interface RequestTrace {
   /** Whether a request that is answered now is to be kept. Both times in ms of `performance.now()`. */
   isKept(startedAt: number, now: number, isFailed: boolean, traceParent: string | null): boolean
+  /** The same for a client's retry, which is as slow as its whole call. */
+  isRetryKept(callMs: number, now: number, told: Told): boolean
   /** Keeps it. Returns the traceparent of its span. */
   keep(request: AnsweredRequest): string
 }

@@ -18,6 +18,7 @@ import {
   problemBody,
   statusOf,
 } from '../gate/problem.ts'
+import { BatchTrace } from './batch-trace.ts'
 import type { BatchOp } from './kv-batch.ts'
 import { countRun, type KvRoutesOptions, replyProblem } from './kv-replies.ts'
 
@@ -50,6 +51,7 @@ export class BatchRun {
   isFailed = false
   /** Of its operations, in the order in which they ended; undefined: ok. */
   readonly codes = new Set<ProblemCode | undefined>()
+  readonly trace = new BatchTrace()
   private readonly options: KvRoutesOptions
   private readonly terms: BatchTerms
   private valueBytes = 0
@@ -181,9 +183,12 @@ export class BatchRun {
 
   private async ask(request: ShardkvRequest, mayHaveRun = false): Promise<Heard<KeysReply>> {
     const { isDirect, deadlineAt } = this.terms
-    const deadlineMs = Math.max(1, deadlineAt - performance.now())
+    const askedAt = performance.now()
+    const deadlineMs = Math.max(1, deadlineAt - askedAt)
     const terms = { isDirect, deadlineMs, mayHaveRun }
-    const { reply, isDefinite } = await this.options.gateway.ask(request, terms)
+    const outcome = await this.options.gateway.ask(request, terms)
+    this.trace.onOutcome(request, outcome, askedAt)
+    const { reply, isDefinite } = outcome
     const isOfKeys =
       reply?.type !== 'listed' &&
       reply?.type !== 'changes' &&
@@ -203,6 +208,7 @@ export class BatchRun {
       return false
     }
     const status = statusOf(found)
+    if (status >= 500 || status === 421) this.trace.unserved ??= { key: op.key, code: found.code }
     const members = problemBody(
       this.terms.hasKey && op.write !== null ? forAttempt(found) : found,
       op.write !== null,

@@ -20,7 +20,7 @@ import {
 } from '../gate/headers.ts'
 import { decodeJson, jsonHeadersProblem, readBody } from '../gate/json.ts'
 import { isProblem, type Problem, problem } from '../gate/problem.ts'
-import { PLACELESS } from '../request-trace.ts'
+import { type Attempt, PLACELESS } from '../request-trace.ts'
 import { jsonAnswer, type Route } from '../route.ts'
 import {
   ATOMIC_OPERATION,
@@ -30,7 +30,13 @@ import {
   writeOf,
 } from './json-operations.ts'
 import { ATOMIC_DOC } from './kv-docs.ts'
-import { countRun, isFailed, type KvRoutesOptions, replyProblem } from './kv-replies.ts'
+import {
+  countRun,
+  isFailed,
+  type KeyPlace,
+  type KvRoutesOptions,
+  replyProblem,
+} from './kv-replies.ts'
 
 export const ATOMIC_SCHEMA = z.strictObject({
   checks: z.array(VERSIONED_KEY).max(ATOMIC_KEYS_MAX).default([]),
@@ -102,6 +108,8 @@ type Heard = {
   readonly reply: KeyReply | null
   readonly isDefinite: boolean
   readonly session: RequestId
+  readonly attempts: readonly Attempt[]
+  readonly tries: number
 }
 
 async function ask(
@@ -112,8 +120,10 @@ async function ask(
   if (numbered === null) return TOO_MANY_WRITES
   const { session } = numbered
   const request = { type: 'atomic', session, items } as const
-  const { reply, isDefinite } = await gateway.ask(request, terms).finally(() => numbered.release())
-  return { reply: replyAlone(reply), isDefinite, session }
+  const { reply, isDefinite, attempts, tries } = await gateway
+    .ask(request, terms)
+    .finally(() => numbered.release())
+  return { reply: replyAlone(reply), isDefinite, session, attempts, tries }
 }
 
 function answerOf(
@@ -121,17 +131,23 @@ function answerOf(
   exchange: Exchange,
   of: Body & { readonly heard: Heard; readonly isDirect: boolean },
 ): Answer | Problem {
-  const { reply, isDefinite, session: atomic } = of.heard
+  const { reply, isDefinite, session: atomic, attempts, tries } = of.heard
+  const coordinator = (): KeyPlace => {
+    const places = of.items.map(({ key }) => describe(key))
+    return places.sort((one, other) => one.shard - other.shard)[0] ?? describe('')
+  }
   const headers = exchange.traced(isFailed(reply, of.isDirect), () => {
     const outcome = reply?.type ?? 'timeout'
-    return { op: 'atomic', outcome, ...PLACELESS, attempts: [], tries: 1, atomic }
+    const keys = () => of.items.map(({ key }) => ({ key, shard: describe(key).shard }))
+    const slot = reply !== null && 'slot' in reply ? reply.slot : null
+    const gid = coordinator().group
+    return { op: 'atomic', outcome, ...PLACELESS, gid, slot, keys, attempts, tries, atomic }
   })
   if (reply?.type === 'ok') {
     const results = of.wantsResults ? { results: resultsOf(of.items, reply.value) } : {}
     return jsonAnswer({ outcome: 'applied', slot: reply.slot, ...results }, headers)
   }
-  const places = of.items.map(({ key }) => describe(key))
-  const [place = describe('')] = places.sort((one, other) => one.shard - other.shard)
+  const place = coordinator()
   const found = replyProblem(reply, isDefinite, { isRead: false, place, isDirect: of.isDirect })
   return { ...found, headers: [...found.headers, ...headers] }
 }

@@ -28,7 +28,6 @@ import { decodeJson, jsonHeadersProblem, readBody } from '../gate/json.ts'
 import { boundTo } from '../gate/labels.ts'
 import { isProblem, type Problem, problem } from '../gate/problem.ts'
 import { checkedKey } from '../gate/target.ts'
-import { PLACELESS } from '../request-trace.ts'
 import { contentHeaders, jsonAnswer, type Route } from '../route.ts'
 import { type BatchOpName, codeOfBatch } from '../traffic.ts'
 import { BatchRun } from './batch-run.ts'
@@ -85,7 +84,7 @@ async function handleBatch(
   const { results, isFailed } = batch
   const outcome = isFailed ? 'partial' : 'ok'
   const headers = exchange.traced(isFailed, () => {
-    return { op: 'batch', outcome, ...PLACELESS, attempts: [], tries: 1 }
+    return { op: 'batch', outcome, ...batch.trace.told(ops, options.describe) }
   })
   const code = codeOfBatch(batch.codes)
   const counted = code === undefined ? {} : { problem: code }

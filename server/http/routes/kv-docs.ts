@@ -15,6 +15,10 @@ const ROUTING = [
     type: 'string',
     enum: ['0', '1'],
   }),
+  header(
+    'Shardglass-Retried',
+    'for the trace of a retry: ms since the first attempt, and its error, as in `700; no-leader`',
+  ),
   header('Shardglass-Timeout-Ms', 'deadline of the request in ms, up to 60000', {
     type: 'integer',
     default: 10_000,

@@ -102,6 +102,14 @@ export const ATTR = {
   groups: 'shardglass.groups',
   // Of requests. The key is there as a keyed hash only.
   keyHash: 'shardglass.key_hash',
+  /** Of a slow or failed batch or transaction, comma-separated. Absent if there are too many. */
+  keyHashes: 'shardglass.key_hashes',
+  shards: 'shardglass.shards',
+  /** The group that should have served a request that has no slot. */
+  targetGroup: 'shardglass.target_group',
+  /** The first part of the span: the client's earlier attempts, and their main error. */
+  retried: 'shardglass.retried_us',
+  retryCause: 'shardglass.retry_cause',
   /** quorum | lease | stale | log. */
   readPath: 'shardglass.read_path',
   attempts: 'shardglass.attempts',

@@ -7,6 +7,7 @@ import {
   type Attempt,
   isSampledByCaller,
   type RequestTrace,
+  type Told,
 } from '../../http/request-trace.ts'
 import { formatBallot } from '../../paxos/ballot.ts'
 import { ATTR, atomicIds, EVENT, instanceIds, SPAN } from '../otlp/span-model.ts'
@@ -38,6 +39,14 @@ export type RequestSpanOptions = {
 /** Slow and failed requests that are kept; the first of a second, and the draw, stand for the rest. */
 const TROUBLED_PER_SECOND = 100
 
+/** A client repeats them several times per second, and may give up after any of them. */
+const REFUSED_RETRIES_PER_SECOND = 2
+/** Of the keys in batches and transactions: a few milliseconds of work per second. */
+const HASHES_PER_SECOND = 1_000
+/** In one span. */
+const HASHES_MAX = 128
+const SHARDS_MAX = 256
+
 /** Between drawn ones, where not all are wanted: a busy node's say the same of it, each at its price. */
 const DRAWN_APART_MS = 50
 
@@ -49,9 +58,12 @@ export class RequestSpans implements RequestTrace {
   pausedUntil = Number.NEGATIVE_INFINITY
   private readonly options: RequestSpanOptions
   private readonly random: () => number
-  /** Of slow and failed ones, how many more may be kept in this second. */
-  private left = 0
-  private secondEnd = Number.NEGATIVE_INFINITY
+  /** Where all requests are slow, a span for each would make them slower. */
+  private readonly troubled = new Budget(TROUBLED_PER_SECOND)
+  /** Apart, or the failures during an outage would crowd out the retries that end it. */
+  private readonly servedRetries = new Budget(TROUBLED_PER_SECOND)
+  private readonly refusedRetries = new Budget(REFUSED_RETRIES_PER_SECOND)
+  private readonly hashes = new Budget(HASHES_PER_SECOND)
   private nextDrawAt = Number.NEGATIVE_INFINITY
 
   constructor(options: RequestSpanOptions) {
@@ -67,7 +79,7 @@ export class RequestSpans implements RequestTrace {
     if (now < this.pausedUntil) return false
     if (this.isDrawn(now)) return true
     if (traceParent !== null && isSampledByCaller(traceParent)) return true
-    return (isFailed || now - startedAt > this.options.slowMs) && this.hasRoom(now)
+    return (isFailed || now - startedAt > this.options.slowMs) && this.troubled.take(1, now)
   }
 
   private isDrawn(now: number): boolean {
@@ -79,26 +91,25 @@ export class RequestSpans implements RequestTrace {
     return true
   }
 
-  /** Where all requests are slow, telling of each would make them slower. */
-  private hasRoom(now: number): boolean {
-    if (now >= this.secondEnd) {
-      this.secondEnd = now + 1_000
-      this.left = TROUBLED_PER_SECOND
-    }
-    this.left -= 1
-    return this.left >= 0
+  isRetryKept(callMs: number, now: number, { reason, slot }: Told): boolean {
+    if (now < this.pausedUntil || callMs <= this.options.slowMs) return false
+    const isServed = slot !== null && reason === undefined
+    return (isServed ? this.servedRetries : this.refusedRetries).take(1, now)
   }
 
-  keep(request: AnsweredRequest): string {
+  keep({ keys, ...request }: AnsweredRequest): string {
     const [, traceId = randomTraceId(), parentSpanId = null] =
       TRACE_PARENT.exec(request.traceParent ?? '') ?? []
     const spanId = randomSpanId()
     const { context } = this.options
     const endedAt = context.clock()
-    const startedAt = endedAt - (this.now() - request.startedAt) * 1000
+    const tookMs = this.now() - request.startedAt + (request.retried?.waitedMs ?? 0)
+    const startedAt = endedAt - tookMs * 1000
+    const isTroubled = request.isFailed || tookMs > this.options.slowMs
+    const ofKeys = keys !== undefined && isTroubled ? this.keyAttributes(keys()) : {}
     // The instance that it is linked to is told at the end of this turn at the latest.
     const span = (): Span =>
-      this.span(request, { traceId, spanId, parentSpanId, startedAt, endedAt })
+      this.span(request, { traceId, spanId, parentSpanId, startedAt, endedAt }, ofKeys)
     const source: SpanSource = { name: SPAN.request, isOrdinary: false, span }
     context.spans(source)
     return `00-${traceId}-${spanId}-01`
@@ -113,10 +124,12 @@ export class RequestSpans implements RequestTrace {
       readonly startedAt: number
       readonly endedAt: number
     },
+    ofKeys: Readonly<Record<string, AttributeValue>>,
   ): Span {
     const { time } = this.options.context
     const { traceId, spanId, parentSpanId, startedAt, endedAt } = ids
     const start = time.of(startedAt)
+    const receivedAt = start + 1000 * (request.retried?.waitedMs ?? 0)
     return {
       name: SPAN.request,
       kind: 'server',
@@ -128,8 +141,8 @@ export class RequestSpans implements RequestTrace {
       start,
       end: time.of(endedAt),
       status: request.isFailed ? 'error' : 'ok',
-      attributes: this.attributes(request),
-      events: request.attempts.map(attempt => eventOf(start, attempt)),
+      attributes: { ...this.attributes(request), ...ofKeys },
+      events: request.attempts.map(attempt => eventOf(receivedAt, attempt)),
       links: this.links(request),
     }
   }
@@ -147,7 +160,7 @@ export class RequestSpans implements RequestTrace {
   }
 
   private attributes(request: AnsweredRequest): Record<string, AttributeValue> {
-    const { op, outcome, key, shard, config, gid, slot, read, tries } = request
+    const { op, outcome, key, shard, config, gid, slot, read, tries, reason, retried } = request
     const attributes: Record<string, AttributeValue> = {
       [ATTR.op]: op,
       [ATTR.outcome]: outcome,
@@ -159,14 +172,53 @@ export class RequestSpans implements RequestTrace {
     if (slot !== null && gid !== null) {
       attributes[ATTR.decidedGroup] = gid
       attributes[ATTR.decidedSlot] = slot
+    } else if (gid !== null) attributes[ATTR.targetGroup] = gid
+    if (reason !== undefined) attributes[ATTR.reason] = reason
+    if (retried) {
+      attributes[ATTR.retried] = 1000 * retried.waitedMs
+      attributes[ATTR.retryCause] = retried.cause
     }
     if (read !== null) attributes[ATTR.readPath] = read === 'stale' ? read : this.options.reads
     return attributes
   }
 
-  private hash(key: string): string {
-    const { keySecret } = this.options
-    return createHmac('sha256', keySecret()).update(key, 'latin1').digest('hex').slice(0, 16)
+  /** Hashed at once, so that a span that waits for export does not hold on to the operations. */
+  private keyAttributes(
+    keys: ReturnType<NonNullable<Told['keys']>>,
+  ): Record<string, AttributeValue> {
+    const attributes: Record<string, AttributeValue> = { [ATTR.keys]: keys.length }
+    const shards = new Set(keys.map(({ shard }) => shard))
+    if (shards.size <= SHARDS_MAX) attributes[ATTR.shards] = [...shards].join()
+    if (keys.length <= HASHES_MAX && this.hashes.take(keys.length, this.now())) {
+      const secret = this.options.keySecret()
+      attributes[ATTR.keyHashes] = keys.map(({ key }) => this.hash(key, secret)).join()
+    }
+    return attributes
+  }
+
+  hash(key: string, secret = this.options.keySecret()): string {
+    return createHmac('sha256', secret).update(key, 'latin1').digest('hex').slice(0, 16)
+  }
+}
+
+/** So many per second. */
+class Budget {
+  private readonly perSecond: number
+  private left = 0
+  private secondEnd = Number.NEGATIVE_INFINITY
+
+  constructor(perSecond: number) {
+    this.perSecond = perSecond
+  }
+
+  take(count: number, now: number): boolean {
+    if (now >= this.secondEnd) {
+      this.secondEnd = now + 1_000
+      this.left = this.perSecond
+    }
+    if (count > this.left) return false
+    this.left -= count
+    return true
   }
 }
 

@@ -3,6 +3,7 @@
 
 import type { Exchange } from '../../http/exchange.ts'
 import { problem } from '../../http/gate/problem.ts'
+import { checkedKey } from '../../http/gate/target.ts'
 import { jsonAnswer, jsonWith, type Route } from '../../http/route.ts'
 import { archivedForm, lineOf } from './archived-form.ts'
 import type { EventSpans } from './event-spans.ts'
@@ -20,6 +21,10 @@ const INSTANCE = {
   description: 'the span, in the format of the trace archive',
   ...jsonWith({ gid: { type: 'integer' }, slot: { type: 'integer' }, spans: OBJECTS }),
 }
+const KEY_HASH = {
+  description: 'the same on all nodes, until the peer token changes',
+  ...jsonWith({ hash: { type: 'string' } }),
+}
 const UNTIL = {
   description: 'when it ends',
   ...jsonWith({ until: { type: 'string', format: 'date-time' } }),
@@ -28,6 +33,7 @@ const UNTIL = {
 export type TraceRoutesOptions = {
   readonly events: EventSpans
   readonly resource: Resource
+  readonly hashKey: (key: string) => string
   /** Every acceptance is told for so long. */
   readonly lookDeep: (seconds: number) => void
   /** No instance and no request is told for so long; 0 ends it. */
@@ -53,6 +59,27 @@ export function traceRoutes(options: TraceRoutesOptions): readonly Route[] {
       path: '/v1/instances/{slot}',
       doc: described('instance', 'The span of a recent instance', INSTANCE),
       handle: exchange => instance(options, exchange),
+    },
+    {
+      ...reader,
+      path: '/v1/key-hash',
+      query: ['key'],
+      doc: {
+        ...described('keyHash', 'The hash under which a key appears in traces', KEY_HASH),
+        parameters: [
+          {
+            name: 'key',
+            in: 'query',
+            required: true,
+            schema: { type: 'string' },
+            example: 'greeting',
+          },
+        ],
+      },
+      handle: ({ query }) => {
+        const key = checkedKey(query.get('key') ?? '')
+        return typeof key === 'string' ? jsonAnswer({ hash: options.hashKey(key) }) : key
+      },
     },
     {
       ...switched,

@@ -87,7 +87,7 @@ export async function startTracing(options: TracingOptions): Promise<Tracing> {
   return {
     onEvents: (told, now) => events.onEvents(told, now),
     requests,
-    routes: traceRoutes({ events, resource, lookDeep, pause }),
+    routes: traceRoutes({ events, resource, lookDeep, pause, hashKey: key => requests.hash(key) }),
     counters: () => countersOf(exports, events.missed),
     reportOwnership: attest => {
       if (options.archive === null) return

@@ -1,0 +1,209 @@
+// Says in one sentence where a request's time went. It splits the request's span by the client's
+// retries, the node's attempts and the phases of the deciding instance, and names the largest part.
+
+import type { ArchivedSpan, Attributes } from '../../server/telemetry/otlp/archive-responses.ts'
+import { ATTR, EVENT, SPAN } from '../../server/telemetry/otlp/span-model.ts'
+import { theGroup } from '../recorder/states.ts'
+
+export type Evidence = {
+  readonly request: ArchivedSpan
+  /** The deciding instance and the spans of the transaction, as far as the archive has them. */
+  readonly related: readonly ArchivedSpan[]
+  /** Whether the group was seen to elect a leader at that time. */
+  readonly hadElection: boolean
+  readonly nameOf: (gid: number, replica: number) => string
+}
+
+/** `isVague`: it says where the time went, but not why. */
+type Part = { readonly micros: number; readonly cause: string; readonly isVague?: boolean }
+
+const NO_LEADER = '{group} had no leader'
+const TIMEOUT = '{group} did not finish it in time'
+const UNREACHABLE = '{group} could not be reached'
+
+/** By reply type between nodes, and by error code of the API. */
+const CAUSES = new Map(
+  (
+    [
+      [['notLeader', 'no-leader'], NO_LEADER],
+      [['unknown'], 'the leader of {group} changed'],
+      [['unreachable'], UNREACHABLE],
+      [['timeout'], TIMEOUT],
+      [['wrongGroup', 'wrong-group'], 'it was redirected between nodes'],
+      [['shardMoving', 'shard-moving'], 'its shard was moving'],
+      [['shardLost', 'shard-lost'], 'the data of its shard was lost'],
+      [['noGroup', 'no-group'], 'no group served its shard'],
+      [['keyHeld', 'key-locked'], 'a transaction had locked a key'],
+      [['givenUp', 'given-up'], 'it could not lock all its keys in time'],
+      [['overloaded', 'too-many-requests'], '{group} had too many requests waiting'],
+      [['diskFull', 'disk-full'], 'the disks of {group} were full'],
+      [['olderRules', 'not-ready'], '{group} was not ready'],
+      [['restoring'], 'a backup was being restored'],
+    ] as const
+  ).flatMap(([outcomes, cause]) => outcomes.map((outcome): [string, string] => [outcome, cause])),
+)
+
+/** A call that fails sooner met a closed port, and not a silent process. */
+const SILENCE_MICROS = 200_000
+
+/** "7.0 of 8.4 s: group 1 had no leader". */
+export function explain(evidence: Evidence): string {
+  const { request } = evidence
+  const total = request.durationMicros
+  const parts = summed([
+    ...clientParts(evidence),
+    ...nodeParts(evidence),
+    ...relatedParts(evidence),
+  ])
+  // Related spans cover the same time as the vague parts, and say more.
+  const weight = ({ micros, isVague }: Part): number => (isVague ? 0.4 : 1) * micros
+  const [largest] = parts.sort((one, other) => weight(other) - weight(one))
+  const [part, whole] = [Math.min(total, largest?.micros ?? total), total]
+  const share =
+    whole < 1e6
+      ? `${Math.ceil(part / 1e3)} of ${Math.ceil(whole / 1e3)} ms`
+      : `${(part / 1e6).toFixed(1)} of ${(whole / 1e6).toFixed(1)} s`
+  return `${share}: ${largest?.cause}`
+}
+
+/** The group that served it, or should have. During a move that is not always the configured one. */
+export function groupOf(request: ArchivedSpan): number | null {
+  const last = attemptsOf(request).at(-1)
+  if (last !== undefined && !CAUSES.has(last.outcome)) return last.gid
+  const { attributes } = request
+  return (
+    numberIn(attributes, ATTR.decidedGroup) ??
+    numberIn(attributes, ATTR.targetGroup) ??
+    last?.gid ??
+    (request.gid === 0 ? 0 : null)
+  )
+}
+
+/** Why the last attempt that a node saw was not served; null if it was. */
+export function failureOf({ attributes, status }: ArchivedSpan): string | null {
+  const outcome = String(attributes[ATTR.reason] ?? attributes[ATTR.outcome] ?? 'error')
+  return status === 'error' || CAUSES.has(outcome) ? outcome : null
+}
+
+export function numberIn(attributes: Attributes, name: string): number | null {
+  const value = attributes[name]
+  return typeof value === 'number' ? value : null
+}
+
+function partFor(micros: number, outcome: string, gid: number | null): Part {
+  const text = CAUSES.get(outcome) ?? `it was refused with ${outcome}`
+  const cause = text.replace('{group}', gid === null ? 'a group' : theGroup(gid))
+  return { micros, cause, isVague: text === TIMEOUT }
+}
+
+function clientParts({ request, hadElection }: Evidence): readonly Part[] {
+  const micros = numberIn(request.attributes, ATTR.retried)
+  if (micros === null) return []
+  const reported = String(request.attributes[ATTR.retryCause])
+  const isLeaderless = hadElection && ['unreachable', 'wrong-group'].includes(reported)
+  return [partFor(micros, isLeaderless ? 'no-leader' : reported, groupOf(request))]
+}
+
+type Attempt = {
+  readonly at: number
+  readonly micros: number
+  readonly gid: number
+  readonly replica: number
+  readonly outcome: string
+}
+
+function attemptsOf({ events }: ArchivedSpan): readonly Attempt[] {
+  return events
+    .filter(({ name }) => name === EVENT.attempt)
+    .map(({ atMicros, attributes }) => ({
+      at: atMicros,
+      micros: numberIn(attributes, ATTR.took) ?? 0,
+      gid: numberIn(attributes, ATTR.peerGroup) ?? 0,
+      replica: numberIn(attributes, ATTR.peer) ?? 0,
+      outcome: String(attributes[ATTR.outcome]),
+    }))
+}
+
+/** Each refusal is charged until the next attempt starts. The rest is the last attempt. */
+function nodeParts({ request, nameOf }: Evidence): readonly Part[] {
+  const attempts = attemptsOf(request)
+  const parts: Part[] = []
+  for (const [index, { at, micros: took, gid, replica, outcome }] of attempts.entries()) {
+    if (!CAUSES.has(outcome)) continue
+    const micros = (attempts[index + 1]?.at ?? at + took) - at
+    const before = parts.at(-1)
+    const hasFollowers = attempts.some(one => one.gid === gid && one.outcome === 'notLeader')
+    if (outcome === 'wrongGroup' && before !== undefined) parts.push({ ...before, micros })
+    else if (outcome !== 'unreachable') parts.push(partFor(micros, outcome, gid))
+    else if (took < SILENCE_MICROS)
+      parts.push(partFor(micros, hasFollowers ? 'notLeader' : outcome, gid))
+    else parts.push({ micros, cause: `${nameOf(gid, replica)} did not respond`, isVague: true })
+  }
+  const retried = numberIn(request.attributes, ATTR.retried) ?? 0
+  const micros = parts.reduce((rest, part) => rest - part.micros, request.durationMicros - retried)
+  const [failure, gid, last] = [failureOf(request), groupOf(request), parts.at(-1)]
+  if (failure === null)
+    return [...parts, { micros, cause: executionText(request, gid), isVague: true }]
+  const wasPausing = last !== undefined && ['wrongGroup', 'notLeader'].includes(failure)
+  return [...parts, wasPausing ? { ...last, micros } : partFor(micros, failure, gid)]
+}
+
+function executionText({ attributes }: ArchivedSpan, gid: number | null): string {
+  if (gid === null) return 'it waited for the groups to respond'
+  if (attributes[ATTR.readPath] === 'quorum')
+    return `it waited for ${theGroup(gid)} to confirm its leader, or for a lock`
+  if (attributes[ATTR.op] === 'atomic')
+    return `it waited for ${theGroup(gid)} to coordinate the transaction`
+  return `it waited for the leader of ${theGroup(gid)}`
+}
+
+function relatedParts(evidence: Evidence): readonly Part[] {
+  const { request, related } = evidence
+  const waits = related
+    .filter(({ name, attributes }) => name === SPAN.atomic && attributes[ATTR.side] === 'waiter')
+    .map(({ durationMicros, attributes }) => ({
+      micros: durationMicros,
+      cause: `another transaction had locked a key in shard ${attributes[ATTR.shard]}`,
+    }))
+  const instance = related.findLast(({ name }) => name === SPAN.instance)
+  if (instance === undefined || failureOf(request) !== null) return waits
+  return [...waits, ...instanceParts(instance, evidence)]
+}
+
+function instanceParts(instance: ArchivedSpan, { nameOf }: Evidence): readonly Part[] {
+  const { startMicros, events, node } = instance
+  const gid = instance.gid ?? 0
+  const timeOf = (wanted: string, thinned: string): number | null => {
+    const event = events.find(({ name }) => name === wanted)
+    return event === undefined
+      ? numberIn(instance.attributes, thinned)
+      : event.atMicros - startMicros
+  }
+  const proposed = timeOf(EVENT.proposed, ATTR.proposedAfter) ?? 0
+  const decided = timeOf(EVENT.decided, ATTR.decidedAfter) ?? instance.durationMicros
+  const applied = timeOf(EVENT.applied, ATTR.appliedAfter) ?? decided
+  const vote = events.find(({ attributes }) => attributes[ATTR.isQuorum] === true)?.attributes ?? {}
+  const acceptor = numberIn(vote, ATTR.acceptor)
+  const voter = acceptor === null ? 'a follower' : nameOf(gid, acceptor)
+  const sync = numberIn(vote, ATTR.durable) ?? 0
+  return [
+    { micros: proposed, cause: `it was queued behind earlier writes at ${node}` },
+    { micros: sync, cause: `${voter} was syncing it to disk` },
+    {
+      micros: decided - proposed - sync,
+      cause: `${theGroup(gid)} waited for a quorum, which ${voter} completed`,
+    },
+    { micros: applied - decided, cause: `it was decided, and waited to be applied at ${node}` },
+  ]
+}
+
+function summed(parts: readonly Part[]): Part[] {
+  const byCause = new Map<string, Part>()
+  for (const part of parts) {
+    byCause.set(part.cause, {
+      ...part,
+      micros: part.micros + (byCause.get(part.cause)?.micros ?? 0),
+    })
+  }
+  return [...byCause.values()]
+}

@@ -1,0 +1,108 @@
+// From the spans of slow and failed requests to one explained row for each call.
+
+import type { ArchiveClient } from '../../ops/archive/client.ts'
+import type { ArchivedSpan } from '../../server/telemetry/otlp/archive-responses.ts'
+import { ATTR } from '../../server/telemetry/otlp/span-model.ts'
+import type { NodeView } from '../model/node-status.ts'
+import { endOf, type TimelineEvent } from '../recorder/event-log.ts'
+import { theGroup } from '../recorder/states.ts'
+import { explain, failureOf, groupOf, numberIn } from './explanation.ts'
+
+export type RequestRow = {
+  readonly traceId: string
+  /** ms since 1970. */
+  readonly at: number
+  readonly micros: number
+  readonly op: string
+  readonly node: string
+  readonly gid: number | null
+  /** Of a batch or transaction. */
+  readonly keys: number | null
+  /** False: it is known by its shards alone. */
+  readonly hasKeyHashes: boolean
+  readonly isFailed: boolean
+  readonly sentence: string
+  /** The instance that decided it, if the archive still has that. */
+  readonly replay: string | null
+  /** The finding about its group at that time. */
+  readonly finding: string | null
+}
+
+export type RowSources = {
+  readonly archive: Pick<ArchiveClient, 'instance' | 'trace'>
+  readonly nodes: readonly NodeView[]
+  /** shard → gid, as of now. */
+  readonly owners?: readonly number[] | undefined
+  readonly events: readonly TimelineEvent[]
+}
+
+/** Attempts of one call report the same start, but for the network and the nodes' clocks. */
+const SAME_START_MICROS = 100_000
+/** The recorder sees an election or a finding up to this much later. */
+const DETECTION_MS = 10_000
+
+export function rowsOf(
+  spans: readonly ArchivedSpan[],
+  sources: RowSources,
+): Promise<readonly RequestRow[]> {
+  const calls = spans.filter(span => !spans.some(other => isRetryOf(other, span)))
+  return Promise.all(calls.map(span => rowOf(span, sources)))
+}
+
+function hashesOf({ attributes }: ArchivedSpan): string | null {
+  const hashes = attributes[ATTR.keyHash] ?? attributes[ATTR.keyHashes]
+  return hashes === undefined ? null : String(hashes)
+}
+
+function isRetryOf(later: ArchivedSpan, span: ArchivedSpan): boolean {
+  return (
+    failureOf(span) !== null &&
+    ATTR.retried in later.attributes &&
+    later.durationMicros > span.durationMicros &&
+    Math.abs(later.startMicros - span.startMicros) < SAME_START_MICROS &&
+    later.attributes[ATTR.op] === span.attributes[ATTR.op] &&
+    hashesOf(span) !== null &&
+    hashesOf(span) === hashesOf(later)
+  )
+}
+
+async function rowOf(
+  request: ArchivedSpan,
+  { archive, nodes, owners, events }: RowSources,
+): Promise<RequestRow> {
+  const { attributes, traceId, node, durationMicros: micros, links } = request
+  const at = request.startMicros / 1000
+  const op = String(attributes[ATTR.op] ?? 'request')
+  const gid = groupOf(request)
+  const slot = ATTR.readPath in attributes ? null : numberIn(attributes, ATTR.decidedSlot)
+  const [instance, transaction] = await Promise.all([
+    gid === null || slot === null ? null : archive.instance(gid, slot),
+    op === 'atomic' && links[0] !== undefined ? archive.trace(links[0].traceId) : null,
+  ])
+  const related = [instance, transaction].flatMap(found =>
+    found?.type === 'found' ? found.value.spans : [],
+  )
+  // A transaction also waits for the groups of its other shards.
+  const shards = op === 'atomic' ? (String(attributes[ATTR.shards]).match(/\d+/g) ?? []) : []
+  const involved = new Set([gid, ...shards.map(shard => owners?.[Number(shard)])])
+  const meanwhile = events.filter(
+    event =>
+      event.gids.some(one => involved.has(one)) &&
+      endOf(event) >= at &&
+      event.at <= at + micros / 1000 + DETECTION_MS,
+  )
+  const nameOf = (group: number, replica: number): string =>
+    nodes.find(({ status }) => status?.gid === group && status.replica === replica)?.name ??
+    `replica ${replica} of ${theGroup(group)}`
+  const hadElection = meanwhile.some(({ kind, gids }) => kind === 'election' && gids[0] === gid)
+  const findings = meanwhile.filter(({ kind }) => kind === 'finding')
+  return {
+    ...{ traceId, at, micros, op, node, gid },
+    keys: numberIn(attributes, ATTR.keys),
+    hasKeyHashes: hashesOf(request) !== null,
+    isFailed: failureOf(request) !== null,
+    sentence: explain({ request, related, hadElection, nameOf }),
+    replay: instance?.type === 'found' ? `/groups/${gid}/instances/${slot}` : null,
+    finding: (findings.find(({ level }) => level === 'bad') ?? findings.at(-1))?.text ?? null,
+  }
+}

@@ -1,0 +1,44 @@
+// The header `Shardglass-Retried: 7012; no-leader`: how long a call has taken before this attempt,
+// and the error that cost most of that. Without it, the node that finally serves the call would see
+// a fast request, and trace nothing.
+
+import type { ShardglassError } from './problem.ts'
+
+export const RETRIED_HEADER = 'shardglass-retried'
+const WAITED_MS_MAX = 600_000
+
+export type Retried = { readonly waitedMs: number; readonly cause: string }
+
+export class RetryReport {
+  /** ms of `performance.now()`. */
+  private readonly startedAt: number
+  private readonly msByCause = new Map<string, number>()
+  private last: { readonly at: number; readonly cause: string } | null = null
+
+  constructor(startedAt: number) {
+    this.startedAt = startedAt
+  }
+
+  /** An attempt has failed. */
+  add({ code, status }: ShardglassError): void {
+    const at = performance.now()
+    let cause = status === null && code === 'timeout' ? 'unreachable' : code
+    // A redirect to the node that just failed is a part of that failure.
+    if (code === 'wrong-group') cause = this.last?.cause ?? code
+    const ms = at - (this.last?.at ?? this.startedAt)
+    this.msByCause.set(cause, (this.msByCause.get(cause) ?? 0) + ms)
+    this.last = { at, cause }
+  }
+
+  headers(): Readonly<Record<string, string>> {
+    const [worst] = [...this.msByCause].sort((one, other) => other[1] - one[1])
+    const text = `${Math.round(performance.now() - this.startedAt)}; ${worst?.[0]}`
+    return parseRetried(text) === null ? {} : { [RETRIED_HEADER]: text }
+  }
+}
+
+/** Null if it is invalid: like a traceparent, it never fails a request. */
+export function parseRetried(header: string): Retried | null {
+  const [, ms, cause] = /^(\d{1,10}); ?([a-z-]{1,32})$/.exec(header) ?? []
+  return cause === undefined ? null : { waitedMs: Math.min(Number(ms), WAITED_MS_MAX), cause }
+}

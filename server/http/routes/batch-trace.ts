@@ -1,0 +1,55 @@
+// What the span of a batch says: the group, attempts and slot of the part that took longest, or the
+// group and error of the first operation that was not served.
+
+import type { ByteString } from '../../base/bytes.ts'
+import type { ShardkvRequest } from '../../shardkv/operation.ts'
+import type { ShardkvReply } from '../../shardkv/reply.ts'
+import type { Outcome } from '../gateway.ts'
+import { PLACELESS, type Told } from '../request-trace.ts'
+import type { KeyPlace } from './kv-replies.ts'
+
+type Part = {
+  readonly request: ShardkvRequest
+  readonly outcome: Outcome<ShardkvReply>
+  readonly askedAt: number
+  readonly tookMs: number
+}
+
+export class BatchTrace {
+  unserved: { readonly key: ByteString; readonly code: string } | null = null
+  private readonly startedAt = performance.now()
+  private slowest: Part | null = null
+
+  onOutcome(request: ShardkvRequest, outcome: Outcome<ShardkvReply>, askedAt: number): void {
+    const tookMs = performance.now() - askedAt
+    if (tookMs >= (this.slowest?.tookMs ?? 0)) this.slowest = { request, outcome, askedAt, tookMs }
+  }
+
+  told(
+    ops: readonly { readonly key: ByteString }[],
+    describe: (key: ByteString) => KeyPlace,
+  ): Omit<Told, 'op' | 'outcome'> {
+    const { slowest, unserved } = this
+    const slowGid = slowest && describe(firstKey(slowest.request)).group
+    const gid = unserved === null ? slowGid : describe(unserved.key).group
+    const keys = () => ops.map(({ key }) => ({ key, shard: describe(key).shard }))
+    const common = { ...PLACELESS, gid, keys, reason: unserved?.code }
+    if (slowest === null || gid !== slowGid) return { ...common, attempts: [], tries: 1 }
+    const { reply, attempts, tries } = slowest.outcome
+    const first = reply?.type === 'each' ? reply.replies[0] : reply
+    const offsetMs = slowest.askedAt - this.startedAt
+    return {
+      ...common,
+      slot: first && 'slot' in first ? first.slot : null,
+      read: ['get', 'gets'].includes(slowest.request.type) ? 'linearizable' : null,
+      attempts: attempts.map(attempt => ({ ...attempt, afterMs: attempt.afterMs + offsetMs })),
+      tries,
+    }
+  }
+}
+
+function firstKey(request: ShardkvRequest): ByteString {
+  if (request.type === 'writes') return request.writes[0]?.key ?? ''
+  if (request.type === 'gets') return request.keys[0] ?? ''
+  return request.type === 'get' || request.type === 'write' ? request.key : ''
+}
