@@ -15,6 +15,8 @@ const SCHEMAS = {
   Timeline: shape.timelineAnswer,
   Spans: shape.spansAnswer,
   Request: shape.requestAnswer,
+  SlowRequests: shape.slowRequestsAnswer,
+  Scan: shape.scanAnswer,
   ArchiveStatus: shape.archiveStatus,
 } as const
 
@@ -35,6 +37,13 @@ const PARAMETERS: Readonly<Record<string, object>> = {
   origin: { schema: { enum: ['own', 'inherited', 'noop'] } },
   outcome: { schema: { type: 'string' }, description: 'ok, or a reason' },
   name: { schema: { type: 'string' }, description: 'name of the span, such as paxos.instance' },
+  only: { schema: { enum: ['slow', 'failed'] }, description: 'default: both' },
+  keyHash: {
+    schema: { type: 'string', pattern: '^[0-9a-f]{16}$' },
+    description: 'the attribute shardglass.key_hash; faster together with shard',
+  },
+  class: { schema: { enum: shape.RETENTION_CLASSES }, description: 'retention class' },
+  reverse: { schema: { type: 'boolean', default: false }, description: 'latest first' },
   order: { schema: { enum: ['newest', 'slowest'], default: 'newest' } },
   limit: { schema: { type: 'integer', minimum: 1, maximum: LIMIT_MAX, default: 100 } },
   before: { schema: { type: 'string' }, description: '`next` of the previous page' },

@@ -3,7 +3,9 @@
 import type { ByteString } from '../../server/base/bytes.ts'
 import { isProblem, type Problem, problem } from '../../server/http/gate/problem.ts'
 import type { Query } from '../../server/http/gate/target.ts'
-import { cursorPlace } from './question.ts'
+import { RETENTION_CLASSES } from '../../server/telemetry/otlp/archive-responses.ts'
+import { cursorPlace } from './cursor.ts'
+import type { Question } from './question.ts'
 import type { Page } from './search.ts'
 import type { Filter } from './segment-reader.ts'
 import { endOf, TIME_FORMS, timeOf } from './times.ts'
@@ -41,6 +43,38 @@ export function listingOf(query: Query, nowMs: number): Listing | Problem {
   const rest = { gid, shard, config, minMicros, outcome, origin }
   const filter = { ...times, ...rest, names: name === undefined ? undefined : [name] }
   return { filter, page: { order, limit, before } }
+}
+
+export function slowRequestsOf(query: Query, nowMs: number): Question | Problem {
+  const listing = listingOf(query, nowMs)
+  if (isProblem(listing)) return listing
+  const [only, keyHash] = [query.get('only'), query.get('keyHash')]
+  if (only !== undefined && only !== 'slow' && only !== 'failed') {
+    return problem('bad-request', 'only must be slow or failed')
+  }
+  if (keyHash !== undefined && !/^[0-9a-f]{16}$/.test(keyHash)) {
+    return problem('bad-request', 'keyHash must be 16 lower-case hex digits')
+  }
+  return { type: 'slowRequests', ...listing, only, keyHash }
+}
+
+export function scanOf(query: Query, nowMs: number): Question | Problem {
+  const listing = listingOf(query, nowMs)
+  if (isProblem(listing)) return listing
+  const [name, reverse = 'false'] = [query.get('class'), query.get('reverse')]
+  const classes = RETENTION_CLASSES.filter(known => name === undefined || known === name)
+  if (classes.length === 0) {
+    return problem('bad-request', `class must be one of ${RETENTION_CLASSES.join(', ')}`)
+  }
+  if (reverse !== 'true' && reverse !== 'false') {
+    return problem('bad-request', 'reverse must be true or false')
+  }
+  const { limit, before: after } = listing.page
+  const fromMicros = Math.max(0, Math.floor(listing.filter.fromMicros))
+  const toMicros = Math.min(LAST, Math.max(0, Math.floor(listing.filter.toMicros)))
+  if (fromMicros > toMicros) return problem('bad-request', 'the interval ends before it starts')
+  const filter = { ...listing.filter, fromMicros, toMicros, classes }
+  return { type: 'scan', filter, limit, after, isReverse: reverse === 'true' }
 }
 
 /** The two numbers at the end of a path, such as `1/4711`. */

@@ -6,7 +6,7 @@ import { jsonAnswer, type Route } from '../../server/http/route.ts'
 import { BODY_BYTES_MAX } from '../../server/telemetry/otlp/otlp-span.ts'
 import type { Archive, StoreResult } from './archive.ts'
 import { EXPORT_DOC, listDoc, NUMBER, oneDoc, STATUS_DOC, TRACE_ID } from './archive-docs.ts'
-import { listingOf, traceIdOf, twoNumbers } from './archive-query.ts'
+import { listingOf, scanOf, slowRequestsOf, traceIdOf, twoNumbers } from './archive-query.ts'
 import { exportAnswer, statusAnswer } from './otlp-answer.ts'
 import type { Question } from './question.ts'
 
@@ -29,7 +29,13 @@ const QUERY = {
 } as const
 
 export function archiveRoutes(options: ArchiveRoutesOptions): readonly Route[] {
-  return [exportRoute(options), statusRoute(options), ...oneRoutes(options), ...lists(options)]
+  return [
+    exportRoute(options),
+    statusRoute(options),
+    ...oneRoutes(options),
+    ...lists(options),
+    ...wholeSpanLists(options),
+  ]
 }
 
 function exportRoute(options: ArchiveRoutesOptions): Route {
@@ -180,6 +186,32 @@ function lists(options: ArchiveRoutesOptions): readonly Route[] {
       listDoc('timeline', 'Elections, configurations, starts, snapshots', 'Timeline', timeline),
     ),
     list('spans', listDoc('spans', 'Search all spans', 'Spans', spans)),
+  ]
+}
+
+function wholeSpanLists(options: ArchiveRoutesOptions): readonly Route[] {
+  const slow = ['only', 'minMicros', 'keyHash', 'shard', 'order', ...INTERVAL, ...PAGE]
+  const scan = ['class', 'name', 'gid', 'reverse', ...INTERVAL, ...PAGE]
+  return [
+    {
+      ...READ,
+      path: '/v1/slow-requests',
+      query: slow,
+      doc: listDoc(
+        'slow-requests',
+        'Requests that failed or took at least minMicros (default: 50 ms)',
+        'SlowRequests',
+        slow,
+      ),
+      handle: ({ query }) => asked(options, slowRequestsOf(query, options.nowMs())),
+    },
+    {
+      ...READ,
+      path: '/v1/archive/spans',
+      query: scan,
+      doc: listDoc('scan', 'Whole spans in storage order, for exports', 'Scan', scan),
+      handle: ({ query }) => asked(options, scanOf(query, options.nowMs())),
+    },
   ]
 }
 

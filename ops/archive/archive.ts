@@ -3,8 +3,10 @@
 import type { Worker } from 'node:worker_threads'
 import type { ArchiveStatus } from '../../server/telemetry/otlp/archive-responses.ts'
 import type { Question } from './question.ts'
+import { retentionOf } from './retention.ts'
 import { SCHEMA_VERSION } from './segment-schema.ts'
-import { extentOf, type SegmentView } from './segment-store.ts'
+import type { SegmentView } from './segment-store.ts'
+import { extentOf } from './segment-writer.ts'
 import {
   type Delivery,
   type DeliveryResult,
@@ -111,6 +113,7 @@ export class Archive {
       fates: { ...this.fates },
       bounds: { bytesMax, ageMsMax },
       refusing: this.isFull ? 'the disk is full' : null,
+      retention: retentionOf(segments),
     }
   }
 
@@ -178,15 +181,17 @@ export class Archive {
     const before = this.segments
     this.segments = segments
     const isSame =
-      before.length === segments.length && before.at(-1)?.number === segments.at(-1)?.number
+      before.length === segments.length &&
+      segments.every(
+        ({ number, isActive }, at) =>
+          before[at]?.number === number && before[at]?.isActive === isActive,
+      )
     if (isSame) return
-    const last = segments.at(-1)
-    const readable = segments.map(({ number, path, startMin, startMax }) => {
-      // The last one grows: what it reaches to is not known.
-      if (number !== last?.number) return { number, path, startMin, startMax }
-      const { POSITIVE_INFINITY, NEGATIVE_INFINITY } = Number
-      return { number, path, startMin: NEGATIVE_INFINITY, startMax: POSITIVE_INFINITY }
-    })
+    // An active segment may still get spans of any time.
+    const anyTime = { startMin: 0, startMax: Number.MAX_SAFE_INTEGER }
+    const readable = segments.map(segment =>
+      segment.isActive ? { ...segment, ...anyTime } : segment,
+    )
     this.tellReader({ type: 'segments', segments: readable })
   }
 

@@ -55,6 +55,21 @@ export type SpansQuery = Interval &
     readonly outcome?: string | undefined
     readonly minMicros?: number | undefined
   }
+export type SlowRequestsQuery = Interval &
+  Page &
+  Order & {
+    readonly only?: 'slow' | 'failed' | undefined
+    readonly minMicros?: number | undefined
+    readonly keyHash?: string | undefined
+    readonly shard?: number | undefined
+  }
+export type ScanQuery = Interval &
+  Page & {
+    readonly class?: shape.RetentionClass | undefined
+    readonly name?: string | undefined
+    readonly gid?: number | undefined
+    readonly reverse?: boolean | undefined
+  }
 
 export type ArchiveClientOptions = {
   /** Base URL of the archive. */
@@ -108,6 +123,16 @@ export class ArchiveClient {
     return this.get('/v1/spans', query, shape.spansAnswer)
   }
 
+  /** `absent` from the archive of an earlier release. */
+  slowRequests(query: SlowRequestsQuery = {}): Promise<Found<shape.SlowRequestsAnswer>> {
+    return this.get('/v1/slow-requests', query, shape.slowRequestsAnswer)
+  }
+
+  /** `absent` from the archive of an earlier release. */
+  scan(query: ScanQuery = {}): Promise<Found<shape.ScanAnswer>> {
+    return this.get('/v1/archive/spans', query, shape.scanAnswer)
+  }
+
   request(traceId: string): Promise<Found<shape.RequestAnswer>> {
     return this.get(`/v1/requests/${encodeURIComponent(traceId)}`, {}, shape.requestAnswer)
   }
@@ -122,7 +147,7 @@ export class ArchiveClient {
 
   private get<T extends z.ZodType>(
     path: string,
-    query: Readonly<Record<string, string | number | undefined>>,
+    query: Readonly<Record<string, string | number | boolean | undefined>>,
     schema: T,
   ): Promise<Found<z.output<T>>> {
     const ask = () => this.ask(path, query, schema)
@@ -131,7 +156,7 @@ export class ArchiveClient {
 
   private async ask<T extends z.ZodType>(
     path: string,
-    query: Readonly<Record<string, string | number | undefined>>,
+    query: Readonly<Record<string, string | number | boolean | undefined>>,
     schema: T,
   ): Promise<Found<z.output<T>>> {
     const request = { method: 'GET', path: path + queryText(query), headers: this.headers } as const
@@ -155,7 +180,7 @@ export class ArchiveClient {
   }
 }
 
-function queryText(query: Readonly<Record<string, string | number | undefined>>): string {
+function queryText(query: Readonly<Record<string, string | number | boolean | undefined>>): string {
   const parts = Object.entries(query)
     .filter(([, value]) => value !== undefined)
     .map(([name, value]) => `${name}=${encodeURIComponent(String(value))}`)

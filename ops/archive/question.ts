@@ -13,6 +13,7 @@ import type {
 } from '../../server/telemetry/otlp/archive-responses.ts'
 import type { OtlpSpan } from '../../server/telemetry/otlp/otlp-span.ts'
 import { ATTR, SPAN } from '../../server/telemetry/otlp/span-model.ts'
+import { cursorText } from './cursor.ts'
 import {
   archivedSpan,
   handoffLine,
@@ -23,8 +24,10 @@ import {
   textAt,
   timelineLine,
 } from './lines.ts'
+import { type Scan, scan } from './scan.ts'
 import { type FoundPage, type IsOver, overAfter, type Page, type Search } from './search.ts'
 import type { Filter, Place } from './segment-reader.ts'
+import { type SlowRequests, slowRequests } from './slow-requests.ts'
 
 type Listing = { readonly filter: Filter; readonly page: Page }
 
@@ -37,6 +40,8 @@ export type Question =
   | ({ readonly type: 'handoffs' } & Listing)
   | ({ readonly type: 'timeline' } & Listing)
   | ({ readonly type: 'spans' } & Listing)
+  | ({ readonly type: 'slowRequests' } & SlowRequests)
+  | ({ readonly type: 'scan' } & Scan)
 
 /** Instances that one request's answer holds: it may have been part of many batches. */
 const LINKED_TRACES_MAX = 64
@@ -67,6 +72,10 @@ export function answer(
       return timeline(search, question, isOver)
     case 'spans':
       return spans(search, question, isOver)
+    case 'slowRequests':
+      return slowRequests(search, question, isOver)
+    case 'scan':
+      return scan(search, question, isOver)
   }
 }
 
@@ -195,19 +204,4 @@ function inOrder(spans: readonly OtlpSpan[]) {
 
 function ending({ next, isPartial }: FoundPage) {
   return { next: next === null ? null : cursorText(next), isPartial }
-}
-
-/** Opaque to those who send it back. */
-function cursorText({ segment, id, startMicros, durationMicros }: Place): string {
-  return [segment, id, startMicros, durationMicros].map(part => part.toString(36)).join('.')
-}
-
-/** Null: not a text of `cursorText`. */
-export function cursorPlace(text: string): Place | null {
-  if (!/^[0-9a-z]{1,11}(?:\.[0-9a-z]{1,11}){3}$/.test(text)) return null
-  const [segment = 0, id = 0, startMicros = 0, durationMicros = 0] = text
-    .split('.')
-    .map(part => Number.parseInt(part, 36))
-  const all = [segment, id, startMicros, durationMicros]
-  return all.every(Number.isSafeInteger) ? { segment, id, startMicros, durationMicros } : null
 }

@@ -2,6 +2,7 @@
 // are never opened.
 
 import { existsSync } from 'node:fs'
+import type { RetentionClass } from '../../server/telemetry/otlp/archive-responses.ts'
 import type { OtlpSpan } from '../../server/telemetry/otlp/otlp-span.ts'
 import {
   type Filter,
@@ -12,10 +13,11 @@ import {
   slowerFirst,
 } from './segment-reader.ts'
 
-/** A segment as readers see it; the active one may get spans of any time. */
+/** A segment as readers see it; an active one may get spans of any time. */
 export type Readable = {
   readonly number: number
   readonly path: string
+  readonly class: RetentionClass
   readonly startMin: number
   readonly startMax: number
 }
@@ -39,7 +41,7 @@ export type FoundPage = {
 export type IsOver = () => boolean
 
 /** Segments kept open, the last used: each is three files of those that a process may have open. */
-const READERS_MAX = 128
+const READERS_MAX = 160
 
 export class Search {
   private segments: readonly Readable[] = []
@@ -87,8 +89,11 @@ export class Search {
 
   /** Null: it is not there any more. */
   spanId(place: Place): string | null {
-    const isThere = this.segments.some(({ number }) => number === place.segment)
-    return isThere && place.id > 0 ? this.span(place).spanId : null
+    return this.has(place.segment) && place.id > 0 ? this.span(place).spanId : null
+  }
+
+  has(segment: number): boolean {
+    return this.segments.some(({ number }) => number === segment)
   }
 
   page(filter: Filter, page: Page, isOver: IsOver): FoundPage {
@@ -100,24 +105,19 @@ export class Search {
 
   private newest(filter: Filter, { limit, before }: Page, isOver: IsOver): FoundPage {
     const found: Place[] = []
-    const top = before?.startMicros ?? Number.POSITIVE_INFINITY
+    const top = Math.min(before?.startMicros ?? filter.toMicros, filter.toMicros)
     const within = this.within(filter)
       .filter(({ startMin }) => startMin <= top)
       .sort((one, other) => other.startMax - one.startMax)
     for (const segment of within) {
       const last = found.length > limit ? found[limit] : undefined
       if (last !== undefined && last.startMicros > segment.startMax) break
-      const reader = this.reader(segment)
-      if (reader === null) continue
-      const part = reader.newest(filter, { before, limit: limit + 1, isOver })
-      found.push(...part.places)
+      // Segments of different classes overlap in time. Stopping here leaves out nothing newer than
+      // this one's end, which must lie below the cursor for the next page to make progress.
+      if (segment.startMax < top - 1 && isOver()) return cutAt(found, segment.startMax, limit)
+      found.push(...(this.reader(segment)?.newest(filter, { before, limit: limit + 1 }) ?? []))
       found.sort(newerFirst)
       found.length = Math.min(found.length, limit + 1)
-      if (part.reachedMicros !== null) return cutAt(found, part.reachedMicros, limit)
-      if (isOver() && segment !== within.at(-1)) {
-        const rest = within.slice(within.indexOf(segment) + 1)
-        return cutAt(found, Math.max(...rest.map(({ startMax }) => startMax)), limit)
-      }
     }
     return wholePage(found, limit)
   }
@@ -134,9 +134,11 @@ export class Search {
     return wholePage(found, limit)
   }
 
-  private within({ fromMicros, toMicros }: Filter): Readable[] {
+  /** The segments that may have a match, the latest first. */
+  within({ fromMicros, toMicros, classes }: Filter): Readable[] {
     return this.segments.filter(
-      ({ startMin, startMax }) => startMin <= toMicros && startMax >= fromMicros,
+      ({ startMin, startMax, class: name }) =>
+        startMin <= toMicros && startMax >= fromMicros && (classes?.includes(name) ?? true),
     )
   }
 
@@ -151,7 +153,7 @@ export class Search {
   }
 
   /** Null: it was removed a moment ago, which the next `update` will tell. */
-  private reader(segment: Readable): SegmentReader | null {
+  reader(segment: Readable): SegmentReader | null {
     const known = this.readers.get(segment.number)
     const reader = known ?? this.opened(segment)
     if (reader === null) return null

@@ -1,6 +1,7 @@
 // Finds spans in one segment. Reads only; the segment may be the one that is being written.
 
 import type Database from 'better-sqlite3'
+import type { RetentionClass } from '../../server/telemetry/otlp/archive-responses.ts'
 import type { OtlpSpan } from '../../server/telemetry/otlp/otlp-span.ts'
 import { COMMON_NAMES, type Db, openForReading } from './segment-schema.ts'
 import { traceKey } from './segment-writer.ts'
@@ -10,9 +11,12 @@ import { Block } from './span-block.ts'
 export type Filter = {
   readonly fromMicros: number
   readonly toMicros: number
+  readonly classes?: readonly RetentionClass[] | undefined
   readonly names?: readonly string[] | undefined
   readonly gid?: number | undefined
   readonly shard?: number | undefined
+  /** Like `shard`, but spans that name no single shard match too. */
+  readonly possibleShard?: number | undefined
   readonly config?: number | undefined
   readonly outcome?: string | undefined
   readonly origin?: string | undefined
@@ -47,7 +51,6 @@ type Row = {
   readonly duration?: number
   readonly first?: number
   readonly count?: number
-  readonly low?: number
   readonly high?: number
   readonly slowest?: number
   readonly data?: Buffer
@@ -57,8 +60,10 @@ type Condition = { readonly text: string; readonly values: readonly number[] }
 
 /** Number of the name that nearly all spans have, in every segment. */
 const INSTANCE = 1
+const ALL_IDS = [0, Number.MAX_SAFE_INTEGER]
 const BLOCKS_CACHED = 24
-const BLOCKS_AT_ONCE = 32
+/** A search that is not done after so many blocks is faster as one pass over all rows. */
+const BLOCKS_WALKED_MAX = 128
 
 export class SegmentReader {
   readonly number: number
@@ -101,16 +106,24 @@ export class SegmentReader {
     return this.block(first).span(id - first)
   }
 
-  /**
-   * The newest spans in question that come after `before` in that order, at most `limit`. Stops early
-   * when `isOver` says so: then `reachedMicros` is where, and nothing older was looked at.
-   */
-  newest(
+  /** Ids of matching spans in storage order, from the one after `afterId`. */
+  scan(
     filter: Filter,
-    query: { before: Place | null; limit: number; isOver: () => boolean },
-  ): { places: readonly Place[]; reachedMicros: number | null } {
+    query: { afterId: number | null; isReverse: boolean; limit: number },
+  ): readonly number[] {
+    const condition = this.condition(filter, null)
+    if (condition === null) return []
+    const { afterId, isReverse, limit } = query
+    const text = `SELECT id FROM spans NOT INDEXED WHERE id ${isReverse ? '<' : '>'} ?
+      AND ${condition.text} ORDER BY id ${isReverse ? 'DESC' : 'ASC'} LIMIT ?`
+    const bound = afterId ?? (isReverse ? Number.MAX_SAFE_INTEGER : 0)
+    return this.all(text, [bound, ...condition.values, limit]).map(({ id = 0 }) => id)
+  }
+
+  /** The newest spans in question that come after `before` in that order, at most `limit`. */
+  newest(filter: Filter, query: { before: Place | null; limit: number }): readonly Place[] {
     const condition = this.condition(filter, query.before)
-    if (condition === null) return { places: [], reachedMicros: null }
+    if (condition === null) return []
     // A name that this segment does not have takes nothing away from the others' being rare.
     const numbers = (filter.names ?? []).flatMap(name => this.textId(name) ?? [])
     const isRare = numbers.length > 0 && numbers.every(number => number > COMMON_NAMES.length)
@@ -119,8 +132,7 @@ export class SegmentReader {
     if (!isRare) return view()
     const text = `SELECT id, start, duration FROM spans WHERE ${condition.text}
       AND name > ${COMMON_NAMES.length} ORDER BY start DESC, id DESC LIMIT ?`
-    const places = this.places(text, [...condition.values, query.limit])
-    return { places, reachedMicros: null }
+    return this.places(text, [...condition.values, query.limit])
   }
 
   /** The slowest, for each name by itself: the index is by name first. */
@@ -148,55 +160,49 @@ export class SegmentReader {
     const found: Place[] = []
     const text = `SELECT id, start, duration FROM spans
       WHERE id >= ? AND id < ? AND name = ${INSTANCE} AND duration >= ? AND ${condition.text}`
-    const blocks = this.blocksInTurn(
-      'SELECT first, count, slowest FROM blocks ORDER BY slowest DESC, first DESC LIMIT ? OFFSET ?',
-      [],
+    const blocks = this.all(
+      'SELECT first, count, slowest FROM blocks ORDER BY slowest DESC, first DESC LIMIT ?',
+      [BLOCKS_WALKED_MAX],
     )
     for (const { first = 0, count = 0, slowest = 0 } of blocks) {
       const least = found[limit - 1]?.durationMicros ?? 0
-      if (slowest < least) break
+      if (slowest < least) return found
       found.push(...this.places(text, [first, first + count, least, ...condition.values]))
       found.sort(slowerFirst)
       found.length = Math.min(found.length, limit)
     }
-    return found
+    if (blocks.length < BLOCKS_WALKED_MAX) return found
+    const least = found[limit - 1]?.durationMicros ?? 0
+    const values = [...ALL_IDS, least, ...condition.values, limit]
+    return this.places(`${text} ORDER BY duration DESC, id DESC LIMIT ?`, values)
   }
 
   /** Blocks are nearly in order of time: walked from the newest until none can hold a newer span. */
   private newestByBlock(
     filter: Filter,
     condition: Condition,
-    query: { before: Place | null; limit: number; isOver: () => boolean },
-  ): { places: readonly Place[]; reachedMicros: number | null } {
+    query: { before: Place | null; limit: number },
+  ): readonly Place[] {
     const base = this.base() ?? 0
     const top = Math.min(filter.toMicros, query.before?.startMicros ?? filter.toMicros) - base
     const found: Place[] = []
     const text = `SELECT id, start, duration FROM spans
       WHERE id >= ? AND id < ? AND ${condition.text}`
-    const blocks = this.blocksInTurn(
-      `SELECT first, count, start_min AS low, start_max AS high FROM blocks
-       WHERE start_max >= ? ORDER BY start_max DESC, first DESC LIMIT ? OFFSET ?`,
-      [filter.fromMicros - base],
+    const blocks = this.all(
+      `SELECT first, count, start_max AS high FROM blocks
+       WHERE start_max >= ? AND start_min <= ? ORDER BY start_max DESC, first DESC LIMIT ?`,
+      [filter.fromMicros - base, top, BLOCKS_WALKED_MAX],
     )
     for (const block of blocks) {
-      const { first = 0, count = 0, low = 0, high = 0 } = block
-      if (found.length >= query.limit && isBelow(found, query.limit, base + high)) break
-      if (query.isOver()) return { places: found, reachedMicros: base + high }
-      if (low > top) continue
+      const { first = 0, count = 0, high = 0 } = block
+      if (found.length >= query.limit && isBelow(found, query.limit, base + high)) return found
       found.push(...this.places(text, [first, first + count, ...condition.values]))
       found.sort(newerFirst)
       found.length = Math.min(found.length, query.limit)
     }
-    return { places: found, reachedMicros: null }
-  }
-
-  /** As far as they are asked for: a page mostly ends after a few. */
-  private *blocksInTurn(text: string, values: readonly number[]): Generator<Row> {
-    for (let offset = 0; ; offset += BLOCKS_AT_ONCE) {
-      const rows = this.all(text, [...values, BLOCKS_AT_ONCE, offset])
-      yield* rows
-      if (rows.length < BLOCKS_AT_ONCE) return
-    }
+    if (blocks.length < BLOCKS_WALKED_MAX) return found
+    const values = [...ALL_IDS, ...condition.values, query.limit]
+    return this.places(`${text} ORDER BY start DESC, id DESC LIMIT ?`, values)
   }
 
   /** Null: nothing here can meet it. */
@@ -210,6 +216,9 @@ export class SegmentReader {
     for (const column of ['gid', 'shard', 'config'] as const) {
       const value = filter[column]
       if (value !== undefined) parts.push({ text: `${column} = ?`, values: [value] })
+    }
+    if (filter.possibleShard !== undefined) {
+      parts.push({ text: '(shard = ? OR shard IS NULL)', values: [filter.possibleShard] })
     }
     if (filter.minMicros !== undefined) {
       parts.push({ text: 'duration >= ?', values: [filter.minMicros] })

@@ -1,6 +1,10 @@
 // Writes spans into one segment: their contents in blocks, and a small row for each by which it is found.
 
 import type Database from 'better-sqlite3'
+import {
+  RETENTION_CLASSES,
+  type RetentionClass,
+} from '../../server/telemetry/otlp/archive-responses.ts'
 import type { OtlpSpan } from '../../server/telemetry/otlp/otlp-span.ts'
 import { ATTR, SPAN } from '../../server/telemetry/otlp/span-model.ts'
 import { bytesOf, type Db, type OpenOptions, openSegment } from './segment-schema.ts'
@@ -24,6 +28,21 @@ export const NO_EXTENT: Extent = {
   startMax: Number.NEGATIVE_INFINITY,
 }
 
+/** Of all segments together. */
+export function extentOf(segments: readonly Extent[]): Extent {
+  return segments.reduce(
+    (sum: Extent, { spans, startMin, startMax }) => ({
+      spans: sum.spans + spans,
+      startMin: Math.min(sum.startMin, startMin),
+      startMax: Math.max(sum.startMax, startMax),
+    }),
+    NO_EXTENT,
+  )
+}
+
+/** Stored in `facts`, which earlier releases ignore. Their own segments are `unclassified`. */
+export type SegmentLabel = { readonly class: RetentionClass; readonly createdMs: number }
+
 const INSERT_SPAN = `INSERT INTO spans
   (id, trace, name, start, duration, gid, slot, shard, config, outcome, origin)
   VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`
@@ -34,6 +53,7 @@ type Statement = Database.Statement<unknown[], unknown>
 
 export class SegmentWriter {
   readonly path: string
+  readonly label: SegmentLabel
   extent: Extent = NO_EXTENT
   private readonly db: Db
   private readonly encoder = new BlockEncoder()
@@ -46,7 +66,8 @@ export class SegmentWriter {
   private nextId = 1
   private baseMicros: number | null = null
 
-  constructor(path: string, options: OpenOptions) {
+  /** `label` is for a new file. */
+  constructor(path: string, options: OpenOptions, label?: SegmentLabel) {
     this.path = path
     const db = openSegment(path, options)
     this.db = db
@@ -58,6 +79,8 @@ export class SegmentWriter {
       'SELECT first, data FROM blocks WHERE first <= ? ORDER BY first DESC LIMIT 1',
     )
     try {
+      if (label !== undefined) writeLabel(db, label)
+      this.label = readLabel(db)
       this.recall()
       if (this.baseMicros === null) this.db.transaction(() => this.numberOwnNames())()
     } catch (error) {
@@ -105,6 +128,12 @@ export class SegmentWriter {
       const block = new Block(data)
       for (let index = 0; index < block.count; index++) yield block.spanId(index)
     }
+  }
+
+  /** All spans, block by block. */
+  *blocks(): Generator<readonly OtlpSpan[]> {
+    const all = this.db.prepare<[], { data: Buffer }>('SELECT data FROM blocks')
+    for (const { data } of all.iterate()) yield new Block(data).spans()
   }
 
   /** Writes the log back into the file and empties it: nothing more is added to this segment. */
@@ -223,6 +252,17 @@ export class SegmentWriter {
     this.texts.set(text, id)
     return id
   }
+}
+
+function writeLabel(db: Db, label: SegmentLabel): void {
+  const insert = db.prepare("INSERT INTO facts VALUES ('class', ?), ('created', ?)")
+  insert.run(RETENTION_CLASSES.indexOf(label.class), Math.floor(label.createdMs))
+}
+
+function readLabel(db: Db): SegmentLabel {
+  const fact = db.prepare<[string], number>('SELECT value FROM facts WHERE key = ?').pluck()
+  const name = RETENTION_CLASSES[fact.get('class') ?? -1] ?? 'unclassified'
+  return { class: name, createdMs: fact.get('created') ?? 0 }
 }
 
 /** µs; 0 where there is none. */

@@ -167,6 +167,15 @@ export class Block {
     return this.data.toString('hex', at, at + 8)
   }
 
+  /** All of them, or DamagedBlock. */
+  spans(): readonly OtlpSpan[] {
+    try {
+      return Array.from({ length: this.count }, (_, index) => this.span(index))
+    } catch (cause) {
+      throw new DamagedBlock('a block cannot be decoded', { cause })
+    }
+  }
+
   span(index: number): OtlpSpan {
     this.inside ??= opened(this.data.subarray(this.idsAt + this.count * ID_BYTES), this.count)
     const { reader, texts, authors, offsets, starts } = this.inside

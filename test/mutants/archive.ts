@@ -3,6 +3,7 @@
 import type { Mutant } from './mutant.ts'
 
 const SHELF = 'test/ops/archive/segment-store.test.ts'
+const RETENTION = 'test/ops/archive/retention.test.ts'
 const SEARCH = 'test/ops/archive/search.test.ts'
 const OTLP = 'test/ops/archive/otlp.test.ts'
 const HOSTILE = 'test/ops/archive/otlp-hostile.test.ts'
@@ -11,6 +12,30 @@ const LINES = 'test/ops/archive/lines.test.ts'
 const SILENCE = 'test/ops/archive/silence.test.ts'
 
 export const ARCHIVE_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'retention-evicts-rare-spans',
+    row: 'archive',
+    file: 'ops/archive/segment-store.ts',
+    find: '.filter(segment => !isReserved(segment.class))',
+    replace: '.slice()',
+    by: { file: RETENTION, test: 'evicts neither' },
+  },
+  {
+    name: 'retention-admits-a-flood',
+    row: 'archive',
+    file: 'ops/archive/retention.ts',
+    find: 'burst + refill - usedSince',
+    replace: 'burst + refill',
+    by: { file: RETENTION, test: 'evicts neither' },
+  },
+  {
+    name: 'retention-without-headroom',
+    row: 'archive',
+    file: 'ops/archive/retention.ts',
+    find: 'burst * headroom(name, span)',
+    replace: '0 * headroom(name, span)',
+    by: { file: RETENTION, test: 'leaves room' },
+  },
   {
     name: 'answered-batch-waits-for-ever',
     row: 'archive',
@@ -22,15 +47,15 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
   {
     name: 'span-stored-twice',
     row: 'archive',
-    file: 'ops/archive/segment-store.ts',
-    find: 'if (this.seen.has(spanId) && this.activeHas(span)) return true',
-    replace: '',
+    file: 'ops/archive/segment-series.ts',
+    find: '&& this.activeHas(span)',
+    replace: '&& !this.activeHas(span)',
     by: { file: SHELF, test: 'adds nothing' },
   },
   {
     name: 'closed-segments-not-asked',
     row: 'archive',
-    file: 'ops/archive/segment-store.ts',
+    file: 'ops/archive/segment-series.ts',
     find: 'return this.probe(segment).has(traceId, spanId)',
     replace: 'return spanId === traceId',
     by: { file: SHELF, test: 'although its segment is full' },
@@ -39,16 +64,16 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
     name: 'bytes-without-bound',
     row: 'archive',
     file: 'ops/archive/segment-store.ts',
-    find: 'if (!isOld && bytes <= bytesMax) break',
-    replace: 'if (!isOld) break',
+    find: 'if (bytesIn(this.segments()) <= bytesMax) return null',
+    replace: 'if (bytesIn(this.segments()) <= 100 * bytesMax) return null',
     by: { file: SHELF, test: 'too many bytes' },
   },
   {
     name: 'old-spans-stay',
     row: 'archive',
     file: 'ops/archive/segment-store.ts',
-    find: 'const isOld = nowMs - segment.sealedMs > ageMsMax',
-    replace: 'const isOld = nowMs - segment.sealedMs > 100 * ageMsMax',
+    find: 'nowMs - sealedMs > this.options.ageMsMax',
+    replace: 'nowMs - sealedMs > 100 * this.options.ageMsMax',
     by: { file: SHELF, test: 'old enough' },
   },
   {
@@ -95,16 +120,16 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
     name: 'page-ends-between-blocks',
     row: 'archive',
     file: 'ops/archive/segment-reader.ts',
-    find: 'if (found.length >= query.limit && isBelow(found, query.limit, base + high)) break',
-    replace: 'if (found.length >= query.limit / 2) break',
+    find: 'if (found.length >= query.limit && isBelow(found, query.limit, base + high)) return found',
+    replace: 'if (found.length >= query.limit / 2) return found',
     by: { file: SEARCH, test: 'every instance once' },
   },
   {
     name: 'slowest-instance-behind-a-full-page',
     row: 'archive',
     file: 'ops/archive/segment-reader.ts',
-    find: 'if (slowest < least) break',
-    replace: 'if (slowest < Number.MAX_SAFE_INTEGER && found.length >= limit) break',
+    find: 'if (slowest < least) return found',
+    replace: 'if (slowest < Number.MAX_SAFE_INTEGER && found.length >= limit) return found',
     by: { file: SEARCH, test: 'pages of the slowest' },
   },
   {

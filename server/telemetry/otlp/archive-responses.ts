@@ -3,6 +3,9 @@
 // not said by the one that wrote the span.
 
 import * as z from 'zod'
+import { RETENTION_CLASSES } from './retention-classes.ts'
+
+export { RETENTION_CLASSES }
 
 const whole = z.int()
 const known = whole.nullable()
@@ -159,6 +162,25 @@ export const requestAnswer = z.object({
   /** The time was over before all of them were looked for. */
   isPartial: z.boolean(),
 })
+export const slowRequestsAnswer = z.object({ requests: z.array(archivedSpan), ...page })
+export const scanAnswer = z.object({
+  spans: z.array(archivedSpan),
+  /** The interval by the archive's clock. Later pages should ask for exactly this one. */
+  fromMicros: whole,
+  toMicros: whole,
+  next: page.next,
+  /** Why spans may be missing: a segment is damaged, or was evicted between two pages. */
+  gaps: z.array(z.string()),
+})
+
+const classRetention = z.object({
+  class: z.enum(RETENTION_CLASSES),
+  spans: whole,
+  bytes: whole,
+  /** Start of the oldest span of the class. */
+  oldestMicros: known,
+})
+
 export const archiveStatus = z.object({
   version: z.string(),
   schemaVersion: whole,
@@ -173,6 +195,8 @@ export const archiveStatus = z.object({
   bounds: z.object({ bytesMax: whole, ageMsMax: whole }),
   /** Why it takes nothing at the moment (a full disk); null when it does. */
   refusing: text,
+  /** Absent in earlier releases. */
+  retention: z.array(classRetention).optional(),
 })
 
 export type AttributeValue = z.infer<typeof attributes>[string]
@@ -191,4 +215,8 @@ export type HandoffAnswer = z.infer<typeof handoffAnswer>
 export type TimelineAnswer = z.infer<typeof timelineAnswer>
 export type SpansAnswer = z.infer<typeof spansAnswer>
 export type RequestAnswer = z.infer<typeof requestAnswer>
+export type SlowRequestsAnswer = z.infer<typeof slowRequestsAnswer>
+export type ScanAnswer = z.infer<typeof scanAnswer>
+export type RetentionClass = (typeof RETENTION_CLASSES)[number]
+export type ClassRetention = z.infer<typeof classRetention>
 export type ArchiveStatus = z.infer<typeof archiveStatus>

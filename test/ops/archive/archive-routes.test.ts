@@ -299,4 +299,18 @@ test('what was answered waits no more: any number of large batches is taken one 
   }
 })
 
+test('slow requests and scans name the parameter that they cannot read', async () => {
+  for (const [found, reason] of [
+    [await client.slowRequests({ only: 'sad' }), 'only must be slow or failed'],
+    [await client.slowRequests({ keyHash: 'users/ada' }), 'keyHash must be'],
+    [await client.scan({ class: 'rarest' }), 'class must be one of rare, '],
+    [await client.scan({ reverse: 'yes' }), 'reverse must be'],
+    [await client.scan({ from: '1h', to: '2h' }), 'ends before it starts'],
+  ]) {
+    assert.match(found.reason, reason)
+  }
+  assert.equal((await client.slowRequests()).value.requests, [])
+  assert.is((await client.scan({ class: 'rare' })).value.spans.length, 2)
+})
+
 test.run()

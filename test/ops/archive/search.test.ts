@@ -4,9 +4,10 @@ import { join } from 'node:path'
 import type { ReadableSpan } from '@opentelemetry/sdk-trace-base'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { cursorPlace } from '../../../ops/archive/cursor.ts'
 import { TIMELINE_NAMES } from '../../../ops/archive/lines.ts'
 import { ProtobufDecoder } from '../../../ops/archive/otlp-protobuf.ts'
-import { answer, cursorPlace, type Question } from '../../../ops/archive/question.ts'
+import { answer, type Question } from '../../../ops/archive/question.ts'
 import { Search } from '../../../ops/archive/search.ts'
 import { SegmentReader } from '../../../ops/archive/segment-reader.ts'
 import { Shelf } from '../../../ops/archive/segment-store.ts'
@@ -329,12 +330,13 @@ function ofElection<T>(read: (reader: SegmentReader) => T): T {
 
 test('rare names are found by their index, whether or not a segment has all of them', () => {
   const names = [...TIMELINE_NAMES, 'never.seen']
-  // A walk through the blocks would end at once, and say so.
-  const query = { before: null, limit: 10, isOver: () => true }
-  const found = ofElection(reader => reader.newest({ ...ALL, names }, query))
-  assert.is(found.reachedMicros, null)
+  const found = ofElection(reader => {
+    const places = reader.newest({ ...ALL, names }, { before: null, limit: 10 })
+    assert.not.match([...Reflect.get(reader, 'statements').keys()].join(), 'FROM blocks')
+    return places
+  })
   assert.equal(
-    found.places.map(({ startMicros }) => startMicros),
+    found.map(({ startMicros }) => startMicros),
     [START + 5],
   )
 })
@@ -342,10 +344,7 @@ test('rare names are found by their index, whether or not a segment has all of t
 test('pages of any length are read by the same statements', () => {
   const counts = ofElection(reader =>
     [1, 2, 3, 4].map(limit => {
-      reader.newest(
-        { ...ALL, names: [SPAN.election] },
-        { before: null, limit, isOver: () => false },
-      )
+      reader.newest({ ...ALL, names: [SPAN.election] }, { before: null, limit })
       reader.slowest({ ...ALL, names: [SPAN.instance] }, { before: null, limit })
       const statements: unknown = Reflect.get(reader, 'statements')
       return statements instanceof Map ? statements.size : 0
@@ -365,9 +364,9 @@ test('a thousand odd names do not hide the names of the project', () => {
   writer.append([...odd, ...own])
   writer.close()
   const reader = new SegmentReader(1, path)
-  const query = { before: null, limit: 10, isOver: () => false }
+  const query = { before: null, limit: 10 }
   for (const name of Object.values(SPAN)) {
-    assert.is(reader.newest({ ...ALL, names: [name] }, query).places.length, 1, name)
+    assert.is(reader.newest({ ...ALL, names: [name] }, query).length, 1, name)
     assert.is(reader.slowest({ ...ALL, names: [name] }, query).length, 1, name)
   }
   reader.close()

@@ -1,0 +1,141 @@
+// The retention policy: which class a span belongs to, and how fast a class may grow.
+//
+// Rare, failed and slow spans each have a reserved share of the archive. A class admits spans no faster
+// than it can keep them for the whole retention period, so tonight's flood never evicts yesterday's
+// incident. What it does not admit becomes `overflow`, which is evicted along with ordinary spans.
+
+import {
+  type ClassRetention,
+  RETENTION_CLASSES,
+  type RetentionClass,
+} from '../../server/telemetry/otlp/archive-responses.ts'
+import type { OtlpSpan } from '../../server/telemetry/otlp/otlp-span.ts'
+import { ATTR, SPAN } from '../../server/telemetry/otlp/span-model.ts'
+import { textAt } from './lines.ts'
+import { type Extent, extentOf } from './segment-writer.ts'
+
+export type Bounds = {
+  /** All files together. */
+  readonly bytesMax: number
+  /** The retention period. Classes without a reserved share are evicted sooner if space runs out. */
+  readonly ageMsMax: number
+}
+
+/** The threshold at which nodes, too, regard an instance or an accept as slow. */
+export const SLOW_MICROS = 50_000
+
+export const RESERVED_CLASSES = ['rare', 'failed', 'slow'] as const
+export type ReservedClass = (typeof RESERVED_CLASSES)[number]
+
+/** Fractions of `bytesMax`. Ordinary spans use whatever these leave free. */
+export const SHARES: Readonly<Record<ReservedClass, number>> = { rare: 0.2, failed: 0.1, slow: 0.2 }
+
+/**
+ * A class may use this fraction of its share at once, and as much again per retention period. The
+ * remainder covers the oldest segment, which outlives the period, and the error of `estimatedBytes`.
+ */
+const BURST = 0.4
+
+/** Spans whose number does not grow with the request rate. */
+const RARE_NAMES: ReadonlySet<string> = new Set([
+  SPAN.election,
+  SPAN.leadership,
+  SPAN.members,
+  SPAN.change,
+  SPAN.reconfiguration,
+  SPAN.handoff,
+  SPAN.snapshot,
+  SPAN.recovery,
+])
+const OWN_NAMES: ReadonlySet<string> = new Set(Object.values(SPAN))
+const STATUS_ERROR = 2
+
+export function isReserved(name: RetentionClass): name is ReservedClass {
+  return name in SHARES
+}
+
+/** Spans of other applications are ordinary: they must not use up the cluster's reserved space. */
+export function classOf(span: OtlpSpan): ReservedClass | 'ordinary' {
+  const { name } = span
+  if (!OWN_NAMES.has(name)) return 'ordinary'
+  if (RARE_NAMES.has(name)) return 'rare'
+  if (isFailed(span)) return 'failed'
+  // A lagging replica catches up again and again.
+  return span.durationMicros >= SLOW_MICROS || name === SPAN.catchUp ? 'slow' : 'ordinary'
+}
+
+/** An error, an abandoned instance or a rejected accept. A failed condition is a normal response. */
+export function isFailed({ name, status, attributes }: OtlpSpan): boolean {
+  if (status === STATUS_ERROR) return true
+  if (name !== SPAN.instance && name !== SPAN.accept) return false
+  const outcome = textAt(attributes, ATTR.outcome) ?? 'ok'
+  return outcome !== 'ok' && outcome !== 'late'
+}
+
+/** What one segment of a class has used. */
+export type Usage = { readonly createdMs: number; readonly bytes: number }
+
+/**
+ * Splits new spans of a class into those that it can keep for the whole period, and the rest. This is a
+ * token bucket whose level is computed from the class's segments, so a restart does not refill it.
+ */
+export function admit(
+  name: ReservedClass,
+  spans: readonly OtlpSpan[],
+  state: Bounds & { readonly nowMs: number; readonly usage: readonly Usage[] },
+): { readonly admitted: readonly OtlpSpan[]; readonly overflow: readonly OtlpSpan[] } {
+  const burst = state.bytesMax * SHARES[name] * BURST
+  let credit = burst
+  let usedSince = 0
+  for (const { createdMs, bytes } of [...state.usage].reverse()) {
+    usedSince += bytes
+    const refill = (burst * Math.max(0, state.nowMs - createdMs)) / state.ageMsMax
+    credit = Math.min(credit, burst + refill - usedSince)
+  }
+  const admitted: OtlpSpan[] = []
+  const overflow: OtlpSpan[] = []
+  for (const span of spans) {
+    const left = credit - estimatedBytes(span)
+    if (left < burst * headroom(name, span)) overflow.push(span)
+    else {
+      admitted.push(span)
+      credit = left
+    }
+  }
+  return { admitted, overflow }
+}
+
+/** The fraction of the bucket that a span must leave for more important ones of its class. */
+function headroom(name: ReservedClass, span: OtlpSpan): number {
+  switch (name) {
+    case 'rare': {
+      // These can come by the thousand: handoffs, lost elections, refused changes.
+      const outcome = textAt(span.attributes, ATTR.outcome) ?? 'ok'
+      const isAttempt = span.name === SPAN.election || span.name === SPAN.change
+      const isLost = isAttempt && outcome !== 'won' && outcome !== 'ok'
+      return isLost || span.name === SPAN.handoff ? 0.25 : 0
+    }
+    case 'failed':
+      return span.name === SPAN.request || span.name === SPAN.accept ? 0.25 : 0
+    case 'slow':
+      if (span.durationMicros >= 1_000_000) return 0
+      return span.durationMicros >= 250_000 ? 0.25 : 0.5
+  }
+}
+
+/** On disk, with indexes. It only limits one batch: the next sees the real size. */
+function estimatedBytes({ events, links }: OtlpSpan): number {
+  return 200 + 16 * events.length + 24 * links.length
+}
+
+/** The contents of each class, for the archive's status. */
+export function retentionOf(
+  segments: readonly (Extent & { readonly class: RetentionClass; readonly bytes: number })[],
+): ClassRetention[] {
+  return RETENTION_CLASSES.map(name => {
+    const own = segments.filter(segment => segment.class === name)
+    const { spans, startMin } = extentOf(own)
+    const bytes = own.reduce((sum, segment) => sum + segment.bytes, 0)
+    return { class: name, spans, bytes, oldestMicros: spans === 0 ? null : startMin }
+  })
+}

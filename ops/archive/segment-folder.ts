@@ -1,0 +1,121 @@
+// The archive's directory: its lock, the numbering of segment files, and the errors of the disk.
+
+import { existsSync, mkdirSync, readdirSync, renameSync, rmSync, statSync } from 'node:fs'
+import { join } from 'node:path'
+import { type Db, lockFolder, NewerSegment, type OpenOptions } from './segment-schema.ts'
+import { type SegmentLabel, SegmentWriter } from './segment-writer.ts'
+import { DamagedBlock } from './span-block.ts'
+
+/** The disk takes nothing now. The batch may be stored in part, and is safe to retry. */
+export class NoRoom extends Error {
+  override readonly name = 'NoRoom'
+}
+
+const NAME = /^spans-(\d{8})\.db$/
+
+export class SegmentFolder {
+  /** Numbers of the segments that existed at startup, ascending. */
+  readonly existing: readonly number[]
+  readonly options: OpenOptions
+  readonly note: (text: string) => void
+  private readonly folder: string
+  /** Held for as long as this process lives: two must not write into one folder. */
+  private readonly lock: Db
+  private lastNumber: number
+
+  constructor(folder: string, options: OpenOptions, note: (text: string) => void) {
+    this.folder = folder
+    this.options = options
+    this.note = note
+    mkdirSync(folder, { recursive: true, mode: 0o700 })
+    this.lock = lockOf(folder)
+    this.existing = readdirSync(folder)
+      .flatMap(name => NAME.exec(name)?.[1] ?? [])
+      .map(Number)
+      .sort((one, other) => one - other)
+    this.lastNumber = this.existing.at(-1) ?? 0
+  }
+
+  open(number: number): SegmentWriter {
+    return new SegmentWriter(this.path(number), this.options)
+  }
+
+  create(label: SegmentLabel): { readonly number: number; readonly writer: SegmentWriter } {
+    const number = this.lastNumber + 1
+    try {
+      const writer = new SegmentWriter(this.path(number), this.options, label)
+      this.lastNumber = number
+      return { number, writer }
+    } catch (error) {
+      this.remove(number)
+      throw error
+    }
+  }
+
+  remove(number: number): void {
+    for (const file of this.files(number)) rmSync(file, { force: true })
+  }
+
+  quarantine(number: number, error: Error): void {
+    const suffix = error instanceof NewerSegment ? 'newer' : 'damaged'
+    for (const file of this.files(number))
+      if (existsSync(file)) renameSync(file, `${file}.${suffix}`)
+    this.note(`quarantined a segment as ${this.path(number)}.${suffix}: ${error.message}`)
+  }
+
+  /** Including SQLite's write-ahead log. */
+  bytes(number: number): number {
+    const sizes = this.files(number).map(file => statSync(file, { throwIfNoEntry: false })?.size)
+    return sizes.reduce((sum: number, size = 0) => sum + size, 0)
+  }
+
+  modifiedMs(number: number): number {
+    return statSync(this.path(number)).mtimeMs
+  }
+
+  close(): void {
+    this.lock.close()
+  }
+
+  private path(number: number): string {
+    return join(this.folder, `spans-${String(number).padStart(8, '0')}.db`)
+  }
+
+  private files(number: number): readonly string[] {
+    const path = this.path(number)
+    return [path, `${path}-wal`, `${path}-shm`]
+  }
+}
+
+function lockOf(folder: string): Db {
+  try {
+    return lockFolder(join(folder, 'lock.db'))
+  } catch (cause) {
+    if (!codeOf(cause).startsWith('SQLITE_BUSY')) throw cause
+    throw new Error(`another archive is using the directory ${folder}`, { cause })
+  }
+}
+
+/** Runs a write; what the disk refuses becomes NoRoom. */
+export function attempt<T>(work: () => T): T {
+  try {
+    return work()
+  } catch (error) {
+    throw asNoRoom(error)
+  }
+}
+
+function asNoRoom(error: unknown): unknown {
+  const code = codeOf(error)
+  const isRoom = /^(?:SQLITE_FULL|SQLITE_IOERR|SQLITE_CANTOPEN|ENOSPC|EDQUOT)/.test(code)
+  return isRoom ? new NoRoom('the disk is full', { cause: error }) : error
+}
+
+export function isDamage(error: unknown): error is Error {
+  if (error instanceof DamagedBlock) return true
+  return error instanceof Error && /^SQLITE_(?:CORRUPT|NOTADB)/.test(codeOf(error))
+}
+
+function codeOf(error: unknown): string {
+  return error instanceof Error && 'code' in error ? String(error.code) : ''
+}

@@ -1,0 +1,199 @@
+// The segments of one retention class: sealed ones, oldest first, and at most one that takes new spans.
+
+import type { RetentionClass } from '../../server/telemetry/otlp/archive-responses.ts'
+import type { OtlpSpan } from '../../server/telemetry/otlp/otlp-span.ts'
+import { isReserved, type Usage } from './retention.ts'
+import { attempt, isDamage, type SegmentFolder } from './segment-folder.ts'
+import type { Extent, SegmentWriter } from './segment-writer.ts'
+
+/** What readers need to know of a segment. */
+export type SegmentView = Extent & {
+  readonly number: number
+  readonly path: string
+  readonly bytes: number
+  readonly class: RetentionClass
+  /** It still takes spans, so its extent may grow. */
+  readonly isActive: boolean
+}
+
+export type Sealed = SegmentView & { readonly createdMs: number; readonly sealedMs: number }
+
+type Active = {
+  readonly number: number
+  readonly writer: SegmentWriter
+  /** Its span ids: nearly every lookup is answered without SQLite. */
+  readonly spanIds: Set<string>
+}
+
+/** Segments per retention period: 6 hours or a day of 7 days. A lookup by id opens them all. */
+const SEGMENTS_PER_AGE = 28
+const RESERVED_SEGMENTS_PER_AGE = 7
+/** Sealed segments kept open to see whether a span is in them already. */
+const PROBES_MAX = 4
+
+export class SegmentSeries {
+  sealed: readonly Sealed[] = []
+  private readonly name: RetentionClass
+  private readonly folder: SegmentFolder
+  private readonly activeMsMax: number
+  private active: Active | null = null
+  private readonly probes = new Map<number, SegmentWriter>()
+  /** Sealed segments that cannot tell what they have; what can be read of them stays until they leave. */
+  private readonly unsure = new Set<number>()
+
+  constructor(name: RetentionClass, folder: SegmentFolder, ageMsMax: number) {
+    this.name = name
+    this.folder = folder
+    this.activeMsMax = ageMsMax / (isReserved(name) ? RESERVED_SEGMENTS_PER_AGE : SEGMENTS_PER_AGE)
+  }
+
+  /** Takes over an existing segment at startup. Call it for the newest first, which may be continued. */
+  adopt(number: number, writer: SegmentWriter, nowMs: number): void {
+    const isNewest = this.active === null && this.sealed.length === 0
+    if (isNewest && this.name !== 'unclassified' && !this.isFull(writer, nowMs)) {
+      this.active = { number, writer, spanIds: new Set(writer.spanIds()) }
+      return
+    }
+    writer.close()
+    // A copy of the directory may have lost the modification times.
+    const sealedMs = Math.max(this.folder.modifiedMs(number), writer.extent.startMax / 1000)
+    this.sealed = [this.asSealed(number, writer, sealedMs), ...this.sealed]
+  }
+
+  /** One transaction, or NoRoom. If the active segment turns out to be damaged, into a new one. */
+  append(spans: readonly OtlpSpan[], nowMs: number): void {
+    attempt(() => {
+      try {
+        this.write(spans, nowMs)
+      } catch (error) {
+        if (!isDamage(error)) throw error
+        this.abandon(error)
+        this.write(spans, nowMs)
+      }
+    })
+  }
+
+  /** Those of `spans` that it holds. Segment by segment, so that each is opened at most once. */
+  duplicates(spans: readonly OtlpSpan[]): readonly OtlpSpan[] {
+    const found = spans.filter(
+      span => this.active?.spanIds.has(span.spanId) && this.activeHas(span),
+    )
+    for (const segment of this.sealed) {
+      for (const span of spans) {
+        // The same span has the same start: only segments that reach there can have it.
+        if (span.startMicros > segment.startMax || span.startMicros < segment.startMin) continue
+        if (!this.unsure.has(segment.number) && this.sealedHas(segment, span)) found.push(span)
+      }
+    }
+    return found
+  }
+
+  /** True if it sealed the active segment. Throws NoRoom. */
+  sealIfFull(nowMs: number): boolean {
+    if (this.active === null || !this.isFull(this.active.writer, nowMs)) return false
+    const { number, writer } = this.active
+    attempt(() => writer.seal())
+    writer.close()
+    this.active = null
+    this.sealed = [...this.sealed, this.asSealed(number, writer, nowMs)]
+    return true
+  }
+
+  drop({ number }: Sealed): void {
+    this.closeProbe(number)
+    this.unsure.delete(number)
+    this.sealed = this.sealed.filter(other => other.number !== number)
+    this.folder.remove(number)
+  }
+
+  /** The spans of a sealed segment, block by block. */
+  blocksOf(segment: Sealed): Iterable<readonly OtlpSpan[]> {
+    return this.probe(segment).blocks()
+  }
+
+  views(): readonly SegmentView[] {
+    const { active, sealed } = this
+    return active === null ? sealed : [...sealed, this.view(active.number, active.writer)]
+  }
+
+  /** Oldest first, and without the write-ahead log, which is temporary. */
+  usage(): readonly Usage[] {
+    if (this.active === null) return this.sealed
+    const { label, bytes } = this.active.writer
+    return [...this.sealed, { createdMs: label.createdMs, bytes }]
+  }
+
+  close(): void {
+    for (const writer of [this.active?.writer, ...this.probes.values()]) writer?.close()
+    this.active = null
+  }
+
+  private write(spans: readonly OtlpSpan[], createdMs: number): void {
+    this.active ??= { ...this.folder.create({ class: this.name, createdMs }), spanIds: new Set() }
+    this.active.writer.append(spans)
+    for (const { spanId } of spans) this.active.spanIds.add(spanId)
+  }
+
+  private abandon(error: Error): void {
+    const { active } = this
+    if (active === null) return
+    active.writer.close()
+    this.active = null
+    this.folder.quarantine(active.number, error)
+  }
+
+  private activeHas({ traceId, spanId }: OtlpSpan): boolean {
+    try {
+      return this.active?.writer.has(traceId, spanId) === true
+    } catch (error) {
+      if (!isDamage(error)) throw error
+      this.abandon(error)
+      return false
+    }
+  }
+
+  /** A span stored twice is better than an archive that ends whenever it is asked for that one. */
+  private sealedHas(segment: Sealed, { traceId, spanId }: OtlpSpan): boolean {
+    try {
+      return this.probe(segment).has(traceId, spanId)
+    } catch (error) {
+      if (!isDamage(error)) throw error
+      this.closeProbe(segment.number)
+      this.unsure.add(segment.number)
+      const effect = 'spans sent again may be stored twice'
+      this.folder.note(`${segment.path} is damaged, ${effect}: ${error.message}`)
+      return false
+    }
+  }
+
+  private probe({ number }: Sealed): SegmentWriter {
+    const known = this.probes.get(number)
+    if (known !== undefined) return known
+    const [oldest] = this.probes.keys()
+    if (this.probes.size >= PROBES_MAX && oldest !== undefined) this.closeProbe(oldest)
+    const writer = attempt(() => this.folder.open(number))
+    this.probes.set(number, writer)
+    return writer
+  }
+
+  private closeProbe(number: number): void {
+    this.probes.get(number)?.close()
+    this.probes.delete(number)
+  }
+
+  private isFull(writer: SegmentWriter, nowMs: number): boolean {
+    if (writer.extent.spans === 0) return false
+    const isOld = nowMs - writer.label.createdMs >= this.activeMsMax
+    return isOld || writer.bytes >= this.folder.options.bytesMax
+  }
+
+  private view(number: number, { extent, path }: SegmentWriter): SegmentView {
+    const bytes = this.folder.bytes(number)
+    return { ...extent, number, path, bytes, class: this.name, isActive: true }
+  }
+
+  private asSealed(number: number, writer: SegmentWriter, sealedMs: number): Sealed {
+    const { createdMs } = writer.label
+    return { ...this.view(number, writer), isActive: false, createdMs, sealedMs }
+  }
+}

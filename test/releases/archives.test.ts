@@ -1,0 +1,88 @@
+// Archives that the clusters of earlier releases wrote, compared with what those releases read in them.
+
+import { cpSync, mkdtempSync, readdirSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { classOf } from '../../ops/archive/retention.ts'
+import { SPAN } from '../../server/telemetry/otlp/span-model.ts'
+import { unpack } from '../support/packed.ts'
+import { importRelease, RELEASES, type Release, releaseFile } from '../support/releases.ts'
+import { storedSpan } from '../support/stored-spans.ts'
+import { ANY_TIME, DAY_MS, TestShelf } from '../support/test-shelf.ts'
+
+const test = suite('archives of earlier releases')
+let rig: TestShelf
+
+test.before.each(() => {
+  rig = new TestShelf()
+})
+test.after.each(() => rig.remove())
+
+function copyArchive(release: Release): void {
+  const data = mkdtempSync(join(tmpdir(), 'release-data-'))
+  unpack(releaseFile(release, 'data'), data)
+  cpSync(join(data, 'archive'), rig.folder, { recursive: true })
+  rmSync(data, { recursive: true })
+}
+
+function everySpan(search) {
+  const { places } = search.page(
+    ANY_TIME,
+    { order: 'newest', limit: 1e6, before: null },
+    () => false,
+  )
+  return places.map(place => search.span(place))
+}
+
+/** Opens the folder with the release's own code, adds `spans`, and returns all that it has. */
+async function readBy(release: Release, spans = []) {
+  const { Shelf } = await importRelease(release, 'ops/archive/shelf.js')
+  const { Search } = await importRelease(release, 'ops/archive/search.js')
+  const bounds = { bytesMax: 2 ** 30, ageMsMax: 7 * DAY_MS }
+  const shelf = new Shelf({ ...bounds, folder: rig.folder, sync: 'normal', nowMs: () => rig.nowMs })
+  shelf.store([spans])
+  const search = new Search()
+  search.update(shelf.segments())
+  const found = everySpan(search)
+  search.close()
+  shelf.close()
+  return found
+}
+
+for (const release of RELEASES) {
+  test(`the archive of ${release} opens whole, and that release can open it again`, async () => {
+    copyArchive(release)
+    const found = everySpan(rig.open().search)
+    assert.ok(found.length > 100, `${found.length} spans`)
+    assert.is(rig.scan().spans.length, found.length)
+    const kinds = ['election', 'failed', 'slow', 'ordinary', 'election'] as const
+    rig.nowMs = Math.ceil(found[0].startMicros / 1000) + 1_000
+    const [afterRollback, ...added] = kinds.map((kind, at) => storedSpan(kind, rig.nowMs - at))
+    assert.is(rig.shelf.store([[...found, ...added]])[0].duplicate, found.length)
+    rig.close()
+    const all = [afterRollback, ...added, ...found]
+    assert.equal(await readBy(release, [afterRollback]), all)
+    assert.equal(everySpan(rig.open().search), all)
+    assert.equal(rig.notes, [])
+    rig.close()
+    for (const name of readdirSync(rig.folder)) rmSync(join(rig.folder, name))
+    copyArchive(release)
+    assert.equal(found, await readBy(release), 'as that release reads the untouched files')
+  })
+
+  test(`the elections that ${release} archived outlive their segment`, () => {
+    copyArchive(release)
+    rig.bytesMax *= 2
+    const rare = everySpan(rig.open().search).filter(span => classOf(span) === 'rare')
+    assert.ok(rare.some(span => span.name === SPAN.election))
+    rig.nowMs = Math.ceil(rare[0].startMicros / 1000) + 600_000
+    rig.flood(['ordinary'], 1.2)
+    assert.is(rig.retention.unclassified.spans, 0)
+    assert.is(rig.retention.rare.spans, rare.length)
+    for (const span of rare) assert.ok(rig.has(span), span.name)
+  })
+}
+
+test.run()
