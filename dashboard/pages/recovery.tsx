@@ -49,22 +49,11 @@ export const recoveryPage = page<RecoveryModel>({
     lost,
   }),
   view: ({ gid, recovery, lost }, { session }) => (
-    <>
+    <div class="recovery">
       <h1>{titleOf(gid)}</h1>
-      {lost.length === 0 ? null : (
-        <Panel title="Lost shards" class="danger">
-          <p>
-            {`No group has the keys of shards ${ranges(lost)}, so requests for them fail. Reopen them to serve them empty, then restore them from a backup if you have one.`}
-          </p>
-          <Confirm
-            verb="reopen"
-            gid={gid}
-            terms={lost}
-            label="Reopen them empty"
-            session={session}
-          />
-        </Panel>
-      )}
+      <p class="dim">
+        A last resort for lost disks: it can lose acknowledged writes, and cannot be undone.
+      </p>
       {recovery.type === 'refused' ? (
         <Notice level="note">{visible(`No recovery to preview: ${recovery.detail}`)}</Notice>
       ) : (
@@ -79,17 +68,28 @@ export const recoveryPage = page<RecoveryModel>({
           />
         </Panel>
       )}
+      {lost.length === 0 ? null : (
+        <Panel title="Lost shards" class="danger">
+          <p>
+            {`No group has the keys of ${lost.length === 1 ? 'shard' : 'shards'} ${ranges(lost)}, so requests for them fail. A reopened shard starts empty; restore its keys afterwards if you have a backup.`}
+          </p>
+          <Confirm verb="reopen" gid={gid} terms={lost} label="Reopen empty" session={session} />
+        </Panel>
+      )}
       <p>
         <a href={`/groups/${gid}`}>Back to the group</a>
       </p>
-    </>
+    </div>
   ),
 })
 
 function Preview({ procedure }: { readonly procedure: Procedure }) {
   const [head = [], ...rows] = procedure.table
+  const preconditions = procedure.lines.filter(line => line.startsWith('Switch off first'))
+  const [situation = '', ...effects] = procedure.lines.filter(line => !preconditions.includes(line))
   return (
     <>
+      <p>{withLosses(situation)}</p>
       {rows.length === 0 ? null : (
         <Table label="What is left" head={[...head]}>
           {rows.map(row => (
@@ -101,13 +101,26 @@ function Preview({ procedure }: { readonly procedure: Procedure }) {
           ))}
         </Table>
       )}
+      {effects.length > 0 && <h3>What happens</h3>}
       <ul>
-        {procedure.lines.map(line => (
-          <li>{visible(line)}</li>
+        {effects.map(line => (
+          <li>{withLosses(line)}</li>
         ))}
       </ul>
+      {preconditions.map(line => (
+        <Notice level="warn">{visible(line)}</Notice>
+      ))}
     </>
   )
+}
+
+/** Emphasizes the sentences that say what is lost. */
+function withLosses(line: string) {
+  return visible(line)
+    .split(/(?<=\. )/)
+    .map(sentence =>
+      /LOST|writes are lost/.test(sentence) ? <b class="bad">{sentence}</b> : sentence,
+    )
 }
 
 type Verb = 'recover' | 'reopen'
@@ -127,7 +140,7 @@ function Confirm(props: {
       <input type="hidden" name="gid" value={gid} />
       <input type="hidden" name="terms" value={digestOf(terms)} />
       <label>
-        Reason, for the history
+        Reason, for the history (optional)
         <input name="reason" maxlength={REASON_MAX} autocomplete="off" />
       </label>
       <label>

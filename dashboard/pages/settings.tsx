@@ -62,9 +62,11 @@ type Shown = {
   readonly session: Session
   readonly made?: Made
   readonly problem?: string
+  /** The rejected form for a new token, to be corrected. */
+  readonly draft?: URLSearchParams | undefined
 }
 
-function Settings({ model, session, made, problem }: Shown) {
+function Settings({ model, session, made, problem, draft }: Shown) {
   return (
     <>
       <h1>Settings</h1>
@@ -72,7 +74,7 @@ function Settings({ model, session, made, problem }: Shown) {
       {made === undefined ? null : <NewToken {...made} />}
       <div class="halves">
         <Tokens model={model} session={session} />
-        <CreateToken session={session} />
+        <CreateToken model={model} session={session} draft={draft} />
       </div>
       <Panel title="Audit log" note="what was done through this dashboard, newest first">
         <AuditTable entries={model.audit} />
@@ -106,30 +108,33 @@ function NewToken({ name, token, unconfirmed }: Made) {
 
 function Tokens({ model, session }: Shown) {
   return (
-    <Panel title="Tokens" note={model.isFile ? FILE_ONLY : 'changes apply to the whole cluster'}>
+    <Panel
+      title="Tokens"
+      class="tokens"
+      note={model.isFile ? FILE_ONLY : 'changes apply to the whole cluster'}
+    >
       {model.tokensError !== null && <Notice level="bad">{visible(model.tokensError)}</Notice>}
-      <Table label="Tokens" head={['Name', 'Role', 'Keys', 'Expires', '']}>
+      <Table label="Tokens" head={['Name', 'Role', 'Keys', 'Expires (UTC)', '']}>
         {model.tokens.map(({ name, role, prefix, expiresAt }) => (
           <tr>
             <th scope="row">{name}</th>
             <td>{role}</td>
-            <td class="mono">{prefix === undefined ? 'all' : `${visible(prefix)}…`}</td>
+            <td>{prefix === undefined ? 'all' : <code>{`${visible(prefix)}…`}</code>}</td>
             <td>
               {expiresAt === undefined ? 'never' : <Time ms={expiresAt} text={time(expiresAt)} />}
             </td>
             <td>
-              <form method="post" action="/settings/revoke">
-                <Csrf session={session} />
-                <input type="hidden" name="name" value={name} />
-                <button
-                  class="quiet"
-                  type="submit"
-                  aria-label={name === session.grant.name ? undefined : `Revoke ${name}`}
-                  disabled={name === session.grant.name}
-                >
-                  {name === session.grant.name ? 'in use by you' : 'Revoke'}
-                </button>
-              </form>
+              {name === session.grant.name ? (
+                <span class="dim">in use by you</span>
+              ) : (
+                <form method="post" action="/settings/revoke">
+                  <Csrf session={session} />
+                  <input type="hidden" name="name" value={name} />
+                  <button class="quiet" type="submit" aria-label={`Revoke ${name}`}>
+                    Revoke
+                  </button>
+                </form>
+              )}
             </td>
           </tr>
         ))}
@@ -138,7 +143,8 @@ function Tokens({ model, session }: Shown) {
   )
 }
 
-function CreateToken({ session }: { readonly session: Session }) {
+function CreateToken({ model, session, draft }: Shown) {
+  const typed = (name: string): string => draft?.get(name) ?? ''
   return (
     <Panel title="Create a token">
       <form class="stack" method="post" action="/settings/tokens">
@@ -147,6 +153,7 @@ function CreateToken({ session }: { readonly session: Session }) {
           Name, recorded as the actor of changes
           <input
             name="name"
+            value={typed('name')}
             required
             maxlength={64}
             pattern="[A-Za-z0-9._@\-]+"
@@ -157,17 +164,34 @@ function CreateToken({ session }: { readonly session: Session }) {
           Role
           <select name="role">
             <option value="reader">reader: read-only access</option>
-            <option value="writer">writer: can also write keys</option>
-            <option value="admin">admin: can also manage configurations, leaders and tokens</option>
+            <option value="writer" selected={typed('role') === 'writer'}>
+              writer: can also write keys
+            </option>
+            <option value="admin" selected={typed('role') === 'admin'}>
+              admin: can also manage configurations, leaders and tokens
+            </option>
           </select>
         </label>
         <label>
           Only keys that begin with (empty: all)
-          <input name="prefix" maxlength={200} autocomplete="off" spellcheck={false} />
+          <input
+            name="prefix"
+            value={typed('prefix')}
+            maxlength={200}
+            autocomplete="off"
+            spellcheck={false}
+          />
         </label>
         <label>
-          Days until it expires (empty: never)
-          <input name="days" type="number" min={1} max={3650} />
+          {`Days until it expires (${model.isFile ? 'needs cluster version 3' : 'empty: never'})`}
+          <input
+            name="days"
+            value={typed('days')}
+            disabled={model.isFile}
+            type="number"
+            min={1}
+            max={3650}
+          />
         </label>
         <div class="buttons">
           <button class="primary" type="submit">
@@ -199,7 +223,8 @@ function AuditTable({ entries }: { readonly entries: readonly AuditEntry[] }) {
 
 export const createTokenAction = tokenAction('/settings/tokens', async (context, form) => {
   const { services, session } = context
-  const refuse = (problem: string): Promise<Outcome> => shown(context, 400, { problem })
+  const refuse = (problem: string): Promise<Outcome> =>
+    shown(context, 400, { problem, draft: form })
   const name = (form.get('name') ?? '').trim()
   const role = form.get('role')
   const prefix = form.get('prefix') || undefined
@@ -212,7 +237,7 @@ export const createTokenAction = tokenAction('/settings/tokens', async (context,
   if (!/^(?:[1-9]\d{0,3})?$/.test(days)) return refuse('The expiry must be a whole number of days.')
   const ttlMs = days === '' ? undefined : Number(days) * DAY_MS
   const store = await tokenStore(services, session)
-  const what = `make the token ${name} with the role ${role}${prefix ? ' for a prefix' : ''}`
+  const what = `create the token ${name} with the role ${role}${prefix ? ' for a prefix' : ''}`
   const created = await services.audit.around(session.grant.name, what, () =>
     store.create({ name, role, prefix, ttlMs }),
   )
@@ -246,7 +271,11 @@ function tokenAction(path: string, work: Action['run']): Action {
   const run: Action['run'] = (context, form) =>
     work(context, form).catch(error => {
       if (!(error instanceof ShardglassError)) throw error
-      return shown(context, error.status ?? 503, { problem: sentenceOf(error) })
+      const problem = `The request failed: ${sentenceOf(error)}`
+      return shown(context, error.status ?? 503, {
+        problem,
+        draft: form.has('role') ? form : undefined,
+      })
     })
   return { path, role: 'admin', run }
 }
@@ -275,7 +304,7 @@ function asked({ name, role, prefix }: ListedToken, session: Session, isFile: bo
 async function shown(
   context: PageContext,
   status: number,
-  more: Pick<Shown, never> & { made?: Made; problem?: string },
+  more: Pick<Shown, 'made' | 'problem' | 'draft'>,
 ): Promise<Outcome> {
   const body = <Settings model={await modelOf(context)} session={context.session} {...more} />
   return { type: 'show', status, section: 'settings', title: 'Settings', body }

@@ -1,0 +1,43 @@
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { BackupPanel } from '../../dashboard/views/backup-panel.tsx'
+import { DashboardRig, TOKEN } from '../support/dashboard-rig.ts'
+
+const test = suite('backup panel and token form')
+
+test('the backup panel says when the next backup is due', () => {
+  const shown = alertAfterMs =>
+    String(BackupPanel({ last: { at: 1_000, alertAfterMs }, nowMs: 31_000 }))
+  assert.match(shown(40_000), /30 s ago.*00:00:01 UTC.*due within 10 s/)
+  assert.match(shown(10_000), 'overdue by 20 s')
+  assert.not.match(shown(0), 'due')
+})
+
+test('a rejected token form keeps what was typed', async () => {
+  const rig = new DashboardRig()
+  try {
+    const { cookie, csrf } = await rig.login(TOKEN.admin)
+    for (const [name, role] of [
+      ['ops', 'admin'],
+      ['boss', 'writer'],
+    ]) {
+      const response = await rig.post(
+        '/settings/tokens',
+        { csrf, name, role, prefix: 'a"/' },
+        { cookie },
+      )
+      assert.not.ok(response.ok)
+      const page = await response.text()
+      for (const text of [
+        `value="${name}" required`,
+        `value="${role}" selected`,
+        'value="a&quot;/"',
+      ])
+        assert.match(page, text)
+    }
+  } finally {
+    await rig.stop()
+  }
+})
+
+test.run()
