@@ -14,14 +14,17 @@ export type Wish = Extract<
   { readonly op: 'join' | 'leave' | 'moves' | 'address' | 'cancel' }
 >
 /** What comes from a form: to even out is a wish whose moves the shardmasters find. */
-export type Asked = Wish | { readonly op: 'balance'; readonly by: 'load' | 'bytes' }
+export type Asked =
+  | Wish
+  | { readonly op: 'balance'; readonly by: 'load' | 'bytes'; readonly pin: boolean }
 
 export const MOVES_MAX = 1_000
 
 /** The wish, or a sentence on what is missing. */
 export function wishOf(fields: URLSearchParams): Asked | string {
   const op = fields.get('op')
-  if (op === 'balance') return { op, by: fields.get('by') === 'bytes' ? 'bytes' : 'load' }
+  if (op === 'balance')
+    return { op, by: fields.get('by') === 'bytes' ? 'bytes' : 'load', pin: pinOf(fields) === true }
   if (op === 'moves') return plannedMoves(fields)
   const text = fields.get('gid') ?? ''
   const gid = /^\d{1,10}$/.test(text.trim()) ? Number(text) : 0
@@ -93,6 +96,7 @@ export function wishText(wish: Wish): string {
   if (wish.op === 'address') return `change the replicas of ${groupName(wish.gid)}`
   if (wish.op === 'cancel') return cancellationText(wish) ?? ''
   const { moves, pin } = wish
+  if (moves.length === 0) return 'no moves'
   const shards = moves.map(({ shard }) => shard)
   const gids = new Set(moves.map(({ gid }) => gid))
   const names = `${shards.length === 1 ? 'shard' : 'shards'} ${ranges(shards)}`

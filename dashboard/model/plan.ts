@@ -15,6 +15,7 @@ const plan = z.object({
   groups: z.array(z.object({ gid: z.number(), before: z.number(), after: z.number() })).catch([]),
   movesMin: z.number().catch(0),
   warnings: z.array(z.string()).catch([]),
+  explanation: z.array(z.string()).catch([]),
   forecast: z.object({ seconds: z.number(), pauseMs: z.number() }).nullish().catch(null),
   weights: z
     .array(z.object({ gid: z.number(), before: z.number(), after: z.number() }))

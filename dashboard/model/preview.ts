@@ -4,6 +4,7 @@
 import type { NodeStatus } from '../../ops/views/node-status.ts'
 import { keptText, replacedBy, withReplica } from '../../ops/views/undo-replace.ts'
 import type { ShardmasterClient } from '../../server/client/clerk.ts'
+import { movesOfChange, type PlanView } from '../../server/client/config-decode.ts'
 import {
   isVoting,
   previewSteps,
@@ -43,13 +44,12 @@ export async function previewOf(given: Asked, parts: PreviewParts): Promise<Prev
   const { asked, notes } = await keepingReplaced(given, parts)
   const { shardmasters } = parts
   const options = { timeoutMs: PLAN_MS }
-  const plan = planOf(
-    await (asked.op === 'balance'
-      ? shardmasters.planBalance(asked.by, options)
-      : shardmasters.plan(changeOf(asked), options)),
-  )
+  const planned = await (asked.op === 'balance'
+    ? shardmasters.planBalance(asked.by, { ...options, pin: asked.pin })
+    : shardmasters.plan(changeOf(asked), options))
+  const plan = planOf(planned)
   const { moves } = plan
-  const wish = asked.op === 'balance' ? wishFor(plan) : asked
+  const wish = asked.op === 'balance' ? wishFor(planned, asked.pin) : asked
   const findings = await checks(wish, parts, moves.length)
   const membership = membershipFindings(wish, parts.view)
   const told = membership?.warnings ?? plan.warnings.filter(text => !SIZE_OF_MOVE.test(text))
@@ -100,8 +100,8 @@ async function keepingReplaced(
 }
 
 /** What is applied is what was shown, however loads change meanwhile. */
-function wishFor({ moves }: PlanDetail): Wish {
-  return { op: 'moves', moves: moves.map(({ shard, to }) => ({ shard, gid: to })), pin: null }
+function wishFor(plan: PlanView, isPinned: boolean): Wish {
+  return { op: 'moves', moves: movesOfChange(plan), pin: isPinned || null }
 }
 
 /** The plan says so too; a preview shows it at greater length. */

@@ -216,6 +216,13 @@ function Balance({ groups }: ReconfigureModel) {
             <option value="bytes">data</option>
           </select>
         </label>
+        <label>
+          Afterwards
+          <select name="pin">
+            <option value="">joins and leaves may undo it</option>
+            <option value="yes">keep it (pin)</option>
+          </select>
+        </label>
         <button class="primary" type="submit" disabled={members.length < 2}>
           Plan the moves
         </button>

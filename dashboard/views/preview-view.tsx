@@ -12,7 +12,8 @@ type Props = { readonly preview: Preview; readonly session: Session; readonly no
 const MOVES_SHOWN = 200
 
 export function PreviewView({ preview, session, notice }: Props) {
-  const { wish, moves, obstacles, warnings } = preview
+  const { wish, moves, obstacles, warnings, explanation } = preview
+  const isEmpty = wish.op === 'moves' && wish.moves.length === 0
   return (
     <>
       <h1>Plan: {wishText(wish)}</h1>
@@ -36,6 +37,9 @@ export function PreviewView({ preview, session, notice }: Props) {
           </ul>
         </Notice>
       )}
+      {explanation.length === 0 ? null : (
+        <Notice level="note">{explanation.map(sentence).join(' ')}</Notice>
+      )}
       <div class="halves">
         <Panel title="Effect">
           <Effect preview={preview} />
@@ -44,7 +48,7 @@ export function PreviewView({ preview, session, notice }: Props) {
           <Balance preview={preview} />
         </Panel>
       </div>
-      {obstacles.length > 0 ? null : <Apply preview={preview} session={session} />}
+      {obstacles.length > 0 || isEmpty ? null : <Apply preview={preview} session={session} />}
       <Moves moves={moves} />
     </>
   )

@@ -4,9 +4,10 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isRecord } from '../../server/base/json.ts'
 import type { ConfigView, PlanView } from '../../server/client/clerk.ts'
+import { movesOfChange } from '../../server/client/config-decode.ts'
 import type { ChangeOptions } from '../../server/client/shardmaster-client.ts'
 import { escaped } from '../../server/process/log.ts'
-import { nodesOf, placesOf, type ShardMove } from '../../server/shardmaster/config.ts'
+import { nodesOf, placesOf } from '../../server/shardmaster/config.ts'
 import type { Change } from '../../server/shardmaster/operation.ts'
 import { isRestoring, RESTORE_IN_PROGRESS } from '../../server/shardmaster/restore.ts'
 import { ranges } from '../../server/telemetry/logs/move-lines.ts'
@@ -79,15 +80,15 @@ export async function plan(session: Session, wanted: Change): Promise<number> {
 export type BalanceFlags = ChangeFlags & { readonly by?: string; readonly pin?: boolean }
 
 export async function planBalance(session: Session, flags: BalanceFlags): Promise<number> {
-  const found = await session.shardmasters.planBalance(weightOf(flags))
+  const found = await session.shardmasters.planBalance(weightOf(flags), { pin: flags.pin === true })
   show(session, found, planText(found))
   return CODE.ok
 }
 
 /** Makes the plan, and nothing if the configuration has changed since. */
 export async function balance(session: Session, flags: BalanceFlags): Promise<number> {
-  const found = await session.shardmasters.planBalance(weightOf(flags))
-  const moves = movesOf(found)
+  const found = await session.shardmasters.planBalance(weightOf(flags), { pin: flags.pin === true })
+  const moves = movesOfChange(found)
   if (!session.isJson || moves.length === 0) show(session, found, planText(found))
   if (moves.length === 0) return CODE.ok
   const wanted = { op: 'moves', moves, pin: flags.pin === true ? true : null } as const
@@ -97,11 +98,6 @@ export async function balance(session: Session, flags: BalanceFlags): Promise<nu
 function weightOf({ by = 'load' }: BalanceFlags): 'load' | 'bytes' {
   if (by === 'load' || by === 'bytes') return by
   throw new UsageError('--by must be load or bytes')
-}
-
-function movesOf(found: PlanView): readonly ShardMove[] {
-  const moves = Array.isArray(found.moves) ? found.moves.filter(isRecord) : []
-  return moves.map(({ shard, to }) => ({ shard: Number(shard), gid: Number(to) }))
 }
 
 export async function config(session: Session, num: string | undefined): Promise<number> {
@@ -259,9 +255,17 @@ function planText(found: PlanView): string {
   })
   const warnings = found.warnings.map(warning => `warning: ${warning}`)
   const head = `plan on configuration ${found.base}: ${moves.length} shards move`
-  return [head, table, ...weightLines(found), ...lines, ...forecastLines(found), ...warnings].join(
-    '\n',
-  )
+  const details = [...weightLines(found), ...lines, ...forecastLines(found)]
+  return [head, table, ...details, ...explanationLines(found), ...warnings].join('\n')
+}
+
+function explanationLines(found: PlanView): readonly string[] {
+  const { explanation, change: planned } = found
+  const lines = Array.isArray(explanation) ? explanation.map(text => `why: ${text}`) : []
+  const pinned = isRecord(planned) && planned.pin === true ? movesOfChange(found) : []
+  return pinned.length === 0
+    ? lines
+    : [...lines, `pins: ${ranges(pinned.map(({ shard }) => shard))}`]
 }
 
 function weightLines({ weights }: PlanView): readonly string[] {

@@ -3,16 +3,18 @@
 import { DecodeError } from '../base/bytes.ts'
 import { isRecord } from '../base/json.ts'
 import type { Schema } from '../base/schema.ts'
-import type { Config } from '../shardmaster/config.ts'
+import type { Config, ShardMove } from '../shardmaster/config.ts'
 import {
   addresses,
   fromJson,
   type Placement,
   pendingHandoffs,
   placement,
+  shardMoves,
 } from '../shardmaster/config-schema.ts'
 import type { PendingHandoff } from '../shardmaster/holdings.ts'
 import type { Plan } from '../shardmaster/operation.ts'
+import { pinnedBalance } from '../shardmaster/pinned-balance.ts'
 
 /** The parts of a configuration that a client relies on; the rest is shown to people as it came. */
 export type ConfigView = Placement & {
@@ -50,6 +52,17 @@ export function decodePlan(value: unknown): PlanView | null {
   const { base, warnings } = value
   if (typeof base !== 'number' || !isTexts(warnings)) return null
   return { ...value, base, warnings }
+}
+
+/** The moves of a plan's `change`, including shards that it only pins. */
+export function movesOfChange({ change }: PlanView): readonly ShardMove[] {
+  return (isRecord(change) ? decodeOrNull(shardMoves, change.moves) : null) ?? []
+}
+
+/** As `?pin=true` returns it. It is computed here because older shardmasters reject that parameter. */
+export function withPins(plan: PlanView): PlanView {
+  const heavy = decodeOrNull(shardMoves, plan.heavy ?? []) ?? []
+  return { ...plan, ...pinnedBalance(movesOfChange(plan), { heavy, warnings: plan.warnings }) }
 }
 
 export function decodeOrNull<T>(schema: Schema<T>, value: unknown): T | null {

@@ -30,6 +30,7 @@ import {
   decodeMembers,
   decodePlan,
   type PlanView,
+  withPins,
 } from './config-decode.ts'
 import { type Answer, Connections, type Exchange, failure } from './connections.ts'
 import { Numbering, sessionHeaders } from './numbering.ts'
@@ -66,6 +67,7 @@ export type ChangeOptions = CallOptions & {
 
 const ATTEMPT_TIMEOUT_MS = 2_500
 const UPGRADE_PATH = '/v1/upgrade'
+const BALANCE_OPTIONS = new Map([...CALL_OPTIONS, ['pin', isBoolean]])
 const BALANCE_PATH = '/v1/config/balance'
 const MEMBERS_PATH = '/v1/members'
 /** The first release does not know them. */
@@ -135,14 +137,18 @@ export class ShardmasterClient {
     return this.change({ op: 'address', gid, servers }, options)
   }
 
-  /** Moves that even out requests a second, or bytes. Apply its `change` with `ifConfig: plan.base`. */
+  /**
+   * Moves that even out requests a second, or bytes. Apply its `change` with `ifConfig: plan.base`. With `pin`, that
+   * change also pins the moved shards and those that need a group of their own.
+   */
   async planBalance(
     by: 'load' | 'bytes' = 'load',
-    options: CallOptions = NO_OPTIONS,
+    options: CallOptions & { readonly pin?: boolean } = NO_OPTIONS,
   ): Promise<PlanView> {
-    checkOptions(options, CALL_OPTIONS)
+    checkOptions(options, BALANCE_OPTIONS)
     const path = `${BALANCE_PATH}?by=${encodeURIComponent(by)}`
-    return this.call({ method: 'GET', path, headers: {} }, options, decodePlan)
+    const plan = await this.call({ method: 'GET', path, headers: {} }, options, decodePlan)
+    return options.pin === true ? withPins(plan) : plan
   }
 
   /** Resolves to the configuration that holds the change: a new one, or the latest if it did. */

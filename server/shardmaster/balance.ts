@@ -4,6 +4,7 @@
 import { gidsOf, pinnedOf, type Refusal } from './change.ts'
 import type { Config, ShardMove } from './config.ts'
 import type { Plan, Weight } from './operation.ts'
+import { NOTHING_CHANGES } from './pinned-balance.ts'
 import { groupsBetween, type PlanFacts, planChange } from './plan.ts'
 
 /** A group may bear so much more than its share: less is not worth a move, … */
@@ -14,6 +15,9 @@ const WORTH: Readonly<Record<Weight, number>> = { load: 10, bytes: 1_000_000 }
 const IDLE_PART = 0.01
 /** In one plan; another one follows it. */
 const MOVES_MAX = 1_000
+/** Groups that an explanation covers, heaviest first. */
+const EXPLAINED_MAX = 8
+const UNITS: Readonly<Record<Weight, string>> = { load: 'operations per second', bytes: 'bytes' }
 
 type Group = {
   readonly gid: number
@@ -22,8 +26,12 @@ type Group = {
   readonly shards: number[]
 }
 
-/** `isEven`: after these moves no group bears much more than its share. */
-type Evened = { readonly moves: readonly ShardMove[]; readonly isEven: boolean }
+/** `isEven`: after these moves no group bears more than `limit`. */
+type Evened = {
+  readonly moves: readonly ShardMove[]
+  readonly isEven: boolean
+  readonly limit: number
+}
 
 export function planBalance(latest: Config, by: Weight, facts: PlanFacts): Plan | Refusal {
   const known = latest.shards.map((_, shard) => facts.sizes.of(shard)?.[by] ?? 0)
@@ -34,7 +42,7 @@ export function planBalance(latest: Config, by: Weight, facts: PlanFacts): Plan 
   }
   const idle = (IDLE_PART * all) / known.length
   const weights = known.map(weight => weight + idle)
-  const { moves, isEven } = evenOut(latest, weights, WORTH[by])
+  const { moves, isEven, limit } = evenOut(latest, weights, WORTH[by])
   const plan =
     moves.length === 0
       ? unchanged(latest, by, isEven)
@@ -44,7 +52,49 @@ export function planBalance(latest: Config, by: Weight, facts: PlanFacts): Plan 
   const rows = gidsOf(latest.groups).map(gid => {
     return { gid, before: before?.get(gid) ?? 0, after: after?.get(gid) ?? 0 }
   })
-  return { ...plan, weights: rows }
+  const heavy = plan.shards.flatMap((gid, shard) =>
+    (known[shard] ?? 0) > limit ? [{ shard, gid }] : [],
+  )
+  const weighed = { ...plan, weights: rows, heavy }
+  return { ...weighed, explanation: explain(weighed, { by, known, all }) }
+}
+
+/** A sentence for each group that has a heavy shard or gives shards away, and advice about the heavy shards. */
+function explain(
+  { weights = [], heavy = [], moves }: Plan,
+  {
+    by,
+    known,
+    all,
+  }: { readonly by: Weight; readonly known: readonly number[]; readonly all: number },
+): readonly string[] {
+  const percent = (weight: number): string => `${Math.round((100 * weight) / all)} %`
+  const fair = `a group's fair share is ${percent(all / weights.length)}`
+  const has = (weight: number): string =>
+    `has ${weight} of ${all} ${UNITS[by]} (${percent(weight)}; ${fair})`
+  const heaviest = [...weights]
+    .sort((one, other) => other.before - one.before)
+    .slice(0, EXPLAINED_MAX)
+  const sentences = heaviest.flatMap(({ gid, before, after }) => {
+    const count = moves.filter(({ from }) => from === gid).length
+    const shards = count === 1 ? 'shard' : 'shards'
+    const own = heavy.find(one => one.gid === gid)
+    if (own === undefined) {
+      return count === 0
+        ? []
+        : `group ${gid} ${has(before)}: moving ${count} ${shards} away leaves it ${percent(after)}`
+    }
+    const cause = `shard ${own.shard} alone ${has(known[own.shard] ?? 0)} and cannot be split`
+    return count === 0
+      ? cause
+      : `${cause}, so group ${gid} gives up ${count} other ${shards} to make room for it`
+  })
+  const [first] = heavy
+  if (first === undefined || by !== 'load') return sentences
+  return [
+    ...sentences,
+    `no move reduces the load on a hot key: find it with shardctl top --shard ${first.shard}`,
+  ]
 }
 
 function sumByGroup(
@@ -86,7 +136,7 @@ function evenOut(latest: Config, weights: readonly number[], worth: number): Eve
     .filter(([shard, gid]) => latest.shards[shard] !== gid)
     .map(([shard, gid]) => ({ shard, gid }))
     .sort((one, other) => one.shard - other.shard)
-  return { moves, isEven: groups.every(({ weight }) => weight <= limit) }
+  return { moves, limit, isEven: groups.every(({ weight }) => weight <= limit) }
 }
 
 function groupsOf(latest: Config, weights: readonly number[]): readonly Group[] {
@@ -116,6 +166,6 @@ function unchanged(latest: Config, by: Weight, isEven: boolean): Plan {
     moves: [],
     groups: groupsBetween(latest, latest),
     movesMin: 0,
-    warnings: [`nothing changes: ${why}`],
+    warnings: [`${NOTHING_CHANGES}: ${why}`],
   }
 }

@@ -82,6 +82,8 @@ const plan = object<Plan>({
   warnings: list(words, HISTORY_MAX),
   forecast: optional(object<Forecast>({ seconds: uint, pauseMs: uint })),
   weights: optional(perGroup),
+  explanation: optional(list(words, HISTORY_MAX)),
+  heavy: optional(shardMoves),
 })
 
 const upgrade = object<UpgradeView>({

@@ -104,6 +104,10 @@ export type Plan = {
   readonly warnings: readonly string[]
   /** Missing where nothing moves, or sizes are not known. */
   readonly forecast?: Forecast
+  /** Of a balancing plan: why it makes these moves, in sentences. */
+  readonly explanation?: readonly string[]
+  /** Of a balancing plan: shards that alone exceed a group's share, each with its owner after the plan. */
+  readonly heavy?: readonly ShardMove[]
   /** Of a plan that evens out: what each group bears. */
   readonly weights?: readonly {
     readonly gid: number

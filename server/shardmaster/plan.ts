@@ -14,6 +14,7 @@ import type { Config } from './config.ts'
 import { forecastOf } from './forecast.ts'
 import type { PendingHandoff } from './holdings.ts'
 import type { AnyChange, Plan, PlannedMove } from './operation.ts'
+import { UNEVEN } from './pinned-balance.ts'
 import { countMoves, countShards, rebalance } from './rebalance.ts'
 import type { ReportedSizes } from './sizes.ts'
 import { wordsOfReplicas } from './survival.ts'
@@ -152,7 +153,7 @@ function warningsOfMove({ rows, change, moves }: Seen): string[] {
   const least = after.reduce((left, right) => Math.min(left, right), most)
   if (most - least <= 1) return []
   return [
-    `leaves the groups uneven (${least} to ${most} shards): ` +
+    `${UNEVEN} (${least} to ${most} shards): ` +
       `the next join or leave evens them out and may move ${moves.length === 1 ? 'this shard' : 'these shards'} again`,
   ]
 }

@@ -5,6 +5,7 @@ import { HandoffTracker } from '../../dashboard/model/handoff-tracker.ts'
 import { previewOf } from '../../dashboard/model/preview.ts'
 import type { HeldShard } from '../../ops/views/node-status.ts'
 import { ShardglassError } from '../../server/client/clerk.ts'
+import { withPins } from '../../server/client/config-decode.ts'
 import { DashboardRig, TOKEN } from '../support/dashboard-rig.ts'
 import { serving, simulated, statusOf, urlsOf } from '../support/simulated-asker.ts'
 
@@ -109,8 +110,22 @@ test('what evens out is planned once, and applied as it was shown', async () => 
   const moves = [{ shard: 1, from: 2, to: 1, keys: 10, bytes: 100 }]
   const weights = [{ gid: 2, before: 900, after: 450 }]
   const groups = [{ gid: 2, before: 8, after: 7 }]
-  const plan = { base: 2, moves, groups, weights, movesMin: 0, warnings: [] }
-  master({ planBalance: async () => ({ ...plan, forecast: { seconds: 7, pauseMs: 20 } }) })
+  const change = { op: 'moves', moves: [{ shard: 1, gid: 1 }], pin: null }
+  const plan = {
+    base: 2,
+    change,
+    moves,
+    groups,
+    weights,
+    movesMin: 0,
+    warnings: [],
+    forecast: { seconds: 7, pauseMs: 20 },
+    heavy: [{ shard: 3, gid: 2 }],
+    explanation: ['shard 3 is hot'],
+  }
+  master({ planBalance: async (_, { pin }) => (pin ? withPins(plan) : plan) })
+  const pinned = await (await get('/reconfigure/plan?op=balance&by=load&pin=yes')).text()
+  assert.match(pinned, /Shard 3 is hot\..*name="moves" value="1:1 3:2".*name="pin" value="yes"/s)
   const page = await (await get('/reconfigure/plan?op=balance&by=load')).text()
   const text = page.replace(/<[^>]+>/g, ' ').replace(/\s+/g, ' ')
   assert.match(text, /Plan: move shard 1 to group 1/)

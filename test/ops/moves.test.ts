@@ -5,7 +5,7 @@ import { rmSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { shardOf } from '../../server/shardmaster/config.ts'
-import { TestCluster, until } from '../support/cluster.ts'
+import { TestCluster, TOKEN, until } from '../support/cluster.ts'
 import { prepare } from '../support/prepare.ts'
 import { runShardctl } from '../support/shardctl.ts'
 
@@ -55,9 +55,16 @@ test('the shard of a hot key gets its group for itself, and keeps it', async () 
     return Math.max(0, ...loads) > 20
   }
   await until('the load is known', isHot)
-  assert.match(await shardctl('plan', 'balance'), /BEARS/)
+  const headers = { authorization: `Bearer ${TOKEN}` }
+  const plan = pin =>
+    fetch(`${cluster.shardmasterUrls[0]}/v1/config/balance?pin=${pin}`, { headers })
+  const { change } = await (await plan(true)).json()
+  assert.ok(change.pin && change.moves.some(({ shard }) => shard === hot))
+  assert.is((await plan('yes')).status, 400)
+  assert.match(await shardctl('plan', 'balance', '--pin'), /BEARS.*why: shard \d+ alone.*pins: /s)
   await shardctl('balance', '--by', 'load', '--pin', '--wait')
   const alone = await masters.query()
+  assert.ok(alone.pinned.includes(hot))
   const owner = alone.shards[hot]
   assert.equal(
     alone.shards.flatMap((gid, shard) => (gid === owner ? [shard] : [])),

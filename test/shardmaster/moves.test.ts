@@ -6,6 +6,7 @@ import { RULES } from '../../server/base/rules.ts'
 import { planBalance } from '../../server/shardmaster/balance.ts'
 import { type Config, initialConfig } from '../../server/shardmaster/config.ts'
 import type { Change, Weight } from '../../server/shardmaster/operation.ts'
+import { pinnedBalance } from '../../server/shardmaster/pinned-balance.ts'
 import { rebalance } from '../../server/shardmaster/rebalance.ts'
 import { after, FACTS, refusal } from '../support/changes.ts'
 import * as fc from '../support/property.ts'
@@ -134,6 +135,30 @@ test('a shard with nearly all of the load gets its group for itself in one step'
   const change = plan.change.op === 'moves' ? { ...plan.change, pin: true } : plan.change
   const applied = after(config, change)
   assert.equal(applied.shards, plan.shards)
+})
+
+test('a plan says why it moves shards, and with pins the hot shard stays alone after a join', () => {
+  const config = withGroups(1, 2)
+  const plan = balance(config, 'load', { 0: 900, 11: 100 })
+  assert.match(
+    plan.explanation[0],
+    /^shard 0 alone has 900 of 1000 .*90 %.* gives up 5 other shards/,
+  )
+  const { change, warnings } = pinnedBalance(plan.change.moves, plan)
+  assert.not.match(warnings.join(), 'uneven')
+  const isolated = after(config, plan.change)
+  const late = pinnedBalance([], balance(isolated, 'load', { 0: 900 }))
+  assert.equal(late.warnings, [])
+  for (const pinned of [after(config, change), after(isolated, late.change)]) {
+    const { shards } = after(pinned, join(3))
+    assert.is(shards.lastIndexOf(shards[0]), 0)
+  }
+  const spread = balance(config, 'bytes', { 0: 5e6, 1: 5e6, 2: 5e6, 3: 5e6 })
+  assert.equal(spread.heavy, [])
+  assert.match(
+    spread.explanation.join(),
+    /^group 1 has .*100 %.* moving 2 shards away leaves it 50 %$/,
+  )
 })
 
 test('a group that one shard makes the heaviest does not keep others from being relieved', () => {

@@ -311,13 +311,23 @@ const PLAN_MEMBERS = {
     ...object({ seconds: whole, pauseMs: whole }),
     description: 'estimated duration and longest pause of a shard; omitted if unknown',
   },
+  explanation: {
+    type: 'array',
+    items: { type: 'string' },
+    description: 'for a balancing plan: why it makes these moves',
+  },
+  heavy: {
+    type: 'array',
+    items: object({ shard: whole, gid: whole }),
+    description: "for a balancing plan: shards that alone exceed a group's share",
+  },
   weights: {
     type: 'array',
     items: object({ gid: whole, before: whole, after: whole }),
     description: 'for a balancing plan: requests per second, or bytes',
   },
 }
-const PLAN = object(PLAN_MEMBERS, ['forecast', 'weights'])
+const PLAN = object(PLAN_MEMBERS, ['forecast', 'weights', 'explanation', 'heavy'])
 
 const UPGRADE = object({
   rules: { ...whole, description: 'current cluster version' },

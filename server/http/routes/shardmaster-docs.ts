@@ -115,6 +115,12 @@ export const BALANCE_DOC: OperationDoc = {
       description: 'requests per second, or bytes stored',
       schema: { type: 'string', enum: ['load', 'bytes'], default: 'load' },
     },
+    {
+      name: 'pin',
+      in: 'query',
+      description: 'the change also pins the moved and the heavy shards',
+      schema: { type: 'boolean', default: false },
+    },
   ],
   responses: {
     200: { description: 'the plan', ...jsonOf('Plan') },

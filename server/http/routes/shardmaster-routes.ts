@@ -18,6 +18,7 @@ import type {
   ShardmasterReply,
   ShardmasterRequest,
 } from '../../shardmaster/operation.ts'
+import { pinnedBalance } from '../../shardmaster/pinned-balance.ts'
 import { BACKUP_ID, BACKUP_VERSION_MAX, RESTORE_STEPS } from '../../shardmaster/restore.ts'
 import { processTls } from '../../tls/process-tls.ts'
 import type { Answer, Exchange } from '../exchange.ts'
@@ -157,7 +158,7 @@ function configRoutes(options: ShardmasterRoutesOptions): readonly Route[] {
       role: 'admin',
       op: 'config',
       path: '/v1/config/balance',
-      query: ['by'],
+      query: ['by', 'pin'],
       doc: BALANCE_DOC,
       handle: exchange => balance(options, exchange),
     },
@@ -278,6 +279,9 @@ function queryByNumber(options: ShardmasterRoutesOptions, exchange: Exchange) {
 
 function balance(options: ShardmasterRoutesOptions, exchange: Exchange) {
   const by = exchange.query.get('by') ?? 'load'
+  if (!/^(true|false)$/.test(exchange.query.get('pin') ?? 'false')) {
+    return problem('bad-request', 'pin must be true or false')
+  }
   if (by === 'load' || by === 'bytes') return execute(options, exchange, { type: 'balance', by })
   return problem('bad-request', 'by must be load or bytes')
 }
@@ -331,8 +335,12 @@ function answerOf(
       return jsonAnswer({ configs: reply.configs.map(configView) }, trace)
     case 'handoffs':
       return jsonAnswer({ handoffs: reply.handoffs }, trace)
-    case 'plan':
-      return jsonAnswer(reply.plan, ['ETag', `"config-${reply.plan.base}"`, ...trace])
+    case 'plan': {
+      const { plan } = reply
+      const moved = plan.change.op === 'moves' ? plan.change.moves : []
+      const pins = exchange.query.get('pin') === 'true' ? pinnedBalance(moved, plan) : {}
+      return jsonAnswer({ ...plan, ...pins }, ['ETag', `"config-${plan.base}"`, ...trace])
+    }
     case 'tokens':
       return jsonAnswer(reply, trace)
     case 'rebuildPlan':

@@ -1,0 +1,23 @@
+// Makes a balancing plan last. Pinning only the shards that move is not enough: a hot shard usually stays where it is,
+// and the next join or leave would fill its group again (rebalance.ts spares only groups with a pinned shard).
+
+import type { ShardMove } from './config.ts'
+import type { Plan } from './operation.ts'
+
+/** How the warning begins that the next join or leave may undo a plan. */
+export const UNEVEN = 'leaves the groups uneven'
+export const NOTHING_CHANGES = 'nothing changes'
+
+/** The members of a balancing plan that differ once it pins its moved and its heavy shards. */
+export function pinnedBalance(
+  moved: readonly ShardMove[],
+  { heavy = [], warnings }: Pick<Plan, 'heavy' | 'warnings'>,
+): Pick<Plan, 'change' | 'warnings'> {
+  const byShard = new Map([...moved, ...heavy].map(move => [move.shard, move]))
+  const moves = [...byShard.values()].sort((one, other) => one.shard - other.shard)
+  const obsolete = moves.length === 0 ? [] : [UNEVEN, NOTHING_CHANGES]
+  return {
+    change: { op: 'moves', moves, pin: true },
+    warnings: warnings.filter(text => !obsolete.some(start => text.startsWith(start))),
+  }
+}
