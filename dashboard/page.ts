@@ -33,6 +33,7 @@ export type Section =
   | 'reconfigure'
   | 'configs'
   | 'groups'
+  | 'shards'
   | 'instances'
   | 'handoffs'
   | 'traces'

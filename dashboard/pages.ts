@@ -13,6 +13,7 @@ import { applyAction, planPage, reconfigure } from './pages/reconfigure.tsx'
 import { recoverAction, recoveryPage, reopenAction } from './pages/recovery.tsx'
 import { runbook } from './pages/runbook.tsx'
 import { createTokenAction, revokeTokenAction, settings } from './pages/settings.tsx'
+import { shardPage, shardsPage } from './pages/shards.tsx'
 import { timeline } from './pages/timeline.tsx'
 import { tracePage, traces } from './pages/traces.tsx'
 import { finishUpgradeAction, upgradePage } from './pages/upgrade.tsx'
@@ -27,6 +28,8 @@ export const PAGES: readonly AnyPage[] = [
   comparePage,
   groupsPage,
   groupPage,
+  shardsPage,
+  shardPage,
   upgradePage,
   recoveryPage,
   instances,

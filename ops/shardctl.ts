@@ -31,6 +31,7 @@ import {
   wholeNumber,
 } from './shardctl/session.ts'
 import { addTokenCommands } from './shardctl/token-commands.ts'
+import { addTopCommand } from './shardctl/top.ts'
 import { addTraceCommands } from './shardctl/trace-commands.ts'
 import * as upgrades from './shardctl/upgrade.ts'
 import { shardsIn } from './views/shard-list.ts'
@@ -61,6 +62,8 @@ Exit codes:
   3  timeout, or the outcome of the change is unknown
   4  refused: token, conflict, unknown group, a value that is too large
   5  done, but the result could not be written to standard output`
+
+const PIN_BALANCE = 'pin the moved shards, and those that need a group of their own'
 
 let exitCode: number = CODE.ok
 const isJson = process.argv.includes('--json')
@@ -126,7 +129,7 @@ withPin(
 withWeight(
   withChange(program.command('balance').description('balance the groups with the fewest moves')),
 )
-  .option('--pin', 'pin the moved shards, so that joins and leaves do not move them')
+  .option('--pin', PIN_BALANCE)
   .action(run((session, flags: configs.BalanceFlags) => configs.balance(session, flags)))
 
 withDestination(withChange(program.command('cancel [shards]')))
@@ -153,9 +156,9 @@ withDestination(plan.command('cancel [shards]')).action(
     configs.plan(session, cancelOf(shards, flags)),
   ),
 )
-withWeight(plan.command('balance')).action(
-  run((session, flags: configs.BalanceFlags) => configs.planBalance(session, flags)),
-)
+withWeight(plan.command('balance'))
+  .option('--pin', PIN_BALANCE)
+  .action(run((session, flags: configs.BalanceFlags) => configs.planBalance(session, flags)))
 
 program
   .command('config [num]')
@@ -226,6 +229,7 @@ withMembers(
 
 addRecoveryCommands(program, run)
 
+addTopCommand(program, run)
 addMaintenanceCommands(program, run)
 addTokenCommands(program, run)
 addDefragCommand(program, run)

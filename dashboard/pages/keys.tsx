@@ -224,7 +224,7 @@ function Place({ model, hasLinks }: Shown) {
         </>
       )}
       <dt>Shard</dt>
-      <dd>{shard ?? '–'}</dd>
+      <dd>{shard === null ? '–' : <a href={`/shards/${shard}`}>{shard}</a>}</dd>
       <dt>Group</dt>
       <dd>{link(group, `/groups/${group}`)}</dd>
       <dt>Configuration</dt>

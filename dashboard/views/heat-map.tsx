@@ -42,7 +42,7 @@ export function HeatMap({
         {hottest.length === 0 ? 'none' : null}
         {hottest.map(([shard, rate]) => (
           <>
-            <a href={`/reconfigure?shard=${shard}`}>{`shard ${shard}`}</a> {`${short(rate)}/s `}
+            <a href={`/shards/${shard}`}>{`shard ${shard}`}</a> {`${short(rate)}/s `}
           </>
         ))}
       </p>

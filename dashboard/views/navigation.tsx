@@ -19,6 +19,7 @@ const AREAS: readonly Area[] = [
     name: 'Cluster',
     tabs: [
       ['groups', '/groups', 'Groups'],
+      ['shards', '/shards', 'Shards'],
       ['configs', '/configs', 'Configurations'],
       ['handoffs', '/handoffs', 'Handoffs'],
       ['reconfigure', '/reconfigure', 'Reconfigure'],

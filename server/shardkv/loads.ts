@@ -3,6 +3,7 @@
 
 import type { ByteString } from '../base/bytes.ts'
 import type { MachineContext } from '../base/machine.ts'
+import { isProbeKey } from '../base/probe-key.ts'
 import type { Condition } from './operation.ts'
 import { Sampler } from './sampler.ts'
 
@@ -19,6 +20,7 @@ export class Loads {
   private readonly sampler = new Sampler()
 
   onRead(shard: number, key: ByteString, context: Context): void {
+    if (isProbeKey(key)) return
     this.add(shard)
     this.sample(shard, key, false, context)
   }

@@ -302,6 +302,8 @@ const paths = () => [
   '/groups',
   '/groups/0',
   '/groups/2',
+  '/shards',
+  '/shards/5',
   '/upgrade',
   '/groups/1/recovery',
   '/instances',

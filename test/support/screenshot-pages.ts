@@ -15,6 +15,8 @@ export function pagesOf(at: {
     ['compare', `/configs/${config - 1}..${config}`],
     ['groups', '/groups'],
     ['group', '/groups/2'],
+    ['shards', '/shards'],
+    ['shard', '/shards/5'],
     ['upgrade', '/upgrade'],
     ['instances', '/instances'],
     ['instance', `/groups/1/instances/${slot}?step=7`],

@@ -131,6 +131,15 @@ test('a transaction is load on the shard of each of its keys, once', () => {
   assert.equal(counts.sort().join(' '), '0,0,1 1,0,1 2,1,0 3,0,1')
 })
 
+test("the dashboard's probes are no load", () => {
+  const { world, first } = cluster()
+  for (const key of ['d.shardglass-probe', 'e']) assert.is(world.read(1, key), 'noSuchKey')
+  assert.equal(
+    first.top().shards.map(({ shard }) => shard),
+    [1],
+  )
+})
+
 test('a lost version check is a conflict; a taken lock, a claimed job and a counter are not', () => {
   const { world, first, second } = cluster()
   const put = { op: 'put', value: ONE }

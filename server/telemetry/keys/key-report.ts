@@ -56,3 +56,9 @@ export function topBy<Row>(
     .sort((one, other) => score(other) - score(one))
     .slice(0, limit)
 }
+
+/** As many digits as a sample supports. */
+export function figureText(value: number): string {
+  if (value > 0 && value < 0.05) return '<0.1'
+  return String(Number(value < 10 ? value.toFixed(1) : value.toPrecision(2)))
+}

@@ -1,0 +1,223 @@
+// The busiest shards and keys of the cluster, and a page for each shard. Names of keys are fetched with the viewer's
+// own token for each page, and are never recorded.
+
+import { readTop, type Top } from '../../ops/views/top.ts'
+import { SHARD_EXACT_KEYS } from '../../server/base/limits.ts'
+import {
+  FIGURES,
+  figureText,
+  noFigures,
+  TOP_LIMIT,
+} from '../../server/telemetry/keys/key-report.ts'
+import { type GroupView, groupsOf } from '../model/groups.ts'
+import { answers } from '../model/node-status.ts'
+import { Missing, type PageContext, page, wholeParam } from '../page.ts'
+import { bytes, plural } from '../views/format.ts'
+import { Empty, GroupTag, Panel, Table } from '../views/layout.tsx'
+import { FIGURE_TITLES, NO_REPORT, TopKeys } from '../views/top-keys.tsx'
+
+type ShardsModel = { readonly top: Top; readonly owners: readonly number[] }
+
+type ShardModel = {
+  readonly shard: number
+  /** Its owner by the latest configuration; 0: none. */
+  readonly gid: number
+  readonly isPinned: boolean
+  readonly isServed: boolean
+  readonly state: string
+  readonly size: { readonly keys: number; readonly bytes: number } | null
+  readonly top: Top
+}
+
+const NODE_TIMEOUT_MS = 1_500
+const NO_CONFIG = new Missing(503, 'No configuration is loaded yet: check the shardmasters.')
+
+export const shardsPage = page<ShardsModel>({
+  path: '/shards',
+  role: 'reader',
+  section: 'shards',
+  title: () => 'Shards',
+  async load(context) {
+    const view = await context.services.reader.current()
+    const groups = groupsOf(view).filter(({ assigned, held }) => assigned.length + held.length > 0)
+    return { top: await topOf(context, groups), owners: view.config?.shards ?? [] }
+  },
+  json: ({ top }) => top,
+  view: ({ owners }, _context, part) => (
+    <>
+      <h1>Shards</h1>
+      {part('keys')}
+      {part('shards')}
+      <form class="row" method="get" action="/shards/find">
+        <label>
+          Any other shard
+          <input name="shard" type="number" min={0} max={Math.max(0, owners.length - 1)} required />
+        </label>
+        <button type="submit">Open</button>
+      </form>
+    </>
+  ),
+  parts: {
+    keys: ({ top }) => <TopKeys top={top} hasShardColumn={true} />,
+    shards: model => <Busiest {...model} />,
+  },
+})
+
+export const shardPage = page<ShardModel>({
+  path: '/shards/{shard}',
+  role: 'reader',
+  section: 'shards',
+  title: ({ shard }) => `Shard ${shard}`,
+  isReloading: true,
+  async load(context) {
+    const { services, params, query } = context
+    const view = await services.reader.current()
+    if (view.config === null) return NO_CONFIG
+    const { shards, pinned = [] } = view.config
+    // A form without scripts can only put the number into the query.
+    const given = params.shard === 'find' ? query.get('shard') : params.shard
+    const shard = wholeParam(given, 0, shards.length - 1)
+    if (shard === null) return new Missing(404, `Shards are numbered 0 to ${shards.length - 1}.`)
+    const gid = shards[shard] ?? 0
+    const groups = groupsOf(view).filter(
+      group => group.gid === gid || group.held.some(one => one.shard === shard),
+    )
+    const top = await topOf(context, groups, shard)
+    return { shard, gid, isPinned: pinned.includes(shard), ...placementOf(shard, gid, groups), top }
+  },
+  view: (model, { session }, part) => (
+    <>
+      <h1>{`Shard ${model.shard}`}</h1>
+      {part('facts')}
+      {part('keys')}
+      <Links {...model} mayChange={session.grant.role === 'admin'} />
+    </>
+  ),
+  parts: {
+    facts: model => <Facts {...model} />,
+    keys: ({ top }) => <TopKeys top={top} hasShardColumn={false} />,
+  },
+})
+
+/** Nodes that are known to be down are not waited for. */
+async function topOf(
+  { services, session }: PageContext,
+  groups: readonly GroupView[],
+  shard?: number,
+): Promise<Top> {
+  const nodes = groups.flatMap(({ gid, replicas }) => (gid === 0 ? [] : replicas))
+  const call = {
+    connections: services.connections,
+    token: session.token,
+    timeoutMs: NODE_TIMEOUT_MS,
+  }
+  const urls = nodes.filter(answers).map(({ url }) => url)
+  const top = await readTop(urls, { limit: TOP_LIMIT, shard }, call)
+  const down = nodes
+    .filter(node => !answers(node))
+    .map(({ url }) => ({ url, error: 'it does not respond' }))
+  return { ...top, missing: [...top.missing, ...down] }
+}
+
+function placementOf(
+  shard: number,
+  owner: number,
+  groups: readonly GroupView[],
+): Pick<ShardModel, 'isServed' | 'state' | 'size'> {
+  const copies = groups.flatMap(group =>
+    group.held.filter(one => one.shard === shard).map(one => ({ ...one, group })),
+  )
+  const inPhase = (wanted: string) => copies.find(({ phase }) => phase === wanted)
+  const copy = inPhase('serving') ?? inPhase('leaving')
+  const size = copy === undefined ? null : { keys: copy.keys, bytes: copy.bytes }
+  const unavailable = (why: string) => ({ isServed: false, state: `unavailable: ${why}`, size })
+  if (owner === 0) return unavailable('no group owns it')
+  if (copy === undefined) {
+    return unavailable(
+      `no replica of group ${inPhase('awaited')?.peer ?? owner} reports that it has the shard`,
+    )
+  }
+  const { gid, leader, voting, majority } = copy.group
+  if (copy.isSuspended) return unavailable('it is suspended until a recovery has finished')
+  if (copy.isLost) return unavailable('its data was lost; restore or reopen it')
+  if (voting < majority) return unavailable(`group ${gid} has lost its majority`)
+  if (leader === null) return unavailable(`group ${gid} has no leader`)
+  if (copy.phase === 'leaving')
+    return unavailable(`group ${gid} is handing it over to group ${copy.peer}`)
+  const move = gid === owner ? '' : ` of group ${gid}, until it has moved to group ${owner}`
+  return { isServed: true, state: `served by ${leader.name}${move}`, size }
+}
+
+function Facts({ gid, isPinned, isServed, state, size, top }: ShardModel) {
+  const { reads, writes } = top.shards[0] ?? noFigures()
+  const about = size !== null && size.keys >= SHARD_EXACT_KEYS ? 'about ' : ''
+  return (
+    <Panel title="Placement and load">
+      <dl class="facts">
+        <dt>Group</dt>
+        <dd>
+          <GroupTag gid={gid} />
+          {isPinned ? ' pinned: joins, leaves and balancing do not move it' : ''}
+        </dd>
+        <dt>State</dt>
+        <dd class={isServed ? '' : 'bad'}>{state}</dd>
+        <dt>Size</dt>
+        <dd>
+          {size === null ? 'unknown' : `${about}${plural(size.keys, 'key')}, ${bytes(size.bytes)}`}
+        </dd>
+        <dt>Load</dt>
+        <dd>
+          {top.nodes === 0
+            ? 'unknown'
+            : `${figureText(reads)} reads and ${figureText(writes)} writes per second`}
+        </dd>
+      </dl>
+    </Panel>
+  )
+}
+
+function Links({ shard, gid, isPinned, mayChange }: ShardModel & { readonly mayChange: boolean }) {
+  const pin = `/reconfigure/plan?op=move&gid=${gid}&shard=${shard}&pin=${isPinned ? 'no' : 'yes'}`
+  return (
+    <p>
+      <a href={`/handoffs?shard=${shard}`}>Past moves</a>
+      {mayChange && gid !== 0 ? (
+        <>
+          {' · '}
+          <a href={`/reconfigure?shard=${shard}`}>Move this shard</a>
+          {' · '}
+          <a href={pin}>{isPinned ? 'Unpin it' : 'Pin it'}</a>
+          {' · '}
+          <a href="/reconfigure/plan?op=balance&by=load&pin=yes">Plan a balance by load</a>
+        </>
+      ) : null}
+    </p>
+  )
+}
+
+function Busiest({ top, owners }: ShardsModel) {
+  const figures = FIGURES.map(name => [FIGURE_TITLES[name], 'num'] as const)
+  return (
+    <Panel title="Busiest shards" note={`last ${top.seconds} s, sampled`}>
+      {top.shards.length === 0 ? (
+        <Empty>{top.nodes === 0 ? NO_REPORT : 'No operations.'}</Empty>
+      ) : (
+        <Table label="Busiest shards" head={['Shard', 'Group', ...figures]}>
+          {top.shards.map(row => (
+            <tr>
+              <th scope="row">
+                <a href={`/shards/${row.shard}`}>{row.shard}</a>
+              </th>
+              <td>
+                <GroupTag gid={owners[row.shard] ?? 0} />
+              </td>
+              {FIGURES.map(name => (
+                <td class="num">{figureText(row[name])}</td>
+              ))}
+            </tr>
+          ))}
+        </Table>
+      )}
+    </Panel>
+  )
+}

@@ -1,0 +1,101 @@
+// The busiest shards and keys of a cluster: the sum of what each node reports at `/v1/top`. Only the replica that
+// serves an operation counts it, so the sum stays right across stale reads, elections and moves.
+
+import * as z from 'zod'
+import { callNode, jsonOf, type NodeCall } from '../../server/client/call-node.ts'
+import { failure } from '../../server/client/connections.ts'
+import { readProblem } from '../../server/client/problem.ts'
+import {
+  addFigures,
+  contentionOf,
+  KEY_WINDOW_SECONDS,
+  type KeyFigures,
+  type KeyReport,
+  operationsOf,
+  type ShardFigures,
+  TOP_LIMIT_MAX,
+  topBy,
+} from '../../server/telemetry/keys/key-report.ts'
+
+export type Top = KeyReport & {
+  /** How many nodes reported. */
+  readonly nodes: number
+  /** The others: their operations are missing from the figures. */
+  readonly missing: readonly { readonly url: string; readonly error: string }[]
+}
+
+export type TopQuery = { readonly limit: number; readonly shard?: number | undefined }
+
+const shardRow = z.object({
+  shard: z.number(),
+  reads: z.number(),
+  writes: z.number(),
+  conflicts: z.number(),
+  lockWaits: z.number(),
+  waiters: z.number(),
+})
+const keyRows = z.array(shardRow.extend({ key: z.string() }))
+const report = z.object({
+  seconds: z.number(),
+  shards: z.array(shardRow),
+  hottest: keyRows,
+  contended: keyRows,
+})
+
+/** Never rejects. */
+export async function readTop(
+  urls: readonly string[],
+  { limit, shard }: TopQuery,
+  call: Omit<NodeCall, 'path'>,
+): Promise<Top> {
+  // A key just below the limit on several nodes may be above it in the sum.
+  const rows = Math.min(2 * limit, TOP_LIMIT_MAX)
+  const path = `/v1/top?limit=${rows}${shard === undefined ? '' : `&shard=${shard}`}`
+  const results = await Promise.all(
+    urls.map(async url => ({ url, found: await readReport(url, { ...call, path }) })),
+  )
+  const reports = results.flatMap(({ found }) => (typeof found === 'string' ? [] : [found]))
+  const missing = results.flatMap(({ url, found }) =>
+    typeof found === 'string' ? [{ url, error: found }] : [],
+  )
+  const shards = sumBy(
+    reports.flatMap(one => one.shards),
+    row => row.shard,
+  )
+  const keys = sumBy(reports.flatMap(keysOf), row => row.key)
+  return {
+    seconds: KEY_WINDOW_SECONDS,
+    shards: topBy(shards, row => operationsOf(row) + row.lockWaits, limit),
+    hottest: topBy(keys, operationsOf, limit),
+    contended: topBy(keys, contentionOf, limit),
+    nodes: reports.length,
+    missing,
+  }
+}
+
+/** The report, or why there is none. */
+async function readReport(url: string, call: NodeCall): Promise<KeyReport | string> {
+  const response = await callNode(url, call)
+  if (response.type === 'failed') return failure(response, false, url).detail
+  if (response.status === 404) return 'it runs a release that does not sample keys'
+  if (response.status !== 200) return readProblem(response.status, response.body).detail
+  return report.safeParse(jsonOf(response.body)).data ?? 'its response is invalid'
+}
+
+/** A key may be in both lists. */
+function keysOf({ hottest, contended }: KeyReport): readonly KeyFigures[] {
+  return [...new Map([...hottest, ...contended].map(row => [row.key, row])).values()]
+}
+
+function sumBy<Row extends ShardFigures>(
+  rows: readonly Row[],
+  idOf: (row: Row) => string | number,
+): readonly Row[] {
+  const sums = new Map<string | number, Row>()
+  for (const row of rows) {
+    const sum = sums.get(idOf(row))
+    if (sum === undefined) sums.set(idOf(row), { ...row })
+    else addFigures(sum, row)
+  }
+  return [...sums.values()]
+}
