@@ -11,6 +11,7 @@ import { keysPage } from './pages/keys.tsx'
 import { overview } from './pages/overview.tsx'
 import { applyAction, planPage, reconfigure } from './pages/reconfigure.tsx'
 import { recoverAction, recoveryPage, reopenAction } from './pages/recovery.tsx'
+import { requestsPage } from './pages/requests.tsx'
 import { runbook } from './pages/runbook.tsx'
 import { createTokenAction, revokeTokenAction, settings } from './pages/settings.tsx'
 import { shardPage, shardsPage } from './pages/shards.tsx'
@@ -21,6 +22,7 @@ import { finishUpgradeAction, upgradePage } from './pages/upgrade.tsx'
 export const PAGES: readonly AnyPage[] = [
   overview,
   timeline,
+  requestsPage,
   reconfigure,
   planPage,
   configs,

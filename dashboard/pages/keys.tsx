@@ -196,6 +196,13 @@ function Found({ model, hasLinks }: Shown) {
       ) : null}
       {found.value === null ? null : <ValueView value={found.value} form={form} />}
       <Place model={model} hasLinks={hasLinks} />
+      {hasLinks ? (
+        <p>
+          <a href={`/requests?key=${encodeURIComponent(key)}`}>
+            Slow and failed requests for this key
+          </a>
+        </p>
+      ) : null}
     </Panel>
   )
 }

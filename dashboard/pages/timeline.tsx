@@ -71,6 +71,7 @@ export const timeline = page<TimelineModel>({
         )}
         <div class="filters">
           <Filters {...model} />
+          <RequestSearch {...model} />
         </div>
         <Ignored fields={model.ignored} />
         <RangeLinks path="/timeline" range={range} kept={filter} />
@@ -135,6 +136,22 @@ function Filters({ range, filter, gids }: TimelineModel) {
         </select>
       </label>
       <button type="submit">Show</button>
+    </form>
+  )
+}
+
+function RequestSearch({ range }: TimelineModel) {
+  return (
+    <form class="row" method="get" action="/requests">
+      <input type="hidden" name="from" value={range.fields.from} />
+      <input type="hidden" name="to" value={range.fields.to} />
+      <label>
+        Key
+        <input name="key" placeholder="any" spellcheck={false} autocomplete="off" />
+      </label>
+      <button class="primary" type="submit">
+        Explain slow requests
+      </button>
     </form>
   )
 }

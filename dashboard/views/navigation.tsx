@@ -12,6 +12,7 @@ const AREAS: readonly Area[] = [
     name: 'Timeline',
     tabs: [
       ['timeline', '/timeline', 'Events'],
+      ['requests', '/requests', 'Slow requests'],
       ['charts', '/charts', 'Metrics'],
     ],
   },

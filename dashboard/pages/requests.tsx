@@ -1,0 +1,245 @@
+// Slow and failed requests by time, key or shard, each with the cause and a link to its replay.
+
+import { shardOfKey } from '../../ops/views/key-shards.ts'
+import { said } from '../model/archive-result.ts'
+import type { ClusterView } from '../model/cluster-reader.ts'
+import { KEY_BYTES_MAX, keyInField, keyOf } from '../model/key-form.ts'
+import { around, type LinkFields, linkTo, rangeOf, type TimeRange } from '../model/time-range.ts'
+import { Missing, type PageContext, page, wholeParam } from '../page.ts'
+import { concerns, type TimelineEvent } from '../recorder/event-log.ts'
+import { keyHashOf } from '../requests/key-hash.ts'
+import { type RequestRow, rowsOf } from '../requests/rows.ts'
+import { EventTable } from '../views/event-table.tsx'
+import { plural, time } from '../views/format.ts'
+import { cut, visible } from '../views/html.ts'
+import { Empty, Notice, Panel, Table, Time } from '../views/layout.tsx'
+import { RangeFields, RangeLinks } from '../views/range-fields.tsx'
+import { Ignored, SearchEnd } from '../views/search-fields.tsx'
+
+type Filter = {
+  readonly key: string | null
+  /** The key's, if there is one. */
+  readonly shard: number | null
+  readonly only: 'slow' | 'failed' | undefined
+  readonly order: 'slowest' | undefined
+}
+
+type Matches = {
+  /** Null: the search was not possible. */
+  readonly requests: readonly RequestRow[] | null
+  readonly next: string | null
+  readonly problem: string | null
+}
+
+type RequestsModel = Matches & {
+  readonly now: number
+  readonly range: TimeRange
+  readonly filter: Filter
+  /** They explain requests that reached no node. */
+  readonly outages: readonly TimelineEvent[]
+}
+
+const LIMIT = 50
+const OUTAGES_SHOWN = 10
+
+export const requestsPage = page<RequestsModel>({
+  path: '/requests',
+  role: 'reader',
+  section: 'requests',
+  title: () => 'Slow and failed requests',
+  async load(context) {
+    const { services, query } = context
+    const view = await services.reader.current()
+    const filter = filterOf(query, view)
+    if (filter instanceof Missing) return filter
+    const now = services.nowMs()
+    const range = rangeOf(query, now, '1h')
+    const owner = view.config?.shards[filter.shard ?? -1] ?? null
+    const outages = services.recorder
+      .events(range.from, range.to)
+      .filter(event => event.kind === 'outage' && concerns(event, owner))
+      .slice(0, OUTAGES_SHOWN)
+    return { now, range, filter, outages, ...(await search(context, view, filter, range)) }
+  },
+  view: model => (
+    <>
+      <h1>Slow and failed requests</h1>
+      <SearchForm {...model} />
+      <Ignored fields={model.range.ignored} />
+      <RangeLinks path="/requests" range={model.range} kept={fieldsOf(model.filter)} />
+      {model.problem === null ? null : <Notice level="warn">{visible(model.problem)}</Notice>}
+      <Requests {...model} />
+      {model.outages.length === 0 ? null : (
+        <Panel title="Outages" note="a request that reached no node has no trace">
+          <EventTable events={model.outages} now={model.now} />
+        </Panel>
+      )}
+    </>
+  ),
+})
+
+function filterOf(query: URLSearchParams, { config }: ClusterView): Filter | Missing {
+  const key = keyOf(query)
+  if (key !== null && typeof key !== 'string') return new Missing(400, key.problem)
+  const last = (config?.shards.length ?? 2 ** 31) - 1
+  const shard = wholeParam(query.get('shard'), 0, last)
+  if (shard === null && query.get('shard'))
+    return new Missing(400, `The shard must be an integer from 0 to ${last}.`)
+  return {
+    key,
+    shard: key !== null && config !== null ? shardOfKey(key, config) : shard,
+    only: (['slow', 'failed'] as const).find(one => one === query.get('only')),
+    order: query.get('order') === 'slowest' ? 'slowest' : undefined,
+  }
+}
+
+async function search(
+  context: PageContext,
+  { nodes, config }: ClusterView,
+  filter: Filter,
+  range: TimeRange,
+): Promise<Matches> {
+  const { services, session, query } = context
+  const { key, shard, only, order } = filter
+  const { archive } = services.clients.of(session.token)
+  const asker = { connections: services.connections, token: session.token }
+  const keyHash = key === null || archive === null ? null : await keyHashOf(key, nodes, asker)
+  const found = await said(archive, client =>
+    client.slowRequests({
+      ...{ only, order, limit: LIMIT, from: range.from },
+      // Without an end, nodes whose clocks are ahead are included.
+      to: range.fields.to === '' ? undefined : range.to,
+      shard: shard ?? undefined,
+      keyHash: keyHash ?? undefined,
+      before: query.get('before') || undefined,
+    }),
+  )
+  if (archive === null || found.value === null) {
+    const problem =
+      found.problem ?? 'The archive is of an earlier release: upgrade it to search requests.'
+    return { requests: null, next: null, problem }
+  }
+  const { requests, next, isPartial } = found.value
+  const problems = [
+    key !== null &&
+      keyHash === null &&
+      `No node returned the hash of this key, so requests for other keys${shard === null ? '' : ' of its shard'} are listed too.`,
+    isPartial && 'The search ran out of time, so there may be more: choose a shorter range.',
+  ]
+  const events = services.recorder.events(range.from)
+  return {
+    requests: await rowsOf(requests, { archive, nodes, owners: config?.shards, events }),
+    next,
+    problem: problems.filter(Boolean).join(' ') || null,
+  }
+}
+
+function fieldsOf({ key, shard, only, order }: Filter): LinkFields {
+  return { key, shard: key === null ? shard : null, only: only ?? null, order: order ?? null }
+}
+
+function SearchForm({ filter, range }: RequestsModel) {
+  const { text, isEncoded } = keyInField(filter.key ?? '')
+  return (
+    <form class="row" method="get" action="/requests">
+      <label class="grow">
+        {isEncoded ? 'Key, percent-encoded' : 'Key'}
+        <input
+          name="key"
+          value={text}
+          maxlength={3 * KEY_BYTES_MAX}
+          placeholder="any"
+          spellcheck={false}
+          autocomplete="off"
+        />
+      </label>
+      {isEncoded ? <input type="hidden" name="keyAs" value="url" /> : null}
+      <label>
+        Or shard
+        <input name="shard" size={5} inputmode="numeric" value={fieldsOf(filter).shard ?? ''} />
+      </label>
+      <RangeFields range={range} />
+      <label>
+        Result
+        <select name="only">
+          <option value="">slow or failed</option>
+          {['slow', 'failed'].map(only => (
+            <option value={only} selected={only === filter.only}>
+              {only}
+            </option>
+          ))}
+        </select>
+      </label>
+      <SearchEnd fields={{ order: filter.order }} />
+    </form>
+  )
+}
+
+function Requests({ requests, next, filter, range }: RequestsModel) {
+  if (requests === null) return null
+  return (
+    <Panel
+      title={filter.order === 'slowest' ? 'Slowest first' : 'Newest first'}
+      note={filter.shard === null ? undefined : `shard ${filter.shard}`}
+    >
+      {requests.length === 0 ? (
+        <Empty>
+          None found. Each node traces up to 100 requests per second that fail or take longer than
+          its --trace-slow-ms (250 by default).
+        </Empty>
+      ) : (
+        <div class="stacked">
+          <Table
+            label="Requests"
+            head={['Start (UTC)', 'Request', 'Result', 'Where the time went', 'Open']}
+          >
+            {requests.map(row => (
+              <Row row={row} isByKey={filter.key !== null} />
+            ))}
+          </Table>
+        </div>
+      )}
+      {next === null ? null : (
+        <p>
+          <a href={linkTo('/requests', { ...fieldsOf(filter), ...range.fields, before: next })}>
+            More
+          </a>
+        </p>
+      )}
+    </Panel>
+  )
+}
+
+function Row({ row, isByKey }: { readonly row: RequestRow; readonly isByKey: boolean }) {
+  const { at, micros, op, keys, node, gid, isFailed, replay, finding } = row
+  const name = op === 'atomic' ? 'transaction' : visible(cut(op, 20))
+  return (
+    <tr>
+      <td>
+        <a href={linkTo('/timeline', { gid, ...around(at, at + micros / 1000) })}>
+          <Time ms={at} text={time(at).slice(5)} />
+        </a>
+      </td>
+      <td>
+        {keys === null ? name : `${name} of ${plural(keys, 'key')}`}{' '}
+        <span class="dim">{`at ${visible(cut(node, 40))}`}</span>
+      </td>
+      <td class={isFailed ? 'bad' : 'warn'}>{isFailed ? 'failed' : 'slow'}</td>
+      <td class="wrap">
+        <p>
+          <b>{visible(cut(row.sentence, 300))}</b>
+        </p>
+        {finding === null ? null : <p class="dim">{`At that time: ${visible(finding)}`}</p>}
+        {isByKey && !row.hasKeyHashes ? (
+          <p class="dim">It used this key’s shard; its keys were not traced.</p>
+        ) : null}
+      </td>
+      <td>
+        <p>
+          {replay === null ? null : <a href={replay}>Replay</a>}{' '}
+          <a href={`/traces/${encodeURIComponent(row.traceId)}`}>Trace</a>
+        </p>
+      </td>
+    </tr>
+  )
+}
