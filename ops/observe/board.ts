@@ -47,8 +47,8 @@ export type Panel = {
   readonly badFrom?: number
   /** For numbers that are better the higher they are: red below the first, yellow below the second. */
   readonly goodFrom?: readonly [warn: number, good: number]
-  /** Zero is bad news here, so a series that is always zero stays in the legend. */
-  readonly isZeroBad?: true
+  /** Zero is worth seeing here, so a series that is always zero stays in the legend. */
+  readonly keepsZeros?: true
   /** For tiles: shown instead of "no data". */
   readonly emptyText?: string
   /** For tables: the labels, from left to right. */

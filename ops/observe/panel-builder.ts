@@ -122,7 +122,7 @@ function lines(panel: Panel): timeseries.PanelBuilder {
         .mode(common.TooltipDisplayMode.Multi)
         .sort(common.SortOrder.Descending),
     )
-  if (!panel.isZeroBad) builder.withOverride(WITHOUT_ZEROS)
+  if (!panel.keepsZeros) builder.withOverride(WITHOUT_ZEROS)
   if (!hasLimits(panel)) return builder
   const dashed = common.GraphThresholdsStyleMode.Dashed
   return builder.thresholdsStyle(new common.GraphThresholdsStyleConfigBuilder().mode(dashed))

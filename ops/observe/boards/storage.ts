@@ -93,7 +93,7 @@ const log: readonly Panel[] = [
   {
     kind: 'lines',
     title: 'Free disk space',
-    isZeroBad: true,
+    keepsZeros: true,
     description: 'Free share of the disk with the data directory. Replicas may share a disk.',
     unit: 'ratio',
     width: 8,
