@@ -54,6 +54,70 @@ inhibit_rules:
   - source_matchers: ['alertname =~ "ShardglassArchiveDown"']
     target_matchers: ['alertname =~ "ShardglassSpansLost|ShardglassArchiveSilent"']
     equal: [cluster]
+  # A corrupt replica stops, and rejoins as a learner.
+  - source_matchers: ['alertname =~ "ShardglassReplicaCorrupt"']
+    target_matchers: ['alertname =~ "ShardglassReplicaDown|ShardglassReplicaNotReady|ShardglassReplicaHasNoVote|ShardglassRestarting"']
+    equal: [cluster, role, group, replica]
+  # Its group finds the difference, and is one voter short meanwhile.
+  - source_matchers: ['alertname =~ "ShardglassReplicaCorrupt"']
+    target_matchers: ['alertname =~ "ShardglassStatesDiffer|ShardglassOneFailureFromLoss|ShardglassReplicaLagging|ShardglassReplicaSilent"']
+    equal: [cluster, role, group]
+  # A learner is not ready.
+  - source_matchers: ['alertname =~ "ShardglassReplicaHasNoVote"']
+    target_matchers: ['alertname =~ "ShardglassReplicaNotReady"']
+    equal: [cluster, role, group, replica]
+  # A learner is behind, and does not count towards fault tolerance.
+  - source_matchers: ['alertname =~ "ShardglassReplicaHasNoVote"']
+    target_matchers: ['alertname =~ "ShardglassOneFailureFromLoss|ShardglassReplicaLagging"']
+    equal: [cluster, role, group]
+  # A replica that is cut off from its leader falls behind.
+  - source_matchers: ['alertname =~ "ShardglassReplicaSilent"']
+    target_matchers: ['alertname =~ "ShardglassReplicaLagging|ShardglassReplicaNotReady"']
+    equal: [cluster, role, group]
+  # Everything that a frozen process times appears slow.
+  - source_matchers: ['alertname =~ "ShardglassProcessFrozen"']
+    target_matchers: ['alertname =~ "ShardglassDiskSlow|ShardglassFsyncSlow|ShardglassProcessorStarved|ShardglassEventLoopSaturated|ShardglassApplyBehind|ShardglassReplicaNotReady|ShardglassSpansLost"']
+    equal: [cluster, role, group, replica]
+  # A slow disk also has slow outliers, and delays its replica.
+  - source_matchers: ['alertname =~ "ShardglassDiskSlow"']
+    target_matchers: ['alertname =~ "ShardglassFsyncSlow|ShardglassStoreBehind|ShardglassReplicaNotReady|ShardglassProcessorStarved"']
+    equal: [cluster, role, group, replica]
+  # A replica that stalls falls behind and loses its leadership.
+  - source_matchers: ['alertname =~ "ShardglassProcessFrozen|ShardglassDiskSlow|ShardglassDiskFull"']
+    target_matchers: ['alertname =~ "ShardglassPeerSlow|ShardglassReplicaLagging|ShardglassReplicaSilent|ShardglassLeaderFlapping|ShardglassTwoLeaders|ShardglassDuellingProposers|ShardglassOverloaded"']
+    equal: [cluster, role, group]
+  # Requests that depend on a failed or stalled replica are slow, or time out.
+  - source_matchers: ['alertname =~ "ShardglassProcessFrozen|ShardglassDiskSlow|ShardglassReplicaDown"']
+    target_matchers: ['alertname =~ "ShardglassErrorBudgetBurns|ShardglassErrorBudgetLeaks|ShardglassSlowRequests"']
+    equal: [cluster]
+  # Requests are refused while space or data is missing.
+  - source_matchers: ['alertname =~ "ShardglassDiskFull|ShardglassDataMissing|ShardglassRecoveryStuck"']
+    target_matchers: ['alertname =~ "ShardglassErrorBudgetBurnsFast|ShardglassErrorBudgetBurns|ShardglassErrorBudgetLeaks"']
+    equal: [cluster]
+  # A group that lacks its data serves no shards and follows no configuration.
+  - source_matchers: ['alertname =~ "ShardglassDataMissing|ShardglassRecoveryStuck"']
+    target_matchers: ['alertname =~ "ShardglassShardNoOwner|ShardglassConfigBehind|ShardglassHandoffStuck|ShardglassMasterUnreachable"']
+    equal: [cluster]
+  # Time spent waiting for a CPU counts as busy.
+  - source_matchers: ['alertname =~ "ShardglassProcessorStarved"']
+    target_matchers: ['alertname =~ "ShardglassEventLoopSaturated"']
+    equal: [cluster]
+  # Retries make the keys of a contended transaction hot.
+  - source_matchers: ['alertname =~ "ShardglassContendedKey"']
+    target_matchers: ['alertname =~ "ShardglassHotKey"']
+    equal: [cluster]
+  # One key can saturate its group.
+  - source_matchers: ['alertname =~ "ShardglassHotKey|ShardglassContendedKey"']
+    target_matchers: ['alertname =~ "ShardglassOverloaded|ShardglassEventLoopSaturated"']
+    equal: [cluster, role, group]
+  # Requests for such a key queue, and some time out.
+  - source_matchers: ['alertname =~ "ShardglassHotKey|ShardglassContendedKey"']
+    target_matchers: ['alertname =~ "ShardglassErrorBudgetBurns|ShardglassErrorBudgetLeaks|ShardglassSlowRequests"']
+    equal: [cluster]
+  # Transactions keep their locks while one of their groups is unavailable.
+  - source_matchers: ['alertname =~ "ShardglassQuorumLost|ShardglassNoLeader"']
+    target_matchers: ['alertname =~ "ShardglassContendedKey"']
+    equal: [cluster]
   # The same errors, over a longer window.
   - source_matchers: ['alertname =~ "ShardglassErrorBudgetBurnsFast"']
     target_matchers: ['alertname =~ "ShardglassErrorBudgetBurns|ShardglassErrorBudgetLeaks|ShardglassOverloaded"']

@@ -11,6 +11,7 @@ groups:
         annotations:
           summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} is down"
           description: "Prometheus cannot scrape the replica. Its group stays available while a majority is up; clients see one short pause if it was the leader."
+          action: "Read the end of its log, then start it again with its data directory."
           panel: "overview: Replicas that are down"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassreplicadown"
       - alert: ShardglassNoTargets
@@ -20,8 +21,9 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "Prometheus knows no shardmaster"
+          summary: "No shardmaster was discovered"
           description: "Service discovery returns no targets, so no other alert can fire."
+          action: "Check the addresses, token and CA that are used for discovery."
           panel: "overview: Replicas that are down"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassnotargets"
       - alert: ShardglassOneFailureFromLoss
@@ -33,28 +35,31 @@ groups:
         annotations:
           summary: "{{ $labels.role }} {{ $labels.group }} is one failure away from losing quorum"
           description: "The next voter failure will make the group unavailable. No data has been lost."
+          action: "Restore the missing voter, and restart no other replica until then."
           panel: "overview: Fault tolerance of the weakest group"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassonefailurefromloss"
       - alert: ShardglassQuorumLost
         expr: |
-          group:shardglass_failures_survived:min < 0
+          group:shardglass_failures_survived:min < 0 unless on (cluster, role, group) shardglass_paxos_is_ready == 1
         for: 15s
         labels:
           severity: critical
         annotations:
           summary: "{{ $labels.role }} {{ $labels.group }} has lost quorum"
           description: "Fewer than a majority of voters are up. The group cannot serve linearizable reads or writes. Acknowledged writes remain on disk."
+          action: "Start a majority of its replicas with their data directories."
           panel: "overview: Fault tolerance of the weakest group"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassquorumlost"
       - alert: ShardglassNoLeader
         expr: |
-          max by (cluster, role, group) (shardglass_paxos_is_leader) == 0 unless on (cluster, role, group) group:shardglass_left:max
+          max by (cluster, role, group) (shardglass_paxos_is_leader) == 0 unless on (cluster, role, group) shardglass_paxos_is_ready == 1 unless on (cluster, role, group) group:shardglass_left:max
         for: 10s
         labels:
           severity: critical
         annotations:
           summary: "{{ $labels.role }} {{ $labels.group }} has no leader"
           description: "An election normally takes about a second. If none succeeds, the group has no quorum or its replicas cannot reach each other."
+          action: "Check the network between its replicas, and their disks."
           panel: "paxos: Leader by replica"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassnoleader"
       - alert: ShardglassTwoLeaders
@@ -66,6 +71,7 @@ groups:
         annotations:
           summary: "{{ $labels.role }} {{ $labels.group }}: {{ $value }} replicas claim to be the leader"
           description: "This is safe, because only one holds promises from a majority, but the old leader should have stepped down within an election timeout."
+          action: "Restart the one with the lower ballot."
           panel: "paxos: Leader by replica"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglasstwoleaders"
       - alert: ShardglassLeaderFlapping
@@ -77,6 +83,7 @@ groups:
         annotations:
           summary: "{{ $labels.role }} {{ $labels.group }} changed its leader {{ $value | humanize }} times"
           description: "At least four leader changes in 15 minutes, each pausing requests for about a second. Usual causes are a slow disk, a saturated process or an unreliable network."
+          action: "Look for a slow disk, a busy process or an unreliable network in that group."
           panel: "paxos: Elections and leader changes"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassleaderflapping"
       - alert: ShardglassReplicaNotReady
@@ -88,30 +95,45 @@ groups:
         annotations:
           summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} is up but not ready"
           description: "It has no leader or has not caught up; /readyz returns 503."
+          action: "Wait if shardctl status shows it catching up; otherwise check its network."
           panel: "paxos: Readiness and voter status"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassreplicanotready"
       - alert: ShardglassReplicaHasNoVote
         expr: |
-          shardglass_paxos_is_voter == 0 unless on (cluster, role, group) group:shardglass_left:max
+          (shardglass_paxos_is_voter or 0 * (up{role=~"shardmaster|shardkv"} == 1)) == 0 unless on (cluster, role, group) group:shardglass_left:max
         for: 300s
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} is not a voter"
+          summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} is a learner and does not vote yet"
           description: "Either its group is still bootstrapping, or the replica is a learner (new, or restarted without data) and will be promoted once it has caught up."
+          action: "Follow its progress with shardctl members, and stop no other replica meanwhile."
           panel: "paxos: Readiness and voter status"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassreplicahasnovote"
   - name: shardglass-replicas
     rules:
-      - alert: ShardglassStatesDiffer
+      - alert: ShardglassReplicaCorrupt
         expr: |
-          sum by (cluster, role, group) (increase(shardglass_state_comparisons_total{result!="equal"}[15m])) > 0
+          count by (cluster, role, group, replica) (label_replace(max by (cluster, role, group, peer) (shardglass_state_is_diverged) == 1, "replica", "$1", "peer", "(.+)") or (shardglass_store_quarantine_age_seconds >= 0) < 86400)
         for: 0s
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.role }} {{ $labels.group }}: replica states have diverged"
+          summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} had a corrupt store, which differed from the majority and was quarantined"
+          description: "It copies the state of its group when it restarts. The other replicas agree, but its disk or memory may be faulty."
+          action: "Restart it if it is down, test its disk and memory, then delete store-differed-* in its data directory."
+          panel: "runtime-and-tracing: Corrupt replicas"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglassreplicacorrupt"
+      - alert: ShardglassStatesDiffer
+        expr: |
+          sum by (cluster, role, group) (increase(shardglass_state_comparisons_total{result!="equal"}[15m])) > 0 or min by (cluster, role, group) (shardglass_state_mismatch_age_seconds >= 0) < 900
+        for: 0s
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.role }} {{ $labels.group }}: replica states diverged in the last 15 minutes"
           description: "Replicas applied the same log but reached different states, which points to a faulty disk, memory or build. If a majority agrees, the divergent replica stops and rejoins as a learner."
+          action: "Find statesCompared in the log of its leader. If no majority agrees, copy all data directories before any restart."
           panel: "paxos: Consistency checks"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassstatesdiffer"
       - alert: ShardglassReplicaLagging
@@ -123,6 +145,7 @@ groups:
         annotations:
           summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.peer }} is {{ $value }} slots behind"
           description: "Reported by the leader. The replica must catch up from the log, or from a snapshot if the log has been truncated."
+          action: "Wait if the lag shrinks; otherwise check its disk, CPU and network."
           panel: "paxos: Replication lag"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassreplicalagging"
       - alert: ShardglassReplicaSilent
@@ -134,6 +157,7 @@ groups:
         annotations:
           summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.peer }} is not responding to its leader"
           description: "No response for {{ $value | humanizeDuration }}. If ReplicaDown is not firing, the network between them is broken or the process is suspended."
+          action: "Check the firewall, certificates and peer token between the two."
           panel: "paxos: Time since last follower response"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassreplicasilent"
       - alert: ShardglassApplyBehind
@@ -145,17 +169,19 @@ groups:
         annotations:
           summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} applies too slowly"
           description: "{{ $value }} slots are decided but not yet applied. Reads on this replica wait for them."
+          action: "Give it more CPU, or move shards away."
           panel: "paxos: Apply backlog"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassapplybehind"
       - alert: ShardglassPeerSlow
         expr: |
-          histogram_quantile(0.99, sum by (cluster, role, group, peer, le) (rate(shardglass_paxos_peer_answer_seconds_bucket[5m]))) > 0.15 unless on (cluster, role, group) group:shardglass_left:max
+          (histogram_quantile(0.99, sum by (cluster, role, group, peer, le) (rate(shardglass_paxos_peer_answer_seconds_bucket[5m]))) unless on (cluster, role, group, peer) label_replace(shardglass_paxos_is_leader == 1, "peer", "$1", "replica", "(.+)")) > 0.15 unless on (cluster, role, group) group:shardglass_left:max
         for: 300s
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.peer }} accepts slowly"
-          description: "Its p99 accept latency is {{ $value | humanizeDuration }}. Writes are slow whenever the quorum depends on it."
+          summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.peer }} has a p99 accept latency of {{ $value | humanizeDuration }}"
+          description: "Writes are slow whenever the quorum depends on it. The histogram ends at 409.6 ms, so that value is a lower bound."
+          action: "Check its disk and its network."
           panel: "paxos: Accept latency by acceptor"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglasspeerslow"
       - alert: ShardglassDuellingProposers
@@ -167,6 +193,7 @@ groups:
         annotations:
           summary: "{{ $labels.role }} {{ $labels.group }}: proposals are being rejected"
           description: "{{ $value | humanize }} prepares and accepts per second were rejected because of a higher ballot: two replicas are competing for leadership."
+          action: "Restart one of the replicas that compete for leadership."
           panel: "paxos: Rejected Paxos messages"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassduellingproposers"
   - name: shardglass-releases
@@ -178,19 +205,21 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Replicas of {{ $labels.cluster }} have run different releases for a day"
-          description: "A rolling upgrade is incomplete. All keys are served, but new features stay disabled until every replica is upgraded."
+          summary: "Replicas of {{ $labels.cluster }} run different releases"
+          description: "A rolling upgrade has been incomplete for a day. All keys are served, but new features stay disabled until every replica is upgraded."
+          action: "Run shardctl upgrade for the next step."
           panel: "overview: Cluster version by replica"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassreleasesdiffer"
       - alert: ShardglassReleaseTooOld
         expr: |
-          sum by (cluster) (increase(shardglass_transport_failures_total{reason="tooOld"}[10m])) > 0
+          sum by (cluster) (increase(shardglass_transport_failures_total{reason="tooOld"}[10m])) > 0 or min by (cluster) (shardglass_rules_newest or 0 * shardglass_paxos_is_voter) < max by (cluster) (shardglass_rules_current)
         for: 0s
         labels:
           severity: warning
         annotations:
           summary: "A replica of {{ $labels.cluster }} is being rejected: its release is too old"
           description: "It does not support the active cluster version. Its group continues without it and tolerates one failure fewer."
+          action: "Restart it on the release of the others; shardctl upgrade names it."
           panel: "overview: Cluster version by replica"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassreleasetooold"
   - name: shardglass-clients
@@ -204,6 +233,7 @@ groups:
         annotations:
           summary: "Cluster {{ $labels.cluster }} is failing {{ $value | humanizePercentage }} of its requests"
           description: "At this rate the monthly error budget (0.1 % of requests) is exhausted in two days. Measured over both 1 hour and 5 minutes."
+          action: "Look up the error codes of the failed requests in the runbook."
           panel: "overview: Error rate"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglasserrorbudgetburnsfast"
       - alert: ShardglassErrorBudgetBurns
@@ -213,8 +243,9 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Cluster {{ $labels.cluster }} failed {{ $value | humanizePercentage }} of its requests over six hours"
+          summary: "Cluster {{ $labels.cluster }} failed {{ $value | humanizePercentage }} of its recent requests"
           description: "At this rate the monthly error budget is exhausted in five days. Measured over both 6 hours and 30 minutes."
+          action: "Find out when the errors began, and what changed then."
           panel: "overview: Error rate"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglasserrorbudgetburns"
       - alert: ShardglassErrorBudgetLeaks
@@ -226,6 +257,7 @@ groups:
         annotations:
           summary: "Cluster {{ $labels.cluster }} is on course to exceed its error budget"
           description: "Over three days it failed {{ $value | humanizePercentage }} of its requests, above the budget of 0.1 %."
+          action: "Look for a recurring cause, such as elections or nightly load."
           panel: "overview: Error rate"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglasserrorbudgetleaks"
       - alert: ShardglassSlowRequests
@@ -237,6 +269,7 @@ groups:
         annotations:
           summary: "The p99 latency of {{ $labels.op }} is {{ $value | humanizeDuration }}"
           description: "The threshold is 0.25 s. Instance latency by phase shows whether the time goes to a disk, a peer or the queue."
+          action: "Run shardctl trace slow to see where the time goes."
           panel: "overview: Latency by operation"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassslowrequests"
       - alert: ShardglassOverloaded
@@ -248,10 +281,23 @@ groups:
         annotations:
           summary: "{{ $labels.role }} {{ $labels.group }} is overloaded and rejecting requests"
           description: "{{ $value | humanize }} requests per second are rejected without taking effect."
+          action: "Run shardctl balance --by load, or add a group."
           panel: "overview: Errors by code"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassoverloaded"
   - name: shardglass-processes
     rules:
+      - alert: ShardglassProcessFrozen
+        expr: |
+          shardglass_event_loop_frozen_ratio > 0.4 unless on (cluster, role, group) group:shardglass_left:max
+        for: 30s
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} was frozen for at least {{ $value | humanizePercentage }} of the last 15 s"
+          description: "It neither ran nor waited for a CPU. It responds in between, but requests are slow whenever they depend on it."
+          action: "Find what pauses it (SIGSTOP, a debugger, swapping, the hypervisor), or replace it."
+          panel: "runtime-and-tracing: Time frozen"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglassprocessfrozen"
       - alert: ShardglassEventLoopSaturated
         expr: |
           shardglass_event_loop_utilization_ratio > 0.95
@@ -261,6 +307,7 @@ groups:
         annotations:
           summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} has a saturated event loop"
           description: "Its event loop is busy {{ $value | humanizePercentage }} of the time. All work is delayed, and its peers may soon consider it down."
+          action: "Give it more CPU, or move shards away."
           panel: "runtime-and-tracing: Event loop utilization"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglasseventloopsaturated"
       - alert: ShardglassProcessorStarved
@@ -270,8 +317,9 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} is starved of CPU"
-          description: "Its p90 event loop lag is {{ $value | humanizeDuration }}. Other processes are using the CPU, which makes its disk, peers and clients appear slow."
+          summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} is starved of CPU, with a p90 event loop lag of {{ $value | humanizeDuration }}"
+          description: "Other processes are using the CPU, which makes its disk, peers and clients appear slow."
+          action: "Move other work off that machine, or add cores."
           panel: "runtime-and-tracing: Event loop lag"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassprocessorstarved"
       - alert: ShardglassRestarting
@@ -283,6 +331,7 @@ groups:
         annotations:
           summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} restarted {{ $value }} times in 15 minutes"
           description: "The process is in a crash loop. It exits deliberately on a failed invariant, a corrupt WAL or an invalid configuration, and logs the reason."
+          action: "Read the end of its log for the reason."
           panel: "runtime-and-tracing: Uptime"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassrestarting"
       - alert: ShardglassFileDescriptors
@@ -294,6 +343,7 @@ groups:
         annotations:
           summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} has {{ $value | humanizePercentage }} of its file descriptors in use"
           description: "At the limit it cannot accept connections or open WAL segments."
+          action: "Make clients reuse connections, then raise ulimit -n."
           panel: "runtime-and-tracing: Open files and connections"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassfiledescriptors"
       - alert: ShardglassCertificateExpiring
@@ -305,10 +355,23 @@ groups:
         annotations:
           summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }}: its {{ $labels.certificate }} certificate expires in {{ $value | humanizeDuration }}"
           description: "Once it has expired, no client or peer can connect, and the process cannot restart."
+          action: "Renew it; no restart is needed."
           panel: "runtime-and-tracing: Certificate expiry"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglasscertificateexpiring"
   - name: shardglass-disks
     rules:
+      - alert: ShardglassDiskSlow
+        expr: |
+          shardglass_wal_sync_median_seconds > 0.1 unless on (cluster, role, group) group:shardglass_left:max
+        for: 30s
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} has a slow disk: the median fsync takes {{ $value | humanizeDuration }}"
+          description: "The threshold is 0.1 s. Writes are slow whenever the quorum depends on this replica."
+          action: "Stop what else uses that disk, or replace it."
+          panel: "runtime-and-tracing: Median of recent fsyncs"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglassdiskslow"
       - alert: ShardglassFsyncSlow
         expr: |
           histogram_quantile(0.99, sum by (cluster, role, group, replica, le) (rate(shardglass_wal_sync_duration_seconds_bucket[5m]))) > 0.1
@@ -320,6 +383,7 @@ groups:
         annotations:
           summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }}: p99 fsync latency is {{ $value | humanizeDuration }}"
           description: "The threshold is 0.1 s. Every write waits for a quorum of disks; a leader whose disk stalls steps down."
+          action: "Find what else uses that disk."
           panel: "storage: WAL fsync latency"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassfsyncslow"
       - alert: ShardglassDiskFull
@@ -331,6 +395,7 @@ groups:
         annotations:
           summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }}: its disk is full"
           description: "At most the reserve is left. Unless a majority of its group has space, writes that add data get 507; reads and deletes continue."
+          action: "Free or add space, delete keys, or move shards away."
           panel: "storage: Disk full"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassdiskfull"
       - alert: ShardglassWritesMayBeLost
@@ -342,6 +407,7 @@ groups:
         annotations:
           summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }}: acknowledged writes may be lost"
           description: "While this replica was away, its group continued with one that was restored from a snapshot. This replica has quarantined its data, which may hold the only copy of those writes."
+          action: "Read the directory that shardctl status names with shardctl export --dir, then remove it."
           panel: "storage: Possibly lost writes"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglasswritesmaybelost"
       - alert: ShardglassDiskFilling
@@ -358,6 +424,7 @@ groups:
         annotations:
           summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }}: {{ $value | humanizePercentage }} of its disk is free"
           description: "Less than 10 % is free, or less than 40 % is free and the disk will fill within four hours at the rate of the last hour."
+          action: "Add space, or move shards away."
           panel: "storage: Free disk space"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassdiskfilling"
       - alert: ShardglassStoreBehind
@@ -369,6 +436,7 @@ groups:
         annotations:
           summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }}: the store is {{ $value }} slots behind the log"
           description: "Changes are in memory and in the WAL but are not being flushed to the store. The WAL cannot be truncated, and a restart would be slow."
+          action: "Reduce the write load, or use a faster disk."
           panel: "storage: Store flush backlog"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassstorebehind"
   - name: shardglass-shards
@@ -382,6 +450,7 @@ groups:
         annotations:
           summary: "Shard {{ $labels.shard }} is served by {{ $value }} groups"
           description: "This must never happen: the source freezes a shard before the destination serves it. A partitioned leader may claim the shard only until it steps down."
+          action: "Stop the group with the older configuration, keep its data and report a bug."
           panel: "shards-and-handoff: Groups serving each shard"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassshardtwoowners"
       - alert: ShardglassShardNoOwner
@@ -393,17 +462,19 @@ groups:
         annotations:
           summary: "No group serves shard {{ $labels.shard }}"
           description: "Its keys cannot be read or written. Its group is down, its handoff is stuck, or it is unassigned."
+          action: "Run shardctl trace handoff {{ $labels.shard }} to see where it is."
           panel: "shards-and-handoff: Groups serving each shard"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassshardnoowner"
       - alert: ShardglassHandoffStuck
         expr: |
-          max by (cluster, group) (shardglass_handoff_oldest_age_seconds) > 60 unless on (cluster) (sum by (cluster) (increase(shardglass_handoff_bytes_total{direction="in"}[1m])) > 0 or sum by (cluster) (increase(shardglass_handoffs_total{direction="in"}[1m])) > 0)
-        for: 15s
+          max by (cluster, group) (shardglass_handoff_oldest_age_seconds unless shardglass_paxos_is_leader == 0) > 20 unless on (cluster) ((shardglass_handoff_arrival_age_seconds >= 0) < 20 or sum by (cluster) (increase(shardglass_handoff_bytes_total{direction="in"}[1m]) unless on (cluster, group, replica) shardglass_handoff_arrival_age_seconds) > 0 or sum by (cluster) (increase(shardglass_handoffs_total{direction="in"}[1m]) unless on (cluster, group, replica) shardglass_handoff_arrival_age_seconds) > 0)
+        for: 40s
         labels:
           severity: critical
         annotations:
           summary: "Group {{ $labels.group }}: a handoff has been running for {{ $value | humanizeDuration }} and is making no progress"
           description: "Usually the other group has no quorum or is unreachable. No data is lost: the source keeps the shard until the destination has it. A move to a group that will not come can be cancelled."
+          action: "Check the network and addresses between the groups, or undo the move with shardctl cancel."
           panel: "shards-and-handoff: Age of the oldest handoff"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglasshandoffstuck"
       - alert: ShardglassMovedShardDiffers
@@ -415,6 +486,7 @@ groups:
         annotations:
           summary: "Group {{ $labels.group }} handed off shards whose copies differ at the destination"
           description: "The destination serves its copy. The source keeps its own copy of {{ $value }} shards until they are moved back."
+          action: "Copy the data directories of that group before you move those shards again."
           panel: "shards-and-handoff: Shards by phase"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassmovedsharddiffers"
       - alert: ShardglassShardsLost
@@ -426,6 +498,7 @@ groups:
         annotations:
           summary: "Group {{ $labels.group }} has {{ $value }} lost shards"
           description: "No group has their data. Requests for their keys fail until an operator reopens them."
+          action: "Restore them from a backup, or start them empty with shardctl reopen."
           panel: "shards-and-handoff: Lost and suspended shards"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassshardslost"
       - alert: ShardglassRecoveryStuck
@@ -437,17 +510,19 @@ groups:
         annotations:
           summary: "Group {{ $labels.group }} has not reconciled {{ $value }} shards after a recovery"
           description: "They are not served. The group waits for the shardmasters or for another group, or its log was replaced."
+          action: "Start or recover the group that it waits for; shardctl status names it."
           panel: "shards-and-handoff: Lost and suspended shards"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassrecoverystuck"
       - alert: ShardglassConfigBehind
         expr: |
-          max by (cluster) (shardglass_master_config_number) - on (cluster) group_right () max by (cluster, group) (shardglass_config_number) > 0 unless on (cluster, group) group:shardglass_left:max unless on (cluster) (sum by (cluster) (increase(shardglass_handoff_bytes_total{direction="in"}[1m])) > 0 or sum by (cluster) (increase(shardglass_handoffs_total{direction="in"}[1m])) > 0)
+          max by (cluster) (shardglass_master_config_number) - on (cluster) group_right () max by (cluster, group) (shardglass_config_number) > 0 unless on (cluster, group) group:shardglass_left:max unless on (cluster) ((shardglass_handoff_arrival_age_seconds >= 0) < 20 or sum by (cluster) (increase(shardglass_handoff_bytes_total{direction="in"}[1m]) unless on (cluster, group, replica) shardglass_handoff_arrival_age_seconds) > 0 or sum by (cluster) (increase(shardglass_handoffs_total{direction="in"}[1m]) unless on (cluster, group, replica) shardglass_handoff_arrival_age_seconds) > 0)
         for: 120s
         labels:
           severity: critical
         annotations:
           summary: "Group {{ $labels.group }} is {{ $value }} configurations behind"
           description: "It has not adopted the newest configuration: it is waiting for shards from an earlier one, has no quorum, or cannot reach a shardmaster."
+          action: "Check that it reaches the shardmasters and the groups that it awaits shards from."
           panel: "shards-and-handoff: Configuration by group"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassconfigbehind"
       - alert: ShardglassDataMissing
@@ -459,6 +534,7 @@ groups:
         annotations:
           summary: "{{ $labels.role }} {{ $labels.group }} runs without its data"
           description: "It started on empty or outdated directories. Check that its volumes are mounted before you recover it."
+          action: "Mount its data directories. If they are lost, run shardctl recover {{ $labels.group }}."
           panel: "shards-and-handoff: Groups without their data"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassdatamissing"
       - alert: ShardglassMasterUnreachable
@@ -470,6 +546,7 @@ groups:
         annotations:
           summary: "Group {{ $labels.group }} cannot reach any shardmaster"
           description: "No response for {{ $value | humanizeDuration }}. The group keeps serving its shards but sees no configuration changes."
+          action: "Check the network to the shardmasters, and the --shardmasters flag of its nodes."
           panel: "shards-and-handoff: Time since last shardmaster response"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassmasterunreachable"
       - alert: ShardglassShardsUnassigned
@@ -481,6 +558,7 @@ groups:
         annotations:
           summary: "{{ $value }} shards belong to no group"
           description: "All groups have left. The last owners keep the data frozen until a group joins."
+          action: "Add a group with shardctl join."
           panel: "shards-and-handoff: Shards per group"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassshardsunassigned"
       - alert: ShardglassUnbalanced
@@ -492,8 +570,35 @@ groups:
         annotations:
           summary: "Shard counts per group differ by {{ $value }}"
           description: "Shards were moved manually. The next join or leave rebalances unpinned shards."
+          action: "The next join or leave rebalances unpinned shards."
           panel: "shards-and-handoff: Group count and shard imbalance"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassunbalanced"
+  - name: shardglass-keys
+    rules:
+      - alert: ShardglassContendedKey
+        expr: |
+          max by (cluster, role, group) (shardglass_contended_key_shard and (shardglass_contended_key_conflicts_per_second >= 10 or shardglass_contended_key_waiters >= 2))
+        for: 300s
+        labels:
+          severity: warning
+        annotations:
+          summary: "Group {{ $labels.group }} has a contended key in shard {{ $value }}: its writers conflict or queue for its lock"
+          description: "Conditional writes and transactions on that key are retried or wait for each other."
+          action: "Find it with shardctl top --shard {{ $value }}; then use add, split the key, or take a lock."
+          panel: "shards-and-handoff: Conflicts"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglasscontendedkey"
+      - alert: ShardglassHotKey
+        expr: |
+          max by (cluster, role, group) (shardglass_hot_key_shard and shardglass_hot_key_operations_per_second >= 200 and shardglass_hot_key_load_ratio >= 0.5)
+        for: 300s
+        labels:
+          severity: warning
+        annotations:
+          summary: "Group {{ $labels.group }} has a hot key in shard {{ $value }}, which gets most of its load"
+          description: "One key is served by one leader, so adding groups does not spread this load."
+          action: "Find it with shardctl top --shard {{ $value }}; then cache or split it, or run shardctl balance --by load --pin."
+          panel: "shards-and-handoff: Load on the hottest key"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglasshotkey"
   - name: shardglass-backups
     rules:
       - alert: ShardglassBackupOverdue
@@ -505,6 +610,7 @@ groups:
         annotations:
           summary: "The last backup is {{ $value | humanizeDuration }} old"
           description: "Backups were made and have stopped. Clients are not affected, but newer writes cannot be restored."
+          action: "Check the job that makes them."
           panel: "storage: Age of the last backup"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassbackupoverdue"
       - alert: ShardglassRestoreUnfinished
@@ -514,8 +620,9 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "A restore has not finished within 30 minutes"
-          description: "The cluster refuses all clients until the restore is finished or abandoned."
+          summary: "A restore has not finished, so all clients are refused"
+          description: "It began over 30 minutes ago. The cluster refuses all clients until the restore is finished or abandoned."
+          action: "Wait if it is running; otherwise run it again, or run shardctl restore --abandon."
           panel: "storage: Restore in progress"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassrestoreunfinished"
   - name: shardglass-traces
@@ -529,6 +636,7 @@ groups:
         annotations:
           summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} lost {{ $value | humanize }} spans ({{ $labels.result }})"
           description: "Some instances or handoffs of the last five minutes have no trace. The export queue overflowed while the archive was down, the archive rejected spans, or tracing was paused."
+          action: "Check the archive, and the log of the node for rejected exports."
           panel: "runtime-and-tracing: Span export results"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassspanslost"
       - alert: ShardglassArchiveDown
@@ -540,6 +648,7 @@ groups:
         annotations:
           summary: "The trace archive is down"
           description: "Client requests are not affected. Nodes queue spans up to a limit and then drop them."
+          action: "Start it again before the nodes have to drop spans; clients are not affected."
           panel: "runtime-and-tracing: Span export queue"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassarchivedown"
       - alert: ShardglassArchiveSilent
@@ -551,6 +660,7 @@ groups:
         annotations:
           summary: "Instances are being decided, but the archive is storing no spans"
           description: "Nodes export elsewhere (OTEL_ variables), or cannot reach the archive."
+          action: "Check the --archive flag and OTEL_ variables of the nodes, and the network."
           panel: "runtime-and-tracing: Archive ingestion"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassarchivesilent"
       - alert: ShardglassArchiveRejects
@@ -562,5 +672,6 @@ groups:
         annotations:
           summary: "The archive rejected {{ $value | humanize }} spans"
           description: "The spans were malformed or exceeded a limit. They may come from another release or an unknown sender."
+          action: "Read the log of the archive for the sender and the reason."
           panel: "runtime-and-tracing: Archive responses by status"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassarchiverejects"

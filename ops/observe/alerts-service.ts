@@ -1,6 +1,8 @@
 // Alerts on what clients feel, on the processes that serve them, and on their disks.
 
+import { diskFull } from '../health/explanations.ts'
 import type { Alert } from './alert.ts'
+import { NODE_FIGURES } from './node-figures.ts'
 import { BUT_LEFT, REPLICA_LABELS, type RecordedName } from './recording-rules.ts'
 
 const WHO = '{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }}'
@@ -21,139 +23,205 @@ export const CLIENT_ALERTS: readonly Alert[] = [
     name: 'ShardglassErrorBudgetBurnsFast',
     expr: burns(14.4, '1h', '5m'),
     forSeconds: 60,
+    kind: 'symptom',
     severity: 'critical',
     summary:
       'Cluster {{ $labels.cluster }} is failing {{ $value | humanizePercentage }} of its requests',
     description:
       'At this rate the monthly error budget (0.1 % of requests) is exhausted in two days. Measured over both 1 hour and 5 minutes.',
+    action: 'Look up the error codes of the failed requests in the runbook.',
+    page: '/charts',
     panel: ['overview', 'Error rate'],
   },
   {
     name: 'ShardglassErrorBudgetBurns',
     expr: burns(6, '6h', '30m'),
     forSeconds: 300,
+    kind: 'symptom',
     severity: 'warning',
     summary:
-      'Cluster {{ $labels.cluster }} failed {{ $value | humanizePercentage }} of its requests over six hours',
+      'Cluster {{ $labels.cluster }} failed {{ $value | humanizePercentage }} of its recent requests',
     description:
       'At this rate the monthly error budget is exhausted in five days. Measured over both 6 hours and 30 minutes.',
+    action: 'Find out when the errors began, and what changed then.',
+    page: '/charts',
     panel: ['overview', 'Error rate'],
   },
   {
     name: 'ShardglassErrorBudgetLeaks',
     expr: burns(1, '3d', '6h'),
     forSeconds: 3600,
+    kind: 'symptom',
     severity: 'info',
     summary: 'Cluster {{ $labels.cluster }} is on course to exceed its error budget',
     description:
       'Over three days it failed {{ $value | humanizePercentage }} of its requests, above the budget of 0.1 %.',
+    action: 'Look for a recurring cause, such as elections or nightly load.',
+    page: '/charts',
     panel: ['overview', 'Error rate'],
   },
   {
     name: 'ShardglassSlowRequests',
     expr: 'cluster_op:shardglass_request_duration_seconds:p99_rate5m{op=~"get|put|puthash|delete"} > 0.25',
     forSeconds: 300,
+    kind: 'symptom',
     severity: 'warning',
     summary: 'The p99 latency of {{ $labels.op }} is {{ $value | humanizeDuration }}',
     description:
       'The threshold is 0.25 s. Instance latency by phase shows whether the time goes to a disk, a peer or the queue.',
+    action: 'Run shardctl trace slow to see where the time goes.',
+    page: '/charts',
     panel: ['overview', 'Latency by operation'],
   },
   {
     name: 'ShardglassOverloaded',
     expr: 'sum by (cluster, role, group) (rate(shardglass_requests_total{code="overloaded"}[1m])) > 1',
     forSeconds: 60,
+    kind: 'capacity',
     severity: 'warning',
     summary: '{{ $labels.role }} {{ $labels.group }} is overloaded and rejecting requests',
     description: '{{ $value | humanize }} requests per second are rejected without taking effect.',
+    action: 'Run shardctl balance --by load, or add a group.',
+    page: '/charts',
     panel: ['overview', 'Errors by code'],
   },
 ]
 
-const STARVED = 'replica:shardglass_event_loop_lag_seconds:p90_rate5m > 0.1'
+const STARVED = `${NODE_FIGURES.loopLagP90} > 0.1`
 
 export const PROCESS_ALERTS: readonly Alert[] = [
   {
+    name: 'ShardglassProcessFrozen',
+    expr: `${NODE_FIGURES.frozen} > 0.4 ${BUT_LEFT}`,
+    forSeconds: 30,
+    findingSeconds: 0,
+    kind: 'fault',
+    severity: 'warning',
+    summary: `${WHO} was frozen for at least {{ $value | humanizePercentage }} of the last 15 s`,
+    description:
+      'It neither ran nor waited for a CPU. It responds in between, but requests are slow whenever they depend on it.',
+    action: 'Find what pauses it (SIGSTOP, a debugger, swapping, the hypervisor), or replace it.',
+    isMerged: true,
+    panel: ['runtime-and-tracing', 'Time frozen'],
+  },
+  {
     name: 'ShardglassEventLoopSaturated',
-    expr: 'shardglass_event_loop_utilization_ratio > 0.95',
+    expr: `${NODE_FIGURES.loopBusy} > 0.95`,
     forSeconds: 120,
+    kind: 'capacity',
     severity: 'warning',
     summary: `${WHO} has a saturated event loop`,
     description:
       'Its event loop is busy {{ $value | humanizePercentage }} of the time. All work is delayed, and its peers may soon consider it down.',
+    action: 'Give it more CPU, or move shards away.',
     panel: ['runtime-and-tracing', 'Event loop utilization'],
   },
   {
     name: 'ShardglassProcessorStarved',
     expr: `${STARVED} ${BUT_LEFT}`,
     forSeconds: 120,
+    kind: 'capacity',
     severity: 'warning',
-    summary: `${WHO} is starved of CPU`,
+    summary: `${WHO} is starved of CPU, with a p90 event loop lag of {{ $value | humanizeDuration }}`,
     description:
-      'Its p90 event loop lag is {{ $value | humanizeDuration }}. Other processes are using the CPU, which makes its disk, peers and clients appear slow.',
+      'Other processes are using the CPU, which makes its disk, peers and clients appear slow.',
+    action: 'Move other work off that machine, or add cores.',
     panel: ['runtime-and-tracing', 'Event loop lag'],
   },
   {
     name: 'ShardglassRestarting',
     expr: 'changes(process_start_time_seconds{role=~"shardmaster|shardkv|archive"}[15m]) >= 3',
     forSeconds: 0,
+    kind: 'fault',
     severity: 'critical',
     summary: `${WHO} restarted {{ $value }} times in 15 minutes`,
     description:
       'The process is in a crash loop. It exits deliberately on a failed invariant, a corrupt WAL or an invalid configuration, and logs the reason.',
+    action: 'Read the end of its log for the reason.',
     panel: ['runtime-and-tracing', 'Uptime'],
   },
   {
     name: 'ShardglassFileDescriptors',
     expr: 'process_open_fds{role=~"shardmaster|shardkv|archive"} / process_max_fds > 0.8',
     forSeconds: 300,
+    findingSeconds: 10,
+    kind: 'capacity',
     severity: 'warning',
     summary: `${WHO} has {{ $value | humanizePercentage }} of its file descriptors in use`,
     description: 'At the limit it cannot accept connections or open WAL segments.',
+    action: 'Make clients reuse connections, then raise ulimit -n.',
     panel: ['runtime-and-tracing', 'Open files and connections'],
   },
   {
     name: 'ShardglassCertificateExpiring',
     expr: 'shardglass_tls_expiry_timestamp_seconds - time() < 14 * 86400',
     forSeconds: 300,
+    findingSeconds: 0,
+    kind: 'maintenance',
     severity: 'warning',
     summary: `${WHO}: its {{ $labels.certificate }} certificate expires in {{ $value | humanizeDuration }}`,
     description:
       'Once it has expired, no client or peer can connect, and the process cannot restart.',
+    action: 'Renew it; no restart is needed.',
+    isMerged: true,
+    isLowerWorse: true,
     panel: ['runtime-and-tracing', 'Certificate expiry'],
   },
 ]
 
 export const DISK_ALERTS: readonly Alert[] = [
   {
+    name: 'ShardglassDiskSlow',
+    expr: `${NODE_FIGURES.fsyncMedian} > 0.1 ${BUT_LEFT}`,
+    forSeconds: 30,
+    findingSeconds: 4,
+    kind: 'fault',
+    severity: 'warning',
+    summary: `${WHO} has a slow disk: the median fsync takes {{ $value | humanizeDuration }}`,
+    description:
+      'The threshold is 0.1 s. Writes are slow whenever the quorum depends on this replica.',
+    action: 'Stop what else uses that disk, or replace it.',
+    isMerged: true,
+    panel: ['runtime-and-tracing', 'Median of recent fsyncs'],
+  },
+  {
     name: 'ShardglassFsyncSlow',
     // A process that does not get its turn takes long to see that its write is done.
-    expr: `histogram_quantile(0.99, sum by (${REPLICA_LABELS}, le) (rate(shardglass_wal_sync_duration_seconds_bucket[5m]))) > 0.1\nunless on (${REPLICA_LABELS}) ${STARVED}\n${BUT_LEFT}`,
+    expr: `${NODE_FIGURES.fsyncP99} > 0.1\nunless on (${REPLICA_LABELS}) ${STARVED}\n${BUT_LEFT}`,
     forSeconds: 60,
+    kind: 'capacity',
     severity: 'warning',
     summary: `${WHO}: p99 fsync latency is {{ $value | humanizeDuration }}`,
     description:
       'The threshold is 0.1 s. Every write waits for a quorum of disks; a leader whose disk stalls steps down.',
+    action: 'Find what else uses that disk.',
     panel: ['storage', 'WAL fsync latency'],
   },
   {
     name: 'ShardglassDiskFull',
     expr: 'shardglass_disk_is_full == 1 or shardglass_wal_is_full == 1 or increase(shardglass_store_full_rounds_total[5m]) > 0',
     forSeconds: 0,
+    kind: 'fault',
     severity: 'critical',
     summary: `${WHO}: its disk is full`,
     description:
       'At most the reserve is left. Unless a majority of its group has space, writes that add data get 507; reads and deletes continue.',
+    action: 'Free or add space, delete keys, or move shards away.',
+    isMerged: true,
+    explain: diskFull,
     panel: ['storage', 'Disk full'],
   },
   {
     name: 'ShardglassWritesMayBeLost',
     expr: 'shardglass_disk_lost_writes_directories > 0',
     forSeconds: 0,
+    kind: 'integrity',
     severity: 'critical',
     summary: `${WHO}: acknowledged writes may be lost`,
     description:
       'While this replica was away, its group continued with one that was restored from a snapshot. This replica has quarantined its data, which may hold the only copy of those writes.',
+    action:
+      'Read the directory that shardctl status names with shardctl export --dir, then remove it.',
     panel: ['storage', 'Possibly lost writes'],
   },
   {
@@ -167,20 +235,25 @@ export const DISK_ALERTS: readonly Alert[] = [
       ')',
     ].join('\n'),
     forSeconds: 300,
+    kind: 'capacity',
     severity: 'warning',
     summary: `${WHO}: {{ $value | humanizePercentage }} of its disk is free`,
     description:
       'Less than 10 % is free, or less than 40 % is free and the disk will fill within four hours at the rate of the last hour.',
+    action: 'Add space, or move shards away.',
+    isLowerWorse: true,
     panel: ['storage', 'Free disk space'],
   },
   {
     name: 'ShardglassStoreBehind',
     expr: 'shardglass_paxos_applied_slot - shardglass_paxos_durable_slot > 100000',
     forSeconds: 300,
+    kind: 'capacity',
     severity: 'warning',
     summary: `${WHO}: the store is {{ $value }} slots behind the log`,
     description:
       'Changes are in memory and in the WAL but are not being flushed to the store. The WAL cannot be truncated, and a restart would be slow.',
+    action: 'Reduce the write load, or use a faster disk.',
     panel: ['storage', 'Store flush backlog'],
   },
 ]

@@ -1,7 +1,7 @@
-// Which alerts are only what one sees of another: a page for the cause is enough. Alertmanager keeps the
-// others back while the cause fires.
+// Which conditions are symptoms of another. The verdict folds them under their cause, and Alertmanager
+// suppresses them while it fires. The relation has no cycles.
 
-import type { ALERTS } from './alert-rules.ts'
+import { ALERTS } from './alert-rules.ts'
 
 type Name = (typeof ALERTS)[number]['name']
 
@@ -22,7 +22,7 @@ const ERRORS: readonly Name[] = [
   'ShardglassErrorBudgetLeaks',
 ]
 
-export const INHIBITIONS: readonly Inhibition[] = [
+export const CAUSES: readonly Inhibition[] = [
   {
     why: 'A group without quorum also has no leader, and replicas that are down or not voting.',
     causes: ['ShardglassQuorumLost'],
@@ -125,6 +125,144 @@ export const INHIBITIONS: readonly Inhibition[] = [
     equal: CLUSTER,
   },
   {
+    why: 'A corrupt replica stops, and rejoins as a learner.',
+    causes: ['ShardglassReplicaCorrupt'],
+    effects: [
+      'ShardglassReplicaDown',
+      'ShardglassReplicaNotReady',
+      'ShardglassReplicaHasNoVote',
+      'ShardglassRestarting',
+    ],
+    equal: REPLICA,
+  },
+  {
+    why: 'Its group finds the difference, and is one voter short meanwhile.',
+    causes: ['ShardglassReplicaCorrupt'],
+    effects: [
+      'ShardglassStatesDiffer',
+      'ShardglassOneFailureFromLoss',
+      'ShardglassReplicaLagging',
+      'ShardglassReplicaSilent',
+    ],
+    equal: GROUP,
+  },
+  {
+    why: 'A learner is not ready.',
+    causes: ['ShardglassReplicaHasNoVote'],
+    effects: ['ShardglassReplicaNotReady'],
+    equal: REPLICA,
+  },
+  {
+    why: 'A learner is behind, and does not count towards fault tolerance.',
+    causes: ['ShardglassReplicaHasNoVote'],
+    effects: ['ShardglassOneFailureFromLoss', 'ShardglassReplicaLagging'],
+    equal: GROUP,
+  },
+  {
+    why: 'A replica that is cut off from its leader falls behind.',
+    causes: ['ShardglassReplicaSilent'],
+    effects: ['ShardglassReplicaLagging', 'ShardglassReplicaNotReady'],
+    equal: GROUP,
+  },
+  {
+    why: 'Everything that a frozen process times appears slow.',
+    causes: ['ShardglassProcessFrozen'],
+    effects: [
+      'ShardglassDiskSlow',
+      'ShardglassFsyncSlow',
+      'ShardglassProcessorStarved',
+      'ShardglassEventLoopSaturated',
+      'ShardglassApplyBehind',
+      'ShardglassReplicaNotReady',
+      'ShardglassSpansLost',
+    ],
+    equal: REPLICA,
+  },
+  {
+    why: 'A slow disk also has slow outliers, and delays its replica.',
+    causes: ['ShardglassDiskSlow'],
+    effects: [
+      'ShardglassFsyncSlow',
+      'ShardglassStoreBehind',
+      'ShardglassReplicaNotReady',
+      'ShardglassProcessorStarved',
+    ],
+    equal: REPLICA,
+  },
+  {
+    why: 'A replica that stalls falls behind and loses its leadership.',
+    causes: ['ShardglassProcessFrozen', 'ShardglassDiskSlow', 'ShardglassDiskFull'],
+    effects: [
+      'ShardglassPeerSlow',
+      'ShardglassReplicaLagging',
+      'ShardglassReplicaSilent',
+      'ShardglassLeaderFlapping',
+      'ShardglassTwoLeaders',
+      'ShardglassDuellingProposers',
+      'ShardglassOverloaded',
+    ],
+    equal: GROUP,
+  },
+  {
+    why: 'Requests that depend on a failed or stalled replica are slow, or time out.',
+    causes: ['ShardglassProcessFrozen', 'ShardglassDiskSlow', 'ShardglassReplicaDown'],
+    effects: [...ERRORS, 'ShardglassSlowRequests'],
+    equal: CLUSTER,
+  },
+  {
+    why: 'Requests are refused while space or data is missing.',
+    causes: ['ShardglassDiskFull', 'ShardglassDataMissing', 'ShardglassRecoveryStuck'],
+    effects: [...ERRORS],
+    equal: CLUSTER,
+  },
+  {
+    why: 'A group that lacks its data serves no shards and follows no configuration.',
+    causes: ['ShardglassDataMissing', 'ShardglassRecoveryStuck'],
+    effects: [
+      'ShardglassShardNoOwner',
+      'ShardglassConfigBehind',
+      'ShardglassHandoffStuck',
+      'ShardglassMasterUnreachable',
+    ],
+    equal: CLUSTER,
+  },
+  {
+    why: 'A group that reaches no shardmaster sees no new configuration.',
+    causes: ['ShardglassMasterUnreachable'],
+    effects: ['ShardglassConfigBehind'],
+    equal: ['cluster', 'group'],
+  },
+  {
+    why: 'Time spent waiting for a CPU counts as busy.',
+    causes: ['ShardglassProcessorStarved'],
+    effects: ['ShardglassEventLoopSaturated'],
+    equal: CLUSTER,
+  },
+  {
+    why: 'Retries make the keys of a contended transaction hot.',
+    causes: ['ShardglassContendedKey'],
+    effects: ['ShardglassHotKey'],
+    equal: CLUSTER,
+  },
+  {
+    why: 'One key can saturate its group.',
+    causes: ['ShardglassHotKey', 'ShardglassContendedKey'],
+    effects: ['ShardglassOverloaded', 'ShardglassEventLoopSaturated'],
+    equal: GROUP,
+  },
+  {
+    why: 'Requests for such a key queue, and some time out.',
+    causes: ['ShardglassHotKey', 'ShardglassContendedKey'],
+    effects: [...ERRORS, 'ShardglassSlowRequests'],
+    equal: CLUSTER,
+  },
+  {
+    why: 'Transactions keep their locks while one of their groups is unavailable.',
+    causes: ['ShardglassQuorumLost', 'ShardglassNoLeader'],
+    effects: ['ShardglassContendedKey'],
+    equal: CLUSTER,
+  },
+  {
     why: 'The same errors, over a longer window.',
     causes: ['ShardglassErrorBudgetBurnsFast'],
     effects: ['ShardglassErrorBudgetBurns', 'ShardglassErrorBudgetLeaks', 'ShardglassOverloaded'],
@@ -137,3 +275,13 @@ export const INHIBITIONS: readonly Inhibition[] = [
     equal: CLUSTER,
   },
 ]
+
+/** A warning, which may wait until morning, must not suppress a page. */
+export const INHIBITIONS: readonly Inhibition[] = CAUSES.map(rule => {
+  const mayHidePages = rule.causes.every(isCritical)
+  return { ...rule, effects: rule.effects.filter(name => mayHidePages || !isCritical(name)) }
+}).filter(({ effects }) => effects.length > 0)
+
+function isCritical(name: Name): boolean {
+  return ALERTS.some(alert => alert.name === name && alert.severity === 'critical')
+}

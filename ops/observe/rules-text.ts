@@ -33,6 +33,7 @@ function alertText(alert: Alert, pages: string): string {
   const annotations = {
     summary: alert.summary,
     description: alert.description,
+    action: alert.action,
     panel: `${board}: ${title}`,
     runbook_url: `${pages}/runbook#${anchorOf(alert.name)}`,
   }

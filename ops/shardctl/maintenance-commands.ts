@@ -1,16 +1,21 @@
-// shardctl's commands for routine operation: drain, leader, targets and completion.
+// shardctl's commands for routine operation: health, drain, leader, targets and completion.
 
 import { once } from 'node:events'
 import { Argument, type Command } from 'commander'
 import { followTargets, updateTargets } from '../observe/target-file.ts'
 import { completionScript, SHELLS, type Shell } from './completion.ts'
 import { drain } from './drain.ts'
+import { health } from './health.ts'
 import { leader } from './leader.ts'
 import { CODE, type Run, type Session, show } from './session.ts'
 
 const TARGETS_INTERVAL_MS = 5_000
 
 export function addMaintenanceCommands(program: Command, run: Run): void {
+  program
+    .command('health')
+    .description('name what is wrong and what to do; exits with 0 (good), 1 (not), or 3 (unknown)')
+    .action(run(health))
   program
     .command('drain <node>')
     .description('move leadership off GROUP/REPLICA, a URL or a host; exits with 0 if it may stop')

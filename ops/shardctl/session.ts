@@ -51,6 +51,8 @@ export type Session = {
   /** Base URL of the trace archive; nobody has asked there yet. */
   readonly archiveUrl: string
   readonly givenMasters: readonly string[]
+  /** False where the address is only the local default, and the flags name another cluster. */
+  readonly isKnown: { readonly shardmasters: boolean; readonly archive: boolean }
   /** Other nodes that are known without asking anybody. */
   readonly knownNodes: readonly string[]
   /** Set once a step has changed the cluster: no later failure of the command is `not_applied`. */
@@ -107,6 +109,7 @@ export function openSession(options: GlobalOptions): Session {
     isJson: options.json === true,
     archiveUrl: listOf(options.archive, '--archive')?.[0] ?? local.archive.url,
     givenMasters: shardmasters,
+    isKnown: { shardmasters: !usesEndpoints, archive: isLocal || Boolean(options.archive?.trim()) },
     knownNodes: others,
     close: async () => {
       await Promise.all([clerk.close(), masters.close()])

@@ -63,6 +63,12 @@ export function refuseIfAgain(storeDir: string, nowMs = Date.now()): void {
   )
 }
 
+/** Tells when the newest quarantined store that still exists was set aside. Each one restarts the process. */
+export function watchQuarantine(storeDir: string): () => number | null {
+  const kept = keptAside(storeDir).filter(({ at }) => Number.isFinite(at))
+  return () => kept.find(({ path }) => existsSync(path))?.at ?? null
+}
+
 const MARK = '-differed-'
 
 /** Newest first. */

@@ -14,7 +14,7 @@ import type { StorageLines } from '../telemetry/logs/storage-lines.ts'
 import type { StorageMetrics } from '../telemetry/metrics/storage-metrics.ts'
 import { isToGoOnAlone } from './forced-recovery.ts'
 import type { ShardkvOptions, ShardmasterOptions } from './options.ts'
-import { refuseIfAgain, setAside, setLifeAside } from './quarantine.ts'
+import { refuseIfAgain, setAside, setLifeAside, watchQuarantine } from './quarantine.ts'
 
 export type Storage = {
   readonly incarnation: string
@@ -76,6 +76,7 @@ export async function openStorage(
   const { identity, logDir, storeDir, pasts } = directory
   const dir = dirname(storeDir)
   metrics.folder = dir
+  metrics.quarantinedAt = watchQuarantine(storeDir)
   refuseIfAgain(storeDir)
   // The store first: its thread begins at once, and opens it while this one reads the log.
   const [store, { wal, recovered }] = await Promise.all([

@@ -10,8 +10,8 @@ export const OBSERVE_MUTANTS: readonly Mutant[] = [
     name: 'lost-quorum-not-told',
     row: 'observe',
     file: 'ops/observe/alerts-groups.ts',
-    find: "expr: 'group:shardglass_failures_survived:min < 0',",
-    replace: "expr: 'group:shardglass_failures_survived:min < -1',",
+    find: 'group:shardglass_failures_survived:min < 0',
+    replace: 'group:shardglass_failures_survived:min < -1',
     by: CASES,
   },
   {

@@ -83,6 +83,11 @@ export const QUORUM_CASES: readonly AlertCase[] = [
     spares: { what: 'two of three are up', series: group([1, 0, 1]), at: '2m' },
     sparesToo: [
       { what: LEFT, series: afterItLeft({ [of('up', gone)]: '0x200' }), at: '5m' },
+      {
+        what: 'two are not scraped, but the third is ready',
+        series: { ...group([1, 0, 0]), [of('paxos_is_ready')]: '1x200' },
+        at: '2m',
+      },
       { what: 'one votes, and a second learns', series: growing(1), at: '2m' },
     ],
   },
@@ -203,6 +208,29 @@ export const RELEASE_CASES: readonly AlertCase[] = [
 
 export const REPLICA_CASES: readonly AlertCase[] = [
   {
+    alert: 'ShardglassReplicaCorrupt',
+    fires: {
+      what: 'the leader reports one, another reports itself, and both report a third',
+      series: {
+        [of('state_is_diverged', {}, 'peer="1"')]: '1x20',
+        [of('store_quarantine_age_seconds', { replica: 2 })]: '0+5x20',
+        [of('state_is_diverged', {}, 'peer="3"')]: '1x20',
+        [of('store_quarantine_age_seconds', { replica: 3 })]: '0+5x20',
+      },
+      at: '1m',
+      firing: 3,
+    },
+    spares: {
+      what: 'one quarantined store was deleted, and another is two days old',
+      series: {
+        [of('state_is_diverged', {}, 'peer="1"')]: '1 0x20',
+        [of('store_quarantine_age_seconds', { replica: 1 })]: '0 5 -1x20',
+        [of('store_quarantine_age_seconds', { replica: 2 })]: '172800+5x20',
+      },
+      at: '1m',
+    },
+  },
+  {
     alert: 'ShardglassReplicaLagging',
     fires: {
       what: '2,000 slots behind',
@@ -257,6 +285,11 @@ export const REPLICA_CASES: readonly AlertCase[] = [
     spares: {
       what: 'one of 200 is late',
       series: histogram('paxos_peer_answer_seconds', '0.1', 0.4, 'peer="2"'),
+      at: '10m',
+    },
+    sparesToo: {
+      what: 'the slow acceptor is the leader itself',
+      series: { ...histogram('paxos_peer_answer_seconds', '0.1', 5, 'peer="0"'), ...leads(['1']) },
       at: '10m',
     },
   },

@@ -12,6 +12,62 @@ function requests(right: string, wrong: string, code = 'timeout'): Record<string
 
 export const SERVICE_CASES: readonly AlertCase[] = [
   {
+    alert: 'ShardglassContendedKey',
+    fires: {
+      what: 'a queue',
+      series: { [of('contended_key_shard')]: '0x99', [of('contended_key_waiters')]: '15x99' },
+      at: '6m',
+    },
+    spares: {
+      what: 'an occasional wait',
+      series: { [of('contended_key_shard')]: '0x99', [of('contended_key_waiters')]: '0.3x99' },
+      at: '6m',
+    },
+  },
+  {
+    alert: 'ShardglassHotKey',
+    fires: {
+      what: 'nine tenths of the load',
+      series: {
+        [of('hot_key_shard')]: '17x99',
+        [of('hot_key_operations_per_second')]: '900x99',
+        [of('hot_key_load_ratio')]: '0.9x99',
+      },
+      at: '6m',
+    },
+    spares: {
+      what: 'one tenth',
+      series: {
+        [of('hot_key_shard')]: '17x99',
+        [of('hot_key_operations_per_second')]: '900x99',
+        [of('hot_key_load_ratio')]: '0.1x99',
+      },
+      at: '6m',
+    },
+  },
+  {
+    alert: 'ShardglassProcessFrozen',
+    fires: {
+      what: 'mostly stopped',
+      series: { [of('event_loop_frozen_ratio')]: '0.8x20' },
+      at: '1m',
+    },
+    spares: {
+      what: 'one pause',
+      series: { [of('event_loop_frozen_ratio')]: '0x9 0.5x2 0x9' },
+      at: '1m',
+    },
+  },
+  {
+    alert: 'ShardglassDiskSlow',
+    fires: { what: '200 ms each', series: { [of('wal_sync_median_seconds')]: '0.2x20' }, at: '1m' },
+    spares: {
+      what: 'a spinning disk',
+      series: { [of('wal_sync_median_seconds')]: '0.02x20' },
+      at: '1m',
+    },
+  },
+  {
     alert: 'ShardglassErrorBudgetBurnsFast',
     stepSeconds: 60,
     fires: { what: '2 % fail', series: requests('0+980x120', '0+20x120'), at: '90m' },

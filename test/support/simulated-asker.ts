@@ -3,6 +3,7 @@
 import type { Asker } from '../../dashboard/model/cluster-reader.ts'
 import type { HeldShard, NodeStatus } from '../../ops/views/node-status.ts'
 import { type ConfigView, ShardglassError } from '../../server/client/clerk.ts'
+import { type Gauges, simulatedScrape } from './simulated-metrics.ts'
 
 export type Simulated = {
   config: ConfigView
@@ -10,6 +11,8 @@ export type Simulated = {
   earlier?: readonly ConfigView[]
   /** By URL; who is not in it does not answer. */
   readonly statuses: Map<string, NodeStatus>
+  /** By URL: series beside those that follow from the status. */
+  readonly metrics: Map<string, Gauges>
   isMasterAway: boolean
   readonly ask: Asker
 }
@@ -33,7 +36,13 @@ export function simulated(shards: number, groups: number): Simulated {
     for (const [replica, url] of urlsOf(gid).entries())
       statuses.set(url, statusOf(gid, replica, held))
   }
-  const cluster: Simulated = { config, statuses, isMasterAway: false, ask: askerOf(() => cluster) }
+  const cluster: Simulated = {
+    config,
+    statuses,
+    metrics: new Map(),
+    isMasterAway: false,
+    ask: askerOf(() => cluster),
+  }
   return cluster
 }
 
@@ -84,6 +93,7 @@ function askerOf(cluster: () => Simulated): Asker {
   return {
     config: async () => latest(),
     history: async () => [latest(), ...(cluster().earlier ?? [])],
+    metrics: async target => simulatedScrape(cluster(), target),
     status: async url => {
       const status = cluster().statuses.get(url)
       return status === undefined ? { error: 'not reachable' } : { status }

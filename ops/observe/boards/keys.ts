@@ -11,6 +11,7 @@ export const HOT_KEYS: Row = {
     {
       kind: 'lines',
       title: 'Load on the hottest key',
+      alerts: ['ShardglassHotKey'],
       description: "Operations per second on each group's busiest key. shardctl top names it.",
       unit: 'operationsPerSecond',
       width: 8,
@@ -43,6 +44,7 @@ export const HOT_KEYS: Row = {
     {
       kind: 'lines',
       title: 'Conflicts',
+      alerts: ['ShardglassContendedKey'],
       description:
         'Version checks lost to another writer. Where the two lines of a group meet, one key causes them all.',
       unit: 'perSecond',

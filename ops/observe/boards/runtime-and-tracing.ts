@@ -3,6 +3,7 @@
 
 import type { Board, Panel } from '../board.ts'
 import { chosen, exported, inCluster, quantileOf, rateOf, sumBy } from '../query.ts'
+import { FAULTS } from './faults.ts'
 
 const WHO = '{{role}} {{group}}-{{replica}}'
 const BY_WHO = 'role, group, replica'
@@ -353,6 +354,7 @@ export const RUNTIME_AND_TRACING: Board = {
   description: 'Event loops, memory, peer traffic and tracing.',
   rows: [
     { title: 'Processes', panels: loop },
+    FAULTS,
     { title: 'Between nodes', panels: transport },
     { title: 'Traces and their archive', panels: traces },
   ],

@@ -3,16 +3,19 @@
 
 import type { Event, Now } from '../../base/contract.ts'
 import type { EventSink } from '../telemetry.ts'
+import { HealthSignals } from './health-signals.ts'
 import { PaxosMetrics } from './paxos-metrics.ts'
 import { ShardMetrics } from './shard-metrics.ts'
 
 export class EventMetrics {
+  readonly signals: HealthSignals
   readonly paxos: PaxosMetrics
   readonly shards: ShardMetrics
 
   /** `nowMicros`: the clock of the events' times. */
   constructor(gid: number, nowMicros: () => number) {
     this.shards = new ShardMetrics(gid)
+    this.signals = new HealthSignals(nowMicros)
     this.paxos = new PaxosMetrics(nowMicros)
   }
 
@@ -21,6 +24,7 @@ export class EventMetrics {
   }
 
   private on(event: Event, { micros }: Now): void {
+    this.signals.on(event, micros)
     switch (event.type) {
       case 'configHeard':
       case 'configAdopted':

@@ -2,6 +2,7 @@
 // tests check themselves against it. A family of which a process says that it has it, and for which
 // no value is given there, does not compile (metric-sources.ts).
 
+import { HEALTH_FAMILIES } from './families-health.ts'
 import { KEY_FAMILIES } from './families-keys.ts'
 import { PAXOS_FAMILIES } from './families-paxos.ts'
 import { PROCESS_FAMILIES } from './families-process.ts'
@@ -15,6 +16,7 @@ export const FAMILIES = {
   ...REQUEST_FAMILIES,
   ...PAXOS_FAMILIES,
   ...STORAGE_FAMILIES,
+  ...HEALTH_FAMILIES,
   ...SHARD_FAMILIES,
   ...KEY_FAMILIES,
   ...PROCESS_FAMILIES,

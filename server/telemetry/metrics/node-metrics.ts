@@ -11,6 +11,7 @@ import type { LmdbStore } from '../../storage/lmdb/lmdb-store.ts'
 import type { WalStats } from '../../storage/log/log-writer.ts'
 import type { TraceCounters } from '../traces/tracing.ts'
 import type { EventMetrics } from './event-metrics.ts'
+import { healthSources } from './health-signals.ts'
 import type { FamilyNameOn } from './metric-catalog.ts'
 import { createRegistry, type MetricRegistry } from './metric-registry.ts'
 import type { SourcesOf } from './metric-sources.ts'
@@ -59,6 +60,7 @@ export function nodeRegistry(numbers: NodeNumbers, own: OwnSources): MetricRegis
     ...storageSources(numbers),
     ...hostSources(numbers),
     ...spanSources(numbers),
+    ...healthSources(numbers),
     ...numbers.process,
   }
   return own.kind === 'shardkv'

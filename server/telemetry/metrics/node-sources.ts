@@ -2,12 +2,13 @@
 
 import { LATENCY_SECONDS, Tally } from '../../base/tally.ts'
 import type { TraceCounters } from '../traces/tracing.ts'
+import type { HealthName } from './health-signals.ts'
 import { by, type Sample, type SourcesOf, type Spread } from './metric-sources.ts'
 import type { CommonName, NodeNumbers } from './node-metrics.ts'
 import { tracesOf } from './paxos-sources.ts'
 
 type RequestName = Extract<CommonName, `request${string}`>
-type StorageName = Extract<CommonName, `${'wal' | 'store' | 'disk'}_${string}`>
+type StorageName = Extract<Exclude<CommonName, HealthName>, `${'wal' | 'store' | 'disk'}_${string}`>
 type HostName = Extract<CommonName, `host_${string}` | `transport_${string}` | 'node_info'>
 type SpanName = Extract<CommonName, `trace_${string}`>
 

@@ -3,6 +3,7 @@
 import type { ReplicaStatus } from '../../base/contract.ts'
 import type { Tally } from '../../base/tally.ts'
 import { instanceTraceId } from '../otlp/span-model.ts'
+import type { HealthName } from './health-signals.ts'
 import { by, type Sample, type SourcesOf, spreadBy } from './metric-sources.ts'
 import { named } from './named-counts.ts'
 import type { CommonName, NodeNumbers } from './node-metrics.ts'
@@ -13,7 +14,7 @@ type InstanceName = Extract<
 >
 type RulesName = 'rules_current' | 'rules_newest'
 type PaxosName =
-  | Exclude<Extract<CommonName, `paxos_${string}` | `snapshot${string}`>, InstanceName>
+  | Exclude<Extract<CommonName, `paxos_${string}` | `snapshot${string}`>, InstanceName | HealthName>
   | RulesName
   | 'reads_total'
   | 'data_missing'

@@ -3,11 +3,13 @@
 import { type EventLoopUtilization, performance } from 'node:perf_hooks'
 import { LATENCY_SECONDS, Tally } from '../../base/tally.ts'
 import { processTls } from '../../tls/process-tls.ts'
+import { FreezeMeter } from './freeze-meter.ts'
 import type { SourcesOf } from './metric-sources.ts'
 
 export type ProcessFamilyName =
   | 'build_info'
   | 'tls_expiry_timestamp_seconds'
+  | 'event_loop_frozen_ratio'
   | 'event_loop_lag_seconds'
   | 'event_loop_utilization_ratio'
 
@@ -15,6 +17,7 @@ export type ProcessFamilyName =
  * look would be a wake-up for nothing. */
 const BUSY_LOOK_MS = 250
 const IDLE_LOOK_MS = 2_000
+const FROZEN_LOOK_MS = 50
 /** Of the time since the last look. */
 const BUSY_SHARE = 0.05
 
@@ -24,16 +27,21 @@ export function watchProcess(version: string): {
   stop(): void
 } {
   const lag = new Tally(LATENCY_SECONDS)
+  const freezes = new FreezeMeter()
   let timer: NodeJS.Timeout
   let looked: EventLoopUtilization = performance.eventLoopUtilization()
   const lookIn = (ms: number): void => {
     const dueAt = performance.now() + ms
     timer = setTimeout(() => {
-      lag.add(Math.max(0, performance.now() - dueAt) / 1000)
+      const firedAt = performance.now()
+      lag.add(Math.max(0, firedAt - dueAt) / 1000)
+      freezes.onTimer({ dueAt, firedAt })
       const now = performance.eventLoopUtilization()
       const { utilization } = performance.eventLoopUtilization(now, looked)
       looked = now
-      lookIn(utilization > BUSY_SHARE ? BUSY_LOOK_MS : IDLE_LOOK_MS)
+      if (freezes.isSuspicious(firedAt)) return lookIn(FROZEN_LOOK_MS)
+      // With jitter, or the timer could keep falling between periodic freezes.
+      lookIn((utilization > BUSY_SHARE ? BUSY_LOOK_MS : IDLE_LOOK_MS) * (0.75 + Math.random() / 2))
     }, ms)
     timer.unref()
   }
@@ -46,6 +54,7 @@ export function watchProcess(version: string): {
         labels: { certificate },
         value: ms / 1000,
       })),
+    event_loop_frozen_ratio: () => freezes.ratio(performance.now()),
     event_loop_lag_seconds: () => lag,
     event_loop_utilization_ratio: () => {
       const now = performance.eventLoopUtilization()

@@ -3,6 +3,7 @@
 import { statfsSync } from 'node:fs'
 import { LATENCY_SECONDS, Tally } from '../../base/tally.ts'
 import type { WalWrite } from '../../storage/log/log-writer.ts'
+import { RecentSyncs } from './recent-syncs.ts'
 
 export type DiskSpace = { readonly freeBytes: number; readonly sizeBytes: number }
 
@@ -12,7 +13,10 @@ const SPACE_HELD_MS = 500
 export class StorageMetrics {
   /** The data directory; null with storage in memory. */
   folder: string | null = null
+  /** When a diverged store that is still there was quarantined, in ms since 1970. */
+  quarantinedAt: () => number | null = () => null
   readonly syncs = new Tally(LATENCY_SECONDS)
+  readonly recentSyncs = new RecentSyncs()
   syncedBytes = 0
   syncedRecords = 0
   readonly flushes = new Tally(LATENCY_SECONDS)
@@ -23,6 +27,7 @@ export class StorageMetrics {
 
   onWrite({ ms, records, bytes }: WalWrite): void {
     this.syncs.add(ms / 1000)
+    this.recentSyncs.add(ms, performance.now())
     this.syncedRecords += records
     this.syncedBytes += bytes
   }

@@ -9,20 +9,10 @@ import { ALERT_GROUPS, ALERTS } from '../../../ops/observe/alert-rules.ts'
 import { PAGES } from '../../../ops/observe/pages.ts'
 import { RECORDING_GROUPS } from '../../../ops/observe/recording-rules.ts'
 import { alertsText, recordingsText } from '../../../ops/observe/rules-text.ts'
-import { QUORUM_CASES, RELEASE_CASES, REPLICA_CASES } from '../../support/alert-cases-groups.ts'
-import { SERVICE_CASES } from '../../support/alert-cases-service.ts'
-import { SHARD_CASES, TRACE_CASES } from '../../support/alert-cases-shards.ts'
+import { CASES } from '../../support/alert-cases.ts'
 import type { AlertCase, Situation } from '../../support/alert-series.ts'
 
 const test = suite('alert cases')
-const CASES = [
-  ...QUORUM_CASES,
-  ...REPLICA_CASES,
-  ...RELEASE_CASES,
-  ...SERVICE_CASES,
-  ...SHARD_CASES,
-  ...TRACE_CASES,
-]
 const folder = mkdtempSync(join(tmpdir(), 'alerts-'))
 const hasPromtool = spawnSync('promtool', ['--version']).status === 0
 

@@ -1,0 +1,73 @@
+// Tracks which alert conditions hold, and for how long.
+//
+// A condition becomes a finding once it has held for its `findingSeconds`. One that already holds when
+// observation starts may have held for hours. It is a finding after a short probation, during which it
+// must hold between every two scrapes: one slow request in the first second must not count for minutes.
+
+import type { Alert } from '../observe/alert.ts'
+import { ALERTS } from '../observe/alert-rules.ts'
+import { RECORDINGS } from '../observe/recording-rules.ts'
+import { Engine, type Query, type Snapshot } from './promql/engine.ts'
+import { type Series, signatureOf } from './promql/series.ts'
+
+const PROBATION_MS = 10_000
+
+type Match = { readonly key: string; readonly alert: Alert; readonly series: Series }
+
+export type Condition = Match & {
+  readonly since: number
+  /** pending: it began too recently to matter. probation: it began at an unknown time. */
+  readonly state: 'pending' | 'probation' | 'confirmed'
+}
+
+type Rules = readonly (readonly [Alert, Query])[]
+
+const RECORDED = new Map(RECORDINGS.map(({ record, expr }) => [record, expr]))
+
+export class Conditions {
+  readonly engine = new Engine(RECORDED)
+  private readonly rules = rulesOf(this.engine)
+  /** The same rules over the last two scrapes only; null once every probation is over. */
+  private momentary: Rules | null = rulesOf(new Engine(RECORDED, 0))
+  private holding = new Map<string, Condition>()
+  private scrapes = 0
+
+  /** Rates need two scrapes. */
+  get isComplete(): boolean {
+    return this.scrapes > (this.engine.needsHistory ? 1 : 0)
+  }
+
+  get hasPending(): boolean {
+    return [...this.holding.values()].some(({ state }) => state !== 'confirmed')
+  }
+
+  update(snapshot: Snapshot): readonly Condition[] {
+    const { at } = snapshot
+    const initial = this.isComplete ? 'pending' : 'probation'
+    const ongoing = new Set(matchesOf(this.momentary ?? [], snapshot).map(({ key }) => key))
+    const conditions = matchesOf(this.rules, snapshot).map((match): Condition => {
+      const { since = at, state: before = initial } = this.holding.get(match.key) ?? {}
+      const state = before === 'probation' && !ongoing.has(match.key) ? 'pending' : before
+      const { forSeconds, findingSeconds = forSeconds } = match.alert
+      const hasPassed = state === 'probation' && at - since >= PROBATION_MS
+      const isConfirmed = hasPassed || at - since >= findingSeconds * 1000
+      return { ...match, since, state: isConfirmed ? 'confirmed' : state }
+    })
+    this.holding = new Map(conditions.map(one => [one.key, one]))
+    this.scrapes += 1
+    if (this.isComplete && conditions.every(one => one.state !== 'probation')) this.momentary = null
+    return conditions
+  }
+}
+
+function rulesOf(engine: Engine): Rules {
+  return ALERTS.map(alert => [alert, engine.compile(alert.expr)])
+}
+
+function matchesOf(rules: Rules, snapshot: Snapshot): readonly Match[] {
+  return rules.flatMap(([alert, query]) =>
+    query(snapshot).map(series => {
+      return { key: `${alert.name}{${signatureOf(series.labels)}}`, alert, series }
+    }),
+  )
+}

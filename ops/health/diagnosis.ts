@@ -1,0 +1,128 @@
+// Turns the conditions that hold into ranked causes, each with its symptoms.
+
+import { anchorOf, KINDS } from '../observe/alert.ts'
+import { CAUSES } from '../observe/inhibitions.ts'
+import type { Condition } from './conditions.ts'
+import { Evidence, type Round } from './evidence.ts'
+import { groupBy, signatureOf } from './promql/series.ts'
+import { type Finding, type Level, worstOf } from './verdict.ts'
+
+export type Diagnosis = {
+  readonly findings: readonly Finding[]
+  /** A condition on probation that could become the first finding. */
+  readonly suspect: Finding | null
+}
+
+const LEVELS = { critical: 'bad', warning: 'warn', info: 'note' } as const
+const SEVERITIES = Object.keys(LEVELS)
+/** More symptoms of one condition are summarized in one line. */
+const SYMPTOMS_LISTED = 3
+
+export function diagnose(conditions: readonly Condition[], round: Round): Diagnosis {
+  const ranked = conditions.toSorted(byUrgency)
+  const causes = causesOf(ranked)
+  const rootOf = (one: Condition): Condition => {
+    const cause = causes.get(one)
+    return cause === undefined ? one : rootOf(cause)
+  }
+  const roots = ranked.filter(one => !causes.has(one) && one.state !== 'pending')
+  const symptoms = ranked.filter(one => causes.has(one))
+  const confirmed = roots.filter(({ state }) => state === 'confirmed')
+  const findings = groupBy(confirmed, keyOf).map((group): Finding => {
+    const own = symptoms.filter(one => group.includes(rootOf(one)))
+    const counted = [...group, ...own].filter(({ state }) => state === 'confirmed')
+    const level = worstOf(counted.map(one => levelOf(one, round)))
+    return { ...summaryOf(group, round), key: keyOf(group[0]), level, symptoms: listOf(own, round) }
+  })
+  const serious = roots.filter(one => levelOf(one, round) !== 'note')
+  const rivals = serious.filter(({ alert }) => alert.kind === serious[0]?.alert.kind)
+  const suspect = rivals.find(({ state }) => state === 'probation')
+  return { findings, suspect: suspect === undefined ? null : findingOf(suspect, round) }
+}
+
+/** Conditions of equal urgency keep the order of their declaration. */
+function byUrgency({ alert: one }: Condition, { alert: other }: Condition): number {
+  return (
+    KINDS.indexOf(one.kind) - KINDS.indexOf(other.kind) ||
+    SEVERITIES.indexOf(one.severity) - SEVERITIES.indexOf(other.severity)
+  )
+}
+
+/** Symptom → its most urgent confirmed cause. */
+function causesOf(ranked: readonly Condition[]): ReadonlyMap<Condition, Condition> {
+  const found = new Map<Condition, Condition>()
+  for (const cause of ranked.filter(({ state }) => state === 'confirmed')) {
+    for (const { causes, effects, equal } of CAUSES) {
+      if (!causes.includes(cause.alert.name)) continue
+      const scope = signatureOf(cause.series.labels, equal)
+      for (const one of ranked) {
+        if (found.has(one) || !effects.includes(one.alert.name)) continue
+        if (signatureOf(one.series.labels, equal) === scope) found.set(one, cause)
+      }
+    }
+  }
+  return found
+}
+
+/** A busy machine slows all its processes, which is one finding and not one for each. */
+function keyOf({ alert, key }: Condition): string {
+  return alert.isMerged || ['capacity', 'symptom'].includes(alert.kind) ? alert.name : key
+}
+
+function levelOf({ alert, since }: Condition, { at }: Round): Level {
+  const level = LEVELS[alert.severity]
+  return at - since < alert.forSeconds * 1000 ? (alert.pendingLevel ?? level) : level
+}
+
+function listOf(symptoms: readonly Condition[], round: Round): readonly Finding[] {
+  return groupBy(symptoms, ({ alert }) => alert.name).flatMap(group =>
+    group.length > SYMPTOMS_LISTED
+      ? summaryOf(group, round)
+      : group.map(one => findingOf(one, round)),
+  )
+}
+
+/** The worst of several instances of a condition stands for all. */
+function summaryOf(group: readonly [Condition, ...Condition[]], round: Round): Finding {
+  const sign = group[0].alert.isLowerWorse ? -1 : 1
+  const worst = group.reduce((one, other) =>
+    sign * other.series.value > sign * one.series.value ? other : one,
+  )
+  const first = findingOf(worst, round)
+  if (group.length === 1) return first
+  const all = group.map(one => findingOf(one, round))
+  const isSame = all.every(({ text }) => text === first.text)
+  return {
+    ...first,
+    text: isSame ? first.text : `${first.text.slice(0, -1)} (and ${all.length - 1} more like it).`,
+    gid: all.every(({ gid }) => gid === first.gid) ? first.gid : null,
+    nodes: [...new Set(all.flatMap(({ nodes }) => nodes))],
+    since: Math.min(...all.map(({ since }) => since)),
+  }
+}
+
+function findingOf(condition: Condition, round: Round): Finding {
+  const { key, alert, series, since } = condition
+  const evidence = new Evidence(series, round)
+  const { gid, target } = evidence
+  return {
+    key,
+    condition: alert.name,
+    level: levelOf(condition, round),
+    text: `${evidence.render(alert.summary)}.`,
+    action: evidence.render(alert.action),
+    gid,
+    nodes: target === undefined ? [] : [target.url],
+    since,
+    href: alert.page === undefined ? pageOf(evidence) : evidence.render(alert.page),
+    runbook: `/runbook#${anchorOf(alert.name)}`,
+    ...(alert.mayNeedRecovery && { recovery: `/groups/${gid}/recovery` }),
+    symptoms: [],
+    ...alert.explain?.(evidence),
+  }
+}
+
+function pageOf({ gid, target }: Evidence): string | null {
+  if (gid === null) return null
+  return target === undefined ? `/groups/${gid}` : `/nodes#node-${gid}-${target.replica}`
+}

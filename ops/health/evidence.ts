@@ -1,0 +1,91 @@
+// What a finding's sentence can draw on: the series that matched its rule, and the rest of that scrape.
+
+import { durationText } from '../archive/figures.ts'
+import type { Labels, Series, Vector } from './promql/series.ts'
+import { roleOf, type Scraped } from './scrape.ts'
+
+/** Read by sentences only; no condition depends on them. */
+export const FACTS = {
+  leaders: 'shardglass_paxos_is_leader == 1',
+  formerLeaders: 'shardglass_paxos_former_leader_age_seconds >= 0',
+  voters: 'group:shardglass_voters:sum',
+  failuresTolerated: 'group:shardglass_failures_survived:min',
+  assignedShards: 'group:shardglass_configured:max',
+  unservedShards: `sum(group:shardglass_configured:max) - sum(max by (group) (shardglass_shards{phase="serving"}))`,
+  movingShards: 'max by (group, direction) (shardglass_handoffs_in_progress) > 0',
+  fullDisks: 'shardglass_disk_is_full == 1 or shardglass_wal_is_full == 1',
+} as const
+
+export type Fact = keyof typeof FACTS
+
+/** One evaluated scrape. */
+export type Round = {
+  readonly at: number
+  readonly targets: readonly Scraped[]
+  readonly facts: (fact: Fact) => Vector
+}
+
+export class Evidence {
+  readonly series: Series
+  readonly round: Round
+  /** Null unless it is about a group or one of its replicas. */
+  readonly gid: number | null
+  readonly replicas: readonly Scraped[]
+  /** The process at fault. A series with the label `peer` is a leader's report about that replica. */
+  readonly target: Scraped | undefined
+
+  constructor(series: Series, round: Round) {
+    const { group, replica, peer = replica, role = roleOf(Number(group)) } = series.labels
+    this.series = series
+    this.round = round
+    this.gid = role === roleOf(Number(group)) && group !== undefined ? Number(group) : null
+    this.replicas = round.targets.filter(one => one.role === role && one.gid === Number(group))
+    this.target = this.replicas.find(one => String(one.replica) === peer)
+  }
+
+  /** `Group 1`, or `The shardmasters`. */
+  get group(): string {
+    return this.gid === 0 ? 'The shardmasters' : `Group ${this.gid}`
+  }
+
+  /** `Group 1: kv1a`, or `The archive`. */
+  get process(): string {
+    const { role, replica, peer = replica } = this.series.labels
+    return this.gid === null ? `The ${role}` : `${this.group}: ${this.nameOf(peer)}`
+  }
+
+  get down(): readonly Scraped[] {
+    return this.replicas.filter(({ type }) => type !== 'up')
+  }
+
+  nameOf(replica: string | undefined): string {
+    return this.replicas.find(one => String(one.replica) === replica)?.name ?? `replica ${replica}`
+  }
+
+  /** The series of this group that have the given labels. */
+  ofGroup(fact: Fact, labels: Labels = {}): Vector {
+    const wanted = Object.entries({ ...labels, group: String(this.gid) })
+    return this.round
+      .facts(fact)
+      .filter(one => wanted.every(([name, is]) => one.labels[name] === is))
+  }
+
+  /** Fills in an alert's template, with names in place of the labels that identify a process. */
+  render(template: string): string {
+    const group = this.gid === 0 ? 'The shardmaster group' : this.group
+    return template
+      .replace(/\{\{ \$labels\.(\w+) \}\}/g, '<$1>')
+      .replace(/<role> <group>-<(?:replica|peer)>/, () => this.process)
+      .replace('<role> <group>', group)
+      .replace('Cluster <cluster>', 'The cluster')
+      .replace('<cluster>', 'the cluster')
+      .replace(/<(\w+)>/g, (_, name: string) => this.series.labels[name] ?? '')
+      .replace(/\{\{ \$value(?: \| (\w+))? \}\}/g, (_, format) => valueText(this.series, format))
+  }
+}
+
+function valueText({ value, isLowerBound }: Series, format: string | undefined): string {
+  if (format === 'humanizePercentage') return `${Number((100 * value).toPrecision(2))} %`
+  if (format !== 'humanizeDuration') return String(Math.round(value))
+  return `${isLowerBound ? 'more than ' : ''}${durationText(Math.max(0, value) * 1e6)}`
+}

@@ -1,0 +1,85 @@
+// Sentences for the conditions whose cause takes more than their own series to name.
+
+import { durationText, plural } from '../archive/figures.ts'
+import type { Evidence } from './evidence.ts'
+import { SCRAPE_TIMEOUT_MS, type Target } from './scrape.ts'
+import type { Finding } from './verdict.ts'
+
+/** Replaces what the alert's templates give. */
+export type Explanation = Partial<Pick<Finding, 'text' | 'action' | 'nodes'>>
+
+/** An older change of leader has nothing to do with the present failure. */
+const FAILOVER_SECONDS_MAX = 600
+const GROUPS_LISTED = 5
+
+export function replicaDown(evidence: Evidence): Explanation {
+  const isLast = evidence.ofGroup('failuresTolerated')[0]?.value === 0
+  const stopped = evidence.gid === 0 ? 'them' : 'it'
+  const margin = isLast ? `, leaving no margin: one more failure stops ${stopped}` : ''
+  const text = `${evidence.process} does not respond${margin}.${failoverText(evidence)}`
+  if (evidence.target?.type !== 'timeout') return { text }
+  const action = `It timed out after ${SCRAPE_TIMEOUT_MS / 1000} s: check its machine and network, and whether it is suspended.`
+  return { text, action }
+}
+
+function failoverText(evidence: Evidence): string {
+  const replica = evidence.ofGroup('leaders')[0]?.labels.replica ?? ''
+  const peer = String(evidence.target?.replica)
+  const [age] = evidence.ofGroup('formerLeaders', { replica, peer })
+  if (age === undefined || age.value > FAILOVER_SECONDS_MAX) return ''
+  return ` It was the leader; ${evidence.nameOf(replica)} took over ${durationText(age.value * 1e6)} ago.`
+}
+
+export function quorumLost(evidence: Evidence): Explanation {
+  const { gid, group, down, replicas, round } = evidence
+  const nodes = down.map(({ url }) => url)
+  const assigned = evidence.ofGroup('assignedShards')[0]?.value
+  const shards = assigned === undefined ? 'keys' : plural(assigned, 'shard')
+  const isDead = down.length === replicas.length
+  if (isDead && gid !== 0 && assigned && round.facts('unservedShards')[0]?.value === 0) {
+    return {
+      nodes,
+      text: `${group} does not respond, so the move of its ${shards} is stuck; other groups still serve them.`,
+      action: `Start ${namesOf(down)}, correct the addresses, or run shardctl cancel --to ${gid}.`,
+    }
+  }
+  const up = replicas.length - down.length
+  const voters = evidence.ofGroup('voters')[0]?.value ?? 0
+  const count = `${up} of ${replicas.length} replicas are up${voters < up ? `, ${voters} with a vote` : ''}`
+  const [is, has] = gid === 0 ? ['are', 'have'] : ['is', 'has']
+  const state = isDead ? `${is} down: no replica responds` : `${has} lost quorum: ${count}`
+  const loss = gid === 0 ? 'the configuration cannot be changed' : `its ${shards} cannot be served`
+  const start =
+    down.length > 0
+      ? `Start ${namesOf(down)} again.`
+      : 'Check that the replicas reach each other and have their data.'
+  const action = `${start} If the disks are lost, run shardctl recover ${gid}.`
+  return { nodes, text: `${group} ${state}, and ${loss}.`, action }
+}
+
+export function diskFull(evidence: Evidence): Explanation {
+  const { group, gid, replicas } = evidence
+  const ids = evidence.ofGroup('fullDisks').map(({ labels }) => Number(labels.replica))
+  const full = replicas.filter(({ replica }) => ids.includes(replica))
+  if (full.length === 0)
+    return { text: `${evidence.process}: its disk was full in the last 5 minutes.` }
+  const isRefusing = gid !== 0 && 2 * full.length >= replicas.length
+  const effect = isRefusing ? ', so writes that add data are refused' : ''
+  return { text: `${group}: the disk is full on ${namesOf(full)}${effect}.` }
+}
+
+export function handoffStuck({ round }: Evidence): Explanation {
+  const sideOf = (direction: string, word: string): string => {
+    const moving = round.facts('movingShards').filter(one => one.labels.direction === direction)
+    const gids = moving.map(({ labels }) => labels.group)
+    if (gids.length > GROUPS_LISTED) return ` ${word} ${gids.length} groups`
+    return gids.length === 0 ? '' : ` ${word} group${gids.length > 1 ? 's' : ''} ${gids.join(', ')}`
+  }
+  return {
+    text: `The move of shards${sideOf('out', 'from')}${sideOf('in', 'to')} is stuck: no data is arriving.`,
+  }
+}
+
+function namesOf(targets: readonly Target[]): string {
+  return targets.map(({ name }) => name).join(', ')
+}

@@ -1,0 +1,93 @@
+// From successive scrapes to a verdict. It does no I/O, and never calls good what it could not check.
+
+import { plural } from '../archive/figures.ts'
+import { NODE_FIGURES } from '../observe/node-figures.ts'
+import { Conditions } from './conditions.ts'
+import { diagnose } from './diagnosis.ts'
+import { FACTS, type Round } from './evidence.ts'
+import type { Series, Vector } from './promql/series.ts'
+import { roleOf, type Scraped, snapshotOf } from './scrape.ts'
+import { type Finding, unknown, type Verdict, verdictOf } from './verdict.ts'
+
+export type NodeFigures = Partial<Record<keyof typeof NODE_FIGURES, Series>>
+
+export class HealthMonitor {
+  /** False while further scrapes are needed to tell what the first line is. */
+  isSettled = false
+  private readonly conditions = new Conditions()
+  private readonly queries = Object.entries({ ...FACTS, ...NODE_FIGURES }).map(
+    ([name, expr]) => [name, this.conditions.engine.compile(expr)] as const,
+  )
+  private results = new Map<string, Vector>()
+  private gaps: readonly Finding[] = []
+
+  /** Whether a condition holds that is no finding yet. */
+  get hasPending(): boolean {
+    return this.conditions.hasPending
+  }
+
+  /** `at`: ms since 1970. */
+  observe(at: number, targets: readonly Scraped[]): Verdict {
+    const snapshot = snapshotOf(at, targets, this.conditions.engine.metrics)
+    this.results = new Map(this.queries.map(([name, query]) => [name, query(snapshot)]))
+    const round: Round = { at, targets, facts: fact => this.results.get(fact) ?? [] }
+    const { findings, suspect } = diagnose(this.conditions.update(snapshot), round)
+    this.isSettled = this.conditions.isComplete && suspect === null
+    this.gaps = gapsOf(round).map(gap => {
+      return { ...gap, since: this.gaps.find(({ key }) => key === gap.key)?.since ?? at }
+    })
+    const all = [...findings.filter(one => !isGuess(one, targets)), ...this.gaps]
+    if (!this.isSettled && all.every(({ level }) => level === 'note')) {
+      const text = suspect ? `Checking whether this lasts: ${suspect.text}` : 'Measuring rates.'
+      all.push(unknown({ condition: 'Checking', text, since: at }))
+    }
+    return verdictOf(at, all, allWell(round))
+  }
+
+  /** The values that the rules compare with their thresholds, as of the last scrape. */
+  figures(gid: number, replica: number): NodeFigures {
+    const isOwn = ({ labels, value }: Series): boolean =>
+      labels.role === roleOf(gid) &&
+      labels.group === String(gid) &&
+      (labels.peer ?? labels.replica) === String(replica) &&
+      !Number.isNaN(value)
+    const figures = Object.keys(NODE_FIGURES).map(name => [
+      name,
+      this.results.get(name)?.find(isOwn),
+    ])
+    return Object.fromEntries(figures.filter(([, series]) => series !== undefined))
+  }
+}
+
+/** The rules take a process that rejects our token for one that is down. */
+function isGuess({ nodes }: Finding, targets: readonly Scraped[]): boolean {
+  return targets.some(({ type, url }) => type === 'denied' && nodes.includes(url))
+}
+
+function gapsOf({ at: since, targets, facts }: Round): readonly Finding[] {
+  const denied = targets.filter(one => one.type === 'denied')
+  const [first] = denied
+  if (first !== undefined) {
+    const others = denied.length > 1 ? ` and ${denied.length - 1} more` : ''
+    const text = `Cannot read the metrics of ${first.name}${others}: ${first.reason}.`
+    const action = 'Check the address, the CA, and that the token may read the whole cluster.'
+    const nodes = denied.map(({ url }) => url)
+    return [unknown({ condition: 'MetricsDenied', text, action, nodes, since })]
+  }
+  if (facts('voters').some(({ labels }) => labels.role === 'shardkv')) return []
+  const [text, action] = targets.some(({ role, type }) => role === 'shardmaster' && type === 'up')
+    ? ['No group is known to have joined, so no keys are served.', 'Add one with shardctl join.']
+    : [
+        'The groups were not checked: no shardmaster lists them.',
+        'Run shardctl health --endpoints URL with any node.',
+      ]
+  return [unknown({ condition: 'NoGroups', text, action, since })]
+}
+
+function allWell({ facts }: Round): string {
+  const margins = facts('failuresTolerated').map(({ value }) => value)
+  const margin = Math.min(...margins)
+  const well = `The shardmasters and ${plural(margins.length - 1, 'group')} are serving, and all replicas are up.`
+  if (margin < 1) return well
+  return `${well} Each group can lose any ${margin === 1 ? 'one replica' : `${margin} replicas`}.`
+}

@@ -1,0 +1,108 @@
+// PromQL's operators, aggregations and histogram quantiles over instant vectors.
+
+import { groupBy, pick, type Series, signatureOf, type Vector } from './series.ts'
+
+export type Value = number | Vector
+
+export type Matching = {
+  /** Null: all labels. */
+  readonly on: readonly string[] | null
+  /** The side of `group_left` or `group_right`. */
+  readonly many: 'left' | 'right' | null
+}
+
+/** A comparison gives a boolean, and filters. */
+type Operator = (left: number, right: number) => number | boolean
+
+const OPERATORS: Readonly<Record<string, Operator>> = {
+  '+': (left, right) => left + right,
+  '-': (left, right) => left - right,
+  '*': (left, right) => left * right,
+  '/': (left, right) => left / right,
+  '==': (left, right) => left === right,
+  '!=': (left, right) => left !== right,
+  '<': (left, right) => left < right,
+  '<=': (left, right) => left <= right,
+  '>': (left, right) => left > right,
+  '>=': (left, right) => left >= right,
+}
+
+const AGGREGATIONS: Readonly<Record<string, (values: readonly number[]) => number>> = {
+  sum: values => values.reduce((sum, value) => sum + value),
+  min: values => values.reduce((least, value) => Math.min(least, value)),
+  max: values => values.reduce((most, value) => Math.max(most, value)),
+  count: values => values.length,
+}
+
+export function unsupported(what: string): never {
+  throw new SyntaxError(`the health check cannot evaluate ${what}`)
+}
+
+export function vectorOf(value: Value): Vector {
+  return typeof value === 'number' ? unsupported('a scalar in place of a vector') : value
+}
+
+export function binary(name: string, matching: Matching): (left: Value, right: Value) => Value {
+  const filter = (kept: Value, other: Value, isMatched: boolean): Vector => {
+    const keys = new Set(vectorOf(other).map(({ labels }) => signatureOf(labels, matching.on)))
+    return vectorOf(kept).filter(
+      one => keys.has(signatureOf(one.labels, matching.on)) === isMatched,
+    )
+  }
+  if (name === 'and') return (left, right) => filter(left, right, true)
+  if (name === 'unless') return (left, right) => filter(left, right, false)
+  if (name === 'or') return (left, right) => [...vectorOf(left), ...filter(right, left, false)]
+  const operator = OPERATORS[name] ?? unsupported(name)
+  return (left, right) => {
+    if (typeof left === 'number') {
+      if (typeof right === 'number') return Number(operator(left, right))
+      return right.flatMap(one => resultOf(one, operator(left, one.value)))
+    }
+    if (typeof right !== 'number') return join(left, right, operator, matching)
+    return left.flatMap(one => resultOf(one, operator(one.value, right)))
+  }
+}
+
+function join(left: Vector, right: Vector, operator: Operator, { on, many }: Matching): Vector {
+  const [outer, inner] = many === 'right' ? [right, left] : [left, right]
+  const partners = new Map(inner.map(one => [signatureOf(one.labels, on), one]))
+  return outer.flatMap(one => {
+    const partner = partners.get(signatureOf(one.labels, on))
+    if (partner === undefined) return []
+    const [first, second] = many === 'right' ? [partner, one] : [one, partner]
+    const labels = many === null && on !== null ? pick(one.labels, on) : one.labels
+    return resultOf({ ...first, labels }, operator(first.value, second.value))
+  })
+}
+
+function resultOf(series: Series, result: number | boolean): Vector {
+  if (typeof result === 'number') return [{ labels: series.labels, value: result }]
+  return result ? [series] : []
+}
+
+export function aggregation(name: string, by: readonly string[]): (input: Vector) => Vector {
+  const reduce = AGGREGATIONS[name] ?? unsupported(name)
+  return input =>
+    groupBy(input, ({ labels }) => signatureOf(labels, by)).map(group => ({
+      labels: pick(group[0].labels, by),
+      value: reduce(group.map(({ value }) => value)),
+    }))
+}
+
+/** Interpolates within a bucket. An empty histogram gives NaN. */
+export function histogramQuantile(quantile: number, input: Vector): Vector {
+  const buckets = input.map(({ labels: { le, ...labels }, value }) => {
+    return { labels, count: value, bound: le === '+Inf' ? Number.POSITIVE_INFINITY : Number(le) }
+  })
+  return groupBy(buckets, ({ labels }) => signatureOf(labels)).map((group): Series => {
+    const { labels } = group[0]
+    group.sort((one, other) => one.bound - other.bound)
+    const rank = quantile * (group.at(-1)?.count ?? 0)
+    const index = group.findIndex(({ count }) => count >= rank)
+    const [lower = { bound: 0, count: 0 }, upper] = [group[index - 1], group[index]]
+    if (rank === 0 || upper === undefined) return { labels, value: Number.NaN }
+    if (!Number.isFinite(upper.bound)) return { labels, value: lower.bound, isLowerBound: true }
+    const share = (rank - lower.count) / (upper.count - lower.count)
+    return { labels, value: lower.bound + (upper.bound - lower.bound) * share }
+  })
+}

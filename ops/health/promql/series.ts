@@ -1,0 +1,45 @@
+// The values of PromQL: labelled series at one instant.
+
+export type Labels = Readonly<Record<string, string>>
+
+export type Series = {
+  readonly labels: Labels
+  readonly value: number
+  /** A quantile beyond the last bucket of its histogram: the true value is larger. */
+  readonly isLowerBound?: true
+}
+
+export type Vector = readonly Series[]
+
+const signatures = new WeakMap<Labels, string>()
+
+/** Equal for label sets that agree on `names`; by default on all. */
+export function signatureOf(labels: Labels, names: readonly string[] | null = null): string {
+  if (names !== null) return names.map(name => labels[name] ?? '').join('\n')
+  let signature = signatures.get(labels)
+  if (signature === undefined) {
+    const pairs = Object.entries(labels).map(([name, value]) => `${name}=${value}`)
+    signature = pairs.sort().join()
+    signatures.set(labels, signature)
+  }
+  return signature
+}
+
+export function pick(labels: Labels, names: readonly string[]): Labels {
+  return Object.fromEntries(Object.entries(labels).filter(([name]) => names.includes(name)))
+}
+
+/** In order of first appearance. */
+export function groupBy<Item>(
+  items: readonly Item[],
+  keyOf: (item: Item) => string,
+): [Item, ...Item[]][] {
+  const groups = new Map<string, [Item, ...Item[]]>()
+  for (const item of items) {
+    const key = keyOf(item)
+    const group = groups.get(key)
+    if (group === undefined) groups.set(key, [item])
+    else group.push(item)
+  }
+  return [...groups.values()]
+}

@@ -1,0 +1,100 @@
+// Reads the `/metrics` of the cluster's processes, and labels their series as Prometheus would.
+
+import { callNode, type NodeCall } from '../../server/client/call-node.ts'
+import { TlsError } from '../../server/client/tls-error.ts'
+import type { Snapshot } from './promql/engine.ts'
+import type { Labels, Series } from './promql/series.ts'
+
+export type Target = {
+  readonly url: string
+  readonly name: string
+  readonly role: 'shardmaster' | 'shardkv' | 'archive' | 'dashboard'
+  readonly gid: number
+  readonly replica: number
+}
+
+export type ScrapeResult =
+  | { readonly type: 'up'; readonly text: string }
+  | { readonly type: 'down' | 'timeout' }
+  /** It runs but does not let us in, which says nothing about its health. */
+  | { readonly type: 'denied'; readonly reason: string }
+
+export type Scraped = Target & ScrapeResult
+
+/** As in the shipped Prometheus configuration. A process that is mostly frozen needs seconds. */
+export const SCRAPE_TIMEOUT_MS = 5_000
+
+export function serviceTarget(role: 'archive' | 'dashboard', url: string): Target {
+  return { url, name: `the ${role}`, role, gid: 0, replica: 0 }
+}
+
+export function roleOf(gid: number): Target['role'] {
+  return gid === 0 ? 'shardmaster' : 'shardkv'
+}
+
+export function labelsOf({ role, gid, replica }: Target): Labels {
+  return { role, group: String(gid), replica: String(replica) }
+}
+
+/** Never rejects. */
+export async function scrape(
+  target: Target,
+  call: Pick<NodeCall, 'token' | 'connections'>,
+): Promise<ScrapeResult> {
+  const request = { ...call, path: '/metrics', timeoutMs: SCRAPE_TIMEOUT_MS }
+  const answer = await callNode(target.url, request)
+  if (answer.type === 'failed') {
+    if (answer.cause instanceof TlsError) return { type: 'denied', reason: answer.cause.message }
+    return { type: answer.reason === 'timeout' ? 'timeout' : 'down' }
+  }
+  const { status, body } = answer
+  if (status >= 500) return { type: 'down' }
+  if (status === 401 || status === 403) return { type: 'denied', reason: 'the token was rejected' }
+  if (status !== 200) return { type: 'denied', reason: `HTTP status ${status}` }
+  const text = body.toString('utf8')
+  return isFrom(target, text) ? { type: 'up', text } : { type: 'down' }
+}
+
+/** A mistyped address may belong to another program, or to a node of another group. */
+function isFrom({ gid }: Target, text: string): boolean {
+  const named = /^shardglass_node_info\{.*\bgid="(\d+)"/m.exec(text)?.[1]
+  return named === undefined ? /^shardglass_/m.test(text) : Number(named) === gid
+}
+
+const SAMPLE = /^(\w+)(\{.*\})? (\S+)$/gm
+const LABEL = /(\w+)="((?:[^"\\]|\\.)*)"/g
+
+/** Keeps only the `wanted` metrics, and adds `up`. */
+export function snapshotOf(
+  at: number,
+  targets: readonly Scraped[],
+  wanted: Iterable<string>,
+): Snapshot {
+  const metrics = new Map<string, Series[]>([...wanted].map(name => [name, []]))
+  for (const target of targets) {
+    const own = labelsOf(target)
+    metrics.get('up')?.push({ labels: own, value: Number(target.type === 'up') })
+    if (target.type !== 'up') continue
+    for (const [, name = '', labels, number] of target.text.matchAll(SAMPLE)) {
+      const [series, value] = [metrics.get(name), Number(number)]
+      if (series === undefined || Number.isNaN(value)) continue
+      series.push({ labels: labels === undefined ? own : { ...parsed(labels), ...own }, value })
+    }
+  }
+  return { at, metrics }
+}
+
+/** Most label sets recur on every node and in every scrape. */
+const labelSets = new Map<string, Labels>()
+const LABEL_SETS_MAX = 10_000
+
+function parsed(text: string): Labels {
+  const known = labelSets.get(text)
+  if (known !== undefined) return known
+  if (labelSets.size >= LABEL_SETS_MAX) labelSets.clear()
+  // A substring would keep the whole scrape in memory.
+  const copy = Buffer.from(text).toString()
+  const labels = Object.fromEntries([...copy.matchAll(LABEL)].map(match => match.slice(1)))
+  labelSets.set(copy, labels)
+  return labels
+}

@@ -1,0 +1,70 @@
+// The cluster's health as the overview, `shardctl health` and the timeline report it.
+
+export type Level = 'bad' | 'warn' | 'unknown' | 'note'
+
+export type Finding = {
+  /** Stable for as long as the finding lasts. */
+  readonly key: string
+  /** The name of an alert; for level `unknown`, the kind of missing data. */
+  readonly condition: string
+  /** Of a cause: the worst of its own and its symptoms'. */
+  readonly level: Level
+  readonly text: string
+  readonly action: string
+  /** Null unless it is about one group. */
+  readonly gid: number | null
+  /** Base URLs of the processes at fault. */
+  readonly nodes: readonly string[]
+  /** When this observer first saw it, in ms since 1970. */
+  readonly since: number
+  /** Paths on the dashboard. */
+  readonly href: string | null
+  readonly runbook: string | null
+  readonly recovery?: string
+  readonly symptoms: readonly Finding[]
+}
+
+export type Verdict = {
+  readonly status: 'good' | 'warning' | 'critical' | 'unknown'
+  readonly at: number
+  /** The first cause and what to do about it, or that all is well. */
+  readonly headline: string
+  /** Causes, the most urgent first. Empty only if the status is good. */
+  readonly findings: readonly Finding[]
+  /** Worth knowing, but no reason to act now. */
+  readonly notes: readonly Finding[]
+}
+
+export const LEVEL_WORDS: Readonly<Record<Level, string>> = {
+  bad: 'Critical',
+  warn: 'Warning',
+  unknown: 'Unknown',
+  note: 'Note',
+}
+
+const WORST_FIRST = ['bad', 'warn', 'unknown'] as const
+const STATUS = { bad: 'critical', warn: 'warning', unknown: 'unknown', note: 'good' } as const
+
+export function worstOf(levels: readonly Level[]): Level {
+  return WORST_FIRST.find(level => levels.includes(level)) ?? 'note'
+}
+
+export function verdictOf(at: number, ranked: readonly Finding[], allWell = ''): Verdict {
+  const findings = ranked.filter(({ level }) => level !== 'note')
+  const [first] = findings
+  return {
+    status: STATUS[worstOf(findings.map(({ level }) => level))],
+    at,
+    headline: first === undefined ? allWell : `${first.text} ${first.action}`.trim(),
+    findings,
+    notes: ranked.filter(({ level }) => level === 'note'),
+  }
+}
+
+/** Something that could not be checked. */
+export function unknown(
+  fields: Pick<Finding, 'condition' | 'text' | 'since'> & Partial<Finding>,
+): Finding {
+  const rest = { action: '', gid: null, nodes: [], href: null, runbook: null, symptoms: [] }
+  return { key: fields.condition, level: 'unknown', ...rest, ...fields }
+}

@@ -1,0 +1,92 @@
+// The row about faults that processes detect and remember themselves.
+
+import type { Panel, Row } from '../board.ts'
+import { chosen } from '../query.ts'
+
+const WHO = '{{role}} {{group}}-{{replica}}'
+const PEER = '{{role}} {{group}}-{{peer}}'
+const LINES = { kind: 'lines', width: 8, page: '/groups' } as const
+
+const panels: readonly Panel[] = [
+  {
+    ...LINES,
+    title: 'Time frozen',
+    description:
+      'Share of the last 15 s in which a process was suspended or blocked, not counting waits for a CPU.',
+    unit: 'ratio',
+    alerts: ['ShardglassProcessFrozen'],
+    badFrom: 0.4,
+    queries: [{ expr: chosen('event_loop_frozen_ratio'), legend: WHO }],
+  },
+  {
+    ...LINES,
+    title: 'Median of recent fsyncs',
+    description: 'Of the last 31 log writes within 20 s. It is 0 while there are too few writes.',
+    unit: 'seconds',
+    alerts: ['ShardglassDiskSlow'],
+    badFrom: 0.1,
+    queries: [{ expr: chosen('wal_sync_median_seconds'), legend: WHO }],
+  },
+  {
+    ...LINES,
+    title: 'Corrupt replicas',
+    description:
+      '1 for a replica that differed in its last consistency check, or keeps a quarantined store.',
+    unit: 'count',
+    alerts: ['ShardglassReplicaCorrupt'],
+    queries: [
+      {
+        expr: `max by (role, group, peer) (${chosen('state_is_diverged')})`,
+        legend: `${PEER} diverged`,
+      },
+      {
+        expr: `count by (role, group, replica) (${chosen('store_quarantine_age_seconds')} >= 0)`,
+        legend: `${WHO} quarantined`,
+        emptyWhile: 'no store is quarantined',
+      },
+    ],
+  },
+  {
+    ...LINES,
+    title: 'Time since states differed',
+    description: 'Since a consistency check last found a difference. Empty if none did.',
+    unit: 'seconds',
+    queries: [
+      {
+        expr: `min by (role, group) (${chosen('state_mismatch_age_seconds')} >= 0)`,
+        legend: '{{role}} {{group}}',
+        emptyWhile: 'all replicas agree',
+      },
+    ],
+  },
+  {
+    ...LINES,
+    title: 'Previous leaders',
+    description: "Each group's previous leader, and the time since another replica took over.",
+    unit: 'seconds',
+    queries: [
+      {
+        expr: `min by (role, group, peer) (${chosen('paxos_former_leader_age_seconds')} >= 0)`,
+        legend: PEER,
+        emptyWhile: 'no leader has changed',
+      },
+    ],
+  },
+  {
+    ...LINES,
+    title: 'Time since shard data arrived',
+    description:
+      'During a move this stays near 0 at the destination. After 20 s the move counts as stuck.',
+    unit: 'seconds',
+    page: '/handoffs',
+    queries: [
+      {
+        expr: `min by (group) (${chosen('handoff_arrival_age_seconds')} >= 0)`,
+        legend: 'group {{group}}',
+        emptyWhile: 'no shard has moved',
+      },
+    ],
+  },
+]
+
+export const FAULTS: Row = { title: 'Faults', panels }

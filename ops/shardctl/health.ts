@@ -1,0 +1,43 @@
+// `shardctl health`: the overview's verdict, from the nodes themselves.
+
+import { unknown, type Verdict } from '../health/verdict.ts'
+import { verdictText } from '../health/verdict-text.ts'
+import { localCluster } from '../local/defaults.ts'
+import { CODE, type Session, show } from './session.ts'
+
+const EXIT_CODES: Readonly<Record<Verdict['status'], number>> = {
+  good: CODE.ok,
+  warning: CODE.notMet,
+  critical: CODE.notMet,
+  unknown: CODE.unavailable,
+}
+
+export async function health(session: Session): Promise<number> {
+  const verdict = await healthOf(session)
+  show(session, verdict, verdictText(verdict))
+  return EXIT_CODES[verdict.status]
+}
+
+/** Contains no keys, values or tokens. */
+export async function healthOf(session: Session): Promise<Verdict> {
+  // Loaded on demand: other commands should not wait for the PromQL parser.
+  const { HealthCheck } = await import('../health/check.ts')
+  const { isKnown, givenMasters, knownNodes, archiveUrl, token } = session
+  const shardmasters = isKnown.shardmasters ? givenMasters : []
+  const local = localCluster().nodes
+  const nodes = [...knownNodes, ...shardmasters].map(
+    url => local.find(node => node.url === url) ?? { url, name: new URL(url).host },
+  )
+  const archive = isKnown.archive ? archiveUrl : null
+  const check = new HealthCheck({ shardmasters, nodes, archive, token: () => token })
+  const verdict = await check.settle().finally(() => check.close())
+  if (archive !== null) return verdict
+  const note = unknown({
+    condition: 'NoArchive',
+    level: 'note',
+    text: 'The trace archive and its audit were not checked.',
+    action: 'Pass --archive if the cluster has one.',
+    since: verdict.at,
+  })
+  return { ...verdict, notes: [...verdict.notes, note] }
+}

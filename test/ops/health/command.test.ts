@@ -1,0 +1,75 @@
+// `shardctl health` against HTTP servers that stand in for nodes.
+
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import { suite } from 'uvu'
+import { healthOf } from '../../../ops/shardctl/health.ts'
+import { openSession } from '../../../ops/shardctl/session.ts'
+import { targetsOf } from '../../../server/runtime/discovery/targets-route.ts'
+
+const test = suite('shardctl health')
+let server = null
+let base = ''
+/** Path prefix → the gid that responds there. */
+let running = {}
+
+const metricsOf = gid =>
+  ['paxos_is_voter', 'paxos_is_leader', `node_info{gid="${gid}"}`]
+    .map(name => `shardglass_${name} 1\n`)
+    .join('')
+
+test.before(async () => {
+  server = createServer(({ url, headers, socket }, response) => {
+    const gid = running[url.split('/')[1]]
+    if (gid === undefined) return socket.destroy()
+    if (headers.authorization !== 'Bearer right') return response.writeHead(401).end()
+    const config = () => ({ groups: { 1: [`${base}/kv`] }, addresses: {} })
+    const targets = targetsOf({ shardmasters: () => [`${base}/sm`], config, leavers: () => ({}) })
+    response.end(url.endsWith('/metrics') ? metricsOf(gid) : JSON.stringify(targets))
+  })
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  base = `http://127.0.0.1:${server.address().port}`
+})
+
+test.before.each(() => {
+  running = { sm: 0, kv: 1, archive: 0 }
+})
+
+test.after(() => server.close())
+
+async function checked(flags = {}) {
+  const defaults = { shardmasters: `${base}/sm`, archive: `${base}/archive`, token: 'right' }
+  const session = openSession({ ...defaults, timeout: '10', ...flags })
+  const { status, findings, notes } = await healthOf(session).finally(() => session.close())
+  return [status, ...[...findings, ...notes].map(({ condition }) => condition)]
+}
+
+test('it finds the cluster from a shardmaster or any node, and says what it did not check', async () => {
+  assert.deepEqual(await checked(), ['good'])
+  assert.deepEqual(await checked({ shardmasters: '', endpoints: `${base}/kv` }), ['good'])
+  assert.deepEqual(await checked({ archive: '' }), ['good', 'NoArchive'])
+})
+
+test('without shardmasters the groups are unknown, unless a node is given', async () => {
+  running.sm = undefined
+  assert.deepEqual(await checked(), ['critical', 'ShardglassQuorumLost', 'NoGroups'])
+  assert.deepEqual(await checked({ endpoints: `${base}/kv` }), ['critical', 'ShardglassQuorumLost'])
+})
+
+test('a wrong token is no outage', async () => {
+  assert.deepEqual(await checked({ token: 'wrong', archive: '' }), [
+    'unknown',
+    'MetricsDenied',
+    'NoArchive',
+  ])
+  const viaNode = { token: 'wrong', archive: '', shardmasters: '', endpoints: `${base}/kv` }
+  assert.equal((await checked(viaNode))[0], 'unknown')
+})
+
+test("another group's node at a replica's address does not count as that replica", async () => {
+  running.kv = 2
+  assert.deepEqual(await checked(), ['critical', 'ShardglassQuorumLost'])
+})
+
+test.run()

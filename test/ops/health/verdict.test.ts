@@ -1,0 +1,264 @@
+import assert from 'node:assert/strict'
+import { suite } from 'uvu'
+import { HealthMonitor } from '../../../ops/health/monitor.ts'
+import { roleOf, serviceTarget } from '../../../ops/health/scrape.ts'
+import { verdictText } from '../../../ops/health/verdict-text.ts'
+import { simulated } from '../../support/simulated-asker.ts'
+import { simulatedScrape } from '../../support/simulated-metrics.ts'
+
+const test = suite('the verdict')
+
+/** Three shardmasters, two groups and both services, scraped every 2 s of virtual time. */
+class Watched {
+  cluster = simulated(16, 2)
+  monitor = new HealthMonitor()
+  seconds = 0
+  isBusy = false
+  slowCount = 0
+  results = {}
+  targets = [...this.cluster.statuses]
+    .map(([url, { gid, replica }]) => {
+      const name = gid === 0 ? `sm${replica + 1}` : `kv${gid}${'abc'[replica]}`
+      return { url, name, role: roleOf(gid), gid, replica }
+    })
+    .concat(serviceTarget('archive', 'archive'), serviceTarget('dashboard', 'dashboard'))
+
+  urls(prefix) {
+    return this.targets.filter(({ name }) => name.startsWith(prefix)).map(({ url }) => url)
+  }
+
+  set(prefix, gauges) {
+    const { metrics } = this.cluster
+    for (const url of this.urls(prefix)) metrics.set(url, { ...metrics.get(url), ...gauges })
+  }
+
+  kill(...prefixes) {
+    for (const url of prefixes.flatMap(prefix => this.urls(prefix))) {
+      this.cluster.statuses.delete(url)
+      this.results[url] = { type: 'down' }
+    }
+  }
+
+  scrape() {
+    this.seconds += 2
+    if (this.isBusy) this.slowCount += 100
+    this.set('kv', {
+      event_loop_utilization_ratio: this.isBusy ? 0.99 : 0.1,
+      ...beyond('event_loop_lag_seconds', '', this.slowCount),
+      ...beyond('wal_sync_duration_seconds', '', this.slowCount),
+      ...beyond('request_duration_seconds', 'op="put",', this.slowCount),
+      ...beyond('paxos_peer_answer_seconds', 'peer="0",', this.slowCount),
+      ...beyond('paxos_peer_answer_seconds', 'peer="2",', this.slowCount),
+    })
+    const scraped = this.targets.map(one => ({
+      ...one,
+      ...(this.results[one.url] ?? simulatedScrape(this.cluster, one)),
+    }))
+    return this.monitor.observe(this.seconds * 1000, scraped)
+  }
+
+  watch(seconds) {
+    return Array.from({ length: seconds / 2 }, () => this.scrape())
+  }
+
+  /** The verdicts of a new observer, until it has settled. */
+  restart() {
+    this.monitor = new HealthMonitor()
+    const verdicts = []
+    while (!this.monitor.isSettled) assert.ok(verdicts.push(this.scrape()) <= 7, 'it settles')
+    return verdicts
+  }
+}
+
+/** A histogram whose values all lie beyond its last bucket. */
+const beyond = (name, labels, count) => ({
+  [`${name}_bucket{${labels}le="0.4096"}`]: 0,
+  [`${name}_bucket{${labels}le="+Inf"}`]: count,
+})
+const names = findings => [...new Set(findings.map(one => one.condition.replace('Shardglass', '')))]
+
+function move(it) {
+  it.set('kv', { handoff_oldest_age_seconds: 25, handoff_arrival_age_seconds: 21 })
+  it.set('kv1', { 'handoffs_in_progress{direction="out"}': 1 })
+  it.set('kv2', { 'handoffs_in_progress{direction="in"}': 1 })
+}
+
+const HOT = { hot_key_shard: 4, hot_key_operations_per_second: 900, hot_key_load_ratio: 0.9 }
+
+const INCIDENTS = {
+  'a killed leader': {
+    make: it => {
+      it.kill('kv1a')
+      it.set('kv1b', {
+        paxos_is_leader: 1,
+        'paxos_former_leader_age_seconds{peer="0"}': 12,
+        'paxos_peer_silence_seconds{peer="0"}': 12,
+      })
+    },
+    line: /^Warning: Group 1: kv1a does not respond.* It was the leader; kv1b took over 12.0 s ago.* start it again/,
+    symptoms: ['OneFailureFromLoss', 'ReplicaSilent'],
+  },
+  'a frozen follower': {
+    make: it => it.set('kv1b', { event_loop_frozen_ratio: 0.82, wal_sync_median_seconds: 0.9 }),
+    line: /^Warning: Group 1: kv1b was frozen for at least 82 % .* Find what pauses it/,
+    symptoms: ['DiskSlow'],
+  },
+  'a slow disk': {
+    make: it => {
+      it.set('kv2c', { wal_sync_median_seconds: 0.3 })
+      it.set('kv2a', { 'paxos_peer_lag_slots{peer="2"}': 4000 })
+    },
+    line: /^Warning: Group 2: kv2c has a slow disk: the median fsync takes 300 ms.* replace it/,
+    symptoms: ['ReplicaLagging'],
+  },
+  'a full disk': {
+    make: it => it.set('kv1', { disk_is_full: 1, disk_free_bytes: 1, disk_size_bytes: 100 }),
+    line: /^Critical: Group 1: the disk is full on kv1a, kv1b, kv1c, so writes .* refused\. Free/,
+    symptoms: ['DiskFilling'],
+  },
+  'an archive that is down': {
+    make: it => it.kill('the archive'),
+    line: /^Warning: The trace archive is down\. Start it/,
+  },
+  'the loss of all shardmasters': {
+    make: it => {
+      it.kill('sm')
+      it.set('kv', { config_poll_age_seconds: 20 })
+    },
+    line: /^Critical: The shardmasters are down.* Start sm1, sm2, sm3 again/,
+    symptoms: ['MasterUnreachable', 'ReplicaDown'],
+  },
+  'a lost majority': {
+    make: it => it.kill('kv1a', 'kv1c'),
+    line: /^Critical: Group 1 has lost quorum: 1 of 3 .* 8 shards .* Start kv1a, kv1c again/,
+    symptoms: ['NoLeader', 'ReplicaDown', 'ReplicaNotReady'],
+  },
+  'a dead group': {
+    make: it => it.kill('kv2'),
+    line: /^Critical: Group 2 is down.* shardctl recover 2/,
+    symptoms: ['ReplicaDown', 'ShardNoOwner'],
+  },
+  'a stuck move': {
+    make: move,
+    line: /^Critical: The move of shards from group 1 to group 2 is stuck.* shardctl cancel/,
+  },
+  'a move to a group that never came': {
+    make: it => {
+      move(it)
+      it.kill('kv2')
+      it.set('kv1', { 'shards{phase="serving"}': 16 })
+    },
+    line: /^Critical: Group 2 does not respond, so the move .* is stuck.* cancel --to 2/,
+    symptoms: ['HandoffStuck', 'ReplicaDown', 'ShardNoOwner'],
+  },
+  'a corrupt replica that exited': {
+    make: it => {
+      it.kill('kv1c')
+      it.set('kv1a', { 'state_is_diverged{peer="2"}': 1, state_mismatch_age_seconds: 3 })
+    },
+    line: /^Critical: Group 1: kv1c had a corrupt store.* test its disk/,
+    symptoms: ['OneFailureFromLoss', 'ReplicaDown', 'StatesDiffer'],
+  },
+  'a corrupt replica that has healed': {
+    make: it => it.set('kv1c', { store_quarantine_age_seconds: 7200 }),
+    line: /^Critical: Group 1: kv1c had a corrupt store/,
+  },
+  'a hot key': {
+    make: it => it.set('kv1a', HOT),
+    line: /^Warning: Group 1 has a hot key in shard 4.* shardctl top --shard 4/,
+  },
+  'a contended key': {
+    make: it =>
+      it.set('kv1a', { ...HOT, contended_key_shard: 4, contended_key_conflicts_per_second: 80 }),
+    line: /^Warning: Group 1 has a contended key in shard 4.* use add/,
+    symptoms: ['HotKey'],
+  },
+  'a restore': {
+    make: it => it.set('sm', { restore_in_progress: 1 }),
+    line: /^Critical: A restore has not finished/,
+  },
+}
+
+for (const [what, { make, line, symptoms = [] }] of Object.entries(INCIDENTS)) {
+  test(`${what} is the only cause within 20 s, and for an observer that starts later`, () => {
+    const it = new Watched()
+    assert.equal(it.restart().at(-1).status, 'good')
+    make(it)
+    const [watched, restarted] = [it.watch(20), it.restart()]
+    assert.ok(restarted.every(({ status }) => status !== 'good'))
+    for (const verdict of [watched.at(-1), restarted.at(-1)]) {
+      assert.match(verdictText(verdict), line)
+      assert.equal(verdict.findings.length, 1, verdictText(verdict))
+      assert.deepEqual(names(verdict.findings[0].symptoms).sort(), symptoms)
+    }
+  })
+
+  test(`${what} comes first on an overloaded machine`, () => {
+    const it = new Watched()
+    it.isBusy = true
+    it.restart()
+    make(it)
+    assert.match(verdictText(it.watch(20).at(-1)), line)
+    assert.match(verdictText(it.restart().at(-1)), line)
+  })
+}
+
+test('a busy machine is one finding; no leader blames itself, and a last bucket is no figure', () => {
+  const it = new Watched()
+  it.isBusy = true
+  const [cause, ...others] = it.restart().at(-1).findings
+  assert.deepEqual(others, [])
+  assert.match(cause.text, /starved of CPU.* more than 410 ms \(and 5 more like it\)/)
+  assert.deepEqual(cause.nodes, it.urls('kv'))
+  const peers = cause.symptoms.filter(one => one.condition === 'ShardglassPeerSlow')
+  assert.deepEqual(
+    peers.map(({ href }) => href),
+    ['/nodes#node-1-2', '/nodes#node-2-2'],
+  )
+  assert.equal(peers[0].text, 'Group 1: kv1c has a p99 accept latency of more than 410 ms.')
+  assert.equal(it.monitor.figures(1, 2).acceptP99.isLowerBound, true)
+})
+
+test('a slow moment as observation starts, an election and a move that advances are no findings', () => {
+  const it = new Watched()
+  it.isBusy = true
+  assert.deepEqual(names(it.watch(4).flatMap(one => one.findings)), ['Checking'])
+  it.isBusy = false
+  it.set('kv1', { paxos_is_leader: 0, paxos_is_ready: 0 })
+  const election = it.watch(4)
+  it.cluster.metrics.clear()
+  move(it)
+  it.set('kv2', { handoff_arrival_age_seconds: 1 })
+  assert.deepEqual(
+    [...election, ...it.watch(40)].flatMap(one => one.findings),
+    [],
+  )
+})
+
+test('nodes that reject the token are unknown and not down, and hide no other cause', () => {
+  const it = new Watched()
+  for (const url of it.urls('kv2')) it.results[url] = { type: 'denied', reason: 'no' }
+  assert.match(verdictText(it.restart().at(-1)), /^Unknown: .* of kv2a and 2 more: no\..*$/)
+  it.kill('kv1b')
+  assert.deepEqual(names(it.scrape().findings), ['ReplicaDown', 'MetricsDenied'])
+})
+
+test('shardmasters without any group are not good', () => {
+  const it = new Watched()
+  it.targets = it.targets.filter(({ gid }) => gid === 0)
+  assert.deepEqual(names(it.scrape().findings), ['NoGroups'])
+})
+
+test('independent causes are both named, keep their key, and end with their remedy', () => {
+  const it = new Watched()
+  it.set('kv1b', { event_loop_frozen_ratio: 0.8 })
+  it.set('kv2c', { disk_is_full: 1 })
+  it.set('sm', { master_shard_spread: 3 })
+  const [first, second] = it.watch(4)
+  assert.deepEqual(names(first.findings), ['DiskFull', 'ProcessFrozen'])
+  assert.deepEqual(second.findings, first.findings)
+  it.set('kv', { event_loop_frozen_ratio: 0, disk_is_full: 0 })
+  assert.match(verdictText(it.scrape()), /^Good: .*\nNote: Shard counts per group differ by 3/)
+})
+
+test.run()
