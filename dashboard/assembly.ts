@@ -16,7 +16,6 @@ import { Audit } from './auth/audit.ts'
 import { hostsOf } from './auth/gate.ts'
 import type { LoginLink } from './auth/login-link.ts'
 import { Sessions } from './auth/session.ts'
-import { ArchiveWatch } from './model/archive-watch.ts'
 import { type Asker, ClusterReader } from './model/cluster-reader.ts'
 import { WrittenSlots } from './model/written-slots.ts'
 import type { Options } from './options.ts'
@@ -65,6 +64,7 @@ export function createDashboard(options: AssemblyOptions): AssembledDashboard {
   const reader = new ClusterReader({
     shardmasters,
     currentShardmasters,
+    archive,
     nodes,
     token,
     nowMs,
@@ -89,7 +89,6 @@ export function createDashboard(options: AssemblyOptions): AssembledDashboard {
     keyNodes: nodes.map(({ url }) => url).filter(url => !shardmasters.includes(url)),
     audit: new Audit(join(options.data, 'audit.jsonl'), nowMs),
     written: new WrittenSlots(),
-    archiveWatch: new ArchiveWatch(nowMs),
     tokensFile: options.tokensFile,
     grafana: options.grafana,
   }

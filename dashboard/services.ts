@@ -6,7 +6,6 @@ import { Silence } from '../ops/archive/silence.ts'
 import { ShardmasterClient } from '../server/client/clerk.ts'
 import type { Connections } from '../server/client/connections.ts'
 import type { Audit } from './auth/audit.ts'
-import type { ArchiveWatch } from './model/archive-watch.ts'
 import type { ClusterReader } from './model/cluster-reader.ts'
 import { ConfigCache } from './model/config-cache.ts'
 import type { WrittenSlots } from './model/written-slots.ts'
@@ -21,7 +20,6 @@ export type Services = {
   readonly keyNodes: readonly string[]
   readonly audit: Audit
   readonly written: WrittenSlots
-  readonly archiveWatch: ArchiveWatch
   /** Null where the dashboard may not change it. */
   readonly tokensFile: string | null
   readonly nowMs: () => number

@@ -3,6 +3,7 @@
 // within its second is shown as such; the last one that came stays, with its age.
 
 import { EventEmitter } from 'node:events'
+import { type ScrapeResult, scrape, type Target } from '../../ops/health/scrape.ts'
 import { readStatus } from '../../ops/views/cluster-view.ts'
 import type { NodeStatus } from '../../ops/views/node-status.ts'
 import {
@@ -15,6 +16,7 @@ import {
 import { Connections } from '../../server/client/connections.ts'
 import { hostOf } from '../views/format.ts'
 import { HandoffTracker } from './handoff-tracker.ts'
+import { ClusterHealth } from './health.ts'
 import { leaversIn } from './leavers.ts'
 import { MetricsReader } from './metrics-reader.ts'
 import type { NodeView } from './node-status.ts'
@@ -25,6 +27,7 @@ export type KnownNode = { readonly name: string; readonly url: string }
 export type ClusterReaderOptions = {
   readonly shardmasters: readonly string[]
   readonly currentShardmasters?: () => readonly string[]
+  readonly archive?: string | null
   /** Nodes known beside those of the configuration: spares, and names for all. */
   readonly nodes: readonly KnownNode[]
   /** A token that may read; null: there is none, and nothing is asked. */
@@ -41,6 +44,7 @@ export type Asker = {
   config(token: string): Promise<ConfigView>
   /** The newest configurations, newest first. */
   history(token: string, limit: number): Promise<readonly ConfigView[]>
+  metrics(target: Target, token: string): Promise<ScrapeResult>
   status(url: string, token: string): Promise<{ status: NodeStatus } | { error: string }>
 }
 
@@ -78,9 +82,11 @@ export class ClusterReader {
   readonly observations = new Observations()
   readonly handoffs = new HandoffTracker()
   readonly metrics: MetricsReader
+  readonly health: ClusterHealth
   view: ClusterView = { version: 0, at: 0, config: null, configError: null, recent: [], nodes: [] }
   private readonly options: ClusterReaderOptions
-  private readonly connections = new Connections({ perNode: 1 })
+  /** A status request must not wait behind a scrape. */
+  private readonly connections = new Connections({ perNode: 2 })
   private readonly asker: Asker
   private masters: { readonly token: string; readonly client: ShardmasterClient } | null = null
   private looking: Promise<void> | null = null
@@ -91,10 +97,22 @@ export class ClusterReader {
   constructor(options: ClusterReaderOptions) {
     this.options = options
     this.changes.setMaxListeners(0)
-    this.metrics = new MetricsReader({ connections: this.connections, nowMs: options.nowMs })
+    this.metrics = new MetricsReader(options)
+    this.health = new ClusterHealth({
+      ...options,
+      shardmasters: () => options.currentShardmasters?.() ?? options.shardmasters,
+      archive: options.archive ?? null,
+      scrape: (target, token) => this.asker.metrics(target, token),
+      onScraped: ({ nodes }, scraped) => {
+        if (this.isClosed) return
+        this.metrics.note(nodes, scraped)
+        this.changes.emit('verdict')
+      },
+    })
     this.asker = options.ask ?? {
       config: token => this.master(token).query(-1, { timeoutMs: 1_000 }),
       history: (token, limit) => this.master(token).history(limit, { timeoutMs: 1_000 }),
+      metrics: (target, token) => scrape(target, { token, connections: this.connections }),
       status: (url, token) => this.askStatus(url, token),
     }
   }
@@ -188,7 +206,7 @@ export class ClusterReader {
     this.view = { version, at, config, configError: found.error, recent, nodes }
     this.observations.note(before, this.view)
     this.handoffs.note(before, this.view)
-    if (this.options.ask === undefined) this.metrics.look(nodes, token)
+    this.health.look(this.view, token, at - this.interestAt < INTEREST_MS)
     this.changes.emit('look')
   }
 

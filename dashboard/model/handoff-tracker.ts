@@ -27,8 +27,6 @@ const KEPT_MS = 600_000
 const KEPT_MAX = 20_000
 
 export class HandoffTracker {
-  /** When a taker was last seen to get further with any shard, ms. */
-  advancedAt = Number.NEGATIVE_INFINITY
   private readonly known = new Map<string, Moving & Open & { readonly lookedAt: number }>()
 
   /** Of one configuration, or of all: under way first, then the newest. */
@@ -60,7 +58,6 @@ export class HandoffTracker {
       const hasPassed = (configs.get(entry.to) ?? 0) >= entry.config
       if (entry.phase !== 'arrived' && !stillOpen.has(key) && hasPassed) {
         const { keys, bytes } = entry
-        this.advancedAt = after.at
         this.known.set(key, {
           ...entry,
           phase: 'arrived',
@@ -83,8 +80,6 @@ export class HandoffTracker {
     const key = keyOf(found)
     const known = this.known.get(key)
     if (known?.phase === 'arrived') return
-    const takenBytes = Math.max(found.takenBytes, known?.takenBytes ?? 0)
-    if (takenBytes > (known?.takenBytes ?? 0)) this.advancedAt = at
     const sentKeys = Math.max(found.sentKeys, known?.sentKeys ?? 0)
     const sentBytes = Math.max(found.sentBytes, known?.sentBytes ?? 0)
     const elapsed = known === undefined ? 0 : at - known.lookedAt
@@ -96,7 +91,6 @@ export class HandoffTracker {
       bytes: Math.max(found.bytes, known?.bytes ?? 0),
       sentKeys,
       sentBytes,
-      takenBytes,
       rate,
       since: known?.since ?? at,
       doneAt: null,
@@ -105,8 +99,7 @@ export class HandoffTracker {
   }
 }
 
-/** `takenBytes`: in the taker's log. What the giver has sent also grows while it repeats itself in vain. */
-type Open = Omit<Moving, 'rate' | 'since' | 'doneAt'> & { readonly takenBytes: number }
+type Open = Omit<Moving, 'rate' | 'since' | 'doneAt'>
 
 /** Both sides tell of a handoff; the giver knows the size. */
 function openHandoffs(view: ClusterView): readonly Open[] {
@@ -131,7 +124,6 @@ function openHandoffs(view: ClusterView): readonly Open[] {
         bytes: Math.max(bytes, known?.bytes ?? 0),
         sentKeys: Math.max(isTaker ? keys : (sent?.sentKeys ?? 0), known?.sentKeys ?? 0),
         sentBytes: Math.max(isTaker ? bytes : (sent?.sentBytes ?? 0), known?.sentBytes ?? 0),
-        takenBytes: isTaker ? bytes : (known?.takenBytes ?? 0),
       })
     }
   }

@@ -1,9 +1,8 @@
 // Series for the charts, read from the nodes' `/metrics` every few seconds and kept in memory for a
 // quarter of an hour: requests, their latency, Paxos instances. One point per group and look.
 
-import type { Connections } from '../../server/client/connections.ts'
+import type { Scraped } from '../../ops/health/scrape.ts'
 import { GAP_MS } from '../views/svg.ts'
-import { Alarms } from './alarms.ts'
 import { answers, type NodeView } from './node-status.ts'
 import { type Disk, quantile, type Scrape, scrapeOf } from './scrape.ts'
 
@@ -13,6 +12,7 @@ export type Point = {
   readonly at: number
   /** Per second. */
   readonly requests: number | null
+  readonly failed: number | null
   readonly instances: number | null
   /** Seconds; null where there were none. */
   readonly p50: number | null
@@ -25,7 +25,7 @@ export type Point = {
 }
 
 const NOTHING: Omit<Point, 'at'> = {
-  ...{ requests: null, instances: null, p50: null, p99: null, sync: null },
+  ...{ requests: null, failed: null, instances: null, p50: null, p99: null, sync: null },
   ...{ keys: null, bytes: null, logBytes: null },
 }
 
@@ -37,10 +37,11 @@ export type Heat = {
   readonly rates: ReadonlyMap<number, number>
 }
 
-const LOOK_MS = 5_000
+export type Seen = { readonly url: string; readonly at: number; readonly scrape: Scrape }
+
+const POINT_MS_MIN = 4_000
 /** A quarter of an hour, however often it was looked. */
 const KEPT_MS = 900_000
-const TIMEOUT_MS = 1_000
 
 type Last = {
   readonly at: number
@@ -49,22 +50,18 @@ type Last = {
 }
 
 export class MetricsReader {
-  readonly alarms = new Alarms()
-  private readonly connections: Connections
   private readonly nowMs: () => number
   private readonly series = new Map<number, Point[]>()
   private readonly last = new Map<number, Last>()
-  private readonly disks = new Map<string, Disk | null>()
+  private readonly seen = new Map<string, Seen>()
   private readonly heats: Heat[] = []
   private heatBefore: {
     readonly at: number
     readonly scrapes: ReadonlyMap<string, Scrape>
   } | null = null
   private lookedAt = Number.NEGATIVE_INFINITY
-  private isLooking = false
 
-  constructor(options: { readonly connections: Connections; readonly nowMs: () => number }) {
-    this.connections = options.connections
+  constructor(options: { readonly nowMs: () => number }) {
     this.nowMs = options.nowMs
   }
 
@@ -83,47 +80,33 @@ export class MetricsReader {
     return this.heats.filter(({ at }) => now - at < KEPT_MS)
   }
 
-  /** A look is under way. */
-  get isBusy(): boolean {
-    return this.isLooking
+  /** The last scrape of each known node. */
+  latest(): readonly Seen[] {
+    return [...this.seen.values()]
   }
 
   /** Of the node at that URL, when it last told; null: it keeps nothing on one; undefined: not known. */
   diskOf(url: string): Disk | null | undefined {
-    return this.disks.get(url)
+    return this.seen.get(url)?.scrape.disk
   }
 
   get gids(): readonly number[] {
     return [...this.series.keys()].sort((one, other) => one - other)
   }
 
-  /** Starts a look if one is due; it goes on by itself. */
-  look(nodes: readonly NodeView[], token: string): void {
-    if (this.isLooking || this.nowMs() - this.lookedAt < LOOK_MS) return
-    this.lookedAt = this.nowMs()
-    this.isLooking = true
+  /** Scrapes that come sooner than a point is due are skipped. */
+  note(nodes: readonly NodeView[], scraped: readonly Scraped[]): void {
+    const at = this.nowMs()
+    if (at - this.lookedAt < POINT_MS_MIN) return
+    this.lookedAt = at
     const known = new Set(nodes.map(({ url }) => url))
-    for (const url of this.disks.keys()) if (!known.has(url)) this.disks.delete(url)
-    this.lookAt(nodes.filter(answers), token).finally(() => {
-      this.isLooking = false
-    })
-  }
-
-  private async lookAt(nodes: readonly NodeView[], token: string): Promise<void> {
+    for (const url of this.seen.keys()) if (!known.has(url)) this.seen.delete(url)
     const scrapes = new Map<string, Scrape>()
-    await Promise.all(
-      nodes.map(async ({ url }) => {
-        const headers = { authorization: `Bearer ${token}`, accept: 'text/plain' }
-        const request = { method: 'GET', path: '/metrics', headers } as const
-        const answer = await this.connections.exchange(url, request, { timeoutMs: TIMEOUT_MS })
-        if (answer.type === 'answer' && answer.status === 200) {
-          const scrape = scrapeOf(answer.body.toString('utf8'))
-          scrapes.set(url, scrape)
-          this.disks.set(url, scrape.disk)
-        }
-      }),
-    )
-    this.add(nodes, scrapes)
+    for (const one of scraped) {
+      if (one.type === 'up' && known.has(one.url)) scrapes.set(one.url, scrapeOf(one.text))
+    }
+    for (const [url, scrape] of scrapes) this.seen.set(url, { url, at, scrape })
+    this.add(nodes.filter(answers), scrapes)
   }
 
   private addHeat(at: number, scrapes: ReadonlyMap<string, Scrape>): void {
@@ -137,7 +120,6 @@ export class MetricsReader {
 
   private add(nodes: readonly NodeView[], scrapes: ReadonlyMap<string, Scrape>): void {
     const at = this.nowMs()
-    this.alarms.note(at, scrapes)
     this.addHeat(at, scrapes)
     const gids = new Set(nodes.flatMap(({ status }) => (status === null ? [] : [status.gid])))
     for (const gid of gids) {
@@ -201,11 +183,13 @@ function pointOf(members: readonly NodeView[], now: Last, last: Last): Point {
     return before === undefined || after === undefined ? [] : [{ before, after }]
   })
   const requests = pairs.map(({ before, after }) => Math.max(0, after.requests - before.requests))
+  const failed = pairs.map(({ before, after }) => Math.max(0, after.failed - before.failed))
   const leader = members.find(({ status }) => status?.role === 'leader') ?? members[0]
   const shards = leader?.status?.machine.shards ?? []
   return {
     at: now.at,
     requests: pairs.length === 0 ? null : sum(requests) / elapsed,
+    failed: pairs.length === 0 ? null : sum(failed) / elapsed,
     instances: Math.max(0, now.decided - last.decided) / elapsed,
     p50: quantile(
       0.5,

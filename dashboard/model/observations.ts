@@ -7,7 +7,6 @@ import type { ConfigView } from '../../server/client/clerk.ts'
 import { plural } from '../views/format.ts'
 import type { ClusterView } from './cluster-reader.ts'
 import { groupName } from './groups.ts'
-import type { Finding } from './health.ts'
 import type { NodeView } from './node-status.ts'
 
 export type Observation = {
@@ -16,14 +15,9 @@ export type Observation = {
   readonly kind: 'leader' | 'config' | 'node' | 'shard'
   readonly text: string
   readonly href: string
-  /** Whose trouble it is, where it is one. */
-  readonly subject?: string
 }
 
 const KEPT = 200
-/** As far back as the alerts of these look. */
-const FLAPPING_MS = 900_000
-const GONE_MS = 300_000
 
 export class Observations {
   private readonly kept: Observation[] = []
@@ -36,27 +30,6 @@ export class Observations {
     return this.kept.filter(ofGroup).slice(-count).reverse()
   }
 
-  /** What does not come to rest, though it may look well at this moment. */
-  unrest(nowMs: number): readonly Finding[] {
-    const counts = new Map<string, { readonly last: Observation; readonly count: number }>()
-    for (const entry of this.kept) {
-      const isRecent = nowMs - entry.at < (entry.kind === 'leader' ? FLAPPING_MS : GONE_MS)
-      if (!isRecent || entry.subject === undefined) continue
-      const about = `${entry.kind} ${entry.subject}`
-      counts.set(about, { last: entry, count: (counts.get(about)?.count ?? 0) + 1 })
-    }
-    return [...counts.values()].flatMap(({ last, count }): Finding[] => {
-      const { kind, subject, href } = last
-      if (kind === 'leader' && count >= 4) {
-        const text = `The leader of ${subject} changed ${count} times in 15 minutes.`
-        return [{ level: 'warn', text, href }]
-      }
-      if (kind !== 'node' || count < 2) return []
-      const text = `${subject} is flapping: ${count} outages in 5 minutes.`
-      return [{ level: 'warn', text, href }]
-    })
-  }
-
   note(before: ClusterView, after: ClusterView): void {
     this.noteConfigs(before.recent[0]?.num ?? 0, after)
     for (const node of after.nodes) this.noteNode(node, before, after.at)
@@ -66,8 +39,7 @@ export class Observations {
       this.leaders.set(status.gid, name)
       if (known === undefined || known === name) continue
       const text = `${name} became leader of ${groupOfText(status.gid)}, replacing ${known}`
-      const subject = groupOfText(status.gid)
-      this.add({ at: after.at, kind: 'leader', text, href: `/groups/${status.gid}`, subject })
+      this.add({ at: after.at, kind: 'leader', text, href: `/groups/${status.gid}` })
     }
   }
 
@@ -88,8 +60,7 @@ export class Observations {
       node.error === null
         ? `${node.name} is back up`
         : `${node.name} does not respond: ${node.error}`
-    const subject = node.error === null ? {} : { subject: node.name }
-    this.add({ at, kind: 'node', text, href: `/groups/${gid}`, ...subject })
+    this.add({ at, kind: 'node', text, href: `/groups/${gid}` })
   }
 
   private add(entry: Observation): void {

@@ -1,7 +1,7 @@
 // How an upgrade stands, from what the nodes say of themselves, in sentences.
 
-import type { Finding } from './health.ts'
 import type { NodeView } from './node-status.ts'
+import type { Note } from './notes.ts'
 
 /** Rules that any node goes by, and that any release here knows; the first release says neither. */
 export function rulesOf(nodes: readonly NodeView[]): {
@@ -20,19 +20,16 @@ export function knownBy({ status }: NodeView): number | null {
 }
 
 /** For the overview. Nothing where all run one release and have taken up its rules. */
-export function upgradeFindings(nodes: readonly NodeView[]): readonly Finding[] {
+export function upgradeNotes(nodes: readonly NodeView[]): readonly Note[] {
   const { current, newest } = rulesOf(nodes)
   const href = '/upgrade'
   const old = nodes.filter(node => (knownBy(node) ?? current) < current)
-  const found: Finding[] = old.map(({ name }) => {
+  const found: Note[] = old.map(({ name }) => {
     const text = `${name} runs a release that does not support cluster version ${current}: upgrade it.`
-    return { level: 'warn', text, href }
+    return { text, href }
   })
   if (newest === current) return found
-  return [
-    ...found,
-    { level: 'note', text: `An upgrade to cluster version ${newest} is not finished.`, href },
-  ]
+  return [...found, { text: `An upgrade to cluster version ${newest} is not finished.`, href }]
 }
 
 /** The leading shardmaster where it is of the first release, which cannot be asked about upgrades. */

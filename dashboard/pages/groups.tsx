@@ -1,20 +1,22 @@
 // The groups: all of them with their replicas, and one with everything that it says of itself.
 
+import type { Finding } from '../../ops/health/verdict.ts'
 import type { HeldShard } from '../../ops/views/node-status.ts'
 import type { InstanceLine, TimelineAnswer } from '../../server/telemetry/otlp/archive-responses.ts'
 import { hasRole } from '../auth/gate.ts'
 import { type ArchiveSaid, said } from '../model/archive-result.ts'
 import { placesText } from '../model/change-form.ts'
 import { type GroupView, groupName, groupsOf, memberText, shardsOf } from '../model/groups.ts'
-import { type Finding, findingsOf } from '../model/health.ts'
 import { recentInstances } from '../model/instances-of.ts'
+import { groupNotes } from '../model/notes.ts'
 import type { Observation } from '../model/observations.ts'
 import { type Action, Missing, type PageContext, page, wholeParam } from '../page.ts'
 import { ArchiveNote } from '../views/archive-note.tsx'
+import { Findings } from '../views/findings.tsx'
 import { bytes, hostOf, micros, plural, ranges, time, whole } from '../views/format.ts'
 import { visible } from '../views/html.ts'
 import { InstanceTable } from '../views/instance-table.tsx'
-import { Csrf, Empty, Findings, GroupTag, Notice, Panel, Table, Time } from '../views/layout.tsx'
+import { Csrf, Empty, GroupTag, Notice, Panel, Table, Time } from '../views/layout.tsx'
 import { type Disks, disksOf, ReplicaTable } from '../views/replica-table.tsx'
 import { Events, Replicas } from './overview.tsx'
 
@@ -110,7 +112,9 @@ export const groupPage = page<GroupModel>({
     ])
     const events = services.reader.observations.newest(10, group.gid)
     const disks = disksOf(group, url => services.reader.metrics.diskOf(url))
-    return { at: view.at, group, disks, findings: findingsOf(group), events, instances, timeline }
+    const verdict = await services.reader.health.current()
+    const findings = verdict.findings.filter(finding => concerns(finding, group))
+    return { at: view.at, group, disks, findings, events, instances, timeline }
   },
   view: (model, context, part) => (
     <>
@@ -137,7 +141,7 @@ export const groupPage = page<GroupModel>({
     </>
   ),
   parts: {
-    findings: ({ findings }) => (findings.length === 0 ? null : <Findings findings={findings} />),
+    findings: ({ findings, group }) => <Findings findings={findings} notes={groupNotes(group)} />,
     replicas: model => <ReplicaTable {...model} />,
     shards: ({ group }) => (group.gid === 0 ? null : <ShardTable group={group} />),
     tail: ({ group, instances }) => (
@@ -166,6 +170,11 @@ export const groupPage = page<GroupModel>({
     ),
   },
 })
+
+function concerns({ gid, nodes, symptoms }: Finding, group: GroupView): boolean {
+  const isOwn = gid === group.gid || group.replicas.some(({ url }) => nodes.includes(url))
+  return isOwn || symptoms.some(symptom => concerns(symptom, group))
+}
 
 function titleOf({ gid }: GroupView): string {
   return gid === 0 ? 'Shardmasters' : `Group ${gid}`

@@ -1,26 +1,29 @@
 // The overview: health in words, where every shard is, the groups, what runs and what happened.
 
-import { backupFindings, type LastBackup, lastBackupOf } from '../model/backups.ts'
+import type { Verdict } from '../../ops/health/verdict.ts'
+import { type LastBackup, lastBackupOf } from '../model/backups.ts'
 import type { ClusterView } from '../model/cluster-reader.ts'
 import { type GroupView, groupsOf, shardsOf } from '../model/groups.ts'
 import type { Moving } from '../model/handoff-tracker.ts'
-import { type Finding, healthOf } from '../model/health.ts'
 import type { Point } from '../model/metrics-reader.ts'
 import { answers, type NodeView } from '../model/node-status.ts'
+import { configNotes, groupNotes, type Note } from '../model/notes.ts'
 import { causeText, type Observation } from '../model/observations.ts'
-import { upgradeFindings } from '../model/upgrade.ts'
+import { upgradeNotes } from '../model/upgrade.ts'
 import { page } from '../page.ts'
 import { BackupPanel } from '../views/backup-panel.tsx'
+import { VerdictView } from '../views/findings.tsx'
 import { ago, bytes, micros, plural, short, time, whole } from '../views/format.ts'
 import { HandoffList } from '../views/handoff-list.tsx'
 import { visible } from '../views/html.ts'
-import { Empty, Findings, GroupTag, Panel, Table, Time } from '../views/layout.tsx'
+import { Empty, GroupTag, Panel, Table, Time } from '../views/layout.tsx'
 import { cellsOf, shardMap } from '../views/shard-map.ts'
 import { sparkline } from '../views/svg.ts'
 
 export type OverviewModel = {
   readonly at: number
-  readonly findings: readonly Finding[]
+  readonly verdict: Verdict
+  readonly notes: readonly Note[]
   readonly config: ClusterView['config']
   readonly lastBackup: LastBackup | null
   readonly groups: readonly GroupView[]
@@ -39,25 +42,17 @@ export const overview = page<OverviewModel>({
   section: 'overview',
   title: () => 'Overview',
   isReloading: true,
-  async load({ services, session }) {
-    const { reader, nowMs } = services
+  async load({ services }) {
+    const { reader } = services
     const view = await reader.current()
     const groups = groupsOf(view)
-    const decided = groups.reduce((sum, group) => sum + (group.decided ?? 0), 0)
-    const { archive } = services.clients.of(session.token)
-    const { advancedAt } = reader.handoffs
     const moving = reader.handoffs.list().filter(({ phase }) => phase !== 'arrived')
-    const lastBackup = lastBackupOf(reader.metrics.alarms.latest())
-    const others = [
-      ...reader.metrics.alarms.findings(view.nodes),
-      ...upgradeFindings(view.nodes),
-      ...backupFindings(view, lastBackup),
-      ...reader.observations.unrest(nowMs()),
-      ...(await services.archiveWatch.findings(archive, decided)),
-    ]
+    const lastBackup = lastBackupOf(reader.metrics.latest())
+    const notes = [...configNotes(view), ...upgradeNotes(view.nodes), ...groups.flatMap(groupNotes)]
     return {
       at: view.at,
-      findings: healthOf(view, groups, { nowMs: nowMs(), others, moving, advancedAt }),
+      verdict: await reader.health.current(),
+      notes,
       config: view.config,
       lastBackup,
       groups,
@@ -69,7 +64,10 @@ export const overview = page<OverviewModel>({
   json: model => {
     const groups = model.groups.map(({ held, ...group }) => ({ ...group, held: held.length }))
     const { series: _series, ...rest } = model
-    return { ...rest, groups }
+    const { status, headline, findings, notes } = model.verdict
+    const good = status === 'good' ? [{ level: 'ok', text: headline, href: null }] : []
+    const remarks = model.notes.map(note => ({ level: 'note', ...note }))
+    return { ...rest, groups, findings: [...good, ...findings, ...notes, ...remarks] }
   },
   view: (_model, _context, part) => (
     <>
@@ -90,7 +88,7 @@ export const overview = page<OverviewModel>({
     </>
   ),
   parts: {
-    health: ({ findings }) => <Findings findings={findings} />,
+    health: ({ verdict, notes }) => <VerdictView verdict={verdict} notes={notes} />,
     map: ({ config, groups }) => (
       <Panel
         title="Shards"

@@ -84,7 +84,7 @@ export class Recorder {
     const { reader, prober } = this.options
     const { view, metrics } = reader
     this.changes.note(view, groupsOf(view), this.noteGap(view.at))
-    const backup = lastBackupOf(metrics.alarms.latest())
+    const backup = lastBackupOf(metrics.latest())
     if (backup !== null && backup.at > view.at - RETENTION_MS) this.changes.noteBackup(backup.at)
     const states = [
       ...outages(prober.results),

@@ -3,7 +3,7 @@
 import type { Child } from 'hono/jsx'
 import type { AssetUrls } from '../assets.ts'
 import type { Session } from '../auth/session.ts'
-import type { Finding, Level } from '../model/health.ts'
+import type { Level } from '../model/health.ts'
 import type { Section } from '../page.ts'
 import type { Html } from './html.ts'
 import { visible } from './html.ts'
@@ -134,25 +134,6 @@ export function Panel(props: {
       </h2>
       {props.children}
     </section>
-  )
-}
-
-export function Findings({ findings }: { readonly findings: readonly Finding[] }) {
-  return (
-    <ul class="findings">
-      {findings.map(({ level, text, href, recovery }) => (
-        <li class={`finding ${level}`}>
-          <b class="mark">{LEVEL_WORDS[level]}</b> <span>{visible(text)}</span>{' '}
-          {href === null ? null : <a href={href}>details</a>}
-          {recovery === undefined ? null : (
-            <>
-              {' '}
-              <a href={recovery}>recovery</a>
-            </>
-          )}
-        </li>
-      ))}
-    </ul>
   )
 }
 

@@ -13,9 +13,7 @@ import { cut, visible } from '../../dashboard/views/html.ts'
 import { inTree } from '../../dashboard/views/span-figure.tsx'
 import { chart } from '../../dashboard/views/svg.ts'
 import { fromHex, hexLines } from '../../dashboard/views/value-view.tsx'
-import { Connections } from '../../server/client/connections.ts'
 import type { ArchivedSpan } from '../../server/telemetry/otlp/archive-responses.ts'
-import { until } from '../support/cluster.ts'
 import { simulated, statusOf } from '../support/simulated-asker.ts'
 
 const test = suite('parts of the dashboard')
@@ -155,19 +153,14 @@ test('the disk is read from a scrape: used by log and store, and what is left of
 
 test('a group that is silent has gaps in its charts, and is forgotten with its last point', async () => {
   let now = 0
-  const connections = new Connections({ perNode: 1 })
-  const metrics = new MetricsReader({ connections, nowMs: () => now })
+  const metrics = new MetricsReader({ nowMs: () => now })
   const look = async (gids: readonly number[]): Promise<void> => {
     now += 5_000
     const url = 'http://127.0.0.1:9'
     const nodes = gids.map(gid => {
       return { url, name: 'n', seenAt: now, error: null, status: statusOf(gid, 0, []) }
     })
-    metrics.look(nodes, 'token')
-    // The first look only begins.
-    if (now === 5_000) await new Promise(done => setTimeout(done, 100))
-    else while (metrics.heat.at(-1)?.at !== now) await new Promise(done => setTimeout(done, 1))
-    await new Promise(done => setImmediate(done))
+    metrics.note(nodes, [])
   }
   for (const gids of [[1, 2], [1, 2], [1], [1, 2]]) await look(gids)
   assert.equal(
@@ -183,7 +176,6 @@ test('a group that is silent has gaps in its charts, and is forgotten with its l
   assert.equal(metrics.gids, [1, 2])
   for (let looks = 0; looks < 4; looks++) await look([1])
   assert.equal(metrics.gids, [1])
-  await connections.close()
 })
 
 test('flags that no dashboard can serve with are refused', () => {
@@ -239,15 +231,13 @@ test('charts have time to the right, and no line over what nobody saw', () => {
 
 test('after an hour without anybody the charts begin anew', async () => {
   let now = 0
-  const connections = new Connections({ perNode: 1 })
-  const metrics = new MetricsReader({ connections, nowMs: () => now })
+  const metrics = new MetricsReader({ nowMs: () => now })
   const status = statusOf(1, 0, [])
   const url = 'http://127.0.0.1:9'
   const look = async (at: number, decided: number) => {
     now = at
     const slots = { ...status.slots, decided }
-    metrics.look([{ url, name: 'n', seenAt: at, error: null, status: { ...status, slots } }], 't')
-    await until('a look', () => !metrics.isBusy)
+    metrics.note([{ url, name: 'n', seenAt: at, error: null, status: { ...status, slots } }], [])
   }
   await look(5_000, 0)
   await look(10_000, 50)
@@ -268,7 +258,6 @@ test('after an hour without anybody the charts begin anew', async () => {
   )
   now += 60_000
   assert.is(metrics.of(1).at(-1)?.instances, null, 'nobody knows what happens now')
-  await connections.close()
 })
 
 const SPAN: ArchivedSpan = {

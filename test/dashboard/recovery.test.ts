@@ -71,7 +71,7 @@ const shardmasters = () => rig.dashboard.services.clients.of(TOKEN.admin).shardm
 const html = async (path: string) => (await rig.get(path, { cookie: session.cookie })).text()
 
 async function look(): Promise<void> {
-  rig.nowMs += 2_000
+  rig.nowMs += 5_000
   await rig.dashboard.services.reader.refresh()
 }
 

@@ -49,7 +49,7 @@ function setRules(url: string, rules: { current: number; newest: number } | null
 }
 
 async function look(): Promise<void> {
-  rig.nowMs += 2_000
+  rig.nowMs += 5_000
   await rig.dashboard.services.reader.refresh()
 }
 
@@ -73,7 +73,7 @@ test('the overview tells of an upgrade that waits, and of a release that is too 
   await look()
   assert.match(
     await textOf('/overview/-/health'),
-    /Warning \S+ runs a release that does not support cluster version 2/,
+    /Warning .* its release is too old.* Note \S+ runs a release that does not support cluster version 2/,
   )
 })
 

@@ -148,14 +148,6 @@ export const DASHBOARD_MUTANTS: readonly Mutant[] = [
     by: { file: 'test/dashboard/health.test.ts', test: 'a long move shows' },
   },
   {
-    name: 'dashboard-takes-repeats-for-progress',
-    row: 'dashboard',
-    file: 'dashboard/model/handoff-tracker.ts',
-    find: 'Math.max(found.takenBytes,',
-    replace: 'Math.max(found.sentBytes,',
-    by: { file: 'test/dashboard/health.test.ts', test: 'a long move shows' },
-  },
-  {
     name: 'dashboard-counts-learners',
     row: 'dashboard',
     file: 'dashboard/model/groups.ts',

@@ -1,0 +1,108 @@
+// The verdict: causes with what to do about them, their symptoms folded, and notes.
+
+import { type Finding, LEVEL_WORDS, type Verdict } from '../../ops/health/verdict.ts'
+import type { Note } from '../model/notes.ts'
+import { plural } from './format.ts'
+import { visible } from './html.ts'
+
+/** More would push the rest of the page out of sight. */
+const CAUSES_SHOWN = 6
+
+export function VerdictView(props: { readonly verdict: Verdict; readonly notes: readonly Note[] }) {
+  const { headline, findings, notes } = props.verdict
+  const [first, ...others] = findings.slice(0, CAUSES_SHOWN)
+  const folded = findings.slice(CAUSES_SHOWN)
+  return (
+    <ul class="findings">
+      {first === undefined ? (
+        <li class="finding ok" id="verdict">
+          <b class="mark">Good</b> <span>{headline}</span>
+        </li>
+      ) : (
+        <Cause finding={first} id="verdict" />
+      )}
+      {others.map(finding => (
+        <Cause finding={finding} />
+      ))}
+      {folded.length === 0 ? null : (
+        <li class="finding">
+          <Folded summary={plural(folded.length, 'more finding')} findings={folded} />
+        </li>
+      )}
+      {notes.map(finding => (
+        <Cause finding={finding} />
+      ))}
+      {props.notes.map(noteView)}
+    </ul>
+  )
+}
+
+export function Findings(props: {
+  readonly findings: readonly Finding[]
+  readonly notes: readonly Note[]
+}) {
+  if (props.findings.length + props.notes.length === 0) return null
+  return (
+    <ul class="findings">
+      {props.findings.map(finding => (
+        <Cause finding={finding} />
+      ))}
+      {props.notes.map(noteView)}
+    </ul>
+  )
+}
+
+function Cause({ finding, id }: { readonly finding: Finding; readonly id?: string }) {
+  const { level, text, action, symptoms } = finding
+  return (
+    <li class={`finding ${level}`} id={id}>
+      <b class="mark">{LEVEL_WORDS[level]}</b>{' '}
+      <div>
+        <span class="cause">{visible(text)}</span> {visible(action)}
+        {linksOf(finding)}
+        {symptoms.length === 0 ? null : (
+          <Folded summary={plural(symptoms.length, 'symptom')} findings={symptoms} />
+        )}
+      </div>
+    </li>
+  )
+}
+
+function Folded(props: { readonly summary: string; readonly findings: readonly Finding[] }) {
+  return (
+    <details>
+      <summary>{props.summary}</summary>
+      <ul>
+        {props.findings.map(finding => (
+          <li>
+            {visible(finding.text)}
+            {linksOf(finding)}
+          </li>
+        ))}
+      </ul>
+    </details>
+  )
+}
+
+function noteView(note: Note) {
+  return (
+    <li class="finding note">
+      <b class="mark">{LEVEL_WORDS.note}</b>{' '}
+      <div>
+        {visible(note.text)}
+        {linksOf(note)}
+      </div>
+    </li>
+  )
+}
+
+function linksOf({ href: details, runbook, recovery }: Partial<Finding>) {
+  return Object.entries({ details, runbook, recovery }).map(([label, href]) =>
+    href ? (
+      <>
+        {' '}
+        <a href={href}>{label}</a>
+      </>
+    ) : null,
+  )
+}
