@@ -4,6 +4,7 @@
 import { Hono } from 'hono'
 import { ShardglassError } from '../server/client/clerk.ts'
 import type { Auth } from '../server/http/gate/auth.ts'
+import type { MetricRegistry } from '../server/telemetry/metrics/metric-registry.ts'
 import type { Assets } from './assets.ts'
 import { type CookieTerms, endCookie, setCookie } from './auth/cookie.ts'
 import { accessProblem, csrfProblem, hostProblem, originProblem, sessionIdOf } from './auth/gate.ts'
@@ -33,6 +34,7 @@ import {
   type PageContext,
   sentenceOf,
 } from './page.ts'
+import { metricsResponse } from './recorder/own-metrics.ts'
 import type { Services } from './services.ts'
 import { partOf, splitUrl, streamUrl, twinUrl } from './views/part.tsx'
 import { Answers, type Env, type Request } from './views/responses.tsx'
@@ -44,6 +46,7 @@ export type DashboardOptions = {
   readonly pages: readonly AnyPage[]
   readonly actions: readonly Action[]
   readonly assets: Assets
+  readonly metrics: MetricRegistry
   readonly cookie: CookieTerms
   /** Hosts, with port, under which it is reached; loopback always is. */
   readonly ownHosts: readonly string[]
@@ -87,6 +90,8 @@ export class Dashboard {
   private async answer(request: Request): Promise<Response> {
     const { headers, method } = request.req.raw
     const { path } = request.req
+    // Under any host name: Prometheus bypasses a proxy, and no cookie opens this route.
+    if (path === '/metrics' && method === 'GET') return this.metrics(request)
     const foreign = hostProblem(headers.get('host') ?? undefined, this.ownHosts)
     if (foreign !== null) return this.answers.refusal(request, null, 421, foreign)
     const isReading = method === 'GET' || method === 'HEAD'
@@ -100,6 +105,14 @@ export class Dashboard {
     const session = this.options.sessions.find(sessionIdOf(headers, this.options.cookie.name))
     if (session === null) return this.unknown(request, path)
     return isReading ? this.read(request, session) : this.act(request, session)
+  }
+
+  private metrics(request: Request): Promise<Response> {
+    return metricsResponse(this.options.metrics, this.options.auth, {
+      authorization: request.req.header('authorization'),
+      remoteAddress: request.env?.incoming?.socket.remoteAddress ?? '',
+      connection: null,
+    })
   }
 
   private async asset(request: Request, path: string): Promise<Response> {

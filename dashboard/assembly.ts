@@ -100,6 +100,7 @@ export function createDashboard(options: AssemblyOptions): AssembledDashboard {
     pages: PAGES,
     actions: ACTIONS,
     assets: new Assets(),
+    metrics: recording.metrics,
     cookie: {
       name: `shardglass_${ownName(options.data)}`,
       isSecure: address.protocol === 'https:',

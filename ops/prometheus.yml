@@ -29,7 +29,7 @@ scrape_configs:
         authorization:
           type: Bearer
           credentials_file: ../data/reader.token
-    # Targets outside the configuration: the spare group and the trace archive.
+    # Targets outside the configuration: the spare group, the trace archive and the dashboard.
     static_configs:
       - targets: ['127.0.0.1:4231']
         labels: { role: shardkv, group: '3', replica: '0' }
@@ -39,6 +39,8 @@ scrape_configs:
         labels: { role: shardkv, group: '3', replica: '2' }
       - targets: ['127.0.0.1:4300']
         labels: { role: archive, group: '0', replica: '0' }
+      - targets: ['127.0.0.1:4400']
+        labels: { role: dashboard, group: '0', replica: '0' }
     # Give every target the same cluster label.
     relabel_configs:
       - target_label: cluster

@@ -55,14 +55,16 @@ export class Audit {
     }
   }
 
-  note(who: string, what: string, result: string): void {
-    this.write({ id: randomBytes(8).toString('hex'), at: this.nowMs(), who, what, result })
-  }
-
   /** A full disk must not lock out whoever comes to look at it. Changes still need their line. */
   noteSession(who: string, what: 'log in' | 'log out'): void {
     try {
-      this.note(who, what, 'done')
+      this.write({
+        id: randomBytes(8).toString('hex'),
+        at: this.nowMs(),
+        who,
+        what,
+        result: 'done',
+      })
     } catch (error) {
       if (!isDiskFull(error)) throw error
     }

@@ -1,5 +1,6 @@
 // Records the cluster after every poll, whether or not anybody is logged in.
 
+import type { Finding } from '../../ops/health/verdict.ts'
 import type { Log } from '../../server/process/log.ts'
 import { lastBackupOf } from '../model/backups.ts'
 import type { ClusterReader } from '../model/cluster-reader.ts'
@@ -7,6 +8,7 @@ import { groupsOf } from '../model/groups.ts'
 import { Changes } from './changes.ts'
 import { Episodes } from './episodes.ts'
 import { EventLog, type TimelineEvent } from './event-log.ts'
+import { causesIn, FindingLines, stateOf } from './findings.ts'
 import { RETENTION_MS } from './journal.ts'
 import type { Prober } from './prober.ts'
 import type { ReaderToken } from './reader-token.ts'
@@ -34,6 +36,9 @@ export class Recorder {
   private readonly eventLog: EventLog
   private readonly episodes: Episodes
   private readonly changes: Changes
+  private readonly findingLines: FindingLines
+  private causes: readonly Finding[] = []
+  private isDirty = false
   private polledAt: number | null
   private sampledAt: number
   /** gid → the prober's counts at the last sample. */
@@ -51,6 +56,7 @@ export class Recorder {
     this.sampledAt = nowMs()
     this.episodes = new Episodes(this.eventLog, this.polledAt ?? 0)
     this.changes = new Changes(this.eventLog, folder)
+    this.findingLines = new FindingLines(options.log)
     this.report()
   }
 
@@ -81,39 +87,58 @@ export class Recorder {
   }
 
   onPoll(): void {
-    const { reader, prober } = this.options
-    const { view, metrics } = reader
+    const { view } = this.options.reader
     this.changes.note(view, groupsOf(view), this.noteGap(view.at))
-    const backup = lastBackupOf(metrics.latest())
-    if (backup !== null && backup.at > view.at - RETENTION_MS) this.changes.noteBackup(backup.at)
+    this.record(view.at)
+  }
+
+  /** After the nodes' metrics were scraped. */
+  onVerdict(): void {
+    const { reader, nowMs } = this.options
+    const backup = lastBackupOf(reader.metrics.latest())
+    if (backup !== null && backup.at > nowMs() - RETENTION_MS) this.changes.noteBackup(backup.at)
+    this.causes = causesIn(reader.health.verdict())
+    this.record(nowMs())
+  }
+
+  /** Never rejects. A disk that hangs has one write waiting for it, and never delays a poll. */
+  flush(): Promise<void> {
+    this.isDirty = true
+    this.flushing ??= this.write()
+    return this.flushing
+  }
+
+  close(): Promise<void> {
+    this.eventLog.saveAmendments()
+    return this.flush()
+  }
+
+  private record(now: number): void {
+    const { reader, prober } = this.options
     const states = [
+      ...this.causes.map(stateOf),
       ...outages(prober.results),
-      ...silentNodes(view.nodes),
+      ...silentNodes(reader.view.nodes),
       ...moves(reader.handoffs.list()),
       ...recorderTrouble(this.problem),
     ]
-    this.episodes.update(states, view.at)
-    this.takeSample(view.at)
+    this.episodes.update(states, now)
+    this.takeSample(now)
     this.eventLog.tick()
     void this.flush()
   }
 
-  /** A disk that hangs has one flush waiting for it, and never delays a poll. */
-  flush(): Promise<void> {
-    const now = this.options.nowMs()
-    this.flushing ??= Promise.all(this.journals.map(journal => journal.flush(now)))
-      .then(() => this.changes.save())
-      .then(() => {
-        this.flushing = null
-        this.report()
-      })
-    return this.flushing
-  }
-
-  async close(): Promise<void> {
-    await this.flushing
-    this.eventLog.saveAmendments()
-    await this.flush()
+  private async write(): Promise<void> {
+    while (this.isDirty) {
+      this.isDirty = false
+      const { causes } = this
+      await Promise.all(this.journals.map(journal => journal.flush(this.options.nowMs())))
+      await this.changes.save()
+      // Only now, so that a finding in the log is also in the history.
+      this.findingLines.update(causes)
+      this.report()
+    }
+    this.flushing = null
   }
 
   private get journals() {
@@ -129,6 +154,7 @@ export class Recorder {
       ? 'Nothing was recorded: the dashboard restarted.'
       : 'Nothing was recorded.'
     this.episodes.cutOff(at)
+    this.causes = []
     this.eventLog.put({
       id: `gap@${at}`,
       at,

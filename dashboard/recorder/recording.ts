@@ -1,13 +1,15 @@
 // Connects the recorder and the prober to the polls of the cluster.
 
 import { Connections } from '../../server/client/connections.ts'
+import type { MetricRegistry } from '../../server/telemetry/metrics/metric-registry.ts'
 import { groupsOf } from '../model/groups.ts'
+import { ownMetrics } from './own-metrics.ts'
 import { Prober } from './prober.ts'
 import { Recorder, type RecorderOptions } from './recorder.ts'
 
 export type Recording = {
   readonly recorder: Recorder
-  readonly prober: Prober
+  readonly metrics: MetricRegistry
   close(): Promise<void>
 }
 
@@ -30,12 +32,15 @@ export function createRecording(options: RecordingOptions): Recording {
       prober.probe(view, groupsOf(view), current).catch(onFault)
     recorder.onPoll()
   }
-  reader.changes.on('look', onPoll)
+  const onVerdict = (): void => recorder.onVerdict()
+  const metrics = ownMetrics(prober, recorder, nowMs)
+  reader.health.ownMetrics = () => metrics.scrape('text')
+  reader.changes.on('look', onPoll).on('verdict', onVerdict)
   return {
     recorder,
-    prober,
+    metrics,
     close: async () => {
-      reader.changes.off('look', onPoll)
+      reader.changes.off('look', onPoll).off('verdict', onVerdict)
       await Promise.all([connections.close(), recorder.close()])
     },
   }

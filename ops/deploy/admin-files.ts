@@ -38,11 +38,12 @@ export function adminFiles(plan: Plan): Record<string, string> {
 }
 
 function scrapeConfig(plan: Plan): string {
-  const address = new URL(serviceUrl(plan, 'archive')).host
   return prometheusConfig({
     cluster: plan.cluster,
     shardmasters: [...groupUrls(plan, 0), ...endpointUrls(plan)],
-    others: [{ address, role: 'archive', group: 0, replica: 0 }],
+    others: (['archive', 'dashboard'] as const).map(role => {
+      return { address: new URL(serviceUrl(plan, role)).host, role, group: 0, replica: 0 }
+    }),
     tokenFile: 'reader.token',
     caFile: 'ca.crt',
     ruleFiles: RULE_FILES,

@@ -31,12 +31,9 @@ function planOf(
     .map(({ port, gid, replica }): ScrapeTarget => {
       return { address: `127.0.0.1:${port}`, role: 'shardkv', group: gid, replica }
     })
-  const archive: ScrapeTarget = {
-    address: `127.0.0.1:${cluster.ports.archive}`,
-    role: 'archive',
-    group: 0,
-    replica: 0,
-  }
-  const others = [...spares, archive]
+  const services = (['archive', 'dashboard'] as const).map((role): ScrapeTarget => {
+    return { address: `127.0.0.1:${cluster.ports[role]}`, role, group: 0, replica: 0 }
+  })
+  const others = [...spares, ...services]
   return { shardmasters: cluster.shardmasters, others, intervalSeconds: INTERVAL_SECONDS }
 }

@@ -22,7 +22,7 @@ export type ScrapePlan = {
 export type ScrapeTarget = {
   /** host:port */
   readonly address: string
-  readonly role: 'shardmaster' | 'shardkv' | 'archive'
+  readonly role: 'shardmaster' | 'shardkv' | 'archive' | 'dashboard'
   readonly group: number
   readonly replica: number
 }
@@ -40,7 +40,7 @@ ${ruleFiles.map(file => `  - ${file}\n`).join('')}scrape_configs:
   # A single job, so that a target discovered twice has identical labels and is scraped once.
   - job_name: shardglass
 ${scheme}${authorization(plan, '    ')}    # Shardmasters, and the groups of the newest configuration, discovered through the shardmasters.
-${discoveries(plan)}    # Targets outside the configuration: the spare group and the trace archive.
+${discoveries(plan)}    # Targets outside the configuration: the spare group, the trace archive and the dashboard.
     static_configs:
 ${plan.others.map(target).join('')}    # Give every target the same cluster label.
     relabel_configs:

@@ -28,6 +28,7 @@ async function poll(times = 1) {
     rig.nowMs += 5_000
     age(5)
     await rig.dashboard.services.reader.refresh()
+    await rig.dashboard.services.reader.health.current()
     await rig.dashboard.services.recorder.flush()
   }
 }
@@ -76,6 +77,30 @@ test('a crash with nobody logged in is on the timeline after a restart of the da
   assert.equal(await events('kind=election&gid=2'), [])
   assert.equal(await events('kind=election&from=5m'), [])
   assert.match(await get('/timeline'), '(leader of group 1) did not respond: not reachable.')
+})
+
+test('a finding is kept with its remedy and duration, and a new diagnosis is a new event', async () => {
+  const healthy = new Map(rig.cluster.statuses)
+  const seen = []
+  for (const urls of [[A, B], [C]]) {
+    for (const url of urls) rig.cluster.statuses.delete(url)
+    await poll(8)
+    const { text, action } = rig.dashboard.services.reader.health.verdict().findings[0]
+    seen.unshift([text, action])
+  }
+  for (const [url, status] of healthy) change(url, status)
+  await poll(8)
+  await restart(600)
+  const found = (await events('kind=finding&gid=1')).filter(
+    ({ condition }) => condition === 'ShardglassQuorumLost',
+  )
+  assert.equal(
+    found.map(({ text, action }) => [text, action]),
+    seen,
+  )
+  assert.ok(found.every(({ at, endedAt, isCutOff }) => endedAt - at >= 10_000 && !isCutOff))
+  const { series } = JSON.parse(await get('/charts.json'))
+  assert.ok(series[0].points.filter(({ at }) => at < rig.nowMs - 600_000).length > 8)
 })
 
 test('what changed while the dashboard was down is found, and marked', async () => {

@@ -38,12 +38,13 @@ export class LocalProcesses {
     this.shardmasters = new ShardmasterClient({ shardmasters, token: this.adminToken })
   }
 
-  /** All nodes and the archive; resolves when groups 1 and 2 serve. */
+  /** All nodes, the archive and the dashboard; resolves when groups 1 and 2 serve. */
   static async start(): Promise<LocalProcesses> {
     const base = await freeBase()
     const processes = new LocalProcesses(base)
     try {
       processes.run('archive')
+      processes.run('dashboard')
       for (const { name } of processes.cluster.nodes) processes.run(name)
       await processes.settled([1, 2])
       return processes
@@ -57,7 +58,10 @@ export class LocalProcesses {
   run(name: string): void {
     const script =
       name === 'archive' ? 'archive' : name.startsWith('sm') ? 'shardmaster' : 'shardkv'
-    const command = built(`ops/start-${script}.js`, ['--local', name])
+    const command =
+      name === 'dashboard'
+        ? built('dashboard/start.js', ['--local'])
+        : built(`ops/start-${script}.js`, ['--local', name])
     this.children.set(name, new Child(name).run(command, this.env))
   }
 

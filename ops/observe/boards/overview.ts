@@ -3,6 +3,7 @@
 import type { Board, Panel } from '../board.ts'
 import { chosen, inCluster, maxBy, quantileOf, rateOf, sumBy } from '../query.ts'
 import { ALERT_PANELS, HEALTH } from './health.ts'
+import { PROBES } from './probes.ts'
 
 const requests: readonly Panel[] = [
   {
@@ -229,6 +230,7 @@ export const OVERVIEW: Board = {
     { title: 'Health', panels: HEALTH },
     { title: 'Alerts', panels: ALERT_PANELS },
     { title: 'Requests', panels: requests },
+    PROBES,
     { title: 'Reads, batches, versions', panels: more },
   ],
 }

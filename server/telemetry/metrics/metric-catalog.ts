@@ -2,6 +2,7 @@
 // tests check themselves against it. A family of which a process says that it has it, and for which
 // no value is given there, does not compile (metric-sources.ts).
 
+import { DASHBOARD_FAMILIES } from './families-dashboard.ts'
 import { HEALTH_FAMILIES } from './families-health.ts'
 import { KEY_FAMILIES } from './families-keys.ts'
 import { PAXOS_FAMILIES } from './families-paxos.ts'
@@ -20,6 +21,7 @@ export const FAMILIES = {
   ...SHARD_FAMILIES,
   ...KEY_FAMILIES,
   ...PROCESS_FAMILIES,
+  ...DASHBOARD_FAMILIES,
 } as const
 
 export type FamilyName = keyof typeof FAMILIES

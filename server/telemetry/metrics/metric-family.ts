@@ -13,7 +13,7 @@ export {
 export const PREFIX = 'shardglass_'
 
 /** Which processes export a family. */
-export type ProcessKind = 'shardmaster' | 'shardkv' | 'archive'
+export type ProcessKind = 'shardmaster' | 'shardkv' | 'archive' | 'dashboard'
 
 /** A label's values: a closed set, or what bounds their number where it is only known at run time. */
 export type LabelValues = readonly string[] | { readonly bound: string; readonly max: number }

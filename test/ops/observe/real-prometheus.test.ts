@@ -148,7 +148,7 @@ if (!hasPrometheus) {
     const { nodes } = cluster.cluster
     await until('every target up', async () => {
       const targets = await prometheus.targets()
-      return targets.length > nodes.length && targets.every(({ isUp }) => isUp)
+      return targets.length > nodes.length + 1 && targets.every(({ isUp }) => isUp)
     })
     await cluster.shardmasters.join(
       3,
@@ -157,13 +157,14 @@ if (!hasPrometheus) {
     await cluster.settled([1, 2, 3])
     await until('the discovered group', async () => {
       const targets = await prometheus.targets()
-      assert.is(targets.length, nodes.length + 1, targets.map(({ url }) => url).join(' '))
+      assert.is(targets.length, nodes.length + 2, targets.map(({ url }) => url).join(' '))
       return targets.every(({ isUp }) => isUp)
     })
     const targets = await prometheus.targets()
     const expected = [
       ...nodes.map(n => `${n.kind} ${n.gid}-${n.replica} ${n.url}/metrics`),
       `archive 0-0 http://127.0.0.1:${cluster.cluster.ports.archive}/metrics`,
+      `dashboard 0-0 http://127.0.0.1:${cluster.cluster.ports.dashboard}/metrics`,
     ]
     const seen = targets.map(({ url, labels: { role, group, replica } }) => {
       return `${role} ${group}-${replica} ${url}`
@@ -207,7 +208,7 @@ if (!hasPrometheus) {
       return prometheus.labelValues(label, selector)
     }
     assert.equal(await values('cluster'), ['observed'])
-    assert.equal(await values('role'), ['archive', 'shardkv', 'shardmaster'])
+    assert.equal(await values('role'), ['archive', 'dashboard', 'shardkv', 'shardmaster'])
     assert.equal(await values('group'), ['0', '1', '2', '3'])
     assert.equal(await values('replica'), ['0', '1', '2'])
   })

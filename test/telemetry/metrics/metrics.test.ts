@@ -136,7 +136,7 @@ test('every family is exported where the catalog says, with its type, and has a 
     )
     for (const one of own(exposition)) seen.add(familyOf(one.name)?.name ?? one.name)
   }
-  const nodes = CATALOG.filter(({ on }) => on.some(kind => kind !== 'archive'))
+  const nodes = CATALOG.filter(({ on }) => on.some(kind => kind.startsWith('shard')))
   assert.equal(
     nodes.map(({ name }) => name).filter(name => !seen.has(name)),
     [`${PREFIX}snapshot_duration_seconds`, `${PREFIX}tls_expiry_timestamp_seconds`],

@@ -1,0 +1,65 @@
+// `GET /metrics` of the dashboard: the prober's results and the recorder's state.
+
+import type { Auth, Caller } from '../../server/http/gate/auth.ts'
+import { problem, problemAnswer } from '../../server/http/gate/problem.ts'
+import {
+  CONTENT_TYPES,
+  createRegistry,
+  type MetricRegistry,
+} from '../../server/telemetry/metrics/metric-registry.ts'
+import { by } from '../../server/telemetry/metrics/metric-sources.ts'
+import type { Probe, Prober } from './prober.ts'
+import type { Recorder } from './recorder.ts'
+
+export function ownMetrics(
+  prober: Prober,
+  recorder: Recorder,
+  nowMs: () => number,
+): MetricRegistry {
+  const perGroup = (read: (probe: Probe) => number | null) => () => {
+    const values = [...prober.results].flatMap(([gid, probe]) => {
+      const value = read(probe)
+      return value === null ? [] : [[gid, value] as const]
+    })
+    return by('probed_group', values)
+  }
+  const sources = {
+    probes_total: () =>
+      [...prober.results].flatMap(([gid, { counts }]) =>
+        Object.entries(counts).map(([result, value]) => ({
+          labels: { probed_group: String(gid), result },
+          value,
+        })),
+      ),
+    probe_success: perGroup(({ error }) => Number(error === null)),
+    probe_duration_seconds: perGroup(({ ms }) => (ms === null ? null : ms / 1000)),
+    probe_failing_seconds: perGroup(({ failingSince: since }) =>
+      since === null ? 0 : (nowMs() - since) / 1000,
+    ),
+    recorder_is_recording: () => Number(recorder.problem === null),
+    recorder_bytes: () => recorder.bytes,
+  }
+  return createRegistry('dashboard', sources, { isBare: true })
+}
+
+/** For a bearer token, as on a node. */
+export async function metricsResponse(
+  registry: MetricRegistry,
+  auth: Auth,
+  caller: Caller,
+): Promise<Response> {
+  const grant = auth.authenticate(caller)
+  if (!('code' in grant) && grant.keyPrefix === '') {
+    return new Response(await registry.scrape('text'), {
+      headers: { 'content-type': CONTENT_TYPES.text },
+    })
+  }
+  const refusal =
+    'code' in grant ? grant : problem('forbidden', 'the token is restricted to a key prefix')
+  const { status, headers, body } = problemAnswer(refusal, false)
+  const response = new Response(body, { status })
+  for (let index = 0; index < headers.length; index += 2) {
+    response.headers.set(headers[index] ?? '', headers[index + 1] ?? '')
+  }
+  return response
+}
