@@ -1,5 +1,6 @@
 // Traces: searching the archive for spans, and one trace with everything that is linked to it.
 
+import { retentionRows, usageText } from '../../ops/views/retention.ts'
 import type { ArchivedSpan, SpansAnswer } from '../../server/telemetry/otlp/archive-responses.ts'
 import { ATTR, SPAN } from '../../server/telemetry/otlp/span-model.ts'
 import { type ArchiveSaid, said } from '../model/archive-result.ts'
@@ -9,6 +10,7 @@ import { ArchiveNote } from '../views/archive-note.tsx'
 import { clock, micros, plural, time, whole } from '../views/format.ts'
 import { cut, visible } from '../views/html.ts'
 import { Empty, Panel, Table, Time } from '../views/layout.tsx'
+import { Retention, type RetentionModel } from '../views/retention.tsx'
 import { Ignored, LeastField, SearchEnd } from '../views/search-fields.tsx'
 import { labelOf, SpanFigure } from '../views/span-figure.tsx'
 
@@ -17,6 +19,7 @@ type TracesModel = {
   readonly said: ArchiveSaid<SpansAnswer>
   readonly id: string | null
   readonly ignored: readonly string[]
+  readonly retention: RetentionModel | null
 }
 
 const LIMIT = 50
@@ -44,9 +47,14 @@ export const traces = page<TracesModel>({
       before,
     }
     const found = await said(archive, client => client.spans({ limit: LIMIT, ...wanted }))
-    return { fields, said: found, id: id === '' ? null : id, ignored: ignoredOf(query) }
+    const status = found.value && (await said(archive, client => client.status())).value
+    const retention = status && {
+      usage: usageText(status),
+      rows: retentionRows(status, Date.now()),
+    }
+    return { fields, said: found, id: id === '' ? null : id, ignored: ignoredOf(query), retention }
   },
-  view: ({ fields, said: found, id, ignored }) => (
+  view: ({ fields, said: found, id, ignored, retention }) => (
     <>
       <h1>Traces</h1>
       <form class="row" method="get" action="/traces/find">
@@ -66,6 +74,7 @@ export const traces = page<TracesModel>({
       <SearchForm fields={fields} />
       <Ignored fields={ignored} />
       <ArchiveNote said={found} />
+      {retention === null ? null : <Retention {...retention} />}
       {found.value === null ? null : <Found answer={found.value} fields={fields} />}
     </>
   ),

@@ -73,12 +73,12 @@ function matches(span: OtlpSpan, { filter, only, keyHash }: SlowRequests): boole
 
 function hasShard({ attributes }: OtlpSpan, shard: number): boolean {
   if (numberAt(attributes, ATTR.shard) === shard) return true
-  return textAt(attributes, 'shardglass.shards')?.split(',').includes(String(shard)) === true
+  return textAt(attributes, ATTR.shards)?.split(',').includes(String(shard)) === true
 }
 
 /** A large batch lists its shards but not its keys, so it may have any key. */
 function mayHaveKey({ attributes }: OtlpSpan, keyHash: string): boolean {
-  const hashes = textAt(attributes, 'shardglass.key_hashes') ?? textAt(attributes, ATTR.keyHash)
+  const hashes = textAt(attributes, ATTR.keyHashes) ?? textAt(attributes, ATTR.keyHash)
   if (hashes !== null) return hashes.split(',').includes(keyHash)
-  return textAt(attributes, 'shardglass.shards') !== null
+  return textAt(attributes, ATTR.shards) !== null
 }

@@ -3,11 +3,14 @@
 import type { Command } from 'commander'
 import type { Run } from './session.ts'
 import type * as trace from './trace.ts'
+import type { ExportFlags } from './trace-export.ts'
 
 /** It knows the shapes of all answers, and whoever asks for a key need not wait for them. */
 const loaded = () => import('./trace.ts')
 
 const SINCE = 'start time: 1h, 30min, 2 days ago, or a time (UTC), such as 10:42'
+const UNTIL = 'end time, in the same format as --since'
+const GROUP = 'only this group; 0: the shardmasters'
 
 export function addTraceCommands(program: Command, run: Run): void {
   const group = program.command('trace').description('query the trace archive')
@@ -46,11 +49,32 @@ export function addTraceCommands(program: Command, run: Run): void {
     .action(
       run(async (session, flags: trace.SinceFlags) => (await loaded()).timeline(session, flags)),
     )
+  addArchiveCommands(group, run)
+}
+
+function addArchiveCommands(group: Command, run: Run): void {
+  group
+    .command('status')
+    .description('show how far back rare, failed, slow and ordinary spans reach')
+    .action(run(async session => (await loaded()).status(session)))
+  group
+    .command('export <file>')
+    .description('write the spans of an interval to one plain SQLite file')
+    .option('--since <time>', SINCE, '1h')
+    .option('--until <time>', UNTIL)
+    .option('--group <gid>', GROUP)
+    .option('--name <span>', 'only spans of this name, such as paxos.election')
+    .option('--force', 'replace the file if it exists')
+    .action(
+      run(async (session, file: string, flags: ExportFlags) =>
+        (await import('./trace-export.ts')).exportTraces(session, file, flags),
+      ),
+    )
 }
 
 function interval(command: Command): Command {
   return command
-    .option('--until <time>', 'end time, in the same format as --since')
-    .option('--group <gid>', 'only this group; 0: the shardmasters')
+    .option('--until <time>', UNTIL)
+    .option('--group <gid>', GROUP)
     .option('--limit <n>', 'maximum number of results', '20')
 }

@@ -9,6 +9,7 @@ import { bytesText, durationText, timeText } from '../archive/figures.ts'
 import { TIME_FORMS, timeOf } from '../archive/times.ts'
 import { absentInstance } from '../views/absence.ts'
 import { columns, nodeViews } from '../views/cluster-view.ts'
+import { retentionText } from '../views/retention.ts'
 import { handoffText, instanceText, requestText, slowestPart } from '../views/trace-text.ts'
 import { movesUnderWay, type UnderWay, underWayText } from '../views/under-way.ts'
 import { CODE, microsOf, type Session, say, show, UsageError, wholeNumber } from './session.ts'
@@ -16,12 +17,12 @@ import { CODE, microsOf, type Session, say, show, UsageError, wholeNumber } from
 /** For the shardmasters: what is on its way is said beside what the archive has. */
 const ASK_MS = 1_000
 
-export type SinceFlags = {
+export type IntervalFlags = {
   readonly since: string
   readonly until?: string
   readonly group?: string
-  readonly limit: string
 }
+export type SinceFlags = IntervalFlags & { readonly limit: string }
 
 export async function instance(session: Session, place: string): Promise<number> {
   const match = /^(\d{1,10})\/(\d{1,16})$/.exec(place)
@@ -75,7 +76,7 @@ export async function slow(
   const minMicros = microsOf(flags.minMs ?? '0', 1e3, '--min-ms must be milliseconds')
   return asked(session, async archive => {
     const query = {
-      ...intervalOf(flags),
+      ...pageOf(flags),
       order: 'slowest',
       minMicros: Math.round(minMicros),
     } as const
@@ -106,7 +107,7 @@ Requests leave a trace when they were slow or failed, when their caller's tracep
 
 export async function timeline(session: Session, flags: SinceFlags): Promise<number> {
   return asked(session, async archive => {
-    const found = await archive.timeline(intervalOf(flags))
+    const found = await archive.timeline(pageOf(flags))
     return shown(session, found, ({ entries }) => {
       if (entries.length === 0) return 'nothing in that time'
       const rows = entries.map(entry => [
@@ -121,6 +122,12 @@ export async function timeline(session: Session, flags: SinceFlags): Promise<num
   })
 }
 
+export function status(session: Session): Promise<number> {
+  return asked(session, async archive =>
+    shown(session, await archive.status(), value => retentionText(value, Date.now())),
+  )
+}
+
 /** What the cluster itself says; nothing where it does not answer. */
 async function movesNow(session: Session): Promise<readonly UnderWay[]> {
   const latest = await session.shardmasters.query(-1, { timeoutMs: ASK_MS }).catch(() => null)
@@ -129,8 +136,12 @@ async function movesNow(session: Session): Promise<readonly UnderWay[]> {
   return movesUnderWay(await nodeViews(urls, session.token))
 }
 
-function intervalOf(flags: SinceFlags) {
-  const { since, until, group, limit } = flags
+function pageOf(flags: SinceFlags) {
+  return { ...intervalOf(flags), limit: wholeNumber(flags.limit, '--limit', 1) }
+}
+
+export function intervalOf(flags: IntervalFlags) {
+  const { since, until, group } = flags
   for (const [name, text] of Object.entries({ since, until })) {
     // The archive counts from its own clock; here it is only judged.
     if (text === undefined || timeOf(text, Date.now() * 1e3) !== null) continue
@@ -140,7 +151,6 @@ function intervalOf(flags: SinceFlags) {
     from: since,
     ...(until === undefined ? {} : { to: until }),
     ...(group === undefined ? {} : { gid: wholeNumber(group, '--group') }),
-    limit: wholeNumber(limit, '--limit', 1),
   }
 }
 
@@ -180,7 +190,7 @@ function groupText(gid: number | null): string {
 }
 
 /** Runs a question against the archive of this session, and closes the connection to it. */
-async function asked(
+export async function asked(
   session: Session,
   work: (archive: ArchiveClient) => Promise<number>,
 ): Promise<number> {
@@ -203,7 +213,10 @@ function shown<T extends object>(
   return CODE.ok
 }
 
-function failed(session: Session, found: Exclude<Found<unknown>, { type: 'found' }>): number {
+export function failed(
+  session: Session,
+  found: Exclude<Found<unknown>, { type: 'found' }>,
+): number {
   const { reason } = found
   if (session.isJson)
     say(JSON.stringify({ code: found.type === 'failed' ? found.code : 'absent', detail: reason }))

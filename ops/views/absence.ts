@@ -25,10 +25,14 @@ export async function absentInstance(
     lines.push('  - it was decided by a leader that died before it had sent its span (200 ms)')
   }
   if (status.type === 'found' && status.value.oldestMicros !== null) {
-    const { oldestMicros, bytes, bounds } = status.value
+    const { retention = [], bytes, bounds } = status.value
+    const starts = retention
+      .filter(row => row.class === 'ordinary' || row.class === 'unclassified')
+      .flatMap(row => row.oldestMicros ?? [])
+    const oldestMicros = starts.length > 0 ? Math.min(...starts) : status.value.oldestMicros
     const age = durationText(bounds.ageMsMax * 1000)
     lines.push(
-      `  - it is past retention: the archive starts at ${timeText(oldestMicros)} and holds ${bytesText(bytes)} (at most ${bytesText(bounds.bytesMax)}, ${age})`,
+      `  - it is past retention: the archive starts at ${timeText(oldestMicros)} for ordinary instances and holds ${bytesText(bytes)} (at most ${bytesText(bounds.bytesMax)}, ${age})`,
     )
   }
   lines.push(

@@ -1,4 +1,4 @@
-// npm run archive-bench [-- --spans 5000000 --gzip --sync full]: what the archive takes and how it
+// npm run archive-bench [-- --spans 5000000 --gzip --sync full --export]: what the archive takes and how it
 // answers. Four leaders send batches of instances as nodes do; the archive has one core for itself where
 // taskset is there. Meanwhile and afterwards it is asked.
 
@@ -10,11 +10,13 @@ import { parseArgs } from 'node:util'
 import { gzipSync } from 'node:zlib'
 import type { Found } from '../../ops/archive/client.ts'
 import { INSTANCE_EVENTS, LeadersBatches } from '../support/archive-load.ts'
-import { ArchiveProcess } from '../support/archive-process.ts'
+import { ArchiveProcess, READER } from '../support/archive-process.ts'
+import { runShardctl } from '../support/shardctl.ts'
 
 const { values } = parseArgs({
   options: {
     spans: { type: 'string', default: '5000000' },
+    export: { type: 'boolean', default: false },
     gzip: { type: 'boolean', default: false },
     sync: { type: 'string', default: 'normal' },
     folder: { type: 'string', default: tmpdir() },
@@ -134,6 +136,28 @@ async function ask(): Promise<void> {
   await report('handoffs', async () => valueIn(await client.handoffs({ shard: 17 })))
 }
 
+/** One group, then all: the memory should be the same. */
+async function exportSpans(): Promise<void> {
+  const printPeak = "process.on('exit',()=>console.error(process.resourceUsage().maxRSS))"
+  const env = {
+    NODE_OPTIONS: `--import=data:text/javascript,${printPeak}`,
+    SHARDGLASS_ARCHIVE: archive.url,
+    SHARDGLASS_TOKEN: READER,
+  }
+  for (const flags of [['--group', '1'], []]) {
+    const words = ['trace', 'export', join(folder, 'export.db'), '--force', '--json', ...flags]
+    const startedAt = performance.now()
+    const { code, out, err } = await runShardctl(words, env)
+    if (code !== 0) throw new Error(err)
+    const { spans, bytes } = JSON.parse(out.toString())
+    const rate = Math.round((spans * 1000) / (performance.now() - startedAt))
+    const memory = `${Math.round(Number(err) / 1024)} MB of memory`
+    console.log(
+      `exported ${spans} spans: ${rate}/s, ${Math.round(bytes / spans)} bytes each, ${memory}`,
+    )
+  }
+}
+
 try {
   await archive.start()
   await load()
@@ -143,6 +167,7 @@ try {
   await archive.start()
   console.log(`started again in ${((performance.now() - at) / 1000).toFixed(1)} s; then`)
   await ask()
+  if (values.export) await exportSpans()
 } finally {
   await archive.close()
   rmSync(folder, { recursive: true, force: true })

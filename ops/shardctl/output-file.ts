@@ -1,0 +1,59 @@
+// A file that a command builds in a scratch directory. It gets its name only when it is complete.
+
+import { rmSync } from 'node:fs'
+import { lstat, mkdtemp, open, rename } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
+import { isCode } from '../../server/credentials/secrets.ts'
+import { UsageError } from './session.ts'
+
+const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
+
+/** `build` writes `draft`, and may put other files beside it. Resolves to its result and the file's size. */
+export async function buildFile<T extends object>(
+  path: string,
+  { force = false }: { readonly force?: boolean },
+  build: (draft: string) => Promise<T>,
+): Promise<T & { readonly bytes: number }> {
+  const scratch = await scratchFor(path, force)
+  const cleanUp = (): void => {
+    for (const signal of SIGNALS) process.off(signal, onSignal)
+    rmSync(scratch, { recursive: true, force: true })
+  }
+  const onSignal = (signal: NodeJS.Signals): void => {
+    cleanUp()
+    process.kill(process.pid, signal)
+  }
+  for (const signal of SIGNALS) process.on(signal, onSignal)
+  try {
+    const draft = join(scratch, 'draft')
+    const result = await build(draft)
+    const bytes = await syncFile(draft)
+    await rename(draft, path)
+    return { ...result, bytes }
+  } finally {
+    cleanUp()
+  }
+}
+
+async function scratchFor(path: string, force: boolean): Promise<string> {
+  const existing = await lstat(path).catch(() => null)
+  if (/^-?$|\/$/.test(path) || existing?.isFile() === false) {
+    throw new UsageError(`the output must be a regular file, not "${path}"`)
+  }
+  if (existing !== null && !force) throw new UsageError(`${path} exists; --force replaces it`)
+  return mkdtemp(`${path}.partial-`).catch((error: Error) => {
+    const reason = isCode(error, 'ENOENT') ? `${dirname(path)} does not exist` : error.message
+    throw new UsageError(`cannot write ${path}: ${reason}`)
+  })
+}
+
+async function syncFile(path: string): Promise<number> {
+  const file = await open(path, 'r+')
+  try {
+    await file.chmod(0o600)
+    await file.sync()
+    return (await file.stat()).size
+  } finally {
+    await file.close()
+  }
+}
