@@ -180,6 +180,8 @@ function Links({ shard, gid, isPinned, mayChange }: ShardModel & { readonly mayC
   const pin = `/reconfigure/plan?op=move&gid=${gid}&shard=${shard}&pin=${isPinned ? 'no' : 'yes'}`
   return (
     <p>
+      <a href={`/requests?shard=${shard}`}>Slow and failed requests</a>
+      {' · '}
       <a href={`/handoffs?shard=${shard}`}>Past moves</a>
       {mayChange && gid !== 0 ? (
         <>

@@ -12,10 +12,14 @@ export function SpanFigure({ spans }: { readonly spans: readonly ArchivedSpan[] 
   const ordered = inTree(spans).slice(0, SHOWN)
   const start = Math.min(...ordered.map(({ span }) => span.startMicros))
   const end = Math.max(...ordered.map(({ span }) => span.startMicros + span.durationMicros))
+  const holders = lockHolders(spans)
   const bars = ordered.map(({ span, depth }): Bar => {
     const from = span.startMicros - start
+    const isHolder = depth === 0 && holders.has(span.traceId)
     return {
-      label: visible(`${labelOf(span)} · ${micros(span.durationMicros)}`),
+      label: visible(
+        `${isHolder ? 'lock holder' : labelOf(span)} · ${micros(span.durationMicros)}`,
+      ),
       tone: toneOf(span),
       from,
       to: from + span.durationMicros,
@@ -34,6 +38,12 @@ export function SpanFigure({ spans }: { readonly spans: readonly ArchivedSpan[] 
   )
 }
 
+/** The traces of the transactions that these spans waited for. */
+function lockHolders(spans: readonly ArchivedSpan[]): ReadonlySet<string> {
+  const waits = spans.filter(({ attributes }) => attributes[ATTR.side] === 'waiter')
+  return new Set(waits.flatMap(({ links }) => links.map(({ traceId }) => traceId)))
+}
+
 export function labelOf({ name, node, attributes }: ArchivedSpan): string {
   const side = attributes[ATTR.side]
   if (side === 'waiter') return `lock wait, shard ${attributes[ATTR.shard]}`
@@ -41,7 +51,7 @@ export function labelOf({ name, node, attributes }: ArchivedSpan): string {
 }
 
 function toneOf({ name, status, attributes }: ArchivedSpan): string {
-  if (status === 'error') return 'error'
+  if (status === 'error' || attributes[ATTR.side] === 'waiter') return 'error'
   if (name === SPAN.handoff) return attributes[ATTR.side] === 'giver' ? 'giver' : 'taker'
   if (name === SPAN.instance) return 'instance'
   return name === SPAN.accept ? 'accept' : name === SPAN.request ? '' : 'other'
@@ -75,8 +85,10 @@ export function inTree(spans: readonly ArchivedSpan[]): readonly Placed[] {
   return placed
 }
 
-/** The display name of a handoff span's side attribute. */
+/** The display name of a handoff's or transaction's side attribute. */
 export function sideText(side: string): string {
+  if (side === 'home') return 'coordinator'
+  if (side === 'other') return 'participant'
   if (side === 'giver') return 'source'
   return side === 'taker' ? 'destination' : side
 }
