@@ -6,8 +6,10 @@ import { performance } from 'node:perf_hooks'
 import type { Event } from '../../server/base/contract.ts'
 import { REQUEST_OPS } from '../../server/http/traffic.ts'
 import { createPeerCounters } from '../../server/network/counters.ts'
+import { Loads } from '../../server/shardkv/loads.ts'
 import type { ShardkvStatus } from '../../server/shardkv/status.ts'
 import { MemoryStore } from '../../server/storage/memory.ts'
+import { EventMetrics } from '../../server/telemetry/metrics/event-metrics.ts'
 import type { Format } from '../../server/telemetry/metrics/metric-registry.ts'
 import { shardkvSources } from '../../server/telemetry/metrics/shardkv-metrics.ts'
 import { NodeTelemetry } from '../../server/telemetry/node-telemetry.ts'
@@ -35,6 +37,31 @@ function request(index: number): void {
   traffic.begun += 1
   traffic.ran(index % SHARDS, false, false)
   traffic.end({ op: 'put', startedAt: 0, heldBytes: 256 }, ANSWER, 0)
+}
+
+const loads = new Loads()
+const KEYS = Array.from({ length: 20_000 }, (_, index) => `key-${index}`)
+const now = { micros: 0, wallMs: 0 }
+const sampled = new EventMetrics(1, () => now.micros)
+
+/** A put among 20,000 a second. Only a leader samples its key. */
+function keyCounter(isLeader: boolean): (index: number) => void {
+  const context = { now, isLeader, event: (event: Event) => sampled.sink([event], now) }
+  return index => {
+    now.micros += 50
+    loads.onApplied(index % SHARDS, KEYS[index % KEYS.length] ?? '', true, context)
+  }
+}
+
+function reportKeyCost(): void {
+  const [without, withSampling] = [false, true].map(isLeader => nanosOf(keyCounter(isLeader)))
+  console.log(`counting a key's load: ${without} ns, ${withSampling} ns with hot key sampling`)
+  const times = Array.from({ length: 50 }, () => {
+    const startedAt = performance.now()
+    sampled.shards.byKey.activity.report({ limit: 10 }, now.micros)
+    return performance.now() - startedAt
+  })
+  console.log(`a report of hot keys: ${Math.min(...times).toFixed(2)} ms`)
 }
 
 function instance(slot: number): void {
@@ -139,4 +166,5 @@ for (const format of ['text', 'openMetrics'] as const) {
     `${format}: ${series} series, ${kilobytes} KB, ${middle?.ms.toFixed(1)} ms, nothing else for ${held} ms at most (medians)`,
   )
 }
+reportKeyCost()
 telemetry.stop()
