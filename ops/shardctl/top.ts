@@ -26,7 +26,8 @@ import {
 type TopFlags = { readonly shard?: string; readonly limit: string }
 type Row = ShardFigures & { readonly key?: string }
 
-const NODE_TIMEOUT_MS = 3_000
+/** Of `--timeout`: a frozen node must not hold up the report until its figures are stale. */
+const NODE_TIMEOUT_SHARE = 0.3
 const HEAD = ['SHARD', 'GROUP', 'READS/S', 'WRITES/S', 'CONFLICTS/S', 'LOCK WAITS/S', 'WAITING']
 
 export function addTopCommand(program: Command, run: Run): void {
@@ -49,7 +50,7 @@ async function top(session: Session, flags: TopFlags): Promise<number> {
   // Loaded on demand: other commands should not wait for zod.
   const { readTop } = await import('../views/top.ts')
   const urls = config === null ? session.knownNodes : await nodesToAsk(session, config)
-  const call = { token: session.token, timeoutMs: Math.min(session.timeoutMs, NODE_TIMEOUT_MS) }
+  const call = { token: session.token, timeoutMs: session.timeoutMs * NODE_TIMEOUT_SHARE }
   const found = await readTop(urls, { limit, shard }, call)
   if (found.nodes === 0) {
     throw new Error(

@@ -48,21 +48,32 @@ test('the shard of a hot key gets its group for itself, and keeps it', async () 
   const masters = cluster.shardmasters()
   const { partitioner, shards } = await masters.query()
   const hot = shardOf('hot', partitioner, shards.length)
+  await clerk.put('hot', 'kept')
   const isHot = async (): Promise<boolean> => {
-    for (let count = 0; count < 200; count++) await clerk.put('hot', String(count))
     const { weights } = await masters.planBalance('load').catch(() => ({ weights: [] }))
     const loads = (weights as { before: number }[]).map(({ before }) => before)
     return Math.max(0, ...loads) > 20
   }
-  await until('the load is known', isHot)
-  const headers = { authorization: `Bearer ${TOKEN}` }
-  const plan = pin =>
-    fetch(`${cluster.shardmasterUrls[0]}/v1/config/balance?pin=${pin}`, { headers })
-  const { change } = await (await plan(true)).json()
-  assert.ok(change.pin && change.moves.some(({ shard }) => shard === hot))
-  assert.is((await plan('yes')).status, 400)
-  assert.match(await shardctl('plan', 'balance', '--pin'), /BEARS.*why: shard \d+ alone.*pins: /s)
-  await shardctl('balance', '--by', 'load', '--pin', '--wait')
+  // The load decays while shardctl starts, unless it goes on.
+  let isBalanced = false
+  const readers = Array.from({ length: 4 }, async () => {
+    const reader = cluster.clerk()
+    while (!isBalanced) await reader.get('hot')
+  })
+  try {
+    await until('the load is known', isHot)
+    const headers = { authorization: `Bearer ${TOKEN}` }
+    const plan = pin =>
+      fetch(`${cluster.shardmasterUrls[0]}/v1/config/balance?pin=${pin}`, { headers })
+    const { change } = await (await plan(true)).json()
+    assert.ok(change.pin && change.moves.some(({ shard }) => shard === hot))
+    assert.is((await plan('yes')).status, 400)
+    assert.match(await shardctl('plan', 'balance', '--pin'), /BEARS.*why: shard \d+ alone.*pins: /s)
+    await shardctl('balance', '--by', 'load', '--pin', '--wait')
+  } finally {
+    isBalanced = true
+    await Promise.all(readers)
+  }
   const alone = await masters.query()
   assert.ok(alone.pinned.includes(hot))
   const owner = alone.shards[hot]
@@ -70,7 +81,7 @@ test('the shard of a hot key gets its group for itself, and keeps it', async () 
     alone.shards.flatMap((gid, shard) => (gid === owner ? [shard] : [])),
     [hot],
   )
-  assert.is((await clerk.get('hot'))?.value.toString(), '199')
+  assert.is((await clerk.get('hot'))?.value.toString(), 'kept')
 })
 
 test('a group that has left comes back, also with empty disks', async () => {

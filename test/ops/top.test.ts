@@ -30,7 +30,7 @@ prepare(test, async () => {
 test.after(() => cluster?.stop())
 
 const urlOf = ({ gid }) => cluster.group(gid)[0].url
-const top = (...flags) => runShardctl(['top', ...flags], cluster.shardctlEnv)
+const top = (...flags) => runShardctl(['top', '--timeout', '100', ...flags], cluster.shardctlEnv)
 
 /** The sum of the series that match, at the node that serves this key. */
 async function metric(place, pattern) {
@@ -70,7 +70,7 @@ test('16 transactions on one key are reported as contention, not as overload', a
   const operations = keys.map(({ key }) => ({ op: 'add', key, amount: 1 }))
   await under(
     16,
-    () => clerk.atomic([], operations),
+    () => clerk.atomic([], operations, { timeoutMs: 300_000 }),
     async () => {
       await until('a queue', async () => (await metric(shared, 'contended_key_waiters')) >= 2)
       assert.is(await metric(shared, 'contended_key_shard'), shared.shard)
