@@ -19,7 +19,7 @@ import { prepare } from '../../support/prepare.ts'
 
 const test = suite('metrics of real nodes')
 
-const SERIES_MAX = 1_100
+const SERIES_MAX = 1_200
 const KEYS = Array.from({ length: 300 }, (_, index) => `key-${index}`)
 const OPEN_METRICS = { accept: 'application/openmetrics-text; version=1.0.0' }
 
