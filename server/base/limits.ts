@@ -10,6 +10,8 @@ export const VALUE_BYTES_MAX = 1024 * 1024
 export const ATOMIC_KEYS_MAX = 1_000
 /** … which is given up where others hold them for so long. */
 export const ATOMIC_MS = 5_000
+/** One that keeps getting further locks has this long for all of them. */
+export const ATOMIC_TOTAL_MS = 30_000
 /** Under way on one leader at once. */
 export const ATOMICS_MAX = 2_000
 /** One attempt waits this long for a transaction's lock: well below the 500 ms after which a Clerk tries another node. */

@@ -42,6 +42,8 @@ export type Rules = {
   readonly extendsWrites: boolean
   /** Keys that a transaction has locked do not count against `expiredKeys`. */
   readonly expirySkipsLocked: boolean
+  /** Leaders queue and reserve keys for transactions, which then lock shards in parallel. The log is unchanged. */
+  readonly queuesLocks: boolean
   /** Client names in the log may carry a label: replica/session-label.ts. */
   readonly labelsSessions: boolean
   /** Backups can be restored, and the shardmasters record when the last one was made. */
@@ -84,6 +86,7 @@ const FIRST = {
   expiredKeys: 1_000,
   extendsWrites: false,
   expirySkipsLocked: false,
+  queuesLocks: false,
   labelsSessions: false,
   restores: false,
   rebuildsHistory: false,
@@ -114,6 +117,7 @@ const FOURTH = {
   number: 3,
   extendsWrites: true,
   expirySkipsLocked: true,
+  queuesLocks: true,
   labelsSessions: true,
   restores: true,
   rebuildsHistory: true,

@@ -15,6 +15,7 @@ import { admitsMessage } from './admission.ts'
 import { HeldKeys } from './atomic/held-keys.ts'
 import { Holds } from './atomic/holds.ts'
 import { LockWaits } from './atomic/lock-waits.ts'
+import { TaskRunner } from './atomic/task-runner.ts'
 import { Tasks } from './atomic/tasks.ts'
 import { Transactions } from './atomic/transactions.ts'
 import { Backups } from './backup/backups.ts'
@@ -95,6 +96,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
   private readonly held: HeldKeys
   private readonly holds: Holds
   private readonly lockWaits: LockWaits
+  private readonly runner: TaskRunner
   private readonly tasks: Tasks
   private readonly transactions: Transactions
   private readonly sessions = new OpenSessions()
@@ -123,7 +125,8 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
     this.loader = new RestoreLoader(state, dueKeys)
     this.writes = new Writes({ state, sessions, changes, loads, recent, dueKeys, held })
     this.holds = new Holds({ state, sessions, changes, loads, recent, dueKeys, held })
-    this.tasks = new Tasks(state, this.holds)
+    this.runner = new TaskRunner(state, this.holds, held)
+    this.tasks = new Tasks(state, this.runner)
     const transactions = new Transactions({ state, held, tasks: this.tasks })
     this.transactions = transactions
     this.lockWaits = new LockWaits(held)
@@ -242,7 +245,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
         return null
       case 'task': {
         const { task, time } = command
-        this.tasks.note(
+        this.runner.note(
           task,
           this.holds.apply(task, time, { applied, transaction }, context),
           context,

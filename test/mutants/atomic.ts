@@ -1,5 +1,6 @@
 // Planted bugs of atomic changes: what a model of them (all states of small worlds) found to break a promise.
 
+import { LOCK_QUEUE_MUTANTS } from './lock-queue.ts'
 import { LOCKED_KEY_MUTANTS } from './locked-keys.ts'
 import type { Mutant } from './mutant.ts'
 
@@ -10,6 +11,7 @@ const TRANSACTIONS = 'server/shardkv/atomic/transactions.ts'
 
 export const ATOMIC_MUTANTS: readonly Mutant[] = [
   ...LOCKED_KEY_MUTANTS,
+  ...LOCK_QUEUE_MUTANTS,
   {
     name: 'atomic-get-past-hold',
     row: 'shards',
@@ -86,9 +88,9 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
     name: 'atomic-lowest-shard-first',
     row: 'shards',
     file: TRANSACTIONS,
-    find: 'const next = others[held]',
-    replace: 'const next = others[others.length - 1 - held]',
-    by: by('while keys are held'),
+    find: 'others.slice(prepare.locked)',
+    replace: 'others.toReversed().slice(prepare.locked)',
+    by: { file: 'test/shardkv/lock-queue.test.ts', test: 'keeps higher shards' },
   },
   {
     name: 'atomic-move-leaves-holds',

@@ -56,7 +56,7 @@ export const EXTENDED_WRITE_MUTANTS: readonly Mutant[] = [
   {
     name: 'results-at-lagging-participant',
     row: 'shards',
-    file: 'server/shardkv/atomic/tasks.ts',
+    file: 'server/shardkv/atomic/task-runner.ts',
     find: '!rules.current.extendsWrites &&',
     replace: 'false &&',
     by: by('a participant still at'),
@@ -81,7 +81,7 @@ export const EXTENDED_WRITE_MUTANTS: readonly Mutant[] = [
     name: 'deposed-coordinator-denies-effect',
     row: 'shards',
     file: 'server/shardkv/atomic/transactions.ts',
-    find: "if (task.type === 'decide') change.mayCommit = true",
+    find: 'change.mayCommit = true',
     replace: '',
     by: { file: 'test/shardkv/deposed-coordinator.test.ts', test: 'once the decision is proposed' },
   },

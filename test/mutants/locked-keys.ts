@@ -16,7 +16,7 @@ export const LOCKED_KEY_MUTANTS: readonly Mutant[] = [
     name: 'advancing-transaction-aborted',
     row: 'shards',
     file: 'server/shardkv/atomic/tasks.ts',
-    find: 'this.isAdvancing(task.txn, now.micros)',
+    find: 'this.isAdvancing(task.txn, context.now.micros)',
     replace: 'false',
     by: by('a slow transaction keeps'),
   },

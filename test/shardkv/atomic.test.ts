@@ -55,6 +55,12 @@ function taskOf(...types: string[]): (item: Passing) => boolean {
   return ({ message }) => message.type === 'task' && types.includes(message.task.type)
 }
 
+/** With several participants, the coordinator reserves their keys before it locks them. */
+function reserve(world: DirectedShards): void {
+  world.deliver(taskOf('reserve'))
+  world.deliver(ofKind('taskDone'))
+}
+
 test('keys of one group cost one command', () => {
   const world = settled()
   const before = slots(world, 1)
@@ -104,6 +110,7 @@ test('where one check fails, nothing happens, and a repetition hears the same', 
 test('while keys are held, who wants to change them waits, and who reads what will change', () => {
   const world = settled()
   const id = change(world, 1, [add('g', 1), check('f', { type: 'ifPresent' }), add('d', 1)])
+  reserve(world)
   world.deliver(taskOf('hold'))
   for (let turn = 0; turn < 2; turn++) world.sync(2)
   assert.equal(
@@ -112,8 +119,7 @@ test('while keys are held, who wants to change them waits, and who reads what wi
   )
   const puts = ['f', 'g'].map(key => world.put(2, key, 'x'))
   for (let turn = 0; turn < 2; turn++) world.sync(2)
-  // `f` is held a round later.
-  assert.is(world.said(puts[1] ?? ''), 'nothing')
+  for (const put of puts) assert.is(world.said(put), 'nothing')
   world.settle()
   assert.is(world.said(id), 'ok()')
   assert.is(values(world), '11 10 x x')
@@ -270,6 +276,7 @@ test('home does not decide over a key that another one holds', () => {
   const world = settled()
   const first = change(world, 1, [add('g', 1), add('f', 1), add('d', 1)])
   // Keys of group 2 are all that the second one needs: it would have them in one step.
+  reserve(world)
   world.deliver(taskOf('hold'))
   for (let turn = 0; turn < 2; turn++) world.sync(2)
   const txn = { client: 'other', number: 1, acked: 0, fingerprint: 7, home: 3 }

@@ -176,7 +176,7 @@ test('a slow transaction keeps its locks while it advances, and loses them when 
     [400, 'ok()'],
     [1_000, 'givenUp'],
   ] as const) {
-    const world = cluster()
+    const world = cluster(2) // locks one shard in each step
     world.configure(1, 2, 2, 2)
     world.pass(500)
     const items = [...'defg'].map(key => put(key, 'new'))

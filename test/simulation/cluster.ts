@@ -110,6 +110,7 @@ export class Cluster {
   private readonly deafened = new Map<AnyNode, number>()
   /** Messages between replicas, by type. */
   readonly sent = new Map<Message['type'], number>()
+  onTransmit: ((from: Sender, to: Address, message: Message) => void) | null = null
   readonly options: ClusterOptions
   private readonly byAddress = new Map<string, AnyNode>()
   private readonly wiped = new Map<AnyNode, number>()
@@ -348,6 +349,7 @@ export class Cluster {
     if (this.rollout.isApart(sender, target, message)) return
     if (this.options.isFrozenMessages) freeze(message)
     this.sent.set(message.type, (this.sent.get(message.type) ?? 0) + 1)
+    this.onTransmit?.(from, to, message)
     const { world } = this
     if (this.deaf.has(target) && !ANSWERS.has(message.type)) {
       world.count('network: not heard')

@@ -28,6 +28,8 @@ export type RunOptions = {
   readonly clients: number
   /** A further client uses the writes of cluster version 3: counters.ts. */
   readonly hasCounters: boolean
+  /** Further clients run transactions over all shards against each other: contenders.ts. */
+  readonly hasContenders: boolean
   readonly hasBackups: boolean
   readonly audit?: SimulatedAudit
   readonly keys: readonly string[]
@@ -102,6 +104,7 @@ function drawFullOptions(seed: number, shape: RunShape): RunOptions {
     clients: random.between(2, 6),
     hasBackups: shape.hasBackups === true,
     hasCounters: !isSingle && new Random(seed, 'has counters').chance(0.3),
+    hasContenders: !isSingle && new Random(seed, 'has contenders').chance(0.5),
     keys: random.shuffled(KEYS).slice(0, random.between(1, isSingle ? 4 : 8)),
     thinkMax: random.pick(isSingle ? [10_000, 60_000, 200_000] : [20_000, 150_000, 400_000]),
     warmUp,

@@ -52,6 +52,9 @@ export class RareEvents {
   }
 
   onSend(node: AnyNode, message: Message): void {
+    if (message.type === 'taskDone') {
+      this.world.count(`transaction: ${message.name.split(' ')[0]} ${message.result.type}`)
+    }
     if (message.type !== 'receiveShard' && message.type !== 'copyPart') return
     this.onGiven(node, message.config, message.shard)
   }

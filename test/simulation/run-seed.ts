@@ -10,6 +10,7 @@ import { Admin } from './admin.ts'
 import { Bank } from './bank.ts'
 import { Clerk, randomAction } from './clerk.ts'
 import { Cluster } from './cluster.ts'
+import { Contenders, contendedKeys } from './contenders.ts'
 import { Counters } from './counters.ts'
 import { Editor } from './editor.ts'
 import { Healing } from './healing.ts'
@@ -95,7 +96,7 @@ export class Run {
   private readonly admin: Admin | null
   private readonly banks: readonly Bank[]
   private readonly editors: readonly Editor[]
-  private readonly counters: readonly Counters[]
+  private readonly counters: (Counters | Contenders)[]
   readonly transactions: TransactionRecord[] = []
   private readonly scans: ScanRecord[] = []
   private readonly healing: Healing
@@ -117,6 +118,7 @@ export class Run {
     this.banks = numbers.map(number => this.newBank(`bank${number}`))
     this.editors = numbers.map(number => this.newEditor(`editor${number}`))
     this.counters = options.hasCounters ? [this.newCounters('counters')] : []
+    if (options.hasContenders) this.counters.push(this.newContenders())
     this.healing = new Healing(this.cluster, new Random(seed, 'healing'))
   }
 
@@ -125,7 +127,10 @@ export class Run {
     const { cluster, options, admin } = this
     const { world, network } = cluster
     cluster.startAll()
-    admin?.change({ op: 'join', gid: 1, servers: cluster.servers(1) })
+    admin?.change({ op: 'join', gid: 1, servers: cluster.servers(1) }, () => {
+      // Within one group a transaction takes no locks.
+      if (options.hasContenders) admin.change({ op: 'join', gid: 2, servers: cluster.servers(2) })
+    })
     this.keepFlushing()
     this.keepLooking()
     for (const clerk of this.clerks) {
@@ -169,6 +174,18 @@ export class Run {
     return new Counters(this.cluster.world, random, this.newClerk(name, []))
   }
 
+  private newContenders(): Contenders {
+    const { seed, shardCount } = this.options
+    const clerks = [1, 2, 3].map(number => this.newClerk(`contender${number}`, [], false))
+    const random = new Random(seed, 'contenders')
+    return new Contenders({
+      world: this.cluster.world,
+      random,
+      clerks,
+      keys: contendedKeys(shardCount),
+    })
+  }
+
   private newEditor(name: string): Editor {
     const random = new Random(this.options.seed, name)
     const { world } = this.cluster
@@ -176,7 +193,7 @@ export class Run {
     return new Editor({ world, random, clerk: this.newClerk(name, []), ...shared })
   }
 
-  newClerk(name: string, history = this.history): Clerk {
+  newClerk(name: string, history = this.history, isSlow = this.options.isLight === true): Clerk {
     const { options, cluster } = this
     return new Clerk({
       world: cluster.world,
@@ -191,7 +208,7 @@ export class Run {
       attemptTimeout: 250_000,
       giveUpAfter: 6 * SECOND,
       stray: options.stray,
-      isSlow: options.isLight === true,
+      isSlow,
       hasLeaps: options.faults.some(({ type }) => type === 'clockLeap'),
     })
   }

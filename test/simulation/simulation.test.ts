@@ -124,6 +124,7 @@ const FOUND: readonly { readonly shape: RunShape; readonly seed: number; readonl
 const COMMON = new Set([
   'caughtUp: log',
   'caughtUp: snapshot',
+  'contenders: wide ok',
   'counters: TTL kept by add',
   'counters: TTL kept by put',
   'counters: transaction results',
@@ -140,6 +141,7 @@ const COMMON = new Set([
   'rebuilt from disk',
   'session: answered again',
   'stranger: asked to accept',
+  'transaction: reserve busy',
 ])
 
 function runAll(isSingle: boolean, count: number): Totals {

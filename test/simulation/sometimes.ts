@@ -60,6 +60,7 @@ const WITH_SHARDS = [
   'clerk: list retried after a lock',
   'clerk: sessionExpired',
   'configuration',
+  'contenders: wide ok',
   'counters: TTL kept by add',
   'counters: TTL kept by put',
   'counters: transaction results',
@@ -82,6 +83,11 @@ const WITH_SHARDS = [
   'session: retired',
   'shardCompared',
   'shardSwept',
+  'transaction: hold busy',
+  'transaction: reserve busy',
+  'transaction: reserve held',
+  'transaction: reserve reserved',
+  'transaction: withdraw finished',
 ] as const
 
 /** Of what must happen sometimes, the names that never did. */

@@ -33,6 +33,7 @@ import {
   encodeDecision,
   encodeHold,
   type Finished,
+  isSame,
   type Task,
   type TaskResult,
   type Txn,
@@ -392,11 +393,6 @@ function abortReason({ type }: RunReply): AbortReason {
 
 function committed(results: readonly WriteResult[], slot: number): RunReply {
   return { type: 'ok', version: 0, value: encodeResults(results), slot }
-}
-
-function isSame(one: Txn, other: Txn): boolean {
-  const isNamedSo = one.client === other.client && one.number === other.number
-  return isNamedSo && one.fingerprint === other.fingerprint
 }
 
 function refused(type: 'mismatch' | 'expired'): TaskResult {

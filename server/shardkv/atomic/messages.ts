@@ -1,7 +1,8 @@
 // What groups say to each other about atomic changes of keys.
 
-import { ATOMIC_KEYS_MAX } from '../../base/limits.ts'
+import { ATOMIC_KEYS_MAX, KEY_BYTES_MAX } from '../../base/limits.ts'
 import {
+  byteString,
   flag,
   list,
   type MessageOf,
@@ -18,12 +19,12 @@ import {
 import { leader, number } from '../../shardmaster/calls.ts'
 import { labelledClient as client, items, keyReply, runReply } from '../calls.ts'
 import type { RefusedReply } from '../reply.ts'
-import type { Task, TaskResult, Txn } from './task.ts'
+import type { AnyTask, TaskResult, Txn } from './task.ts'
 
 const txn = object<Txn>({ client, number, acked: uint, fingerprint: uint32, home: uint })
 const shard = uint
 
-const task = union<Task, 'type'>('type', {
+const task = union<AnyTask, 'type'>('type', {
   hold: variant({ txn, shard, items }),
   decide: variant({
     ...{ txn, shard, items },
@@ -33,10 +34,13 @@ const task = union<Task, 'type'>('type', {
   finish: variant({ txn, shard, isDone: flag }),
   settle: variant({ txn, shard }),
   report: variant({ txn, shard }),
+  reserve: variant({ txn, shard, keys: list(byteString(KEY_BYTES_MAX), ATOMIC_KEYS_MAX) }),
+  withdraw: variant({ txn, shard }),
 })
 
 const result = union<TaskResult, 'type'>('type', {
   held: variant({}),
+  reserved: variant({}),
   decided: variant({ reply: runReply }),
   finished: variant({}),
   settled: variant({ isDone: flag }),

@@ -1,11 +1,16 @@
-// Changes of several keys that happen at once, or not at all. Their shards are taken from the highest number to the
-// lowest, which is their home. In each other shard one after the other holds its keys; home then decides for all, and
-// the others finish what it has decided. Who holds waits only for lower shards, so nobody waits in a circle.
+// Transactions use two-phase commit. The lowest shard, home, is the coordinator: the other shards lock their keys
+// (prepare.ts), home decides for all, and the others finish what it has decided.
 //
 // This is what is asked of each shard, and how it stands in a group's log. Each task may come again, late, or from
 // somebody else: the outcome is the same.
 
-import { ByteReader, ByteWriter, DecodeError, fnv1aBytes } from '../../base/bytes.ts'
+import {
+  ByteReader,
+  type ByteString,
+  ByteWriter,
+  DecodeError,
+  fnv1aBytes,
+} from '../../base/bytes.ts'
 import type { RequestId } from '../../replica/session.ts'
 import { bytesOf, CONDITIONS, conditionOf, type Item, keepsTtl, ttlOf } from '../operation.ts'
 import { type RefusedReply, type RunReply, readRunReply, writeRunReply } from '../reply.ts'
@@ -36,8 +41,22 @@ export type Task = { readonly txn: Txn; readonly shard: number } & (
   | { readonly type: 'report' }
 )
 
+/** Run in the leader's memory and never logged (lock-queue.ts). From cluster version 3. */
+type QueueTask = { readonly txn: Txn; readonly shard: number } & (
+  | { readonly type: 'reserve'; readonly keys: readonly ByteString[] }
+  | { readonly type: 'withdraw' }
+)
+
+export type AnyTask = Task | QueueTask
+export type TaskOf<Type extends AnyTask['type']> = Extract<AnyTask, { type: Type }>
+
+/** A transaction's items in one shard. */
+export type Part = { readonly shard: number; readonly items: readonly Item[] }
+
 export type TaskResult =
+  /** For `reserve`: an earlier attempt has locked the keys, or is about to. */
   | { readonly type: 'held' }
+  | { readonly type: 'reserved' }
   /** What home has decided, now or before; for `report`, what the shard has recorded. */
   | { readonly type: 'decided'; readonly reply: RunReply }
   | { readonly type: 'finished' }
@@ -46,15 +65,35 @@ export type TaskResult =
   | { readonly type: 'failed'; readonly reply: RunReply }
   /** Its client used the number for something else, or goes on without the answer. */
   | { readonly type: 'refused'; readonly reply: RefusedReply }
-  /** Somebody else holds one of the keys. */
+  /** Somebody else holds one of the keys, or is ahead in its queue. */
   | { readonly type: 'busy' }
   /** The shard is served elsewhere, or on its way. */
   | { readonly type: 'elsewhere'; readonly gid: number | null }
   | { readonly type: 'notLeader'; readonly leader: number | null }
 
 /** What asks for the same has the same name; a number that was used for something else has another one. */
-export function nameOf({ type, txn, shard }: Task): string {
+export function nameOf({ type, txn, shard }: AnyTask): string {
   return `${type} ${shard} ${txn.client}/${txn.number} ${txn.fingerprint}`
+}
+
+export function isSame(one: Txn, other: Txn): boolean {
+  const isNamedSo = one.client === other.client && one.number === other.number
+  return isNamedSo && one.fingerprint === other.fingerprint
+}
+
+/** In lock order: from the highest shard down. */
+export function partsOf(
+  items: readonly Item[],
+  placement: { shardOfKey(key: ByteString): number | null },
+): readonly Part[] {
+  const parts = new Map<number, { shard: number; items: Item[] }>()
+  for (const item of items) {
+    const shard = placement.shardOfKey(item.key) ?? 0
+    const part = parts.get(shard) ?? { shard, items: [] }
+    part.items.push(item)
+    parts.set(shard, part)
+  }
+  return [...parts.values()].sort((one, other) => other.shard - one.shard)
 }
 
 /** Shard `other` has finished what `home` has decided. */

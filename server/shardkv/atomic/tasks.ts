@@ -3,22 +3,26 @@
 
 import type { Address, Sender } from '../../base/contract.ts'
 import type { MachineContext } from '../../base/machine.ts'
-import { admitsTask, diskFullReply } from '../admission.ts'
-import { encodeCommand } from '../command.ts'
-import { isNewInVersion3 } from '../operation.ts'
 import { possibleReplicas } from '../possible-replicas.ts'
 import type { ShardkvReply } from '../reply.ts'
 import type { GroupState } from '../state.ts'
-import type { Holds } from './holds.ts'
 import type { AtomicMessage } from './messages.ts'
-import { nameOf, type Task, type TaskResult, type Txn } from './task.ts'
-import { TransactionWaits } from './transaction-waits.ts'
+import { type AnyTask, nameOf, type TaskResult, type Txn } from './task.ts'
+import type { TaskRunner } from './task-runner.ts'
 
 type Context = MachineContext<ShardkvReply>
 type Done = (result: TaskResult, context: Context) => void
 
-type Asked = {
-  readonly task: Task
+/** When a task is given up with the result `busy`, µs. Absent: never. */
+export type Deadlines = {
+  /** At the first `busy` from then on. */
+  readonly waitsUntil?: number
+  /** Also without a response. */
+  readonly expiresAt?: number
+}
+
+type Asked = Required<Deadlines> & {
+  readonly task: AnyTask
   readonly done: Done
   /** Who is to have the shard, if not who has it by the configuration here. */
   gid: number | null
@@ -37,6 +41,8 @@ type Asked = {
   nextAt: number
 }
 
+const BUSY: TaskResult = { type: 'busy' }
+const NEVER = Number.POSITIVE_INFINITY
 const MS = 1000
 /** A key is held for about as long as a round through two groups takes. */
 const BUSY_MICROS = 4 * MS
@@ -47,36 +53,30 @@ const PATIENCE_MICROS = 100 * MS
 const PATIENCE_MICROS_MAX = 800 * MS
 /** After so many hints in vain another group is asked: those that lag may name each other, and not who serves. */
 const DETOURS = 8
-/** A transaction whose current step takes this long has stalled: a participant may have it aborted. */
-const STALLED_MICROS = 500 * MS
+/** A transaction without a response for this long, over three slow syncs, may be aborted by a participant. */
+const STALLED_MICROS = 750 * MS
 
 export class Tasks {
   private readonly state: GroupState
-  private readonly holds: Holds
+  private readonly runner: TaskRunner
   private readonly asked = new Map<string, Asked>()
-  /** Of transactions that wait for a `hold`: since when, µs. */
+  /** Of transactions that are coordinated here: the latest request for keys, or response, µs. */
   private readonly steps = new Map<string, number>()
   /** gid → the replica that leads there, as far as is known. */
   private readonly leaders = new Map<number, number>()
-  /** Of tasks that are in the log's queue: other groups that wait for what comes of them. */
-  private readonly queued = new Map<string, Address[]>()
   /** Shards whose last task was run by their previous owner. */
   private readonly atSource = new Set<number>()
-  private readonly waits = new TransactionWaits()
-  private results: { readonly task: Task; readonly result: TaskResult }[] = []
   private wake = Number.POSITIVE_INFINITY
 
-  constructor(state: GroupState, holds: Holds) {
+  constructor(state: GroupState, runner: TaskRunner) {
     this.state = state
-    this.holds = holds
+    this.runner = runner
   }
 
   clear(): void {
     this.asked.clear()
     this.steps.clear()
-    this.queued.clear()
-    this.waits.clear()
-    this.results = []
+    this.runner.clear()
     this.wake = Number.POSITIVE_INFINITY
   }
 
@@ -88,25 +88,26 @@ export class Tasks {
    * `done` is told once, unless the leadership ends before; nobody, where the same is asked for already. Of shards
    * that are not (all) where they were to be decided together, it is told that they are `elsewhere`.
    */
-  ask(task: Task, done: Done, context: Context): void {
+  ask(task: AnyTask, done: Done, context: Context, deadlines: Deadlines = {}): void {
     const name = nameOf(task)
     if (this.asked.has(name)) return
-    if (task.type === 'hold') this.steps.set(stepName(task.txn), context.now.micros)
+    this.noteStep(task, context)
+    const { waitsUntil = NEVER, expiresAt = NEVER } = deadlines
     const pauses = { patience: PATIENCE_MICROS, pause: BUSY_MICROS }
     const whom = { gid: null, source: null, replica: -1, turn: 0, detours: 0 }
-    this.asked.set(name, { task, done, ...whom, ...pauses, nextAt: 0 })
+    this.asked.set(name, { task, done, waitsUntil, expiresAt, ...whom, ...pauses, nextAt: 0 })
     this.send(name, context)
   }
 
   /** `done` is told nothing. */
-  drop(task: Task): void {
+  drop(task: AnyTask): void {
     this.asked.delete(nameOf(task))
-    if (task.type === 'hold') this.steps.delete(stepName(task.txn))
   }
 
   private send(name: string, context: Context): void {
     const asked = this.asked.get(name)
     if (asked === undefined) return
+    if (context.now.micros >= asked.expiresAt) return this.end(name, asked, BUSY, context)
     const { task } = asked
     const refusal = this.state.refusal(task.shard, context.rules.current)
     if (refusal === null || refusal.type === 'shardLost') return this.runHere(name, asked, context)
@@ -147,64 +148,44 @@ export class Tasks {
 
   private runHere(name: string, asked: Asked, context: Context): void {
     asked.gid = null
-    if (!admitsTask(asked.task, context)) return this.take(name, noSpace(context), context)
-    if (this.isBusy(asked.task, context)) return this.later(asked, BUSY_MICROS, context)
     asked.nextAt = Number.POSITIVE_INFINITY
-    this.propose(name, asked.task, null, context)
+    // Without a queue, only a retry finds a released key.
+    if (!context.rules.current.queuesLocks) asked.pause = BUSY_MICROS
+    const result = this.run(asked.task, null, context)
+    if (result !== null) this.take(name, result, context)
   }
 
-  /** Its turn would come and go without an effect: the log need not know. */
-  private isBusy(task: Task, context: Context): boolean {
-    const { store, rules, now } = context
-    // The coordinator's group may reach a cluster version first. Until this one has, a replica may not know the task.
-    if (!rules.current.extendsWrites && isExtended(task)) return true
-    if (task.type === 'settle') return this.isAdvancing(task.txn, now.micros)
-    if (task.type !== 'hold' && task.type !== 'decide') return false
-    const lock = this.holds.blockerOf(task.txn, task.items, store)
-    this.waits.onChecked(task, lock, context)
-    return lock !== null
+  private run(task: AnyTask, asker: Address | null, context: Context): TaskResult | null {
+    const isEarly = task.type === 'settle' && this.isAdvancing(task.txn, context.now.micros)
+    return isEarly ? BUSY : this.runner.run(task, asker, context)
   }
 
-  /** This leader is still taking its locks. Over many shards that takes longer than the first participant waits. */
+  /** This leader is still taking its locks, and its participants respond. That can take longer than they wait. */
   private isAdvancing(txn: Txn, micros: number): boolean {
     const step = this.steps.get(stepName(txn))
     return step !== undefined && micros - step < STALLED_MICROS
   }
 
-  private propose(name: string, task: Task, asker: Address | null, context: Context): void {
-    const askers = this.queued.get(name)
-    if (asker !== null) askers?.push(asker)
-    if (askers !== undefined) return
-    this.queued.set(name, asker === null ? [] : [asker])
-    const time = this.state.time.at(context.now.micros)
-    context.propose(encodeCommand({ type: 'task', task, time }), null)
+  private noteStep({ type, txn }: AnyTask, { now }: Context): void {
+    const takesLocks = type === 'reserve' || type === 'hold' || type === 'decide'
+    if (takesLocks) this.steps.set(stepName(txn), now.micros)
+  }
+
+  /** This leader no longer coordinates it. */
+  onEnded(txn: Txn): void {
+    this.steps.delete(stepName(txn))
   }
 
   private later(asked: Asked, micros: number, { now }: Context): void {
-    asked.nextAt = now.micros + micros
+    asked.nextAt = Math.min(now.micros + micros, asked.expiresAt)
     this.wake = Math.min(this.wake, asked.nextAt)
   }
 
-  /** A task was applied; on all replicas. */
-  note(task: Task, result: TaskResult, { isLeader }: Pick<Context, 'isLeader'>): void {
-    if (isLeader) this.results.push({ task, result })
-  }
-
   onApplied(context: Context): void {
-    if (this.results.length === 0) return
-    const { results } = this
-    this.results = []
-    for (const { task, result } of results) {
-      const name = nameOf(task)
-      const askers = this.queued.get(name) ?? []
-      this.queued.delete(name)
-      if (result.type !== 'busy') this.waits.end(name, context)
-      if (askers.length > 0) context.send(askers, { type: 'taskDone', name, result })
-      this.take(name, result, context)
-    }
+    for (const { name, result } of this.runner.onApplied(context)) this.take(name, result, context)
   }
 
-  onTask(from: Sender, task: Task, context: Context): void {
+  onTask(from: Sender, task: AnyTask, context: Context): void {
     const name = nameOf(task)
     const to = { gid: from.gid, replica: from.replica }
     const answer = (result: TaskResult) => context.send([to], { type: 'taskDone', name, result })
@@ -216,9 +197,8 @@ export class Tasks {
         gid: refusal.type === 'wrongGroup' ? refusal.gid : null,
       })
     }
-    if (!admitsTask(task, context)) return answer(noSpace(context))
-    if (this.isBusy(task, context)) return answer({ type: 'busy' })
-    this.propose(name, task, to, context)
+    const result = this.run(task, to, context)
+    if (result !== null) answer(result)
   }
 
   onDone(
@@ -250,8 +230,10 @@ export class Tasks {
   private take(name: string, result: TaskResult, context: Context): void {
     const asked = this.asked.get(name)
     if (asked === undefined) return
+    if (result.type !== 'elsewhere') this.noteStep(asked.task, context)
     switch (result.type) {
       case 'busy':
+        if (context.now.micros >= asked.waitsUntil) return this.end(name, asked, result, context)
         this.later(asked, asked.pause, context)
         asked.pause = Math.min(BUSY_MICROS_MAX, asked.pause * 2)
         return
@@ -274,20 +256,19 @@ export class Tasks {
     return others[(asked.detours / DETOURS) % others.length] ?? null
   }
 
-  private end(name: string, { task, done }: Asked, result: TaskResult, context: Context): void {
+  private end(name: string, { done }: Asked, result: TaskResult, context: Context): void {
     this.asked.delete(name)
-    if (task.type === 'hold') this.steps.delete(stepName(task.txn))
     done(result, context)
   }
 
   /** Its shards may have come apart since: whoever asked has to see which of them are to be held now. */
-  private isOfSeveral(task: Task): boolean {
+  private isOfSeveral(task: AnyTask): boolean {
     if (task.type !== 'decide' || task.failure !== null) return false
     return task.items.some(({ key }) => this.state.shardOfKey(key) !== task.shard)
   }
 
   tick(context: Context): void {
-    this.waits.tick(context)
+    this.runner.tick(context)
     const { micros } = context.now
     if (micros < this.wake) return
     this.wake = Number.POSITIVE_INFINITY
@@ -296,16 +277,6 @@ export class Tasks {
       else this.wake = Math.min(this.wake, nextAt)
     }
   }
-}
-
-/** An older coordinator does not abort on a refusal, but gives up on a participant that stays busy. */
-function noSpace(context: Context): TaskResult {
-  const reply = diskFullReply(context)
-  return reply.type === 'diskFull' ? { type: 'refused', reply } : { type: 'busy' }
-}
-
-function isExtended(task: Task): boolean {
-  return task.type === 'report' || ('items' in task && task.items.some(isNewInVersion3))
 }
 
 function stepName({ client, number }: Txn): string {

@@ -1,21 +1,25 @@
-// Atomic changes, on the leader of their home: holds the other shards one after the other, has home decide, and tells
+// Atomic changes, on the leader of their home: has the other shards lock their keys, has home decide, and tells
 // the others. What an earlier leader, or one in another group, has left half done is ended from what the shards hold.
 
-import { ATOMIC_MS, ATOMICS_MAX } from '../../base/limits.ts'
+import { ATOMIC_MS, ATOMIC_TOTAL_MS, ATOMICS_MAX } from '../../base/limits.ts'
 import type { MachineContext } from '../../base/machine.ts'
 import { encodeCommand } from '../command.ts'
 import { decisionRange, relativeDecisionKey, shardPrefix } from '../keyspace.ts'
-import type { AtomicRequest, Item } from '../operation.ts'
+import type { AtomicRequest } from '../operation.ts'
 import type { RunReply, ShardkvReply } from '../reply.ts'
 import { isServed } from '../shard.ts'
 import type { GroupState } from '../state.ts'
 import type { HeldKeys } from './held-keys.ts'
+import { Prepare } from './prepare.ts'
 import { ResultCollector } from './result-collector.ts'
 import {
   type Decision,
   decodeDecision,
   type Finished,
   fingerprintOfItems,
+  nameOf,
+  type Part,
+  partsOf,
   type Task,
   type TaskResult,
   type Txn,
@@ -27,23 +31,27 @@ type Context = MachineContext<ShardkvReply>
 type Change = {
   readonly txn: Txn
   /** Of each shard, from the highest to the lowest, which is home. */
-  readonly parts: readonly { readonly shard: number; readonly items: readonly Item[] }[]
+  readonly parts: readonly Part[]
   /** Requests that wait for it. */
   readonly ids: number[]
-  /** How many of the parts hold their keys. */
-  held: number
+  readonly prepare: Prepare
   /** Why it will not happen; null: it may. */
   failure: RunReply | null
-  /** What is under way for it. */
-  task: Task | null
-  /** A decision was requested: it may commit even if `task` is another one by now. */
+  /** The `decide` that is under way. */
+  decision: Task | null
+  /** A decision was requested: it may commit even if it is taking locks again by now. */
   mayCommit?: true
   /** It is being aborted because a group has no space for it. */
   isDiskFull?: true
-  readonly until: number
+  /** Deadline of the current round of locks, µs. Progress extends it, up to `endsAt`. */
+  until: number
+  readonly endsAt: number
 }
 
+const GIVEN_UP: RunReply = { type: 'givenUp', slot: 0 }
 const MS = 1000
+/** A transaction leaves a queue this long before its deadline, or a long queue would grant only locks that come too late. */
+const GRANT_MICROS = 1000 * MS
 /** Whoever holds keys for so long asks home what became of it: its leader may be gone. */
 const PATIENCE_MICROS = 500 * MS
 const LOOK_MICROS = 250 * MS
@@ -104,11 +112,13 @@ export class Transactions {
     }
     const running = this.changes.size + this.collector.size
     if (running >= ATOMICS_MAX) return context.reply(id, { type: 'overloaded' })
-    const parts = this.partsOf(request.items)
+    const parts = partsOf(request.items, this.state)
     const home = parts.at(-1)?.shard ?? 0
     const txn = { ...request.session, fingerprint, home }
     const until = context.now.micros + ATOMIC_MS * MS
-    const change = { txn, parts, ids: [id], held: 0, failure: null, task: null, until }
+    const endsAt = context.now.micros + ATOMIC_TOTAL_MS * MS
+    const prepare = new Prepare(txn, this.tasks)
+    const change = { txn, parts, ids: [id], prepare, failure: null, decision: null, until, endsAt }
     this.changes.set(name, change)
     if (this.ownParts(parts, context) < parts.length) {
       context.event({ type: 'atomicBegun', client: txn.client, number: txn.number })
@@ -116,36 +126,24 @@ export class Transactions {
     this.goOn(change, context)
   }
 
-  private partsOf(items: readonly Item[]): Change['parts'] {
-    const shards = new Map<number, Item[]>()
-    for (const item of items) {
-      const shard = this.state.shardOfKey(item.key) ?? 0
-      shards.set(shard, [...(shards.get(shard) ?? []), item])
-    }
-    const parts = [...shards].map(([shard, own]) => ({ shard, items: own }))
-    return parts.sort((one, other) => other.shard - one.shard)
-  }
-
   private goOn(change: Change, context: Context): void {
-    const { txn, parts, held, failure } = change
+    const { txn, parts, prepare, failure } = change
     const others = parts.slice(0, parts.length - this.ownParts(parts, context))
-    const next = others[held]
-    const task: Task =
-      next !== undefined && failure === null
-        ? { type: 'hold', txn, ...next }
-        : {
-            type: 'decide',
-            txn,
-            shard: txn.home,
-            items: change.isDiskFull
-              ? []
-              : parts.slice(others.length).flatMap(({ items }) => items),
-            others: others.map(({ shard }) => shard),
-            failure,
-          }
-    change.task = task
-    if (task.type === 'decide') change.mayCommit = true
-    this.tasks.ask(task, (result, now) => this.onResult(change, result, now), context)
+    const done = (result: TaskResult, later: Context) => this.onResult(change, result, later)
+    const waitsUntil = change.until - GRANT_MICROS
+    if (failure === null && prepare.locked < others.length) {
+      return prepare.run({ parts: others.slice(prepare.locked), waitsUntil, done }, context)
+    }
+    change.decision = {
+      type: 'decide',
+      txn,
+      shard: txn.home,
+      items: failure === null ? parts.slice(others.length).flatMap(({ items }) => items) : [],
+      others: others.map(({ shard }) => shard),
+      failure,
+    }
+    change.mayCommit = true
+    this.tasks.ask(change.decision, done, context, failure === null ? { waitsUntil } : {})
   }
 
   /** The lowest shards that this group serves, without one of another between them: they need no holding. */
@@ -157,21 +155,21 @@ export class Transactions {
   }
 
   private onResult(change: Change, result: TaskResult, context: Context): void {
-    change.task = null
+    change.decision = null
     if (result.type === 'refused' && result.reply.type === 'diskFull') {
-      // Aborting through the log releases the locks at once, and finds a commit of an earlier attempt.
       change.isDiskFull = true
-      change.failure ??= { type: 'givenUp', slot: 0 }
-      return this.goOn(change, context)
+      return this.abort(change, GIVEN_UP, context)
     }
-    if (result.type === 'held') change.held += 1
-    if (result.type === 'failed') change.failure = result.reply
-    if (result.type === 'held' || result.type === 'failed' || result.type === 'elsewhere') {
-      return this.goOn(change, context)
+    if (result.type === 'busy') return this.abort(change, GIVEN_UP, context)
+    if (result.type === 'failed') return this.abort(change, result.reply, context)
+    if (result.type === 'held') {
+      change.until = Math.min(context.now.micros + ATOMIC_MS * MS, change.endsAt)
     }
+    if (result.type === 'held' || result.type === 'elsewhere') return this.goOn(change, context)
     if (result.type !== 'decided' && result.type !== 'refused') return
-    const { txn, ids, parts, held } = change
+    const { txn, ids } = change
     this.changes.delete(`${txn.client}/${txn.number}`)
+    this.tasks.onEnded(txn)
     if (result.reply.type === 'ok') {
       this.finish(txn, context)
       return this.collector.respond(change, result.reply, context)
@@ -180,9 +178,15 @@ export class Transactions {
     for (const id of ids) context.reply(id, isDiskFull ? { type: 'diskFull' } : result.reply)
     // A refusal decides nothing: this may be a late repeat of what has happened. Who holds keys will ask home.
     if (result.type === 'refused') return
-    for (const { shard } of parts.slice(0, held)) {
-      this.tasks.ask({ type: 'finish', txn, shard, isDone: false }, () => undefined, context)
-    }
+    change.prepare.unlock(context)
+  }
+
+  /** Through home's log: nobody else can then decide otherwise, and the commit of an earlier attempt is found. */
+  private abort(change: Change, failure: RunReply, context: Context): void {
+    if (change.decision !== null) this.tasks.drop(change.decision)
+    change.prepare.cancel(context)
+    change.failure ??= failure
+    this.goOn(change, context)
   }
 
   /** From what home has written down. Another group may have it by now, and finishes it. */
@@ -223,14 +227,10 @@ export class Transactions {
     if (this.state.busy.size > 0 && micros >= this.lookAt) this.look(context)
   }
 
-  /** Home says so, and so nobody else can decide otherwise. */
   private giveUp(context: Context): void {
     for (const change of this.changes.values()) {
-      const { task, until, failure } = change
-      if (context.now.micros < until || failure !== null || task === null) continue
-      this.tasks.drop(task)
-      change.failure = { type: 'givenUp', slot: 0 }
-      this.goOn(change, context)
+      const isLate = context.now.micros >= change.until && change.failure === null
+      if (isLate) this.abort(change, GIVEN_UP, context)
     }
   }
 
@@ -238,6 +238,7 @@ export class Transactions {
     const { micros } = context.now
     this.lookAt = micros + LOOK_MICROS
     const seen = new Map<string, number>()
+    const overdue = new Map<string, { txn: Txn; shards: Set<number> }>()
     for (const shard of this.state.busy) {
       if (!isServed(this.state.shard(shard))) continue
       for (const [, value] of context.store.range(decisionRange(shard))) {
@@ -247,17 +248,24 @@ export class Transactions {
         const name = `${txn.client}/${txn.number} ${shard}`
         const since = this.seen.get(name) ?? micros
         seen.set(name, since)
-        if (micros - since >= PATIENCE_MICROS) this.settle(txn, shard, context)
+        if (micros - since < PATIENCE_MICROS) continue
+        const query = nameOf({ type: 'settle', txn, shard: txn.home })
+        const shards = overdue.get(query)?.shards ?? new Set<number>()
+        overdue.set(query, { txn, shards: shards.add(shard) })
       }
     }
     this.seen = seen
+    for (const { txn, shards } of overdue.values()) this.settle(txn, shards, context)
   }
 
-  private settle(txn: Txn, shard: number, context: Context): void {
+  /** One query serves all shards here. */
+  private settle(txn: Txn, shards: ReadonlySet<number>, context: Context): void {
     const onSettled = (result: TaskResult, now: Context) => {
       if (result.type !== 'settled') return
       const { isDone } = result
-      this.tasks.ask({ type: 'finish', txn, shard, isDone }, () => undefined, now)
+      for (const shard of shards) {
+        this.tasks.ask({ type: 'finish', txn, shard, isDone }, () => undefined, now)
+      }
     }
     this.tasks.ask({ type: 'settle', txn, shard: txn.home }, onSettled, context)
   }

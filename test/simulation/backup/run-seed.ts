@@ -7,6 +7,7 @@ import { type BackupRead, findBackupAnomaly } from '../../lab/history/backups.ts
 import { Random } from '../../support/random.ts'
 import { AsyncWorld } from '../async-world.ts'
 import { ACCOUNTS, SUM } from '../bank.ts'
+import { contendedKeys } from '../contenders.ts'
 import type { RunOptions } from '../options.ts'
 import { Run, type RunResult, resultOf, violationOf } from '../run-seed.ts'
 import { Violation } from '../world.ts'
@@ -84,6 +85,13 @@ class Backups {
       accounts: { keys: ACCOUNTS, sum: SUM },
     })
     if (anomaly !== null) throw new Violation(`I9: a backup is of no instant: ${anomaly}`)
+    for (const { contents } of this.taken) {
+      const counts = contendedKeys(this.options.shardCount).map(
+        key => contents.get(key)?.value ?? '0',
+      )
+      if (new Set(counts).size > 1)
+        throw new Violation(`I14: a backup has unequal counters: ${counts}`)
+    }
     world.count('backup: cuts checked', this.taken.length)
   }
 

@@ -8,7 +8,7 @@ import type { Operation } from '../../lab/history/history.ts'
 import { Random } from '../../support/random.ts'
 import { Admin } from '../admin.ts'
 import { AsyncWorld } from '../async-world.ts'
-import { Clerk, type Ended } from '../clerk.ts'
+import { Clerk, type ClerkOptions, type Ended } from '../clerk.ts'
 import { Cluster, type ClusterOptions } from '../cluster.ts'
 import { CALM } from '../network.ts'
 import { BackupProcess, type ProcessOptions } from './process.ts'
@@ -158,7 +158,7 @@ export class Scenario {
     return this.cluster.world.counters.get(`backup: ${outcome}`) ?? 0
   }
 
-  private newClerk(history: Operation[]): Clerk {
+  newClerk(history: Operation[], options: Partial<ClerkOptions> = {}): Clerk {
     const { cluster, gids } = this
     const { replicas, shardCount } = cluster.options
     const name = `client${++this.names}`
@@ -166,6 +166,7 @@ export class Scenario {
       ...{ world: cluster.world, random: new Random(1, name), name, place: cluster.newPlace() },
       ...{ gids, replicas, shardCount, history, call: cluster.callKv.bind(cluster) },
       ...{ attemptTimeout: 1_000_000, giveUpAfter: 6_000_000, stray: 0 },
+      ...options,
     })
   }
 }

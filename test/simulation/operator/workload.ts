@@ -96,7 +96,11 @@ export class Workload {
     if (recent !== undefined && drawn < 0.35) return this.read(clerk, recent, done)
     if (recent?.deletion === null && drawn < 0.45) return this.delete(clerk, recent, done)
     if (drawn < 0.78) return this.put(clerk, random.pick(this.shards), done)
-    this.transact(clerk, random.shuffled(this.shards).slice(0, random.between(2, 3)), done)
+    this.transact(
+      clerk,
+      random.shuffled(this.shards).slice(0, random.between(2, this.shards.length)),
+      done,
+    )
   }
 
   private read(clerk: Clerk, entry: Entry, done: Done): void {

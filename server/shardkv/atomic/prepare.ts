@@ -1,0 +1,133 @@
+// The prepare phase of one transaction, on its coordinator: locks the participants' keys in as few log rounds as the
+// lock order allows. A transaction may wait for a shard only while it has nothing in lower ones, or two could deadlock.
+//
+// So a round first reserves the remaining shards in their leaders' memory (lock-queue.ts), which costs no log write and
+// can be undone. It then locks, in parallel, all shards down to the first that it could not reserve, and withdraws the
+// reservations below. Without contention that is one round; below cluster version 3 each round has one shard.
+
+import { ATOMIC_MS } from '../../base/limits.ts'
+import type { MachineContext } from '../../base/machine.ts'
+import type { ShardkvReply } from '../reply.ts'
+import type { AnyTask, Part, TaskResult, Txn } from './task.ts'
+import type { Deadlines, Tasks } from './tasks.ts'
+
+type Context = MachineContext<ShardkvReply>
+type Done = (result: TaskResult, context: Context) => void
+
+type Round = {
+  /** From the highest shard down. */
+  readonly parts: readonly Part[]
+  /** Until when it may wait for a lock, µs. */
+  readonly waitsUntil: number
+  /** Called once, unless it is cancelled: with `held`, or with the first other result. */
+  readonly done: Done
+}
+
+/** A shard that has not responded by then counts as contended: it may be moving, or have no leader. */
+const RESERVE_MICROS = 400_000
+/** After a conflict a round tries twice the shards of the last, or this many: all would make the messages quadratic. */
+const WIDTH_MIN = 64
+const NO_WAIT = 0
+
+export class Prepare {
+  /** How many shards are locked, from the highest down. */
+  locked = 0
+  private readonly txn: Txn
+  private readonly tasks: Tasks
+  /** Shards that may have locks. */
+  private readonly requested = new Set<number>()
+  private readonly pending = new Set<AnyTask>()
+  private width = Number.POSITIVE_INFINITY
+
+  constructor(txn: Txn, tasks: Tasks) {
+    this.txn = txn
+    this.tasks = tasks
+  }
+
+  /** Locks at least the first of the parts. */
+  run(round: Round, context: Context): void {
+    const parts = round.parts.slice(0, context.rules.current.queuesLocks ? this.width : 1)
+    for (const { shard } of parts) this.tasks.drop({ type: 'withdraw', txn: this.txn, shard })
+    if (parts.length === 1) this.lock({ ...round, parts }, context)
+    else this.reserve({ ...round, parts }, context)
+  }
+
+  /** Leaves the queues at once, so that no lock is granted to a transaction that is being aborted. */
+  cancel(context: Context): void {
+    for (const task of this.pending) {
+      this.tasks.drop(task)
+      this.withdraw(task.shard, context)
+    }
+    this.pending.clear()
+  }
+
+  /** Only after the abort is logged. A shard that misses this asks the coordinator itself. */
+  unlock(context: Context): void {
+    const deadlines = { expiresAt: context.now.micros + ATOMIC_MS * 1000 }
+    for (const shard of this.requested) {
+      const task = { type: 'finish', txn: this.txn, shard, isDone: false } as const
+      this.tasks.ask(task, () => undefined, context, deadlines)
+    }
+  }
+
+  private reserve(round: Round, context: Context): void {
+    const tasks = round.parts.map(({ shard, items }): AnyTask => {
+      return { type: 'reserve', txn: this.txn, shard, keys: items.map(({ key }) => key) }
+    })
+    const outcomes = tasks.map((): TaskResult['type'] => 'busy')
+    for (const task of tasks) this.pending.add(task)
+    for (const [index, task] of tasks.entries()) {
+      const done: Done = ({ type }, later) => {
+        outcomes[index] = type
+        this.pending.delete(task)
+        if (this.pending.size === 0) this.onReserved(round, outcomes, later)
+      }
+      this.tasks.ask(task, done, context, briefly(context))
+    }
+  }
+
+  private onReserved(round: Round, outcomes: TaskResult['type'][], context: Context): void {
+    const conflict = outcomes.indexOf('busy')
+    const count = conflict === -1 ? outcomes.length : conflict + 1
+    for (const [index, { shard }] of round.parts.entries()) {
+      if (outcomes[index] === 'held') this.requested.add(shard)
+      if (outcomes[index] === 'reserved' && index >= count) this.withdraw(shard, context)
+    }
+    // An earlier leader's attempt may have locked lower shards and not this one.
+    const waitsUntil = outcomes.includes('held', count) ? NO_WAIT : round.waitsUntil
+    this.width = Math.max(WIDTH_MIN, 2 * count)
+    this.lock({ ...round, parts: round.parts.slice(0, count), waitsUntil }, context)
+  }
+
+  private lock(round: Round, context: Context): void {
+    const tasks = round.parts.map((part): AnyTask => ({ type: 'hold', txn: this.txn, ...part }))
+    for (const task of tasks) this.pending.add(task)
+    for (const task of tasks) {
+      if (!this.pending.has(task)) return // a local shard has refused at once
+      this.requested.add(task.shard)
+      // The others are busy only if their reservation was lost, and a wait there would be out of order.
+      const waitsUntil = task === tasks.at(-1) ? round.waitsUntil : NO_WAIT
+      const done: Done = (result, later) => this.onLockResult(round, task, result, later)
+      this.tasks.ask(task, done, context, { waitsUntil })
+    }
+  }
+
+  private onLockResult(round: Round, task: AnyTask, result: TaskResult, context: Context): void {
+    if (result.type === 'held' || result.type === 'failed') this.pending.delete(task)
+    if (result.type === 'failed') this.requested.delete(task.shard)
+    if (result.type !== 'held') this.cancel(context)
+    else if (this.pending.size > 0) return
+    else this.locked += round.parts.length
+    round.done(result, context)
+  }
+
+  private withdraw(shard: number, context: Context): void {
+    if (!context.rules.current.queuesLocks) return
+    const task = { type: 'withdraw', txn: this.txn, shard } as const
+    this.tasks.ask(task, () => undefined, context, briefly(context))
+  }
+}
+
+function briefly({ now }: Context): Deadlines {
+  return { waitsUntil: NO_WAIT, expiresAt: now.micros + RESERVE_MICROS }
+}

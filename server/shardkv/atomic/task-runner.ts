@@ -1,0 +1,133 @@
+// Runs tasks on the leader of the group that serves their shard, for coordinators here or elsewhere: keeps out of the
+// log what would have no effect yet, proposes the rest once, and responds when it is applied. In memory only.
+
+import type { Address } from '../../base/contract.ts'
+import type { MachineContext } from '../../base/machine.ts'
+import { admitsTask, diskFullReply } from '../admission.ts'
+import { encodeCommand } from '../command.ts'
+import { isNewInVersion3 } from '../operation.ts'
+import type { ShardkvReply } from '../reply.ts'
+import { isServed } from '../shard.ts'
+import type { GroupState } from '../state.ts'
+import type { HeldKeys } from './held-keys.ts'
+import type { Holds } from './holds.ts'
+import { LockQueue, type Waiter } from './lock-queue.ts'
+import { type AnyTask, nameOf, type Task, type TaskResult } from './task.ts'
+import { TransactionWaits } from './transaction-waits.ts'
+
+type Context = MachineContext<ShardkvReply>
+type Outcome = { readonly name: string; readonly task: Task; readonly result: TaskResult }
+
+const BUSY: TaskResult = { type: 'busy' }
+const NONE: readonly Outcome[] = []
+
+export class TaskRunner {
+  private readonly state: GroupState
+  private readonly holds: Holds
+  private readonly queue: LockQueue
+  private readonly waits = new TransactionWaits()
+  /** Tasks that are not applied yet, with the other groups that wait for their result. */
+  private readonly proposed = new Map<string, Address[]>()
+  private outcomes: Outcome[] = []
+
+  constructor(state: GroupState, holds: Holds, held: HeldKeys) {
+    this.state = state
+    this.holds = holds
+    this.queue = new LockQueue(state, held)
+  }
+
+  clear(): void {
+    this.queue.clear()
+    this.waits.clear()
+    this.proposed.clear()
+    this.outcomes = []
+  }
+
+  /** Null: it is in the log. After `busy` it may still be proposed in its turn, unless it is withdrawn. */
+  run(task: AnyTask, asker: Address | null, context: Context): TaskResult | null {
+    this.queue.expire(context.now.micros)
+    if (task.type === 'reserve') {
+      return context.rules.current.queuesLocks ? this.queue.reserve(task, context) : BUSY
+    }
+    if (task.type === 'withdraw') {
+      this.queue.withdraw(task)
+      return { type: 'finished' }
+    }
+    if (!admitsTask(task, context)) return noSpace(context)
+    const name = nameOf(task)
+    if (!this.proposed.has(name) && this.mustWait(task, asker, context)) return BUSY
+    this.propose(name, task, asker, context)
+    return null
+  }
+
+  private mustWait(task: Task, asker: Address | null, context: Context): boolean {
+    const { rules, store } = context
+    // The coordinator's group may reach a cluster version first. Until this one has, a replica may not know the task.
+    if (!rules.current.extendsWrites && isExtended(task)) return true
+    if (task.type !== 'hold' && task.type !== 'decide') return false
+    if (task.type === 'decide' && task.failure !== null) {
+      this.queue.withdraw(task) // an abort needs no keys
+      return false
+    }
+    const lock = this.holds.blockerOf(task.txn, task.items, store)
+    const isBlocked = rules.current.queuesLocks
+      ? !this.queue.admit({ task, asker }, context)
+      : lock !== null
+    if (lock !== null || !isBlocked) this.waits.onChecked(task, lock, context)
+    return isBlocked
+  }
+
+  private propose(name: string, task: Task, asker: Address | null, context: Context): void {
+    const askers = this.proposed.get(name)
+    if (asker !== null) askers?.push(asker)
+    if (askers !== undefined) return
+    this.proposed.set(name, asker === null ? [] : [asker])
+    const time = this.state.time.at(context.now.micros)
+    context.propose(encodeCommand({ type: 'task', task, time }), null)
+  }
+
+  /** A task was applied; on all replicas. */
+  note(task: Task, result: TaskResult, { isLeader }: Pick<Context, 'isLeader'>): void {
+    if (isLeader) this.outcomes.push({ name: nameOf(task), task, result })
+  }
+
+  /** Responds to other groups, and passes released keys on. Returns what was applied, for the coordinators here. */
+  onApplied(context: Context): readonly Outcome[] {
+    const { outcomes } = this
+    if (outcomes.length === 0) return NONE
+    this.outcomes = []
+    for (const { name, task, result } of outcomes) {
+      const askers = this.proposed.get(name) ?? []
+      this.proposed.delete(name)
+      if (task.type === 'hold') this.queue.onApplied(task)
+      if (result.type !== 'busy') this.waits.end(name, context)
+      if (askers.length > 0) context.send(askers, { type: 'taskDone', name, result })
+    }
+    this.proposeWaiters(context)
+    return outcomes
+  }
+
+  private proposeWaiters(context: Context): void {
+    const mayRun = ({ task }: Waiter) =>
+      isServed(this.state.shard(task.shard)) && admitsTask(task, context)
+    for (const { task, asker } of this.queue.takeReady(mayRun, context)) {
+      this.waits.onChecked(task, null, context)
+      this.propose(nameOf(task), task, asker, context)
+    }
+  }
+
+  tick(context: Context): void {
+    this.queue.expire(context.now.micros)
+    this.waits.tick(context)
+  }
+}
+
+/** An older coordinator does not abort on a refusal, but gives up on a participant that stays busy. */
+function noSpace(context: Context): TaskResult {
+  const reply = diskFullReply(context)
+  return reply.type === 'diskFull' ? { type: 'refused', reply } : BUSY
+}
+
+function isExtended(task: Task): boolean {
+  return task.type === 'report' || ('items' in task && task.items.some(isNewInVersion3))
+}

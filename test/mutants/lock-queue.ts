@@ -1,0 +1,148 @@
+// Planted bugs in parallel locking, reservations and the queue of waiting transactions.
+
+import type { Mutant } from './mutant.ts'
+
+const by = (test: string) => ({ file: 'test/shardkv/lock-queue.test.ts', test })
+const wide = (test: string) => ({ file: 'test/shardkv/wide-transactions.test.ts', test })
+const PREPARE = 'server/shardkv/atomic/prepare.ts'
+const QUEUE = 'server/shardkv/atomic/lock-queue.ts'
+const TRANSACTIONS = 'server/shardkv/atomic/transactions.ts'
+
+export const LOCK_QUEUE_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'prepare-locks-shard-by-shard',
+    row: 'shards',
+    file: PREPARE,
+    find: 'queuesLocks ? this.width : 1',
+    replace: 'queuesLocks ? 1 : 1',
+    by: wide('200 keys commit'),
+  },
+  {
+    name: 'prepare-reserves-at-version-2',
+    row: 'shards',
+    file: PREPARE,
+    find: 'context.rules.current.queuesLocks ? this.width : 1',
+    replace: 'this.width',
+    by: wide('at cluster version 2'),
+  },
+  {
+    name: 'prepare-locks-below-a-conflict',
+    row: 'shards',
+    file: PREPARE,
+    find: "outcomes.indexOf('busy')",
+    replace: '-1',
+    by: by('that have each reserved'),
+  },
+  {
+    name: 'prepare-reservations-kept-while-waiting',
+    row: 'shards',
+    file: PREPARE,
+    find: "'reserved' && index >= count",
+    replace: "'reserved' && false",
+    by: by('keeps higher shards'),
+  },
+  {
+    name: 'prepare-waits-out-of-order',
+    row: 'shards',
+    file: PREPARE,
+    find: 'task === tasks.at(-1)',
+    replace: 'true',
+    by: by('loses a reserved key'),
+  },
+  {
+    name: 'prepare-waits-with-inherited-locks',
+    row: 'shards',
+    file: PREPARE,
+    find: "outcomes.includes('held', count)",
+    replace: 'false',
+    by: by('inherits a lower lock'),
+  },
+  {
+    name: 'prepare-decides-before-all-locks',
+    row: 'shards',
+    file: PREPARE,
+    find: 'else if (this.pending.size > 0) return',
+    replace: '',
+    by: by('nothing is decided until'),
+  },
+  {
+    name: 'prepare-abort-leaves-locks',
+    row: 'shards',
+    file: PREPARE,
+    find: 'this.requested.add(task.shard)',
+    replace: '',
+    by: by('a failed check or a full disk'),
+  },
+  {
+    name: 'prepare-abort-stays-queued',
+    row: 'shards',
+    file: PREPARE,
+    find: 'this.withdraw(task.shard, context)',
+    replace: '',
+    by: by('a failed check or a full disk'),
+  },
+  {
+    name: 'prepare-newcomer-overtakes',
+    row: 'shards',
+    file: QUEUE,
+    find: 'first === claim && ',
+    replace: '',
+    by: by('in order of arrival'),
+  },
+  {
+    name: 'prepare-joins-all-shards-at-once',
+    row: 'shards',
+    file: QUEUE,
+    find: 'if (index === claim.joined) this.join(claim, part)',
+    replace: 'for (const each of claim.parts) this.join(claim, each)',
+    by: by('a decision that waits'),
+  },
+  {
+    name: 'prepare-retry-behind-own-lock',
+    row: 'shards',
+    file: QUEUE,
+    find: 'if (this.isLockedBy(claim.txn, part, context)) return true',
+    replace: '',
+    by: by('a decision that waits'),
+  },
+  {
+    name: 'prepare-reservation-never-expires',
+    row: 'shards',
+    file: QUEUE,
+    find: 'context.now.micros + RESERVATION_MICROS',
+    replace: 'PROPOSED',
+    by: by('of a dead coordinator'),
+  },
+  {
+    name: 'prepare-grants-too-late',
+    row: 'shards',
+    file: TRANSACTIONS,
+    find: 'change.until - GRANT_MICROS',
+    replace: 'change.until',
+    by: wide('more waiters than'),
+  },
+  {
+    name: 'prepare-progress-gains-no-time',
+    row: 'shards',
+    file: TRANSACTIONS,
+    find: 'Math.min(context.now.micros + ATOMIC_MS * MS, change.endsAt)',
+    replace: 'change.until',
+    by: wide('do not starve'),
+  },
+  {
+    name: 'prepare-abandoned-shard-by-shard',
+    row: 'shards',
+    file: TRANSACTIONS,
+    find: 'overdue.get(query)?.shards ?? ',
+    replace: '',
+    by: by('released together'),
+  },
+  {
+    name: 'prepare-waiter-counts-as-stalled',
+    row: 'shards',
+    file: 'server/shardkv/atomic/tasks.ts',
+    find: 'this.noteStep(asked.task, context)',
+    replace: 'undefined',
+    by: wide('do not starve'),
+  },
+]
