@@ -6,6 +6,8 @@ type Tool = readonly [file: string, summary: string, usage?: string]
 export const TOOLS: Readonly<Record<string, Tool>> = {
   chaos: ['chaos/run-chaos.ts', 'inject faults into real processes and check the history'],
   'backup-pause': ['run-backup-pause.ts', "how long a backup's cut delays writes, simulated"],
+  'cluster-cost': ['run-cluster-cost.ts', 'messages and bytes at 10 and 100 groups, simulated'],
+  'wide-transactions': ['run-wide-transactions.ts', 'transactions over 64 shards, simulated'],
   powercut: [
     'chaos/run-powercut.ts',
     'cut the power under load; no acknowledged write may be lost',

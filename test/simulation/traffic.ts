@@ -1,0 +1,69 @@
+// What a simulated cluster's replicas send each other: idle, for a put and for a configuration. Sizes are those of the
+// transport's frames. The idle traffic of the same time is subtracted from the other two.
+
+import { encodeFrame } from '../support/message-frames.ts'
+import { Scenario } from './backup/scenario.ts'
+
+export type Cost = { messages: number; bytes: number }
+/** By message type, and under ALL and SHARDMASTERS. */
+export type Traffic = ReadonlyMap<string, Cost>
+
+export const ALL = 'all'
+export const SHARDMASTERS = 'to or from shardmasters'
+const NOTHING: Cost = { messages: 0, bytes: 0 }
+const VALUE = 'v'.repeat(256)
+const PUTS = 500
+/** Groups poll more often for up to 9 s after a configuration. Also the period of the slowest timers. */
+const WINDOW_MS = 10_000
+
+export function measureTraffic(groups: number, shardCount: number) {
+  return Scenario.play({ groups, shardCount, shardmasters: 3 }, async scenario => {
+    const rest = () => scenario.tasks.sleep(WINDOW_MS)
+    await rest()
+    const idle = await trafficOf(scenario, rest, WINDOW_MS / 1000, new Map())
+
+    const move = async () => {
+      await scenario.change({ op: 'move', shard: scenario.shardOf(2), gid: 1 })
+      await rest()
+    }
+    const configuration = await trafficOf(scenario, move, 1, idle)
+
+    const key = scenario.keyOf(1, 'key')
+    const write = async (count: number) => {
+      for (let left = count; left > 0; left--) {
+        if ((await scenario.put(key, VALUE))?.type !== 'ok') throw new Error('a put failed')
+      }
+    }
+    await write(1) // finds the leader
+    const put = await trafficOf(scenario, () => write(PUTS), PUTS, idle)
+    return { put, idle, configuration }
+  })
+}
+
+async function trafficOf(
+  { cluster }: Scenario,
+  work: () => Promise<void>,
+  units: number,
+  idle: Traffic,
+): Promise<Traffic> {
+  const traffic = new Map<string, Cost>()
+  const add = (name: string, messages: number, bytes: number) => {
+    const sum = traffic.get(name) ?? NOTHING
+    traffic.set(name, {
+      messages: sum.messages + messages / units,
+      bytes: sum.bytes + bytes / units,
+    })
+  }
+  cluster.onTransmit = (from, to, message) => {
+    const { length } = encodeFrame(message)
+    add(ALL, 1, length)
+    add(message.type, 1, length)
+    if (from.gid === 0 || to.gid === 0) add(SHARDMASTERS, 1, length)
+  }
+  const startedAt = cluster.world.now
+  await work()
+  cluster.onTransmit = null
+  const seconds = (cluster.world.now - startedAt) / 1e6
+  for (const [name, { messages, bytes }] of idle) add(name, -messages * seconds, -bytes * seconds)
+  return traffic
+}
