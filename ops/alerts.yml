@@ -231,7 +231,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "Cluster {{ $labels.cluster }} is failing {{ $value | humanizePercentage }} of its requests"
+          summary: "Cluster {{ $labels.cluster }} failed {{ $value | humanizePercentage }} of its recent requests"
           description: "At this rate the monthly error budget (0.1 % of requests) is exhausted in two days. Measured over both 1 hour and 5 minutes."
           action: "Look up the error codes of the failed requests in the runbook."
           panel: "overview: Error rate"
@@ -388,7 +388,7 @@ groups:
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassfsyncslow"
       - alert: ShardglassDiskFull
         expr: |
-          shardglass_disk_is_full == 1 or shardglass_wal_is_full == 1 or increase(shardglass_store_full_rounds_total[5m]) > 0
+          shardglass_disk_is_full == 1 or shardglass_wal_is_full == 1 or (increase(shardglass_store_full_rounds_total[5m]) > 0 unless shardglass_disk_is_full)
         for: 0s
         labels:
           severity: critical

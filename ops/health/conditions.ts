@@ -11,6 +11,8 @@ import { Engine, type Query, type Snapshot } from './promql/engine.ts'
 import { type Series, signatureOf } from './promql/series.ts'
 
 const PROBATION_MS = 10_000
+const RECENT_MS = 60_000
+const LINGERING = ALERTS.filter(({ lingers }) => lingers)
 
 type Match = { readonly key: string; readonly alert: Alert; readonly series: Series }
 
@@ -18,6 +20,8 @@ export type Condition = Match & {
   readonly since: number
   /** pending: it began too recently to matter. probation: it began at an unknown time. */
   readonly state: 'pending' | 'probation' | 'confirmed'
+  /** It holds only because of what happened over a minute ago. */
+  readonly hasEnded?: boolean
 }
 
 type Rules = readonly (readonly [Alert, Query])[]
@@ -29,6 +33,8 @@ export class Conditions {
   private readonly rules = rulesOf(this.engine)
   /** The same rules over the last two scrapes only; null once every probation is over. */
   private momentary: Rules | null = rulesOf(new Engine(RECORDED, 0))
+  /** The lingering rules over the last minute; null while none of them holds. */
+  private recent: { readonly rules: Rules; readonly since: number } | null = null
   private holding = new Map<string, Condition>()
   private scrapes = 0
 
@@ -37,8 +43,11 @@ export class Conditions {
     return this.scrapes > (this.engine.needsHistory ? 1 : 0)
   }
 
+  /** Whether a condition is about to become a finding. */
   get hasPending(): boolean {
-    return [...this.holding.values()].some(({ state }) => state !== 'confirmed')
+    return [...this.holding.values()].some(
+      ({ state, alert }) => state !== 'confirmed' && alert.findingSeconds !== undefined,
+    )
   }
 
   update(snapshot: Snapshot): readonly Condition[] {
@@ -56,12 +65,27 @@ export class Conditions {
     this.holding = new Map(conditions.map(one => [one.key, one]))
     this.scrapes += 1
     if (this.isComplete && conditions.every(one => one.state !== 'probation')) this.momentary = null
-    return conditions
+    return this.markEnded(conditions, snapshot)
+  }
+
+  private markEnded(conditions: readonly Condition[], snapshot: Snapshot): readonly Condition[] {
+    if (!conditions.some(({ alert }) => alert.lingers)) {
+      this.recent = null
+      return conditions
+    }
+    const { at } = snapshot
+    this.recent ??= { rules: rulesOf(new Engine(RECORDED, RECENT_MS), LINGERING), since: at }
+    const ongoing = new Set(matchesOf(this.recent.rules, snapshot).map(({ key }) => key))
+    if (at - this.recent.since < RECENT_MS) return conditions
+    return conditions.map(one => ({
+      ...one,
+      hasEnded: !!one.alert.lingers && !ongoing.has(one.key),
+    }))
   }
 }
 
-function rulesOf(engine: Engine): Rules {
-  return ALERTS.map(alert => [alert, engine.compile(alert.expr)])
+function rulesOf(engine: Engine, alerts = ALERTS): Rules {
+  return alerts.map(alert => [alert, engine.compile(alert.expr)])
 }
 
 function matchesOf(rules: Rules, snapshot: Snapshot): readonly Match[] {

@@ -15,6 +15,7 @@ export type Diagnosis = {
 
 const LEVELS = { critical: 'bad', warning: 'warn', info: 'note' } as const
 const SEVERITIES = Object.keys(LEVELS)
+const ENDED = 'This was not seen in the last minute; its alert clears later.'
 /** More symptoms of one condition are summarized in one line. */
 const SYMPTOMS_LISTED = 3
 
@@ -57,6 +58,7 @@ function causesOf(ranked: readonly Condition[]): ReadonlyMap<Condition, Conditio
       const scope = signatureOf(cause.series.labels, equal)
       for (const one of ranked) {
         if (found.has(one) || !effects.includes(one.alert.name)) continue
+        if (cause.hasEnded && !one.hasEnded) continue
         if (signatureOf(one.series.labels, equal) === scope) found.set(one, cause)
       }
     }
@@ -65,11 +67,13 @@ function causesOf(ranked: readonly Condition[]): ReadonlyMap<Condition, Conditio
 }
 
 /** A busy machine slows all its processes, which is one finding and not one for each. */
-function keyOf({ alert, key }: Condition): string {
+function keyOf({ alert, key, hasEnded }: Condition): string {
+  if (hasEnded) return `${alert.name} ended`
   return alert.isMerged || ['capacity', 'symptom'].includes(alert.kind) ? alert.name : key
 }
 
-function levelOf({ alert, since }: Condition, { at }: Round): Level {
+function levelOf({ alert, since, hasEnded }: Condition, { at }: Round): Level {
+  if (hasEnded) return 'note'
   const level = LEVELS[alert.severity]
   return at - since < alert.forSeconds * 1000 ? (alert.pendingLevel ?? level) : level
 }
@@ -119,6 +123,7 @@ function findingOf(condition: Condition, round: Round): Finding {
     ...(alert.mayNeedRecovery && { recovery: `/groups/${gid}/recovery` }),
     symptoms: [],
     ...alert.explain?.(evidence),
+    ...(condition.hasEnded && { action: ENDED }),
   }
 }
 

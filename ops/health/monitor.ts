@@ -21,7 +21,7 @@ export class HealthMonitor {
   private results = new Map<string, Vector>()
   private gaps: readonly Finding[] = []
 
-  /** Whether a condition holds that is no finding yet. */
+  /** Whether a condition is about to become a finding. */
   get hasPending(): boolean {
     return this.conditions.hasPending
   }

@@ -148,9 +148,10 @@ export const REPLICA_ALERTS: readonly Alert[] = [
   },
   {
     name: 'ShardglassStatesDiffer',
-    // Older releases have only the counter.
+    // Without a majority nothing is quarantined, so only the gauge tells an observer that starts later.
     expr: `sum by (${GROUP_LABELS}) (increase(shardglass_state_comparisons_total{result!="equal"}[15m])) > 0 or min by (${GROUP_LABELS}) (shardglass_state_mismatch_age_seconds >= 0) < 900`,
     forSeconds: 0,
+    lingers: true,
     kind: 'degraded',
     severity: 'critical',
     summary:
@@ -206,6 +207,7 @@ export const REPLICA_ALERTS: readonly Alert[] = [
     name: 'ShardglassPeerSlow',
     expr: `${NODE_FIGURES.acceptP99} > 0.15 ${BUT_LEFT}`,
     forSeconds: 300,
+    lingers: true,
     kind: 'symptom',
     severity: 'warning',
     summary:

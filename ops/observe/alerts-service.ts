@@ -23,10 +23,11 @@ export const CLIENT_ALERTS: readonly Alert[] = [
     name: 'ShardglassErrorBudgetBurnsFast',
     expr: burns(14.4, '1h', '5m'),
     forSeconds: 60,
+    lingers: true,
     kind: 'symptom',
     severity: 'critical',
     summary:
-      'Cluster {{ $labels.cluster }} is failing {{ $value | humanizePercentage }} of its requests',
+      'Cluster {{ $labels.cluster }} failed {{ $value | humanizePercentage }} of its recent requests',
     description:
       'At this rate the monthly error budget (0.1 % of requests) is exhausted in two days. Measured over both 1 hour and 5 minutes.',
     action: 'Look up the error codes of the failed requests in the runbook.',
@@ -37,6 +38,7 @@ export const CLIENT_ALERTS: readonly Alert[] = [
     name: 'ShardglassErrorBudgetBurns',
     expr: burns(6, '6h', '30m'),
     forSeconds: 300,
+    lingers: true,
     kind: 'symptom',
     severity: 'warning',
     summary:
@@ -64,6 +66,7 @@ export const CLIENT_ALERTS: readonly Alert[] = [
     name: 'ShardglassSlowRequests',
     expr: 'cluster_op:shardglass_request_duration_seconds:p99_rate5m{op=~"get|put|puthash|delete"} > 0.25',
     forSeconds: 300,
+    lingers: true,
     kind: 'symptom',
     severity: 'warning',
     summary: 'The p99 latency of {{ $labels.op }} is {{ $value | humanizeDuration }}',
@@ -120,6 +123,7 @@ export const PROCESS_ALERTS: readonly Alert[] = [
     name: 'ShardglassProcessorStarved',
     expr: `${STARVED} ${BUT_LEFT}`,
     forSeconds: 120,
+    lingers: true,
     kind: 'capacity',
     severity: 'warning',
     summary: `${WHO} is starved of CPU, with a p90 event loop lag of {{ $value | humanizeDuration }}`,
@@ -189,6 +193,7 @@ export const DISK_ALERTS: readonly Alert[] = [
     // A process that does not get its turn takes long to see that its write is done.
     expr: `${NODE_FIGURES.fsyncP99} > 0.1\nunless on (${REPLICA_LABELS}) ${STARVED}\n${BUT_LEFT}`,
     forSeconds: 60,
+    lingers: true,
     kind: 'capacity',
     severity: 'warning',
     summary: `${WHO}: p99 fsync latency is {{ $value | humanizeDuration }}`,
@@ -199,7 +204,8 @@ export const DISK_ALERTS: readonly Alert[] = [
   },
   {
     name: 'ShardglassDiskFull',
-    expr: 'shardglass_disk_is_full == 1 or shardglass_wal_is_full == 1 or increase(shardglass_store_full_rounds_total[5m]) > 0',
+    // The counter is for nodes of older releases, which lack the first gauge.
+    expr: 'shardglass_disk_is_full == 1 or shardglass_wal_is_full == 1 or (increase(shardglass_store_full_rounds_total[5m]) > 0 unless shardglass_disk_is_full)',
     forSeconds: 0,
     kind: 'fault',
     severity: 'critical',

@@ -181,6 +181,7 @@ export const TRACE_ALERTS: readonly Alert[] = [
     name: 'ShardglassSpansLost',
     expr: 'sum by (cluster, role, group, replica, result) (increase(shardglass_trace_spans_total{result=~"dropped|failed"}[5m])) > 0',
     forSeconds: 0,
+    lingers: true,
     kind: 'symptom',
     severity: 'warning',
     summary:
@@ -220,6 +221,7 @@ export const TRACE_ALERTS: readonly Alert[] = [
     name: 'ShardglassArchiveRejects',
     expr: 'sum by (cluster) (increase(shardglass_archive_spans_total{result="rejected"}[5m])) > 0',
     forSeconds: 60,
+    lingers: true,
     kind: 'symptom',
     severity: 'warning',
     summary: 'The archive rejected {{ $value | humanize }} spans',

@@ -7,6 +7,30 @@ const SCRAPED = 'test/ops/observe/local-prometheus.test.ts'
 
 export const OBSERVE_MUTANTS: readonly Mutant[] = [
   {
+    name: 'restart-forgets-old-trouble',
+    row: 'observe',
+    file: 'ops/health/conditions.ts',
+    find: "? 'pending' : 'probation'",
+    replace: "? 'pending' : 'pending'",
+    by: { file: 'test/ops/health/verdict.test.ts', test: 'is the only cause' },
+  },
+  {
+    name: 'first-slow-moment-is-a-finding',
+    row: 'observe',
+    file: 'ops/health/conditions.ts',
+    find: "before === 'probation' && !ongoing.has(match.key)",
+    replace: 'false',
+    by: { file: 'test/ops/health/verdict.test.ts', test: 'a slow moment' },
+  },
+  {
+    name: 'rejected-token-is-an-outage',
+    row: 'observe',
+    file: 'ops/health/monitor.ts',
+    find: '!isGuess(one, targets)',
+    replace: 'true',
+    by: { file: 'test/ops/health/command.test.ts', test: 'a wrong token' },
+  },
+  {
     name: 'lost-quorum-not-told',
     row: 'observe',
     file: 'ops/observe/alerts-groups.ts',

@@ -49,7 +49,8 @@ const panels: readonly Panel[] = [
   {
     ...LINES,
     title: 'Time since states differed',
-    description: 'Since a consistency check last found a difference. Empty if none did.',
+    description:
+      'Since a consistency check last found differences that no majority could settle. Empty if none did.',
     unit: 'seconds',
     queries: [
       {

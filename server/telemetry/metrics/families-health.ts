@@ -22,7 +22,7 @@ export const HEALTH_FAMILIES = {
   ),
   state_mismatch_age_seconds: gauge(
     NODES,
-    'Time since a consistency check led by this replica found a difference; -1: never',
+    'Time since a consistency check led by this replica found differences and no majority; -1: never',
   ),
   paxos_former_leader_age_seconds: gauge(
     NODES,

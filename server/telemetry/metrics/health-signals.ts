@@ -25,7 +25,7 @@ export class HealthSignals {
       case 'statesCompared':
         for (const replica of event.answered) this.diverged.delete(replica)
         for (const replica of event.different ?? []) this.diverged.add(replica)
-        if (event.different?.length !== 0) this.mismatchAt = micros
+        if (event.different === null) this.mismatchAt = micros
         return
       case 'leaderChanged':
         return this.onLeader(event.leader, micros)

@@ -235,6 +235,20 @@ test('a slow moment as observation starts, an election and a move that advances 
   )
 })
 
+test('trouble that ended a minute ago is a note while its alert lingers, and can return', () => {
+  const it = new Watched()
+  it.isBusy = true
+  it.restart()
+  it.isBusy = false
+  assert.equal(it.watch(40).at(-1).status, 'warning')
+  assert.match(
+    verdictText(it.watch(24).at(-1)),
+    /^Good: .*\nNote: .*starved.* not seen in the last minute/,
+  )
+  it.isBusy = true
+  assert.deepEqual(names(it.scrape().findings), ['ProcessorStarved'])
+})
+
 test('nodes that reject the token are unknown and not down, and hide no other cause', () => {
   const it = new Watched()
   for (const url of it.urls('kv2')) it.results[url] = { type: 'denied', reason: 'no' }
