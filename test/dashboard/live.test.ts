@@ -57,10 +57,10 @@ test('what changed is sent whole, the rest not again', async () => {
     )
   }
   listener.text = ''
-  rig.cluster.statuses.delete(urlsOf(1)[0] ?? '')
+  rig.cluster.statuses.delete(urlsOf(1)[1] ?? '')
   await look()
   await until('the news', () => listener.text.includes('#p-health'))
-  assert.match(listener.text, /127\.0\.1\.1:4000 does not respond/)
+  assert.match(listener.text, /127\.0\.1\.2:4000 does not respond/)
   assert.not.match(listener.text, /#p-map/, 'the map is as it was')
   await listener.leave()
 })
