@@ -37,6 +37,7 @@ export type Section =
   | 'instances'
   | 'handoffs'
   | 'traces'
+  | 'audit'
   | 'keys'
   | 'charts'
   | 'settings'

@@ -1,6 +1,7 @@
 // The table of all pages and of all that can be done.
 
 import type { Action, AnyPage } from './page.ts'
+import { acknowledgeAction, auditPage } from './pages/audit.tsx'
 import { charts } from './pages/charts.tsx'
 import { comparePage, configPage, configs } from './pages/configs.tsx'
 import { groupPage, groupsPage, stepDownAction } from './pages/groups.tsx'
@@ -40,6 +41,7 @@ export const PAGES: readonly AnyPage[] = [
   handoffPage,
   traces,
   tracePage,
+  auditPage,
   charts,
   keysPage,
   settings,
@@ -52,6 +54,7 @@ export const ACTIONS: readonly Action[] = [
   finishUpgradeAction,
   recoverAction,
   reopenAction,
+  acknowledgeAction,
   writeAction,
   createTokenAction,
   revokeTokenAction,

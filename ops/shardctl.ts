@@ -9,6 +9,7 @@ import { brokenArgument } from '../server/process/arguments.ts'
 import { escaped } from '../server/process/log.ts'
 import { versionText } from '../server/process/version.ts'
 import type { Change } from '../server/shardmaster/operation.ts'
+import { addAuditCommands } from './shardctl/audit-commands.ts'
 import { type CancelFlags, cancel, cancelOf } from './shardctl/cancel.ts'
 import * as configs from './shardctl/config.ts'
 import { optionsInContext } from './shardctl/context.ts'
@@ -234,6 +235,7 @@ addMaintenanceCommands(program, run)
 addTokenCommands(program, run)
 addDefragCommand(program, run)
 addTraceCommands(program, run)
+addAuditCommands(program, run)
 
 process.stdout.on('error', error => {
   // `shardctl history | head`: who reads no more wants no more.

@@ -55,10 +55,11 @@ async function start(life: Life): Promise<Running> {
     ageMsMax: keepDays * DAY_MS,
     version,
     onNote: text => life.log('warn', text),
+    log: life.log,
     onFatal: life.onFatal,
     onWritten: seconds => metrics.onWritten(seconds),
   }).catch(explained)
-  const metrics = new ArchiveMetrics(() => archive.status(), version)
+  const metrics = new ArchiveMetrics(archive, version)
   const onFault = (error: unknown): void =>
     life.log('error', 'a request failed unexpectedly', { error: describe(error) })
   const following = await followCluster('archive', tokens, {

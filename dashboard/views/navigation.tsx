@@ -31,6 +31,7 @@ const AREAS: readonly Area[] = [
     tabs: [
       ['traces', '/traces', 'Spans'],
       ['instances', '/instances', 'Instances'],
+      ['audit', '/audit', 'Audit'],
     ],
   },
   { name: 'Keys', tabs: [['keys', '/keys', 'Keys']] },

@@ -3,6 +3,7 @@
 import { createApp, type GateOptions, type HttpApp } from '../../server/http/app.ts'
 import type { Route } from '../../server/http/route.ts'
 import { apiRoutes, healthRoutes } from '../../server/http/routes/status-routes.ts'
+import { auditRoutes } from '../audit/routes.ts'
 import { archiveSchemas } from './archive-docs.ts'
 import { type ArchiveRoutesOptions, archiveRoutes } from './archive-routes.ts'
 
@@ -10,7 +11,7 @@ export type ArchiveAppOptions = GateOptions & ArchiveRoutesOptions & { readonly 
 
 export function createArchiveApp(options: ArchiveAppOptions): HttpApp {
   const { archive, version, moreRoutes = [] } = options
-  const routes: Route[] = [...archiveRoutes(options), ...moreRoutes]
+  const routes: Route[] = [...archiveRoutes(options), ...auditRoutes(archive.audit), ...moreRoutes]
   const title = 'Shardglass trace archive'
   routes.push(
     ...healthRoutes({

@@ -3,6 +3,8 @@
 import * as z from 'zod'
 import type { OperationDoc } from '../../server/http/route.ts'
 import * as shape from '../../server/telemetry/otlp/archive-responses.ts'
+import { AUDIT_STAMP_HEADER } from '../../server/telemetry/otlp/span-model.ts'
+import { auditReport, violation } from '../audit/report.ts'
 import { LIMIT_MAX } from './archive-query.ts'
 import { TIME_FORMS } from './times.ts'
 
@@ -18,6 +20,8 @@ const SCHEMAS = {
   SlowRequests: shape.slowRequestsAnswer,
   Scan: shape.scanAnswer,
   ArchiveStatus: shape.archiveStatus,
+  Audit: auditReport,
+  Violation: violation,
 } as const
 
 export function archiveSchemas(): Readonly<Record<string, unknown>> {
@@ -112,6 +116,12 @@ export const EXPORT_DOC: OperationDoc = {
   responses: {
     200: {
       description: 'ExportTraceServiceResponse, in the encoding of the request',
+      headers: {
+        [AUDIT_STAMP_HEADER]: {
+          description: "the audit's logical time, which nodes echo",
+          schema: { type: 'string' },
+        },
+      },
       content: { 'application/json': { schema: {} }, 'application/x-protobuf': binary },
     },
     400: exportError('the body does not match its content type'),

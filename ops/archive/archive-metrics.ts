@@ -7,7 +7,7 @@ import {
 } from '../../server/telemetry/metrics/metric-registry.ts'
 import { by } from '../../server/telemetry/metrics/metric-sources.ts'
 import { watchProcess } from '../../server/telemetry/metrics/process-metrics.ts'
-import type { ArchiveStatus } from '../../server/telemetry/otlp/archive-responses.ts'
+import type { Archive } from './archive.ts'
 
 export class ArchiveMetrics {
   readonly registry: MetricRegistry
@@ -17,7 +17,17 @@ export class ArchiveMetrics {
   private readonly exports = new Map<number, number>()
 
   /** `isBare`: without what prom-client knows of the process. */
-  constructor(status: () => ArchiveStatus, version: string, options: { isBare?: boolean } = {}) {
+  constructor(
+    archive: Pick<Archive, 'status' | 'audit'>,
+    version: string,
+    options: { isBare?: boolean } = {},
+  ) {
+    const status = () => archive.status()
+    const audited = (field: 'checked' | 'unseen' | 'open') => () =>
+      by(
+        'check',
+        archive.audit.report().checks.map(one => [one.check, one[field]] as const),
+      )
     this.process = watchProcess(version)
     this.registry = createRegistry(
       'archive',
@@ -29,6 +39,9 @@ export class ArchiveMetrics {
         archive_stored_spans: () => status().spans,
         archive_oldest_timestamp_seconds: () => (status().oldestMicros ?? 0) / 1e6,
         archive_write_duration_seconds: () => this.writes,
+        audit_checks_total: audited('checked'),
+        audit_unseen: audited('unseen'),
+        audit_open_violations: audited('open'),
       },
       options,
     )

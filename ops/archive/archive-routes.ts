@@ -1,9 +1,11 @@
 // The HTTP API of the archive, behind the same gate as that of every node.
 
+import { PEER_GRANT } from '../../server/http/app.ts'
 import type { Answer, Exchange } from '../../server/http/exchange.ts'
 import { isProblem, type Problem, problem, statusOf } from '../../server/http/gate/problem.ts'
 import { jsonAnswer, type Route } from '../../server/http/route.ts'
 import { BODY_BYTES_MAX } from '../../server/telemetry/otlp/otlp-span.ts'
+import { AUDIT_STAMP_HEADER } from '../../server/telemetry/otlp/span-model.ts'
 import type { Archive, StoreResult } from './archive.ts'
 import { EXPORT_DOC, listDoc, NUMBER, oneDoc, STATUS_DOC, TRACE_ID } from './archive-docs.ts'
 import { listingOf, scanOf, slowRequestsOf, traceIdOf, twoNumbers } from './archive-query.ts'
@@ -11,7 +13,7 @@ import { exportAnswer, statusAnswer } from './otlp-answer.ts'
 import type { Question } from './question.ts'
 
 export type ArchiveRoutesOptions = {
-  readonly archive: Pick<Archive, 'store' | 'ask' | 'status'>
+  readonly archive: Pick<Archive, 'store' | 'ask' | 'status' | 'audit'>
   readonly nowMs: () => number
   /** Of an export, as it comes and inflated. */
   readonly bodyBytesMax?: number
@@ -82,8 +84,9 @@ async function received(
     exchange.readBody(bodyBytesMax, resolve),
   )
   if (!Buffer.isBuffer(body)) return body
-  const result = await archive.store({ encoding, isGzip: compression === 'gzip', body })
-  return storeAnswer(result, encoding)
+  const isFromNode = exchange.grant === PEER_GRANT
+  const result = await archive.store({ encoding, isFromNode, isGzip: compression === 'gzip', body })
+  return storeAnswer(result, encoding, archive.audit.stamp)
 }
 
 function encodingOf(contentType: string): 'json' | 'protobuf' | null {
@@ -97,7 +100,11 @@ function headersOf(encoding: 'json' | 'protobuf'): readonly string[] {
   return ['Content-Type', CONTENT_TYPES[encoding], 'X-Content-Type-Options', 'nosniff']
 }
 
-function storeAnswer(result: StoreResult, encoding: 'json' | 'protobuf'): Answer | Problem {
+function storeAnswer(
+  result: StoreResult,
+  encoding: 'json' | 'protobuf',
+  stamp: string,
+): Answer | Problem {
   switch (result.type) {
     case 'overloaded':
       return problem('overloaded', 'too many batches are waiting to be written')
@@ -108,7 +115,7 @@ function storeAnswer(result: StoreResult, encoding: 'json' | 'protobuf'): Answer
     case 'stored': {
       const rejected = result.rejected + result.expired
       const body = exportAnswer(encoding, { rejected, reason: result.reason })
-      return { status: 200, headers: headersOf(encoding), body }
+      return { status: 200, headers: [...headersOf(encoding), AUDIT_STAMP_HEADER, stamp], body }
     }
   }
 }

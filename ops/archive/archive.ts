@@ -1,7 +1,9 @@
 // The archive as its routes see it: batches go to the writing thread, questions to the reading one.
 
 import type { Worker } from 'node:worker_threads'
+import type { Log } from '../../server/process/log.ts'
 import type { ArchiveStatus } from '../../server/telemetry/otlp/archive-responses.ts'
+import { AuditService } from '../audit/service.ts'
 import type { Question } from './question.ts'
 import { retentionOf } from './retention.ts'
 import { SCHEMA_VERSION } from './segment-schema.ts'
@@ -22,6 +24,8 @@ export type ArchiveOptions = WriterData & {
   readonly version: string
   /** A sentence for the log. */
   readonly onNote: (text: string) => void
+  /** For the audit. */
+  readonly log?: Log
   /** A thread has ended by itself: nothing can be stored or found any more. */
   readonly onFatal: (error: unknown) => void
   /** A transaction, for metrics. */
@@ -42,6 +46,7 @@ export type AskResult =
 type Batch = Omit<Delivery, 'id'>
 
 export class Archive {
+  readonly audit: AuditService
   private readonly options: ArchiveOptions
   private readonly writer: Worker
   private readonly reader: Worker
@@ -63,6 +68,7 @@ export class Archive {
 
   private constructor(options: ArchiveOptions) {
     this.options = options
+    this.audit = new AuditService(options.folder, options.log ?? (() => undefined))
     const { folder, sync, bytesMax, ageMsMax, bodyBytesMax } = options
     const most = bodyBytesMax === undefined ? {} : { bodyBytesMax }
     this.writer = startThread('writer-thread', { folder, sync, bytesMax, ageMsMax, ...most })
@@ -127,6 +133,7 @@ export class Archive {
     this.tellReader({ type: 'close' })
     const late = new Promise<void>(resolve => setTimeout(resolve, CLOSE_MS_MAX).unref())
     await Promise.race([Promise.all(ended), late])
+    this.audit.close()
   }
 
   private opened(): Promise<void> {
@@ -168,6 +175,9 @@ export class Archive {
           this.stores.get(id)?.(result)
           this.stores.delete(id)
         }
+        return
+      case 'evidence':
+        this.audit.observe(message.evidence)
         return
       case 'note':
         this.options.onNote(message.text)

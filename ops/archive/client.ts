@@ -6,6 +6,7 @@ import { Connections } from '../../server/client/connections.ts'
 import { readProblem } from '../../server/client/problem.ts'
 import { TlsError } from '../../server/client/tls-error.ts'
 import * as shape from '../../server/telemetry/otlp/archive-responses.ts'
+import { type AuditReport, auditReport, type Violation, violation } from '../audit/report.ts'
 import type { Silence } from './silence.ts'
 
 /** Longer than the archive spends on any search. */
@@ -141,6 +142,16 @@ export class ArchiveClient {
     return this.get('/v1/archive/status', {}, shape.archiveStatus)
   }
 
+  async audit(): Promise<Found<AuditReport>> {
+    const found = await this.get('/v1/audit', {}, auditReport)
+    const reason = 'the archive runs an earlier release, which has no audit'
+    return found.type === 'absent' ? { type: 'failed', code: 'odd', reason } : found
+  }
+
+  acknowledge(id: number): Promise<Found<Violation>> {
+    return this.ask('/v1/audit/acknowledge', { id }, violation, 'POST')
+  }
+
   close(): Promise<void> {
     return this.connections.close()
   }
@@ -158,8 +169,9 @@ export class ArchiveClient {
     path: string,
     query: Readonly<Record<string, string | number | boolean | undefined>>,
     schema: T,
+    method: 'GET' | 'POST' = 'GET',
   ): Promise<Found<z.output<T>>> {
-    const request = { method: 'GET', path: path + queryText(query), headers: this.headers } as const
+    const request = { method, path: path + queryText(query), headers: this.headers } as const
     const answer = await this.connections.exchange(this.url, request, { timeoutMs: this.timeoutMs })
     if (answer.type === 'failed') {
       if (answer.cause instanceof TlsError) {

@@ -46,6 +46,7 @@ const RARE_NAMES: ReadonlySet<string> = new Set([
   SPAN.handoff,
   SPAN.snapshot,
   SPAN.recovery,
+  SPAN.configuration,
 ])
 const OWN_NAMES: ReadonlySet<string> = new Set(Object.values(SPAN))
 const STATUS_ERROR = 2

@@ -2,6 +2,7 @@
 // main thread only speaks HTTP, so that neither a large batch nor a long search makes others wait.
 
 import { Worker } from 'node:worker_threads'
+import type { Evidence } from '../audit/evidence.ts'
 import type { Question } from './question.ts'
 import type { Readable } from './search.ts'
 import type { Bounds, SegmentView, Stored } from './segment-store.ts'
@@ -17,6 +18,8 @@ export type Delivery = {
   readonly id: number
   readonly encoding: 'json' | 'protobuf'
   readonly isGzip: boolean
+  /** Sent with the peer token. Only such spans are evidence for the audit. */
+  readonly isFromNode?: boolean
   readonly body: Uint8Array
 }
 
@@ -46,6 +49,7 @@ export type FromWriter =
       /** Of the transaction. */
       readonly seconds: number
     }
+  | { readonly type: 'evidence'; readonly evidence: readonly Evidence[] }
   | { readonly type: 'note'; readonly text: string }
   | { readonly type: 'closed' }
 

@@ -4,6 +4,7 @@
 import { parentPort, workerData } from 'node:worker_threads'
 import { gunzipSync } from 'node:zlib'
 import { BadBody, BODY_BYTES_MAX, type Received } from '../../server/telemetry/otlp/otlp-span.ts'
+import { evidenceIn } from '../audit/evidence.ts'
 import { decodeJsonSpans } from './otlp-json.ts'
 import { ProtobufDecoder } from './otlp-protobuf.ts'
 import { NoRoom, Shelf, type Stored } from './segment-store.ts'
@@ -85,12 +86,14 @@ class Writer {
     post({ type: 'results', results, segments: this.shelf.segments(), seconds })
   }
 
-  private decoded({ id, encoding, isGzip, body }: Delivery): Decoded | Result {
+  private decoded({ id, encoding, isGzip, isFromNode, body }: Delivery): Decoded | Result {
     try {
       const bytes = isGzip
         ? inflated(body, this.bodyBytesMax)
         : Buffer.from(body.buffer, body.byteOffset, body.length)
       const received = encoding === 'json' ? decodeJsonSpans(bytes) : this.protobuf.decode(bytes)
+      // Before they are stored, so that the audit sees even spans whose times the store rejects.
+      if (isFromNode) post({ type: 'evidence', evidence: evidenceIn(received.spans) })
       return { id, received, bytes: bytes.length }
     } catch (error) {
       if (!(error instanceof BadBody)) throw error

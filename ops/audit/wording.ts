@@ -53,7 +53,7 @@ export const WORDING: Readonly<Record<Check, Wording>> = {
 export type Summary = { readonly status: 'clean' | 'violated' | 'unknown'; readonly text: string }
 
 /** An audit that receives nothing is not clean. */
-export function summaryOf({ violations, logs, at, omitted }: AuditReport): Summary {
+export function summaryOf({ violations, checks, logs, at, omitted }: AuditReport): Summary {
   const open = violations.filter(isOpen).length
   if (open > 0) {
     const more = omitted > 0 ? ` The list was full for ${counted(omitted, 'occurrence')}.` : ''
@@ -65,7 +65,9 @@ export function summaryOf({ violations, logs, at, omitted }: AuditReport): Summa
   }
   const { length } = violations
   const text = length === 0 ? 'No violations found.' : `No open violations; ${length} acknowledged.`
-  return { status: 'clean', text }
+  const silent = checks.find(({ check }) => check === 'ownership')?.unseen ?? 0
+  const caveat = silent === 0 ? '' : ` No group reports ${counted(silent, 'shard')} at present.`
+  return { status: 'clean', text: text + caveat }
 }
 
 /** The rule, what was checked, and what was not seen. */

@@ -190,7 +190,7 @@ function entryProblem(shared: ExchangeShared, route: Route, exchange: Exchange):
   return exchange.mayChange ? partProblem(exchange) : null
 }
 
-const PEER_GRANT: Grant = { name: 'peer', role: 'reader', keyPrefix: '' }
+export const PEER_GRANT: Grant = { name: 'peer', role: 'reader', keyPrefix: '' }
 
 /** Null on public routes, where no token is looked at. */
 function grantFor(

@@ -261,6 +261,7 @@ test('state comparisons and checksums count once, and differences are violations
 test('an audit without recent reports is unknown, not clean', () => {
   assert.is(summaryOf(auditor.report(0)).status, 'unknown')
   new Leader(1).report([0]).send()
+  assert.match(summaryOf(auditor.report(0)).text, 'No group reports 3 shards')
   assert.equal(
     [0, 60_000].map(ms => summaryOf(auditor.report(ms)).status),
     ['clean', 'unknown'],

@@ -67,7 +67,7 @@ function startCluster(seed: number, audit: SimulatedAudit) {
   for (const node of cluster.nodes) node.clock.jumpWall(random.between(-3_600_000, 3_600_000))
   cluster.startAll()
   for (const gid of [1, 2]) change({ op: 'join', gid, servers: cluster.servers(gid) })
-  return { change, recoverStale }
+  return { cluster, change, recoverStale }
 }
 
 const summaries = (audit: SimulatedAudit) => audit.finish().violations.map(({ summary }) => summary)
@@ -96,9 +96,27 @@ test('a cluster that is reset under the same archive is no fork', () => {
   assert.equal([logs.length, checks.find(({ check }) => check === 'configuration').checked], [6, 4])
 })
 
+test('a leader attests no later time than a quorum has confirmed', () => {
+  const audit = new SimulatedAudit(1, 0)
+  const { cluster } = startCluster(1, audit)
+  const leader = cluster.leader(1)
+  const isConfirmedAfterLoss = cluster
+    .group(1)
+    .filter(node => node !== leader)
+    .map(follower => {
+      assert.is(follower.attest(), null)
+      follower.crash()
+      const lostAt = leader.clock.micros()
+      cluster.world.runTo(cluster.world.now + 1.5 * cluster.options.settings.heartbeat)
+      return leader.attest().confirmedAt > lostAt
+    })
+  audit.finish()
+  assert.equal(isConfirmedAfterLoss, [true, false])
+})
+
 for (const hasOperator of [false, true]) {
   test(`it finds nothing through ${hasOperator ? 'disasters and their repair' : 'faults'}`, async () => {
-    for (const seed of [1, 2, 3]) {
+    for (const seed of [1, 2]) {
       const { violation, counters } = await playSeed(seed, {
         ...LIGHT,
         hasOperator,

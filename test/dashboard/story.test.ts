@@ -309,6 +309,7 @@ const paths = () => [
   '/instances',
   instancePath,
   '/handoffs',
+  '/audit',
   handoffPath,
   '/traces',
   '/keys?key=a',

@@ -3,6 +3,7 @@
 import { ADDRESS_MUTANTS } from './addresses.ts'
 import { ARCHIVE_MUTANTS } from './archive.ts'
 import { ATOMIC_MUTANTS } from './atomic.ts'
+import { AUDIT_MUTANTS } from './audit.ts'
 import { BULK_MUTANTS } from './bulk.ts'
 import { CANCEL_MUTANTS } from './cancel.ts'
 import { CAPTURE_MUTANTS } from './capture.ts'
@@ -86,6 +87,7 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...SOCKET_MUTANTS,
   ...TLS_MUTANTS,
   ...TRACE_MUTANTS,
+  ...AUDIT_MUTANTS,
   ...WIRE_MUTANTS,
   ...ARCHIVE_MUTANTS,
   ...DASHBOARD_MUTANTS,

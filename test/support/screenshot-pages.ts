@@ -23,6 +23,7 @@ export function pagesOf(at: {
     ['handoffs', '/handoffs'],
     ['handoff', `/handoffs/${config}/22`],
     ['traces', '/traces'],
+    ['audit', '/audit'],
     ['keys', '/keys?key=greeting'],
     ['charts', '/charts'],
     ['settings', '/settings'],

@@ -13,6 +13,7 @@ import {
   stateOrDown,
   sumBy,
 } from '../query.ts'
+import { AUDIT } from './audit.ts'
 import { FOLLOWERS } from './paxos-followers.ts'
 
 const WHO = '{{role}} {{group}}-{{replica}}'
@@ -302,5 +303,6 @@ export const PAXOS: Board = {
     { title: 'Leaders', panels: leaders },
     { title: 'Instances', panels: instances },
     { title: 'Followers', panels: FOLLOWERS },
+    AUDIT,
   ],
 }

@@ -3,7 +3,7 @@
 // beside them. Broken invariants have no counter: one ends its process, so no scrape would see it.
 
 import { createPeerCounters } from '../../network/counters.ts'
-import { SPAN } from '../otlp/span-model.ts'
+import { AUDIT_CHECKS, SPAN } from '../otlp/span-model.ts'
 import {
   ARCHIVE,
   counter,
@@ -102,4 +102,9 @@ export const PROCESS_FAMILIES = {
   archive_stored_spans: gauge(ARCHIVE, 'Spans in the archive'),
   archive_oldest_timestamp_seconds: gauge(ARCHIVE, 'Unix time of the oldest span'),
   archive_write_duration_seconds: histogram(ARCHIVE, LATENCY, 'Duration of insert transactions'),
+  audit_checks_total: counter(ARCHIVE, 'What the audit has checked', { check: AUDIT_CHECKS }),
+  audit_unseen: gauge(ARCHIVE, 'What the audit has no evidence for', { check: AUDIT_CHECKS }),
+  audit_open_violations: gauge(ARCHIVE, 'Audit violations that are not acknowledged', {
+    check: AUDIT_CHECKS,
+  }),
 } as const

@@ -45,7 +45,7 @@ prepare(test, async () => {
     onFatal: fail,
     onWritten: seconds => metrics.onWritten(seconds),
   })
-  const metrics = new ArchiveMetrics(() => archive.status(), 'test')
+  const metrics = new ArchiveMetrics(archive, 'test')
   stopMetrics = () => metrics.stop()
   const records = (['reader', 'writer', 'admin'] as const).map(role => {
     return { name: role, role, hash: hashToken(TOKENS[role]) }
@@ -104,12 +104,14 @@ test('each route is for those who are named, and for nobody else', async () => {
   for (const { method, path, role } of app.routes) {
     const real = path.replace(/\{traceId\}/, 'a'.repeat(32)).replace(/\{\w+\}/g, '1')
     const ask = (token: string | null) =>
-      method === 'POST' ? exported(Buffer.alloc(0), {}, token ?? '') : got(real, token)
+      method === 'POST'
+        ? fetch(client.url + real, { method, headers: { authorization: `Bearer ${token ?? ''}` } })
+        : got(real, token)
     const may = async (token: string | null) => ![401, 403].includes((await ask(token)).status)
     const name = `${method} ${path}`
     assert.is(await may(null), role === 'public', name)
-    assert.is(await may(TOKENS.reader), role !== 'writer', name)
-    assert.is(await may(TOKENS.writer), true, name)
+    assert.is(await may(TOKENS.reader), role === 'public' || role === 'reader', name)
+    assert.is(await may(TOKENS.writer), role !== 'admin', name)
     assert.is(await may(TOKENS.admin), true, name)
     assert.is(await may(PEER), role === 'public' || path === '/v1/traces', name)
   }

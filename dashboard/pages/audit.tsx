@@ -1,0 +1,194 @@
+// The audit's results: violations with their evidence, what was checked, and what was not seen.
+
+import type { AuditReport, Violation } from '../../ops/audit/report.ts'
+import { isOpen } from '../../ops/audit/violations.ts'
+import { checkCells, slotsText, summaryOf, unseenText, WORDING } from '../../ops/audit/wording.ts'
+import { hasRole } from '../auth/gate.ts'
+import type { Session } from '../auth/session.ts'
+import { type ArchiveSaid, said } from '../model/archive-result.ts'
+import { type Action, type Outcome, page, wholeParam } from '../page.ts'
+import { ArchiveNote } from '../views/archive-note.tsx'
+import { ago, plural, time, whole } from '../views/format.ts'
+import { visible } from '../views/html.ts'
+import { Csrf, Empty, GroupTag, Notice, Panel, Table } from '../views/layout.tsx'
+
+const LEVELS = { clean: 'ok', violated: 'bad', unknown: 'warn' } as const
+const LOGS_SHOWN = 200
+
+export const auditPage = page<ArchiveSaid<AuditReport>>({
+  path: '/audit',
+  role: 'reader',
+  section: 'audit',
+  title: () => 'Audit',
+  load: ({ services, session }) =>
+    said(services.clients.of(session.token).archive, archive => archive.audit()),
+  json: ({ value, problem }) => ({ audit: value, problem }),
+  view: ({ value }, { session }, part) => (
+    <>
+      <h1>Audit</h1>
+      {part('violations')}
+      <Acknowledge open={value?.violations.filter(isOpen) ?? []} session={session} />
+      {part('coverage')}
+    </>
+  ),
+  parts: {
+    violations: result =>
+      result.value === null ? <ArchiveNote said={result} /> : <Open report={result.value} />,
+    coverage: ({ value }) => (
+      <>
+        {value === null ? null : <Checks report={value} />}
+        {value === null ? null : <Logs report={value} />}
+        {value?.violations.map(one => (isOpen(one) ? null : <ViolationPanel violation={one} />))}
+      </>
+    ),
+  },
+})
+
+function Open({ report }: { readonly report: AuditReport }) {
+  const { status, text } = summaryOf(report)
+  return (
+    <>
+      <Notice level={LEVELS[status]}>{text}</Notice>
+      {report.problem === null ? null : <Notice level="warn">{visible(report.problem)}</Notice>}
+      {report.violations.filter(isOpen).map(one => (
+        <ViolationPanel violation={one} />
+      ))}
+    </>
+  )
+}
+
+function ViolationPanel({ violation }: { readonly violation: Violation }) {
+  const { id, check, summary, evidence, firstAt, lastAt, occurrences, acknowledged } = violation
+  const again = occurrences > 1 ? `; ${plural(occurrences, 'time')} until ${time(lastAt)}` : ''
+  return (
+    <Panel
+      title={`Violation ${id}: ${summary}`}
+      note={`${time(firstAt)} UTC${again}`}
+      class={acknowledged === null ? 'danger' : ''}
+    >
+      {evidence.map(({ traceId, node, claim }) => (
+        <p>
+          <a href={`/traces/${encodeURIComponent(traceId)}`}>{visible(`Evidence from ${node}`)}</a>
+          {visible(`: ${claim}`)}
+        </p>
+      ))}
+
+      <p>
+        {acknowledged === null ? (
+          <>
+            <b>What to do:</b> {WORDING[check].remedy}
+          </>
+        ) : (
+          visible(`Acknowledged by ${acknowledged.by} at ${time(acknowledged.at)} UTC.`)
+        )}
+      </p>
+    </Panel>
+  )
+}
+
+/** Outside the live parts, which are shared between sessions. */
+function Acknowledge(props: { readonly open: readonly Violation[]; readonly session: Session }) {
+  const { open, session } = props
+  if (open.length === 0 || !hasRole(session, 'admin')) return null
+  return (
+    <Panel title="Acknowledge" note="ends the alert; a violation that continues is opened again">
+      <form class="buttons" method="post" action="/audit/acknowledge">
+        <Csrf session={session} />
+        {open.map(({ id }) => (
+          <button type="submit" name="id" value={String(id)}>
+            {`Acknowledge violation ${id}`}
+          </button>
+        ))}
+      </form>
+    </Panel>
+  )
+}
+
+function Checks({ report }: { readonly report: AuditReport }) {
+  return (
+    <Panel title="What was checked" note={`since ${time(report.since)} UTC`}>
+      <Table label="Checks" head={['Rule', 'Checked', 'Not seen', ['Open violations', 'num']]}>
+        {report.checks.map(one => {
+          const [rule, checked, unseen] = checkCells(one)
+          return (
+            <tr>
+              <th scope="row">{rule}</th>
+              <td>{checked}</td>
+              <td>{unseen}</td>
+              <td class={one.open > 0 ? 'num bad' : 'num'}>{one.open}</td>
+            </tr>
+          )
+        })}
+      </Table>
+      <p class="dim">
+        What was not seen is no violation: a node that crashes loses its last spans, and an
+        overloaded one drops some.
+      </p>
+    </Panel>
+  )
+}
+
+function Logs({ report: { logs, at } }: { readonly report: AuditReport }) {
+  if (logs.length === 0) return null
+  const head = [
+    'Group',
+    'Slots',
+    ['Checked', 'num'],
+    'Not seen',
+    'Last report',
+    'States compared',
+  ] as const
+  return (
+    <Panel title="Coverage by log" note="a recovery or a reset gives a group another log">
+      <Table label="Coverage by log" head={head}>
+        {logs.slice(0, LOGS_SHOWN).map(log => (
+          <tr>
+            <th scope="row">
+              {log.gid === 0 ? <a href="/groups/0">masters</a> : <GroupTag gid={log.gid} />}
+            </th>
+            <td>{slotsText(log)}</td>
+            <td class="num">{whole(log.checked)}</td>
+            <td>{unseenText(log)}</td>
+            <td>{log.reportedAt === null ? 'never' : ago(log.reportedAt, at)}</td>
+            <td>{log.comparedAt === null ? 'never' : ago(log.comparedAt, at)}</td>
+          </tr>
+        ))}
+      </Table>
+      {logs.length > LOGS_SHOWN ? (
+        <Empty>{`shardctl audit lists all ${logs.length}.`}</Empty>
+      ) : null}
+    </Panel>
+  )
+}
+
+export const acknowledgeAction: Action = {
+  path: '/audit/acknowledge',
+  role: 'admin',
+  async run({ services, session }, form) {
+    const id = wholeParam(form.get('id'), 1, Number.MAX_SAFE_INTEGER)
+    if (id === null) return notDone(400, 'Choose a violation.')
+    const { archive } = services.clients.of(session.token)
+    const absent = `There is no violation ${id}.`
+    const { value, problem } = await services.audit.around(
+      session.grant.name,
+      `acknowledge audit violation ${id}`,
+      () => said(archive, client => client.acknowledge(id)),
+      result => (result.value === null ? `refused: ${result.problem ?? absent}` : 'done'),
+    )
+    if (value !== null) return { type: 'go', to: '/audit' }
+    return problem === null ? notDone(404, absent) : notDone(503, problem)
+  },
+}
+
+function notDone(status: number, text: string): Outcome {
+  const body = (
+    <>
+      <h1>The violation was not acknowledged</h1>
+      <Notice level="warn">{visible(text)}</Notice>
+      <p>
+        <a href="/audit">Back</a>
+      </p>
+    </>
+  )
+  return { type: 'show', status, section: 'audit', title: 'Request failed', body }
+}
