@@ -57,12 +57,20 @@ function nodesIn(path: string): readonly string[] {
   })
 }
 
+/** The base URL of the node that a target stands for. */
+export function urlOfTarget({ targets: [host], labels }: TargetGroup): string {
+  return `${labels.__scheme__}://${host}${labels.__metrics_path__?.replace(/\/metrics$/, '')}`
+}
+
 /** Null: no shardmaster answers, and what was known stays. */
 export async function newestTargets(
   options: Pick<TargetFile, 'shardmasters' | 'token'>,
+  timeoutMs = ASK_MS_MAX,
 ): Promise<readonly TargetGroup[] | null> {
   const token = options.token()
-  const lists = await Promise.all(options.shardmasters.map(url => targetsFrom(url, token)))
+  const lists = await Promise.all(
+    options.shardmasters.map(url => targetsFrom(url, token, timeoutMs)),
+  )
   const known = lists.filter(list => list !== null)
   // Not each of them hears of groups that have left and still hold shards.
   known.sort((one, other) => other.config - one.config || other.targets.length - one.targets.length)
@@ -71,8 +79,8 @@ export async function newestTargets(
 
 type Known = { readonly config: number; readonly targets: readonly TargetGroup[] }
 
-async function targetsFrom(url: string, token: string): Promise<Known | null> {
-  const answer = await callNode(url, { path: '/v1/targets', token, timeoutMs: ASK_MS_MAX })
+async function targetsFrom(url: string, token: string, timeoutMs: number): Promise<Known | null> {
+  const answer = await callNode(url, { path: '/v1/targets', token, timeoutMs })
   if (answer.type === 'failed' || answer.status !== 200) return null // others know as much
   const config = Number(answer.headers[CONFIG_HEADER.toLowerCase()] ?? -1)
   const targets = jsonOf(answer.body)

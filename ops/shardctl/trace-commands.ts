@@ -1,6 +1,7 @@
-// The commands of `shardctl trace`, as its help shows them.
+// The commands of `shardctl trace` and `shardctl report`, as the help shows them.
 
 import type { Command } from 'commander'
+import type { ReportFlags } from './report.ts'
 import type { Run } from './session.ts'
 import type * as trace from './trace.ts'
 import type { ExportFlags } from './trace-export.ts'
@@ -50,6 +51,7 @@ export function addTraceCommands(program: Command, run: Run): void {
       run(async (session, flags: trace.SinceFlags) => (await loaded()).timeline(session, flags)),
     )
   addArchiveCommands(group, run)
+  addReportCommand(program, run)
 }
 
 function addArchiveCommands(group: Command, run: Run): void {
@@ -68,6 +70,23 @@ function addArchiveCommands(group: Command, run: Run): void {
     .action(
       run(async (session, file: string, flags: ExportFlags) =>
         (await import('./trace-export.ts')).exportTraces(session, file, flags),
+      ),
+    )
+}
+
+function addReportCommand(program: Command, run: Run): void {
+  program
+    .command('report [file]')
+    .description(
+      'bundle status, findings, metrics and traces in a .tar.gz; no keys, values or tokens',
+    )
+    .option('--since <time>', `traces' ${SINCE}`, '7d')
+    .option('--until <time>', UNTIL)
+    .option('--spans <n>', 'most spans of each retention class, the latest first', '20000')
+    .option('--force', 'replace the file if it exists')
+    .action(
+      run(async (session, file: string | undefined, flags: ReportFlags) =>
+        (await import('./report.ts')).report(session, file, flags),
       ),
     )
 }

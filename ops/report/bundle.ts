@@ -1,0 +1,57 @@
+// The files of a report while they are collected. A part that fails is listed, and stops no other.
+
+import { writeFile } from 'node:fs/promises'
+import { redactUrls } from './redaction.ts'
+import { writeTarGz } from './tar.ts'
+
+export type MissingPart = { readonly part: string; readonly reason: string }
+
+export class Bundle {
+  readonly missing: MissingPart[] = []
+  private readonly path: string
+  /** Name in the bundle → scratch file. */
+  private readonly files = new Map<string, string>()
+  private scratchFiles = 0
+
+  /** Scratch files go beside `path`; the caller removes them. */
+  constructor(path: string) {
+    this.path = path
+  }
+
+  get names(): readonly string[] {
+    return [...this.files.keys()].sort()
+  }
+
+  /** Never rejects. */
+  async attempt(part: string, collect: () => Promise<void>): Promise<void> {
+    try {
+      await collect()
+    } catch (error) {
+      this.addMissing(part, error instanceof Error ? error.message : String(error))
+    }
+  }
+
+  addMissing(part: string, reason: string): void {
+    this.missing.push({ part: redactUrls(part), reason: redactUrls(reason) })
+  }
+
+  async addFile(name: string, write: (path: string) => Promise<unknown>): Promise<void> {
+    const path = `${this.path}.${this.scratchFiles++}`
+    await write(path)
+    this.files.set(name, path)
+  }
+
+  addText(name: string, text: string): Promise<void> {
+    return this.addFile(name, path => writeFile(path, `${redactUrls(text).trimEnd()}\n`))
+  }
+
+  addJson(name: string, value: unknown): Promise<void> {
+    return this.addText(name, JSON.stringify(value, null, 2))
+  }
+
+  /** Writes the .tar.gz, with all files below `folder`. */
+  pack(folder: string): Promise<void> {
+    const entries = [...this.files].map(([name, path]) => [`${folder}/${name}`, path] as const)
+    return writeTarGz(this.path, new Map(entries.sort()))
+  }
+}

@@ -1,0 +1,72 @@
+// Collects what each node and the archive say about themselves.
+
+import { callNode } from '../../server/client/call-node.ts'
+import { ArchiveClient } from '../archive/client.ts'
+import { newestTargets, urlOfTarget } from '../observe/target-file.ts'
+import { readStatus, statusTable } from '../views/cluster-view.ts'
+import { retentionText } from '../views/retention.ts'
+import type { Bundle } from './bundle.ts'
+import { addTraces, type TraceSelection } from './traces.ts'
+
+export type Access = { readonly token: string; readonly timeoutMs: number }
+
+/** Leaves room in a tar header for the folders around it. */
+const HOST_LENGTH_MAX = 36
+
+/** Any of the `seeds` that is up lists the others, with or without a quorum. */
+export async function addNodes(
+  bundle: Bundle,
+  seeds: readonly string[],
+  access: Access,
+): Promise<void> {
+  const targets = await newestTargets(
+    { shardmasters: seeds, token: () => access.token },
+    access.timeoutMs,
+  )
+  if (targets === null) {
+    bundle.addMissing('list of nodes', 'no known node gave it; name any live node with --endpoints')
+  }
+  const urls = [...new Set([...(targets ?? []).map(urlOfTarget), ...seeds])]
+  const views = await Promise.all(
+    urls.map(async (url, at) => {
+      const view = await readStatus(url, access)
+      const host = new URL(url).host.replace(/[^\w.-]/g, '_').slice(0, HOST_LENGTH_MAX)
+      const folder = `nodes/${at + 1}-${host}`
+      await bundle.attempt(`node ${url}`, async () => {
+        if (view.status === null) throw new Error(view.cause ?? view.error)
+        await bundle.addJson(`${folder}/status.json`, view.json)
+        await bundle.addText(`${folder}/metrics.txt`, await textAt(url, '/metrics', access))
+      })
+      return view
+    }),
+  )
+  await bundle.addText('status.txt', statusTable(views))
+}
+
+export async function addArchive(
+  bundle: Bundle,
+  url: string,
+  access: Access,
+  selection: TraceSelection,
+): Promise<void> {
+  const archive = new ArchiveClient({ url, ...access })
+  const copy = (path: string, name: string): Promise<void> =>
+    bundle.attempt(name, async () => bundle.addText(name, await textAt(url, path, access)))
+  try {
+    const status = await archive.status()
+    if (status.type !== 'found') throw new Error(`${status.reason} (${url})`)
+    await bundle.addJson('archive/status.json', status.value)
+    await bundle.addText('archive/retention.txt', retentionText(status.value, Date.now()))
+    await copy('/metrics', 'archive/metrics.txt')
+    await bundle.attempt('traces', () => addTraces(bundle, archive, selection))
+  } finally {
+    await archive.close()
+  }
+}
+
+async function textAt(url: string, path: string, access: Access): Promise<string> {
+  const answer = await callNode(url, { ...access, path })
+  if (answer.type === 'failed') throw new Error(`${path}: ${answer.reason}`)
+  if (answer.status !== 200) throw new Error(`${path}: HTTP ${answer.status}`)
+  return answer.body.toString()
+}

@@ -1,0 +1,38 @@
+// What a report leaves out. Nodes put no keys, values or tokens into their status, metrics or spans, but
+// people type anything into the reason of a change, and other applications send any span to the archive.
+
+import type { ArchivedSpan, Attributes } from '../../server/telemetry/otlp/archive-responses.ts'
+import { ATTR, SPAN } from '../../server/telemetry/otlp/span-model.ts'
+
+const SPAN_NAMES: ReadonlySet<string> = new Set(Object.values(SPAN))
+const ATTRIBUTES: ReadonlySet<string> = new Set(Object.values(ATTR))
+
+/** Null for a span that no node wrote. */
+export function redactSpan(span: ArchivedSpan): ArchivedSpan | null {
+  if (!SPAN_NAMES.has(span.name) || span.gid === null) return null
+  const attributes = known(span.attributes)
+  const { [ATTR.reason]: _reason, [ATTR.actor]: _actor, ...withoutFreeText } = attributes
+  return {
+    ...span,
+    statusMessage: null,
+    attributes: span.name === SPAN.change ? withoutFreeText : attributes,
+    events: span.events.map(event => ({ ...event, attributes: known(event.attributes) })),
+  }
+}
+
+function known(attributes: Attributes): Attributes {
+  return Object.fromEntries(Object.entries(attributes).filter(([name]) => ATTRIBUTES.has(name)))
+}
+
+/** Drops reasons and actors at any depth. */
+export function redactConfigurations(configurations: readonly object[]): unknown {
+  const isFreeText = (name: string): boolean => name === 'reason' || name === 'actor'
+  return JSON.parse(
+    JSON.stringify(configurations, (name, value) => (isFreeText(name) ? undefined : value)),
+  )
+}
+
+/** Removes `user:password@` from the addresses in a text. */
+export function redactUrls(text: string): string {
+  return text.replace(/(https?:\/\/)[^\s/"]*@/gi, '$1')
+}
