@@ -33,6 +33,7 @@ export type Section =
   | 'reconfigure'
   | 'configs'
   | 'groups'
+  | 'nodes'
   | 'shards'
   | 'instances'
   | 'handoffs'

@@ -9,6 +9,7 @@ import { handoffPage, handoffs } from './pages/handoffs.tsx'
 import { instancePage, instances } from './pages/instances.tsx'
 import { writeAction } from './pages/key-write.tsx'
 import { keysPage } from './pages/keys.tsx'
+import { nodesPage } from './pages/nodes.tsx'
 import { overview } from './pages/overview.tsx'
 import { applyAction, planPage, reconfigure } from './pages/reconfigure.tsx'
 import { recoverAction, recoveryPage, reopenAction } from './pages/recovery.tsx'
@@ -31,6 +32,7 @@ export const PAGES: readonly AnyPage[] = [
   comparePage,
   groupsPage,
   groupPage,
+  nodesPage,
   shardsPage,
   shardPage,
   upgradePage,

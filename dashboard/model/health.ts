@@ -63,6 +63,11 @@ export class ClusterHealth {
     return this.verdict()
   }
 
+  /** The replicas that are checked, with the ids that findings give them. */
+  replicas(view: ClusterView): readonly Target[] {
+    return replicasOf(view, this.options.shardmasters())
+  }
+
   figures(gid: number, replica: number): NodeFigures {
     return this.monitor.figures(gid, replica)
   }

@@ -99,7 +99,7 @@ export const overview = page<OverviewModel>({
         ) : (
           shardMap({
             cells: cellsOf(config.shards, groups),
-            href: shard => `/reconfigure?shard=${shard}`,
+            href: shard => `/shards/${shard}`,
           })
         )}
       </Panel>

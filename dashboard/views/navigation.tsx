@@ -20,6 +20,7 @@ const AREAS: readonly Area[] = [
     name: 'Cluster',
     tabs: [
       ['groups', '/groups', 'Groups'],
+      ['nodes', '/nodes', 'Nodes'],
       ['shards', '/shards', 'Shards'],
       ['configs', '/configs', 'Configurations'],
       ['handoffs', '/handoffs', 'Handoffs'],

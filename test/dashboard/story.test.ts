@@ -82,6 +82,7 @@ test('group 3 joins after a preview, and its shards arrive', async () => {
 
 test('a shard is moved from the map', async () => {
   await page.locator('.map .cell.g1 a').first().click()
+  await page.getByRole('link', { name: 'Move this shard' }).click()
   await page.waitForURL(/\/reconfigure\?shard=\d+$/)
   assert.is(await page.locator('input[name=shard]:checked').count(), 1)
   await page.locator('select[name=gid]').last().selectOption({ label: 'group 3' })
@@ -302,6 +303,7 @@ const paths = () => [
   '/groups',
   '/groups/0',
   '/groups/2',
+  '/nodes',
   '/shards',
   '/shards/5',
   '/upgrade',

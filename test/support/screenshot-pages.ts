@@ -17,6 +17,8 @@ export function pagesOf(at: {
     ['group', '/groups/2'],
     ['shards', '/shards'],
     ['shard', '/shards/5'],
+    ['nodes', '/nodes'],
+    ['recovery', '/groups/2/recovery'],
     ['upgrade', '/upgrade'],
     ['instances', '/instances'],
     ['instance', `/groups/1/instances/${slot}?step=7`],

@@ -1,0 +1,52 @@
+// Every node with the findings that blame it, worst first. The order comes from the verdict and has
+// no thresholds of its own, so it agrees with the overview and healthy rows keep their place.
+
+import type { Target } from '../../ops/health/scrape.ts'
+import type { Finding } from '../../ops/health/verdict.ts'
+import type { GroupView } from './groups.ts'
+import { answers, type NodeView } from './node-status.ts'
+
+export type NodeProblem = Pick<Finding, 'condition' | 'level' | 'runbook'>
+
+export type RankedNode = {
+  readonly node: NodeView
+  /** Both are null if the node never responded and no configuration names it. */
+  readonly group: GroupView | null
+  readonly replica: number | null
+  /** Causes first. */
+  readonly problems: readonly NodeProblem[]
+}
+
+/** `findings`: causes, the most urgent first. */
+export function rankNodes(
+  nodes: readonly NodeView[],
+  groups: readonly GroupView[],
+  targets: readonly Target[],
+  findings: readonly Finding[],
+): readonly RankedNode[] {
+  const all = [...findings, ...findings.flatMap(({ symptoms }) => symptoms)]
+  const places = new Map(targets.map(target => [target.url, target]))
+  const ranked = nodes.map(node => {
+    const own = all.filter(finding => finding.nodes.includes(node.url))
+    const place = places.get(node.url) ?? node.status
+    const group = groups.find(({ gid }) => gid === place?.gid) ?? null
+    const replica = place?.replica ?? null
+    const problems = own
+      .filter(one => one === own.find(({ condition }) => condition === one.condition))
+      .map(({ condition, level, runbook }) => ({ condition, level, runbook }))
+    const cause = findings.findIndex(one => own.includes(one) && one.level !== 'note')
+    const rank =
+      cause >= 0 ? cause : findings.length + stateRank({ node, group, replica, problems })
+    return { node, group, replica, problems, rank }
+  })
+  return ranked.sort((one, other) => one.rank - other.rank)
+}
+
+/** For nodes that are no cause, or not yet. */
+function stateRank({ node, group, problems }: RankedNode): number {
+  const isUnused = group === null || (group.isPlaced && !group.isMember)
+  if (isUnused && problems.length === 0) return 4
+  if (!answers(node)) return 0
+  if (problems.length > 0) return 1
+  return node.status?.isReady ? 3 : 2
+}

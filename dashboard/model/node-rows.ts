@@ -1,0 +1,55 @@
+// The figures of each node. What a silent node last reported is not shown as current.
+
+import type { NodeFigures } from '../../ops/health/monitor.ts'
+import type { Services } from '../services.ts'
+import type { NodeProblem, RankedNode } from './node-ranking.ts'
+import { answers } from './node-status.ts'
+import type { Disk } from './scrape.ts'
+
+export type NodeRow = {
+  readonly name: string
+  readonly url: string
+  readonly gid: number | null
+  readonly replica: number | null
+  /** Null while it does not respond; `error` then says why. */
+  readonly role: string | null
+  readonly error: string | null
+  readonly seenAt: number | null
+  readonly isReady: boolean
+  readonly problems: readonly NodeProblem[]
+  readonly figures: NodeFigures
+  readonly lagSlots: number | null
+  readonly disk: Disk | null
+  readonly uptimeSeconds: number | null
+  /** Those that the recorder saw in the last 24 hours. */
+  readonly restarts: number
+  readonly version: string | null
+  /** The newest cluster version that it supports. */
+  readonly clusterVersionMax: number | null
+}
+
+const DAY_MS = 86_400_000
+
+export function nodeRows(
+  ranked: readonly RankedNode[],
+  { reader, recorder, nowMs }: Services,
+): readonly NodeRow[] {
+  const restarts = recorder.events(nowMs() - DAY_MS).filter(({ kind }) => kind === 'restart')
+  return ranked.map(({ node, group, replica, problems }) => {
+    const { name, url, error, seenAt, status } = node
+    const current = answers(node) ? status : null
+    const member = group?.leader?.status?.members.find(one => one.replica === replica)
+    return {
+      ...{ name, url, gid: group?.gid ?? null, replica, error, seenAt, problems },
+      role: current?.role ?? null,
+      isReady: current?.isReady ?? false,
+      figures: group === null || replica === null ? {} : reader.health.figures(group.gid, replica),
+      lagSlots: member?.lagSlots ?? null,
+      disk: current && (reader.metrics.diskOf(url) ?? null),
+      uptimeSeconds: current?.uptimeSeconds ?? null,
+      restarts: restarts.filter(event => event.node === url).length,
+      version: status?.version ?? null,
+      clusterVersionMax: status && (status.rules?.newest ?? 0),
+    }
+  })
+}
