@@ -5,7 +5,7 @@ import { chosen } from '../query.ts'
 
 const WHO = '{{role}} {{group}}-{{replica}}'
 const PEER = '{{role}} {{group}}-{{peer}}'
-const LINES = { kind: 'lines', width: 8, page: '/groups' } as const
+const LINES = { kind: 'lines', width: 8, page: '/nodes' } as const
 
 const panels: readonly Panel[] = [
   {

@@ -58,6 +58,19 @@ export const HEALTH: readonly Panel[] = [
   },
   {
     kind: 'number',
+    title: 'Groups failing probes',
+    description:
+      'Groups through which the admin dashboard cannot read, whatever their nodes report. No data unless it runs and is scraped.',
+    unit: 'count',
+    width: 6,
+    page: '/timeline',
+    badFrom: 1,
+    queries: [
+      { expr: `sum(1 - ${maxBy('probed_group', inCluster('probe_success'))})`, legend: 'groups' },
+    ],
+  },
+  {
+    kind: 'number',
     title: 'Critical alerts',
     description: 'Critical alerts that fire now. The table below lists them, and the warnings.',
     unit: 'count',
@@ -72,8 +85,8 @@ export const HEALTH: readonly Panel[] = [
     description:
       'Replicas that Prometheus cannot scrape, among groups in the configuration. Should be 0.',
     unit: 'count',
-    width: 6,
-    page: '/',
+    width: 4,
+    page: '/nodes',
     alerts: ['ShardglassReplicaDown', 'ShardglassNoTargets'],
     warnFrom: 1,
     badFrom: 2,
@@ -90,7 +103,7 @@ export const HEALTH: readonly Panel[] = [
     description:
       'Voters the weakest group can lose and keep quorum. At 0 the next failure stops it; below 0 it has lost quorum.',
     unit: 'count',
-    width: 6,
+    width: 4,
     page: '/',
     alerts: ['ShardglassOneFailureFromLoss', 'ShardglassQuorumLost'],
     goodFrom: [0, 1],
@@ -103,10 +116,21 @@ export const HEALTH: readonly Panel[] = [
   },
   {
     kind: 'number',
+    title: 'Audit violations',
+    description:
+      'Safety violations that nobody has acknowledged. No data while the archive is down.',
+    unit: 'count',
+    width: 4,
+    page: '/audit',
+    badFrom: 1,
+    queries: [{ expr: `sum(${inCluster('audit_open_violations')})`, legend: 'violations' }],
+  },
+  {
+    kind: 'number',
     title: 'Configuration',
     description: 'Number of the newest configuration; each join, leave and move makes a new one.',
     unit: 'state',
-    width: 6,
+    width: 4,
     page: '/configs',
     queries: [{ expr: `max(${inCluster('master_config_number')})`, legend: 'newest' }],
   },
@@ -115,7 +139,7 @@ export const HEALTH: readonly Panel[] = [
     title: 'Shards in transit',
     description: 'Handoffs in progress, counted at the destination.',
     unit: 'count',
-    width: 6,
+    width: 4,
     page: '/handoffs',
     alerts: ['ShardglassHandoffStuck'],
     queries: [
@@ -131,7 +155,7 @@ export const HEALTH: readonly Panel[] = [
     description:
       'Error rate of the last hour divided by the 0.1 % budget. 1 (100 %) is the highest sustainable burn rate. Unknown without requests, and while a group has no leader: dead nodes count no errors.',
     unit: 'ratio',
-    width: 6,
+    width: 4,
     page: '/runbook',
     alerts: ['ShardglassErrorBudgetBurnsFast', 'ShardglassErrorBudgetBurns'],
     warnFrom: 1,

@@ -1,9 +1,12 @@
 // Panels of hot and contended keys, transaction locks, watches and expiry.
 
+import { CONTENDED_KEY, HOT_KEY } from '../../../server/telemetry/keys/key-report.ts'
 import type { Row } from '../board.ts'
-import { chosen, maxBy, quantileOf, rateOf, sumBy } from '../query.ts'
+import { chosen, maxBy, quantileOf, rateOf, type SeriesName, sumBy } from '../query.ts'
 
 const GROUP = 'group {{group}}'
+
+const shardOf = (metric: SeriesName): string => maxBy('group', `${chosen(metric)} >= 0`)
 
 export const HOT_KEYS: Row = {
   title: 'Hot and contended keys',
@@ -11,34 +14,45 @@ export const HOT_KEYS: Row = {
     {
       kind: 'lines',
       title: 'Load on the hottest key',
+      warnFrom: HOT_KEY.operationsPerSecond,
       alerts: ['ShardglassHotKey'],
       description: "Operations per second on each group's busiest key. shardctl top names it.",
       unit: 'operationsPerSecond',
       width: 8,
-      page: '/keys',
+      page: '/shards',
       queries: [{ expr: maxBy('group', chosen('hot_key_operations_per_second')), legend: GROUP }],
     },
     {
       kind: 'lines',
       title: 'Share of the hottest key',
+      warnFrom: HOT_KEY.share,
       description:
         "That key's share of its node's operations. A high share matters only under load.",
       unit: 'ratio',
       width: 8,
-      page: '/keys',
+      page: '/shards',
       queries: [{ expr: maxBy('group', chosen('hot_key_load_ratio')), legend: GROUP }],
     },
     {
       kind: 'lines',
       title: 'Shards of the hottest and most contended keys',
       description:
-        'The shard number to give to shardctl top --shard; -1 when there is no such key.',
-      unit: 'count',
+        'The shard number to give to shardctl top --shard. No line while there is no such key.',
+      unit: 'state',
       width: 8,
-      page: '/keys',
+      page: '/shards',
+      keepsZeros: true,
       queries: [
-        { expr: maxBy('group', chosen('hot_key_shard')), legend: `${GROUP} hottest` },
-        { expr: maxBy('group', chosen('contended_key_shard')), legend: `${GROUP} contended` },
+        {
+          expr: shardOf('hot_key_shard'),
+          legend: `${GROUP} hottest`,
+          emptyWhile: 'no key is in use',
+        },
+        {
+          expr: shardOf('contended_key_shard'),
+          legend: `${GROUP} contended`,
+          emptyWhile: 'no key is contended',
+        },
       ],
     },
     {
@@ -49,7 +63,7 @@ export const HOT_KEYS: Row = {
         'Version checks lost to another writer. Where the two lines of a group meet, one key causes them all.',
       unit: 'perSecond',
       width: 12,
-      page: '/keys',
+      page: '/shards',
       queries: [
         { expr: sumBy('group', rateOf('key_conflicts_total')), legend: `${GROUP} all keys` },
         {
@@ -61,20 +75,42 @@ export const HOT_KEYS: Row = {
     {
       kind: 'lines',
       title: 'Waiters for the most contended key',
+      warnFrom: CONTENDED_KEY.waiters,
       description:
         "Mean number of requests waiting for a transaction's lock on one key. Above 1 there is a queue.",
       unit: 'count',
       width: 12,
-      page: '/keys',
+      page: '/shards',
       queries: [{ expr: maxBy('group', chosen('contended_key_waiters')), legend: GROUP }],
+    },
+  ],
+}
+
+export const TRANSACTIONS: Row = {
+  title: 'Transactions and their locks',
+  panels: [
+    {
+      kind: 'lines',
+      title: 'Transactions',
+      description:
+        'Transactions per second, by outcome: committed (done), failed a check, or timed out on locked keys (late).',
+      unit: 'perSecond',
+      width: 12,
+      page: '/shards',
+      queries: [
+        {
+          expr: maxBy('group, outcome', rateOf('atomic_changes_total')),
+          legend: `${GROUP} {{outcome}}`,
+        },
+      ],
     },
     {
       kind: 'lines',
       title: 'Lock waits',
       description: "Requests that waited for a transaction's lock, and those whose wait timed out.",
       unit: 'perSecond',
-      width: 8,
-      page: '/keys',
+      width: 12,
+      page: '/shards',
       queries: [
         { expr: sumBy('waiter', rateOf('lock_wait_seconds_count')), legend: '{{waiter}}' },
         {
@@ -88,8 +124,8 @@ export const HOT_KEYS: Row = {
       title: 'Lock wait time, p99',
       description: 'A read or write waits up to 200 ms per attempt, a transaction several seconds.',
       unit: 'seconds',
-      width: 8,
-      page: '/keys',
+      width: 12,
+      page: '/shards',
       queries: [
         {
           expr: quantileOf(0.99, 'lock_wait_seconds', { by: 'waiter' }),
@@ -104,8 +140,8 @@ export const HOT_KEYS: Row = {
       description:
         'Clients retry failed checks. A timeout means that locks were not granted in time; abandoned, that the coordinator stalled or changed.',
       unit: 'perSecond',
-      width: 8,
-      page: '/keys',
+      width: 12,
+      page: '/shards',
       queries: [
         { expr: sumBy('reason', rateOf('transaction_aborts_total')), legend: '{{reason}}' },
       ],
@@ -113,17 +149,17 @@ export const HOT_KEYS: Row = {
   ],
 }
 
-export const BACKLOGS: Row = {
-  title: 'Watch and expiry backlogs',
+export const WATCHES: Row = {
+  title: 'Watches',
   panels: [
     {
-      kind: 'lines',
+      kind: 'stacked',
       title: 'Watches by state',
       description:
         'A watch catches up after it starts or resumes. It is stalled while a group that it needs does not respond.',
       unit: 'count',
-      width: 8,
-      page: '/keys',
+      width: 12,
+      page: '/shards',
       queries: [{ expr: sumBy('state', chosen('watches')), legend: '{{state}}' }],
     },
     {
@@ -132,8 +168,8 @@ export const BACKLOGS: Row = {
       description:
         'Age of the oldest change buffered for a watch. More than a second means a slow client.',
       unit: 'seconds',
-      width: 8,
-      page: '/keys',
+      width: 12,
+      page: '/shards',
       queries: [{ expr: maxBy('group', chosen('watch_lag_seconds')), legend: GROUP }],
     },
     {
@@ -142,9 +178,34 @@ export const BACKLOGS: Row = {
       description:
         'Changes that the slowest client has not read yet. Above 8 MiB its watch is reset.',
       unit: 'bytes',
-      width: 8,
-      page: '/keys',
+      width: 12,
+      page: '/shards',
       queries: [{ expr: maxBy('group', chosen('watch_buffered_bytes')), legend: GROUP }],
+    },
+    {
+      kind: 'lines',
+      title: 'Watch resets',
+      description:
+        'Watches that list their keys again. Any reason but start means that a client missed changes.',
+      unit: 'perSecond',
+      width: 12,
+      page: '/shards',
+      queries: [{ expr: sumBy('reason', rateOf('watch_resets_total')), legend: '{{reason}}' }],
+    },
+  ],
+}
+
+export const EXPIRY: Row = {
+  title: 'Expiry',
+  panels: [
+    {
+      kind: 'lines',
+      title: 'Keys expired',
+      description: 'Keys deleted per second because their TTL expired.',
+      unit: 'perSecond',
+      width: 8,
+      page: '/shards',
+      queries: [{ expr: maxBy('group', rateOf('keys_expired_total')), legend: GROUP }],
     },
     {
       kind: 'lines',
@@ -152,8 +213,8 @@ export const BACKLOGS: Row = {
       description:
         'How long ago the oldest undeleted key expired. It is normally under a second; such keys can still be read.',
       unit: 'seconds',
-      width: 12,
-      page: '/keys',
+      width: 8,
+      page: '/shards',
       queries: [{ expr: maxBy('group', chosen('expiry_backlog_seconds')), legend: GROUP }],
     },
     {
@@ -162,8 +223,8 @@ export const BACKLOGS: Row = {
       description:
         'A single shard that stays here suggests a locked key; many, that keys expire faster than they are deleted.',
       unit: 'count',
-      width: 12,
-      page: '/keys',
+      width: 8,
+      page: '/shards',
       queries: [{ expr: maxBy('group', chosen('expiry_backlog_shards')), legend: GROUP }],
     },
   ],

@@ -13,7 +13,7 @@ export const FOLLOWERS: readonly Panel[] = [
     description: 'Decided slots that each replica has not applied, as reported by its leader.',
     unit: 'count',
     width: 8,
-    page: '/groups',
+    page: '/nodes',
     alerts: ['ShardglassReplicaLagging'],
     badFrom: 1000,
     queries: [
@@ -30,7 +30,7 @@ export const FOLLOWERS: readonly Panel[] = [
       'Time since each replica last responded to its leader. After 2 s it is considered unavailable.',
     unit: 'seconds',
     width: 8,
-    page: '/groups',
+    page: '/nodes',
     alerts: ['ShardglassReplicaSilent'],
     badFrom: 10,
     queries: [
@@ -47,7 +47,7 @@ export const FOLLOWERS: readonly Panel[] = [
       'Slots that a replica knows to be decided and has not applied yet. Normally near 0.',
     unit: 'count',
     width: 8,
-    page: '/groups',
+    page: '/nodes',
     alerts: ['ShardglassApplyBehind'],
     badFrom: 1000,
     queries: [
@@ -156,7 +156,7 @@ export const FOLLOWERS: readonly Panel[] = [
     description: 'Parts of the state compared across replicas per second, by result.',
     unit: 'perSecond',
     width: 8,
-    page: '/groups',
+    page: '/nodes',
     alerts: ['ShardglassStatesDiffer'],
     queries: [
       {

@@ -3,7 +3,10 @@
 import type { Panel, Row } from '../board.ts'
 import { inCluster, maxBy, sumBy } from '../query.ts'
 
-function lines(panel: Pick<Panel, 'title' | 'description' | 'unit'>, expr: string): Panel {
+function panelOf(
+  panel: Partial<Panel> & Pick<Panel, 'title' | 'description' | 'unit'>,
+  expr: string,
+): Panel {
   const legend = expr.includes('probed_group') ? 'group {{probed_group}}' : 'dashboard'
   return { kind: 'lines', width: 8, page: '/timeline', ...panel, queries: [{ expr, legend }] }
 }
@@ -11,16 +14,21 @@ function lines(panel: Pick<Panel, 'title' | 'description' | 'unit'>, expr: strin
 export const PROBES: Row = {
   title: 'Probes and recording',
   panels: [
-    lines(
+    panelOf(
       {
         title: 'Probe result',
         description:
-          '1 while a linearizable read through the group succeeds. Group 0 is the shardmasters.',
-        unit: 'count',
+          'Whether a linearizable read through each group succeeds. Group 0 is the shardmasters. A gap means that the dashboard did not probe.',
+        kind: 'states',
+        unit: 'state',
+        words: [
+          [0, 'failing', 'red'],
+          [1, 'ok', 'green'],
+        ],
       },
       maxBy('probed_group', inCluster('probe_success')),
     ),
-    lines(
+    panelOf(
       {
         title: 'Failed probes',
         description:
@@ -32,7 +40,7 @@ export const PROBES: Row = {
         `rate(${inCluster('probes_total', 'result="failed"')}[$__rate_interval])`,
       ),
     ),
-    lines(
+    panelOf(
       {
         title: 'Probe latency',
         description:
@@ -41,7 +49,7 @@ export const PROBES: Row = {
       },
       maxBy('probed_group', inCluster('probe_duration_seconds')),
     ),
-    lines(
+    panelOf(
       {
         title: 'Outage duration',
         description: 'Time since the first of the consecutive probes that failed. Normally 0.',
@@ -49,16 +57,21 @@ export const PROBES: Row = {
       },
       maxBy('probed_group', inCluster('probe_failing_seconds')),
     ),
-    lines(
+    panelOf(
       {
         title: 'Recording',
         description:
-          '1 while the dashboard records the timeline. At 0, the Timeline page names the cause.',
-        unit: 'count',
+          'Whether the dashboard records the timeline. If not, its Timeline page names the cause.',
+        kind: 'states',
+        unit: 'state',
+        words: [
+          [0, 'not recording', 'red'],
+          [1, 'recording', 'green'],
+        ],
       },
-      `min(${inCluster('recorder_is_recording')})`,
+      `min(${inCluster('recorder_is_recording')} or ${inCluster('up', 'role="dashboard"')} == 0)`,
     ),
-    lines(
+    panelOf(
       {
         title: 'Recorded history',
         description:

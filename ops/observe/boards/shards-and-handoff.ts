@@ -2,7 +2,7 @@
 
 import type { Board, Panel } from '../board.ts'
 import { bucketsOf, chosen, inCluster, maxBy, quantileWithin, rateOf, sumBy } from '../query.ts'
-import { BACKLOGS, HOT_KEYS } from './keys.ts'
+import { EXPIRY, HOT_KEYS, TRANSACTIONS, WATCHES } from './keys.ts'
 
 const GROUP = 'group {{group}}'
 /** What only a leader knows for certain: followers apply a little later. */
@@ -289,7 +289,7 @@ const shards: readonly Panel[] = [
     unit: 'state',
     width: 24,
     height: 16,
-    page: '/',
+    page: '/shards',
     alerts: ['ShardglassShardNoOwner', 'ShardglassShardTwoOwners'],
     words: [
       [0, 'no group', 'red'],
@@ -310,7 +310,7 @@ const shards: readonly Panel[] = [
     description: 'The ten shards with the most client operations per second.',
     unit: 'operationsPerSecond',
     width: 12,
-    page: '/',
+    page: '/shards',
     queries: [
       {
         expr: `topk(10, ${sumBy('shard', rateOf('shard_operations_total'))})`,
@@ -324,7 +324,7 @@ const shards: readonly Panel[] = [
     description: 'Operations on keys per second, by kind.',
     unit: 'operationsPerSecond',
     width: 12,
-    page: '/',
+    page: '/shards',
     queries: [
       { expr: sumBy('group, kind', rateOf('operations_total')), legend: `${GROUP} {{kind}}` },
     ],
@@ -335,7 +335,7 @@ const shards: readonly Panel[] = [
     description: 'The ten shards with the most bytes of keys and values.',
     unit: 'bytes',
     width: 8,
-    page: '/',
+    page: '/shards',
     queries: [
       { expr: `topk(10, ${maxBy('shard', chosen('shard_bytes'))})`, legend: 'shard {{shard}}' },
     ],
@@ -346,7 +346,7 @@ const shards: readonly Panel[] = [
     description: 'The ten shards with the most keys.',
     unit: 'count',
     width: 8,
-    page: '/',
+    page: '/shards',
     queries: [
       { expr: `topk(10, ${maxBy('shard', chosen('shard_keys'))})`, legend: 'shard {{shard}}' },
     ],
@@ -357,7 +357,7 @@ const shards: readonly Panel[] = [
     description: 'Idle sessions whose cached responses were discarded, per hour.',
     unit: 'count',
     width: 8,
-    page: '/',
+    page: '/shards',
     queries: [
       {
         expr: `max by (group) (increase(${chosen('sessions_retired_total')}[1h]))`,
@@ -365,56 +365,19 @@ const shards: readonly Panel[] = [
       },
     ],
   },
-  {
-    kind: 'lines',
-    title: 'Transactions',
-    description:
-      'Transactions per second, by outcome: committed, failed a check, or timed out on locked keys (late).',
-    unit: 'count',
-    width: 8,
-    page: '/keys',
-    queries: [
-      {
-        expr: `max by (group, outcome) (rate(${chosen('atomic_changes_total')}[1m]))`,
-        legend: `${GROUP} {{outcome}}`,
-      },
-    ],
-  },
-  {
-    kind: 'lines',
-    title: 'Keys expired',
-    description: 'Keys deleted per minute because their TTL expired.',
-    unit: 'count',
-    width: 8,
-    page: '/keys',
-    queries: [
-      {
-        expr: `max by (group) (increase(${chosen('keys_expired_total')}[1m]))`,
-        legend: GROUP,
-      },
-    ],
-  },
-  {
-    kind: 'lines',
-    title: 'Watch resets',
-    description:
-      'Watches that list their keys again. Any reason but start means that a client missed changes.',
-    unit: 'operationsPerSecond',
-    width: 24,
-    page: '/keys',
-    queries: [{ expr: sumBy('reason', rateOf('watch_resets_total')), legend: '{{reason}}' }],
-  },
 ]
 
 export const SHARDS_AND_HANDOFF: Board = {
   name: 'shards-and-handoff',
   title: 'Shardglass: shards and handoff',
-  description: 'Shard placement, handoffs and configuration changes.',
+  description: 'Shard placement, handoffs, hot keys, transactions, watches and expiry.',
   rows: [
     { title: 'Configurations', panels: configurations },
     { title: 'Handoffs', panels: handoffs },
     { title: 'Shards', panels: shards },
     HOT_KEYS,
-    BACKLOGS,
+    TRANSACTIONS,
+    WATCHES,
+    EXPIRY,
   ],
 }

@@ -24,7 +24,7 @@ const log: readonly Panel[] = [
       'p99 latency of a WAL write with its fdatasync. Every client write waits for one on a quorum of disks. Empty with --storage memory.',
     unit: 'seconds',
     width: 12,
-    page: '/groups',
+    page: '/nodes',
     alerts: ['ShardglassFsyncSlow'],
     badFrom: 0.1,
     queries: [{ expr: quantileOf(0.99, 'wal_sync_duration_seconds', { by: BY_WHO }), legend: WHO }],
@@ -36,7 +36,7 @@ const log: readonly Panel[] = [
       'Distribution of fsync latency. A second band means that something shares the disk.',
     unit: 'seconds',
     width: 12,
-    page: '/groups',
+    page: '/nodes',
     alerts: ['ShardglassFsyncSlow'],
     queries: [{ expr: bucketsOf('wal_sync_duration_seconds'), legend: '{{le}}' }],
   },
@@ -46,7 +46,7 @@ const log: readonly Panel[] = [
     description: 'Bytes per second that are made durable before they are acknowledged.',
     unit: 'bytesPerSecond',
     width: 8,
-    page: '/groups',
+    page: '/nodes',
     queries: [{ expr: sumBy(BY_WHO, rateOf('wal_written_bytes_total')), legend: WHO }],
   },
   {
@@ -55,7 +55,7 @@ const log: readonly Panel[] = [
     description: 'Average records per fdatasync. Batching should raise it under load.',
     unit: 'count',
     width: 8,
-    page: '/groups',
+    page: '/nodes',
     queries: [
       {
         expr: `${sumBy(BY_WHO, rateOf('wal_records_total'))} / ${sumBy(BY_WHO, rateOf('wal_sync_duration_seconds_count'))}`,
@@ -69,7 +69,7 @@ const log: readonly Panel[] = [
     description: 'Written and not durable yet. Grows when the disk does not keep up.',
     unit: 'count',
     width: 8,
-    page: '/groups',
+    page: '/nodes',
     alerts: ['ShardglassFsyncSlow', 'ShardglassDiskFull'],
     queries: [{ expr: chosen('wal_waiting_records'), legend: WHO }],
   },
@@ -80,7 +80,7 @@ const log: readonly Panel[] = [
       'At most the reserve is left, or the WAL cannot grow. A group refuses new data unless a majority has space.',
     unit: 'state',
     width: 8,
-    page: '/groups',
+    page: '/nodes',
     alerts: ['ShardglassDiskFull'],
     words: [DOWN, [0, 'ok', 'green'], [1, 'full', 'red']],
     queries: [
@@ -97,7 +97,7 @@ const log: readonly Panel[] = [
     description: 'Free share of the disk with the data directory. Replicas may share a disk.',
     unit: 'ratio',
     width: 8,
-    page: '/groups',
+    page: '/nodes',
     alerts: ['ShardglassDiskFilling', 'ShardglassDiskFull'],
     queries: [{ expr: `${chosen('disk_free_bytes')} / ${chosen('disk_size_bytes')}`, legend: WHO }],
   },
@@ -108,7 +108,7 @@ const log: readonly Panel[] = [
       'All WAL files, including preallocated ones. The WAL is truncated after the store is flushed.',
     unit: 'bytes',
     width: 8,
-    page: '/groups',
+    page: '/nodes',
     alerts: ['ShardglassStoreBehind'],
     queries: [{ expr: chosen('wal_bytes'), legend: WHO }],
   },
@@ -118,7 +118,7 @@ const log: readonly Panel[] = [
     description: 'Segments that hold records which are still needed.',
     unit: 'count',
     width: 8,
-    page: '/groups',
+    page: '/nodes',
     queries: [{ expr: chosen('wal_segments'), legend: WHO }],
   },
 ]
@@ -131,7 +131,7 @@ const slots: readonly Panel[] = [
       'Applied slots that would be replayed from the WAL after a crash. Drops with each store flush.',
     unit: 'count',
     width: 8,
-    page: '/groups',
+    page: '/nodes',
     alerts: ['ShardglassStoreBehind'],
     queries: [
       { expr: `${chosen('paxos_applied_slot')} - ${chosen('paxos_durable_slot')}`, legend: WHO },
@@ -143,7 +143,7 @@ const slots: readonly Panel[] = [
     description: 'Slots that can be truncated once the other replicas have them.',
     unit: 'count',
     width: 8,
-    page: '/groups',
+    page: '/nodes',
     alerts: ['ShardglassStoreBehind'],
     queries: [
       { expr: `${chosen('paxos_durable_slot')} - ${chosen('paxos_trimmed_slot')}`, legend: WHO },
@@ -155,7 +155,7 @@ const slots: readonly Panel[] = [
     description: 'Values cached for replicas that need to catch up.',
     unit: 'bytes',
     width: 8,
-    page: '/groups',
+    page: '/nodes',
     queries: [{ expr: maxBy(BY_WHO, chosen('paxos_log_bytes')), legend: WHO }],
   },
   {
@@ -165,7 +165,7 @@ const slots: readonly Panel[] = [
       'Slots held, and how far back they reach. A replica that is further behind gets a snapshot.',
     unit: 'count',
     width: 8,
-    page: '/groups',
+    page: '/nodes',
     queries: [
       { expr: chosen('paxos_log_entries'), legend: `${WHO} held` },
       {
@@ -183,7 +183,7 @@ const store: readonly Panel[] = [
     description: 'p99 duration of a background flush, which is one disk transaction.',
     unit: 'seconds',
     width: 8,
-    page: '/groups',
+    page: '/nodes',
     alerts: ['ShardglassStoreBehind'],
     queries: [
       { expr: quantileOf(0.99, 'store_round_duration_seconds', { by: BY_WHO }), legend: WHO },
@@ -195,7 +195,7 @@ const store: readonly Panel[] = [
     description: 'p99 time from requesting a flush up to a slot until that slot is durable.',
     unit: 'seconds',
     width: 8,
-    page: '/groups',
+    page: '/nodes',
     alerts: ['ShardglassStoreBehind'],
     queries: [
       { expr: quantileOf(0.99, 'store_flush_duration_seconds', { by: BY_WHO }), legend: WHO },
@@ -207,7 +207,7 @@ const store: readonly Panel[] = [
     description: 'Bytes of changes flushed per second.',
     unit: 'bytesPerSecond',
     width: 8,
-    page: '/groups',
+    page: '/nodes',
     queries: [{ expr: sumBy(BY_WHO, rateOf('store_round_bytes_total')), legend: WHO }],
   },
   {
@@ -216,7 +216,7 @@ const store: readonly Panel[] = [
     description: 'Bytes of changes that the store has not written to disk yet.',
     unit: 'bytes',
     width: 8,
-    page: '/groups',
+    page: '/nodes',
     alerts: ['ShardglassStoreBehind'],
     queries: [{ expr: chosen('store_layer_bytes'), legend: WHO }],
   },
@@ -227,7 +227,7 @@ const store: readonly Panel[] = [
       'Scattered changes are written separately and compacted into the tree once about four share a page. 0 for small stores.',
     unit: 'count',
     width: 8,
-    page: '/groups',
+    page: '/nodes',
     queries: [{ expr: chosen('store_unmerged_changes'), legend: WHO }],
   },
   {
@@ -236,7 +236,7 @@ const store: readonly Panel[] = [
     description: 'Store size per replica, including unflushed changes.',
     unit: 'bytes',
     width: 8,
-    page: '/groups',
+    page: '/nodes',
     queries: [{ expr: chosen('store_bytes'), legend: WHO }],
   },
   {
@@ -245,7 +245,7 @@ const store: readonly Panel[] = [
     description: 'Per 10 minutes: flushes retried because the disk was full. Should be 0.',
     unit: 'count',
     width: 8,
-    page: '/groups',
+    page: '/nodes',
     alerts: ['ShardglassDiskFull'],
     badFrom: 1,
     queries: [
@@ -262,7 +262,7 @@ const store: readonly Panel[] = [
       'Free pages in the store. New data reuses them, and shardctl defrag returns them to the file system.',
     unit: 'bytes',
     width: 12,
-    page: '/groups',
+    page: '/nodes',
     queries: [{ expr: chosen('store_reclaimable_bytes'), legend: WHO }],
   },
   {
@@ -272,7 +272,7 @@ const store: readonly Panel[] = [
       'Quarantined directories that may hold acknowledged writes which the group has lost. Should be 0.',
     unit: 'count',
     width: 12,
-    page: '/groups',
+    page: '/nodes',
     alerts: ['ShardglassWritesMayBeLost'],
     queries: [{ expr: chosen('disk_lost_writes_directories'), legend: WHO }],
   },

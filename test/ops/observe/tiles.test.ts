@@ -30,9 +30,10 @@ let prometheus: Prometheus
 let archive = ''
 
 prepare(test, async () => {
-  archive = `127.0.0.1:${(await freePorts(1))[0]}`
+  const [first, dashboard] = (await freePorts(2)).map(port => `127.0.0.1:${port}`)
+  archive = first
   cluster = await TestCluster.start({ groups: [3, 3], flags: ['--archive', `http://${archive}`] })
-  await cluster.startArchive(archive)
+  await Promise.all([cluster.startArchive(archive), cluster.startDashboard(dashboard)])
   const shardmasters = cluster.shardmasters()
   await until('both groups joined', async () => (await shardmasters.query()).num === 2)
   known.configAt = (await shardmasters.query()).at
@@ -40,7 +41,10 @@ prepare(test, async () => {
   const config = prometheusConfig({
     cluster: 'tiles',
     shardmasters: cluster.shardmasterUrls,
-    others: [{ address: archive, role: 'archive', group: 0, replica: 0 }],
+    others: [
+      { address: archive, role: 'archive', group: 0, replica: 0 },
+      { address: dashboard, role: 'dashboard', group: 0, replica: 0 },
+    ],
     tokenFile: join(cluster.folder, 'admin.token'),
     ruleFiles: RULE_FILES.map(hurried),
     intervalSeconds: 2,
@@ -125,6 +129,8 @@ test('a healthy cluster: every tile and state timeline', async () => {
   await expectRows('Readiness and voter status', { 'ready, green': 9 })
   await expectRows('Disk full', { 'ok, green': 9 })
   await expectRows('Groups serving each shard', { 'one group, green': 64 })
+  await expectRows('Probe result', { 'ok, green': 3 })
+  await expectRows('Recording', { 'recording, green': 1 })
 })
 
 test('a cluster that Prometheus does not scrape has no value on any tile', async () => {
@@ -141,6 +147,7 @@ test('a dead group: every tile, also with another group selected, and every stat
   await expectRows('Readiness and voter status', { 'ready, green': 6, ...down })
   await expectRows('Disk full', { 'ok, green': 6, ...down })
   await expectRows('Groups serving each shard', { 'one group, green': 32, 'no group, red': 32 })
+  await expectRows('Probe result', { 'ok, green': 2, 'failing, red': 1 })
 })
 
 test('the alert panels name the dead group', async () => {
