@@ -6,7 +6,8 @@ import { Conditions } from './conditions.ts'
 import { diagnose } from './diagnosis.ts'
 import { FACTS, type Round } from './evidence.ts'
 import type { Series, Vector } from './promql/series.ts'
-import { roleOf, type Scraped, snapshotOf } from './scrape.ts'
+import { roleOf, type Scraped } from './scrape.ts'
+import { SnapshotReader } from './snapshot-reader.ts'
 import { type Finding, unknown, type Verdict, verdictOf } from './verdict.ts'
 
 export type NodeFigures = Partial<Record<keyof typeof NODE_FIGURES, Series>>
@@ -18,6 +19,7 @@ export class HealthMonitor {
   private readonly queries = Object.entries({ ...FACTS, ...NODE_FIGURES }).map(
     ([name, expr]) => [name, this.conditions.engine.compile(expr)] as const,
   )
+  private readonly reader = new SnapshotReader(this.conditions.engine.metrics)
   private results = new Map<string, Vector>()
   private gaps: readonly Finding[] = []
 
@@ -28,7 +30,7 @@ export class HealthMonitor {
 
   /** `at`: ms since 1970. */
   observe(at: number, targets: readonly Scraped[]): Verdict {
-    const snapshot = snapshotOf(at, targets, this.conditions.engine.metrics)
+    const snapshot = this.reader.read(at, targets)
     this.results = new Map(this.queries.map(([name, query]) => [name, query(snapshot)]))
     const round: Round = { at, targets, facts: fact => this.results.get(fact) ?? [] }
     const { findings, suspect } = diagnose(this.conditions.update(snapshot), round)

@@ -1,9 +1,7 @@
-// Reads the `/metrics` of the cluster's processes, and labels their series as Prometheus would.
+// Reads the `/metrics` of the cluster's processes.
 
 import { callNode, type NodeCall } from '../../server/client/call-node.ts'
 import { TlsError } from '../../server/client/tls-error.ts'
-import type { Snapshot } from './promql/engine.ts'
-import type { Labels, Series } from './promql/series.ts'
 
 export type Target = {
   readonly url: string
@@ -32,10 +30,6 @@ export function roleOf(gid: number): Target['role'] {
   return gid === 0 ? 'shardmaster' : 'shardkv'
 }
 
-export function labelsOf({ role, gid, replica }: Target): Labels {
-  return { role, group: String(gid), replica: String(replica) }
-}
-
 /** Never rejects. */
 export async function scrape(
   target: Target,
@@ -59,42 +53,4 @@ export async function scrape(
 function isFrom({ gid }: Target, text: string): boolean {
   const named = /^shardglass_node_info\{.*\bgid="(\d+)"/m.exec(text)?.[1]
   return named === undefined ? /^shardglass_/m.test(text) : Number(named) === gid
-}
-
-const SAMPLE = /^(\w+)(\{.*\})? (\S+)$/gm
-const LABEL = /(\w+)="((?:[^"\\]|\\.)*)"/g
-
-/** Keeps only the `wanted` metrics, and adds `up`. */
-export function snapshotOf(
-  at: number,
-  targets: readonly Scraped[],
-  wanted: Iterable<string>,
-): Snapshot {
-  const metrics = new Map<string, Series[]>([...wanted].map(name => [name, []]))
-  for (const target of targets) {
-    const own = labelsOf(target)
-    metrics.get('up')?.push({ labels: own, value: Number(target.type === 'up') })
-    if (target.type !== 'up') continue
-    for (const [, name = '', labels, number] of target.text.matchAll(SAMPLE)) {
-      const [series, value] = [metrics.get(name), Number(number)]
-      if (series === undefined || Number.isNaN(value)) continue
-      series.push({ labels: labels === undefined ? own : { ...parsed(labels), ...own }, value })
-    }
-  }
-  return { at, metrics }
-}
-
-/** Most label sets recur on every node and in every scrape. */
-const labelSets = new Map<string, Labels>()
-const LABEL_SETS_MAX = 10_000
-
-function parsed(text: string): Labels {
-  const known = labelSets.get(text)
-  if (known !== undefined) return known
-  if (labelSets.size >= LABEL_SETS_MAX) labelSets.clear()
-  // A substring would keep the whole scrape in memory.
-  const copy = Buffer.from(text).toString()
-  const labels = Object.fromEntries([...copy.matchAll(LABEL)].map(match => match.slice(1)))
-  labelSets.set(copy, labels)
-  return labels
 }

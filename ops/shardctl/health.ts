@@ -21,7 +21,7 @@ export async function health(session: Session): Promise<number> {
 /** Contains no keys, values or tokens. */
 export async function healthOf(session: Session): Promise<Verdict> {
   // Loaded on demand: other commands should not wait for the PromQL parser.
-  const { HealthCheck } = await import('../health/check.ts')
+  const { checkHealth } = await import('../health/check.ts')
   const { isKnown, givenMasters, knownNodes, archiveUrl, token } = session
   const shardmasters = isKnown.shardmasters ? givenMasters : []
   const local = localCluster().nodes
@@ -29,8 +29,7 @@ export async function healthOf(session: Session): Promise<Verdict> {
     url => local.find(node => node.url === url) ?? { url, name: new URL(url).host },
   )
   const archive = isKnown.archive ? archiveUrl : null
-  const check = new HealthCheck({ shardmasters, nodes, archive, token: () => token })
-  const verdict = await check.settle().finally(() => check.close())
+  const verdict = await checkHealth({ shardmasters, nodes, archive, token })
   if (archive !== null) return verdict
   const note = unknown({
     condition: 'NoArchive',

@@ -89,13 +89,14 @@ export function aggregation(name: string, by: readonly string[]): (input: Vector
     }))
 }
 
-/** Interpolates within a bucket. An empty histogram gives NaN. */
+/** Interpolates within a bucket. An empty histogram gives NaN. All series have the same label names. */
 export function histogramQuantile(quantile: number, input: Vector): Vector {
-  const buckets = input.map(({ labels: { le, ...labels }, value }) => {
-    return { labels, count: value, bound: le === '+Inf' ? Number.POSITIVE_INFINITY : Number(le) }
-  })
-  return groupBy(buckets, ({ labels }) => signatureOf(labels)).map((group): Series => {
-    const { labels } = group[0]
+  const names = Object.keys(input[0]?.labels ?? {}).filter(name => name !== 'le')
+  return groupBy(input, ({ labels }) => signatureOf(labels, names)).map((buckets): Series => {
+    const labels = pick(buckets[0].labels, names)
+    const group = buckets.map(({ labels: { le }, value }) => {
+      return { count: value, bound: le === '+Inf' ? Number.POSITIVE_INFINITY : Number(le) }
+    })
     group.sort((one, other) => one.bound - other.bound)
     const rank = quantile * (group.at(-1)?.count ?? 0)
     const index = group.findIndex(({ count }) => count >= rank)

@@ -26,7 +26,9 @@ export function signatureOf(labels: Labels, names: readonly string[] | null = nu
 }
 
 export function pick(labels: Labels, names: readonly string[]): Labels {
-  return Object.fromEntries(Object.entries(labels).filter(([name]) => names.includes(name)))
+  const picked: Record<string, string> = {}
+  for (const name of names) if (labels[name] !== undefined) picked[name] = labels[name]
+  return picked
 }
 
 /** In order of first appearance. */
