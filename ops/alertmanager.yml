@@ -118,6 +118,10 @@ inhibit_rules:
   - source_matchers: ['alertname =~ "ShardglassQuorumLost|ShardglassNoLeader"']
     target_matchers: ['alertname =~ "ShardglassContendedKey"']
     equal: [cluster]
+  # Probes fail like any other read of that group.
+  - source_matchers: ['alertname =~ "ShardglassQuorumLost|ShardglassNoLeader|ShardglassDataMissing|ShardglassRecoveryStuck|ShardglassShardsLost|ShardglassHandoffStuck|ShardglassDiskFull"']
+    target_matchers: ['alertname =~ "ShardglassProbeFailing"']
+    equal: [cluster, group]
   # The same errors, over a longer window.
   - source_matchers: ['alertname =~ "ShardglassErrorBudgetBurnsFast"']
     target_matchers: ['alertname =~ "ShardglassErrorBudgetBurns|ShardglassErrorBudgetLeaks|ShardglassOverloaded"']

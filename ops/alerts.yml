@@ -599,6 +599,44 @@ groups:
           action: "Find it with shardctl top --shard {{ $value }}; then cache or split it, or run shardctl balance --by load --pin."
           panel: "shards-and-handoff: Load on the hottest key"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglasshotkey"
+  - name: shardglass-checks
+    rules:
+      - alert: ShardglassAuditViolation
+        expr: |
+          sum by (cluster, check) (shardglass_audit_open_violations{check!~"state|handoff"}) > 0
+        for: 0s
+        labels:
+          severity: critical
+        annotations:
+          summary: "The audit found a violation of its {{ $labels.check }} check, so data may be inconsistent"
+          description: "A decision lacked a quorum, a shard had two owners, or a configuration had two contents."
+          action: "Read the evidence with shardctl audit, and keep all data directories."
+          panel: "paxos: Open audit violations"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglassauditviolation"
+      - alert: ShardglassProbeFailing
+        expr: |
+          max by (cluster, group) (label_replace(shardglass_probe_failing_seconds, "group", "$1", "probed_group", "(.+)")) > 10
+        for: 60s
+        labels:
+          severity: critical
+        annotations:
+          summary: "Reads through group {{ $labels.group }} have been failing for {{ $value | humanizeDuration }}"
+          description: "The dashboard's probe, a linearizable read, fails. Clients are probably affected too."
+          action: "See the timeline for the error, and check the network from clients to that group."
+          panel: "overview: Outage duration"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglassprobefailing"
+      - alert: ShardglassNotRecording
+        expr: |
+          min by (cluster) (shardglass_recorder_is_recording) == 0
+        for: 900s
+        labels:
+          severity: warning
+        annotations:
+          summary: "The dashboard is not recording a complete timeline"
+          description: "It has no token that all nodes accept, or cannot write to its data folder."
+          action: "The Timeline page names the cause."
+          panel: "overview: Recording"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglassnotrecording"
   - name: shardglass-backups
     rules:
       - alert: ShardglassBackupOverdue

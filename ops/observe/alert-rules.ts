@@ -2,6 +2,7 @@
 
 import type { Alert, AlertGroup } from './alert.ts'
 import { BACKUP_ALERTS } from './alerts-backups.ts'
+import { CHECK_ALERTS } from './alerts-checks.ts'
 import { QUORUM_ALERTS, RELEASE_ALERTS, REPLICA_ALERTS } from './alerts-groups.ts'
 import { KEY_ALERTS } from './alerts-keys.ts'
 import { CLIENT_ALERTS, DISK_ALERTS, PROCESS_ALERTS } from './alerts-service.ts'
@@ -16,6 +17,7 @@ export const ALERT_GROUPS: readonly AlertGroup[] = [
   { name: 'shardglass-disks', alerts: DISK_ALERTS },
   { name: 'shardglass-shards', alerts: SHARD_ALERTS },
   { name: 'shardglass-keys', alerts: KEY_ALERTS },
+  { name: 'shardglass-checks', alerts: CHECK_ALERTS },
   { name: 'shardglass-backups', alerts: BACKUP_ALERTS },
   { name: 'shardglass-traces', alerts: TRACE_ALERTS },
 ]

@@ -263,6 +263,32 @@ export const CAUSES: readonly Inhibition[] = [
     equal: CLUSTER,
   },
   {
+    why: 'Probes fail like any other read of that group.',
+    causes: [
+      'ShardglassQuorumLost',
+      'ShardglassNoLeader',
+      'ShardglassDataMissing',
+      'ShardglassRecoveryStuck',
+      'ShardglassShardsLost',
+      'ShardglassHandoffStuck',
+      'ShardglassDiskFull',
+    ],
+    effects: ['ShardglassProbeFailing'],
+    equal: ['cluster', 'group'],
+  },
+  {
+    why: 'Probes of a stalled group time out.',
+    causes: ['ShardglassProcessFrozen', 'ShardglassDiskSlow'],
+    effects: ['ShardglassProbeFailing'],
+    equal: ['cluster', 'group'],
+  },
+  {
+    why: 'A restore refuses all reads.',
+    causes: ['ShardglassRestoreUnfinished'],
+    effects: ['ShardglassProbeFailing'],
+    equal: CLUSTER,
+  },
+  {
     why: 'The same errors, over a longer window.',
     causes: ['ShardglassErrorBudgetBurnsFast'],
     effects: ['ShardglassErrorBudgetBurns', 'ShardglassErrorBudgetLeaks', 'ShardglassOverloaded'],

@@ -12,6 +12,55 @@ function requests(right: string, wrong: string, code = 'timeout'): Record<string
 
 export const SERVICE_CASES: readonly AlertCase[] = [
   {
+    alert: 'ShardglassNotRecording',
+    fires: {
+      what: 'it has no token',
+      series: { [of('recorder_is_recording', { role: 'dashboard', group: 0 })]: '0x200' },
+      at: '16m',
+    },
+    spares: {
+      what: 'it resumed',
+      series: { [of('recorder_is_recording', { role: 'dashboard', group: 0 })]: '0x99 1x99' },
+      at: '16m',
+    },
+  },
+  {
+    alert: 'ShardglassProbeFailing',
+    fires: {
+      what: 'they keep failing',
+      series: {
+        [of('probe_failing_seconds', { role: 'dashboard', group: 0 }, 'probed_group="2"')]:
+          '0+5x30',
+      },
+      at: '2m',
+    },
+    spares: {
+      what: 'two failed',
+      series: {
+        [of('probe_failing_seconds', { role: 'dashboard', group: 0 }, 'probed_group="2"')]:
+          '0x22 5 10',
+      },
+      at: '2m',
+    },
+  },
+  {
+    alert: 'ShardglassAuditViolation',
+    fires: {
+      what: 'one is open',
+      series: {
+        [of('audit_open_violations', { role: 'archive', group: 0 }, 'check="quorum"')]: '1x30',
+      },
+      at: '2m',
+    },
+    spares: {
+      what: 'it was acknowledged',
+      series: {
+        [of('audit_open_violations', { role: 'archive', group: 0 }, 'check="quorum"')]: '1x5 0x30',
+      },
+      at: '2m',
+    },
+  },
+  {
     alert: 'ShardglassContendedKey',
     fires: {
       what: 'a queue',

@@ -11,11 +11,14 @@ function byCheck(title: string, description: string, expr: string): Panel {
 export const AUDIT: Row = {
   title: 'Audit',
   panels: [
-    byCheck(
-      'Open audit violations',
-      'Violations that nobody has acknowledged.',
-      inCluster('audit_open_violations'),
-    ),
+    {
+      alerts: ['ShardglassAuditViolation'],
+      ...byCheck(
+        'Open audit violations',
+        'Violations that nobody has acknowledged.',
+        inCluster('audit_open_violations'),
+      ),
+    },
     byCheck(
       'Audit checks per second',
       'Decisions, ownership reports, configurations, state comparisons and handoffs.',

@@ -4,7 +4,7 @@ import type { Panel, Row } from '../board.ts'
 import { inCluster, maxBy, sumBy } from '../query.ts'
 
 function panelOf(
-  panel: Partial<Panel> & Pick<Panel, 'title' | 'description' | 'unit'>,
+  panel: Partial<Panel> & Pick<Panel, 'title' | 'description' | 'unit' | 'alerts'>,
   expr: string,
 ): Panel {
   const legend = expr.includes('probed_group') ? 'group {{probed_group}}' : 'dashboard'
@@ -52,6 +52,7 @@ export const PROBES: Row = {
     panelOf(
       {
         title: 'Outage duration',
+        alerts: ['ShardglassProbeFailing'],
         description: 'Time since the first of the consecutive probes that failed. Normally 0.',
         unit: 'seconds',
       },
@@ -60,6 +61,7 @@ export const PROBES: Row = {
     panelOf(
       {
         title: 'Recording',
+        alerts: ['ShardglassNotRecording'],
         description:
           'Whether the dashboard records the timeline. If not, its Timeline page names the cause.',
         kind: 'states',

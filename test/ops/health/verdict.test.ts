@@ -83,6 +83,7 @@ function move(it) {
   it.set('kv2', { 'handoffs_in_progress{direction="in"}': 1 })
 }
 
+const FAILING_PROBE = { 'probe_failing_seconds{probed_group="2"}': 15 }
 const HOT = { hot_key_shard: 4, hot_key_operations_per_second: 900, hot_key_load_ratio: 0.9 }
 
 const INCIDENTS = {
@@ -134,9 +135,12 @@ const INCIDENTS = {
     symptoms: ['NoLeader', 'ReplicaDown', 'ReplicaNotReady'],
   },
   'a dead group': {
-    make: it => it.kill('kv2'),
+    make: it => {
+      it.kill('kv2')
+      it.set('the dashboard', FAILING_PROBE)
+    },
     line: /^Critical: Group 2 is down.* shardctl recover 2/,
-    symptoms: ['ReplicaDown', 'ShardNoOwner'],
+    symptoms: ['ProbeFailing', 'ReplicaDown', 'ShardNoOwner'],
   },
   'a stuck move': {
     make: move,
@@ -172,6 +176,14 @@ const INCIDENTS = {
       it.set('kv1a', { ...HOT, contended_key_shard: 4, contended_key_conflicts_per_second: 80 }),
     line: /^Warning: Group 1 has a contended key in shard 4.* use add/,
     symptoms: ['HotKey'],
+  },
+  'an audit violation': {
+    make: it => it.set('the archive', { 'audit_open_violations{check="ownership"}': 1 }),
+    line: /^Critical: The audit found a violation of its ownership check.* shardctl audit/,
+  },
+  'a failing probe of a group that looks well': {
+    make: it => it.set('the dashboard', FAILING_PROBE),
+    line: /^Critical: Reads through group 2 have been failing for 15.0 s/,
   },
   'a restore': {
     make: it => it.set('sm', { restore_in_progress: 1 }),
