@@ -353,7 +353,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }}: its {{ $labels.certificate }} certificate expires in {{ $value | humanizeDuration }}"
+          summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} uses a certificate ({{ $labels.certificate }}) that expires in {{ $value | humanizeDuration }}"
           description: "Once it has expired, no client or peer can connect, and the process cannot restart."
           action: "Renew it; no restart is needed."
           panel: "runtime-and-tracing: Certificate expiry"
@@ -381,9 +381,9 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }}: p99 fsync latency is {{ $value | humanizeDuration }}"
+          summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} has a p99 fsync latency of {{ $value | humanizeDuration }}"
           description: "The threshold is 0.1 s. Every write waits for a quorum of disks; a leader whose disk stalls steps down."
-          action: "Find what else uses that disk."
+          action: "Find what else uses that disk, or the CPU of that machine."
           panel: "storage: WAL fsync latency"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassfsyncslow"
       - alert: ShardglassDiskFull
@@ -405,7 +405,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }}: acknowledged writes may be lost"
+          summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} has quarantined acknowledged writes that its group may have lost"
           description: "While this replica was away, its group continued with one that was restored from a snapshot. This replica has quarantined its data, which may hold the only copy of those writes."
           action: "Read the directory that shardctl status names with shardctl export --dir, then remove it."
           panel: "storage: Possibly lost writes"
@@ -422,7 +422,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }}: {{ $value | humanizePercentage }} of its disk is free"
+          summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} has {{ $value | humanizePercentage }} of its disk free"
           description: "Less than 10 % is free, or less than 40 % is free and the disk will fill within four hours at the rate of the last hour."
           action: "Add space, or move shards away."
           panel: "storage: Free disk space"
@@ -434,7 +434,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }}: the store is {{ $value }} slots behind the log"
+          summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} has not flushed {{ $value }} slots to its store"
           description: "Changes are in memory and in the WAL but are not being flushed to the store. The WAL cannot be truncated, and a restart would be slow."
           action: "Reduce the write load, or use a faster disk."
           panel: "storage: Store flush backlog"

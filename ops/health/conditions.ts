@@ -12,6 +12,7 @@ import { type Series, signatureOf } from './promql/series.ts'
 
 const PROBATION_MS = 10_000
 const RECENT_MS = 60_000
+const ON_PROBATION = ALERTS.filter(({ skipsProbation }) => !skipsProbation)
 const LINGERING = ALERTS.filter(({ lingers }) => lingers)
 
 type Match = { readonly key: string; readonly alert: Alert; readonly series: Series }
@@ -32,7 +33,7 @@ export class Conditions {
   readonly engine = new Engine(RECORDED)
   private readonly rules = rulesOf(this.engine)
   /** The same rules over the last two scrapes only; null once every probation is over. */
-  private momentary: Rules | null = rulesOf(new Engine(RECORDED, 0))
+  private momentary: Rules | null = rulesOf(new Engine(RECORDED, 0), ON_PROBATION)
   /** The lingering rules over the last minute; null while none of them holds. */
   private recent: { readonly rules: Rules; readonly since: number } | null = null
   private holding = new Map<string, Condition>()

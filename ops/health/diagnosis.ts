@@ -1,7 +1,7 @@
 // Turns the conditions that hold into ranked causes, each with its symptoms.
 
 import { anchorOf, KINDS } from '../observe/alert.ts'
-import { CAUSES } from '../observe/inhibitions.ts'
+import { CAUSES, ERRORS } from '../observe/inhibitions.ts'
 import type { Condition } from './conditions.ts'
 import { Evidence, type Round } from './evidence.ts'
 import { groupBy, signatureOf } from './promql/series.ts'
@@ -79,7 +79,10 @@ function levelOf({ alert, since, hasEnded }: Condition, { at }: Round): Level {
 }
 
 function listOf(symptoms: readonly Condition[], round: Round): readonly Finding[] {
-  return groupBy(symptoms, ({ alert }) => alert.name).flatMap(group =>
+  const names = symptoms.map(({ alert }) => alert.name)
+  const repeats = ERRORS.filter(name => names.includes(name)).slice(1)
+  const distinct = symptoms.filter(({ alert }) => !repeats.includes(alert.name))
+  return groupBy(distinct, ({ alert }) => alert.name).flatMap(group =>
     group.length > SYMPTOMS_LISTED
       ? summaryOf(group, round)
       : group.map(one => findingOf(one, round)),

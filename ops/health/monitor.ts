@@ -32,7 +32,11 @@ export class HealthMonitor {
   observe(at: number, targets: readonly Scraped[]): Verdict {
     const snapshot = this.reader.read(at, targets)
     this.results = new Map(this.queries.map(([name, query]) => [name, query(snapshot)]))
-    const round: Round = { at, targets, facts: fact => this.results.get(fact) ?? [] }
+    const round: Round = {
+      at,
+      targets: targets.map(withOwnName),
+      facts: fact => this.results.get(fact) ?? [],
+    }
     const { findings, suspect } = diagnose(this.conditions.update(snapshot), round)
     this.isSettled = this.conditions.isComplete && suspect === null
     this.gaps = gapsOf(round).map(gap => {
@@ -59,6 +63,14 @@ export class HealthMonitor {
     ])
     return Object.fromEntries(figures.filter(([, series]) => series !== undefined))
   }
+}
+
+/** A node that is known only by its address tells its name while it responds. */
+function withOwnName(target: Scraped): Scraped {
+  const { url, name: host, gid, replica } = target
+  if (target.type !== 'up' || !URL.canParse(url) || new URL(url).host !== host) return target
+  const name = /^shardglass_node_info\{.*\bname="([^"]+)"/m.exec(target.text)?.[1]
+  return name === undefined ? target : { ...target, name: `${name} (${gid}/${replica}, ${host})` }
 }
 
 /** The rules take a process that rejects our token for one that is down. */

@@ -36,6 +36,8 @@ export type Alert = {
   readonly findingSeconds?: number
   /** The finding's level until it has been seen for `forSeconds`, if not that of its severity. */
   readonly pendingLevel?: 'note' | 'bad'
+  /** A few seconds give too few samples to judge it, even if it holds when observation starts. */
+  readonly skipsProbation?: true
   /** Its window keeps it firing after the trouble has ended. A minute later the finding becomes a note. */
   readonly lingers?: true
   /** All its instances are one finding, which quotes the highest value, or else the lowest. */

@@ -163,7 +163,7 @@ export const PROCESS_ALERTS: readonly Alert[] = [
     findingSeconds: 0,
     kind: 'maintenance',
     severity: 'warning',
-    summary: `${WHO}: its {{ $labels.certificate }} certificate expires in {{ $value | humanizeDuration }}`,
+    summary: `${WHO} uses a certificate ({{ $labels.certificate }}) that expires in {{ $value | humanizeDuration }}`,
     description:
       'Once it has expired, no client or peer can connect, and the process cannot restart.',
     action: 'Renew it; no restart is needed.',
@@ -196,10 +196,11 @@ export const DISK_ALERTS: readonly Alert[] = [
     lingers: true,
     kind: 'capacity',
     severity: 'warning',
-    summary: `${WHO}: p99 fsync latency is {{ $value | humanizeDuration }}`,
+    skipsProbation: true,
+    summary: `${WHO} has a p99 fsync latency of {{ $value | humanizeDuration }}`,
     description:
       'The threshold is 0.1 s. Every write waits for a quorum of disks; a leader whose disk stalls steps down.',
-    action: 'Find what else uses that disk.',
+    action: 'Find what else uses that disk, or the CPU of that machine.',
     panel: ['storage', 'WAL fsync latency'],
   },
   {
@@ -223,7 +224,7 @@ export const DISK_ALERTS: readonly Alert[] = [
     forSeconds: 0,
     kind: 'integrity',
     severity: 'critical',
-    summary: `${WHO}: acknowledged writes may be lost`,
+    summary: `${WHO} has quarantined acknowledged writes that its group may have lost`,
     description:
       'While this replica was away, its group continued with one that was restored from a snapshot. This replica has quarantined its data, which may hold the only copy of those writes.',
     action:
@@ -243,7 +244,7 @@ export const DISK_ALERTS: readonly Alert[] = [
     forSeconds: 300,
     kind: 'capacity',
     severity: 'warning',
-    summary: `${WHO}: {{ $value | humanizePercentage }} of its disk is free`,
+    summary: `${WHO} has {{ $value | humanizePercentage }} of its disk free`,
     description:
       'Less than 10 % is free, or less than 40 % is free and the disk will fill within four hours at the rate of the last hour.',
     action: 'Add space, or move shards away.',
@@ -256,7 +257,7 @@ export const DISK_ALERTS: readonly Alert[] = [
     forSeconds: 300,
     kind: 'capacity',
     severity: 'warning',
-    summary: `${WHO}: the store is {{ $value }} slots behind the log`,
+    summary: `${WHO} has not flushed {{ $value }} slots to its store`,
     description:
       'Changes are in memory and in the WAL but are not being flushed to the store. The WAL cannot be truncated, and a restart would be slow.',
     action: 'Reduce the write load, or use a faster disk.',

@@ -16,7 +16,8 @@ export type Inhibition = {
 const GROUP = ['cluster', 'role', 'group']
 const REPLICA = [...GROUP, 'replica']
 const CLUSTER = ['cluster']
-const ERRORS: readonly Name[] = [
+/** The same errors over ever longer windows. */
+export const ERRORS: readonly Name[] = [
   'ShardglassErrorBudgetBurnsFast',
   'ShardglassErrorBudgetBurns',
   'ShardglassErrorBudgetLeaks',

@@ -269,6 +269,18 @@ test('nodes that reject the token are unknown and not down, and hide no other ca
   assert.deepEqual(names(it.scrape().findings), ['ReplicaDown', 'MetricsDenied'])
 })
 
+test('a node is called by its own name, and failed requests are one symptom', () => {
+  const it = new Watched()
+  it.set('kv1b', { disk_is_full: 1, 'node_info{name="anna"}': 1 })
+  it.targets.find(({ name }) => name === 'kv1b').name = '127.0.1.2:4000'
+  const [, { findings }] = [0, 50].map(count => {
+    it.set('kv1a', { 'requests_total{op="put",code="disk-full"}': count })
+    return it.scrape()
+  })
+  assert.equal(findings[0].text, 'Group 1: the disk is full on anna (1/1, 127.0.1.2:4000).')
+  assert.deepEqual(names(findings[0].symptoms), ['ErrorBudgetBurnsFast'])
+})
+
 test('shardmasters without any group are not good', () => {
   const it = new Watched()
   it.targets = it.targets.filter(({ gid }) => gid === 0)
