@@ -36,8 +36,9 @@ export type GroupView = {
   readonly held: readonly HeldShard[]
   readonly transfers: readonly Transfer[]
   readonly configNum: number | null
-  readonly keys: number
-  readonly bytes: number
+  /** Both are null while no replica responds. */
+  readonly keys: number | null
+  readonly bytes: number | null
   /** Slots by which the slowest of those that answer is behind. */
   readonly lag: number | null
   readonly decided: number | null
@@ -152,8 +153,8 @@ function groupOf(
     held,
     transfers: machine?.handoffs ?? [],
     configNum: machine?.config ?? null,
-    keys: sumOf(held, 'keys'),
-    bytes: sumOf(held, 'bytes'),
+    keys: machine && sumOf(held, 'keys'),
+    bytes: machine && sumOf(held, 'bytes'),
     lag: lags.length === 0 ? null : Math.max(...lags),
     decided,
     isSafeToStop: live.length > 0 && live.every(({ status }) => status?.machine.isSafeToStop),

@@ -39,11 +39,14 @@ export function nodeRows(
     const { name, url, error, seenAt, status } = node
     const current = answers(node) ? status : null
     const member = group?.leader?.status?.members.find(one => one.replica === replica)
+    const figures = group && replica !== null ? reader.health.figures(group.gid, replica) : {}
+    // A frozen node may miss a status request, and still be scraped.
+    const isAlive = current !== null || figures.frozen !== undefined
     return {
       ...{ name, url, gid: group?.gid ?? null, replica, error, seenAt, problems },
       role: current?.role ?? null,
       isReady: current?.isReady ?? false,
-      figures: group === null || replica === null ? {} : reader.health.figures(group.gid, replica),
+      figures: isAlive ? figures : {},
       lagSlots: member?.lagSlots ?? null,
       disk: current && (reader.metrics.diskOf(url) ?? null),
       uptimeSeconds: current?.uptimeSeconds ?? null,

@@ -136,7 +136,7 @@ function Leave({ groups }: ReconfigureModel) {
             {members.map(({ gid, assigned, keys, bytes: size }) => (
               <option
                 value={gid}
-              >{`group ${gid}: ${plural(assigned.length, 'shard')}, ${plural(keys, 'key')}, ${bytes(size)}`}</option>
+              >{`group ${gid}: ${plural(assigned.length, 'shard')}, ${keys === null ? 'down' : `${plural(keys, 'key')}, ${bytes(size)}`}`}</option>
             ))}
           </select>
         </label>

@@ -80,7 +80,7 @@ export const NODE_COLUMNS: readonly Column[] = [
     meaning: 'Its release, and the newest cluster version that it supports.',
     conditions: [],
     lines: ({ version, clusterVersionMax }) =>
-      version === null ? [null] : [visible(version), `supports ${clusterVersionMax}`],
+      version === null ? [null] : [visible(version), `cluster ≤ ${clusterVersionMax}`],
   },
 ]
 

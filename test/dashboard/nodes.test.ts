@@ -97,6 +97,9 @@ test('a slow round trip is shown on the follower, as a lower bound beyond the la
   })
   const [{ id, flagged }] = await rows()
   assert.equal([id, flagged], ['node-1-2', 'over 400 ms'])
+  rig.cluster.statuses.delete(urlsOf(1)[2])
+  await poll(1)
+  assert.not.match((await rows())[0].text, '400 ms', 'not once it is dead')
 })
 
 test('a dead group comes before a slow disk, without the figures that it last reported', async () => {

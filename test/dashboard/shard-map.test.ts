@@ -76,6 +76,16 @@ for (const [situation, arrange, shards, cause] of [
   })
 }
 
+test('a dead group has an unknown number of keys, not zero', async () => {
+  const cluster = simulated(4, 2)
+  kill(cluster, 2)
+  const { groups } = JSON.parse(await pageOf(cluster, '/overview.json'))
+  assert.equal(
+    groups.slice(1).map(({ keys }) => keys),
+    [202, null],
+  )
+})
+
 test('the map of 10,000 shards shows an outage too', async () => {
   const cluster = simulated(10_000, 4)
   kill(cluster, 3, 2)

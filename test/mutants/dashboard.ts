@@ -155,4 +155,20 @@ export const DASHBOARD_MUTANTS: readonly Mutant[] = [
     replace: 'replicas.length',
     by: { file: 'test/dashboard/health.test.ts', test: 'among those who vote' },
   },
+  {
+    name: 'map-ignores-lost-quorum',
+    row: 'dashboard',
+    file: 'dashboard/model/shard-outages.ts',
+    find: 'voting < majority',
+    replace: 'voting < 0',
+    by: { file: 'test/dashboard/shard-map.test.ts', test: 'the majority lost' },
+  },
+  {
+    name: 'nodes-not-worst-first',
+    row: 'dashboard',
+    file: 'dashboard/model/node-ranking.ts',
+    find: 'one.rank - other.rank',
+    replace: 'other.rank - one.rank',
+    by: { file: 'test/dashboard/nodes.test.ts', test: 'a dead group comes before' },
+  },
 ]
