@@ -12,6 +12,7 @@ export const AUDIT: Row = {
   title: 'Audit',
   panels: [
     {
+      badFrom: 1,
       alerts: ['ShardglassAuditViolation'],
       ...byCheck(
         'Open audit violations',
