@@ -130,14 +130,7 @@ function Checks({ report }: { readonly report: AuditReport }) {
 
 function Logs({ report: { logs, at } }: { readonly report: AuditReport }) {
   if (logs.length === 0) return null
-  const head = [
-    'Group',
-    'Slots',
-    ['Checked', 'num'],
-    'Not seen',
-    'Last report',
-    'States compared',
-  ] as const
+  const head = ['Group', 'Slots', 'Checked', 'Not seen', 'Last report', 'States compared'] as const
   return (
     <Panel title="Coverage by log" note="a recovery or a reset gives a group another log">
       <Table label="Coverage by log" head={head}>
@@ -147,7 +140,7 @@ function Logs({ report: { logs, at } }: { readonly report: AuditReport }) {
               {log.gid === 0 ? <a href="/groups/0">masters</a> : <GroupTag gid={log.gid} />}
             </th>
             <td>{slotsText(log)}</td>
-            <td class="num">{whole(log.checked)}</td>
+            <td>{whole(log.checked)}</td>
             <td>{unseenText(log)}</td>
             <td>{log.reportedAt === null ? 'never' : ago(log.reportedAt, at)}</td>
             <td>{log.comparedAt === null ? 'never' : ago(log.comparedAt, at)}</td>

@@ -5,8 +5,9 @@ import { groupName, type Occurrence } from './violations.ts'
 
 export function minorityDecision(evidence: EvidenceOf<'minority'>): Occurrence {
   const { gid, node, traceId, slot, voters, acceptors } = evidence
-  const accepted = acceptors.join(', ') || 'none'
-  const claim = `slot ${slot} has voters ${voters.join(', ')}; accepted when it was decided: ${accepted}`
+  const accepted = acceptors.map(id => `replica ${id}`).join(' and ')
+  const who = accepted === '' ? 'none' : `only ${accepted}`
+  const claim = `slot ${slot} has voters ${voters.join(', ')}, and ${who} had accepted it`
   return {
     check: 'quorum',
     subject: `${gid}`,

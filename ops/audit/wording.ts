@@ -32,7 +32,7 @@ export const WORDING: Readonly<Record<Check, Wording>> = {
     unit: 'configuration',
     unseen: ['configuration', 'never reported'],
     remedy:
-      'Make no further changes. Switch off shardmasters that a recovery has replaced, then preview a rebuild with shardctl recover 0.',
+      'Make no further changes, and switch off shardmasters that a recovery has replaced. If groups stay stuck, set the data directories of the shardmasters aside, start them empty, and rebuild them with shardctl recover 0.',
   },
   state: {
     rule: 'Replicas have equal states',
