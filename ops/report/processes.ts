@@ -58,6 +58,7 @@ export async function addArchive(
     await bundle.addJson('archive/status.json', status.value)
     await bundle.addText('archive/retention.txt', retentionText(status.value, Date.now()))
     await copy('/metrics', 'archive/metrics.txt')
+    await copy('/v1/audit', 'archive/audit.json')
     await bundle.attempt('traces', () => addTraces(bundle, archive, selection))
   } finally {
     await archive.close()
