@@ -7,6 +7,7 @@ import {
 } from '../../server/telemetry/metrics/metric-registry.ts'
 import { by } from '../../server/telemetry/metrics/metric-sources.ts'
 import { watchProcess } from '../../server/telemetry/metrics/process-metrics.ts'
+import type { ClassRetention } from '../../server/telemetry/otlp/archive-responses.ts'
 import type { Archive } from './archive.ts'
 
 export class ArchiveMetrics {
@@ -29,6 +30,11 @@ export class ArchiveMetrics {
         archive.audit.report().checks.map(one => [one.check, one[field]] as const),
       )
     this.process = watchProcess(version)
+    const byClass = (read: (row: ClassRetention) => number) =>
+      by(
+        'class',
+        (status().retention ?? []).map(row => [row.class, read(row)] as const),
+      )
     this.registry = createRegistry(
       'archive',
       {
@@ -38,6 +44,10 @@ export class ArchiveMetrics {
         archive_bytes: () => status().bytes,
         archive_stored_spans: () => status().spans,
         archive_oldest_timestamp_seconds: () => (status().oldestMicros ?? 0) / 1e6,
+        archive_class_bytes: () => byClass(row => row.bytes),
+        archive_class_reach_seconds: () =>
+          byClass(row => reachSeconds(row, status().bounds.ageMsMax)),
+        archive_is_full: () => Number(status().refusing !== null),
         archive_write_duration_seconds: () => this.writes,
         audit_checks_total: audited('checked'),
         audit_unseen: audited('unseen'),
@@ -59,4 +69,10 @@ export class ArchiveMetrics {
   stop(): void {
     this.process.stop()
   }
+}
+
+/** 0 for an empty class, and at most the retention period. */
+function reachSeconds({ oldestMicros }: ClassRetention, ageMsMax: number): number {
+  if (oldestMicros === null) return 0
+  return Math.max(0, Math.min(Date.now() - oldestMicros / 1000, ageMsMax)) / 1000
 }

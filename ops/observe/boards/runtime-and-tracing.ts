@@ -348,6 +348,38 @@ const traces: readonly Panel[] = [
   },
 ]
 
+const retention: readonly Panel[] = [
+  {
+    kind: 'lines',
+    title: 'How far back traces reach',
+    description:
+      'Rare, failed and slow spans last the whole retention period; the others until space runs out.',
+    unit: 'seconds',
+    width: 8,
+    page: '/traces',
+    queries: [{ expr: inCluster('archive_class_reach_seconds'), legend: '{{class}}' }],
+  },
+  {
+    kind: 'lines',
+    title: 'Archive size by class',
+    description:
+      'Overflow is what a flood of rare, failed or slow spans brought beyond their allowance.',
+    unit: 'bytes',
+    width: 8,
+    page: '/traces',
+    queries: [{ expr: inCluster('archive_class_bytes'), legend: '{{class}}' }],
+  },
+  {
+    kind: 'lines',
+    title: 'Archive full',
+    description: '1 while the archive rejects spans because its disk is full.',
+    unit: 'count',
+    width: 8,
+    page: '/traces',
+    queries: [{ expr: inCluster('archive_is_full'), legend: 'full' }],
+  },
+]
+
 export const RUNTIME_AND_TRACING: Board = {
   name: 'runtime-and-tracing',
   title: 'Shardglass: runtime and tracing',
@@ -357,5 +389,6 @@ export const RUNTIME_AND_TRACING: Board = {
     FAULTS,
     { title: 'Between nodes', panels: transport },
     { title: 'Traces and their archive', panels: traces },
+    { title: 'Trace retention', panels: retention },
   ],
 }

@@ -3,6 +3,7 @@
 // beside them. Broken invariants have no counter: one ends its process, so no scrape would see it.
 
 import { createPeerCounters } from '../../network/counters.ts'
+import { RETENTION_CLASSES } from '../otlp/retention-classes.ts'
 import { AUDIT_CHECKS, SPAN } from '../otlp/span-model.ts'
 import {
   ARCHIVE,
@@ -101,6 +102,13 @@ export const PROCESS_FAMILIES = {
   archive_bytes: gauge(ARCHIVE, 'Size of the archive on disk'),
   archive_stored_spans: gauge(ARCHIVE, 'Spans in the archive'),
   archive_oldest_timestamp_seconds: gauge(ARCHIVE, 'Unix time of the oldest span'),
+  archive_class_bytes: gauge(ARCHIVE, 'Size on disk, by retention class', {
+    class: RETENTION_CLASSES,
+  }),
+  archive_class_reach_seconds: gauge(ARCHIVE, 'Age of the oldest span, by retention class', {
+    class: RETENTION_CLASSES,
+  }),
+  archive_is_full: gauge(ARCHIVE, '1 while the archive rejects spans because its disk is full'),
   archive_write_duration_seconds: histogram(ARCHIVE, LATENCY, 'Duration of insert transactions'),
   audit_checks_total: counter(ARCHIVE, 'What the audit has checked', { check: AUDIT_CHECKS }),
   audit_unseen: gauge(ARCHIVE, 'What the audit has no evidence for', { check: AUDIT_CHECKS }),
