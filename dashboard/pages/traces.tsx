@@ -7,7 +7,7 @@ import { type ArchiveSaid, said } from '../model/archive-result.ts'
 import { ignoredOf, pageLink, type SearchFields, searchOf } from '../model/search.ts'
 import { Missing, page } from '../page.ts'
 import { ArchiveNote } from '../views/archive-note.tsx'
-import { clock, micros, plural, time, whole } from '../views/format.ts'
+import { bytes, clock, micros, plural, time, whole } from '../views/format.ts'
 import { cut, visible } from '../views/html.ts'
 import { Empty, Panel, Table, Time } from '../views/layout.tsx'
 import { Retention, type RetentionModel } from '../views/retention.tsx'
@@ -49,7 +49,7 @@ export const traces = page<TracesModel>({
     const found = await said(archive, client => client.spans({ limit: LIMIT, ...wanted }))
     const status = found.value && (await said(archive, client => client.status())).value
     const retention = status && {
-      usage: usageText(status),
+      usage: usageText(status, bytes),
       rows: retentionRows(status, Date.now()),
     }
     return { fields, said: found, id: id === '' ? null : id, ignored: ignoredOf(query), retention }

@@ -44,9 +44,9 @@ export function retentionRows(status: ArchiveStatus, nowMs: number): readonly Re
     })
 }
 
-export function usageText({ bytes, bounds }: ArchiveStatus): string {
+export function usageText({ bytes, bounds }: ArchiveStatus, sizeText = bytesText): string {
   const period = durationText(bounds.ageMsMax * 1000)
-  return `${bytesText(bytes)} of ${bytesText(bounds.bytesMax)} used, retention period ${period}`
+  return `${sizeText(bytes)} of ${sizeText(bounds.bytesMax)} used, retention period ${period}`
 }
 
 export function retentionText(status: ArchiveStatus, nowMs: number): string {
