@@ -8,7 +8,7 @@ import { around, type LinkFields, linkTo, rangeOf, type TimeRange } from '../mod
 import { Missing, type PageContext, page, wholeParam } from '../page.ts'
 import { concerns, type TimelineEvent } from '../recorder/event-log.ts'
 import { keyHashOf } from '../requests/key-hash.ts'
-import { type RequestRow, rowsOf } from '../requests/rows.ts'
+import { type RequestRow, rowsOf, SAME_START_MS } from '../requests/rows.ts'
 import { EventTable } from '../views/event-table.tsx'
 import { plural, time } from '../views/format.ts'
 import { cut, visible } from '../views/html.ts'
@@ -104,13 +104,13 @@ async function search(
   const { archive } = services.clients.of(session.token)
   const asker = { connections: services.connections, token: session.token }
   const keyHash = key === null || archive === null ? null : await keyHashOf(key, nodes, asker)
+  const subject = { shard: shard ?? undefined, keyHash: keyHash ?? undefined }
   const found = await said(archive, client =>
     client.slowRequests({
       ...{ only, order, limit: LIMIT, from: range.from },
       // Without an end, nodes whose clocks are ahead are included.
       to: range.fields.to === '' ? undefined : range.to,
-      shard: shard ?? undefined,
-      keyHash: keyHash ?? undefined,
+      ...subject,
       before: query.get('before') || undefined,
     }),
   )
@@ -127,8 +127,26 @@ async function search(
     isPartial && 'The search ran out of time, so there may be more: choose a shorter range.',
   ]
   const events = services.recorder.events(range.from)
+  // A call's failed attempts can fill the page, and leave out the one that succeeded.
+  const starts = requests
+    .filter(({ status }) => status === 'error')
+    .map(({ startMicros }) => Math.round(startMicros / 1000))
+  const window = {
+    from: Math.min(...starts) - SAME_START_MS,
+    to: Math.max(...starts) + SAME_START_MS,
+  }
+  const served =
+    starts.length === 0
+      ? null
+      : await archive.slowRequests({ ...subject, ...window, only: 'slow', limit: LIMIT })
+  const sources = { archive, nodes, owners: config?.shards, events, keyHash }
+  const rows = await rowsOf(
+    requests,
+    sources,
+    served?.type === 'found' ? served.value.requests : [],
+  )
   return {
-    requests: await rowsOf(requests, { archive, nodes, owners: config?.shards, events }),
+    requests: rows.filter(({ isFailed }) => isFailed || only !== 'failed'),
     next,
     problem: problems.filter(Boolean).join(' ') || null,
   }

@@ -135,9 +135,12 @@ function nodeParts({ request, nameOf }: Evidence): readonly Part[] {
     const hasFollowers = attempts.some(one => one.gid === gid && one.outcome === 'notLeader')
     if (outcome === 'wrongGroup' && before !== undefined) parts.push({ ...before, micros })
     else if (outcome !== 'unreachable') parts.push(partFor(micros, outcome, gid))
-    else if (took < SILENCE_MICROS)
-      parts.push(partFor(micros, hasFollowers ? 'notLeader' : outcome, gid))
-    else parts.push({ micros, cause: `${nameOf(gid, replica)} did not respond`, isVague: true })
+    else {
+      const silence = took < SILENCE_MICROS ? 0 : took
+      const cause = `${nameOf(gid, replica)} did not respond`
+      if (silence > 0) parts.push({ micros: silence, cause, isVague: true })
+      parts.push(partFor(micros - silence, hasFollowers ? 'notLeader' : outcome, gid))
+    }
   }
   const retried = numberIn(request.attributes, ATTR.retried) ?? 0
   const micros = parts.reduce((rest, part) => rest - part.micros, request.durationMicros - retried)

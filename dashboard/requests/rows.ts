@@ -33,37 +33,50 @@ export type RowSources = {
   readonly nodes: readonly NodeView[]
   /** shard → gid, as of now. */
   readonly owners?: readonly number[] | undefined
+  /** Of the key that was searched for. */
+  readonly keyHash?: string | null
   readonly events: readonly TimelineEvent[]
 }
 
 /** Attempts of one call report the same start, but for the network and the nodes' clocks. */
-const SAME_START_MICROS = 100_000
+export const SAME_START_MS = 2_000
 /** The recorder sees an election or a finding up to this much later. */
 const DETECTION_MS = 10_000
 
+/** `served`: further spans, among which may be the successful retries of failed ones. */
 export function rowsOf(
   spans: readonly ArchivedSpan[],
   sources: RowSources,
+  served: readonly ArchivedSpan[] = [],
 ): Promise<readonly RequestRow[]> {
-  const calls = spans.filter(span => !spans.some(other => isRetryOf(other, span)))
-  return Promise.all(calls.map(span => rowOf(span, sources)))
+  const all = [...spans, ...served]
+  const calls = spans.flatMap(span => {
+    const retries = hashesOf(span)
+      .filter(hash => hash === (sources.keyHash ?? hash))
+      .map(hash => lastRetryOf(span, hash, all))
+    return retries.length === 0 ? [span] : retries
+  })
+  const distinct = new Map(calls.map(span => [span.spanId, span]))
+  return Promise.all([...distinct.values()].map(span => rowOf(span, sources)))
 }
 
-function hashesOf({ attributes }: ArchivedSpan): string | null {
-  const hashes = attributes[ATTR.keyHash] ?? attributes[ATTR.keyHashes]
-  return hashes === undefined ? null : String(hashes)
+function hashesOf({ attributes }: ArchivedSpan): readonly string[] {
+  return (attributes[ATTR.keyHash] ?? attributes[ATTR.keyHashes])?.toString().split(',') ?? []
 }
 
-function isRetryOf(later: ArchivedSpan, span: ArchivedSpan): boolean {
-  return (
-    failureOf(span) !== null &&
-    ATTR.retried in later.attributes &&
-    later.durationMicros > span.durationMicros &&
-    Math.abs(later.startMicros - span.startMicros) < SAME_START_MICROS &&
-    later.attributes[ATTR.op] === span.attributes[ATTR.op] &&
-    hashesOf(span) !== null &&
-    hashesOf(span) === hashesOf(later)
-  )
+/** By key, because a client regroups its operations from attempt to attempt. */
+function lastRetryOf(span: ArchivedSpan, hash: string, all: readonly ArchivedSpan[]): ArchivedSpan {
+  if (failureOf(span) === null) return span
+  const endOfSpan = (one: ArchivedSpan): number => one.startMicros + one.durationMicros
+  const isRetry = ({ attributes, startMicros }: ArchivedSpan): boolean =>
+    ATTR.retried in attributes &&
+    startMicros < endOfSpan(span) &&
+    Math.abs(startMicros - span.startMicros) < 1000 * SAME_START_MS &&
+    attributes[ATTR.readPath] === span.attributes[ATTR.readPath] &&
+    String(attributes[ATTR.keyHash] ?? attributes[ATTR.keyHashes]).includes(hash)
+  return all
+    .filter(isRetry)
+    .reduce((last, one) => (endOfSpan(one) > endOfSpan(last) ? one : last), span)
 }
 
 async function rowOf(
@@ -94,12 +107,20 @@ async function rowOf(
   const nameOf = (group: number, replica: number): string =>
     nodes.find(({ status }) => status?.gid === group && status.replica === replica)?.name ??
     `replica ${replica} of ${theGroup(group)}`
-  const hadElection = meanwhile.some(({ kind, gids }) => kind === 'election' && gids[0] === gid)
+  // Polls are slower during an outage.
+  const lagMs = meanwhile.some(({ kind }) => kind === 'outage') ? 6 * DETECTION_MS : DETECTION_MS
+  const hadElection = events.some(
+    event =>
+      event.kind === 'election' &&
+      event.gids[0] === gid &&
+      event.at >= at &&
+      event.at <= at + micros / 1000 + lagMs,
+  )
   const findings = meanwhile.filter(({ kind }) => kind === 'finding')
   return {
     ...{ traceId, at, micros, op, node, gid },
     keys: numberIn(attributes, ATTR.keys),
-    hasKeyHashes: hashesOf(request) !== null,
+    hasKeyHashes: hashesOf(request).length > 0,
     isFailed: failureOf(request) !== null,
     sentence: explain({ request, related, hadElection, nameOf }),
     replay: instance?.type === 'found' ? `/groups/${gid}/instances/${slot}` : null,

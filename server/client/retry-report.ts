@@ -32,7 +32,10 @@ export class RetryReport {
 
   headers(): Readonly<Record<string, string>> {
     const [worst] = [...this.msByCause].sort((one, other) => other[1] - one[1])
-    const text = `${Math.round(performance.now() - this.startedAt)}; ${worst?.[0]}`
+    // With dead replicas most attempts get no response, but one from a survivor tells why.
+    const isLeaderless = worst?.[0] === 'unreachable' && this.msByCause.has('no-leader')
+    const cause = isLeaderless ? 'no-leader' : worst?.[0]
+    const text = `${Math.round(performance.now() - this.startedAt)}; ${cause}`
     return parseRetried(text) === null ? {} : { [RETRIED_HEADER]: text }
   }
 }

@@ -23,6 +23,8 @@ export type GatewayRules<Request, Reply> = {
   judge(reply: Reply): Judgement
   /** Whether a lost attempt may have had an effect. */
   mayChange(request: Request): boolean
+  /** What a trace calls the reply; default: its type. */
+  outcomeOf?(reply: Reply): string
 }
 
 export type GatewayOptions<Request, Reply> = {
@@ -196,7 +198,7 @@ class Errand<Request, Reply extends { readonly type: string }> implements Timed 
     for (let pauses = 0; ; pauses++) {
       const judgement = rules.judge(reply)
       if (isEnd(judgement)) return this.finish(reply)
-      this.noteAttempt(self, reply.type, askedAt)
+      this.noteAttempt(self, reply, askedAt)
       this.note(reply, judgement)
       const nextLeader = judgement.type === 'group' ? null : backend.nextLeader
       await (nextLeader ?? this.askOthers(reply, judgement, pauses))
@@ -293,7 +295,7 @@ class Errand<Request, Reply extends { readonly type: string }> implements Timed 
     const asked = context.peers.call(target, this.request, timeoutMs)
     const reply = await (visit.servers === null ? this.orOwn(asked, replica) : asked)
     this.isTrying = false
-    this.noteAttempt({ gid: visit.gid, replica }, reply.type, askedAt)
+    this.noteAttempt({ gid: visit.gid, replica }, reply, askedAt)
     if (!isUnreachable(reply)) return reply
     if (context.leaderHints.get(visit.gid) === replica) context.leaderHints.delete(visit.gid)
     if (!reply.isDefinite && context.rules.mayChange(this.request)) this.mayHaveRun = true
@@ -338,7 +340,10 @@ class Errand<Request, Reply extends { readonly type: string }> implements Timed 
     if (judgement.type === 'again' && !judgement.isDefinite) this.mayHaveRun = true
   }
 
-  private noteAttempt(whom: Address, outcome: string, askedAt: number): void {
+  private noteAttempt(whom: Address, reply: Reply | Unreachable, askedAt: number): void {
+    const outcome = isUnreachable(reply)
+      ? reply.type
+      : (this.context.rules.outcomeOf?.(reply) ?? reply.type)
     const afterMs = askedAt - this.startedAt
     const tookMs = this.context.nowMs() - askedAt
     this.attempts = [

@@ -148,7 +148,7 @@ test('the attempts of one call are one row', async () => {
   ]
   assert.equal(
     (await sentences(spans)).map(text => text.split(':')[0]),
-    ['400 of 400 ms', '890 of 900 ms'],
+    ['890 of 900 ms', '400 of 400 ms'],
   )
 })
 

@@ -317,6 +317,7 @@ export function createGateway(
 ): ShardkvGateway {
   return createForwarder(options, {
     judge: judgeShardkvReply,
+    outcomeOf: reply => (reply.type === 'each' ? (reply.replies[0] ?? reply) : reply).type,
     mayChange: ({ type }) =>
       type === 'write' || type === 'writes' || type === 'atomic' || type === 'restore',
   })

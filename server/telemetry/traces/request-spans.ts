@@ -140,7 +140,7 @@ export class RequestSpans implements RequestTrace {
       ...(parentSpanId !== null && request.traceState ? { traceState: request.traceState } : {}),
       start,
       end: time.of(endedAt),
-      status: request.isFailed ? 'error' : 'ok',
+      status: request.isFailed || isRefusedRetry(request) ? 'error' : 'ok',
       attributes: { ...this.attributes(request), ...ofKeys },
       events: request.attempts.map(attempt => eventOf(receivedAt, attempt)),
       links: this.links(request),
@@ -199,6 +199,12 @@ export class RequestSpans implements RequestTrace {
   hash(key: string, secret = this.options.keySecret()): string {
     return createHmac('sha256', secret).update(key, 'latin1').digest('hex').slice(0, 16)
   }
+}
+
+/** A redirect is no failure, unless the client has been sent around before. */
+function isRefusedRetry({ retried, reason, outcome }: AnsweredRequest): boolean {
+  if (!retried) return false
+  return reason !== undefined || outcome === 'notLeader' || outcome === 'wrongGroup'
 }
 
 /** So many per second. */
