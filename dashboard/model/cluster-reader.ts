@@ -20,7 +20,6 @@ import { ClusterHealth } from './health.ts'
 import { leaversIn } from './leavers.ts'
 import { MetricsReader } from './metrics-reader.ts'
 import type { NodeView } from './node-status.ts'
-import { Observations } from './observations.ts'
 
 export type KnownNode = { readonly name: string; readonly url: string }
 
@@ -79,7 +78,6 @@ const DEPARTED_MS = 30_000
 
 export class ClusterReader {
   readonly changes = new EventEmitter()
-  readonly observations = new Observations()
   readonly handoffs = new HandoffTracker()
   readonly metrics: MetricsReader
   readonly health: ClusterHealth
@@ -204,7 +202,6 @@ export class ClusterReader {
     const at = this.options.nowMs()
     const version = before.version + 1
     this.view = { version, at, config, configError: found.error, recent, nodes }
-    this.observations.note(before, this.view)
     this.handoffs.note(before, this.view)
     this.health.look(this.view, token, at - this.interestAt < INTEREST_MS)
     this.changes.emit('look')

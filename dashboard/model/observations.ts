@@ -1,13 +1,10 @@
-// What happened, newest first: the configurations, which the shardmasters keep with their times, and
-// what the dashboard itself saw: changes of leaders, and of who answers. It needs no archive and forgets
-// with the process; the archive's time line has more.
+// The latest changes, as the overview and a group's page list them. The timeline has all events.
 
 import { cancellationText } from '../../ops/views/change-details.ts'
 import type { ConfigView } from '../../server/client/clerk.ts'
+import { concerns, type EventKind, type TimelineEvent } from '../recorder/event-log.ts'
 import { plural } from '../views/format.ts'
-import type { ClusterView } from './cluster-reader.ts'
 import { groupName } from './groups.ts'
-import type { NodeView } from './node-status.ts'
 
 export type Observation = {
   /** ms since 1970. */
@@ -17,56 +14,30 @@ export type Observation = {
   readonly href: string
 }
 
-const KEPT = 200
+const KINDS: Readonly<Partial<Record<EventKind, Observation['kind']>>> = {
+  election: 'leader',
+  config: 'config',
+  membership: 'config',
+  move: 'shard',
+  node: 'node',
+  restart: 'node',
+}
 
-export class Observations {
-  private readonly kept: Observation[] = []
-  /** gid → name of the last leader seen: between two leaders there is a while without one. */
-  private readonly leaders = new Map<number, string>()
-
-  /** Newest first. */
-  newest(count: number, gid: number | null = null): readonly Observation[] {
-    const ofGroup = (entry: Observation) => gid === null || entry.href === `/groups/${gid}`
-    return this.kept.filter(ofGroup).slice(-count).reverse()
-  }
-
-  note(before: ClusterView, after: ClusterView): void {
-    this.noteConfigs(before.recent[0]?.num ?? 0, after)
-    for (const node of after.nodes) this.noteNode(node, before, after.at)
-    for (const { status, error, name } of after.nodes) {
-      if (error !== null || status?.role !== 'leader') continue
-      const known = this.leaders.get(status.gid)
-      this.leaders.set(status.gid, name)
-      if (known === undefined || known === name) continue
-      const text = `${name} became leader of ${groupOfText(status.gid)}, replacing ${known}`
-      this.add({ at: after.at, kind: 'leader', text, href: `/groups/${status.gid}` })
-    }
-  }
-
-  /** At the first look, those that were made before there was anyone to see them. */
-  private noteConfigs(newest: number, after: ClusterView): void {
-    const news = after.recent.filter(({ num }) => num > newest).reverse()
-    for (const config of news) {
-      const text = `configuration ${config.num}: ${causeText(config)}`
-      this.add({ at: config.at || after.at, kind: 'config', text, href: `/configs/${config.num}` })
-    }
-  }
-
-  private noteNode(node: NodeView, before: ClusterView, at: number): void {
-    const known = before.nodes.find(({ url }) => url === node.url)
-    if (known === undefined || (known.error === null) === (node.error === null)) return
-    const gid = node.status?.gid ?? 0
-    const text =
-      node.error === null
-        ? `${node.name} is back up`
-        : `${node.name} does not respond: ${node.error}`
-    this.add({ at, kind: 'node', text, href: `/groups/${gid}` })
-  }
-
-  private add(entry: Observation): void {
-    this.kept.push(entry)
-    if (this.kept.length > KEPT) this.kept.shift()
-  }
+/** `events`: newest first. */
+export function latestChanges(
+  events: readonly TimelineEvent[],
+  count: number,
+  gid: number | null = null,
+): readonly Observation[] {
+  return events
+    .filter(event => event.kind in KINDS && concerns(event, gid))
+    .slice(0, count)
+    .map(({ at, kind, text, href }) => ({
+      at,
+      kind: KINDS[kind] ?? 'node',
+      text,
+      href: href ?? '/timeline',
+    }))
 }
 
 function groupOfText(gid: number): string {

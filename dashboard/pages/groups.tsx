@@ -9,7 +9,7 @@ import { placesText } from '../model/change-form.ts'
 import { type GroupView, groupName, groupsOf, memberText, shardsOf } from '../model/groups.ts'
 import { recentInstances } from '../model/instances-of.ts'
 import { groupNotes } from '../model/notes.ts'
-import type { Observation } from '../model/observations.ts'
+import { latestChanges, type Observation } from '../model/observations.ts'
 import { type Action, Missing, type PageContext, page, wholeParam } from '../page.ts'
 import { ArchiveNote } from '../views/archive-note.tsx'
 import { Findings } from '../views/findings.tsx'
@@ -110,7 +110,7 @@ export const groupPage = page<GroupModel>({
       recentInstances(asker, group, 15),
       said(archive, client => client.timeline({ gid: group.gid, limit: 12 })),
     ])
-    const events = services.reader.observations.newest(10, group.gid)
+    const events = latestChanges(services.recorder.events(0), 10, group.gid)
     const disks = disksOf(group, url => services.reader.metrics.diskOf(url))
     const verdict = await services.reader.health.current()
     const findings = verdict.findings.filter(finding => concerns(finding, group))

@@ -8,7 +8,7 @@ import type { Moving } from '../model/handoff-tracker.ts'
 import type { Point } from '../model/metrics-reader.ts'
 import { answers, type NodeView } from '../model/node-status.ts'
 import { configNotes, groupNotes, type Note } from '../model/notes.ts'
-import { causeText, type Observation } from '../model/observations.ts'
+import { causeText, latestChanges, type Observation } from '../model/observations.ts'
 import { upgradeNotes } from '../model/upgrade.ts'
 import { page } from '../page.ts'
 import { BackupPanel } from '../views/backup-panel.tsx'
@@ -57,7 +57,7 @@ export const overview = page<OverviewModel>({
       lastBackup,
       groups,
       moving,
-      events: reader.observations.newest(EVENTS_SHOWN),
+      events: latestChanges(services.recorder.events(0), EVENTS_SHOWN),
       series: Object.fromEntries(groups.map(({ gid }) => [gid, reader.metrics.of(gid)])),
     }
   },
@@ -127,8 +127,8 @@ export const overview = page<OverviewModel>({
     ),
     backup: ({ lastBackup, at }) => <BackupPanel last={lastBackup} nowMs={at} />,
     events: ({ events }) => (
-      <Panel title="Recent events" note="as seen by this dashboard">
-        {events.length === 0 ? <Empty>No events yet.</Empty> : <Events events={events} />}
+      <Panel title="Recent events" note={<a href="/timeline?from=24h">all of the last day</a>}>
+        {events.length === 0 ? <Empty>None in the last 7 days.</Empty> : <Events events={events} />}
       </Panel>
     ),
   },

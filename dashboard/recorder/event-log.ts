@@ -91,7 +91,8 @@ export class EventLog {
     const start = Math.max(from, this.nowMs() - RETENTION_MS)
     return [...this.byId.values()]
       .filter(event => event.at <= to && endOf(event) >= start)
-      .sort((one, other) => other.at - one.at)
+      .sort((one, other) => one.at - other.at)
+      .reverse()
   }
 
   tick(): void {

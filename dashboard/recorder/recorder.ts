@@ -52,7 +52,8 @@ export class Recorder {
     this.options = options
     this.store = new SampleStore(folder, nowMs())
     this.eventLog = new EventLog(folder, nowMs)
-    this.polledAt = this.store.lastAt
+    const { lastAt } = this.store
+    this.polledAt = lastAt && Math.max(lastAt, this.eventLog.between(lastAt, nowMs())[0]?.at ?? 0)
     this.sampledAt = nowMs()
     this.episodes = new Episodes(this.eventLog, this.polledAt ?? 0)
     this.changes = new Changes(this.eventLog, folder)

@@ -67,7 +67,8 @@ export function chart({ label, series, unit, time, isBinary = false, gapMs }: Ch
   })
   const lines = series.map(({ samples, tone }) => {
     const line = pathOf(samples, { left, right, top, bottom, max, from, to }, gapMs)
-    return `<path class="line ${tone}" d="${line}"/>`
+    // A sample without neighbours would have no line at all.
+    return `<path class="line ${tone}" d="${line.replace(/M[^ML]+(?=M|$)/g, '$&h-4')}"/>`
   })
   const ends =
     `<text x="${left}" y="${bottom + 18}">${escapeText(all.length === 0 ? '' : time(from))}</text>` +

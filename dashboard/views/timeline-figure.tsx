@@ -36,6 +36,7 @@ const LANES: readonly (readonly [string, readonly EventKind[]])[] = [
   ['Nodes', ['node', 'restart']],
   ['Changes', ['config', 'move', 'membership']],
   ['Backups', ['backup']],
+  ['Not recorded', ['recorder']],
 ]
 
 const latency = (value: number): string => micros(value * 1e6)

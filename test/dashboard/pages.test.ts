@@ -62,7 +62,7 @@ test('a replica that is away, a lost majority and a silent shardmaster are said'
   assert.match(textOf(await html('/groups/1')), /not reachable, last seen 2 s ago/)
   assert.match(
     textOf(await html('/')),
-    /127\.0\.1\.1:4000 does not respond: not reachable/,
+    /127\.0\.1\.1:4000 \(leader of group 1\) did not respond: not reachable/,
     'an event',
   )
   rig.cluster.statuses.delete(second)
@@ -176,13 +176,13 @@ test('an archive that hangs holds up one page once, whoever asks', async () => {
 
 test('the last events begin with what the shardmasters remember', async () => {
   const events = async () => textOf(await html('/overview/-/events'))
-  const made = /11-14 22:13:20 configuration 2: join of group 2 by admin/
+  const made = /11-14 22:13:20 Configuration 2: join of group 2 by admin/
   assert.match(await events(), made)
   await later()
-  assert.is((await events()).split('configuration 2').length, 2, 'once')
+  assert.is((await events()).split('Configuration 2').length, 2, 'once')
   rig.cluster.config = { ...rig.cluster.config, num: 3, cause: { op: 'leave', gid: 1 } }
   await later()
-  assert.match(await events(), /configuration 3: leave of group 1 .*configuration 2: join/)
+  assert.match(await events(), /Configuration 3: leave of group 1\..*Configuration 2: join/)
 })
 
 test('a new leader is an event', async () => {

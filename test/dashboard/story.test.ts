@@ -317,6 +317,7 @@ const paths = () => [
   '/keys?key=a',
   '/charts',
   '/timeline',
+  '/requests',
   '/settings',
   '/runbook',
 ]

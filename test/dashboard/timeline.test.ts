@@ -6,7 +6,7 @@ import { Changes } from '../../dashboard/recorder/changes.ts'
 import { withoutFigures } from '../../dashboard/recorder/episodes.ts'
 import { EventLog } from '../../dashboard/recorder/event-log.ts'
 import { DashboardRig, TOKEN } from '../support/dashboard-rig.ts'
-import { serving, urlsOf } from '../support/simulated-asker.ts'
+import { serving, simulated, urlsOf } from '../support/simulated-asker.ts'
 
 const test = suite('the recorder and the timeline')
 const [A, B, C] = urlsOf(1)
@@ -201,6 +201,26 @@ test('on a full disk the dashboard starts, and a user can log in and see the his
   }
   await restart(1)
   assert.match(await get('/timeline'), 'Configuration 2: join of group 2')
+})
+
+test('with 10,000 shards and a week of events the pages stay below a megabyte', async () => {
+  await rig.stop()
+  rig = new DashboardRig(simulated(10_000, 20))
+  rig.ownToken = 'own'
+  const log = new EventLog(join(rig.folder, 'history'), () => rig.nowMs)
+  for (let minute = 0; minute < 10_000; minute++) {
+    const event = { kind: 'election', level: 'note', text: '<b>new', href: null, gids: [1] }
+    log.put({ ...event, id: `${minute}`, at: rig.nowMs - 60_000 * minute })
+  }
+  await log.journal.flush(rig.nowMs)
+  await restart(1)
+  await poll(2)
+  for (const path of ['/timeline', '/charts', '/requests']) {
+    const page = await get(`${path}?from=7d`)
+    assert.ok(page.includes('7 days') && page.length < 1e6, `${path}: ${page.length} bytes`)
+    assert.not.match(page, '<b>new')
+  }
+  assert.match(await get('/timeline?from=7d'), /skip=200">Older events/)
 })
 
 test('filters that are not understood are named', async () => {

@@ -8,6 +8,7 @@ export function pagesOf(at: {
   return [
     ['overview', '/'],
     ['timeline', '/timeline?from=15m'],
+    ['requests', '/requests'],
     ['reconfigure', '/reconfigure'],
     ['plan', '/reconfigure/plan?op=leave&gid=1'],
     ['configs', '/configs'],

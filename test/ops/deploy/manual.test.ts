@@ -114,7 +114,7 @@ step('the tarball installs, and three machines serve a key', async () => {
     'prometheus',
     start(`exec ${blocks('Monitor')[0]} --web.listen-address=${prometheusAddress}`),
   )
-  await untilSeen('count(up == 1) == 10')
+  await untilSeen('count(up == 1) == 11')
   await until('both groups', async () => JSON.parse(await sh(`${CTL} config --json`)).num >= 2)
   assert.match(await sh(`curl() { command curl -fsS --retry 20 "$@"; }\n${use}`), /hello$/)
   assert.match(await sh('shardglass run homes/10.0.0.1/shardglass', 78), 'running already')
@@ -129,9 +129,10 @@ step('Prometheus scrapes everything over TLS, and spans reach the archive', asyn
   const { data } = await (await fetch(`http://${prometheusAddress}/api/v1/targets`)).json()
   assert.equal(
     data.activeTargets.map(({ scrapeUrl }) => new URL(scrapeUrl).protocol),
-    Array(10).fill('https:'),
+    Array(11).fill('https:'),
   )
   await untilSeen('shardglass_archive_stored_spans > 0')
+  await untilSeen('sum(shardglass_probe_success) == 3')
 })
 
 step("the dashboard takes a cluster's token, and reads the nodes over TLS", async () => {
