@@ -50,8 +50,8 @@ inhibit_rules:
   - source_matchers: ['alertname =~ "ShardglassFsyncSlow"']
     target_matchers: ['alertname =~ "ShardglassPeerSlow|ShardglassSlowRequests"']
     equal: [cluster]
-  # Spans cannot be stored while the archive is down.
-  - source_matchers: ['alertname =~ "ShardglassArchiveDown"']
+  # Spans cannot be stored while the archive is down or full.
+  - source_matchers: ['alertname =~ "ShardglassArchiveDown|ShardglassArchiveFull"']
     target_matchers: ['alertname =~ "ShardglassSpansLost|ShardglassArchiveSilent"']
     equal: [cluster]
   # A corrupt replica stops, and rejoins as a learner.

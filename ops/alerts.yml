@@ -689,6 +689,18 @@ groups:
           action: "Start it again before the nodes have to drop spans; clients are not affected."
           panel: "runtime-and-tracing: Span export queue"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassarchivedown"
+      - alert: ShardglassArchiveFull
+        expr: |
+          shardglass_archive_is_full == 1
+        for: 60s
+        labels:
+          severity: warning
+        annotations:
+          summary: "The disk of the trace archive is full, so it refuses all spans"
+          description: "Client requests are not affected. Nodes queue spans up to a limit and then drop them."
+          action: "Free or add space there."
+          panel: "runtime-and-tracing: Archive full"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglassarchivefull"
       - alert: ShardglassArchiveSilent
         expr: |
           sum by (cluster) (rate(shardglass_archive_spans_total{result="stored"}[5m])) == 0 and sum by (cluster) (rate(shardglass_paxos_instances_total[5m])) > 0

@@ -206,6 +206,20 @@ export const TRACE_ALERTS: readonly Alert[] = [
     panel: ['runtime-and-tracing', 'Span export queue'],
   },
   {
+    name: 'ShardglassArchiveFull',
+    expr: 'shardglass_archive_is_full == 1',
+    forSeconds: 60,
+    findingSeconds: 0,
+    kind: 'telemetry',
+    severity: 'warning',
+    summary: 'The disk of the trace archive is full, so it refuses all spans',
+    description:
+      'Client requests are not affected. Nodes queue spans up to a limit and then drop them.',
+    action: 'Free or add space there.',
+    page: '/traces',
+    panel: ['runtime-and-tracing', 'Archive full'],
+  },
+  {
     name: 'ShardglassArchiveSilent',
     expr: 'sum by (cluster) (rate(shardglass_archive_spans_total{result="stored"}[5m])) == 0 and sum by (cluster) (rate(shardglass_paxos_instances_total[5m])) > 0',
     forSeconds: 120,

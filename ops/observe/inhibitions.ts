@@ -120,8 +120,8 @@ export const CAUSES: readonly Inhibition[] = [
     equal: CLUSTER,
   },
   {
-    why: 'Spans cannot be stored while the archive is down.',
-    causes: ['ShardglassArchiveDown'],
+    why: 'Spans cannot be stored while the archive is down or full.',
+    causes: ['ShardglassArchiveDown', 'ShardglassArchiveFull'],
     effects: ['ShardglassSpansLost', 'ShardglassArchiveSilent'],
     equal: CLUSTER,
   },

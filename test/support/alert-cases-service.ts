@@ -12,6 +12,19 @@ function requests(right: string, wrong: string, code = 'timeout'): Record<string
 
 export const SERVICE_CASES: readonly AlertCase[] = [
   {
+    alert: 'ShardglassArchiveFull',
+    fires: {
+      what: 'it stays full',
+      series: { [of('archive_is_full', { role: 'archive', group: 0 })]: '1x30' },
+      at: '2m',
+    },
+    spares: {
+      what: 'space was freed',
+      series: { [of('archive_is_full', { role: 'archive', group: 0 })]: '1x5 0x30' },
+      at: '2m',
+    },
+  },
+  {
     alert: 'ShardglassNotRecording',
     fires: {
       what: 'it has no token',

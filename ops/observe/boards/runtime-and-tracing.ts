@@ -372,6 +372,7 @@ const retention: readonly Panel[] = [
   {
     kind: 'lines',
     title: 'Archive full',
+    alerts: ['ShardglassArchiveFull'],
     description: '1 while the archive rejects spans because its disk is full.',
     unit: 'count',
     width: 8,

@@ -60,7 +60,7 @@ function hurried(rules: string): string {
     .replace(/ for: \d+s/g, ' for: 2s')
     .replace(/ interval: \d+s/g, ' interval: 2s')
     .replace(/\[5m\]|(?<=direction="in"})\[1m\]/g, '[15s]')
-    .replace(/(handoff_oldest_age_seconds\)) > 60/, '$1 > 3')
+    .replace(/(handoff_\w+_age_seconds[^)]*\) [<>]) 20/g, '$1 3')
   assert.is.not(changed, rules)
   return changed
 }
