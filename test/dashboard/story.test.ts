@@ -269,6 +269,16 @@ test('group 1 leaves after its name was typed, and is then safe to stop', async 
   await sees(/group 1 has left and no longer holds any shards: it is safe to stop/i, 30_000)
 })
 
+test('a shard is opened by its number, and its pin planned, with the keyboard', async () => {
+  await page.goto(`${site.url}/shards`)
+  await tabTo(page, '[name=shard]')
+  await page.keyboard.type('5')
+  await Promise.all([page.waitForURL(/shard=5$/), page.keyboard.press('Enter')])
+  await tabTo(page, 'a:text("Pin it")')
+  await Promise.all([page.waitForURL(/plan/), page.keyboard.press('Enter')])
+  assert.match(await page.innerText('h1'), /shard 5 .* and pin/)
+})
+
 test('the whole change of a shard by keyboard alone', async () => {
   await page.goto(`${site.url}/`)
   await page.keyboard.press('Tab')
