@@ -17,27 +17,29 @@ const PUTS = 500
 const WINDOW_MS = 10_000
 
 export function measureTraffic(groups: number, shardCount: number) {
-  return Scenario.play({ groups, shardCount, shardmasters: 3 }, async scenario => {
-    const rest = () => scenario.tasks.sleep(WINDOW_MS)
+  return Scenario.play({ groups, shardCount, shardmasters: 3 }, measure, { startsLate: true })
+}
+
+async function measure(scenario: Scenario) {
+  const rest = () => scenario.tasks.sleep(WINDOW_MS)
+  await rest()
+  const idle = await trafficOf(scenario, rest, WINDOW_MS / 1000, new Map())
+
+  const move = async () => {
+    await scenario.change({ op: 'move', shard: scenario.shardOf(2), gid: 1 })
     await rest()
-    const idle = await trafficOf(scenario, rest, WINDOW_MS / 1000, new Map())
+  }
+  const configuration = await trafficOf(scenario, move, 1, idle)
 
-    const move = async () => {
-      await scenario.change({ op: 'move', shard: scenario.shardOf(2), gid: 1 })
-      await rest()
+  const key = scenario.keyOf(1, 'key')
+  const write = async (count: number) => {
+    for (let left = count; left > 0; left--) {
+      if ((await scenario.put(key, VALUE))?.type !== 'ok') throw new Error('a put failed')
     }
-    const configuration = await trafficOf(scenario, move, 1, idle)
-
-    const key = scenario.keyOf(1, 'key')
-    const write = async (count: number) => {
-      for (let left = count; left > 0; left--) {
-        if ((await scenario.put(key, VALUE))?.type !== 'ok') throw new Error('a put failed')
-      }
-    }
-    await write(1) // finds the leader
-    const put = await trafficOf(scenario, () => write(PUTS), PUTS, idle)
-    return { put, idle, configuration }
-  })
+  }
+  await write(1) // finds the leader
+  const put = await trafficOf(scenario, () => write(PUTS), PUTS, idle)
+  return { put, idle, configuration }
 }
 
 async function trafficOf(

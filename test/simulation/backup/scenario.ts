@@ -43,19 +43,22 @@ export class Scenario {
     this.clerk = this.newClerk([])
   }
 
-  /** Runs the script once all groups have joined. */
+  /** Runs the script once all groups have joined. `startsLate`: each then skips the configurations before its join. */
   static play<T>(
     options: Partial<ClusterOptions>,
     script: (scenario: Scenario) => Promise<T>,
+    { startsLate = false } = {},
   ): Promise<T> {
     const scenario = new Scenario(options)
-    return scenario.tasks.run(scenario.joinAll().then(() => script(scenario)))
+    return scenario.tasks.run(scenario.joinAll(startsLate).then(() => script(scenario)))
   }
 
-  private async joinAll(): Promise<void> {
-    this.cluster.startAll()
+  private async joinAll(startsLate: boolean): Promise<void> {
+    const { masters, nodes, kv } = this.cluster
+    for (const node of startsLate ? masters : nodes) node.start()
     for (const gid of this.gids)
       await this.change({ op: 'join', gid, servers: this.cluster.servers(gid) })
+    if (startsLate) for (const node of kv.values()) node.start()
     await this.settled()
     await this.tasks.sleep(1_000)
   }
