@@ -15,7 +15,7 @@ const loop: readonly Panel[] = [
     description: 'Share of time that the event loop was busy. Near 1 everything waits for it.',
     unit: 'ratio',
     width: 8,
-    page: '/charts',
+    page: '/nodes',
     alerts: ['ShardglassEventLoopSaturated'],
     warnFrom: 0.8,
     badFrom: 0.95,
@@ -27,7 +27,7 @@ const loop: readonly Panel[] = [
     description: 'p99 delay before a callback runs. Peers can mistake long pauses for a failure.',
     unit: 'seconds',
     width: 8,
-    page: '/charts',
+    page: '/nodes',
     alerts: ['ShardglassEventLoopSaturated', 'ShardglassProcessorStarved'],
     badFrom: 0.5,
     queries: [{ expr: quantileOf(0.99, 'event_loop_lag_seconds', { by: BY_WHO }), legend: WHO }],
@@ -38,7 +38,7 @@ const loop: readonly Panel[] = [
     description: 'Share of time spent inside the core. The rest is disk, network and HTTP.',
     unit: 'ratio',
     width: 8,
-    page: '/charts',
+    page: '/nodes',
     queries: [{ expr: sumBy(BY_WHO, rateOf('host_step_seconds_total')), legend: WHO }],
   },
   {
@@ -47,7 +47,7 @@ const loop: readonly Panel[] = [
     description: 'A step processes all inputs from one event loop iteration. Grows under load.',
     unit: 'count',
     width: 8,
-    page: '/charts',
+    page: '/nodes',
     queries: [
       {
         expr: `${sumBy(BY_WHO, rateOf('host_inputs_total'))} / ${sumBy(BY_WHO, rateOf('host_steps_total'))}`,
@@ -61,7 +61,7 @@ const loop: readonly Panel[] = [
     description: 'Requests of clients and peers that the replica has not replied to yet.',
     unit: 'count',
     width: 8,
-    page: '/charts',
+    page: '/nodes',
     alerts: ['ShardglassOverloaded'],
     queries: [{ expr: chosen('host_waiting_requests'), legend: WHO }],
   },
@@ -71,7 +71,7 @@ const loop: readonly Panel[] = [
     description: 'Seconds of CPU per second, all threads of the process.',
     unit: 'ratio',
     width: 8,
-    page: '/charts',
+    page: '/nodes',
     queries: [{ expr: rateOf('process_cpu_seconds_total'), legend: WHO }],
   },
   {
@@ -80,7 +80,7 @@ const loop: readonly Panel[] = [
     description: 'Resident memory of the process, and JavaScript heap in use.',
     unit: 'bytes',
     width: 8,
-    page: '/charts',
+    page: '/nodes',
     queries: [
       { expr: chosen('process_resident_memory_bytes'), legend: `${WHO} resident` },
       { expr: chosen('nodejs_heap_size_used_bytes'), legend: `${WHO} heap` },
@@ -92,7 +92,7 @@ const loop: readonly Panel[] = [
     description: 'Share of time spent in garbage collection, by kind.',
     unit: 'ratio',
     width: 8,
-    page: '/charts',
+    page: '/nodes',
     queries: [
       {
         expr: sumBy('role, kind', rateOf('nodejs_gc_duration_seconds_sum')),
@@ -106,7 +106,7 @@ const loop: readonly Panel[] = [
     description: 'File descriptors in use, as a share of the limit.',
     unit: 'ratio',
     width: 8,
-    page: '/charts',
+    page: '/nodes',
     alerts: ['ShardglassFileDescriptors'],
     badFrom: 0.8,
     queries: [
@@ -119,7 +119,7 @@ const loop: readonly Panel[] = [
     description: 'Process uptime. A drop indicates a restart.',
     unit: 'age',
     width: 12,
-    page: '/charts',
+    page: '/nodes',
     alerts: ['ShardglassRestarting'],
     queries: [{ expr: `time() - ${chosen('process_start_time_seconds')}`, legend: WHO }],
   },
@@ -129,7 +129,7 @@ const loop: readonly Panel[] = [
     description: 'Names in log lines, ids, and the incarnation of the data directory.',
     unit: 'state',
     width: 12,
-    page: '/charts',
+    page: '/nodes',
     queries: [
       { expr: `max by (name, kind, gid, id, incarnation) (${chosen('node_info')})`, legend: '' },
     ],
@@ -140,7 +140,7 @@ const loop: readonly Panel[] = [
     description: 'Time until the TLS certificate in use, and its CA, expire.',
     unit: 'age',
     width: 24,
-    page: '/charts',
+    page: '/nodes',
     alerts: ['ShardglassCertificateExpiring'],
     queries: [
       {
@@ -354,13 +354,13 @@ const retention: readonly Panel[] = [
     title: 'How far back traces reach',
     description:
       'Rare, failed and slow spans last the whole retention period; the others until space runs out.',
-    unit: 'seconds',
+    unit: 'age',
     width: 8,
     page: '/traces',
     queries: [{ expr: inCluster('archive_class_reach_seconds'), legend: '{{class}}' }],
   },
   {
-    kind: 'lines',
+    kind: 'stacked',
     title: 'Archive size by class',
     description:
       'Overflow is what a flood of rare, failed or slow spans brought beyond their allowance.',
@@ -370,11 +370,15 @@ const retention: readonly Panel[] = [
     queries: [{ expr: inCluster('archive_class_bytes'), legend: '{{class}}' }],
   },
   {
-    kind: 'lines',
+    kind: 'states',
     title: 'Archive full',
     alerts: ['ShardglassArchiveFull'],
-    description: '1 while the archive rejects spans because its disk is full.',
-    unit: 'count',
+    description: 'While its disk is full, the archive rejects spans.',
+    unit: 'state',
+    words: [
+      [0, 'ok', 'green'],
+      [1, 'full', 'red'],
+    ],
     width: 8,
     page: '/traces',
     queries: [{ expr: inCluster('archive_is_full'), legend: 'full' }],
