@@ -27,6 +27,14 @@ export const LISTED: Readonly<Record<Tier, readonly string[]>> = {
     '/real-job.test',
     '/ops/idle.test',
     '/deploy/manual.test',
+    // Drills of about a minute or more. CI has a shorter test of each subject.
+    '/releases/upgrade.test',
+    '/recovery/stuck-release.test',
+    '/tls/migration.test',
+    '/ops/bad-disks.test',
+    '/ops/lost-disks.test',
+    '/ops/new-machines.test',
+    '/ops/recover-shardmasters.test',
     '/simulation/', // .ci/run simulates 120 seeds itself
   ],
 }
