@@ -8,6 +8,7 @@ import { Random } from '../history/random.ts'
 import { findAnomalyWithScans } from '../history/scans.ts'
 import { audit, keepAccounts } from './accounts.ts'
 import { Arena } from './arena.ts'
+import { finalAudit } from './audit.ts'
 import { Backups } from './backups.ts'
 import { keepBallast } from './ballast.ts'
 import { ChaosCluster } from './cluster.ts'
@@ -45,7 +46,7 @@ export async function chaosRun(options: RunOptions): Promise<RunResult> {
   const layout = fault.layout ?? {}
   let cluster: ChaosCluster | null = null
   try {
-    cluster = await ChaosCluster.start({ room, layout, sizes, joining: [1] })
+    cluster = await ChaosCluster.start({ room, layout, sizes, joining: [1], hasArchive: true })
     const result = await runOn(cluster, options)
     return isGood(result) ? result : withLogs(result, cluster)
   } catch (error) {
@@ -95,12 +96,15 @@ async function runOn(cluster: ChaosCluster, options: RunOptions): Promise<RunRes
   for (const clients of [workload, editors]) await clients.stop().catch(fail)
   if (failure === null) await impatient.check(cluster.clerk(SERVICE_MS_MAX)).catch(fail)
   await backups?.finish().catch(fail)
+  const audited = failure === null ? await finalAudit(cluster).catch(fail) : undefined
+  if (audited?.violations.length) fail(`audit: ${JSON.stringify(audited.violations)}`)
   const transactions = editors.history.filter(({ outcome }) => outcome === 'done').length
   const checked = {
     transactions,
     scans: editors.scans.length,
     audits: audits ?? 0,
     watched: editors.watched,
+    ...(audited && { auditChecks: audited.checks }),
     ...(backups && { backups: backups.taken.length }),
   }
   const counts = {

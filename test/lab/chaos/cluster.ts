@@ -7,13 +7,16 @@ import { join } from 'node:path'
 import { freePorts } from '../../../ops/local/ports.ts'
 import { type NodeView, nodeViews } from '../../../ops/views/cluster-view.ts'
 import { Clerk, ShardmasterClient } from '../../../server/client/clerk.ts'
+import { Child } from '../../support/rig/child.ts'
 import {
+  archiveFlags,
   type NodeAddress,
   nodeFlags,
   nodeName,
   nodesOf,
   writeCredentials,
 } from '../../support/rig/topology.ts'
+import { commandOf } from '../launcher.ts'
 import { eventually } from './command.ts'
 import { Disk } from './disk.ts'
 import type { Room } from './isolation.ts'
@@ -36,6 +39,8 @@ export type ClusterPlan = {
   readonly sizes: readonly number[]
   /** Groups that join by themselves. */
   readonly joining: readonly number[]
+  /** It runs beside the clients, and is spared all faults. */
+  readonly hasArchive?: boolean
 }
 
 const PORT = 4101
@@ -50,6 +55,9 @@ export class ChaosCluster {
   /** Processes that ended and were not meant to. */
   readonly endings: Ending[] = []
   network: Network | null = null
+  /** Empty without an archive. */
+  archiveUrl = ''
+  private readonly archive = new Child('archive')
   private readonly folder: string
   private newcomers = 0
   private readonly clients: { close(): Promise<void> }[] = []
@@ -164,7 +172,7 @@ export class ChaosCluster {
 
   async stop(): Promise<void> {
     await Promise.all(this.clients.map(client => client.close()))
-    await Promise.all(this.members.map(member => member.kill()))
+    await Promise.all([...this.members, this.archive].map(child => child.kill()))
     for (const door of this.doors.values()) door.close()
     for (const { fields } of this.members) await fields.disk?.unmount()
     await this.network?.remove()
@@ -191,7 +199,7 @@ export class ChaosCluster {
     return { host, folder, join: others.map(({ url }) => url) }
   }
 
-  private async plan({ room, layout, sizes, joining }: ClusterPlan): Promise<void> {
+  private async plan({ room, layout, sizes, joining, hasArchive }: ClusterPlan): Promise<void> {
     mkdirSync(this.folder, { recursive: true })
     const places = nodesOf(sizes)
     const names = places.map(({ name }) => name)
@@ -204,9 +212,19 @@ export class ChaosCluster {
       nodes.push({ ...id, listen: `${host}:${port}`, url })
     }
     const common = this.commonFlags(new Set(nodes.map(({ url }) => new URL(url).hostname)))
+    if (hasArchive) common.push('--archive', await this.startArchive())
     for (const node of nodes) {
       await this.add({ ...node, args: [...nodeFlags(node, nodes, joining), ...common] }, layout)
     }
+  }
+
+  private async startArchive(): Promise<string> {
+    const host = this.network === null ? '127.0.0.1' : hubAddress
+    const [port] = await freePorts(1, { host })
+    const listen = `${host}:${port}`
+    this.archive.run([...commandOf('ops/start-archive.js'), ...archiveFlags(this.folder, listen)])
+    this.archiveUrl = `http://${listen}`
+    return this.archiveUrl
   }
 
   private async add(
@@ -240,7 +258,7 @@ export class ChaosCluster {
     return `http://${host}:${port}`
   }
 
-  private commonFlags(hosts: ReadonlySet<string>): readonly string[] {
+  private commonFlags(hosts: ReadonlySet<string>): string[] {
     const peerToken = randomBytes(32).toString('hex')
     const flags = writeCredentials(this.folder, { name: 'chaos', token: this.token, peerToken })
     return [...flags, '--join-hosts', [...hosts].join(',')]

@@ -2,7 +2,9 @@
 // pieces, by several processes at once, and added up.
 
 import { appendFileSync, existsSync, readFileSync } from 'node:fs'
+import type { AuditReport } from '../../../ops/audit/report.ts'
 import { columns } from '../../../ops/views/cluster-view.ts'
+import { auditText } from './audit.ts'
 
 export type RunResult = {
   readonly fault: string
@@ -25,6 +27,8 @@ export type RunResult = {
   readonly notApplied?: number
   /** Cuts of backups that were checked. */
   readonly backups?: number
+  /** Of the product's audit; missing if the run broke before. */
+  readonly auditChecks?: AuditReport['checks']
   /** Lists and counts that were checked. */
   readonly scans?: number
   /** Rounds of the fault, processes killed, configurations, shards that changed their group. */
@@ -57,7 +61,7 @@ export function isGood({ verdict }: RunResult): boolean {
   return verdict === 'linearizable'
 }
 
-/** One run in a line. */
+/** One run in a line, and its audit in another. */
 export function lineOf(result: RunResult): string {
   const { fault, seed, seconds, verdict, operations, open, faults, kills, moves } = result
   const { longestGapMs, fullServiceMs, detail, transactions = 0 } = result
@@ -66,7 +70,8 @@ export function lineOf(result: RunResult): string {
   const clients = `${operations} operations (${open} open), ${transactions} transactions`
   const waits = `no answer for ${longestGapMs} ms at most, all served ${fullServiceMs} ms after`
   const words = `${fault}, seed ${seed}, ${seconds} s: ${clients}, ${result.notApplied ?? 0} writes not applied, ${did}, ${waits}: ${verdict}`
-  return detail === '' ? words : `${words}: ${detail}`
+  const audit = result.auditChecks === undefined ? '' : `\n  ${auditText(result.auditChecks)}`
+  return (detail === '' ? words : `${words}: ${detail}`) + audit
 }
 
 const SUMMED = [
@@ -103,7 +108,8 @@ export function reportOf(results: readonly RunResult[]): string {
   })
   const head = ['FAULT', 'RUNS', ...SUMMED.map(field => field.toUpperCase())]
   const more = ['VIOLATIONS', 'UNDECIDED', 'GAP MS', 'SERVICE MS']
-  return columns([[...head, ...more], ...rows]) + electionsOf(results)
+  const audit = auditText(results.flatMap(run => run.auditChecks ?? []))
+  return `${columns([[...head, ...more], ...rows])}\n${audit}${electionsOf(results)}`
 }
 
 function electionsOf(results: readonly RunResult[]): string {
