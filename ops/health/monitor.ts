@@ -21,6 +21,8 @@ export class HealthMonitor {
   )
   private readonly reader = new SnapshotReader(this.conditions.engine.metrics)
   private results = new Map<string, Vector>()
+  /** By URL, as of the last scrape. */
+  private names = new Map<string, string>()
   private gaps: readonly Finding[] = []
 
   /** Whether a condition is about to become a finding. */
@@ -34,7 +36,7 @@ export class HealthMonitor {
     this.results = new Map(this.queries.map(([name, query]) => [name, query(snapshot)]))
     const round: Round = {
       at,
-      targets: targets.map(withOwnName),
+      targets: this.named(targets),
       facts: fact => this.results.get(fact) ?? [],
     }
     const { findings, suspect } = diagnose(this.conditions.update(snapshot), round)
@@ -63,14 +65,23 @@ export class HealthMonitor {
     ])
     return Object.fromEntries(figures.filter(([, series]) => series !== undefined))
   }
+
+  /** A node that is known only by its address tells its name, and keeps it while it is down. */
+  private named(targets: readonly Scraped[]): readonly Scraped[] {
+    const named = targets.map(one => ({
+      ...one,
+      name: ownNameOf(one) ?? this.names.get(one.url) ?? one.name,
+    }))
+    this.names = new Map(named.map(({ url, name }) => [url, name]))
+    return named
+  }
 }
 
-/** A node that is known only by its address tells its name while it responds. */
-function withOwnName(target: Scraped): Scraped {
+function ownNameOf(target: Scraped): string | null {
   const { url, name: host, gid, replica } = target
-  if (target.type !== 'up' || !URL.canParse(url) || new URL(url).host !== host) return target
+  if (target.type !== 'up' || !URL.canParse(url) || new URL(url).host !== host) return null
   const name = /^shardglass_node_info\{.*\bname="([^"]+)"/m.exec(target.text)?.[1]
-  return name === undefined ? target : { ...target, name: `${name} (${gid}/${replica}, ${host})` }
+  return name === undefined ? null : `${name} (${gid}/${replica}, ${host})`
 }
 
 /** The rules take a process that rejects our token for one that is down. */

@@ -214,6 +214,7 @@ export const REPLICA_ALERTS: readonly Alert[] = [
       '{{ $labels.role }} {{ $labels.group }}-{{ $labels.peer }} has a p99 accept latency of {{ $value | humanizeDuration }}',
     description:
       'Writes are slow whenever the quorum depends on it. The histogram ends at 409.6 ms, so that value is a lower bound.',
+    skipsProbation: true,
     action: 'Check its disk and its network.',
     panel: ['paxos', 'Accept latency by acceptor'],
   },

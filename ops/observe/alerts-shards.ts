@@ -53,7 +53,7 @@ export const SHARD_ALERTS: readonly Alert[] = [
     // A follower that is behind may still see a finished handoff.
     expr: `max by (cluster, group) (shardglass_handoff_oldest_age_seconds unless shardglass_paxos_is_leader == 0) > ${STUCK_SECONDS} ${UNLESS_ARRIVING}`,
     forSeconds: 40,
-    findingSeconds: 2,
+    findingSeconds: 0,
     kind: 'fault',
     severity: 'critical',
     summary:

@@ -279,6 +279,8 @@ test('a node is called by its own name, and failed requests are one symptom', ()
   })
   assert.equal(findings[0].text, 'Group 1: the disk is full on anna (1/1, 127.0.1.2:4000).')
   assert.deepEqual(names(findings[0].symptoms), ['ErrorBudgetBurnsFast'])
+  it.kill('127.0.1.2')
+  assert.match(it.scrape().headline, /^Group 1: anna \(1\/1, .*\) does not respond/)
 })
 
 test('shardmasters without any group are not good', () => {
