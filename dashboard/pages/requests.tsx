@@ -127,7 +127,7 @@ async function search(
     isPartial && 'The search ran out of time, so there may be more: choose a shorter range.',
   ]
   const events = services.recorder.events(range.from)
-  // A call's failed attempts can fill the page, and leave out the one that succeeded.
+  // A call's failed attempts can fill the page, and leave out its last and longest one.
   const starts = requests
     .filter(({ status }) => status === 'error')
     .map(({ startMicros }) => Math.round(startMicros / 1000))
@@ -138,7 +138,7 @@ async function search(
   const served =
     starts.length === 0
       ? null
-      : await archive.slowRequests({ ...subject, ...window, only: 'slow', limit: LIMIT })
+      : await archive.slowRequests({ ...subject, ...window, order: 'slowest', limit: LIMIT })
   const sources = { archive, nodes, owners: config?.shards, events, keyHash }
   const rows = await rowsOf(
     requests,
