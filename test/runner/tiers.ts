@@ -17,6 +17,7 @@ export const LISTED: Readonly<Record<Tier, readonly string[]>> = {
   extended: [
     '/chaos/',
     '/course-real/',
+    '/incidents/long-',
     '/versions/',
     '/client/runtimes.test',
     '/compare/',

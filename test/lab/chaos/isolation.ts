@@ -29,14 +29,18 @@ export function noRoomReason(): string | null {
 
 /**
  * Runs `main` in a room of its own where there can be one, else where it is. Returns the exit code.
+ * `hasOwnNetwork: false` keeps the machine's network, so that a browser can reach what runs inside.
  */
-export async function inRoom(main: (room: Room) => Promise<number>): Promise<number> {
+export async function inRoom(
+  main: (room: Room) => Promise<number>,
+  { hasOwnNetwork = true } = {},
+): Promise<number> {
   const home = process.env[HOME]
-  if (home !== undefined) return main(await enter(home))
+  if (home !== undefined) return main(await enter(home, hasOwnNetwork))
   sweep()
   const folder = mkdtempSync(join(tmpdir(), `${PREFIX}${process.pid}-`))
   try {
-    if (noRoomReason() === null) return await startInside(folder)
+    if (noRoomReason() === null) return await startInside(folder, hasOwnNetwork)
     return await main({ folder, id: String(process.pid), isOwn: false })
   } finally {
     rmSync(folder, { recursive: true, force: true })
@@ -44,8 +48,9 @@ export async function inRoom(main: (room: Room) => Promise<number>): Promise<num
   }
 }
 
-function startInside(folder: string): Promise<number> {
-  const flags = ['--net', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc']
+function startInside(folder: string, hasOwnNetwork: boolean): Promise<number> {
+  const flags = ['--mount', '--pid', '--fork', '--kill-child', '--mount-proc']
+  if (hasOwnNetwork) flags.push('--net')
   const self = [process.execPath, ...process.execArgv, ...process.argv.slice(1)]
   const child = spawn('unshare', [...flags, ...self], {
     env: { ...process.env, [HOME]: folder },
@@ -59,13 +64,15 @@ function startInside(folder: string): Promise<number> {
   })
 }
 
-async function enter(folder: string): Promise<Room> {
+async function enter(folder: string, hasOwnNetwork: boolean): Promise<Room> {
   const end = (): void => process.exit(130)
   process.stdin.on('end', end).on('error', end).resume()
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, end)
-  await command('ip', ['link', 'set', 'dev', 'lo', 'up'])
-  mkdirSync('/run/netns', { recursive: true })
-  await command('mount', ['-t', 'tmpfs', 'none', '/run/netns'])
+  if (hasOwnNetwork) {
+    await command('ip', ['link', 'set', 'dev', 'lo', 'up'])
+    mkdirSync('/run/netns', { recursive: true })
+    await command('mount', ['-t', 'tmpfs', 'none', '/run/netns'])
+  }
   const id = folder.slice(folder.lastIndexOf(PREFIX) + PREFIX.length).split('-')[0] ?? '0'
   return { folder, id, isOwn: true }
 }
