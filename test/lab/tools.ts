@@ -59,6 +59,12 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
     '[--folder DIR] [--mb 50]',
   ],
   found: ['run-found.ts', 'measure how soon a diverged replica is detected', '[--megabytes 100]'],
+  incident: ['incidents/run-incident.ts', 'cause an incident, and time its diagnosis'],
+  healthy: ['incidents/run-healthy.ts', 'run all examples and report any finding or alert'],
+  'observe-cost': [
+    'compare/run-observe-cost.ts',
+    'what recording, probing, hot keys and the audit cost puts',
+  ],
   'observe-check': [
     'run-observe-check.ts',
     'check the alerts against a real Prometheus and Alertmanager',

@@ -28,6 +28,8 @@ export type ShardglassPlan = {
   readonly env: Readonly<Record<string, string>>
   /** Checkout whose build is run; absent: this one. */
   readonly root?: string
+  /** Also runs the dashboard, with nobody logged in. */
+  readonly hasDashboard?: boolean
 }
 
 const SHARDMASTERS = 3
@@ -42,7 +44,8 @@ export class Shardglass implements System {
   private readonly members: Member[] = []
   private readonly connections = new Connections({ perNode: 1 })
   private readonly folder: string
-  private archive: Program | null = null
+  /** The archive, then the dashboard if there is one. */
+  readonly services: Program[] = []
   private scraper: NodeJS.Timeout | null = null
   private isSeen = true
 
@@ -67,8 +70,7 @@ export class Shardglass implements System {
 
   /** Shardmasters, which are idle, and the archive are counted all the same. */
   get pids(): readonly number[] {
-    const archive = this.archive === null ? [] : [this.archive.pid]
-    return [...this.members.map(({ pid }) => pid), ...archive]
+    return [...this.members, ...this.services].map(({ pid }) => pid)
   }
 
   get clientUrls(): readonly string[] {
@@ -147,7 +149,7 @@ export class Shardglass implements System {
     if (this.scraper !== null) clearInterval(this.scraper)
     await this.connections.close()
     const stops = this.members.map(member => ({ stop: () => member.kill() }))
-    await removed(this.archive === null ? stops : [...stops, this.archive], this.folder)
+    await removed([...stops, ...this.services], this.folder)
   }
 
   /** Reads the metrics of every node that runs; says how many gave them. None is asked while unseen. */
@@ -163,7 +165,8 @@ export class Shardglass implements System {
     return answers.filter(answer => answer.type === 'answer' && answer.status === 200).length
   }
 
-  private async lay({ replicas, groups = 1, shards, env, root }: ShardglassPlan): Promise<void> {
+  private async lay(plan: ShardglassPlan): Promise<void> {
+    const { replicas, groups = 1, shards, env, root } = plan
     const ids = nodesOf([SHARDMASTERS, ...Array.from({ length: groups }, () => replicas)])
     const hosts = (await freePorts(ids.length + 1)).map(port => `127.0.0.1:${port}`)
     const nodes = ids.map((id, at) => ({
@@ -178,7 +181,7 @@ export class Shardglass implements System {
       ...['--archive', `http://${archive}`],
     ]
     const [program, ...command] = commandOf('ops/start-archive.js', root)
-    this.archive = new Program(program, [...command, ...archiveFlags(this.folder, archive)])
+    this.services.push(new Program(program, [...command, ...archiveFlags(this.folder, archive)]))
     for (const node of nodes) {
       const folder = join(this.folder, node.name)
       const own = node.gid === 0 ? ['--shards', String(shards)] : []
@@ -186,6 +189,19 @@ export class Shardglass implements System {
       const fields = { ...node, folder, args, env, disk: null, prefix: [] }
       this.members.push(new Member({ ...fields, ...(root && { root }) }, () => undefined))
     }
+    if (plan.hasDashboard) await this.startDashboard(`http://${archive}`, root)
+  }
+
+  private async startDashboard(archive: string, root?: string): Promise<void> {
+    const [port] = await freePorts(1)
+    const [program, ...command] = commandOf('dashboard/start.js', root)
+    const flags = [
+      ...['--listen', `127.0.0.1:${port}`, '--data', join(this.folder, 'dashboard')],
+      ...['--tokens-file', join(this.folder, 'tokens.json')],
+      ...['--peer-token-file', join(this.folder, 'peer.token')],
+      ...['--shardmasters', this.clientUrls.join(), '--archive', archive],
+    ]
+    this.services.push(new Program(program, [...command, ...flags]))
   }
 }
 
