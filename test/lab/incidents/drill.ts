@@ -145,8 +145,9 @@ class Steps {
 
   /** One fault makes one finding: whatever else it brings about is folded under that. */
   private isDiagnosis({ findings }: Verdict, fault: Fault): boolean {
-    const { symptom } = this.incident
-    if (causesOf({ findings }).length !== 1 || !this.isCause(findings[0], fault)) return false
+    const { symptom, gap } = this.incident
+    const causes = causesOf({ findings }).filter(({ condition }) => condition !== gap)
+    if (causes.length !== 1 || !this.isCause(findings[0], fault)) return false
     return !symptom || findings[0].symptoms.some(({ condition }) => condition === symptom)
   }
 

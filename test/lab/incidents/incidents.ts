@@ -26,6 +26,8 @@ export type Incident = {
   readonly remedy: RegExp
   /** A condition that must appear folded under it. */
   readonly symptom?: string
+  /** Missing data that may be reported after it. */
+  readonly gap?: string
   readonly needs?: readonly Need[]
   readonly layout?: Layout
   /** Resolves as soon as the incident is measurable. */
@@ -100,6 +102,7 @@ export const INCIDENTS: Readonly<Record<string, Incident>> = {
     condition: 'ShardglassQuorumLost',
     remedy: /start/i,
     symptom: 'ShardglassReplicaDown',
+    gap: 'NoGroups', // shardctl is given the shardmasters' addresses only
     layout: { shardmasters: 3, groups: [1] },
     cause: site => kill(site, site.group(0), /shardmasters are down/i),
   },
