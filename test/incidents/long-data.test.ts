@@ -1,8 +1,8 @@
 // Trouble with disks, keys and moves.
 
-import { testIncidents } from './suite.ts'
+import { incidentSuite } from './suite.ts'
 
-testIncidents([
+const test = incidentSuite([
   'slow-disk',
   'full-disk',
   'corrupt-replica',
@@ -10,3 +10,5 @@ testIncidents([
   'contended-key',
   'stuck-move',
 ])
+
+test.run()

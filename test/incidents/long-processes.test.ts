@@ -1,11 +1,13 @@
 // Processes that die or freeze.
 
-import { testIncidents } from './suite.ts'
+import { incidentSuite } from './suite.ts'
 
-testIncidents([
+const test = incidentSuite([
   'leader-killed',
   'follower-frozen',
   'archive-down',
   'shardmasters-down',
   'group-dead',
 ])
+
+test.run()

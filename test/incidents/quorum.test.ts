@@ -1,5 +1,7 @@
 // The incident whose diagnosis depends on no rate or duration, so that it suits a busy CI machine.
 
-import { testIncidents } from './suite.ts'
+import { incidentSuite } from './suite.ts'
 
-testIncidents(['majority-lost'])
+const test = incidentSuite(['majority-lost'])
+
+test.run()

@@ -7,7 +7,7 @@ import { chaosProgram } from '../support/chaos-program.ts'
 
 const UNTIMED = ['--within', 'Infinity', '--timeout', '180']
 
-export function testIncidents(names: readonly string[]): void {
+export function incidentSuite(names: readonly string[]) {
   const test = suite('incidents')
   for (const name of names) {
     test(`${name}: cause and remedy come first, and stay on the timeline`, async () => {
@@ -15,5 +15,5 @@ export function testIncidents(names: readonly string[]): void {
       if (output !== null) assert.match(output, new RegExp(`^${name} .* ok$`, 'm'))
     })
   }
-  test.run()
+  return test
 }
