@@ -1,6 +1,7 @@
 // Looks for false alarms: the local cluster runs all of docs/examples beside a real Prometheus with the
 // shipped rules. Prints every finding and alert, and fails if there was any.
 
+import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { Clerk } from 'shardglass'
 import { lead } from '../../../docs/examples/leader.ts'
@@ -79,7 +80,9 @@ const dashboard = new Dashboard({ url, token, flags: ['--local'], env })
 const clerks = [1, 2, 3].map(() => new Clerk({ shardmasters: cluster.shardmasters, token }))
 let prometheus: Prometheus | null = null
 try {
-  await processes.kill('dashboard') // replaced by one that this program can log in to
+  // The first dashboard ran before the nodes did, and has rightly recorded them as down.
+  await processes.kill('dashboard')
+  rmSync(join(cluster.folder, 'dashboard'), { recursive: true, force: true })
   await dashboard.start()
   const plan = runningPlan(cluster, 'healthy', join(ROOT, 'ops'))
   prometheus = await Prometheus.start(processes.folder, prometheusConfig(plan))
