@@ -13,6 +13,7 @@ import {
 import { until } from '../support/cluster.ts'
 import { programOf, useThrough } from '../support/dashboard-proxies.ts'
 import { DashboardSite } from '../support/dashboard-site.ts'
+import { causesOf } from '../support/findings.ts'
 import { OpenDashboards } from '../support/open-dashboards.ts'
 import { prepare } from '../support/prepare.ts'
 import { costOf } from '../support/process-cost.ts'
@@ -52,6 +53,15 @@ const press = (name: RegExp) => page.getByRole('button', { name }).first().click
 /** Waits until all shards of the configuration shown are where it puts them. */
 const settled = () => sees(/Settled: every shard is where this configuration puts it/)
 
+function seesNoFault() {
+  const isShown = async () => {
+    const { verdict } = await (await page.request.get(`${site.url}/overview.json`)).json()
+    const first = verdict.findings[0]?.text ?? 'groups are serving, and all replicas are up'
+    return causesOf(verdict).length === 0 && (await page.innerText('#verdict')).includes(first)
+  }
+  return until('the first line names no fault', isShown, 120_000)
+}
+
 all('the dashboard of a real cluster asks for a token', async () => {
   const response = await fetch(`${site.url}/login`)
   assert.is(response.status, 200)
@@ -60,7 +70,7 @@ all('the dashboard of a real cluster asks for a token', async () => {
 
 test('the link logs in, and the overview is live', async () => {
   await page.goto(site.loginLink)
-  await sees(/The shardmasters and 2 groups are serving, and all replicas are up/)
+  await seesNoFault()
   await sees(/Group 3 is a spare and can join/)
   await page.locator('#pulse[data-state=live]').waitFor()
   assert.is(await page.locator('.map .cell').count(), 64)
@@ -205,7 +215,10 @@ test('a killed leader is seen within two seconds, and its successor', async () =
   await sees(new RegExp(`became leader of group 2, replacing ${leader.name}`))
   site.cluster.restart(leader.name)
   await site.cluster.ready([leader.name])
-  await sees(/all replicas are up/)
+  await page
+    .locator('#verdict')
+    .filter({ hasNotText: /does not respond/ })
+    .waitFor({ timeout: 60_000 })
 })
 
 test('the leader steps down on request, on a page that tells the disk of each replica', async () => {

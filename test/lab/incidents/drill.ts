@@ -2,19 +2,12 @@
 // `shardctl health`, the repair, and what a dashboard that nobody visited remembers after a crash.
 
 import type { Verdict } from '../../../ops/health/verdict.ts'
+import { causesOf } from '../../support/findings.ts'
 import { pause } from '../chaos/command.ts'
 import type { Fault, Incident } from './incidents.ts'
 import type { Site } from './site.ts'
 
 const POLL_MS = 1_000
-/** These may be true of the machine that runs the drill. They must still not come first. */
-const BUSY_MACHINE = [
-  'ShardglassProcessorStarved',
-  'ShardglassEventLoopSaturated',
-  'ShardglassFsyncSlow',
-  'ShardglassPeerSlow',
-  'ShardglassSlowRequests',
-]
 
 export type DrillOptions = {
   /** For each step. */
@@ -44,10 +37,6 @@ export async function drill(
   const cleared = await steps.healthy('after the repair')
   await steps.remembered(fault)
   return { overview, health, cleared }
-}
-
-function causesOf({ findings }: Pick<Verdict, 'findings'>) {
-  return findings.filter(({ condition }) => !BUSY_MACHINE.includes(condition))
 }
 
 class Steps {
