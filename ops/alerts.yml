@@ -362,7 +362,9 @@ groups:
     rules:
       - alert: ShardglassDiskSlow
         expr: |
-          shardglass_wal_sync_median_seconds > 0.1 unless on (cluster, role, group) group:shardglass_left:max
+          shardglass_wal_sync_median_seconds > 0.1
+          unless on (cluster, role, group, replica) (max by (cluster, role, group, replica) (shardglass_wal_sync_median_seconds) < 2 * histogram_quantile(0.9, sum by (cluster, role, group, replica, le) (rate(shardglass_event_loop_lag_seconds_bucket[1m]))))
+          unless on (cluster, role, group) group:shardglass_left:max
         for: 30s
         labels:
           severity: warning

@@ -33,7 +33,9 @@ export function diagnose(conditions: readonly Condition[], round: Round): Diagno
     const own = symptoms.filter(one => group.includes(rootOf(one)))
     const counted = [...group, ...own].filter(({ state }) => state === 'confirmed')
     const level = worstOf(counted.map(one => levelOf(one, round)))
-    return { ...summaryOf(group, round), key: keyOf(group[0]), level, symptoms: listOf(own, round) }
+    const cause = summaryOf(group, round)
+    const listed = listOf(own, round).filter(({ text }) => text !== cause.text)
+    return { ...cause, key: keyOf(group[0]), level, symptoms: listed }
   })
   const serious = roots.filter(one => levelOf(one, round) !== 'note')
   const rivals = serious.filter(({ alert }) => alert.kind === serious[0]?.alert.kind)

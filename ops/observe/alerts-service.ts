@@ -91,6 +91,8 @@ export const CLIENT_ALERTS: readonly Alert[] = [
 ]
 
 const STARVED = `${NODE_FIGURES.loopLagP90} > 0.1`
+/** A background fsync waits for a CPU twice: in the thread pool, then in the event loop. */
+const FSYNC_WAITS_FOR_CPU = `max by (${REPLICA_LABELS}) (${NODE_FIGURES.fsyncMedian}) < 2 * histogram_quantile(0.9, sum by (${REPLICA_LABELS}, le) (rate(shardglass_event_loop_lag_seconds_bucket[1m])))`
 
 export const PROCESS_ALERTS: readonly Alert[] = [
   {
@@ -176,7 +178,7 @@ export const PROCESS_ALERTS: readonly Alert[] = [
 export const DISK_ALERTS: readonly Alert[] = [
   {
     name: 'ShardglassDiskSlow',
-    expr: `${NODE_FIGURES.fsyncMedian} > 0.1 ${BUT_LEFT}`,
+    expr: `${NODE_FIGURES.fsyncMedian} > 0.1\nunless on (${REPLICA_LABELS}) (${FSYNC_WAITS_FOR_CPU})\n${BUT_LEFT}`,
     forSeconds: 30,
     findingSeconds: 4,
     kind: 'fault',

@@ -106,10 +106,10 @@ const INCIDENTS = {
   },
   'a slow disk': {
     make: it => {
-      it.set('kv2c', { wal_sync_median_seconds: 0.3 })
+      it.set('kv2c', { wal_sync_median_seconds: 0.9 })
       it.set('kv2a', { 'paxos_peer_lag_slots{peer="2"}': 4000 })
     },
-    line: /^Warning: Group 2: kv2c has a slow disk: the median fsync takes 300 ms.* replace it/,
+    line: /^Warning: Group 2: kv2c has a slow disk: the median fsync takes 900 ms.* replace it/,
     symptoms: ['ReplicaLagging'],
   },
   'a full disk': {
@@ -229,6 +229,17 @@ test('a busy machine is one finding; no leader blames itself, and a last bucket 
   )
   assert.equal(peers[0].text, 'Group 1: kv1c has a p99 accept latency of more than 410 ms.')
   assert.equal(it.monitor.figures(1, 2).acceptP99.isLowerBound, true)
+})
+
+test('fsyncs that only wait for a CPU are no slow disk', () => {
+  const it = new Watched()
+  it.isBusy = true
+  it.set('kv', { wal_sync_median_seconds: 0.3 })
+  const { findings } = it.restart().at(-1)
+  assert.deepEqual(
+    findings.map(one => one.condition),
+    ['ShardglassProcessorStarved'],
+  )
 })
 
 test('a slow moment as observation starts, an election and a move that advances are no findings', () => {
