@@ -1,3 +1,5 @@
+// Reads a verdict in tests that share their machine.
+
 import type { Verdict } from '../../ops/health/verdict.ts'
 
 const BUSY_MACHINE = [
