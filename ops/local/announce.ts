@@ -49,7 +49,8 @@ export async function announce(
       servesSinceMs = config === null ? Number.POSITIVE_INFINITY : Math.min(servesSinceMs, nowMs)
       if (config !== null && (missing.length === 0 || nowMs - servesSinceMs > REST_MS_MAX)) {
         const link = await loginLink(cluster)
-        console.log(welcome({ cluster, config, missing, link, command, isQuiet }))
+        const left = missing.length === 0 ? [] : (await progressNow(cluster, client)).missing
+        console.log(welcome({ cluster, config, missing: left, link, command, isQuiet }))
         return
       }
       if (nowMs < nextWordMs) continue
