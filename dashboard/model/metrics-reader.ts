@@ -37,7 +37,7 @@ export type Heat = {
   readonly rates: ReadonlyMap<number, number>
 }
 
-export type Seen = { readonly url: string; readonly at: number; readonly scrape: Scrape }
+type Seen = { readonly url: string; readonly at: number; readonly scrape: Scrape }
 
 const POINT_MS_MIN = 4_000
 /** A quarter of an hour, however often it was looked. */
@@ -78,11 +78,6 @@ export class MetricsReader {
   get heat(): readonly Heat[] {
     const now = this.nowMs()
     return this.heats.filter(({ at }) => now - at < KEPT_MS)
-  }
-
-  /** The last scrape of each known node. */
-  latest(): readonly Seen[] {
-    return [...this.seen.values()]
   }
 
   /** Of the node at that URL, when it last told; null: it keeps nothing on one; undefined: not known. */

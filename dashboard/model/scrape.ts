@@ -13,8 +13,6 @@ export type Scrape = {
   readonly sync: Buckets
   /** Of the requests, those that the cluster failed. */
   readonly failed: number
-  /** An age of -1: none was made, or this is no shardmaster. */
-  readonly backup: { readonly ageSeconds: number; readonly alertAfterSeconds: number }
   /** Shard → key operations answered; empty where the nodes do not count them by shard. */
   readonly shards: ReadonlyMap<number, number>
   /** Null where the node keeps nothing on a disk. */
@@ -53,7 +51,6 @@ export function scrapeOf(text: string): Scrape {
   const sync = new Map<number, number>()
   const shards = new Map<number, number>()
   const onDisk = new Map<string, number>()
-  const backup = { ageSeconds: -1, alertAfterSeconds: 0 }
   for (const line of text.split('\n')) {
     if (!line.startsWith('shardglass_')) continue
     const match = /^(\w+)(?:\{([^}]*)\})? (\S+)/.exec(line)
@@ -64,12 +61,10 @@ export function scrapeOf(text: string): Scrape {
     if (name === REQUESTS) requests += OTHER.test(labels) ? 0 : value
     else if (name === LATENCY) addTo(latency, labels, value)
     else if (name === SYNC) addTo(sync, labels, value)
-    else if (name === 'shardglass_backup_age_seconds') backup.ageSeconds = value
-    else if (name === 'shardglass_backup_alert_after_seconds') backup.alertAfterSeconds = value
     else if (name === BY_SHARD) addToShard(shards, labels, value)
     else if (ON_DISK.has(name)) onDisk.set(name, value)
   }
-  return { requests, latency, sync, failed, backup, shards, disk: diskOf(onDisk) }
+  return { requests, latency, sync, failed, shards, disk: diskOf(onDisk) }
 }
 
 function diskOf(values: ReadonlyMap<string, number>): Disk | null {

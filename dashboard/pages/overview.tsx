@@ -47,7 +47,7 @@ export const overview = page<OverviewModel>({
     const view = await reader.current()
     const groups = groupsOf(view)
     const moving = reader.handoffs.list().filter(({ phase }) => phase !== 'arrived')
-    const lastBackup = lastBackupOf(reader.metrics.latest())
+    const lastBackup = lastBackupOf(view.nodes)
     const notes = [...configNotes(view), ...upgradeNotes(view.nodes), ...groups.flatMap(groupNotes)]
     return {
       at: view.at,

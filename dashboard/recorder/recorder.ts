@@ -96,7 +96,7 @@ export class Recorder {
   /** After the nodes' metrics were scraped. */
   onVerdict(): void {
     const { reader, nowMs } = this.options
-    const backup = lastBackupOf(reader.metrics.latest())
+    const backup = lastBackupOf(reader.view.nodes)
     if (backup !== null && backup.at > nowMs() - RETENTION_MS) this.changes.noteBackup(backup.at)
     this.causes = causesIn(reader.health.verdict())
     this.record(nowMs())

@@ -43,6 +43,7 @@ const machine = z.object({
   shardCount: known,
   handoffs: z.array(transfer).catch([]),
   recovery: z.object({ config: count, epoch: count, isFenced: z.boolean() }).optional(),
+  lastBackup: z.object({ at: count, alertAfterMs: count }).optional(),
   isSafeToStop: z.boolean().catch(false),
   isDataMissing: z.boolean().catch(false),
   problem: z.string().nullable().catch(null),

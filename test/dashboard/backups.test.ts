@@ -1,20 +1,18 @@
 import assert from 'node:assert/strict'
 import { suite } from 'uvu'
 import { lastBackupOf } from '../../dashboard/model/backups.ts'
-import { scrapeOf } from '../../dashboard/model/scrape.ts'
+import { decodeStatus } from '../../ops/views/node-status.ts'
+import { MASTERS, simulated } from '../support/simulated-asker.ts'
 
 const test = suite('backups on the overview')
 
-const node = (age, alertAfter) => ({
-  at: 100_000,
-  scrape: scrapeOf(
-    `shardglass_backup_age_seconds ${age}\nshardglass_backup_alert_after_seconds ${alertAfter}`,
-  ),
-})
+const status = simulated(4, 1).statuses.get(MASTERS[0])
+const node = lastBackup => ({ status: decodeStatus({ ...status, machine: { lastBackup } }) })
 
 test('the last backup is that of the newest report, if one was made', () => {
-  assert.deepEqual(lastBackupOf([node(9, 5), node(1, 5)]), { at: 99_000, alertAfterMs: 5_000 })
-  assert.deepEqual(lastBackupOf([node(-1, 0), { at: 0, scrape: scrapeOf('') }]), null)
+  const [older, newer] = [91_000, 99_000].map(at => ({ at, alertAfterMs: 5_000 }))
+  assert.deepEqual(lastBackupOf([node(older), node(newer)]), newer)
+  assert.deepEqual(lastBackupOf([node(undefined), { status: null }]), null)
 })
 
 test.run()
