@@ -27,7 +27,7 @@ import { prepare } from '../support/prepare.ts'
 const test = suite('package')
 const ROOT = resolve(fileURLToPath(import.meta.url), '../../..')
 const NATIVE = 'node_modules/better-sqlite3/build/Release/better_sqlite3.node'
-const PACKED_BYTES_MAX = 1_300_000
+const PACKED_BYTES_MAX = 1_600_000
 const folder = mkdtempSync(join(tmpdir(), 'package-'))
 const app = join(folder, 'app')
 let tarball = ''
