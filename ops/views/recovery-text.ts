@@ -55,6 +55,8 @@ function effectLines({ reconciles, unfinished }: RecoveryPreview): readonly stri
     unfinished.length === 0 ? '' : ` Some are unfinished in shards ${ranges(unfinished)}.`
   return [
     `Transactions among the lost writes stay applied in other groups.${open}`,
+    'A write that only the survivor had accepted takes effect now, even a transaction that the others ' +
+      'aborted, and then perhaps only in the kept shards.',
     'Versions jump above all that were issued, and watchers get a reset.',
   ]
 }

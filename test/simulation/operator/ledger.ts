@@ -34,6 +34,9 @@ export class Ledger {
   /** shard → version → the write that got it. */
   private readonly versions = new Map<number, Map<number, Issued>>()
 
+  /** Reading one of these does not prove that its transaction committed. */
+  private readonly revivable = new Set<Entry>()
+
   constructor(world: World) {
     this.world = world
   }
@@ -79,7 +82,8 @@ export class Ledger {
   onRead(entry: Entry, calledAt: number, version: number | null): void {
     const { key, shard, put, deletion, ttlMs = NEVER } = entry
     if (version !== null) {
-      for (const part of entry.together) this.confirm(part.put)
+      for (const part of this.revivable.has(entry) ? [entry] : entry.together)
+        this.confirm(part.put)
       this.onVersion(entry, put, version)
     }
     const mayBeGone = deletion !== null || this.world.now >= put.calledAt + ttlMs * MS_AT_LEAST
@@ -92,6 +96,14 @@ export class Ledger {
     throw new Violation(
       `lost without a preview: ${what} (of [${shards}]), known since ${missing.knownAt} µs`,
     )
+  }
+
+  /** The survivor applies its undecided slots. A commit among them may be one that a dropped coordinator aborted. */
+  allowRevival({ kept, dropped }, survivorHas: (entry: Entry) => boolean): void {
+    for (const entry of this.entries) {
+      const isSplit = kept.includes(entry.shard) && dropped.includes(entry.together[0].shard)
+      if (isSplit && entry.put.knownAt === NEVER && !survivorHas(entry)) this.revivable.add(entry)
+    }
   }
 
   /**

@@ -170,6 +170,7 @@ export class Recoveries {
       node => node.address.gid !== gid && node.status()?.role === 'leader',
     )
     this.ledger.allowLoss(shards.kept, entry => has(survivor, entry))
+    this.ledger.allowRevival(shards, entry => has(survivor, entry))
     this.ledger.allowLoss(shards.fetched, entry => others.some(node => has(node, entry)))
     this.ledger.allowLoss([...shards.lost, ...shards.waiting])
     this.hasLostData = true
