@@ -196,12 +196,14 @@ test('after wrong addresses the page says what changed, and not that all is well
 
 test('a group that never came can be removed, and the moves to it cancelled', async () => {
   const { shards, groups } = rig.cluster.config
+  const staying = shards.flatMap((gid, shard) => (gid === 1 && shard > 0 ? serving(shard) : []))
   for (const [replica, url] of urlsOf(1).entries()) {
-    rig.cluster.statuses.set(url, statusOf(1, replica, [{ ...serving(0), peer: 3 }]))
+    rig.cluster.statuses.set(url, statusOf(1, replica, [{ ...serving(0), peer: 3 }, ...staying]))
   }
   const next = { shards: shards.with(0, 3), groups: { ...groups, 3: urlsOf(3) } }
   const made = await reconfigured(next, [{ shard: 0, from: 3, to: 1, keys: 1, bytes: 1 }])
-  assert.match(await (await get('/')).text(), 'other groups still serve its 1 shard')
+  for (let polls = 0; polls < 5; polls++) await later()
+  assert.match(await (await get('/')).text(), 'its 1 shard is stuck; other groups still serve')
   assert.match(await (await get('/reconfigure')).text(), 'Plan the cancellation')
   assert.is((await apply({ op: 'cancel', gid: 'three' })).status, 400)
   assert.is((await apply({ op: 'cancel', gid: '3', force: 'yes' })).status, 400)

@@ -17,7 +17,13 @@ test('the configuration names every node once, and moves with the ports and the 
   const { others } = committedPlan(localCluster({}))
   assert.equal(
     others.map(({ address, group }) => `${address} ${group}`),
-    ['127.0.0.1:4231 3', '127.0.0.1:4232 3', '127.0.0.1:4233 3', '127.0.0.1:4300 0'],
+    [
+      '127.0.0.1:4231 3',
+      '127.0.0.1:4232 3',
+      '127.0.0.1:4233 3',
+      '127.0.0.1:4300 0',
+      '127.0.0.1:4400 0',
+    ],
   )
 })
 
