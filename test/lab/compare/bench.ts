@@ -86,6 +86,7 @@ export class Bench {
   }
 
   private start(name: SystemName): Promise<System> {
+    const other = this.otherRoot === null ? {} : { root: this.otherRoot }
     switch (name) {
       case 'etcd':
         return startEtcd(this.folder)
@@ -102,7 +103,9 @@ export class Bench {
       case 'shardglass-filled':
         return this.filled()
       case 'shardglass-other':
-        return this.shardglass(this.otherRoot === null ? {} : { root: this.otherRoot })
+        return this.shardglass(other)
+      case 'shardglass-split-other':
+        return this.shardglass({ ...other, groups: 2 })
       default:
         return this.shardglass({})
     }

@@ -26,6 +26,10 @@ export type Drive = {
   readonly valueBytes?: number
   readonly distribution?: LoadPlan['distribution']
   readonly count?: number
+  /** The clients are spread evenly over so many nodes; absent: all ask the leader. Needs wrk. */
+  readonly nodes?: number
+  /** A mix whose puts have TTLs, conditions and idempotency keys. Needs wrk. */
+  readonly hasOptions?: boolean
   /** By the project's own generator even where wrk could. */
   readonly isOwn?: boolean
   /** By `shardctl import`, of keys that are new each time. */
@@ -53,6 +57,10 @@ const WARM_UP_SECONDS = 1
 /** What drives HTTP here. */
 export function httpGenerator(wanted: Generator | null): Generator {
   return wanted ?? (hasProgram('wrk') ? 'wrk' : 'load')
+}
+
+export function needsWrk({ nodes, hasOptions }: Drive): boolean {
+  return nodes !== undefined || hasOptions === true
 }
 
 /** Runs the load for so long and says what it came to. Throws where it got no answers at all. */
@@ -117,11 +125,16 @@ async function wrk(
   { seconds }: { readonly seconds: number },
 ): Promise<Run> {
   const script = resolve(import.meta.dirname, 'load.lua')
-  const terms = ['-t1', `-c${load.clients}`, `-d${Math.max(1, Math.round(seconds))}s`]
-  const words = [load.target, load.op, load.keys ?? KEYS, load.valueBytes ?? VALUE_BYTES]
-  const own = [...words.map(String), ...(system.token === null ? [] : [system.token])]
+  const urls = load.nodes === undefined ? [url] : system.nodeUrls.slice(0, load.nodes)
+  const duration = `-d${Math.max(1, Math.round(seconds))}s`
+  const terms = [`-t${urls.length}`, `-c${load.clients}`, duration]
+  const mix = load.hasOptions === true ? 'app' : load.op
+  const sizes = [load.keys ?? KEYS, load.valueBytes ?? VALUE_BYTES].map(String)
+  const token = system.token === null ? [] : [system.token]
+  const own = [load.target, mix, ...sizes, randomBytes(4).toString('hex'), ...token]
   const args = [...terms, '-s', script, url, '--', ...own]
-  const { printed, micros: usedMicros } = await output('wrk', args)
+  const env = { NODES: urls.map(each => new URL(each).host).join() }
+  const { printed, micros: usedMicros } = await output('wrk', args, { env })
   const line = /JSON (\{.*\})/.exec(printed)?.[1]
   if (line === undefined) throw new Error(`wrk said: ${printed.slice(-500)}`)
   const { operations, micros, failed, p50, p99 } = JSON.parse(line)

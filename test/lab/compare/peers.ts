@@ -13,6 +13,7 @@ import { removed, type System } from './system.ts'
 
 const READY_MS = 30_000
 const ETCD_QUOTA_BYTES = 8 * 2 ** 30
+const ETCD_LEASE_SECONDS = 86_400
 
 /** `extra`: what differs between the kinds. */
 class Peer implements System {
@@ -35,6 +36,10 @@ class Peer implements System {
 
   get pids(): readonly number[] {
     return this.programs.map(({ pid }) => pid)
+  }
+
+  get nodeUrls(): readonly string[] {
+    return this.clientUrls
   }
 
   async leaderUrl(): Promise<string> {
@@ -71,7 +76,13 @@ export async function startEtcd(parent: string): Promise<System> {
     return new Program('etcd', [...own, ...urls, ...peers, ...first, ...quota])
   })
   const urls = names.map(clientUrl)
-  return new Peer(programs, urls, { folder, leader: () => etcdLeader(urls) })
+  const etcd = new Peer(programs, urls, { folder, leader: () => etcdLeader(urls) })
+  // For the puts with a TTL of load.lua.
+  const body = JSON.stringify({ ID: 1, TTL: ETCD_LEASE_SECONDS })
+  const granted = await fetch(`${await etcd.leaderUrl()}/v3/lease/grant`, { method: 'POST', body })
+  if (granted.ok) return etcd
+  await etcd.stop()
+  throw new Error(`etcd grants no lease: ${await granted.text()}`)
 }
 
 async function etcdLeader(urls: readonly string[]): Promise<string | null> {

@@ -6,7 +6,8 @@ import { type Beside, crowd, probe } from './watchers.ts'
 
 export const SYSTEMS = [
   ...(['shardglass', 'etcd', 'redis', 'bare', 'bare-log'] as const),
-  ...(['shardglass-5', 'shardglass-split', 'shardglass-filled', 'shardglass-other'] as const),
+  ...(['shardglass-5', 'shardglass-split', 'shardglass-filled'] as const),
+  ...(['shardglass-other', 'shardglass-split-other'] as const),
 ] as const
 export type SystemName = (typeof SYSTEMS)[number]
 
@@ -95,7 +96,7 @@ function throughput(work: string, ratio: number): Wanted {
   return { figure: 'perSecond', ratio: least(ratio), work }
 }
 
-const PUT_RATIOS = { 1: 1.8, 16: 3.2, 64: 4.2, 256: 4.2 } as const
+const PUT_RATIOS = { 1: 2, 16: 3.2, 64: 4.2, 256: 4.2 } as const
 const GET_RATIOS = { 1: 3, 16: 5, 64: 5, 256: 5 } as const
 const CLERK_RATIOS = { 64: 4, 256: 8, 1024: 10 } as const
 
@@ -140,6 +141,43 @@ const HTTP_ROWS: readonly Row[] = [
 
 const stated = (work: string): Wanted => ({ figure: 'perSecond', ratio: null, work })
 
+const SPREAD_KEYS = 20_000
+const SPREAD_WORKS = {
+  put: 'puts',
+  get: 'linearizable gets',
+  mix: 'gets and puts with options',
+} as const
+
+type Shape = { readonly name: string; readonly system: SystemName; readonly nodes: number }
+
+/** The clients ask any node. Those of etcd are always spread over its three members. */
+function spread(shape: Shape, op: keyof typeof SPREAD_WORKS, ratio?: number): Row {
+  const clients = shape.nodes * Math.ceil(63 / shape.nodes)
+  const side = (system: SystemName, nodes: number): RowSide => {
+    const { load } = http(system, op, clients)
+    return { system, load: { ...load, nodes, keys: SPREAD_KEYS, hasOptions: op === 'mix' } }
+  }
+  const work = SPREAD_WORKS[op]
+  return {
+    ...{ name: `${shape.name}-${op}-${clients}`, clients },
+    ours: side(shape.system, shape.nodes),
+    theirs: side('etcd', 3),
+    wanted: [ratio === undefined ? stated(work) : throughput(work, ratio)],
+  }
+}
+
+const ONE_GROUP: Shape = { name: 'spread', system: 'shardglass', nodes: 3 }
+const TWO_GROUPS: Shape = { name: 'groups', system: 'shardglass-split', nodes: 3 }
+const SIX_NODES: Shape = { name: 'six', system: 'shardglass-split', nodes: 6 }
+
+const SPREAD_ROWS: readonly Row[] = [
+  ...(['put', 'get', 'mix'] as const).map(op => spread(ONE_GROUP, op)),
+  spread(TWO_GROUPS, 'put', 2.5),
+  spread(TWO_GROUPS, 'get', 4),
+  spread(TWO_GROUPS, 'mix'),
+  ...(['put', 'get'] as const).map(op => spread(SIX_NODES, op)),
+]
+
 /** How much of a ratio Node, its HTTP, the disk and this machine's cores allow: see bare-log.ts. */
 const LIMIT_ROWS: readonly Row[] = [
   ...(['put', 'get'] as const).flatMap(op =>
@@ -150,6 +188,12 @@ const LIMIT_ROWS: readonly Row[] = [
       wanted: [stated(`${op}s of a bare replicated log on Node`)],
     })),
   ),
+  {
+    ...{ name: 'log-64', clients: 64 },
+    ours: http('shardglass', 'put', 64),
+    theirs: http('bare-log', 'put', 64),
+    wanted: [throughput('puts, against a bare replicated log on Node', 0.75)],
+  },
   {
     ...{ name: 'limit-delay-64', clients: 64, load: 0.5, isLoadOfEach: true },
     ours: ownHttp('bare-log'),
@@ -295,6 +339,7 @@ const OTHER_ROWS: readonly Row[] = [
 
 export const ROWS: readonly Row[] = [
   ...HTTP_ROWS,
+  ...SPREAD_ROWS,
   ...LIMIT_ROWS,
   ...CLIENT_ROWS,
   ...MANY_ROWS,
@@ -302,15 +347,22 @@ export const ROWS: readonly Row[] = [
   ...OTHER_ROWS,
 ]
 
+const OTHER_BUILD: Partial<Record<SystemName, SystemName>> = {
+  shardglass: 'shardglass-other',
+  'shardglass-split': 'shardglass-split-other',
+}
+
 /** What a change is worth: the rows that load a cluster as it is by default, on two builds of it. */
 export function againstOther(rows: readonly Row[]): readonly Row[] {
   const wanted: readonly Wanted[] = [
     { figure: 'perSecond', ratio: null, work: 'this build against the other' },
     { figure: 'systemMicros', ratio: null, work: 'CPU of an operation, all processes' },
   ]
-  return rows
-    .filter(({ ours, theirs }) => ours.system === 'shardglass' && theirs.system !== 'shardglass')
-    .map(row => ({ ...row, theirs: { ...row.ours, system: 'shardglass-other' }, wanted }))
+  return rows.flatMap(row => {
+    const system = OTHER_BUILD[row.ours.system]
+    if (system === undefined || row.theirs.system === 'shardglass') return []
+    return { ...row, theirs: { ...row.ours, system }, wanted }
+  })
 }
 
 /** Those whose name is, or begins with, one of these; all for none. */

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { hasProgram } from '../chaos/command.ts'
 import { flagsOf } from '../usage.ts'
 import { Bench, INTERRUPTED } from './bench.ts'
-import { drive, httpGenerator } from './drive.ts'
+import { drive, type Generator, httpGenerator, needsWrk } from './drive.ts'
 import { busyness, describeMachine } from './machine.ts'
 import { measurePairs, type PairsOptions, type Side } from './pairs.ts'
 import { markdownText, writeSection } from './report.ts'
@@ -47,7 +47,8 @@ const { values } = flagsOf(HELP, { options }, ['pairs', 'seconds', 'warmup', 'ke
 const warmUps = new WarmUps()
 
 /** A program that a row needs and that is not installed. */
-function missingFor({ ours, theirs }: Row): string | null {
+function missingFor({ ours, theirs }: Row, generator: Generator): string | null {
+  if (needsWrk(ours.load) && generator !== 'wrk') return 'wrk'
   for (const { system } of [ours, theirs]) {
     const program = PROGRAMS[system]
     if (program !== undefined && !hasProgram(program)) return program
@@ -102,9 +103,9 @@ async function runAll(bench: Bench, rows: readonly Row[]): Promise<All> {
   const outcomes: Outcome[] = []
   let hasFailed = false
   for (const row of rows) {
-    const missing = missingFor(row)
+    const missing = missingFor(row, generator)
     if (missing !== null) {
-      console.log(`SKIPPED: ${row.name}: ${missing} is not installed`)
+      console.log(`SKIPPED: ${row.name}: it needs ${missing}`)
       continue
     }
     try {

@@ -77,6 +77,10 @@ export class Shardglass implements System {
     return this.members.filter(({ gid }) => gid === 0).map(({ url }) => url)
   }
 
+  get nodeUrls(): readonly string[] {
+    return this.members.filter(({ gid }) => gid > 0).map(({ url }) => url)
+  }
+
   get replicas(): readonly Member[] {
     return this.members.filter(({ gid }) => gid === 1)
   }
@@ -124,8 +128,7 @@ export class Shardglass implements System {
       const { num } = await masters.moves(
         shards.map((_, shard) => ({ shard, gid: 1 + (shard % groups) })),
       )
-      const urls = this.members.filter(({ gid }) => gid > 0).map(({ url }) => url)
-      const haveMoved = async () => areSettled(await nodeViews(urls, this.token), num)
+      const haveMoved = async () => areSettled(await nodeViews(this.nodeUrls, this.token), num)
       if (!(await eventually(haveMoved, READY_MS))) throw new Error('the shards do not arrive')
     } finally {
       await masters.close()

@@ -8,6 +8,8 @@ export interface System {
   readonly pids: readonly number[]
   /** Where plain HTTP (or the system's own protocol) is to go: the leader. */
   leaderUrl(): Promise<string>
+  /** All nodes that serve keys, group by group. */
+  readonly nodeUrls: readonly string[]
   /** What its client library is given. */
   readonly clientUrls: readonly string[]
   readonly token: string | null

@@ -35,11 +35,12 @@ export class WarmUps {
   /** Does nothing the second time. Who reads finds what was put. */
   async ensure(system: System, load: Drive, options: WarmUp): Promise<void> {
     if (load.op === 'get') await this.ensure(system, { ...load, op: 'put' }, options)
-    const kind = `${load.target} ${load.op} ${load.batch ?? 1} ${load.isImport === true}`
+    const { target, op, batch, isImport, nodes, hasOptions, keys } = load
+    const kind = JSON.stringify([target, op, batch, isImport, nodes, hasOptions, keys])
     const kinds = this.done.get(system) ?? new Set()
     if (kinds.has(kind)) return
     this.done.set(system, kinds.add(kind))
-    if (['get', 'mix', 'list'].includes(load.op)) await fill(system, load, options)
+    if (['get', 'mix', 'list'].includes(op)) await fill(system, load, options)
     await warmUp(system, load, options)
   }
 }
