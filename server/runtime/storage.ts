@@ -12,6 +12,7 @@ import { openWal, type Wal } from '../storage/log/log-writer.ts'
 import { MemoryStore } from '../storage/memory.ts'
 import type { StorageLines } from '../telemetry/logs/storage-lines.ts'
 import type { StorageMetrics } from '../telemetry/metrics/storage-metrics.ts'
+import { hasAmpleSpace } from './disk/disk-monitor.ts'
 import { isToGoOnAlone } from './forced-recovery.ts'
 import type { ShardkvOptions, ShardmasterOptions } from './options.ts'
 import { refuseIfAgain, setAside, setLifeAside, watchQuarantine } from './quarantine.ts'
@@ -93,6 +94,8 @@ export async function openStorage(
     }),
     openWal({
       dir: logDir,
+      // On a scarce disk the log takes its space while there is some.
+      startsSmall: hasAmpleSpace(dir),
       header,
       onDurable,
       onFailure,

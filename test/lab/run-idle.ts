@@ -22,6 +22,7 @@ try {
   const count = `${processes.length} processes`
   const span = `${seconds.toFixed(1)} s, from ${values.after} s after the start`
   console.log(`${count}: ${percent.toFixed(2)} % of one core over ${span}`)
+  console.log(`${Math.round(cluster.diskBytes() / 1e6)} MB on disk`)
 } finally {
   await cluster.stop()
 }

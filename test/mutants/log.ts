@@ -145,6 +145,22 @@ export const LOG_MUTANTS: readonly Mutant[] = [
     by: { file: WAL, test: 'few turns' },
   },
   {
+    name: 'small-segments-never-grow',
+    row: 'S9',
+    file: 'server/storage/log/pool.ts',
+    find: '2 * Math.max(next.bytes, position)',
+    replace: 'next.bytes',
+    by: { file: 'test/storage/log/pool.test.ts', test: 'doubles its segments' },
+  },
+  {
+    name: 'full-disk-waits-for-a-large-segment',
+    row: 'S9',
+    file: 'server/storage/log/pool.ts',
+    find: 'this.nextBytes = this.options.firstBytes',
+    replace: '',
+    by: { file: 'test/storage/log/pool.test.ts', test: 'goes on with small segments' },
+  },
+  {
     name: 'files-let-go-are-made-anew',
     row: 'S9',
     file: 'server/storage/log/pool.ts',

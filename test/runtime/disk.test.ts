@@ -5,10 +5,13 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { reservedBytes } from '../../server/node/reserve-file.ts'
 import { VoteFile } from '../../server/node/vote-file.ts'
+import { DiskMonitor, hasAmpleSpace } from '../../server/runtime/disk/disk-monitor.ts'
 import { SpaceGauge } from '../../server/runtime/disk/space-gauge.ts'
 import { VoteWitness } from '../../server/runtime/disk/vote-witness.ts'
 import { Random } from '../support/random.ts'
+import { until } from '../support/wal-run.ts'
 
 const test = suite('disk space and rollbacks')
 
@@ -21,6 +24,34 @@ function gauge() {
     return made.isFull
   }
 }
+
+test('on an ample disk the reserve file grows with the log, up to the reserve', async () => {
+  if (!hasAmpleSpace(tmpdir())) return console.log('\nSKIPPED: reserve: less than 2 GiB are free')
+  const MIB = 1024 * 1024
+  const dir = mkdtempSync(join(tmpdir(), 'reserve-'))
+  const stats = { bytes: 2 * MIB, isFull: false, waiting: 0, writes: 0 }
+  const space = { fileBytes: 0, usedBytes: 0, tailBytes: 0, runBytes: 0, layerBytes: 0 }
+  const store = { space: () => space, setLowOnSpace() {}, defragmentedBytes: null }
+  const monitor = new DiskMonitor({ dir, reserveMib: 8, store, wal: { stats: () => stats } })
+  monitor.startedAt -= 60_000
+  const settledMib = async () => {
+    for (let check = 0; check < 10; check++) {
+      monitor.start()
+      monitor.stop()
+      await until(() => !monitor.isGrowing)
+    }
+    return reservedBytes(dir) / MIB
+  }
+  try {
+    assert.is(await settledMib(), 3)
+    stats.bytes = 32 * MIB
+    assert.is(await settledMib(), 8)
+    stats.bytes = 2 * MIB
+    assert.is(await settledMib(), 8, 'a restart with a small log gives none of it back')
+  } finally {
+    rmSync(dir, { recursive: true })
+  }
+})
 
 test('a disk is full at its reserve, and has space again when deletes have freed pages', () => {
   const isFullAt = gauge()

@@ -2,7 +2,7 @@
 // the nodes, their supervisors, foreman and the starter together.
 
 import { type ChildProcess, spawn } from 'node:child_process'
-import { mkdtempSync, rmSync } from 'node:fs'
+import { mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -60,6 +60,13 @@ export class IdleCluster {
     }))
     const percent = processes.reduce((sum, share) => sum + share.percent, 0)
     return { seconds: passed, percent, processes }
+  }
+
+  /** The sizes of all its files. */
+  diskBytes(): number {
+    const names = readdirSync(this.folder, { recursive: true, encoding: 'utf8' })
+    const sizeOf = (name: string) => statSync(join(this.folder, name), { throwIfNoEntry: false })
+    return names.reduce((sum, name) => sum + (sizeOf(name)?.size ?? 0), 0)
   }
 
   /** As Ctrl-C does; at last with KILL, which its processes notice by themselves. */

@@ -17,6 +17,8 @@ const MIB = 1024 * 1024
 const RESERVE_BYTES = 256 * MIB
 /** Sizes of the reserve file: whole, with one more log segment left, and with enough for restarts. */
 const FILE_BYTES = { whole: 48 * MIB, segment: 17 * MIB, restarts: MIB }
+/** On an ample disk the file is no larger than this many times the log, which starts small. */
+const FILE_PER_LOG = 1.5
 const GROW_BYTES = 2 * MIB
 /** With less free space, the disk is measured often and the reserve file is written at once. */
 const AMPLE_BYTES = 2048 * MIB
@@ -36,6 +38,11 @@ export type DiskMonitorOptions = {
   readonly log: Log
   readonly flushedSlot: () => number
   readonly onChange: (isFull: boolean) => void
+}
+
+export function hasAmpleSpace(dir: string): boolean {
+  const { bavail, bsize } = statfsSync(dir)
+  return bavail * bsize >= AMPLE_BYTES
 }
 
 export class DiskMonitor {
@@ -139,16 +146,18 @@ export class DiskMonitor {
 
   /** True if space was released. */
   private adjustReserve(freeBytes: number, isBlocked: boolean): boolean {
-    const { dir, store } = this.options
+    const { dir, store, wal } = this.options
     const now = performance.now()
     if (isBlocked) this.growAt = now + GROW_DELAY_MS
     if (freeBytes < FILE_BYTES.segment && shrinkReserve(dir, FILE_BYTES.segment)) return true
     // Not offered to the store in advance: it goes to whichever part retries first.
     if (isBlocked) shrinkReserve(dir, FILE_BYTES.restarts)
     const wanted = Math.min(FILE_BYTES.whole, this.reserveBytes)
-    const missing = wanted - reservedBytes(dir)
+    const isAmple = freeBytes >= AMPLE_BYTES
+    const needed = isAmple ? Math.min(wanted, Math.floor(FILE_PER_LOG * wal.stats().bytes)) : wanted
+    const missing = needed - reservedBytes(dir)
     if (missing <= 0) return shrinkReserve(dir, wanted)
-    const isDue = freeBytes < AMPLE_BYTES || now >= this.startedAt + GROW_DELAY_MS
+    const isDue = !isAmple || now >= this.startedAt + GROW_DELAY_MS
     const isIdle = !this.isGrowing && store.defragmentedBytes === null && now >= this.growAt
     if (isDue && isIdle && freeBytes > 2 * FILE_BYTES.segment) {
       void this.grow(Math.min(missing, GROW_BYTES))

@@ -24,6 +24,8 @@ export type WalOptions = {
   readonly dir: string
   /** Size of a preallocated segment, 16 MiB. A larger record gets a larger segment. */
   readonly segmentBytes?: number
+  /** Segments start at 1 MiB and double as they fill, so that a log which is hardly used stays small. */
+  readonly startsSmall?: boolean
   /** What each new segment begins with, so that the older ones can be let go: promise, formation. */
   readonly header: () => readonly Uint8Array[]
   /** All records up to this number are durable. Called from within `flush` when a write blocked. */
@@ -66,6 +68,7 @@ type Batch = {
 }
 
 const SEGMENT_BYTES = 16 * 1024 * 1024
+const SMALL_SEGMENT_BYTES = 1024 * 1024
 const RETRY_MS = 1000
 /**
  * So many bytes, if nobody waits for them, are synced beside other work: a leader under such a load has
@@ -90,19 +93,20 @@ export async function openWal(
     {
       files,
       segmentBytes,
+      firstBytes: options.startsSmall ? Math.min(SMALL_SEGMENT_BYTES, segmentBytes) : segmentBytes,
       retryMs,
       onReady: () => wal.resume(),
       onFailure: error => wal.fail(error),
     },
     found.sealed,
   )
-  const wal = new Wal({ ...options, files, segmentBytes, retryMs }, pool, found.link)
+  const wal = new Wal({ ...options, files, retryMs }, pool, found.link)
   await pool.adopt(found.empty)
   pool.work()
   return { wal, recovered: found.payloads }
 }
 
-type Settled = WalOptions & Required<Pick<WalOptions, 'files' | 'segmentBytes' | 'retryMs'>>
+type Settled = WalOptions & Required<Pick<WalOptions, 'files' | 'retryMs'>>
 
 /** An open log. Records are numbered 1, 2, 3 … from the opening on; headers are not counted. */
 export class Wal {
@@ -301,7 +305,7 @@ export class Wal {
     if (segment === null) return null
     const headers = segment.position === SEGMENT_HEADER_BYTES ? this.options.header() : []
     const records: NewRecord[] = headers.map(payload => ({ payload, tail: null, slot: 0 }))
-    const room = Math.min(this.options.segmentBytes - segment.position, WRITE_BYTES_MAX)
+    const room = Math.min(segment.bytes - segment.position, WRITE_BYTES_MAX)
     let bytes = records.reduce((sum, record) => sum + recordBytes(record), 0)
     let count = 0
     let slotMax = 0
@@ -325,7 +329,7 @@ export class Wal {
     const { active } = pool
     const isFresh = active?.position === SEGMENT_HEADER_BYTES
     const end = (active?.position ?? 0) + recordBytes(first)
-    if (active !== null && (isFresh || end <= this.options.segmentBytes)) return active
+    if (active !== null && (isFresh || end <= active.bytes)) return active
     return pool.rotate() ? pool.active : null
   }
 

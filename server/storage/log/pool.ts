@@ -14,6 +14,8 @@ export type OpenSegment = {
   readonly number: number
   readonly fd: number
   readonly seed: number
+  /** Preallocated. */
+  readonly bytes: number
   /** Where the next record goes. */
   position: number
   slotMax: number
@@ -21,7 +23,9 @@ export type OpenSegment = {
 
 export type PoolOptions = {
   readonly files: WalFiles
+  /** Segments begin with `firstBytes`, and double up to this size as they fill. */
   readonly segmentBytes: number
+  readonly firstBytes: number
   readonly retryMs: number
   /** A segment is ready to follow the active one. */
   readonly onReady: () => void
@@ -51,7 +55,10 @@ export class SegmentPool {
   private readonly options: PoolOptions
   private readonly sealed: SealedSegment[]
   private ready: OpenSegment | null = null
+  /** All of the full size. */
   private spares: string[] = []
+  /** The size of the next file that has to be made. */
+  private nextBytes: number
   private nextNumber: number
   private trimSlot = 0
   /** Renamed to be the ready one, but the folder's sync has not returned. */
@@ -67,6 +74,7 @@ export class SegmentPool {
   constructor(options: PoolOptions, sealed: readonly SealedSegment[]) {
     this.options = options
     this.sealed = [...sealed]
+    this.nextBytes = options.firstBytes
     this.nextNumber = (sealed.at(-1)?.number ?? 0) + 1
   }
 
@@ -94,6 +102,7 @@ export class SegmentPool {
       this.options.files.close(before.fd)
       const { number, slotMax, position } = before
       this.sealed.push({ number, slotMax, bytes: position })
+      this.nextBytes = Math.min(this.options.segmentBytes, 2 * Math.max(next.bytes, position))
     }
     this.active = next
     this.ready = null
@@ -134,11 +143,11 @@ export class SegmentPool {
 
   /** Segments with records, and bytes of the files in use. */
   usage(): { readonly segments: number; readonly bytes: number } {
-    const made = (this.active === null ? 0 : 1) + (this.ready === null ? 0 : 1) + this.spares.length
+    const open = (this.active?.bytes ?? 0) + (this.ready?.bytes ?? 0)
     const bytes = this.sealed.reduce((sum, segment) => sum + segment.bytes, 0)
     return {
       segments: this.sealed.length + (this.active === null ? 0 : 1),
-      bytes: bytes + made * this.options.segmentBytes,
+      bytes: bytes + open + this.spares.length * this.options.segmentBytes,
     }
   }
 
@@ -157,6 +166,7 @@ export class SegmentPool {
         this.options.onFailure(new Error('the log cannot create a segment', { cause: error }))
       } else if (!this.isClosed) {
         this.isFull = true
+        this.nextBytes = this.options.firstBytes
         this.retry = setTimeout(() => {
           this.retry = null
           this.work()
@@ -215,19 +225,19 @@ export class SegmentPool {
   }
 
   private async prepare(): Promise<void> {
-    const { files } = this.options
+    const { files, segmentBytes } = this.options
     const number = this.nextNumber
-    if (this.spares.length === 0) await this.makeSpare(spareName(number))
-    const spare = this.spares[0]
-    if (spare === undefined || this.isClosed) return
+    const bytes = this.spares.length === 0 ? this.nextBytes : segmentBytes
+    const spare = this.spares[0] ?? (await this.makeSpare(spareName(number), bytes))
+    if (this.isClosed) return
     const fd = files.open(spare, 'existing')
     try {
       const seed = randomInt(1, 2 ** 32)
       await writeFully(files, fd, encodeSegmentHeader(number, seed), 0)
       await files.sync(fd)
       files.rename(spare, segmentName(number))
-      this.spares.shift()
-      this.renamed = { number, fd, seed, position: SEGMENT_HEADER_BYTES, slotMax: 0 }
+      this.spares = this.spares.filter(name => name !== spare)
+      this.renamed = { number, fd, seed, bytes, position: SEGMENT_HEADER_BYTES, slotMax: 0 }
       this.isFolderDirty = true
       this.nextNumber += 1
     } catch (error) {
@@ -237,11 +247,13 @@ export class SegmentPool {
   }
 
   /** On failure the half-made file is removed: it would keep the last free bytes of the disk. */
-  private async makeSpare(name: string): Promise<void> {
+  private async makeSpare(name: string, bytes: number): Promise<string> {
     const { files } = this.options
+    // A small one is not kept as a spare, and may be left from an attempt that ran out of space.
+    if (files.list().includes(name)) files.remove(name)
     const fd = files.open(name, 'create')
     try {
-      await this.fill(fd)
+      await this.fill(fd, bytes)
       await files.sync(fd)
       files.close(fd)
     } catch (error) {
@@ -249,11 +261,12 @@ export class SegmentPool {
       files.remove(name)
       throw error
     }
-    this.spares.push(name)
+    if (bytes === this.options.segmentBytes) this.spares.push(name)
+    return name
   }
 
-  private async fill(fd: number): Promise<void> {
-    const { files, segmentBytes } = this.options
+  private async fill(fd: number, segmentBytes: number): Promise<void> {
+    const { files } = this.options
     const zeros = Buffer.alloc(Math.min(FILL_BYTES, segmentBytes))
     for (let done = 0; done < segmentBytes; ) {
       const most = this.hasTime() ? LEISURE.bytes : FILL_BYTES
@@ -267,9 +280,9 @@ export class SegmentPool {
   }
 
   private hasTime(): boolean {
-    const { active, isAwaited, isClosed, isFull, options } = this
+    const { active, isAwaited, isClosed, isFull } = this
     if (active === null || isAwaited || isClosed || isFull) return false
-    return active.position < HASTE_SHARE * options.segmentBytes
+    return active.position < HASTE_SHARE * active.bytes
   }
 }
 

@@ -3,7 +3,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { WalDisk } from '../../support/wal-disk.ts'
-import { runWal, until } from '../../support/wal-run.ts'
+import { own, runWal, until } from '../../support/wal-run.ts'
 
 const test = suite('files of the log')
 const MIB = 1024 * 1024
@@ -50,6 +50,50 @@ for (const [when, bytes] of [
     await run.wal.close()
   })
 }
+
+const sizesOn = disk => disk.list().map(name => disk.size(disk.open(name, 'existing')) / MIB)
+
+test('a log that starts small doubles its segments as they fill, and is read back whole', async () => {
+  const disk = new WalDisk()
+  const options = { segmentBytes: 4 * MIB, startsSmall: true }
+  const run = await runWal(disk, options)
+  await run.write('first', 1)
+  await until(() => run.wal.stats().bytes === 2 * MIB)
+  assert.equal(sizesOn(disk), [1, 1])
+  const texts = Array.from({ length: 30 }, (_, index) => String(index).padEnd(0.3 * MIB, '.'))
+  for (const text of texts) await run.write(text, 2)
+  await run.wal.close()
+  assert.equal(sizesOn(disk).slice(0, 5), [1, 1, 2, 4, 4])
+  const again = await runWal(disk, options)
+  assert.ok(own(again.recovered).join() === ['first', ...texts].join())
+  await again.wal.close()
+})
+
+test('a small segment takes a larger record', async () => {
+  const disk = new WalDisk()
+  const run = await runWal(disk, { segmentBytes: 4 * MIB, startsSmall: true })
+  const texts = ['first', 'x'.repeat(3 * MIB), 'last']
+  for (const text of texts) await run.write(text, 1)
+  await run.wal.close()
+  const again = await runWal(disk)
+  assert.ok(own(again.recovered).join() === texts.join())
+  await again.wal.close()
+})
+
+test('a log goes on with small segments where a larger one has no space', async () => {
+  const disk = new WalDisk()
+  const write = disk.write.bind(disk)
+  let refusals = 0
+  disk.write = (fd, bytes, position) => {
+    if (position + bytes.length <= MIB) return write(fd, bytes, position)
+    refusals += 1
+    return Promise.reject(Object.assign(new Error('full'), { code: 'ENOSPC' }))
+  }
+  const run = await runWal(disk, { segmentBytes: 4 * MIB, startsSmall: true })
+  for (let slot = 1; slot <= 4; slot++) await run.write('x'.repeat(0.75 * MIB), slot)
+  assert.equal([run.durable(), run.failures, refusals > 0], [4, [], true])
+  await run.wal.close()
+})
 
 test('a log that is closed does not rest', async () => {
   const { run, pieces } = await begun(4 * MIB)
