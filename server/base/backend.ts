@@ -10,6 +10,11 @@ export interface Backend<Request, Reply> {
    * own timer and ignores what comes later: the outcome is then unknown.
    */
   submit(request: Request, done: (reply: Reply) => void): void
+  /**
+   * The refusal that names another replica or group, without a step of the replica. Null: submit it.
+   * Only a hint: the replica that runs the request checks everything again.
+   */
+  redirect?(request: Request): Reply | null
   /** Ends soon, when the replica knows who leads after it. Null: it expects nobody. */
   readonly nextLeader?: Promise<void> | null
   status(): NodeStatus

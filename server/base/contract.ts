@@ -87,6 +87,8 @@ export type Output<Reply> = {
 /** A replica's core, of either kind. */
 export interface Replica<Request, Reply> {
   step(now: Now, inputs: readonly Input<Request>[]): Output<Reply>
+  /** Between steps: where the request belongs, if not here. See `Backend.redirect`. */
+  redirect?(request: Request): Reply | null
   status(now: Now): ReplicaStatus
   /** The rules that may come to hold here: who does not know them must not be spoken with any more. */
   readonly marked: number

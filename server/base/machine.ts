@@ -91,6 +91,8 @@ export interface Machine<Request, Reply> {
   /** Loads what it holds in memory from the store: at the start, and after a snapshot came in. */
   load(store: StoreReader): void
   onRequest(id: number, request: Request, context: MachineContext<Reply>): void
+  /** The refusal with which `onRequest` would send the request elsewhere; null: ask it. Changes nothing. */
+  redirect?(request: Request, context: MachineContext<Reply>): Reply | null
   /** The state includes all that was decided before the read was asked for. */
   read(request: unknown, context: MachineContext<Reply>): Reply
   /** A confirmed read is about to get `reply`. True: the machine responds itself instead, now or later. */

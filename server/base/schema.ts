@@ -3,7 +3,7 @@
 // channels, JSON for people) differ only in where the bytes go. What does not fit is a DecodeError.
 // A later release may say more than this one knows: from who may be one, that is left out.
 
-import { type ByteString, DecodeError } from './bytes.ts'
+import { type ByteReader, type ByteString, type ByteWriter, DecodeError } from './bytes.ts'
 import { isRecord } from './json.ts'
 
 /** Takes bytes out of a message; gives what stands for them in the JSON. */
@@ -259,12 +259,28 @@ function asObject(raw: unknown): Record<string, unknown> {
 export type CallSchema<Request, Reply> = {
   readonly request: Schema<Request>
   readonly reply: Schema<Reply>
+  /** A cheaper form of the frequent ones, on channels. */
+  readonly form?: CallForm<Request, Reply>
   /** Types of requests that the first release does not know: it is not asked them. */
   readonly since4?: readonly string[]
   /** The request without optional fields that the first release would reject; null if it has none. */
   readonly forWire3?: (request: Request) => Request | null
   /** The reply to a request with options that a peer of this cluster version would skip; null if it has none. */
   readonly refusalAt?: (version: number, request: Request) => Reply | null
+}
+
+export type CallForm<Request, Reply> = {
+  readonly request: Form<Request>
+  readonly reply: Form<Reply>
+}
+
+/** A binary form of some values of a type. */
+export type Form<T> = {
+  has(value: T): boolean
+  /** Only of a value that it has. */
+  write(writer: ByteWriter, value: T): void
+  /** Throws DecodeError on what the schema would refuse. */
+  read(reader: ByteReader): T
 }
 
 /** One type of message: its fields, and the types that may answer it where it came by POST. */

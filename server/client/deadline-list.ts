@@ -28,6 +28,7 @@ export class DeadlineList {
     item.before = before
     item.after = after
     item.isTimed = true
+    if (this.first === null) this.timer?.ref()
     if (before === null) this.first = item
     else before.after = item
     if (after === null) this.last = item
@@ -46,7 +47,8 @@ export class DeadlineList {
     item.before = null
     item.after = null
     item.isTimed = false
-    if (this.first === null) this.disarm()
+    // The next item uses the same timer, which meanwhile must not keep the process alive.
+    if (this.first === null) this.timer?.unref()
   }
 
   /** Nothing is called any more. */
@@ -66,7 +68,6 @@ export class DeadlineList {
     this.timer = setTimeout(() => this.onTimer(), Math.min(leftMs, TIMER_MS_MAX))
   }
 
-  /** Nothing waits: a timer would keep the process alive. */
   private disarm(): void {
     if (this.timer !== null) clearTimeout(this.timer)
     this.timer = null

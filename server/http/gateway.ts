@@ -3,18 +3,11 @@
 // the deadline. A called replica runs the request or refuses; nothing is passed on a second time.
 // Once an attempt may have had an effect, no later refusal can promise that there was none.
 
-import { setTimeout as pause } from 'node:timers/promises'
 import type { Backend, PeerCaller, Unreachable } from '../base/backend.ts'
-import type { Address } from '../base/contract.ts'
-import type { DeadlineList, Timed } from '../client/deadline-list.ts'
-import {
-  ATTEMPT_TIMEOUT_MS,
-  BACKOFF_MS_MAX,
-  BACKOFF_MS_MIN,
-  OWN_CHECK_MS,
-  VISITS_MAX,
-} from './gate/bounds.ts'
+import { DeadlineList, type Timed } from '../client/deadline-list.ts'
+import { ATTEMPT_TIMEOUT_MS, BACKOFF_MS_MAX, BACKOFF_MS_MIN, VISITS_MAX } from './gate/bounds.ts'
 import { isEnd, type Judgement, mayHaveEffect } from './judgement.ts'
+import { OwnCheck } from './own-check.ts'
 import type { Attempt } from './request-trace.ts'
 import { type Groups, Trail } from './trail.ts'
 
@@ -90,6 +83,7 @@ export function createForwarder<Request, Reply extends { readonly type: string }
     random: options.random ?? Math.random,
     leaderHints: new Map(),
     misses: new Map(),
+    ownChecks: new DeadlineList(),
   }
   const execute: Gateway<Request, Reply>['execute'] = (request, terms, onOutcome) => {
     new Errand(context, request, terms, onOutcome).start()
@@ -109,6 +103,7 @@ type Context<Request, Reply> = Required<GatewayOptions<Request, Reply>> & {
   readonly leaderHints: Map<number, number>
   /** gid → calls in a row that it did not answer, or answered without a configuration. */
   readonly misses: Map<number, number>
+  readonly ownChecks: DeadlineList
 }
 
 /** Servers of one group, and which of them to ask next. */
@@ -120,7 +115,10 @@ type Visit = {
   readonly left: number[]
 }
 
-/** Nearly all requests share it: their own replica answers. */
+/** The calls between a refusal of the own replica and the next pause. */
+type Round = { readonly trail: Trail; visit: Visit; calls: number }
+
+/** Shared by the requests that their own replica answers. */
 const NO_ATTEMPTS: readonly Attempt[] = []
 /** The first ones show what went wrong, and the last one until when. */
 const ATTEMPTS_NOTED = 32
@@ -143,14 +141,17 @@ class Errand<Request, Reply extends { readonly type: string }> implements Timed 
   private isTrying = true
   /** An earlier attempt ended without saying whether it had an effect. */
   private mayHaveRun: boolean
-  /** Unanswered copies of the request that `orOwn` gave to the own replica, which may have become leader. */
+  /** Unanswered copies of the request that `checkOwn` gave to the own replica, which may have become leader. */
   private ownCopies = 0
   private newestConfig = -1
   /** A silent group and the source of its shard take turns: either may be the one that comes back. */
   private isSourceNext = true
   private refusal: Reply | null = null
-  private attempts: readonly Attempt[] = NO_ATTEMPTS
-  private tries = 1
+  private attempts: Attempt[] | null = null
+  private tries = 0
+  private pauses = 0
+  /** When the attempt under way began. */
+  private askedAt: number
 
   constructor(
     context: Context<Request, Reply>,
@@ -163,20 +164,18 @@ class Errand<Request, Reply extends { readonly type: string }> implements Timed 
     this.isDirect = options.isDirect
     this.mayHaveRun = options.mayHaveRun === true
     this.startedAt = context.nowMs()
+    this.askedAt = this.startedAt
     this.deadlineAt = this.startedAt + options.deadlineMs
     this.onOutcome = onOutcome
   }
 
-  /** Nearly always the own replica answers, and that is all. */
   start(): void {
-    const { backend, deadlines, rules } = this.context
+    const { backend, deadlines } = this.context
     deadlines.add(this)
-    backend.submit(this.request, reply => {
-      if (this.isOver) return
-      this.isTrying = false
-      if (isEnd(rules.judge(reply))) this.finish(reply)
-      else this.goOn(reply).catch(error => this.fail(error))
-    })
+    const redirect = this.isDirect ? null : (backend.redirect?.(this.request) ?? null)
+    if (redirect === null) return this.askOwn()
+    this.tries += 1
+    this.onOwnReply(redirect)
   }
 
   onDeadline(): void {
@@ -190,73 +189,119 @@ class Errand<Request, Reply extends { readonly type: string }> implements Timed 
     this.finish(null)
   }
 
-  /** Others, and the own replica again; that alone where it is about to know a leader. */
-  private async goOn(refusal: Reply): Promise<void> {
-    const { self, nowMs, backend, rules } = this.context
-    let reply = refusal
-    let askedAt = this.startedAt
-    for (let pauses = 0; ; pauses++) {
-      const judgement = rules.judge(reply)
-      if (isEnd(judgement)) return this.finish(reply)
-      this.noteAttempt(self, reply, askedAt)
-      this.note(reply, judgement)
-      const nextLeader = judgement.type === 'group' ? null : backend.nextLeader
-      await (nextLeader ?? this.askOthers(reply, judgement, pauses))
-      if (this.isOver) return
-      askedAt = nowMs()
-      this.isTrying = true
-      this.tries += 1
-      reply = await new Promise<Reply>(resolve => backend.submit(this.request, resolve))
-      if (this.isOver) return
-      this.isTrying = false
+  private askOwn(): void {
+    this.isTrying = true
+    this.tries += 1
+    this.context.backend.submit(this.request, reply => this.onOwnReply(reply))
+  }
+
+  private onOwnReply(reply: Reply): void {
+    if (this.isOver) return
+    this.isTrying = false
+    const judgement = this.context.rules.judge(reply)
+    if (isEnd(judgement)) return this.finish(reply)
+    try {
+      this.goOn(reply, judgement)
+    } catch (error) {
+      this.fail(error)
     }
   }
 
-  /** Whom a refusal of the own replica names, and then a pause. */
-  private async askOthers(refusal: Reply, judgement: Judgement, pauses: number): Promise<void> {
-    const { self, groups, random } = this.context
+  /** To those whom the own replica's refusal names, unless it is about to know a leader. */
+  private goOn(refusal: Reply, judgement: Judgement): void {
+    const { self, backend, groups, random } = this.context
+    this.noteAttempt(self.gid, self.replica, refusal)
+    this.note(refusal, judgement)
+    const nextLeader = judgement.type === 'group' ? null : backend.nextLeader
+    if (nextLeader) return void nextLeader.then(() => this.retry())
     const isOwn = !this.isDirect || (judgement.type === 'group' && judgement.isComing)
     const trail = new Trail(self.gid, groups, random)
     const visit = isOwn ? this.visitAfter(judgement, trail) : 'nowhere'
-    if (visit === 'nowhere') return this.finish(refusal)
-    if (visit !== null) await this.visit(visit, trail)
-    if (!this.isOver) await pause(this.pauseMs(pauses))
+    if (visit === 'nowhere') this.finish(refusal)
+    else if (visit === null) this.pause()
+    else this.callNext({ trail, visit, calls: 0 })
   }
 
   /** Doubling, with jitter. */
-  private pauseMs(pauses: number): number {
-    const ceiling = Math.min(BACKOFF_MS_MAX, BACKOFF_MS_MIN * 2 ** Math.min(pauses, 10))
-    return ceiling / 2 + (this.context.random() * ceiling) / 2
+  private pause(): void {
+    const ceiling = Math.min(BACKOFF_MS_MAX, BACKOFF_MS_MIN * 2 ** Math.min(this.pauses, 10))
+    setTimeout(() => this.retry(), ceiling / 2 + (this.context.random() * ceiling) / 2)
   }
 
-  /** Asks one replica after the other, following what they say. */
-  private async visit(first: Visit, trail: Trail): Promise<void> {
-    let visit = first
-    for (let count = 0; count < VISITS_MAX; count++) {
-      const replica = visit.left.shift()
-      if (replica === undefined) return
-      const reply = await this.call(visit, replica)
-      this.countMiss(visit.gid, reply)
-      if (this.isOver) return
-      if (reply === null) continue
-      const judgement = this.context.rules.judge(reply)
-      if (judgement.type !== 'leader') this.context.leaderHints.set(visit.gid, replica)
-      if (isEnd(judgement)) return this.finish(reply)
-      this.note(reply, judgement)
-      if (judgement.type === 'leader') {
-        if (!this.follow(visit, judgement.leader)) return
-        continue
-      }
-      const next = this.visitAfter(judgement, trail)
-      if (next === 'nowhere') return this.finish(reply)
-      if (next === null) return
-      visit = next
+  private retry(): void {
+    if (this.isOver) return
+    this.pauses += 1
+    this.askedAt = this.context.nowMs()
+    try {
+      this.askOwn()
+    } catch (error) {
+      this.fail(error)
     }
   }
 
-  private countMiss(gid: number, reply: Reply | null): void {
-    const { misses, rules } = this.context
-    if (reply !== null && rules.judge(reply).type !== 'nowhere') misses.delete(gid)
+  /** Asks one replica after the other, following what they say. */
+  private callNext(round: Round): void {
+    const { peers, nowMs, ownChecks } = this.context
+    const { gid, servers, left } = round.visit
+    const replica = round.calls < VISITS_MAX ? left.shift() : undefined
+    if (replica === undefined) return this.pause()
+    const url = servers?.[replica]
+    const target = url === undefined ? { gid, replica } : { url }
+    round.calls += 1
+    this.askedAt = nowMs()
+    this.isTrying = true
+    this.tries += 1
+    const timeoutMs = Math.max(1, Math.min(this.deadlineAt - this.askedAt, ATTEMPT_TIMEOUT_MS))
+    const asked = peers.call(target, this.request, timeoutMs)
+    let isEnded = false
+    const end = (reply: Reply | Unreachable): void => {
+      if (isEnded) return
+      isEnded = true
+      check?.stop()
+      try {
+        this.onCalled(round, replica, reply)
+      } catch (error) {
+        this.fail(error)
+      }
+    }
+    const check = servers ? null : new OwnCheck(ownChecks, () => this.checkOwn(replica, end))
+    asked.then(end, error => {
+      check?.stop()
+      if (!isEnded) this.fail(error)
+    })
+  }
+
+  private onCalled(round: Round, replica: number, reply: Reply | Unreachable): void {
+    const { context } = this
+    const { visit, trail } = round
+    this.isTrying = false
+    if (!this.isOver) this.noteAttempt(visit.gid, replica, reply)
+    if (isUnreachable(reply)) {
+      if (context.leaderHints.get(visit.gid) === replica) context.leaderHints.delete(visit.gid)
+      if (!reply.isDefinite && context.rules.mayChange(this.request)) this.mayHaveRun = true
+      this.countMiss(visit.gid, null)
+      if (!this.isOver) this.callNext(round)
+      return
+    }
+    const judgement = context.rules.judge(reply)
+    this.countMiss(visit.gid, judgement)
+    if (this.isOver) return
+    if (judgement.type !== 'leader') context.leaderHints.set(visit.gid, replica)
+    if (isEnd(judgement)) return this.finish(reply)
+    this.note(reply, judgement)
+    if (judgement.type === 'leader') {
+      return this.follow(visit, judgement.leader) ? this.callNext(round) : this.pause()
+    }
+    const next = this.visitAfter(judgement, trail)
+    if (next === 'nowhere') return this.finish(reply)
+    if (next === null) return this.pause()
+    round.visit = next
+    this.callNext(round)
+  }
+
+  private countMiss(gid: number, judgement: Judgement | null): void {
+    const { misses } = this.context
+    if (judgement !== null && judgement.type !== 'nowhere') misses.delete(gid)
     else misses.set(gid, (misses.get(gid) ?? 0) + 1)
   }
 
@@ -282,55 +327,17 @@ class Errand<Request, Reply extends { readonly type: string }> implements Timed 
     return true
   }
 
-  /** Null when no reply came; whether that is definite has been noted. */
-  private async call(visit: Visit, replica: number): Promise<Reply | null> {
-    const { context } = this
-    const url = visit.servers?.[replica]
-    const target = url === undefined ? { gid: visit.gid, replica } : { url }
-    const askedAt = context.nowMs()
-    const leftMs = this.deadlineAt - askedAt
-    this.isTrying = true
-    this.tries += 1
-    const timeoutMs = Math.max(1, Math.min(leftMs, ATTEMPT_TIMEOUT_MS))
-    const asked = context.peers.call(target, this.request, timeoutMs)
-    const reply = await (visit.servers === null ? this.orOwn(asked, replica) : asked)
-    this.isTrying = false
-    this.noteAttempt({ gid: visit.gid, replica }, reply, askedAt)
-    if (!isUnreachable(reply)) return reply
-    if (context.leaderHints.get(visit.gid) === replica) context.leaderHints.delete(visit.gid)
-    if (!reply.isDefinite && context.rules.mayChange(this.request)) this.mayHaveRun = true
-    return null
-  }
-
-  /**
-   * What the called replica of the own group says, unless the own replica knows better by then: the
-   * outcome itself, or another leader. Silence may mean a leader that has lost its followers.
-   */
-  private orOwn(
-    asked: Promise<Reply | Unreachable>,
-    replica: number,
-  ): Promise<Reply | Unreachable> {
-    return new Promise((resolve, reject) => {
-      const timer = setInterval(() => {
-        if (this.isOver) return finish(LEFT)
-        this.ownCopies += 1
-        this.context.backend.submit(this.request, reply => {
-          this.ownCopies -= 1
-          const judgement = this.context.rules.judge(reply)
-          this.mayHaveRun ||= mayHaveEffect(judgement)
-          if (judgement.type === 'final') finish(reply)
-          const isElsewhere = judgement.type === 'leader' && judgement.leader !== null
-          if (isElsewhere && judgement.leader !== replica) finish(LEFT)
-        })
-      }, OWN_CHECK_MS)
-      const finish = (reply: Reply | Unreachable) => {
-        clearInterval(timer)
-        resolve(reply)
-      }
-      asked.then(finish, error => {
-        clearInterval(timer)
-        reject(error)
-      })
+  /** Ends the call to a silent replica if the own one knows better: the outcome, or another leader. */
+  private checkOwn(called: number, end: (reply: Reply | Unreachable) => void): void {
+    if (this.isOver) return end(LEFT)
+    this.ownCopies += 1
+    this.context.backend.submit(this.request, reply => {
+      this.ownCopies -= 1
+      const judgement = this.context.rules.judge(reply)
+      this.mayHaveRun ||= mayHaveEffect(judgement)
+      if (judgement.type === 'final') end(reply)
+      const isElsewhere = judgement.type === 'leader' && judgement.leader !== null
+      if (isElsewhere && judgement.leader !== called) end(LEFT)
     })
   }
 
@@ -340,16 +347,15 @@ class Errand<Request, Reply extends { readonly type: string }> implements Timed 
     if (judgement.type === 'again' && !judgement.isDefinite) this.mayHaveRun = true
   }
 
-  private noteAttempt(whom: Address, reply: Reply | Unreachable, askedAt: number): void {
+  private noteAttempt(gid: number, replica: number, reply: Reply | Unreachable): void {
     const outcome = isUnreachable(reply)
       ? reply.type
       : (this.context.rules.outcomeOf?.(reply) ?? reply.type)
-    const afterMs = askedAt - this.startedAt
-    const tookMs = this.context.nowMs() - askedAt
-    this.attempts = [
-      ...this.attempts.slice(0, ATTEMPTS_NOTED - 1),
-      { ...whom, afterMs, tookMs, outcome },
-    ]
+    const afterMs = this.askedAt - this.startedAt
+    const tookMs = this.context.nowMs() - this.askedAt
+    this.attempts ??= []
+    const at = Math.min(this.attempts.length, ATTEMPTS_NOTED - 1)
+    this.attempts[at] = { gid, replica, afterMs, tookMs, outcome }
   }
 
   /** Whom to ask after a refusal: a group's servers, nobody for now (null), or nobody at all. */
@@ -383,8 +389,11 @@ class Errand<Request, Reply extends { readonly type: string }> implements Timed 
   private visitGroup(gid: number, servers: readonly string[]): Visit {
     const { leaderHints, random } = this.context
     const start = Math.floor(random() * servers.length)
-    const all = servers.map((_, index) => (start + index) % servers.length)
-    const left = all.filter(replica => servers[replica] !== '')
+    const left: number[] = []
+    for (let index = 0; index < servers.length; index++) {
+      const replica = (start + index) % servers.length
+      if (servers[replica] !== '') left.push(replica)
+    }
     const hint = leaderHints.get(gid)
     if (hint !== undefined && hint < servers.length) moveFirst(left, hint)
     return { gid, servers, left }
@@ -396,7 +405,7 @@ class Errand<Request, Reply extends { readonly type: string }> implements Timed 
     this.context.deadlines.remove(this)
     if (this.ownCopies > 0 && this.context.rules.mayChange(this.request)) this.mayHaveRun = true
     const isAnswer = reply !== null && this.context.rules.judge(reply).type === 'final'
-    this.onOutcome(reply, isAnswer || !this.mayHaveRun, this.attempts, this.tries)
+    this.onOutcome(reply, isAnswer || !this.mayHaveRun, this.attempts ?? NO_ATTEMPTS, this.tries)
   }
 }
 
@@ -406,6 +415,6 @@ function isUnreachable(reply: { readonly type: string }): reply is Unreachable {
 
 function moveFirst(list: number[], wanted: number): void {
   const at = list.indexOf(wanted)
-  if (at >= 0) list.splice(at, 1)
-  list.unshift(wanted)
+  for (let to = at < 0 ? list.length : at; to > 0; to--) list[to] = list[to - 1] ?? wanted
+  list[0] = wanted
 }

@@ -6,35 +6,37 @@ export type Groups = Readonly<Record<string, readonly string[]>>
 
 /** Of one request, from the own replica's refusal to the next pause. */
 export class Trail {
-  private readonly asked: Set<number>
-  private readonly configs = new Set<number>()
+  private readonly asked: number[]
+  private oldestConfig = Number.POSITIVE_INFINITY
+  private newestConfig = Number.NEGATIVE_INFINITY
   private readonly groups: () => Groups
   private readonly random: () => number
 
   constructor(own: number, groups: () => Groups, random: () => number) {
-    this.asked = new Set([own])
+    this.asked = [own]
     this.groups = groups
     this.random = random
   }
 
   hasAsked(gid: number): boolean {
-    return this.asked.has(gid)
+    return this.asked.includes(gid)
   }
 
   /** After a refusal that names this group; null: nobody is left who may know better. */
   next(named: Group & { readonly config: number }): Group | null {
-    this.configs.add(named.config)
-    const group = this.asked.has(named.gid) ? this.anyOther() : named
-    if (group !== null) this.asked.add(group.gid)
+    this.oldestConfig = Math.min(this.oldestConfig, named.config)
+    this.newestConfig = Math.max(this.newestConfig, named.config)
+    const group = this.asked.includes(named.gid) ? this.anyOther() : named
+    if (group !== null) this.asked.push(group.gid)
     return group
   }
 
   /** A third group can have the shard only if there is a configuration between those of the circle. */
   private anyOther(): Group | null {
-    if (Math.max(...this.configs) - Math.min(...this.configs) < 2) return null
+    if (this.newestConfig - this.oldestConfig < 2) return null
     const others = Object.entries(this.groups())
       .map(([gid, servers]) => ({ gid: Number(gid), servers }))
-      .filter(({ gid }) => !this.asked.has(gid))
+      .filter(({ gid }) => !this.asked.includes(gid))
     return others[Math.floor(this.random() * others.length)] ?? null
   }
 }

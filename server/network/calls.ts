@@ -6,6 +6,7 @@ import type { Unreachable } from '../base/backend.ts'
 import type { Sender } from '../base/contract.ts'
 import { isRecord } from '../base/json.ts'
 import { PEER_CALLS_MAX } from '../base/limits.ts'
+import { DeadlineList, type Timed } from '../client/deadline-list.ts'
 import type { PeerLink } from './link.ts'
 
 export const WITHOUT_EFFECT: Unreachable = { type: 'unreachable', isDefinite: true }
@@ -18,15 +19,15 @@ export function wasNotSent(reply: unknown): boolean {
 /** What carries a call: a connection, or nothing at all when it is for this replica itself. */
 type Carrier = PeerLink | 'self'
 
-type PendingCall<Reply> = {
+type PendingCall<Reply> = Timed & {
   readonly resolve: (reply: Reply | Unreachable) => void
-  readonly timer: NodeJS.Timeout
   /** The connection that it was given to; null as long as it waits in a queue. */
   carrier: Carrier | null
 }
 
 export class PeerCalls<Reply> {
   private readonly pending = new Map<number, PendingCall<Reply>>()
+  private readonly deadlines = new DeadlineList()
   private lastId = 0
 
   /** `start` is given the call's number and sends it; `onTimeout` is told if no reply came. */
@@ -37,11 +38,20 @@ export class PeerCalls<Reply> {
         return
       }
       const id = ++this.lastId
-      const expire = () => {
-        onTimeout()
-        this.fail(id)
+      const call: PendingCall<Reply> = {
+        deadlineAt: performance.now() + timeoutMs,
+        before: null,
+        after: null,
+        isTimed: false,
+        onDeadline: () => {
+          onTimeout()
+          this.fail(id)
+        },
+        resolve,
+        carrier: null,
       }
-      this.pending.set(id, { resolve, timer: setTimeout(expire, timeoutMs), carrier: null })
+      this.pending.set(id, call)
+      this.deadlines.add(call)
       start(id)
     })
   }
@@ -86,13 +96,14 @@ export class PeerCalls<Reply> {
 
   close(): void {
     for (const id of [...this.pending.keys()]) this.fail(id)
+    this.deadlines.close()
   }
 
   private take(id: number): PendingCall<Reply> | undefined {
     const call = this.pending.get(id)
     if (call === undefined) return undefined
     this.pending.delete(id)
-    clearTimeout(call.timer)
+    this.deadlines.remove(call)
     return call
   }
 }

@@ -6,6 +6,7 @@ import type { Address } from '../base/contract.ts'
 import { isRecord } from '../base/json.ts'
 import { MESSAGE_BYTES_MAX, PEER_CHANNELS_PER_PEER_MAX, PEER_PING_MS } from '../base/limits.ts'
 import type { Schema } from '../base/schema.ts'
+import { CALL_FRAMES_WIRE, type CallFrame, decodeCallFrame, encodeCallFrame } from './call-frame.ts'
 import { type PeerCalls, WITHOUT_EFFECT } from './calls.ts'
 import { PeerChannel, type PeerState } from './channel.ts'
 import { countReceived, countSent, skippingOf } from './counters.ts'
@@ -33,6 +34,8 @@ export class PeerChannels<Request, Reply> {
   /** What has something to write in this turn. */
   private readonly dirty = new Set<Way>()
   private readonly sweeper = setInterval(() => this.sweep(), PEER_PING_MS).unref()
+  private isTickFlushDue = false
+  private isTurnFlushDue = false
   private isClosed = false
 
   constructor(shared: SharedBy<Request, Reply>, calls: PeerCalls<Reply>) {
@@ -64,27 +67,31 @@ export class PeerChannels<Request, Reply> {
     }
   }
 
-  /** The frame of a message or call; null when it is too large to be sent, which is counted. */
+  /** The frame of a message; null when it is too large to be sent, which is counted. */
   encode(frame: PeerFrame<Request, Reply>, call: number | null): Outgoing | null {
-    const encoded = encodeFrame(this.schema, frame)
-    if (encoded.length <= MESSAGE_BYTES_MAX) {
-      const wire = wireOf(frame.type, frame.type === 'call' && this.isLater(frame.request))
-      return { frame: encoded, size: encoded.length, type: frame.type, wire, call }
-    }
-    this.shared.counters.failures.tooLarge += 1
-    return null
+    const wire = wireOf(frame.type, frame.type === 'call' && this.isLater(frame.request))
+    return this.outgoing(encodeFrame(this.schema, frame), frame.type, wire, call)
   }
 
-  /** False when there is no way to that peer, or (for calls) when it cannot be reached now. */
+  /** False when there is no way to that peer. */
   send(destination: Destination, item: Outgoing): boolean {
     const way = this.wayTo(destination)
-    const isHopeless = item.call !== null && way instanceof PeerChannel && way.isPausing
-    if (way === null || isHopeless) {
+    if (way === null) this.shared.counters.failures.noRoute += 1
+    else this.push(way, item)
+    return way !== null
+  }
+
+  /** False when it is not sent: there is no way to that peer, it cannot be reached now, or it is too large. */
+  call(destination: Destination, id: number, request: Request): boolean {
+    const way = this.wayTo(destination)
+    if (way === null || (way instanceof PeerChannel && way.isPausing)) {
       this.shared.counters.failures[way === null ? 'noRoute' : 'unreachable'] += 1
       return false
     }
-    this.push(way, item)
-    return true
+    const link = way instanceof PeerChannel ? way.link : way
+    const item = this.encodeCall({ type: 'call', id, request }, link)
+    if (item !== null) this.push(way, item)
+    return item !== null
   }
 
   open(address: Address, url: string): void {
@@ -92,7 +99,8 @@ export class PeerChannels<Request, Reply> {
   }
 
   /** Writes what was sent in this turn. Happens by itself at its end. */
-  readonly flush = (): void => {
+  flush(): void {
+    if (this.dirty.size === 0) return
     const ways = [...this.dirty]
     this.dirty.clear()
     for (const way of ways) way.flush()
@@ -131,6 +139,34 @@ export class PeerChannels<Request, Reply> {
     for (const link of [...this.accepted.values()].flat()) link.end(END_GRACE_MS)
   }
 
+  /** In binary, if the peer on this connection is known to read that. */
+  private encodeCall(frame: CallFrame<Request, Reply>, link: PeerLink | null): Outgoing | null {
+    const { form } = this.shared.calls
+    const call = frame.type === 'call' ? frame.id : null
+    const isRead = link !== null && link.presence.versions.wire >= CALL_FRAMES_WIRE
+    const binary = isRead && form !== undefined ? encodeCallFrame(form, frame) : null
+    if (binary === null) return this.encode(frame, call)
+    return this.outgoing(binary, frame.type, CALL_FRAMES_WIRE, call)
+  }
+
+  private outgoing(
+    frame: Buffer,
+    type: string,
+    wire: number,
+    call: number | null,
+  ): Outgoing | null {
+    if (frame.length <= MESSAGE_BYTES_MAX) return { frame, size: frame.length, type, wire, call }
+    this.shared.counters.failures.tooLarge += 1
+    return null
+  }
+
+  private decode(bytes: Buffer, link: PeerLink): PeerFrame<Request, Reply> | null {
+    const { calls, counters } = this.shared
+    const onSkipped = skippingOf(counters, link.presence.versions)
+    const call = calls.form && decodeCallFrame(calls.form, bytes, onSkipped)
+    return call ?? decodeFrame(this.schema, bytes, onSkipped)
+  }
+
   private isLater(request: Request | null): boolean {
     const { since4 = [], forWire3 } = this.shared.calls
     if (request !== null && forWire3?.(request)) return true
@@ -164,7 +200,7 @@ export class PeerChannels<Request, Reply> {
     const { starts, counters, onMessage, onCall } = this.shared
     const { calls } = this
     if (!starts.onHeard(link.presence)) return link.destroy('twin')
-    const frame = decodeFrame(this.schema, bytes, skippingOf(counters, link.presence.versions))
+    const frame = this.decode(bytes, link)
     if (frame === null) return
     countReceived(counters, frame.type, bytes.length)
     link.heardAt = performance.now()
@@ -187,14 +223,31 @@ export class PeerChannels<Request, Reply> {
 
   private reply(link: PeerLink, id: number, reply: Reply | null): void {
     if (!link.isOpen) return
-    const item = this.encode({ type: 'callReply', id, reply }, null)
+    const item = this.encodeCall({ type: 'callReply', id, reply }, link)
     if (item !== null) this.push(link, item)
   }
 
+  /** Calls come from many sockets, one at a time: they wait until all sockets of this turn are read. */
   private push(way: Way, item: Outgoing): void {
     way.push(item)
-    if (this.dirty.size === 0) process.nextTick(this.flush)
     this.dirty.add(way)
+    if (item.call === null) {
+      if (!this.isTickFlushDue) process.nextTick(this.onTickEnd)
+      this.isTickFlushDue = true
+    } else {
+      if (!this.isTurnFlushDue) setImmediate(this.onTurnEnd)
+      this.isTurnFlushDue = true
+    }
+  }
+
+  private readonly onTickEnd = (): void => {
+    this.isTickFlushDue = false
+    this.flush()
+  }
+
+  private readonly onTurnEnd = (): void => {
+    this.isTurnFlushDue = false
+    this.flush()
   }
 
   private sweep(): void {

@@ -90,7 +90,7 @@ export function speaksFrames(headers: PeerHeaders): boolean {
 }
 
 /** Of the messages that this build speaks, and of its rules. */
-const WIRES: Range = { from: 3, to: 4 }
+const WIRES: Range = { from: 3, to: 5 }
 const NUMBERS = RULES.map(({ number }) => number)
 const OWN_RULES: Range = { from: Math.min(...NUMBERS), to: Math.max(...NUMBERS) }
 /** The first release does not say what it knows. */

@@ -48,6 +48,8 @@ export type LinkHandlers = {
 }
 
 const TCP_PROBE_MS = 10_000
+/** Up to here, copying frames into one buffer costs less than passing each through the stream. */
+const JOINED_BYTES_MAX = 32 * 1024
 
 export class PeerLink {
   /** Who is at the other end, by the handshake. */
@@ -123,17 +125,18 @@ export class PeerLink {
   flush(): void {
     const { socket, queue } = this
     if (!this.isOpen || queue.length === 0) return
-    // One frame goes straight to the socket: corked, it would pass through the stream's buffer.
-    const isMany = queue.length > 1
-    if (isMany) socket.cork()
-    while (socket.writableLength < PEER_WINDOW_BYTES) {
+    const frames: Buffer[] = []
+    const room = PEER_WINDOW_BYTES - socket.writableLength
+    let bytes = 0
+    while (bytes < room) {
       const item = queue.shift()
       if (item === undefined) break
       if (!this.handlers.isWanted(item, this)) continue
-      socket.write(item.frame)
+      frames.push(item.frame)
+      bytes += item.size
       this.onWritten(item)
     }
-    if (isMany) socket.uncork()
+    writeFrames(socket, frames, bytes)
   }
 
   /** Asks at once for a sign of life on this very connection. */
@@ -213,6 +216,19 @@ export class PeerLink {
     if (!this.isOpen) return
     this.isOpen = false
     this.handlers.onClosed(this, failure)
+  }
+}
+
+/** As one system call. */
+function writeFrames(socket: Duplex, frames: readonly Buffer[], bytes: number): void {
+  const [first] = frames
+  if (first === undefined) return
+  if (frames.length === 1) socket.write(first)
+  else if (bytes <= JOINED_BYTES_MAX) socket.write(Buffer.concat(frames, bytes))
+  else {
+    socket.cork()
+    for (const frame of frames) socket.write(frame)
+    socket.uncork()
   }
 }
 

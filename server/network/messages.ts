@@ -19,6 +19,7 @@ import { MISSING_DATA_MESSAGES } from '../shardkv/missing-data.ts'
 import { RECOVERY_MESSAGES } from '../shardkv/recovery/messages.ts'
 import { UPGRADE_MESSAGES } from '../shardmaster/message.ts'
 import { REBUILD_MESSAGES } from '../shardmaster/rebuild/messages.ts'
+import type { CallFrame } from './call-frame.ts'
 import { encodeFrameOf } from './frame.ts'
 import type { Outgoing } from './link.ts'
 import { VOTE_MESSAGES } from './vote-history.ts'
@@ -52,10 +53,7 @@ export function answersTo(type: Message['type']): readonly string[] {
 
 export type PeerFrame<Request, Reply> =
   | Message
-  /** A request passed on, null when only a later release knows it; and what came of it. */
-  | { readonly type: 'call'; readonly id: number; readonly request: Request | null }
-  /** Null: the request is not known there, and had no effect. */
-  | { readonly type: 'callReply'; readonly id: number; readonly reply: Reply | null }
+  | CallFrame<Request, Reply>
   | { readonly type: 'ping' }
   | { readonly type: 'pong' }
 

@@ -162,7 +162,7 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
     }
   }
 
-  async call(
+  call(
     target: Address | { readonly url: string },
     request: Request,
     timeoutMs: number,
@@ -170,24 +170,25 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
     const { leastRules, calls, mode } = this.shared
     // A stopping node forwards requests that its own replica has not checked.
     const refusal = calls.refusalAt?.(leastRules(), request) ?? null
-    if (refusal !== null) return refusal
+    if (refusal !== null) return Promise.resolve(refusal)
     // Only at cluster version 0 can a peer run the first release.
     const plain = leastRules() === 0 ? (calls.forWire3?.(request) ?? null) : null
     if (plain === null) return this.callOnce(target, request, timeoutMs)
     if (mode === 'post') return this.callOnce(target, plain, timeoutMs)
     // A channel knows its peer's version, and fails a call that is too new without sending it.
     const endsAt = performance.now() + timeoutMs
-    const reply = await this.callOnce(target, request, timeoutMs)
-    const leftMs = endsAt - performance.now()
-    return wasNotSent(reply) && leftMs >= 1 ? this.callOnce(target, plain, leftMs) : reply
+    return this.callOnce(target, request, timeoutMs).then(reply => {
+      const leftMs = endsAt - performance.now()
+      return wasNotSent(reply) && leftMs >= 1 ? this.callOnce(target, plain, leftMs) : reply
+    })
   }
 
-  private async callOnce(
+  private callOnce(
     target: Address | { readonly url: string },
     request: Request,
     timeoutMs: number,
   ): Promise<Reply | Unreachable> {
-    if (this.isClosed) return WITHOUT_EFFECT
+    if (this.isClosed) return Promise.resolve(WITHOUT_EFFECT)
     const { calls, channels, counters, posts } = this
     const { self, mode, onCall, resolve } = this.shared
     const address = 'url' in target ? null : target
@@ -195,8 +196,7 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
     const url = 'url' in target ? target.url : resolve(target)
     if (mode === 'post' && url !== null) return posts.call({ address, url }, request, timeoutMs)
     const start = (id: number) => {
-      const item = channels.encode({ type: 'call', id, request }, id)
-      if (item === null || !channels.send({ address, url }, item)) calls.fail(id)
+      if (!channels.call({ address, url }, id, request)) calls.fail(id)
     }
     return calls.open(timeoutMs, start, () => {
       counters.failures.timeout += 1

@@ -102,6 +102,11 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
     this.feed({ type: 'request', id: this.waiters.add(done), request })
   }
 
+  redirect(request: Request): Reply | null {
+    if (this.life !== 'running') return null
+    return this.options.replica.redirect?.(request) ?? null
+  }
+
   /** For the transport's `onMessage`. */
   deliver(from: Sender, message: Message): void {
     this.feed({ type: 'message', from, message })

@@ -129,6 +129,10 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
     return this.peer.applied
   }
 
+  redirect(request: Request): Reply | null {
+    return this.machine.redirect?.(request, this.context) ?? null
+  }
+
   private take(input: Input<Request>): void {
     switch (input.type) {
       case 'message':

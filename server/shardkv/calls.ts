@@ -33,6 +33,7 @@ import { LABEL_LENGTH_MAX, LABEL_PATTERN } from '../replica/session-label.ts'
 import { client, label, leader, number, session } from '../shardmaster/calls.ts'
 import { gid, servers } from '../shardmaster/config-schema.ts'
 import { backupResult, backupStep } from './backup/protocol.ts'
+import { shardkvCallForm } from './call-form.ts'
 import { labelledOf, unlabelled } from './labelled-requests.ts'
 import {
   type Condition,
@@ -152,6 +153,7 @@ export const shardkvCalls: CallSchema<ShardkvRequest, ShardkvReply> = {
   since4: ['list', 'changes', 'atomic', 'restore', 'backup'] satisfies ShardkvRequest['type'][],
   forWire3: request => (labelledOf(request) === null ? null : unlabelled(request)),
   refusalAt,
+  form: shardkvCallForm,
   request: union<ShardkvRequest, 'type'>('type', {
     get: variant({ key, consistency: oneOf('linearizable', 'stale') }),
     write: variant({ key, write, condition, session }),

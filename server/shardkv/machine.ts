@@ -172,6 +172,10 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
     this.requests.take(id, request, context)
   }
 
+  redirect(request: ShardkvRequest, context: Context): ShardkvReply | null {
+    return this.follow.missing.isMissing ? null : this.requests.redirect(request, context)
+  }
+
   read(request: unknown, context: Context): ShardkvReply {
     return this.requests.read(request, context)
   }

@@ -103,6 +103,18 @@ export class Requests {
     else context.reply(id, this.replyOfRun(request, context) ?? notLeader(context))
   }
 
+  /** Only from cluster version 3 on: before, `take` refuses writes that an older release could not read. */
+  redirect(request: ShardkvRequest, context: Context): RefusedReply | null {
+    if (request.type !== 'get' && request.type !== 'write') return null
+    if (!context.rules.current.extendsWrites) return null
+    const refusal = this.refusalIn(this.parts.state.shardOfKey(request.key), context)
+    if (refusal !== null) return refusal.type === 'wrongGroup' ? refusal : null
+    const { leader, self } = context
+    if (leader === null || leader === self.replica) return null
+    const isStale = request.type === 'get' && request.consistency === 'stale'
+    return isStale ? null : { type: 'notLeader', leader }
+  }
+
   /** Labels enter the log from cluster version 3 on. */
   private asLogged(request: ShardkvRequest, { rules }: Context): ShardkvRequest {
     const client = labelledOf(request)

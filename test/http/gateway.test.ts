@@ -98,6 +98,30 @@ test('a named leader is called, once', async () => {
   assert.is(leader.runs, 1)
 })
 
+test('a redirected request goes to the leader or group at once, past the own replica', async () => {
+  for (const [redirect, name] of [
+    [{ type: 'notLeader', leader: 2 }, '1/2'],
+    [WRONG, 'http://b0'],
+  ] as const) {
+    const fixture = new Fixture()
+    Object.assign(fixture.local, { redirect: () => redirect })
+    fixture.node(name)
+    const outcome = fixture.execute(PUT)
+    assert.equal(fixture.peers.calls, [name])
+    assert.is((await outcome).reply?.type, 'ok')
+    assert.equal(fixture.local.seen, [])
+  }
+})
+
+test('a redirect that leads nowhere ends at the own replica, as a direct request does', async () => {
+  for (const isDirect of [false, true]) {
+    const fixture = new Fixture()
+    Object.assign(fixture.local, { redirect: () => WRONG })
+    assert.is((await fixture.execute(PUT, 2_000, isDirect)).reply?.type, 'ok')
+    assert.equal([fixture.peers.calls, fixture.local.runs], [isDirect ? [] : URLS, 1])
+  }
+})
+
 test('while a leader is silent, the own replica is heard: it has the outcome', async () => {
   const fixture = new Fixture()
   fixture.peers.timeoutMsMax = 10_000

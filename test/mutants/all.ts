@@ -14,6 +14,7 @@ import { DASHBOARD_MUTANTS } from './dashboard.ts'
 import { DISK_MUTANTS } from './disks.ts'
 import { EXPIRY_MUTANTS } from './expiry.ts'
 import { EXTENDED_WRITE_MUTANTS } from './extended-writes.ts'
+import { FORWARDING_MUTANTS } from './forwarding.ts'
 import { GROUP_RECOVERY_MUTANTS } from './group-recovery.ts'
 import { LIST_MUTANTS } from './lists.ts'
 import { LIFE_MUTANTS } from './lives.ts'
@@ -60,6 +61,7 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...DISK_MUTANTS,
   ...LOG_MUTANTS,
   ...CUT_MUTANTS,
+  ...FORWARDING_MUTANTS,
   ...SHARD_MUTANTS,
   ...COPYING_MUTANTS,
   ...BULK_MUTANTS,

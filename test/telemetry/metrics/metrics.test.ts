@@ -246,7 +246,7 @@ test('the status of a node has what each of its connections speaks', async () =>
   const own = peers.filter(({ gid }) => gid === 1)
   assert.equal(
     own.map(({ versions }) => versions?.wire),
-    [4, 4],
+    [5, 5],
   )
 })
 

@@ -1,0 +1,59 @@
+// Calls and their replies as binary frames, for peers that have wire version 5:
+//
+//   u32 length of what follows | u32 0 | u8 kind | number of the call | the request or reply (CallForm)
+//
+// The kinds follow those of frame.ts.
+
+import { ByteReader, ByteWriter } from '../base/bytes.ts'
+import type { CallForm, Form } from '../base/schema.ts'
+import type { OnSkipped } from './frame.ts'
+
+export const CALL_FRAMES_WIRE = 5
+
+const CALL = 5
+const CALL_REPLY = 6
+const PREFIX = 4
+
+export type CallFrame<Request, Reply> =
+  /** A request passed on, null when only a later release knows it; and what came of it. */
+  | { readonly type: 'call'; readonly id: number; readonly request: Request | null }
+  /** Null: the request is not known there, and had no effect. */
+  | { readonly type: 'callReply'; readonly id: number; readonly reply: Reply | null }
+
+/** A whole frame; null if its request or reply has no binary form. */
+export function encodeCallFrame<Request, Reply>(
+  form: CallForm<Request, Reply>,
+  frame: CallFrame<Request, Reply>,
+): Buffer | null {
+  if (frame.type === 'call') return encode(CALL, frame.id, form.request, frame.request)
+  return encode(CALL_REPLY, frame.id, form.reply, frame.reply)
+}
+
+function encode<T>(kind: number, id: number, form: Form<T>, value: T | null): Buffer | null {
+  if (value === null || !form.has(value)) return null
+  const writer = new ByteWriter().u32(0).u32(0).u8(kind).uint(id)
+  form.write(writer, value)
+  const frame = writer.done()
+  frame.writeUInt32LE(frame.length - PREFIX, 0)
+  return frame
+}
+
+/** Of a frame without its first length. Null: it is of another kind. Throws DecodeError. */
+export function decodeCallFrame<Request, Reply>(
+  form: CallForm<Request, Reply>,
+  bytes: Buffer,
+  onSkipped: OnSkipped | null,
+): CallFrame<Request, Reply> | null {
+  const kind = bytes[PREFIX]
+  if ((kind !== CALL && kind !== CALL_REPLY) || bytes.readUInt32LE(0) !== 0) return null
+  const reader = new ByteReader(bytes)
+  reader.skip(PREFIX + 1)
+  const id = reader.uint()
+  const frame: CallFrame<Request, Reply> =
+    kind === CALL
+      ? { type: 'call', id, request: form.request.read(reader) }
+      : { type: 'callReply', id, reply: form.reply.read(reader) }
+  if (onSkipped === null) reader.end()
+  else if (reader.remaining > 0) onSkipped(frame.type)
+  return frame
+}

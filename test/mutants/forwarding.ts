@@ -1,0 +1,73 @@
+// Planted bugs in the forwarding of requests: redirects, and the binary form of calls.
+
+import type { Mutant } from './mutant.ts'
+
+const REDIRECT = 'test/shardkv/redirect.test.ts'
+const FRAMES = 'test/network/call-frame.test.ts'
+
+export const FORWARDING_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'direct-request-redirected',
+    row: 'http',
+    file: 'server/http/gateway.ts',
+    find: 'const redirect = this.isDirect ? null : ',
+    replace: 'const redirect = ',
+    by: { file: 'test/http/gateway.test.ts', test: 'a redirect that leads nowhere' },
+  },
+  {
+    name: 'redirect-to-an-older-release',
+    row: 'http',
+    file: 'server/shardkv/requests.ts',
+    find: 'if (!context.rules.current.extendsWrites) return null',
+    replace: '',
+    by: { file: REDIRECT, test: 'an older release may not know' },
+  },
+  {
+    name: 'stale-read-redirected',
+    row: 'http',
+    file: 'server/shardkv/requests.ts',
+    find: 'return isStale ? null : ',
+    replace: 'return ',
+    by: { file: REDIRECT, test: 'serves stale reads itself' },
+  },
+  {
+    name: 'binary-call-to-an-older-peer',
+    row: 'http',
+    file: 'server/network/channels.ts',
+    find: ' && link.presence.versions.wire >= CALL_FRAMES_WIRE',
+    replace: '',
+    by: { file: FRAMES, test: 'gets JSON' },
+  },
+  {
+    name: 'binary-call-drops-keep-ttl',
+    row: 'http',
+    file: 'server/shardkv/call-form.ts',
+    find: ' && write.keepTtl === undefined',
+    replace: '',
+    by: { file: FRAMES, test: 'arrives as it would in JSON' },
+  },
+  {
+    name: 'binary-call-drops-the-label',
+    row: 'http',
+    file: 'server/shardkv/call-form.ts',
+    find: "session.label ?? ''",
+    replace: "''",
+    by: { file: FRAMES, test: 'arrives as it would in JSON' },
+  },
+  {
+    name: 'binary-value-stays-in-the-read-buffer',
+    row: 'http',
+    file: 'server/shardkv/call-form.ts',
+    find: 'const value = Buffer.allocUnsafe(length)',
+    replace: 'const value = reader.source.subarray(start, start + length)',
+    by: { file: FRAMES, test: 'keeps none of the frame' },
+  },
+  {
+    name: 'calls-leave-one-by-one',
+    row: 'http',
+    file: 'server/network/channels.ts',
+    find: 'setImmediate(this.onTurnEnd)',
+    replace: 'process.nextTick(this.onTurnEnd)',
+    by: { file: FRAMES, test: 'leave together' },
+  },
+]
