@@ -20,11 +20,12 @@ import { freePorts } from '../../ops/local/ports.ts'
 import { eventually, hasProgram } from '../lab/chaos/command.ts'
 import { BareLeader, startBareFollower } from '../lab/compare/bare-log.ts'
 import { Bench } from '../lab/compare/bench.ts'
-import { type Figures, httpGenerator } from '../lab/compare/drive.ts'
+import { drive, type Figures, httpGenerator } from '../lab/compare/drive.ts'
 import { spreadOf } from '../lab/compare/pairs.ts'
 import { growthText, markdownText, writeSection } from '../lab/compare/report.ts'
 import { againstOther, ROWS, rowsNamed } from '../lab/compare/rows.ts'
 import { linesOf, pageTable, textTable } from '../lab/compare/table.ts'
+import { WarmUps } from '../lab/compare/warm-up.ts'
 import { labProgram } from '../lab/launcher.ts'
 
 const test = suite('comparison')
@@ -267,6 +268,31 @@ test('wrk drives both dialects, where it is installed, and reads find keys', asy
     assert.is(outcomes[1].pairs.length, 4, 'one cluster, with and without traces')
   } finally {
     rmSync(folder, { recursive: true, force: true })
+  }
+})
+
+test('wrk spreads a mix with options over the nodes, and both stores accept all of it', async () => {
+  if (httpGenerator(null) !== 'wrk' || !hasProgram('etcd'))
+    return console.log('\nSKIPPED: spread clients: wrk or etcd is not installed')
+  const bench = new Bench()
+  try {
+    await bench.have(['shardglass', 'etcd'])
+    const [row] = rowsNamed(['spread-mix'])
+    const terms = { seconds: 1, generator: 'wrk' } as const
+    for (const side of [row!.ours, row!.theirs]) {
+      const system = bench.system(side.system)
+      const load = { ...side.load, keys: 50, clients: 3 }
+      await new WarmUps().ensure(system, load, terms)
+      assert.is((await drive(system, load, terms)).failed, 0, side.system)
+    }
+    const { nodeUrls, token } = bench.system('shardglass')
+    for (const url of nodeUrls) {
+      const headers = { authorization: `Bearer ${token}` }
+      const metrics = await (await fetch(`${url}/metrics`, { headers })).text()
+      assert.match(metrics, /requests_total\{[^}]*op="get",code="ok"[^}]*\} [1-9]/, url)
+    }
+  } finally {
+    await bench.close()
   }
 })
 

@@ -14,7 +14,7 @@ import { lookAtReplica } from './restarts.ts'
 import { againstOther, FILLED_KEYS, ROWS, type Row, type RowSide, rowsNamed } from './rows.ts'
 import { Shardglass } from './shardglass.ts'
 import { detailTable, linesOf, type Outcome, textTable } from './table.ts'
-import { WARM_UP_SECONDS, WarmUps } from './warm-up.ts'
+import { WARM_UP_SECONDS, WarmUps, warmUpSeconds } from './warm-up.ts'
 
 const PROGRAMS: Readonly<Record<string, string>> = { etcd: 'etcd', redis: 'redis-server' }
 const PROBE_SECONDS = 3
@@ -23,7 +23,7 @@ const HELP = `npm run compare -- [flags]: Shardglass beside other systems, in tu
 
   --row NAME,…      rows, or groups of them such as put (default all); --list names them
   --pairs N         measurements of each side (default 5), of --seconds S (3)
-  --warmup S        by each kind of work before it is measured of a system (default ${WARM_UP_SECONDS})
+  --warmup S        of one group by each kind of work, before it is measured (default ${WARM_UP_SECONDS})
   --markdown FILE   writes the tables into its section; --json FILE: all figures
   --generator G     wrk or load (default wrk where it is installed)
   --against DIR     a built checkout of Shardglass in the place of the others: what a change is worth
@@ -73,9 +73,9 @@ async function rated(bench: Bench, row: Row, options: PairsOptions): Promise<Row
 
 async function run(bench: Bench, given: Row, options: PairsOptions): Promise<Outcome> {
   await bench.have([...new Set([given.ours.system, given.theirs.system])])
-  const terms = { seconds: Number(values.warmup), generator: options.generator }
   for (const { system, load } of [given.ours, given.theirs]) {
-    await warmUps.ensure(bench.system(system), load, terms)
+    const seconds = warmUpSeconds(system, Number(values.warmup))
+    await warmUps.ensure(bench.system(system), load, { seconds, generator: options.generator })
   }
   const row = await rated(bench, given, options)
   const pairs = await measurePairs(sideOf(bench, row.ours), sideOf(bench, row.theirs), {

@@ -3,6 +3,7 @@
 // warmed up once by each kind of work that is measured of it, before any of it counts.
 
 import { type Drive, drive, type Generator, KEYS } from './drive.ts'
+import type { SystemName } from './rows.ts'
 import type { System } from './system.ts'
 
 export const WARM_UP_SECONDS = 10
@@ -10,6 +11,15 @@ const WARM_UP_CLIENTS = 64
 const FILL_SECONDS_MAX = 120
 /** Puts in one request, where there are many keys to list. */
 const FILL_BATCH = 64
+
+/** For programs without a JIT compiler: only caches and connections need it. */
+const COMPILED_SECONDS = 5
+
+/** `seconds`: for one group. Two have twice as many processes that compile the same code. */
+export function warmUpSeconds(system: SystemName, seconds: number): number {
+  if (system === 'etcd' || system === 'redis') return Math.min(seconds, COMPILED_SECONDS)
+  return system.startsWith('shardglass-split') ? 2 * seconds : seconds
+}
 
 export type WarmUp = { readonly seconds: number; readonly generator: Generator }
 
