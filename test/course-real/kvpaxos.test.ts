@@ -133,11 +133,12 @@ test('all replicas are killed amid writes, and all that was acknowledged is ther
   for (const name of cluster().names(1)) cluster().restart(name)
   await cluster().ready(cluster().names(1), '/healthz')
   const clerk = cluster().clerkWith({ endpoints: urls })
-  const read = Promise.all([...known.keys()].map(key => textAt(clerk, key)))
+  const read = Promise.all(
+    [...known].map(async ([key, possible]) => ({ key, possible, value: await textAt(clerk, key) })),
+  )
   await within(2_000, 'all keys read after the restart', read)
-  for (const [index, value] of (await read).entries()) {
-    const possible = known.get(`kept-${index}`) ?? []
-    assert.ok(possible.includes(value), `"${value}" is none of ${possible.join()}`)
+  for (const { key, possible, value } of await read) {
+    assert.ok(possible.includes(value), `${key}: "${value}" is none of ${possible.join()}`)
   }
 })
 
