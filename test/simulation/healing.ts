@@ -45,7 +45,8 @@ export class Healing {
     this.calm()
     const reachable: AnyNode[] = []
     for (const node of cluster.nodes) {
-      const ailment = core.has(node) ? 'none' : random.pick(AILMENTS)
+      const drawn = core.has(node) ? 'none' : random.pick(AILMENTS)
+      const ailment = cluster.options.spares && this.isChosenVoter(node) ? 'none' : drawn
       cluster.world.trace?.(`${cluster.world.now} ${node.name} ails: ${ailment}`)
       this.ail(node, ailment)
       if (ailment === 'slow' && cluster.options.spares) this.slow.add(node)
@@ -57,6 +58,11 @@ export class Healing {
     cluster.world.count('healed: a quorum core')
     this.keepCoreWell()
     this.letGroupsUpgrade([])
+  }
+
+  /** Its group may need its vote as soon as its promotion is chosen, even before it knows that. */
+  private isChosenVoter(node: AnyNode): boolean {
+    return this.cluster.oracle.voters(node.address.gid).lives.includes(lifeOf(node))
   }
 
   /**

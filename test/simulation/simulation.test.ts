@@ -118,6 +118,11 @@ const FOUND: readonly { readonly shape: RunShape; readonly seed: number; readonl
       seed: 143_622,
       why: 'a follower that had got level by the log still waited for a snapshot, and accepted nothing',
     },
+    {
+      shape: CLUSTER,
+      seed: 1_150,
+      why: 'one of two voters, promoted just before the faults ended, was kept unreachable',
+    },
   ]
 
 /** What so few seeds are sure to meet. */
