@@ -415,6 +415,6 @@ function isUnreachable(reply: { readonly type: string }): reply is Unreachable {
 
 function moveFirst(list: number[], wanted: number): void {
   const at = list.indexOf(wanted)
-  for (let to = at < 0 ? list.length : at; to > 0; to--) list[to] = list[to - 1] ?? wanted
-  list[0] = wanted
+  if (at >= 0) list.splice(at, 1)
+  list.unshift(wanted)
 }

@@ -102,12 +102,7 @@ function readReply(reader: ByteReader): ShardkvReply {
 
 /** A copy: the frame lies in a buffer that the next read of any socket overwrites. */
 function readValue(reader: ByteReader): Buffer {
-  const length = reader.uint()
-  if (length === 0) return EMPTY
-  const start = reader.skip(length)
-  const value = Buffer.allocUnsafe(length)
-  reader.source.copy(value, 0, start, start + length)
-  return value
+  return Buffer.from(reader.bytes())
 }
 
 function checked<T>(schema: Schema<T>, value: unknown): T {

@@ -58,8 +58,8 @@ export const FORWARDING_MUTANTS: readonly Mutant[] = [
     name: 'binary-value-stays-in-the-read-buffer',
     row: 'http',
     file: 'server/shardkv/call-form.ts',
-    find: 'const value = Buffer.allocUnsafe(length)',
-    replace: 'const value = reader.source.subarray(start, start + length)',
+    find: 'Buffer.from(reader.bytes())',
+    replace: 'reader.bytes()',
     by: { file: FRAMES, test: 'keeps none of the frame' },
   },
   {
