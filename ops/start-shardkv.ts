@@ -26,10 +26,10 @@ import {
   shardkvOptions,
   tlsRoleOf,
 } from '../server/runtime/options.ts'
-import { shardkvCalls } from '../server/shardkv/calls.ts'
+import type { ShardkvRequest } from '../server/shardkv/kv/operation.ts'
 import { createShardkvMachine } from '../server/shardkv/machine.ts'
-import type { ShardkvRequest } from '../server/shardkv/operation.ts'
-import type { ShardkvReply } from '../server/shardkv/reply.ts'
+import { shardkvCalls } from '../server/shardkv/wire/calls.ts'
+import type { ShardkvReply } from '../server/shardkv/wire/reply.ts'
 import { topRoute } from '../server/telemetry/keys/top-route.ts'
 import { heldFor } from '../server/telemetry/metrics/metric-sources.ts'
 import { shardkvSources } from '../server/telemetry/metrics/shardkv-metrics.ts'

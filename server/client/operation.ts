@@ -8,7 +8,7 @@ import {
   COMPACT_BATCH_WITH_TTL,
   readBatchResults,
   writeBatchOp,
-} from '../shardkv/batch-form.ts'
+} from '../shardkv/wire/batch-form.ts'
 import type { Exchange } from './connections.ts'
 import { type Problem, problemOf, readProblem, ShardglassError } from './problem.ts'
 

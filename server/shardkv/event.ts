@@ -3,7 +3,7 @@
 // catches up, old commands are told too: `loggedMs` is the wall time that the command's leader logged.
 
 import { unreachable } from '../base/assert.ts'
-import type { KeyEvent } from './key-event.ts'
+import type { KeyEvent } from './load/key-event.ts'
 import type { RecoveryEvent } from './recovery/event.ts'
 import type { Change, ShardState } from './shard.ts'
 

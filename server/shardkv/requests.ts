@@ -4,20 +4,22 @@
 import { assert } from '../base/assert.ts'
 import type { ByteString } from '../base/bytes.ts'
 import type { GroupReply, MachineContext, Taken } from '../base/machine.ts'
-import { addsData, admitsWrite, diskFullReply, UnadmittedWrite, type Writing } from './admission.ts'
 import type { HeldKeys, Lock } from './atomic/held-keys.ts'
 import type { LockWaits } from './atomic/lock-waits.ts'
 import type { Transactions } from './atomic/transactions.ts'
 import type { Backups } from './backup/backups.ts'
-import { type Command, encodeCommand } from './command.ts'
-import type { Feeds } from './feeds.ts'
-import type { Follow } from './follow.ts'
+import type { Follow } from './config/follow.ts'
+import { VersionLag } from './config/version-lag.ts'
 import { HeldRequests } from './handoff/held-requests.ts'
 import type { Giver } from './handoff/source.ts'
-import { labelledOf, unlabelled } from './labelled-requests.ts'
-import { onList } from './list.ts'
-import type { Loads } from './loads.ts'
-import type { OpenSessions } from './open-sessions.ts'
+import {
+  addsData,
+  admitsWrite,
+  diskFullReply,
+  UnadmittedWrite,
+  type Writing,
+} from './kv/admission.ts'
+import { onList } from './kv/list.ts'
 import {
   type AtomicRequest,
   fingerprintOf,
@@ -29,14 +31,18 @@ import {
   type ShardkvRequest,
   singly,
   ttlOf,
-} from './operation.ts'
-import { isBlocked, Reads } from './reads.ts'
-import type { KeyReply, RefusedReply, ShardkvReply } from './reply.ts'
+} from './kv/operation.ts'
+import { isBlocked, Reads } from './kv/reads.ts'
+import { replyOfRun } from './kv/write.ts'
+import type { Loads } from './load/loads.ts'
 import type { RestoreLoader } from './restore/loader.ts'
+import { labelledOf, unlabelled } from './sessions/labelled-requests.ts'
+import type { OpenSessions } from './sessions/open-sessions.ts'
 import { isGiven, isServed } from './shard.ts'
 import type { GroupState } from './state.ts'
-import { VersionLag } from './version-lag.ts'
-import { replyOfRun } from './write.ts'
+import type { Feeds } from './watch/feeds.ts'
+import { type Command, encodeCommand } from './wire/command.ts'
+import type { KeyReply, RefusedReply, ShardkvReply } from './wire/reply.ts'
 
 type Context = MachineContext<ShardkvReply>
 

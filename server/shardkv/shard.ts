@@ -11,7 +11,7 @@
 
 import { ByteReader, type ByteString, ByteWriter, DecodeError } from '../base/bytes.ts'
 import type { Config } from '../shardmaster/config.ts'
-import { COUNTINGS, NONE_COUNTED, SAMPLE_BEFORE, type ShardCounts } from './shard-counts.ts'
+import { COUNTINGS, NONE_COUNTED, SAMPLE_BEFORE, type ShardCounts } from './kv/shard-counts.ts'
 
 /**
  * Their places are their bytes. `clearing`: awaited, and what is of no use is being deleted. `kept`: gone, and

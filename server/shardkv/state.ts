@@ -9,7 +9,6 @@ import { type Config, shardOf } from '../shardmaster/config.ts'
 import { decodeConfig, encodeConfig } from '../shardmaster/decode.ts'
 import { isRestoring } from '../shardmaster/restore.ts'
 import { Journal } from './backup/journal.ts'
-import { GroupTime } from './group-time.ts'
 import { PreviousOwners } from './handoff/previous-owners.ts'
 import { Rebase } from './handoff/rebase.ts'
 import {
@@ -20,11 +19,11 @@ import {
   shardOfStoreKey,
   shardRecordKey,
 } from './keyspace.ts'
-import { Outcomes } from './outcomes.ts'
+import { GroupTime } from './kv/group-time.ts'
+import { Outcomes } from './kv/outcomes.ts'
 import { decodeRecovery, encodeRecovery, NEVER_RECOVERED } from './recovery/state.ts'
-import type { RefusedReply } from './reply.ts'
 import { RestorePosition } from './restore/position.ts'
-import { SessionCounts } from './session-counts.ts'
+import { SessionCounts } from './sessions/session-counts.ts'
 import { DEFAULT_SHARDKV_SETTINGS, type ShardkvSettings } from './settings.ts'
 import {
   ABSENT,
@@ -37,6 +36,7 @@ import {
   isWhole,
   type ShardState,
 } from './shard.ts'
+import type { RefusedReply } from './wire/reply.ts'
 
 export class GroupState {
   readonly gid: number

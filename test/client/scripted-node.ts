@@ -9,7 +9,7 @@ import {
   COMPACT_BATCH_TYPE,
   encodeBatchResults,
   readBatchOps,
-} from '../../server/shardkv/batch-form.ts'
+} from '../../server/shardkv/wire/batch-form.ts'
 
 export type Got = {
   readonly method: string

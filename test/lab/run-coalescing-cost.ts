@@ -3,8 +3,8 @@
 // Run: npm run lab -- coalescing-cost [put | get] [callers] [calls]
 
 import { Clerk } from '../../server/client/clerk.ts'
-import { isOfKeys, type ShardkvRequest, singly } from '../../server/shardkv/operation.ts'
-import type { KeyReply, ShardkvReply } from '../../server/shardkv/reply.ts'
+import { isOfKeys, type ShardkvRequest, singly } from '../../server/shardkv/kv/operation.ts'
+import type { KeyReply, ShardkvReply } from '../../server/shardkv/wire/reply.ts'
 import { configOf, scriptedNode } from '../client/scripted-node.ts'
 import { KvNode, TOKENS, withServer } from '../support/kv-node.ts'
 

@@ -41,7 +41,7 @@ function otherBuild(folder: string): string {
     cpSync(join(ROOT, file), join(folder, file))
   }
   symlinkSync(join(ROOT, 'node_modules'), join(folder, 'node_modules'))
-  const file = join(folder, 'server/shardkv/write.ts')
+  const file = join(folder, 'server/shardkv/kv/write.ts')
   const source = readFileSync(file, 'utf8')
   const changed = source.replace('fnv1aBytes(previous)', 'fnv1aBytes(previous, 1)')
   if (changed === source) throw new Error('the other rule has no place any more')

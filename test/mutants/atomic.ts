@@ -15,7 +15,7 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
   {
     name: 'atomic-get-past-hold',
     row: 'shards',
-    file: 'server/shardkv/reads.ts',
+    file: 'server/shardkv/kv/reads.ts',
     find: 'lock !== null && blocksRead(lock, view.asOf)',
     replace: 'false',
     by: by('while keys are held'),
@@ -23,7 +23,7 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
   {
     name: 'atomic-put-past-hold',
     row: 'shards',
-    file: 'server/shardkv/writes.ts',
+    file: 'server/shardkv/kv/writes.ts',
     find: "if (isHeld) return { type: 'keyHeld' }",
     replace: '',
     by: { file: 'test/shardkv/locked-keys.test.ts', test: 'a lock that stays' },
@@ -135,7 +135,7 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
   {
     name: 'atomic-held-key-never-expires',
     row: 'shards',
-    file: 'server/shardkv/expiry.ts',
+    file: 'server/shardkv/kv/expiry.ts',
     find: 'this.note(shard, dueAt - state.ahead)',
     replace: '',
     by: by('a key whose time is over while it is held'),

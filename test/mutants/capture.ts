@@ -49,7 +49,7 @@ export const CAPTURE_MUTANTS: readonly Mutant[] = [
   ),
   planted(
     'touch-left-out',
-    'server/shardkv/value.ts',
+    'server/shardkv/kv/value.ts',
     ['place.recent?.journal?.onTouch(place.shard, key, next)', ''],
     'later cuts have touches',
   ),

@@ -51,7 +51,7 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
   {
     name: 'copy-without-sessions',
     row: 'H1',
-    file: 'server/shardkv/write.ts',
+    file: 'server/shardkv/kv/write.ts',
     find: 'options.changed?.push(relativeSessionKey(held.name))',
     replace: '',
     by: directly('a write that changed nothing'),
@@ -59,7 +59,7 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
   {
     name: 'copy-counts-versions',
     row: 'H1',
-    file: 'server/shardkv/write.ts',
+    file: 'server/shardkv/kv/write.ts',
     find: 'options.changed?.push(relativeSessionKey(held.name))',
     replace: 'if (state.version !== before) options.changed?.push(relativeSessionKey(held.name))',
     by: directly('a write that changed nothing'),

@@ -3,14 +3,14 @@
 import type { Mutant } from './mutant.ts'
 
 const due = (test: string) => ({ file: 'test/shardkv/expiry.test.ts', test })
-const DUE_KEYS = 'server/shardkv/expiry.ts'
+const DUE_KEYS = 'server/shardkv/kv/expiry.ts'
 const REQUESTS = 'server/shardkv/requests.ts'
 
 export const EXPIRY_MUTANTS: readonly Mutant[] = [
   {
     name: 'expiry-from-an-old-time',
     row: 'T3',
-    file: 'server/shardkv/writes.ts',
+    file: 'server/shardkv/kv/writes.ts',
     find: 'state.time.pass(write.time, context)',
     replace: '',
     by: due('a key is there for its time'),
@@ -50,7 +50,7 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
   {
     name: 'expiry-leader-behind-its-log',
     row: 'T3',
-    file: 'server/shardkv/group-time.ts',
+    file: 'server/shardkv/kv/group-time.ts',
     find: ' && this.at(now.micros) >= this.latest',
     replace: '',
     by: { file: 'test/shardkv/group-time.test.ts', test: 'a leader measures on' },
@@ -90,7 +90,7 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
   {
     name: 'expiry-leaves-its-entry',
     row: 'shards',
-    file: 'server/shardkv/value.ts',
+    file: 'server/shardkv/kv/value.ts',
     find: 'if (dueAt === before) transaction.delete(shardPrefix(shard) + relative)',
     replace: 'if (dueAt === before) void transaction',
     by: due('its deletion takes the next version'),
@@ -98,7 +98,7 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
   {
     name: 'touch-that-changes-the-version',
     row: 'shards',
-    file: 'server/shardkv/value.ts',
+    file: 'server/shardkv/kv/value.ts',
     find: 'new Versioned(version, source, start, end, dueAt)',
     replace: 'new Versioned(version + 1, source, start, end, dueAt)',
     by: due('a touch leaves value and version'),
@@ -106,7 +106,7 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
   {
     name: 'expiry-by-older-rules',
     row: 'releases',
-    file: 'server/shardkv/operation.ts',
+    file: 'server/shardkv/kv/operation.ts',
     find: "return keysExpire || (write.op !== 'touch'",
     replace: "return true || (write.op !== 'touch'",
     by: due('by older rules'),
@@ -114,7 +114,7 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
   {
     name: 'follower-measures-from-long-ago',
     row: 'shards',
-    file: 'server/shardkv/group-time.ts',
+    file: 'server/shardkv/kv/group-time.ts',
     find: 'if (time > this.latest) {',
     replace: 'if (time <= this.latest) return; {',
     by: { file: 'test/shardkv/group-time.test.ts', test: 'writes the old time again' },

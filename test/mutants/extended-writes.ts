@@ -8,7 +8,7 @@ export const EXTENDED_WRITE_MUTANTS: readonly Mutant[] = [
   {
     name: 'counter-ttl-slides',
     row: 'shards',
-    file: 'server/shardkv/value.ts',
+    file: 'server/shardkv/kv/value.ts',
     find: 'kept > 0 ? kept : dueAt',
     replace: 'dueAt > 0 ? dueAt : kept',
     by: by('later adds do not extend'),
@@ -16,7 +16,7 @@ export const EXTENDED_WRITE_MUTANTS: readonly Mutant[] = [
   {
     name: 'keep-ttl-skips-lookup',
     row: 'shards',
-    file: 'server/shardkv/write.ts',
+    file: 'server/shardkv/kv/write.ts',
     find: 'if (keepsTtl) return false',
     replace: '',
     by: by('a shard so large'),
@@ -24,7 +24,7 @@ export const EXTENDED_WRITE_MUTANTS: readonly Mutant[] = [
   {
     name: 'keep-ttl-not-in-fingerprint',
     row: 'shards',
-    file: 'server/shardkv/operation.ts',
+    file: 'server/shardkv/kv/operation.ts',
     find: "fnv1a('keep ', plain)",
     replace: 'plain',
     by: by('differs only in keepTtl'),
@@ -32,7 +32,7 @@ export const EXTENDED_WRITE_MUTANTS: readonly Mutant[] = [
   {
     name: 'keep-ttl-at-version-2',
     row: 'shards',
-    file: 'server/shardkv/operation.ts',
+    file: 'server/shardkv/kv/operation.ts',
     find: 'return extendsWrites',
     replace: 'return keysExpire',
     by: by('cluster version 2 refuses'),
@@ -72,7 +72,7 @@ export const EXTENDED_WRITE_MUTANTS: readonly Mutant[] = [
   {
     name: 'old-peer-sent-new-options',
     row: 'shards',
-    file: 'server/shardkv/calls.ts',
+    file: 'server/shardkv/wire/calls.ts',
     find: 'version >= 3',
     replace: 'version >= 2',
     by: { file: 'test/network/wire.test.ts', test: 'options of cluster version 3' },
@@ -88,7 +88,7 @@ export const EXTENDED_WRITE_MUTANTS: readonly Mutant[] = [
   {
     name: 'counter-ttl-slides-in-simulation',
     row: 'shards',
-    file: 'server/shardkv/value.ts',
+    file: 'server/shardkv/kv/value.ts',
     find: 'kept > 0 ? kept : dueAt',
     replace: 'dueAt > 0 ? dueAt : kept',
     by: { simulation: '--from 35 --seeds 1' },

@@ -41,7 +41,7 @@ export const FORWARDING_MUTANTS: readonly Mutant[] = [
   {
     name: 'binary-call-drops-keep-ttl',
     row: 'http',
-    file: 'server/shardkv/call-form.ts',
+    file: 'server/shardkv/wire/call-form.ts',
     find: ' && write.keepTtl === undefined',
     replace: '',
     by: { file: FRAMES, test: 'arrives as it would in JSON' },
@@ -49,7 +49,7 @@ export const FORWARDING_MUTANTS: readonly Mutant[] = [
   {
     name: 'binary-call-drops-the-label',
     row: 'http',
-    file: 'server/shardkv/call-form.ts',
+    file: 'server/shardkv/wire/call-form.ts',
     find: "session.label ?? ''",
     replace: "''",
     by: { file: FRAMES, test: 'arrives as it would in JSON' },
@@ -57,7 +57,7 @@ export const FORWARDING_MUTANTS: readonly Mutant[] = [
   {
     name: 'binary-value-stays-in-the-read-buffer',
     row: 'http',
-    file: 'server/shardkv/call-form.ts',
+    file: 'server/shardkv/wire/call-form.ts',
     find: 'Buffer.from(reader.bytes())',
     replace: 'reader.bytes()',
     by: { file: FRAMES, test: 'keeps none of the frame' },

@@ -72,7 +72,7 @@ export const LIST_MUTANTS: readonly Mutant[] = [
   {
     name: 'list-of-shards-that-left',
     row: 'shards',
-    file: 'server/shardkv/list.ts',
+    file: 'server/shardkv/kv/list.ts',
     find: 'if (isServed(record)) shards.push(shard)',
     replace: 'shards.push(shard)',
     by: { file: 'test/shardkv/list.test.ts', test: 'the keys of all its shards' },
@@ -80,7 +80,7 @@ export const LIST_MUTANTS: readonly Mutant[] = [
   {
     name: 'recent-change-in-reused-memory',
     row: 'shards',
-    file: 'server/shardkv/recent.ts',
+    file: 'server/shardkv/watch/recent.ts',
     find: 'Buffer.from(piece.subarray(valueAt, valueAt + size))',
     replace: 'piece.subarray(valueAt, valueAt + size)',
     by: { file: 'test/shardkv/recent.test.ts', test: 'each comes as it was, and stays so' },
@@ -88,7 +88,7 @@ export const LIST_MUTANTS: readonly Mutant[] = [
   {
     name: 'recent-changes-with-a-gap',
     row: 'shards',
-    file: 'server/shardkv/recent.ts',
+    file: 'server/shardkv/watch/recent.ts',
     find: 'row.first += kept',
     replace: 'row.first += kept - 1',
     by: { file: 'test/shardkv/recent.test.ts', test: 'the oldest are forgotten' },
@@ -96,7 +96,7 @@ export const LIST_MUTANTS: readonly Mutant[] = [
   {
     name: 'watch-told-from-a-forgotten-piece',
     row: 'shards',
-    file: 'server/shardkv/recent.ts',
+    file: 'server/shardkv/watch/recent.ts',
     find: 'isForgotten ? null : ',
     replace: '',
     by: { file: 'test/shardkv/recent.test.ts', test: 'a piece that is forgotten' },

@@ -43,7 +43,7 @@ export const LIFE_MUTANTS: readonly Mutant[] = [
   {
     name: 'lives-empty-by-mistake',
     row: 'C1',
-    file: 'server/shardkv/follow.ts',
+    file: 'server/shardkv/config/follow.ts',
     find: "message.data === 'lost' || !isPresent(config, this.state.gid)",
     replace: 'isPresent(config, this.state.gid) || this.known < 0',
     by: { file: 'test/shardkv/lost-data.test.ts', test: 'what its first configuration gives it' },

@@ -3,7 +3,7 @@
 import type { Mutant } from './mutant.ts'
 
 const by = (test: string) => ({ file: 'test/shardkv/locked-keys.test.ts', test })
-const READS = 'server/shardkv/reads.ts'
+const READS = 'server/shardkv/kv/reads.ts'
 const LIST_IGNORES_LOCKS = {
   row: 'shards',
   file: READS,
@@ -69,7 +69,7 @@ export const LOCKED_KEY_MUTANTS: readonly Mutant[] = [
   {
     name: 'expiry-skips-locks-at-version-2',
     row: 'rules',
-    file: 'server/shardkv/expiry.ts',
+    file: 'server/shardkv/kv/expiry.ts',
     find: '!rules.expirySkipsLocked || ',
     replace: '',
     by: by('many locked keys'),

@@ -190,7 +190,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   {
     name: 'only-known-shardmasters-asked',
     row: 'C4',
-    file: 'server/shardkv/follow.ts',
+    file: 'server/shardkv/config/follow.ts',
     find: 'this.silentMicros < LOST_MICROS',
     replace: 'true',
     by: { file: 'test/shardkv/follow.test.ts', test: 'those that were' },

@@ -20,7 +20,7 @@ export const METRIC_MUTANTS: readonly Mutant[] = [
   {
     name: 'top-takes-claimed-jobs-for-conflicts',
     row: 'metrics',
-    file: 'server/shardkv/loads.ts',
+    file: 'server/shardkv/load/loads.ts',
     find: ' && version > 0',
     replace: '',
     by: { file: KEYS, test: 'a lost version check' },

@@ -41,7 +41,7 @@ export const OUTCOME_MUTANTS: readonly Mutant[] = [
   {
     name: 'tenants-share-a-session',
     row: 'R8',
-    file: 'server/shardkv/open-sessions.ts',
+    file: 'server/shardkv/sessions/open-sessions.ts',
     find: 'if (owner === scope) return plain',
     replace: 'return plain',
     by: { file: KEYS, test: 'tenants that choose' },
@@ -49,7 +49,7 @@ export const OUTCOME_MUTANTS: readonly Mutant[] = [
   {
     name: 'upgrade-forgets-sessions',
     row: 'R8',
-    file: 'server/shardkv/open-sessions.ts',
+    file: 'server/shardkv/sessions/open-sessions.ts',
     find: '? plain : plain + scope',
     replace: '? plain + scope : plain + scope',
     by: { file: KEYS, test: 'across the upgrade' },

@@ -38,7 +38,7 @@ export const RELEASE_MUTANTS: readonly Mutant[] = [
   {
     name: 'release-name-put-between-others',
     row: 'releases',
-    file: 'server/shardkv/operation.ts',
+    file: 'server/shardkv/kv/operation.ts',
     find: "const OPS = ['put', 'delete', 'puthash', ",
     replace: "const OPS = ['put', 'append', 'delete', 'puthash', ",
     by,

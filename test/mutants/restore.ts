@@ -27,7 +27,7 @@ export const RESTORE_MUTANTS: readonly Mutant[] = [
   {
     name: 'restore-moves-abandoned-data',
     row: 'shards',
-    file: 'server/shardkv/follow.ts',
+    file: 'server/shardkv/config/follow.ts',
     find: 'if (state.isDiscardingRestore) return false',
     replace: '',
     by: { file: WHOLE, test: 'abandoned restore' },

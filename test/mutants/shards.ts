@@ -53,7 +53,7 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'older-write-without-a-fingerprint',
     row: 'R2',
-    file: 'server/shardkv/operation.ts',
+    file: 'server/shardkv/kv/operation.ts',
     find: 'return { ...logged, fingerprint: fingerprintOf(request) }',
     replace: 'return { ...logged, fingerprint: 0 * fingerprintOf(request) }',
     by: { file: WRITE, test: 'in an older log' },
@@ -101,7 +101,7 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'open-sessions-without-a-bound',
     row: 'G8',
-    file: 'server/shardkv/open-sessions.ts',
+    file: 'server/shardkv/sessions/open-sessions.ts',
     find: 'if (this.bytes > OPEN_SESSIONS_BYTES_MAX) this.close(transaction)',
     replace: '',
     by: { file: 'test/shardkv/open-sessions.test.ts', test: 'held back in bounds' },
@@ -109,7 +109,7 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'idle-sessions-kept-for-ever',
     row: 'R3',
-    file: 'server/shardkv/session-expiry.ts',
+    file: 'server/shardkv/sessions/session-expiry.ts',
     find: 'if (wallMs >= forgottenAt) {',
     replace: 'if (wallMs < 0) {',
     by: { file: 'test/pitfalls/clients.test.ts', test: 'R3' },
@@ -117,7 +117,7 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'frozen-sessions-expire',
     row: 'R3',
-    file: 'server/shardkv/session-expiry.ts',
+    file: 'server/shardkv/sessions/session-expiry.ts',
     find: "if (phase !== 'serving') return",
     replace: '',
     by: { file: 'test/pitfalls/clients.test.ts', test: 'R3' },
@@ -125,7 +125,7 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'expiry-piles-up',
     row: 'R3',
-    file: 'server/shardkv/session-expiry.ts',
+    file: 'server/shardkv/sessions/session-expiry.ts',
     find: 'if (this.open === 0 && this.left.length === 0) this.beginRound',
     replace: 'if (this.left.length === 0) this.beginRound',
     by: { file: 'test/shardkv/found.test.ts', test: 'pile up' },
@@ -165,7 +165,7 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'ownership-checked-when-asked',
     row: 'H2',
-    file: 'server/shardkv/writes.ts',
+    file: 'server/shardkv/kv/writes.ts',
     find: 'if (refusal !== null || shard === null) return',
     replace: 'if (shard === null) return',
     by: { file: HANDOFF, test: 'H2' },
@@ -173,7 +173,7 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'read-after-the-shard-left',
     row: 'T5',
-    file: 'server/shardkv/reads.ts',
+    file: 'server/shardkv/kv/reads.ts',
     find: "if (refusal !== null || shard === null) return refusal ?? { type: 'noGroup', config: 0 }",
     replace: "if (shard === null) return refusal ?? { type: 'noGroup', config: 0 }",
     by: { file: HANDOFF, test: 'T5' },
@@ -247,7 +247,7 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'config-left-out',
     row: 'H5',
-    file: 'server/shardkv/follow.ts',
+    file: 'server/shardkv/config/follow.ts',
     find: 'if (next.num !== config.num + 1) return false',
     replace: 'if (next.num <= config.num) return false',
     by: { file: HANDOFF, test: 'H5' },
@@ -255,7 +255,7 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'config-rolled-back',
     row: 'H10',
-    file: 'server/shardkv/follow.ts',
+    file: 'server/shardkv/config/follow.ts',
     find: 'if (next.num !== config.num + 1) return false',
     replace: 'if (next.num > config.num + 1) return false',
     by: { file: HANDOFF, test: 'H10' },
@@ -336,7 +336,7 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'expiries-of-others-counted',
     row: 'R3',
-    file: 'server/shardkv/session-expiry.ts',
+    file: 'server/shardkv/sessions/session-expiry.ts',
     find: 'this.open = Math.max(0, this.open - 1)',
     replace: 'this.open -= 1',
     by: { file: 'test/shardkv/found.test.ts', test: "another leader's commands of expiry" },
@@ -344,7 +344,7 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'sampled-key-put-blindly',
     row: 'shards',
-    file: 'server/shardkv/write.ts',
+    file: 'server/shardkv/kv/write.ts',
     find: 'ttlMs === 0 && !isInSample(key, sample)',
     replace: 'ttlMs === 0',
     by: { file: COUNTS, test: 'what is counted is there' },
@@ -352,7 +352,7 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'condition-not-looked-at-in-a-large-shard',
     row: 'shards',
-    file: 'server/shardkv/write.ts',
+    file: 'server/shardkv/kv/write.ts',
     find: " || condition.type !== 'none'",
     replace: '',
     by: { file: COUNTS, test: 'told the truth' },
@@ -360,7 +360,7 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'sample-taken-for-keys-that-it-misses',
     row: 'shards',
-    file: 'server/shardkv/shard-counts.ts',
+    file: 'server/shardkv/kv/shard-counts.ts',
     find: 'keys >= exactKeys && isKnown',
     replace: 'keys >= exactKeys',
     by: { file: COUNTS, test: 'the sample misses' },
@@ -368,7 +368,7 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'small-again-and-still-estimated',
     row: 'shards',
-    file: 'server/shardkv/shard-counts.ts',
+    file: 'server/shardkv/kv/shard-counts.ts',
     find: '2 * keys < exactKeys',
     replace: 'keys < 0',
     by: { file: COUNTS, test: 'and back' },
@@ -376,7 +376,7 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'sample-of-an-older-log-taken-for-all',
     row: 'shards',
-    file: 'server/shardkv/command.ts',
+    file: 'server/shardkv/wire/command.ts',
     find: 'kind === 2 ? SAMPLE_BEFORE : 1',
     replace: '1',
     by: { file: 'test/shardkv/handoff/destination.test.ts', test: 'older logs say only' },

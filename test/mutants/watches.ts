@@ -106,7 +106,7 @@ export const WATCH_MUTANTS: readonly Mutant[] = [
   {
     name: 'watch-forgets-an-earlier-stay',
     row: 'shards',
-    file: 'server/shardkv/recent.ts',
+    file: 'server/shardkv/watch/recent.ts',
     find: '[...earlier, ',
     replace: '[',
     by: { file: 'test/shardkv/recent.test.ts', test: 'its earlier stay' },

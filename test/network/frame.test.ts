@@ -13,7 +13,7 @@ import {
   FrameReader,
 } from '../../server/network/frame.ts'
 import { answersTo, messageSchema } from '../../server/network/messages.ts'
-import { shardkvCalls } from '../../server/shardkv/calls.ts'
+import { shardkvCalls } from '../../server/shardkv/wire/calls.ts'
 import { shardmasterCalls } from '../../server/shardmaster/calls.ts'
 import { benchmark } from '../support/benchmark.ts'
 import { decodeFrame, encodeFrame } from '../support/message-frames.ts'

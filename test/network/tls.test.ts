@@ -6,7 +6,7 @@ import * as assert from 'uvu/assert'
 import type { Message } from '../../server/base/contract.ts'
 import type { PeerTls } from '../../server/network/dial.ts'
 import { Transport, type TransportMode } from '../../server/network/transport.ts'
-import { shardkvCalls } from '../../server/shardkv/calls.ts'
+import { shardkvCalls } from '../../server/shardkv/wire/calls.ts'
 import { listen, until } from '../support/peer-node.ts'
 import { selfSigned } from '../support/self-signed.ts'
 

@@ -14,7 +14,7 @@ import { encodeFrameOf } from '../../server/network/frame.ts'
 import { checkPeer, type Range } from '../../server/network/identity.ts'
 import { wireOf } from '../../server/network/messages.ts'
 import { Transport } from '../../server/network/transport.ts'
-import { shardkvCalls } from '../../server/shardkv/calls.ts'
+import { shardkvCalls } from '../../server/shardkv/wire/calls.ts'
 import { shardmasterCalls } from '../../server/shardmaster/calls.ts'
 import { encodeFrame } from '../support/message-frames.ts'
 import {
@@ -325,9 +325,9 @@ test('no message outgrows what the first release takes', async () => {
   const schemas = [
     'paxos/message.ts',
     'replica/message.ts',
-    'shardkv/message.ts',
+    'shardkv/wire/message.ts',
     'shardmaster/config-schema.ts',
-    'shardkv/calls.ts',
+    'shardkv/wire/calls.ts',
     'shardmaster/calls.ts',
   ]
   /** Others bound what it is not sent. */

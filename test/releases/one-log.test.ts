@@ -5,7 +5,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { RULES } from '../../server/base/rules.ts'
-import { decodeCommand } from '../../server/shardkv/command.ts'
+import { decodeCommand } from '../../server/shardkv/wire/command.ts'
 import { decodeCommand as decodeMasters } from '../../server/shardmaster/command.ts'
 import { releaseCore, today } from '../support/core-build.ts'
 import { DrawnCommands } from '../support/drawn-commands.ts'

@@ -3,8 +3,8 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { RULES } from '../../server/base/rules.ts'
-import { encodeCommand } from '../../server/shardkv/command.ts'
-import type { Item } from '../../server/shardkv/operation.ts'
+import type { Item } from '../../server/shardkv/kv/operation.ts'
+import { encodeCommand } from '../../server/shardkv/wire/command.ts'
 import { config, LoneLeader } from '../support/lone-leader.ts'
 
 const test = suite('atomic changes, alone')

@@ -4,7 +4,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { RULES } from '../../server/base/rules.ts'
 import { fingerprintOfItems } from '../../server/shardkv/atomic/task.ts'
-import type { Condition, Item } from '../../server/shardkv/operation.ts'
+import type { Condition, Item } from '../../server/shardkv/kv/operation.ts'
 import {
   DirectedShards,
   KEYS,

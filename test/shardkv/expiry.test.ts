@@ -3,7 +3,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { RULES } from '../../server/base/rules.ts'
-import type { ShardkvRequest, Write } from '../../server/shardkv/operation.ts'
+import type { ShardkvRequest, Write } from '../../server/shardkv/kv/operation.ts'
 import { DirectedShards, ofKind } from '../support/directed-shards.ts'
 import { config, LoneLeader } from '../support/lone-leader.ts'
 

@@ -3,7 +3,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { SESSION_EXPIRIES_OPEN_MAX } from '../../server/base/limits.ts'
-import { encodeCommand } from '../../server/shardkv/command.ts'
+import { encodeCommand } from '../../server/shardkv/wire/command.ts'
 import { config, LoneLeader } from '../support/lone-leader.ts'
 
 const test = suite('found by simulation in shardkv')

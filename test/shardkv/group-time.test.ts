@@ -2,7 +2,7 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { GroupTime } from '../../server/shardkv/group-time.ts'
+import { GroupTime } from '../../server/shardkv/kv/group-time.ts'
 
 const test = suite('the time of a group')
 const SECOND = 1_000_000

@@ -2,8 +2,8 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { ListRequest } from '../../server/shardkv/operation.ts'
-import type { ShardkvReply } from '../../server/shardkv/reply.ts'
+import type { ListRequest } from '../../server/shardkv/kv/operation.ts'
+import type { ShardkvReply } from '../../server/shardkv/wire/reply.ts'
 import { config, LoneLeader } from '../support/lone-leader.ts'
 
 const test = suite('keys of a group')

@@ -4,8 +4,8 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { LOCK_STUCK_MS, LOCK_WAIT_MS, LOCK_WAITS_MAX } from '../../server/base/limits.ts'
 import { RULES } from '../../server/base/rules.ts'
-import type { Command } from '../../server/shardkv/command.ts'
-import type { Item, ListRequest } from '../../server/shardkv/operation.ts'
+import type { Item, ListRequest } from '../../server/shardkv/kv/operation.ts'
+import type { Command } from '../../server/shardkv/wire/command.ts'
 import { DirectedShards, ofKind } from '../support/directed-shards.ts'
 
 const test = suite('locked keys')

@@ -3,7 +3,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { GETS_BYTES_MAX } from '../../server/base/limits.ts'
-import type { NumberedWrite } from '../../server/shardkv/operation.ts'
+import type { NumberedWrite } from '../../server/shardkv/kv/operation.ts'
 import { DirectedShards, KEYS } from '../support/directed-shards.ts'
 
 const test = suite('many requests at once')

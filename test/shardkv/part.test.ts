@@ -6,7 +6,7 @@ import type { Part } from '../../server/base/part.ts'
 import { RULES } from '../../server/base/rules.ts'
 import type { StoreRange } from '../../server/base/store.ts'
 import { shardPrefix } from '../../server/shardkv/keyspace.ts'
-import type { Condition, Write } from '../../server/shardkv/operation.ts'
+import type { Condition, Write } from '../../server/shardkv/kv/operation.ts'
 import { DirectedShards, KEYS } from '../support/directed-shards.ts'
 import { config, LoneLeader } from '../support/lone-leader.ts'
 

@@ -4,7 +4,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { RECENT_BYTES } from '../../server/base/limits.ts'
 import { Versioned } from '../../server/shardkv/keyspace.ts'
-import { RecentChanges } from '../../server/shardkv/recent.ts'
+import { RecentChanges } from '../../server/shardkv/watch/recent.ts'
 
 const test = suite('recent changes')
 const value = (version: number, size = 1) => new Versioned(version, Buffer.alloc(size), 0, size)

@@ -4,18 +4,18 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ByteReader, ByteWriter } from '../../server/base/bytes.ts'
 import { RULES } from '../../server/base/rules.ts'
-import { OpenSessions } from '../../server/shardkv/open-sessions.ts'
 import {
   bytesOf,
   type Condition,
   readWriteRequest,
   type Write,
   writeWriteRequest,
-} from '../../server/shardkv/operation.ts'
-import type { RefusedReply, RunReply } from '../../server/shardkv/reply.ts'
+} from '../../server/shardkv/kv/operation.ts'
+import { isAsMuch, isInSample } from '../../server/shardkv/kv/shard-counts.ts'
+import { runWrite } from '../../server/shardkv/kv/write.ts'
+import { OpenSessions } from '../../server/shardkv/sessions/open-sessions.ts'
 import { ABSENT, type ShardState } from '../../server/shardkv/shard.ts'
-import { isAsMuch, isInSample } from '../../server/shardkv/shard-counts.ts'
-import { runWrite } from '../../server/shardkv/write.ts'
+import type { RefusedReply, RunReply } from '../../server/shardkv/wire/reply.ts'
 import * as fc from '../support/property.ts'
 import { TinyStore } from '../support/tiny-store.ts'
 

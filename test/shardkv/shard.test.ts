@@ -1,5 +1,6 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { COUNTINGS } from '../../server/shardkv/kv/shard-counts.ts'
 import {
   ABSENT,
   type Change,
@@ -11,7 +12,6 @@ import {
   PHASES,
   type ShardState,
 } from '../../server/shardkv/shard.ts'
-import { COUNTINGS } from '../../server/shardkv/shard-counts.ts'
 import { type Config, initialConfig } from '../../server/shardmaster/config.ts'
 import * as fc from '../support/property.ts'
 

@@ -3,8 +3,6 @@ import * as assert from 'uvu/assert'
 import { ByteReader, ByteWriter } from '../../server/base/bytes.ts'
 import { RULES } from '../../server/base/rules.ts'
 import { lookUp, remember, retired, type Session } from '../../server/replica/session.ts'
-import { decodeCommand, encodeCommand } from '../../server/shardkv/command.ts'
-import { OpenSessions } from '../../server/shardkv/open-sessions.ts'
 import {
   type Condition,
   fingerprintOf,
@@ -13,9 +11,11 @@ import {
   type Write,
   type WriteRequest,
   writeWriteRequest,
-} from '../../server/shardkv/operation.ts'
+} from '../../server/shardkv/kv/operation.ts'
+import { replyOfRun, runWrite, type WriteResult } from '../../server/shardkv/kv/write.ts'
+import { OpenSessions } from '../../server/shardkv/sessions/open-sessions.ts'
 import { ABSENT, type ShardState } from '../../server/shardkv/shard.ts'
-import { replyOfRun, runWrite, type WriteResult } from '../../server/shardkv/write.ts'
+import { decodeCommand, encodeCommand } from '../../server/shardkv/wire/command.ts'
 import { TinyStore } from '../support/tiny-store.ts'
 
 const test = suite('one write, at most once')

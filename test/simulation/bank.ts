@@ -1,7 +1,7 @@
 // Accounts in several shards. Whatever is moved between them, at once or not at all, their sum stays; and whoever finds
 // all of them as he has read them has seen a sum that was there.
 
-import type { Item } from '../../server/shardkv/operation.ts'
+import type { Item } from '../../server/shardkv/kv/operation.ts'
 import type { Random } from '../support/random.ts'
 import type { Clerk, Ended } from './clerk.ts'
 import { Violation, type World } from './world.ts'

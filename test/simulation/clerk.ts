@@ -9,8 +9,8 @@ import type {
   ListRequest,
   Write,
   WriteRequest,
-} from '../../server/shardkv/operation.ts'
-import type { ListedReply, ShardkvReply } from '../../server/shardkv/reply.ts'
+} from '../../server/shardkv/kv/operation.ts'
+import type { ListedReply, ShardkvReply } from '../../server/shardkv/wire/reply.ts'
 import { shardOf } from '../../server/shardmaster/config.ts'
 import {
   type Action,

@@ -6,15 +6,15 @@ import type { GroupReply, Machine } from '../../server/base/machine.ts'
 import { RULES, type Rules } from '../../server/base/rules.ts'
 import type { Settings } from '../../server/paxos/settings.ts'
 import { createReplica } from '../../server/replica/replica.ts'
-import { createShardkvMachine, type ShardkvMachine } from '../../server/shardkv/machine.ts'
 import type {
   AtomicRequest,
   KeyRequest,
   ListRequest,
   ShardkvRequest,
-} from '../../server/shardkv/operation.ts'
-import type { ShardkvReply } from '../../server/shardkv/reply.ts'
+} from '../../server/shardkv/kv/operation.ts'
+import { createShardkvMachine, type ShardkvMachine } from '../../server/shardkv/machine.ts'
 import type { ShardkvSettings } from '../../server/shardkv/settings.ts'
+import type { ShardkvReply } from '../../server/shardkv/wire/reply.ts'
 import {
   createShardmasterMachine,
   type ShardmasterMachine,

@@ -2,7 +2,7 @@
 // to a few. So every transaction must see equal counters, and no two increments the same value.
 
 import { decodeResults } from '../../server/shardkv/atomic/results.ts'
-import type { Item } from '../../server/shardkv/operation.ts'
+import type { Item } from '../../server/shardkv/kv/operation.ts'
 import type { Random } from '../support/random.ts'
 import type { Clerk } from './clerk.ts'
 import { Violation, type World } from './world.ts'

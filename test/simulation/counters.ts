@@ -2,7 +2,7 @@
 // singly and in transactions with results. Nobody else writes them, so it can check every result and read it back.
 
 import { decodeResults, type WriteResult } from '../../server/shardkv/atomic/results.ts'
-import type { Item } from '../../server/shardkv/operation.ts'
+import type { Item } from '../../server/shardkv/kv/operation.ts'
 import type { Random } from '../support/random.ts'
 import type { Clerk, Ended } from './clerk.ts'
 import { Violation, type World } from './world.ts'

@@ -1,7 +1,7 @@
 // A client that reads some keys in several shards, and changes some of them if none has changed meanwhile. What all
 // editors have read, listed, counted and written must fit one order (test/lab/history/transactions.ts).
 
-import type { Item } from '../../server/shardkv/operation.ts'
+import type { Item } from '../../server/shardkv/kv/operation.ts'
 import type { ScanRecord } from '../lab/history/scans.ts'
 import type { TransactionRecord } from '../lab/history/transactions.ts'
 import type { Random } from '../support/random.ts'

@@ -1,7 +1,7 @@
 // What becomes of messages and requests on their way between simulated processes.
 
 import type { Message } from '../../server/base/contract.ts'
-import type { KeyRequest, ShardkvRequest } from '../../server/shardkv/operation.ts'
+import type { KeyRequest, ShardkvRequest } from '../../server/shardkv/kv/operation.ts'
 import { decodeFrame, encodeFrame } from '../support/message-frames.ts'
 
 const FRAME_LENGTH_BYTES = 4

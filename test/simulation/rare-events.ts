@@ -4,8 +4,8 @@
 
 import type { Address, Event, Message } from '../../server/base/contract.ts'
 import type { GroupReply } from '../../server/base/machine.ts'
-import type { ShardkvRequest } from '../../server/shardkv/operation.ts'
-import type { ShardkvReply } from '../../server/shardkv/reply.ts'
+import type { ShardkvRequest } from '../../server/shardkv/kv/operation.ts'
+import type { ShardkvReply } from '../../server/shardkv/wire/reply.ts'
 import type { AnyNode } from './node.ts'
 import { Violation, type World } from './world.ts'
 

@@ -7,15 +7,15 @@ import type { Applied, GroupReply, Machine, MachineContext } from '../../server/
 import { type Part, type PartAsked, partOf } from '../../server/base/part.ts'
 import { prefixRange, type StoreReader, type StoreTransaction } from '../../server/base/store.ts'
 import { dataKey, decodeVersioned } from '../../server/shardkv/keyspace.ts'
-import { OpenSessions } from '../../server/shardkv/open-sessions.ts'
 import {
   readWriteRequest,
   type ShardkvRequest,
   writeWriteRequest,
-} from '../../server/shardkv/operation.ts'
-import type { ShardkvReply } from '../../server/shardkv/reply.ts'
+} from '../../server/shardkv/kv/operation.ts'
+import { runWrite } from '../../server/shardkv/kv/write.ts'
+import { OpenSessions } from '../../server/shardkv/sessions/open-sessions.ts'
 import { ABSENT, decodeShard, encodeShard, type ShardState } from '../../server/shardkv/shard.ts'
-import { runWrite } from '../../server/shardkv/write.ts'
+import type { ShardkvReply } from '../../server/shardkv/wire/reply.ts'
 
 type Context = MachineContext<ShardkvReply>
 

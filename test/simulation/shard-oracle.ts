@@ -14,8 +14,8 @@ import {
   shardRangeAfter,
   shardRecordKey,
 } from '../../server/shardkv/keyspace.ts'
+import { countChange, NONE_COUNTED } from '../../server/shardkv/kv/shard-counts.ts'
 import { decodeShard, isServed } from '../../server/shardkv/shard.ts'
-import { countChange, NONE_COUNTED } from '../../server/shardkv/shard-counts.ts'
 import type { Config } from '../../server/shardmaster/config.ts'
 import type { AnyNode } from './node.ts'
 import { Violation, type World } from './world.ts'

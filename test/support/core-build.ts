@@ -2,9 +2,9 @@
 // here, and those of earlier releases.
 
 import type { Machine } from '../../server/base/machine.ts'
+import type { ShardkvRequest } from '../../server/shardkv/kv/operation.ts'
 import * as todaysKv from '../../server/shardkv/machine.ts'
-import type { ShardkvRequest } from '../../server/shardkv/operation.ts'
-import type { ShardkvReply } from '../../server/shardkv/reply.ts'
+import type { ShardkvReply } from '../../server/shardkv/wire/reply.ts'
 import * as todaysMaster from '../../server/shardmaster/machine.ts'
 import type { ShardmasterReply, ShardmasterRequest } from '../../server/shardmaster/operation.ts'
 import * as todaysStore from '../../server/storage/memory.ts'

@@ -2,7 +2,7 @@
 // logs, with repeats, refusals and conditions, and shards of more keys and sessions than one step handles.
 
 import type { RequestId } from '../../server/replica/session.ts'
-import type { Condition, NumberedWrite, Write } from '../../server/shardkv/operation.ts'
+import type { Condition, NumberedWrite, Write } from '../../server/shardkv/kv/operation.ts'
 import { type Config, shardOf } from '../../server/shardmaster/config.ts'
 import type { Change } from '../../server/shardmaster/operation.ts'
 import type { Random } from './random.ts'

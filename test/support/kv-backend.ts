@@ -15,14 +15,14 @@ import {
   singly,
   ttlOf,
   type WriteRequest,
-} from '../../server/shardkv/operation.ts'
+} from '../../server/shardkv/kv/operation.ts'
+import { addedTo } from '../../server/shardkv/kv/value.ts'
 import {
   type KeyReply,
   RUN_REPLIES,
   type RunReply,
   type ShardkvReply,
-} from '../../server/shardkv/reply.ts'
-import { addedTo } from '../../server/shardkv/value.ts'
+} from '../../server/shardkv/wire/reply.ts'
 import { shardOf } from '../../server/shardmaster/config.ts'
 
 type Held = { readonly value: Uint8Array; readonly version: number; readonly ttlMs?: number }

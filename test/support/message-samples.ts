@@ -1,8 +1,8 @@
 // One of every message, request and reply, with the corners of their fields.
 
 import type { Message } from '../../server/base/contract.ts'
-import type { ShardkvRequest } from '../../server/shardkv/operation.ts'
-import type { ShardkvReply } from '../../server/shardkv/reply.ts'
+import type { ShardkvRequest } from '../../server/shardkv/kv/operation.ts'
+import type { ShardkvReply } from '../../server/shardkv/wire/reply.ts'
 import { type Config, initialConfig } from '../../server/shardmaster/config.ts'
 import type { ShardmasterReply, ShardmasterRequest } from '../../server/shardmaster/operation.ts'
 

@@ -10,9 +10,9 @@ import {
   Transport,
   type TransportMode,
 } from '../../server/network/transport.ts'
-import { shardkvCalls } from '../../server/shardkv/calls.ts'
-import type { ShardkvRequest } from '../../server/shardkv/operation.ts'
-import type { ShardkvReply } from '../../server/shardkv/reply.ts'
+import type { ShardkvRequest } from '../../server/shardkv/kv/operation.ts'
+import { shardkvCalls } from '../../server/shardkv/wire/calls.ts'
+import type { ShardkvReply } from '../../server/shardkv/wire/reply.ts'
 
 export type PeerNode = {
   readonly transport: Transport<ShardkvRequest, ShardkvReply>

@@ -3,8 +3,8 @@
 
 import type { Now } from '../../server/base/contract.ts'
 import type { Rules } from '../../server/base/rules.ts'
-import type { ShardkvRequest } from '../../server/shardkv/operation.ts'
-import type { ShardkvReply } from '../../server/shardkv/reply.ts'
+import type { ShardkvRequest } from '../../server/shardkv/kv/operation.ts'
+import type { ShardkvReply } from '../../server/shardkv/wire/reply.ts'
 import type { Config, Partitioner } from '../../server/shardmaster/config.ts'
 import type { ShardmasterMachine } from '../../server/shardmaster/machine.ts'
 import type { ShardmasterReply, ShardmasterRequest } from '../../server/shardmaster/operation.ts'

@@ -4,8 +4,8 @@
 import { createHash } from 'node:crypto'
 import { isGeneratedName } from '../../client/numbering.ts'
 import type { RequestId } from '../../replica/session.ts'
-import type { BatchOp } from '../../shardkv/batch-form.ts'
-import { fingerprintOf } from '../../shardkv/operation.ts'
+import { fingerprintOf } from '../../shardkv/kv/operation.ts'
+import type { BatchOp } from '../../shardkv/wire/batch-form.ts'
 
 /** The client name that stands for a UUID or a quoted string: see `requestNamed`. */
 const ONE_REQUEST = /^k-[\w-]{43}$/

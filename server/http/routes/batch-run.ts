@@ -5,9 +5,9 @@
 import { assert } from '../../base/assert.ts'
 import { BATCH_BYTES_MAX } from '../../base/limits.ts'
 import type { RequestId } from '../../replica/session.ts'
-import type { BatchResult } from '../../shardkv/batch-form.ts'
-import { bytesOf, type NumberedWrite, type ShardkvRequest } from '../../shardkv/operation.ts'
-import { isFinal, type KeyReply, type KeysReply, replyAlone } from '../../shardkv/reply.ts'
+import { bytesOf, type NumberedWrite, type ShardkvRequest } from '../../shardkv/kv/operation.ts'
+import type { BatchResult } from '../../shardkv/wire/batch-form.ts'
+import { isFinal, type KeyReply, type KeysReply, replyAlone } from '../../shardkv/wire/reply.ts'
 import { BATCH_ANSWER_BYTES_MAX } from '../gate/bounds.ts'
 import { TOO_MANY_WRITES } from '../gate/headers.ts'
 import {

@@ -2,8 +2,8 @@
 // group and error of the first operation that was not served.
 
 import type { ByteString } from '../../base/bytes.ts'
-import type { ShardkvRequest } from '../../shardkv/operation.ts'
-import type { ShardkvReply } from '../../shardkv/reply.ts'
+import type { ShardkvRequest } from '../../shardkv/kv/operation.ts'
+import type { ShardkvReply } from '../../shardkv/wire/reply.ts'
 import type { Outcome } from '../gateway.ts'
 import { PLACELESS, type Told } from '../request-trace.ts'
 import type { KeyPlace } from './kv-replies.ts'

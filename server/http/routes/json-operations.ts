@@ -3,7 +3,7 @@
 
 import * as z from 'zod'
 import { KEY_BYTES_MAX, TTL_MS_MAX } from '../../base/limits.ts'
-import type { Condition, Expiry, Write } from '../../shardkv/operation.ts'
+import type { Condition, Expiry, Write } from '../../shardkv/kv/operation.ts'
 import type { Exchange } from '../exchange.ts'
 import { NO_CONDITION } from '../gate/headers.ts'
 import { type Problem, problem } from '../gate/problem.ts'

@@ -11,6 +11,7 @@ import {
   VALUE_BYTES_MAX,
 } from '../../base/limits.ts'
 import type { RequestId } from '../../replica/session.ts'
+import { bytesOf } from '../../shardkv/kv/operation.ts'
 import {
   type BatchResult,
   COMPACT_BATCH_TYPE,
@@ -18,8 +19,7 @@ import {
   encodeBatchResults,
   type BatchOp as OpOf,
   readBatchOps,
-} from '../../shardkv/batch-form.ts'
-import { bytesOf } from '../../shardkv/operation.ts'
+} from '../../shardkv/wire/batch-form.ts'
 import type { Answer, Exchange } from '../exchange.ts'
 import { type Grant, keyProblem, roleProblem } from '../gate/auth.ts'
 import { NUMBER_MAX } from '../gate/bounds.ts'

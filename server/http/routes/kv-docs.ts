@@ -7,7 +7,7 @@ import {
   CLIENT_OUTSTANDING_MAX,
   LIST_KEYS_MAX,
 } from '../../base/limits.ts'
-import { COMPACT_BATCH_TYPE, COMPACT_BATCH_WITH_TTL } from '../../shardkv/batch-form.ts'
+import { COMPACT_BATCH_TYPE, COMPACT_BATCH_WITH_TTL } from '../../shardkv/wire/batch-form.ts'
 import { header, jsonOf, jsonOfEither, type OperationDoc } from '../route.ts'
 
 const ROUTING = [

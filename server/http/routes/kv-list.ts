@@ -3,7 +3,7 @@
 
 import { type ByteString, textOf } from '../../base/bytes.ts'
 import { LIST_KEYS_MAX } from '../../base/limits.ts'
-import type { ListedEntry } from '../../shardkv/reply.ts'
+import type { ListedEntry } from '../../shardkv/wire/reply.ts'
 import type { Answer, Exchange } from '../exchange.ts'
 import { keyProblem } from '../gate/auth.ts'
 import { LIST_STREAMS_MAX } from '../gate/bounds.ts'

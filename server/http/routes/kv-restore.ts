@@ -3,7 +3,6 @@
 
 import { ByteReader, DecodeError } from '../../base/bytes.ts'
 import { VALUE_BYTES_MAX } from '../../base/limits.ts'
-import { replyAlone } from '../../shardkv/reply.ts'
 import {
   BATCH_BYTES,
   BATCH_ENTRIES_MAX,
@@ -14,6 +13,7 @@ import {
   readBatch,
   readEntries,
 } from '../../shardkv/restore/batch.ts'
+import { replyAlone } from '../../shardkv/wire/reply.ts'
 import type { Answer, Exchange } from '../exchange.ts'
 import { encodingProblem, termsOf } from '../gate/headers.ts'
 import { readBody } from '../gate/json.ts'

@@ -3,8 +3,8 @@
 
 import type { ByteString } from '../../base/bytes.ts'
 import { isProbeKey } from '../../base/probe-key.ts'
-import type { Condition, KeyRequest, Write } from '../../shardkv/operation.ts'
-import { type KeyReply, replyAlone } from '../../shardkv/reply.ts'
+import type { Condition, KeyRequest, Write } from '../../shardkv/kv/operation.ts'
+import { type KeyReply, replyAlone } from '../../shardkv/wire/reply.ts'
 import type { Exchange } from '../exchange.ts'
 import { keyProblem } from '../gate/auth.ts'
 import {

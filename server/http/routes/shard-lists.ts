@@ -3,9 +3,9 @@
 // of the page; then the groups are asked again.
 
 import { setTimeout as pause } from 'node:timers/promises'
-import { missingDataText } from '../../shardkv/missing-data.ts'
-import type { ListRequest } from '../../shardkv/operation.ts'
-import type { ListedReply } from '../../shardkv/reply.ts'
+import { missingDataText } from '../../shardkv/config/missing-data.ts'
+import type { ListRequest } from '../../shardkv/kv/operation.ts'
+import type { ListedReply } from '../../shardkv/wire/reply.ts'
 import { type Problem, problem } from '../gate/problem.ts'
 import { KEY_LOCKED, type KvRoutesOptions, RESTORING } from './kv-replies.ts'
 

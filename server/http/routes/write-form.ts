@@ -2,7 +2,7 @@
 
 import { microsIn, SECOND } from '../../base/duration.ts'
 import { TTL_MS_MAX, VALUE_BYTES_MAX } from '../../base/limits.ts'
-import type { Expiry, Write } from '../../shardkv/operation.ts'
+import type { Expiry, Write } from '../../shardkv/kv/operation.ts'
 import type { Exchange } from '../exchange.ts'
 import { type Problem, problem } from '../gate/problem.ts'
 

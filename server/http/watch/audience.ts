@@ -3,7 +3,7 @@
 
 import type { ByteString } from '../../base/bytes.ts'
 import { isHiddenEntry } from '../../base/lock-entries.ts'
-import type { Change } from '../../shardkv/recent.ts'
+import type { Change } from '../../shardkv/watch/recent.ts'
 import type { ResetReason } from './reset.ts'
 import { type Told, toldOf } from './told.ts'
 

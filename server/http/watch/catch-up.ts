@@ -2,7 +2,7 @@
 // handed over to the feed as soon as it is level, so a group that is down holds back only its own shards.
 
 import { setMaxListeners } from 'node:events'
-import type { Change } from '../../shardkv/recent.ts'
+import type { Change } from '../../shardkv/watch/recent.ts'
 import type { ClusterFeed } from './cluster-feed.ts'
 import { UNKNOWN } from './cursor.ts'
 import { Positions } from './positions.ts'

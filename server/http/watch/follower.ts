@@ -3,7 +3,7 @@
 
 import type { ByteString } from '../../base/bytes.ts'
 import { isHiddenEntry } from '../../base/lock-entries.ts'
-import type { Change } from '../../shardkv/recent.ts'
+import type { Change } from '../../shardkv/watch/recent.ts'
 import type { WatchBacklog } from '../traffic.ts'
 import type { Listener } from './audience.ts'
 import { CatchUp, type CatchUpClient } from './catch-up.ts'

@@ -3,7 +3,7 @@
 // any node, and the rest of a page can be dropped when a slow client would keep it in memory.
 
 import type { ByteString } from '../../base/bytes.ts'
-import type { Change } from '../../shardkv/recent.ts'
+import type { Change } from '../../shardkv/watch/recent.ts'
 import type { Page } from '../routes/key-pages.ts'
 import type { Follower } from './follower.ts'
 import type { Permits } from './permits.ts'

@@ -1,7 +1,7 @@
 // Each event costs a system call at this node, about as much as a put. So streams rest after one, the longer the more
 // of them do, and tell together what has come meanwhile. One that was quiet is told at once.
 
-import type { Change } from '../../shardkv/recent.ts'
+import type { Change } from '../../shardkv/watch/recent.ts'
 
 /** Of all streams together, while few enough are busy for each to have its turn within REST_MS_MAX. */
 const EVENTS_PER_SECOND = 1_000

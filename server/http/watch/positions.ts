@@ -2,7 +2,7 @@
 // the next change is recognised when it arrives, from the new owner or a former one, and is accepted once.
 
 import { LIST_BYTES_MAX } from '../../base/limits.ts'
-import type { Change } from '../../shardkv/recent.ts'
+import type { Change } from '../../shardkv/watch/recent.ts'
 import { UNKNOWN } from './cursor.ts'
 import type { ResetReason } from './reset.ts'
 import type { ChangesReply, Sources } from './sources.ts'

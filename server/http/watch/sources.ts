@@ -3,8 +3,8 @@
 
 import { setTimeout as pause } from 'node:timers/promises'
 import { LIST_SHARDS } from '../../base/limits.ts'
-import type { ChangesRequest } from '../../shardkv/operation.ts'
-import type { ShardkvReply } from '../../shardkv/reply.ts'
+import type { ChangesRequest } from '../../shardkv/kv/operation.ts'
+import type { ShardkvReply } from '../../shardkv/wire/reply.ts'
 import type { ClusterPlaces, ShardkvGateway } from '../routes/kv-replies.ts'
 
 export type FeedOptions = {

@@ -1,8 +1,8 @@
 // Keys and their changes as watchers read them: JSON in server-sent events.
 
 import { type ByteString, textOf } from '../../base/bytes.ts'
-import type { Change } from '../../shardkv/recent.ts'
-import type { ListedEntry } from '../../shardkv/reply.ts'
+import type { Change } from '../../shardkv/watch/recent.ts'
+import type { ListedEntry } from '../../shardkv/wire/reply.ts'
 import { shownValue } from '../routes/kv-batch.ts'
 
 /** A change that somebody listens to. Its text is made once for all of them, and its value is let go. */

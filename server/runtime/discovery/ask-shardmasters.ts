@@ -3,7 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { GroupReply } from '../../base/machine.ts'
 import { type PeerTokens, Transport } from '../../network/transport.ts'
-import { possibleReplicas } from '../../shardkv/possible-replicas.ts'
+import { possibleReplicas } from '../../shardkv/config/possible-replicas.ts'
 import { shardmasterCalls } from '../../shardmaster/calls.ts'
 import type { ShardmasterReply, ShardmasterRequest } from '../../shardmaster/operation.ts'
 import type { PeerLines } from '../../telemetry/logs/peer-lines.ts'

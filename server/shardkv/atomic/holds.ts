@@ -6,7 +6,6 @@ import type { ByteString } from '../../base/bytes.ts'
 import type { Applied, MachineContext } from '../../base/machine.ts'
 import type { StoreReader, StoreTransaction } from '../../base/store.ts'
 import type { AbortReason, ShardkvEvent } from '../event.ts'
-import type { DueKeys } from '../expiry.ts'
 import type { Changes } from '../handoff/changes.ts'
 import {
   dataKey,
@@ -17,15 +16,16 @@ import {
   shardPrefix,
   type Versioned,
 } from '../keyspace.ts'
-import type { Loads } from '../loads.ts'
-import type { OpenSessions } from '../open-sessions.ts'
-import { bytesOf, type Item, keepsTtl, ttlOf } from '../operation.ts'
-import type { RecentChanges } from '../recent.ts'
+import type { DueKeys } from '../kv/expiry.ts'
+import { bytesOf, type Item, keepsTtl, ttlOf } from '../kv/operation.ts'
+import { isMet, replace, valueAfter } from '../kv/value.ts'
+import type { Loads } from '../load/loads.ts'
 import { LocksInDoubt, reportResolved, resultInLostShard } from '../recovery/in-doubt.ts'
-import type { RunReply, ShardkvReply } from '../reply.ts'
+import type { OpenSessions } from '../sessions/open-sessions.ts'
 import { isServed } from '../shard.ts'
 import type { GroupState } from '../state.ts'
-import { isMet, replace, valueAfter } from '../value.ts'
+import type { RecentChanges } from '../watch/recent.ts'
+import type { RunReply, ShardkvReply } from '../wire/reply.ts'
 import type { HeldKeys, Lock } from './held-keys.ts'
 import { encodeResults, type WriteResult } from './results.ts'
 import {

@@ -3,7 +3,7 @@
 
 import { LOCK_STUCK_MS, LOCK_WAIT_MS, LOCK_WAITS_MAX } from '../../base/limits.ts'
 import type { MachineContext } from '../../base/machine.ts'
-import type { ShardkvReply } from '../reply.ts'
+import type { ShardkvReply } from '../wire/reply.ts'
 import type { HeldKeys, Lock } from './held-keys.ts'
 
 type Context = MachineContext<ShardkvReply>

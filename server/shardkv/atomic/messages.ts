@@ -17,8 +17,8 @@ import {
   variant,
 } from '../../base/schema.ts'
 import { leader, number } from '../../shardmaster/calls.ts'
-import { labelledClient as client, items, keyReply, runReply } from '../calls.ts'
-import type { RefusedReply } from '../reply.ts'
+import { labelledClient as client, items, keyReply, runReply } from '../wire/calls.ts'
+import type { RefusedReply } from '../wire/reply.ts'
 import type { AnyTask, TaskResult, Txn } from './task.ts'
 
 const txn = object<Txn>({ client, number, acked: uint, fingerprint: uint32, home: uint })

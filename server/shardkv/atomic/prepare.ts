@@ -7,7 +7,7 @@
 
 import { ATOMIC_MS } from '../../base/limits.ts'
 import type { MachineContext } from '../../base/machine.ts'
-import type { ShardkvReply } from '../reply.ts'
+import type { ShardkvReply } from '../wire/reply.ts'
 import type { AnyTask, Part, TaskResult, Txn } from './task.ts'
 import type { Deadlines, Tasks } from './tasks.ts'
 

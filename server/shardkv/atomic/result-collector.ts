@@ -4,8 +4,8 @@
 
 import { ATOMIC_MS } from '../../base/limits.ts'
 import type { MachineContext } from '../../base/machine.ts'
-import type { Item } from '../operation.ts'
-import type { RunReply, ShardkvReply } from '../reply.ts'
+import type { Item } from '../kv/operation.ts'
+import type { RunReply, ShardkvReply } from '../wire/reply.ts'
 import { decodeResults, encodeResults, type WriteResult } from './results.ts'
 import { nameOf, type Task, type TaskResult, type Txn } from './task.ts'
 import type { Tasks } from './tasks.ts'

@@ -12,8 +12,8 @@ import {
   fnv1aBytes,
 } from '../../base/bytes.ts'
 import type { RequestId } from '../../replica/session.ts'
-import { bytesOf, CONDITIONS, conditionOf, type Item, keepsTtl, ttlOf } from '../operation.ts'
-import { type RefusedReply, type RunReply, readRunReply, writeRunReply } from '../reply.ts'
+import { bytesOf, CONDITIONS, conditionOf, type Item, keepsTtl, ttlOf } from '../kv/operation.ts'
+import { type RefusedReply, type RunReply, readRunReply, writeRunReply } from '../wire/reply.ts'
 
 /** The request of a client, by its number. */
 export type Txn = Omit<RequestId, 'label'> & {

@@ -3,9 +3,9 @@
 
 import type { Address, Sender } from '../../base/contract.ts'
 import type { MachineContext } from '../../base/machine.ts'
-import { possibleReplicas } from '../possible-replicas.ts'
-import type { ShardkvReply } from '../reply.ts'
+import { possibleReplicas } from '../config/possible-replicas.ts'
 import type { GroupState } from '../state.ts'
+import type { ShardkvReply } from '../wire/reply.ts'
 import type { AtomicMessage } from './messages.ts'
 import { type AnyTask, nameOf, type TaskResult, type Txn } from './task.ts'
 import type { TaskRunner } from './task-runner.ts'

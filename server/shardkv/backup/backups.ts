@@ -4,10 +4,10 @@
 
 import type { MachineContext } from '../../base/machine.ts'
 import type { StoreReader } from '../../base/store.ts'
-import { encodeCommand } from '../command.ts'
-import type { Follow } from '../follow.ts'
-import type { ShardkvReply } from '../reply.ts'
+import type { Follow } from '../config/follow.ts'
 import type { GroupState } from '../state.ts'
+import { encodeCommand } from '../wire/command.ts'
+import type { ShardkvReply } from '../wire/reply.ts'
 import type { BackupCommand } from './command.ts'
 import { Fences } from './fences.ts'
 import { LOCKED_BYTES_MAX, openTransactions } from './open-transactions.ts'

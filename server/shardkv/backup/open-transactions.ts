@@ -5,10 +5,10 @@ import type { StoreReader } from '../../base/store.ts'
 import { contentOf } from '../atomic/holds.ts'
 import { decodeDecision, decodeHold, type Hold, type Txn } from '../atomic/task.ts'
 import { dataKey, decisionRange, decodeVersioned, holdRange } from '../keyspace.ts'
-import { ttlOf } from '../operation.ts'
+import { ttlOf } from '../kv/operation.ts'
+import { valueAfter } from '../kv/value.ts'
 import { isWhole } from '../shard.ts'
 import type { GroupState } from '../state.ts'
-import { valueAfter } from '../value.ts'
 import type { LockedWrite } from './protocol.ts'
 
 /** Of the locked writes of one group, which go into one response. */

@@ -2,7 +2,7 @@
 // over, and compares them with what it gave (departures.ts). A leader that has not seen all parts of a shard
 // can't tell.
 
-import type { ReceiveResult } from '../message.ts'
+import type { ReceiveResult } from '../wire/message.ts'
 import { ShardSum } from './shard-checksum.ts'
 
 type Arrival = { readonly config: number; readonly sum: ShardSum }

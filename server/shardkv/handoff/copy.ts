@@ -4,7 +4,7 @@
 import type { ByteString } from '../../base/bytes.ts'
 import type { Store, StoreEntry } from '../../base/store.ts'
 import { relativeKey, shardPrefix, shardRangeAfter } from '../keyspace.ts'
-import { COPY_END, type CopyPlace } from '../message.ts'
+import { COPY_END, type CopyPlace } from '../wire/message.ts'
 import type { Changes } from './changes.ts'
 
 export type CopyPart = {

@@ -5,9 +5,9 @@
 import type { ByteString } from '../../base/bytes.ts'
 import type { Address, Sender } from '../../base/contract.ts'
 import type { MachineContext } from '../../base/machine.ts'
-import { encodeCommand } from '../command.ts'
-import { COPY_END, type ReceiveResult } from '../message.ts'
-import type { ShardkvReply } from '../reply.ts'
+import { encodeCommand } from '../wire/command.ts'
+import { COPY_END, type ReceiveResult } from '../wire/message.ts'
+import type { ShardkvReply } from '../wire/reply.ts'
 import { ShardSum } from './shard-checksum.ts'
 import type { Rest } from './throttle.ts'
 

@@ -8,19 +8,19 @@ import type { ByteString } from '../../base/bytes.ts'
 import type { Address, Sender } from '../../base/contract.ts'
 import type { Applied, MachineContext } from '../../base/machine.ts'
 import { asBytes, type StoreTransaction } from '../../base/store.ts'
-import { type Command, encodeCommand, type LoggedTotal, type TakeCommand } from '../command.ts'
 import { decodeVersioned, isData, isSession, isUnderWay, shardPrefix } from '../keyspace.ts'
+import { countChange, isAsMuch } from '../kv/shard-counts.ts'
+import type { ShardState } from '../shard.ts'
+import type { GroupState } from '../state.ts'
+import { type Command, encodeCommand, type LoggedTotal, type TakeCommand } from '../wire/command.ts'
 import {
   COPY_END,
   type CopyPlace,
   type ReceiveResult,
   type ShardkvMessage,
   type ShardTotal,
-} from '../message.ts'
-import type { ShardkvReply } from '../reply.ts'
-import type { ShardState } from '../shard.ts'
-import { countChange, isAsMuch } from '../shard-counts.ts'
-import type { GroupState } from '../state.ts'
+} from '../wire/message.ts'
+import type { ShardkvReply } from '../wire/reply.ts'
 import type { Arrivals } from './arrivals.ts'
 import { isAwaitedFromAnybody } from './rebase.ts'
 import type { ShardSum } from './shard-checksum.ts'

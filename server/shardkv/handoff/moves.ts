@@ -7,12 +7,11 @@ import type { StoreTransaction } from '../../base/store.ts'
 import { withHolders } from '../../shardmaster/cancel.ts'
 import type { Config } from '../../shardmaster/config.ts'
 import { digestOf } from '../../shardmaster/config-digest.ts'
-import type { Command } from '../command.ts'
+import { canAdopt } from '../config/follow.ts'
 import { eventOf } from '../event.ts'
-import { canAdopt } from '../follow.ts'
 import { isSession, relativeKey, shardRangeAfter } from '../keyspace.ts'
+import { NONE_COUNTED } from '../kv/shard-counts.ts'
 import { reopenShards } from '../recovery/apply.ts'
-import type { ShardkvReply } from '../reply.ts'
 import {
   ABSENT,
   change,
@@ -23,8 +22,9 @@ import {
   isServed,
   type ShardState,
 } from '../shard.ts'
-import { NONE_COUNTED } from '../shard-counts.ts'
 import type { GroupState } from '../state.ts'
+import type { Command } from '../wire/command.ts'
+import type { ShardkvReply } from '../wire/reply.ts'
 import type { Changes } from './changes.ts'
 import { isAwaitedFromAnybody, type RebaseStep } from './rebase.ts'
 import { undoneBy } from './voided-moves.ts'

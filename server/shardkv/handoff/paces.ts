@@ -2,7 +2,7 @@
 // one beside them says nothing of one without. Before the first, the time of the group's own slots says how long they will.
 
 import { COPY_PART_BYTES, USUAL_PACES } from '../../base/limits.ts'
-import type { Pace } from '../message.ts'
+import type { Pace } from '../wire/message.ts'
 import { type Rest, restAfter } from './throttle.ts'
 
 type Mood = keyof typeof USUAL_PACES

@@ -8,20 +8,20 @@ import type { Address, Sender } from '../../base/contract.ts'
 import { GIVE_CHANGES_MAX, GIVE_PARTS_MAX } from '../../base/limits.ts'
 import type { MachineContext } from '../../base/machine.ts'
 import type { StoreEntry } from '../../base/store.ts'
-import { type Command, encodeCommand } from '../command.ts'
+import { possibleReplicas } from '../config/possible-replicas.ts'
 import { isData, relativeKey, shardRangeAfter } from '../keyspace.ts'
+import { dropStaleCopy } from '../recovery/stale-copy.ts'
+import { isSending, type ShardState } from '../shard.ts'
+import type { GroupState } from '../state.ts'
+import { type Command, encodeCommand } from '../wire/command.ts'
 import {
   COPY_END,
   type CopyPlace,
   type ReceiveResult,
   type ShardkvMessage,
   type ShardTotal,
-} from '../message.ts'
-import { possibleReplicas } from '../possible-replicas.ts'
-import { dropStaleCopy } from '../recovery/stale-copy.ts'
-import type { ShardkvReply } from '../reply.ts'
-import { isSending, type ShardState } from '../shard.ts'
-import type { GroupState } from '../state.ts'
+} from '../wire/message.ts'
+import type { ShardkvReply } from '../wire/reply.ts'
 import type { Changes } from './changes.ts'
 import { readCopyPart } from './copy.ts'
 import { Departures, QUESTION } from './departures.ts'

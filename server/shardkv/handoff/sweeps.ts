@@ -2,8 +2,8 @@
 // waits for longer than the last one took, whichever shard it is for.
 
 import type { MachineContext } from '../../base/machine.ts'
-import { encodeCommand } from '../command.ts'
-import type { ShardkvReply } from '../reply.ts'
+import { encodeCommand } from '../wire/command.ts'
+import type { ShardkvReply } from '../wire/reply.ts'
 import type { Rest } from './throttle.ts'
 
 type Context = MachineContext<ShardkvReply>

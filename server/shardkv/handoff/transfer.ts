@@ -11,7 +11,7 @@ import {
   HANDOFF_TIMEOUT_MS,
   IDLE_STRIDE,
 } from '../../base/limits.ts'
-import type { CopyPlace, Pace, ReceiveResult } from '../message.ts'
+import type { CopyPlace, Pace, ReceiveResult } from '../wire/message.ts'
 
 const MS = 1000
 /** An answer is late after so many times the time of the one before. */

@@ -8,11 +8,11 @@ import type { MachineContext } from '../../base/machine.ts'
 import { cancelledIn } from '../../shardmaster/cancel.ts'
 import { gidsOf } from '../../shardmaster/change.ts'
 import type { Config } from '../../shardmaster/config.ts'
-import { encodeCommand } from '../command.ts'
-import { possibleReplicas } from '../possible-replicas.ts'
-import type { ShardkvReply } from '../reply.ts'
+import { possibleReplicas } from '../config/possible-replicas.ts'
 import { isSending, type ShardState } from '../shard.ts'
 import type { GroupState } from '../state.ts'
+import { encodeCommand } from '../wire/command.ts'
+import type { ShardkvReply } from '../wire/reply.ts'
 import {
   HANDOFFS_MAX,
   type Handoff,

@@ -6,8 +6,8 @@
 
 import type { MachineContext } from '../../base/machine.ts'
 import type { Config } from '../../shardmaster/config.ts'
-import { encodeCommand } from '../command.ts'
 import type { GroupState } from '../state.ts'
+import { encodeCommand } from '../wire/command.ts'
 import { mayResume } from './apply.ts'
 import { HANDOFFS_MAX } from './messages.ts'
 import type { RecoveryStep } from './step.ts'

@@ -1,8 +1,8 @@
 // A source finds that a shard which it has not handed over is installed elsewhere: one of the two has lost its log.
 
 import type { MachineContext } from '../../base/machine.ts'
-import { encodeCommand } from '../command.ts'
 import { isServed, type ShardState } from '../shard.ts'
+import { encodeCommand } from '../wire/command.ts'
 import { report } from './apply.ts'
 
 /** Finishes the handoff without sending anything. These commands exist from cluster version 1 on. */

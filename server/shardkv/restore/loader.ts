@@ -5,15 +5,15 @@
 import type { ByteString } from '../../base/bytes.ts'
 import type { Applied, MachineContext } from '../../base/machine.ts'
 import { prefixRange, type StoreTransaction } from '../../base/store.ts'
-import { encodeCommand } from '../command.ts'
-import type { DueKeys } from '../expiry.ts'
 import { dataKey, decodeVersioned, Versioned } from '../keyspace.ts'
-import { refusalOf } from '../list.ts'
-import type { ShardkvReply } from '../reply.ts'
+import type { DueKeys } from '../kv/expiry.ts'
+import { refusalOf } from '../kv/list.ts'
+import { isInSample } from '../kv/shard-counts.ts'
+import { putBlindly, replace } from '../kv/value.ts'
 import { isMoving, isServed, isWhole, type ShardState } from '../shard.ts'
-import { isInSample } from '../shard-counts.ts'
 import type { GroupState } from '../state.ts'
-import { putBlindly, replace } from '../value.ts'
+import { encodeCommand } from '../wire/command.ts'
+import type { ShardkvReply } from '../wire/reply.ts'
 import {
   type RestoreBatch,
   type RestoreCommand,

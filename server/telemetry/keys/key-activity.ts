@@ -2,7 +2,7 @@
 // somebody asks. This is the only place in telemetry that keeps the names of keys.
 
 import type { ByteString } from '../../base/bytes.ts'
-import type { KeyEvent } from '../../shardkv/key-event.ts'
+import type { KeyEvent } from '../../shardkv/load/key-event.ts'
 import {
   addFigures,
   contentionOf,

@@ -3,7 +3,7 @@
 import { powers } from '../../base/tally.ts'
 import { WATCH_STATES } from '../../http/traffic.ts'
 import { ABORT_REASONS } from '../../shardkv/event.ts'
-import { WAITERS } from '../../shardkv/key-event.ts'
+import { WAITERS } from '../../shardkv/load/key-event.ts'
 import { KEY_WINDOW_SECONDS } from '../keys/key-report.ts'
 import { counter, GROUPS, gauge, histogram } from './metric-family.ts'
 

@@ -9,8 +9,8 @@ import {
   decodeBatchOps,
   decodeCompactOps,
 } from '../../../server/http/routes/kv-batch.ts'
-import { type AskedOp, writeBatchOp } from '../../../server/shardkv/batch-form.ts'
-import { bytesOf } from '../../../server/shardkv/operation.ts'
+import { bytesOf } from '../../../server/shardkv/kv/operation.ts'
+import { type AskedOp, writeBatchOp } from '../../../server/shardkv/wire/batch-form.ts'
 import { Random } from '../../support/random.ts'
 
 const test = suite('operations of a batch')

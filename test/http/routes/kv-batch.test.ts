@@ -1,12 +1,12 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ByteReader, ByteWriter } from '../../../server/base/bytes.ts'
+import { isOfKeys, type KeyRequest, singly } from '../../../server/shardkv/kv/operation.ts'
 import {
   COMPACT_BATCH_TYPE,
   readBatchResults,
   writeBatchOp,
-} from '../../../server/shardkv/batch-form.ts'
-import { isOfKeys, type KeyRequest, singly } from '../../../server/shardkv/operation.ts'
+} from '../../../server/shardkv/wire/batch-form.ts'
 import { KvBackend } from '../../support/kv-backend.ts'
 import { KvNode, type RequestOptions, TOKENS } from '../../support/kv-node.ts'
 

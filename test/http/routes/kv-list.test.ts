@@ -4,8 +4,8 @@ import '../../support/steady-clock.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { LIST_STREAMS_MAX } from '../../../server/http/gate/bounds.ts'
-import type { ShardkvRequest } from '../../../server/shardkv/operation.ts'
-import type { ShardkvReply } from '../../../server/shardkv/reply.ts'
+import type { ShardkvRequest } from '../../../server/shardkv/kv/operation.ts'
+import type { ShardkvReply } from '../../../server/shardkv/wire/reply.ts'
 import { KvNode, TOKENS, withServer } from '../../support/kv-node.ts'
 
 const test = suite('lists of keys')

@@ -5,8 +5,8 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ClusterFeed } from '../../../server/http/watch/cluster-feed.ts'
-import type { ShardkvRequest } from '../../../server/shardkv/operation.ts'
-import type { ShardkvReply } from '../../../server/shardkv/reply.ts'
+import type { ShardkvRequest } from '../../../server/shardkv/kv/operation.ts'
+import type { ShardkvReply } from '../../../server/shardkv/wire/reply.ts'
 import { eventually } from '../../lab/chaos/command.ts'
 
 const test = suite('changes of a group that has left')

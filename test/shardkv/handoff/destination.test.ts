@@ -2,7 +2,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ByteReader } from '../../../server/base/bytes.ts'
 import type { Message } from '../../../server/base/contract.ts'
-import { encodeCommand, readCommand } from '../../../server/shardkv/command.ts'
+import { encodeCommand, readCommand } from '../../../server/shardkv/wire/command.ts'
 import { config, LoneLeader } from '../../support/lone-leader.ts'
 
 const test = suite('taking a shard in')

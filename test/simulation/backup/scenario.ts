@@ -1,7 +1,7 @@
 // A simulated cluster without random faults, for tests and measurements that decide what happens during a backup.
 
 import { DEFAULT_SETTINGS } from '../../../server/paxos/settings.ts'
-import type { Item, Write } from '../../../server/shardkv/operation.ts'
+import type { Item, Write } from '../../../server/shardkv/kv/operation.ts'
 import type { Change } from '../../../server/shardmaster/operation.ts'
 import { type BackupRead, findBackupAnomaly } from '../../lab/history/backups.ts'
 import type { Operation } from '../../lab/history/history.ts'

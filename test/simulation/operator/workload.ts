@@ -1,7 +1,7 @@
 // The clients beside the operator: puts, deletes, TTLs, reads, and transactions that contend for one key per shard.
 
-import type { Item } from '../../../server/shardkv/operation.ts'
-import type { ListedReply } from '../../../server/shardkv/reply.ts'
+import type { Item } from '../../../server/shardkv/kv/operation.ts'
+import type { ListedReply } from '../../../server/shardkv/wire/reply.ts'
 import { Random } from '../../support/random.ts'
 import { Clerk, type Ended } from '../clerk.ts'
 import { Violation } from '../world.ts'

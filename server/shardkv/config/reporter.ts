@@ -1,0 +1,85 @@
+// Tells shardmasters that rebuild their state (shardmaster/rebuild/) what this group knows and holds.
+// A leader reports when it is surveyed. A group without a leader does not poll, so nobody can survey
+// it: its replicas report unasked, or losing both majorities at once would have no way out.
+
+import type { MachineContext } from '../../base/machine.ts'
+import type { Config } from '../../shardmaster/config.ts'
+import type { GroupReport, ReportedShard, Reservation } from '../../shardmaster/rebuild/messages.ts'
+import { isAwaited, isGiven, isWhole, type ShardState } from '../shard.ts'
+import type { GroupState } from '../state.ts'
+import { encodeCommand } from '../wire/command.ts'
+import type { ShardkvReply } from '../wire/reply.ts'
+import { possibleReplicas } from './possible-replicas.ts'
+
+type Context = MachineContext<ShardkvReply>
+
+const SURVEYED_MICROS = 300_000
+const LEADERLESS_MICROS = 2_000_000
+
+export class Reporter {
+  wakeAt = 0
+  private readonly state: GroupState
+  private readonly newest: () => Config | null
+  private isSurveyed = false
+  private wasLeaderless = false
+  private wanted: Reservation | null = null
+  private sentAt = Number.NEGATIVE_INFINITY
+
+  /** `newest`: the newest configuration that was received, adopted or not. */
+  constructor(state: GroupState, newest: () => Config | null) {
+    this.state = state
+    this.newest = newest
+  }
+
+  /** Only on a leader. */
+  onSurvey(reservation: Reservation | null): void {
+    this.isSurveyed = true
+    if ((reservation?.num ?? 0) > (this.wanted?.num ?? 0)) this.wanted = reservation
+    this.wakeAt = Math.min(this.wakeAt, Math.max(0, this.sentAt + SURVEYED_MICROS))
+  }
+
+  tick(context: Context): void {
+    const { now, isLeader, leaderSilentMicros, life, rules } = context
+    if (now.micros < this.wakeAt) return
+    this.wakeAt = now.micros + LEADERLESS_MICROS
+    const isLeaderless = leaderSilentMicros >= LEADERLESS_MICROS && this.state.config !== null
+    const isDue = isLeader ? this.isSurveyed : isLeaderless && this.wasLeaderless
+    this.wasLeaderless = isLeaderless
+    this.isSurveyed = false
+    if (!isDue || life === null) return
+    if (isLeader && rules.current.rebuildsHistory) this.reserve(context)
+    this.sentAt = now.micros
+    context.send(possibleReplicas(0), { type: 'groupReport', ...this.report(life, context) })
+  }
+
+  private reserve({ propose }: Context): void {
+    const { wanted } = this
+    if (wanted === null || wanted.num <= (this.state.rebase.reservation?.num ?? 0)) return
+    propose(encodeCommand({ type: 'rebase', step: { type: 'reserve', ...wanted } }), null)
+  }
+
+  private report(formation: string, { isLeader, rules }: Context): GroupReport {
+    const { config, shards, servers, rebase, recovery } = this.state
+    const newest = this.newest()
+    const isAhead = config !== null && newest !== null && newest.num > config.num
+    return {
+      formation,
+      isLeader: isLeader && !recovery.isFenced,
+      rules: rules.current.number,
+      configs: config === null ? [] : [config, ...(isAhead ? [newest] : [])],
+      recoveredIn: recovery.config,
+      reservation: rebase.reservation,
+      shards: [...shards].map(([shard, record]) => {
+        const { gid: peer, config, installed, keys } = record
+        return { shard, state: stateOf(record), peer, config, installed, keys }
+      }),
+      servers: Object.fromEntries(servers),
+    }
+  }
+}
+
+function stateOf(record: ShardState): ReportedShard['state'] {
+  if (isGiven(record) && record.cancelled === 'no') return 'frozen'
+  if (isWhole(record)) return 'held'
+  return isAwaited(record) ? 'awaited' : 'gone'
+}

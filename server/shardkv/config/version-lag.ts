@@ -1,0 +1,23 @@
+// An operation that needs a newer cluster version is refused. That is final in a cluster that has not been
+// upgraded, but only a matter of moments in a group that is still catching up with the cluster's version.
+
+import { VERSION_CATCH_UP_MS } from '../../base/limits.ts'
+import type { MachineContext } from '../../base/machine.ts'
+import type { RefusedReply, ShardkvReply } from '../wire/reply.ts'
+
+export class VersionLag {
+  /** When this process first had a configuration, µs. */
+  private configuredAt = Number.POSITIVE_INFINITY
+
+  onConfigured(micros: number): void {
+    this.configuredAt = Math.min(this.configuredAt, micros)
+  }
+
+  refusal({ rules, now }: MachineContext<ShardkvReply>): RefusedReply {
+    const { number } = rules.current
+    // Every group starts at version 0, and only its leader hears from the shardmasters.
+    const isNew = number === 0 && now.micros < this.configuredAt + VERSION_CATCH_UP_MS * 1000
+    const isUpgrading = rules.members().some(({ marked }) => marked > number)
+    return isNew || isUpgrading ? { type: 'olderRules', isPending: true } : { type: 'olderRules' }
+  }
+}

@@ -1,0 +1,56 @@
+// What a group with full disks (replica/disk-space.ts) keeps out of its log: whatever adds data.
+// Deletes, TTL renewals, expiry and outgoing shards are always admitted, because they are the way out.
+
+import type { Message } from '../../base/contract.ts'
+import type { MachineContext } from '../../base/machine.ts'
+import type { Task } from '../atomic/task.ts'
+import type { GroupState } from '../state.ts'
+import { COPY_END } from '../wire/message.ts'
+import type { RefusedReply } from '../wire/reply.ts'
+import type { ShardkvRequest, Write } from './operation.ts'
+
+type Context = Pick<MachineContext<unknown>, 'space' | 'rules'>
+export type Writing = Extract<ShardkvRequest, { type: 'write' | 'writes' }>
+
+/** A write that waits for the leader to be confirmed, so that a retry is not refused from stale sessions. */
+export class UnadmittedWrite {
+  readonly request: Writing
+
+  constructor(request: Writing) {
+    this.request = request
+  }
+}
+
+export function addsData(write: Write | null): boolean {
+  return write !== null && write.op !== 'delete' && write.op !== 'touch'
+}
+
+export function admitsWrite(request: Writing, { space }: Context): boolean {
+  if (space === 'free') return true
+  const writes = request.type === 'write' ? [request] : request.writes
+  return !writes.some(({ write }) => addsData(write))
+}
+
+/** A transaction that has been decided is always finished. */
+export function admitsTask(task: Task, { space }: Context): boolean {
+  if (space === 'free') return true
+  const mayWrite = task.type === 'hold' || (task.type === 'decide' && task.failure === null)
+  return !mayWrite || !task.items.some(({ write }) => addsData(write))
+}
+
+/**
+ * False for a chunk of an incoming shard that has to wait. Without a response, its source backs off
+ * and keeps serving. The last chunks are admitted, because the source has frozen the shard for them.
+ */
+export function admitsMessage(message: Message, state: GroupState, { space }: Context): boolean {
+  if (space === 'free') return true
+  if (message.type !== 'receiveShard' && message.type !== 'copyPart') return true
+  const { phase, config } = state.shard(message.shard)
+  if (phase !== 'awaited' || config !== message.config || message.total !== null) return true
+  return message.type === 'copyPart' && message.at.cursor === COPY_END
+}
+
+/** Below cluster version 3 the request may have come through a node that cannot decode `diskFull`. */
+export function diskFullReply({ rules }: Context): RefusedReply {
+  return { type: rules.current.number >= 3 ? 'diskFull' : 'overloaded' }
+}

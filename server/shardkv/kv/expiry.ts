@@ -1,0 +1,221 @@
+// Keys that live for a time. Each exists until the log deletes it: reads compare no clocks. The leader knows which
+// shard's turn is next, and writes into the log how much time has passed (group-time.ts); all replicas then delete
+// what is due there by that, a bounded number of keys at once.
+
+import type { ByteString } from '../../base/bytes.ts'
+import type { Applied, MachineContext } from '../../base/machine.ts'
+import type { StoreReader, StoreTransaction } from '../../base/store.ts'
+import type { HeldKeys } from '../atomic/held-keys.ts'
+import type { Changes } from '../handoff/changes.ts'
+import { dataKey, decodeVersioned, dueRange, readDueKey, relativeKey } from '../keyspace.ts'
+import { isServed } from '../shard.ts'
+import type { GroupState } from '../state.ts'
+import type { RecentChanges } from '../watch/recent.ts'
+import { type Command, encodeCommand } from '../wire/command.ts'
+import type { ShardkvReply } from '../wire/reply.ts'
+import { replace } from './value.ts'
+
+type Context = MachineContext<ShardkvReply>
+type Accounts = {
+  readonly recent: RecentChanges
+  readonly changes: Changes
+  readonly held: HeldKeys
+}
+
+/** Shards with keys that are past their TTL, and by how much the oldest of those keys is. */
+export type ExpiryBacklog = { readonly shards: number; readonly overdueMs: number }
+
+const MS = 1000
+/** Between two looks, so that one slot deletes what ended meanwhile. */
+const PAUSE_MICROS = 250 * MS
+/** The log hears of the time at least so often: what it has not heard is lost when all replicas start again. */
+const KEEP_MICROS = 10_000 * MS
+/** Shards in one command, and those that a new leader looks into at once. */
+const SHARDS = 1_000
+const LOOKS = 32
+
+export class DueKeys {
+  private readonly state: GroupState
+  private readonly accounts: Accounts
+  /** Shard → no key of it ends before that, ms of the group's time. Only of shards with keys that end. */
+  private readonly firsts = new Map<number, number>()
+  private earliest = Number.POSITIVE_INFINITY
+  private isProposed = false
+  private isLeading = false
+  private askedAt = 0
+  private nextAt = 0
+  private wake = Number.POSITIVE_INFINITY
+
+  constructor(state: GroupState, accounts: Accounts) {
+    this.state = state
+    this.accounts = accounts
+  }
+
+  load(): void {
+    this.firsts.clear()
+    this.earliest = Number.POSITIVE_INFINITY
+    this.clear()
+  }
+
+  /** Another leader may have begun. */
+  clear(): void {
+    this.isLeading = false
+    this.isProposed = false
+    this.nextAt = 0
+    this.wake = Number.POSITIVE_INFINITY
+  }
+
+  wakeAt(): number {
+    return this.wake
+  }
+
+  /** A key of this shard ends then, ms of the group's time. */
+  note(shard: number, at: number): void {
+    if (at >= (this.firsts.get(shard) ?? Number.POSITIVE_INFINITY)) return
+    this.firsts.set(shard, at)
+    this.earliest = Math.min(this.earliest, at)
+  }
+
+  /** A lock in this shard was released. Overdue keys go without a pause, before the next transaction locks them. */
+  onReleased(shard: number): void {
+    const first = this.firsts.get(shard)
+    if (first !== undefined && first <= this.state.time.latest) this.nextAt = 0
+  }
+
+  /** Only on a leader. */
+  tick(context: Context): void {
+    this.wake = Number.POSITIVE_INFINITY
+    if (!context.rules.current.keysExpire) return
+    const { micros } = context.now
+    if (this.state.fresh.size > 0) this.lookInto(context.store, micros)
+    if (this.firsts.size === 0 || this.isProposed) return
+    const { time } = this.state
+    const now = time.at(micros)
+    this.isLeading = true
+    const dueAt = Math.min(time.microsAt(this.earliest), this.askedAt + KEEP_MICROS)
+    const at = Math.max(this.nextAt, dueAt)
+    if (micros < at) {
+      this.wake = Math.min(this.wake, at)
+      return
+    }
+    this.askedAt = micros
+    const command = { type: 'lapse', time: now, shards: this.dueBy(now) } as const
+    this.isProposed = context.propose(encodeCommand(command), null) === 'taken'
+  }
+
+  /** Empty on a follower, which does not measure the group's time. */
+  backlog(micros: number): ExpiryBacklog {
+    const backlog = { shards: 0, overdueMs: 0 }
+    if (!this.isLeading) return backlog
+    for (const [shard, at] of this.firsts) {
+      const overdueMs = (micros - this.state.time.microsAt(at)) / MS
+      if (overdueMs < 0 || !isServed(this.state.shard(shard))) continue
+      backlog.shards += 1
+      backlog.overdueMs = Math.max(backlog.overdueMs, overdueMs)
+    }
+    return backlog
+  }
+
+  private dueBy(now: number): readonly number[] {
+    const shards: number[] = []
+    for (const [shard, at] of this.firsts) {
+      if (!isServed(this.state.shard(shard))) this.firsts.delete(shard)
+      else if (at <= now && shards.length < SHARDS) shards.push(shard)
+    }
+    return shards
+  }
+
+  /** Some came with their keys, or were here before this process began. */
+  private lookInto(store: StoreReader, micros: number): void {
+    const { fresh } = this.state
+    let left = LOOKS
+    for (const shard of fresh) {
+      fresh.delete(shard)
+      this.noteFirst(shard, store)
+      left -= 1
+      if (left > 0) continue
+      this.wake = micros
+      return
+    }
+  }
+
+  private noteFirst(shard: number, store: StoreReader): void {
+    for (const [at] of store.range(dueRange(shard))) {
+      return this.note(shard, readDueKey(relativeKey(at)).dueAt - this.state.shard(shard).ahead)
+    }
+  }
+
+  apply(
+    { time, shards }: Extract<Command, { type: 'lapse' }>,
+    applied: Applied,
+    transaction: StoreTransaction,
+    context: Context,
+  ): void {
+    this.state.time.pass(time, context)
+    let left = applied.rules.expiredKeys
+    for (const shard of shards) {
+      if (left === 0 || !isServed(this.state.shard(shard))) continue
+      const { version } = this.state.shard(shard)
+      left -= this.endIn(shard, left, applied, transaction)
+      // Each deletion takes a version; locked keys and outdated entries take none.
+      const ended = this.state.shard(shard).version - version
+      if (ended > 0) context.event({ type: 'keysExpired', shard, count: ended })
+    }
+    this.earliest = Number.POSITIVE_INFINITY
+    for (const at of this.firsts.values()) this.earliest = Math.min(this.earliest, at)
+    this.isProposed = false
+    this.nextAt = context.now.micros + (left === 0 ? 0 : PAUSE_MICROS)
+  }
+
+  /** Returns how many entries count against `most`. */
+  private endIn(
+    shard: number,
+    most: number,
+    applied: Applied,
+    transaction: StoreTransaction,
+  ): number {
+    const { due, counted } = this.dueIn(shard, most, applied, transaction)
+    const state = this.state.shard(shard)
+    const changed: ByteString[] = []
+    const place = { shard, applied, transaction, recent: this.accounts.recent, changed }
+    for (const [at, { dueAt, key }] of due) {
+      if (this.accounts.held.of(shard, key, transaction) !== null) {
+        // It ends once it is free.
+        this.note(shard, dueAt - state.ahead)
+        continue
+      }
+      const stored = transaction.find(dataKey(shard, key))
+      const current = stored === undefined ? null : decodeVersioned(stored)
+      if (current?.dueAt === dueAt) {
+        const version = state.version + 1
+        replace(place, state, key, { current, next: null, version, isExpired: true })
+        continue
+      }
+      // Another value was put there, of which nobody asked what it replaced.
+      transaction.delete(at)
+      changed.push(relativeKey(at))
+    }
+    if (due.length > 0) this.state.countChanged(shard)
+    if (state.phase === 'copying') this.accounts.changes.note(shard, changed)
+    return counted
+  }
+
+  /** Also notes when the next one ends. */
+  private dueIn(shard: number, most: number, { rules }: Applied, transaction: StoreTransaction) {
+    const due: (readonly [at: ByteString, ReturnType<typeof readDueKey>])[] = []
+    const now = this.state.timeOf(shard)
+    const locks = this.accounts.held.in(shard, transaction)
+    let counted = 0
+    this.firsts.delete(shard)
+    for (const [at] of transaction.range(dueRange(shard))) {
+      const entry = readDueKey(relativeKey(at))
+      if (entry.dueAt > now || counted === most) {
+        this.firsts.set(shard, entry.dueAt - this.state.shard(shard).ahead)
+        break
+      }
+      due.push([at, entry])
+      if (!rules.expirySkipsLocked || !locks.has(entry.key)) counted += 1
+    }
+    return { due, counted }
+  }
+}

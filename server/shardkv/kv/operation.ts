@@ -1,0 +1,359 @@
+// What clients ask of keys, and the form in which writes stand in a group's log.
+
+import {
+  type ByteReader,
+  type ByteString,
+  type ByteWriter,
+  DecodeError,
+  fnv1a,
+  fnv1aBytes,
+} from '../../base/bytes.ts'
+import type { Rules } from '../../base/rules.ts'
+import type { RequestId } from '../../replica/session.ts'
+import type { BackupRequest } from '../backup/protocol.ts'
+import type { RestoreRequest } from '../restore/batch.ts'
+
+const EMPTY = new Uint8Array(0)
+
+/** What must hold of the key for a write to happen. Versions are those of `ETag`. */
+export type Condition =
+  | { readonly type: 'none' }
+  | { readonly type: 'ifVersion'; readonly version: number }
+  | { readonly type: 'ifAbsent' }
+  /** `If-Match: *`: the key exists, whatever its version. */
+  | { readonly type: 'ifPresent' }
+
+/** At most one of the two. A put with neither removes the key's expiry. */
+export type Expiry = { readonly ttlMs?: number; readonly keepTtl?: boolean }
+
+export type Write =
+  | ({ readonly op: 'put'; readonly value: Uint8Array } & Expiry)
+  | { readonly op: 'delete' }
+  /** New value = decimal FNV-1a 32 of previous + value; answers the previous value. */
+  | { readonly op: 'puthash'; readonly value: Uint8Array }
+  /** The key is deleted so long from now; its value and version stay. */
+  | { readonly op: 'touch'; readonly ttlMs: number }
+  /** New value = previous + value, both whole numbers in digits; answers the new one. `ttlMs`: unless it has a TTL. */
+  | { readonly op: 'add'; readonly value: Uint8Array; readonly ttlMs?: number }
+
+export function ttlOf(write: Write): number {
+  return write.op === 'delete' || write.op === 'puthash' ? 0 : (write.ttlMs ?? 0)
+}
+
+/** Whether an expiry that the key already has overrides the write's own. Needs cluster version 3. */
+export function keepsTtl(write: Write): boolean {
+  return write.op === 'put' ? write.keepTtl === true : write.op === 'add' && ttlOf(write) > 0
+}
+
+export function bytesOf(write: Write): Uint8Array {
+  return write.op === 'delete' || write.op === 'touch' ? EMPTY : write.value
+}
+
+/** Whether a group that goes by these rules knows it. */
+export function isKnown(write: Write, { keysExpire, extendsWrites }: Rules): boolean {
+  if (keepsTtl(write)) return extendsWrites
+  return keysExpire || (write.op !== 'touch' && write.op !== 'add' && ttlOf(write) === 0)
+}
+
+/** One key, one outcome. */
+export type KeyRequest =
+  /** `key` is given as the characters of its UTF-8 bytes, here and everywhere inside. */
+  | {
+      readonly type: 'get'
+      readonly key: ByteString
+      readonly consistency: 'linearizable' | 'stale'
+    }
+  | {
+      readonly type: 'write'
+      readonly key: ByteString
+      readonly write: Write
+      readonly condition: Condition
+      readonly session: RequestId
+    }
+
+export type WriteRequest = Extract<KeyRequest, { type: 'write' }>
+
+/** Many on keys of which none comes twice: each has the outcome that it would have alone. */
+export type ManyRequest =
+  /** Linearizable gets. */
+  | { readonly type: 'gets'; readonly keys: readonly ByteString[] }
+  /** Of one client, whose numbers up to `acked` are answered. */
+  | {
+      readonly type: 'writes'
+      readonly client: string
+      /** As in RequestId. */
+      readonly label?: string
+      readonly acked: number
+      readonly writes: readonly NumberedWrite[]
+    }
+
+/** The first keys of a group, of its shards `first` to before `end`. Linearizable. */
+export type ListRequest = {
+  readonly type: 'list'
+  readonly gid: number
+  readonly first: number
+  readonly end: number
+  /** Inclusive. */
+  readonly from: ByteString
+  /** Exclusive; '': no end. */
+  readonly to: ByteString
+  readonly limit: number
+  readonly hasValues: boolean
+  /** On a retry, the `lockedAsOf` of this group's last response: later locks are not waited for. */
+  readonly asOf?: number
+}
+
+/** What came after these versions. */
+export type ChangesRequest = {
+  readonly type: 'changes'
+  readonly gid: number
+  /** Shard, version. */
+  readonly after: readonly (readonly [number, number])[]
+  /** Whether the answer may wait until there is something to tell. */
+  readonly isPatient: boolean
+}
+
+type Content = Pick<WriteRequest, 'key' | 'write' | 'condition'>
+export type NumberedWrite = Content & { readonly number: number }
+
+/** All of it happens at once, or nothing: atomic/. No key comes twice. */
+export type AtomicRequest = {
+  readonly type: 'atomic'
+  readonly session: RequestId
+  readonly items: readonly Item[]
+}
+
+/** What is to hold of a key, and what is done to it then; null: it is only to hold. */
+export type Item = {
+  readonly key: ByteString
+  readonly condition: Condition
+  readonly write: Extract<Write, { readonly op: 'put' | 'delete' | 'add' }> | null
+  /** The response is to have the write's result, under this index: atomic/results.ts. */
+  readonly resultIndex?: number
+}
+
+export function isNewInVersion3({ write, resultIndex }: Item): boolean {
+  return resultIndex !== undefined || (write !== null && keepsTtl(write))
+}
+
+export type ShardkvRequest =
+  | KeyRequest
+  | ManyRequest
+  | ListRequest
+  | ChangesRequest
+  | AtomicRequest
+  | RestoreRequest
+  | BackupRequest
+
+export function needsVersion3(request: ShardkvRequest): boolean {
+  if (request.type === 'write') return keepsTtl(request.write)
+  if (request.type === 'writes') return request.writes.some(({ write }) => keepsTtl(write))
+  return request.type === 'atomic' && request.items.some(isNewInVersion3)
+}
+
+/** The same requests one by one. */
+export function singly(many: ManyRequest): readonly KeyRequest[] {
+  if (many.type === 'gets') {
+    return many.keys.map(key => ({ type: 'get', key, consistency: 'linearizable' }))
+  }
+  const { client, acked } = many
+  return many.writes.map(({ number, ...content }) => {
+    return { type: 'write', ...content, session: { client, number, acked } }
+  })
+}
+
+/** Whether each of its keys has an outcome of its own. */
+export function isOfKeys(request: ShardkvRequest): request is KeyRequest | ManyRequest {
+  return ['get', 'write', 'gets', 'writes'].includes(request.type)
+}
+
+/** What waits until a quorum has confirmed the leader. */
+export type ReadRequest = Extract<ShardkvRequest, { type: 'get' | 'gets' | 'list' }>
+
+export function isRead(request: unknown): request is ReadRequest {
+  const isTyped = typeof request === 'object' && request !== null && 'type' in request
+  return isTyped && ['get', 'gets', 'list'].includes(String(request.type))
+}
+
+const OPS = ['put', 'delete', 'puthash', 'touch', 'add'] as const
+/** Added to the place of an operation that says how long the key lives. */
+const HAS_TTL = 16
+/** Added where `keepsTtl` holds: an older release fails to decode the write, and cannot apply it differently. */
+const KEEPS_TTL = 8
+export const CONDITIONS = ['none', 'ifVersion', 'ifAbsent', 'ifPresent'] as const
+const ALWAYS: Condition = { type: 'none' }
+
+/** op → the hash of what precedes the key where there is no condition, as nearly always. */
+const PLAIN_HEADS: Readonly<Record<Write['op'], number>> = {
+  put: fnv1a('put none 0 '),
+  delete: fnv1a('delete none 0 '),
+  puthash: fnv1a('puthash none 0 '),
+  touch: fnv1a('touch none 0 '),
+  add: fnv1a('add none 0 '),
+}
+
+/** Identifies the content of a write, so that a number used twice for different things is noticed. */
+export function fingerprintOf({ key, write, condition }: Content): number {
+  const ttlMs = ttlOf(write)
+  const plain = headOf(write, condition)
+  const start = keepsTtl(write) ? fnv1a('keep ', plain) : plain
+  const head = fnv1a(key, ttlMs === 0 ? start : fnv1a(`${ttlMs} `, start))
+  return fnv1aBytes(bytesOf(write), head)
+}
+
+function headOf({ op }: Write, condition: Condition): number {
+  if (condition.type === 'none') return PLAIN_HEADS[op]
+  const version = condition.type === 'ifVersion' ? condition.version : 0
+  return fnv1a(`${op} ${condition.type} ${version} `)
+}
+
+/**
+ * A write as it is read from the log and applied. One flat record, since each replica makes one for
+ * every write; it stands for its own request number too.
+ */
+export type LoggedWrite = RequestId & {
+  readonly type: 'write'
+  readonly op: Write['op']
+  readonly condition: Condition
+  readonly key: ByteString
+  readonly fingerprint: number
+  /** The value lies in these bytes of the log, from `start` to `end`. */
+  readonly source: Uint8Array
+  readonly start: number
+  readonly end: number
+  /** 0: the key does not end. */
+  readonly ttlMs: number
+  readonly keepsTtl: boolean
+  /** Where it ends: what its leader had measured (group-time.ts). */
+  readonly time: number
+}
+
+/** `time`: where a write says how long its key lives. */
+export function writeWriteRequest(writer: ByteWriter, request: WriteRequest, time = 0): ByteWriter {
+  const { write, session } = request
+  return writeLife(writeContent(writer, request, session.number, session), write, time)
+}
+
+export function readWriteRequest(reader: ByteReader): LoggedWrite {
+  return readWrite(reader, reader.u32(), null)
+}
+
+type Writes = Extract<ManyRequest, { type: 'writes' }>
+
+/** As many bytes as they take in the log, or somewhat more. */
+export function sizeOf({ writes }: Writes): number {
+  let size = CLIENT_BYTES_MOST
+  for (const { key, write } of writes) {
+    size += WRITE_BYTES_MOST + key.length + bytesOf(write).length
+  }
+  return size
+}
+
+/** Beside key and value: the fingerprint, and numbers of at most eight bytes. */
+const WRITE_BYTES_MOST = 48
+const CLIENT_BYTES_MOST = 96
+
+/** What their client says of itself stands before them once. */
+export function writeWrites(
+  writer: ByteWriter,
+  { client, acked, writes }: Writes,
+  time = 0,
+): ByteWriter {
+  writer.byteString(client).uint(acked).uint(writes.length)
+  for (const one of writes) {
+    writeLife(writeContent(writer, one, one.number, null), one.write, time)
+  }
+  return writer
+}
+
+export function readWrites(reader: ByteReader): readonly LoggedWrite[] {
+  const shared = { client: reader.byteString(), acked: reader.uint() }
+  const writes: LoggedWrite[] = []
+  for (let left = reader.uint(); left > 0; left--) {
+    writes.push(readWrite(reader, reader.u32(), shared))
+  }
+  return writes
+}
+
+type Shared = Pick<RequestId, 'client' | 'acked'>
+
+/**
+ * The fingerprint goes with it: its leader alone has to look at all bytes of the value. `own`: what it
+ * shares with no other write.
+ */
+function writeContent(
+  writer: ByteWriter,
+  content: Content,
+  number: number,
+  own: Shared | null,
+): ByteWriter {
+  const { key, write, condition } = content
+  writer.u32(fingerprintOf(content))
+  const flags = (ttlOf(write) === 0 ? 0 : HAS_TTL) + (keepsTtl(write) ? KEEPS_TTL : 0)
+  writer.u8(OPS.indexOf(write.op) + flags)
+  writer.u8(CONDITIONS.indexOf(condition.type))
+  writer.uint(condition.type === 'ifVersion' ? condition.version : 0)
+  if (own !== null) writer.byteString(own.client)
+  writer.uint(number)
+  if (own !== null) writer.uint(own.acked)
+  return writer.byteString(key).bytes(bytesOf(write))
+}
+
+function writeLife(writer: ByteWriter, write: Write, time: number): ByteWriter {
+  const ttlMs = ttlOf(write)
+  return ttlMs === 0 ? writer : writer.uint(ttlMs).uint(time)
+}
+
+/** As it stood in the log without its fingerprint. */
+export function readPlainWrite(reader: ByteReader): LoggedWrite {
+  const logged = readWrite(reader, 0, null)
+  const { op, condition, key, source, start, end } = logged
+  if (op === 'touch') throw new DecodeError('write request')
+  const write: Write = op === 'delete' ? { op } : { op, value: source.subarray(start, end) }
+  const request: WriteRequest = { type: 'write', key, write, condition, session: logged }
+  return { ...logged, fingerprint: fingerprintOf(request) }
+}
+
+/** Of the write that was read last: dozens of one client stand in a row. */
+let latestClient: ByteString = ''
+
+/** `shared`: what was read before it, for it and others. */
+function readWrite(reader: ByteReader, fingerprint: number, shared: Shared | null): LoggedWrite {
+  const kind = reader.u8()
+  const op = OPS[kind % KEEPS_TTL]
+  const conditionType = CONDITIONS[reader.u8()]
+  const version = reader.uint()
+  if (op === undefined || conditionType === undefined) throw new DecodeError('write request')
+  const client = shared === null ? reader.byteStringLike(latestClient) : shared.client
+  latestClient = client
+  const number = reader.uint()
+  const acked = shared === null ? reader.uint() : shared.acked
+  const key = reader.byteString()
+  const length = reader.uint()
+  const start = reader.skip(length)
+  const { source } = reader
+  const condition = conditionOf(conditionType, version)
+  const end = start + length
+  const hasTtl = kind >= HAS_TTL
+  return {
+    type: 'write',
+    client,
+    number,
+    acked,
+    op,
+    condition,
+    key,
+    fingerprint,
+    source,
+    start,
+    end,
+    ttlMs: hasTtl ? reader.uint() : 0,
+    keepsTtl: kind % HAS_TTL >= KEEPS_TTL,
+    time: hasTtl ? reader.uint() : 0,
+  }
+}
+
+export function conditionOf(type: Condition['type'], version: number): Condition {
+  if (type === 'none') return ALWAYS
+  return type === 'ifVersion' ? { type, version } : { type }
+}

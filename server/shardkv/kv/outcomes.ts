@@ -1,0 +1,36 @@
+// A number over what came of all writes of a group, in its state. Replicas compare it (part.ts): a build or a
+// memory that runs one write otherwise than the others is found so, long before all data was compared.
+
+import { ByteReader, ByteWriter, fnv1a, fnv1aBytes } from '../../base/bytes.ts'
+import type { StoreReader, StoreTransaction } from '../../base/store.ts'
+import { OUTCOMES_KEY } from '../keyspace.ts'
+import type { RefusedReply, RunReply } from '../wire/reply.ts'
+
+export class Outcomes {
+  private sum = 0
+  private isWritten = true
+
+  load(store: StoreReader): void {
+    const stored = store.get(OUTCOMES_KEY)
+    this.sum = stored === undefined ? 0 : new ByteReader(stored).uint()
+    this.isWritten = true
+  }
+
+  get value(): number {
+    return this.sum
+  }
+
+  /** Of the next write. */
+  add(reply: RunReply | RefusedReply): void {
+    const isDone = reply.type === 'ok'
+    const outcome = isDone ? fnv1aBytes(reply.value, reply.version) : fnv1a(reply.type)
+    this.sum = Math.imul(this.sum ^ outcome, 0x01000193) >>> 0
+    this.isWritten = false
+  }
+
+  write(transaction: StoreTransaction): void {
+    if (this.isWritten) return
+    transaction.put(OUTCOMES_KEY, new ByteWriter(8).uint(this.sum).done())
+    this.isWritten = true
+  }
+}

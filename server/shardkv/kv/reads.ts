@@ -1,0 +1,115 @@
+// Reads from the store: keys, and pages of lists. A transaction is acknowledged before its participants apply it, so
+// every linearizable read waits for the locked writes that it covers.
+
+import type { ByteString } from '../../base/bytes.ts'
+import { GETS_BYTES_MAX } from '../../base/limits.ts'
+import type { MachineContext } from '../../base/machine.ts'
+import { blocksRead, type HeldKeys, type Lock } from '../atomic/held-keys.ts'
+import type { LockWaits } from '../atomic/lock-waits.ts'
+import { dataKey, decodeVersioned } from '../keyspace.ts'
+import type { Loads } from '../load/loads.ts'
+import type { GroupState } from '../state.ts'
+import type { KeyReply, ShardkvReply } from '../wire/reply.ts'
+import { listIn, locksOnPage } from './list.ts'
+import type { ListRequest, ReadRequest } from './operation.ts'
+
+type Context = MachineContext<ShardkvReply>
+
+type Parts = {
+  readonly state: GroupState
+  readonly loads: Loads
+  readonly held: HeldKeys
+  readonly waits: LockWaits
+}
+
+type View = {
+  /** Locks of later slots are ignored. */
+  readonly asOf: number
+  /** Collects the locks that block the read. */
+  readonly met?: Lock[]
+  /** When a read is repeated: the keys that have not been counted as load yet. */
+  readonly uncounted?: ReadonlySet<ByteString>
+}
+
+const EVERY_LOCK: View = { asOf: Number.POSITIVE_INFINITY }
+const NO_LOCK: View = { asOf: -1 }
+
+/** Whether a lock kept the read, or a part of it, from being served. */
+export function isBlocked(reply: ShardkvReply): boolean {
+  if (reply.type === 'each') return reply.replies.some(isBlocked)
+  return reply.type === 'listed' ? reply.lockedAsOf !== undefined : reply.type === 'keyHeld'
+}
+
+export class Reads {
+  private readonly parts: Parts
+
+  constructor(parts: Parts) {
+    this.parts = parts
+  }
+
+  read(request: ReadRequest, context: Context, view: View = EVERY_LOCK): ShardkvReply {
+    if (request.type === 'get') return this.readKey(request.key, context, view)
+    if (request.type === 'list') return this.readPage(request, context, view)
+    return { type: 'each', replies: this.readAll(request.keys, context, view) }
+  }
+
+  readStale(key: ByteString, context: Context): KeyReply {
+    return { ...this.readKey(key, context, NO_LOCK), staleMicros: context.leaderSilentMicros }
+  }
+
+  /** Responds to a confirmed read once its locks are gone. Any later state will do: it needs no second confirmation. */
+  readWhenReleased(id: number, request: ReadRequest, context: Context): void {
+    const { state, waits } = this.parts
+    const asOf = state.slot
+    const locks: Lock[] = []
+    const reply = this.read(request, context, { asOf, met: locks, uncounted: new Set() })
+    const uncounted = new Set(locks.map(({ item }) => item.key))
+    const resume = (later: Context) =>
+      later.reply(id, this.read(request, later, { asOf, uncounted }))
+    const isBatch = request.type === 'gets'
+    if (!waits.add({ waiter: 'read', locks, isBatch, resume }, context)) context.reply(id, reply)
+  }
+
+  private readPage(request: ListRequest, context: Context, view: View): ShardkvReply {
+    const { state, held } = this.parts
+    if (state.isRestoring) return { type: 'restoring' }
+    const asOf = Math.min(view.asOf, request.asOf ?? state.slot)
+    const page = listIn(request, state, context)
+    const locks = locksOnPage({ ...request, asOf }, page, held, context.store)
+    if (locks.length === 0) return page
+    for (const lock of locks) view.met?.push(lock)
+    // Nodes that do not know `lockedAsOf` see that shards are missing, and retry too.
+    return { ...page, shards: [], entries: [], isWhole: true, lockedAsOf: asOf }
+  }
+
+  /** What has no room in one message has to be asked for alone. */
+  private readAll(keys: readonly ByteString[], context: Context, view: View): readonly KeyReply[] {
+    let bytes = 0
+    return keys.map(key => {
+      const reply = this.readKey(key, context, view)
+      bytes += reply.type === 'ok' ? reply.value.length : 0
+      return bytes > GETS_BYTES_MAX ? { type: 'overloaded' } : reply
+    })
+  }
+
+  /** From the store as it is: the shard may have left since the read was asked for. */
+  private readKey(key: ByteString, context: Context, view: View): KeyReply {
+    const { state, loads, held } = this.parts
+    const shard = state.shardOfKey(key)
+    const refusal = state.refusal(shard, context.rules.current)
+    if (refusal !== null || shard === null) return refusal ?? { type: 'noGroup', config: 0 }
+    const lock = held.of(shard, key, context.store)
+    if (lock !== null && blocksRead(lock, view.asOf)) {
+      view.met?.push(lock)
+      return { type: 'keyHeld' }
+    }
+    if (view.uncounted?.has(key) !== false) loads.onRead(shard, key, context)
+    const { slot } = state
+    const stored = context.store.find(dataKey(shard, key))
+    if (stored === undefined) return { type: 'noSuchKey', slot }
+    const { version, value, dueAt } = decodeVersioned(stored)
+    const reply = { type: 'ok', version, value, slot } as const
+    if (dueAt === 0) return reply
+    return { ...reply, ttlMs: Math.max(0, dueAt - state.timeAt(shard, context.now.micros)) }
+  }
+}

@@ -1,0 +1,148 @@
+// What becomes of one key in the store: its value, when it ends, and all that keeps account of it.
+
+import { type ByteString, fnv1aBytes } from '../../base/bytes.ts'
+import { prefixRange, type StoreTransaction } from '../../base/store.ts'
+import {
+  dataKey,
+  decodeVersioned,
+  relativeDataKey,
+  relativeDueKey,
+  shardPrefix,
+  Versioned,
+} from '../keyspace.ts'
+import type { ShardState } from '../shard.ts'
+import type { RecentChanges } from '../watch/recent.ts'
+import type { Condition, LoggedWrite } from './operation.ts'
+import { chooseCounting, countChange, type ShardCounts } from './shard-counts.ts'
+
+/** Where and when. */
+export type Place = {
+  readonly shard: number
+  readonly applied: { readonly rules: { readonly exactKeys: number } }
+  readonly transaction: StoreTransaction
+  /** Of the shard, by which its keys end: group-time.ts. */
+  readonly time?: number
+  readonly recent?: RecentChanges
+  /** Takes the keys, relative to the shard, that are others now: where it is copied meanwhile. */
+  readonly changed?: ByteString[] | null
+}
+
+type Replaced = {
+  /** Null: there was none, or will be none. */
+  readonly current: Versioned | null
+  readonly next: Versioned | null
+  readonly version: number
+  /** Nobody has deleted it: its time is over. */
+  readonly isExpired?: boolean
+}
+
+const NOTHING = new Uint8Array(0)
+
+export function replace(
+  place: Place,
+  state: ShardState,
+  key: ByteString,
+  { current, next, version, isExpired = false }: Replaced,
+): void {
+  store(place, key, next)
+  moveEnd(place, key, current?.dueAt ?? 0, next?.dueAt ?? 0)
+  countChange(state, key, current?.size ?? null, next?.size ?? null)
+  const { exactKeys } = place.applied.rules
+  chooseCounting(state, exactKeys, fresh => countAll(fresh, place))
+  place.recent?.add({ shard: place.shard, key, version, next, isExpired })
+  state.version = version
+}
+
+/** Whatever was there. If that had an end, its entry is found to be of no use when it comes up. */
+export function putBlindly(
+  place: Place,
+  state: ShardState,
+  key: ByteString,
+  next: Versioned,
+): void {
+  const { version } = next
+  store(place, key, next)
+  place.recent?.add({ shard: place.shard, key, version, next, isExpired: false })
+  state.version = version
+}
+
+/** The value stays, with its version: nobody who watches needs to hear of it. */
+export function setEnd(place: Place, key: ByteString, current: Versioned, dueAt: number): void {
+  const { version, source, start, end } = current
+  const next = new Versioned(version, source, start, end, dueAt)
+  store(place, key, next)
+  place.recent?.journal?.onTouch(place.shard, key, next)
+  moveEnd(place, key, current.dueAt, dueAt)
+}
+
+function store({ shard, transaction, changed }: Place, key: ByteString, next: Versioned | null) {
+  const at = dataKey(shard, key)
+  if (next === null) transaction.delete(at)
+  else transaction.put(at, next)
+  changed?.push(relativeDataKey(key))
+}
+
+function moveEnd(place: Place, key: ByteString, before: number, after: number): void {
+  if (before === after) return
+  const { shard, transaction, changed } = place
+  for (const dueAt of [before, after]) {
+    if (dueAt === 0) continue
+    const relative = relativeDueKey(dueAt, key)
+    if (dueAt === before) transaction.delete(shardPrefix(shard) + relative)
+    else transaction.put(shardPrefix(shard) + relative, NOTHING)
+    changed?.push(relative)
+  }
+}
+
+function countAll(fresh: ShardCounts, { shard, transaction }: Place): void {
+  const prefix = dataKey(shard, '')
+  for (const [key, value] of transaction.range(prefixRange(prefix))) {
+    countChange(fresh, key.slice(prefix.length), null, decodeVersioned(value).size)
+  }
+}
+
+/** An operation, and where the value lies that came with it. */
+type Content = Pick<LoggedWrite, 'op' | 'source' | 'start' | 'end' | 'keepsTtl'>
+
+export function isMet(condition: Condition, current: Versioned | null): boolean {
+  switch (condition.type) {
+    case 'none':
+      return true
+    case 'ifAbsent':
+      return current === null
+    case 'ifPresent':
+      return current !== null
+    case 'ifVersion':
+      return current?.version === condition.version
+  }
+}
+
+/** Null: the key is deleted. A value that was put stays where it lies in the log. */
+export function valueAfter(
+  write: Content,
+  version: number,
+  current: Versioned | null,
+  dueAt: number,
+): Versioned | null | 'notNumber' {
+  const { op, source, start, end } = write
+  if (op === 'delete') return null
+  // A counter keeps its expiry however often it counts: its TTL applies only if it has none.
+  const kept = op === 'add' || write.keepsTtl ? (current?.dueAt ?? 0) : 0
+  const expiresAt = kept > 0 ? kept : dueAt
+  if (op === 'put') return new Versioned(version, source, start, end, expiresAt)
+  const given = source.subarray(start, end)
+  const previous = current?.value ?? NOTHING
+  const made = op === 'add' ? addedTo(previous, given) : fnv1aBytes(given, fnv1aBytes(previous))
+  if (made === null) return 'notNumber'
+  const text = Buffer.from(String(made), 'latin1')
+  return new Versioned(version, text, 0, text.length, expiresAt)
+}
+
+const NUMBER = /^-?\d{1,16}$/
+
+/** What is absent counts as 0. Null: that is no whole number, or the sum is none that JavaScript has. */
+export function addedTo(previous: Uint8Array, given: Uint8Array): number | null {
+  const text = Buffer.from(previous).toString('latin1') || '0'
+  const sum = Number(text) + Number(Buffer.from(given).toString('latin1'))
+  return NUMBER.test(text) && Number.isSafeInteger(sum) ? sum : null
+}

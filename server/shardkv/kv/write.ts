@@ -1,0 +1,118 @@
+// Running one write: at most once per (client, number), under its condition, with the next version
+// of its shard. What is stored of it, the reply included, goes into the same transaction.
+// What becomes of the key itself: value.ts.
+
+import type { Applied } from '../../base/machine.ts'
+import type { StoreReader } from '../../base/store.ts'
+import { dataKey, decodeVersioned, relativeSessionKey, Versioned } from '../keyspace.ts'
+import type { OpenSessions } from '../sessions/open-sessions.ts'
+import type { ShardState } from '../shard.ts'
+import type { RefusedReply, RunReply } from '../wire/reply.ts'
+import { fingerprintOf, type LoggedWrite, type WriteRequest } from './operation.ts'
+import { isInSample } from './shard-counts.ts'
+import { isMet, type Place, putBlindly, replace, setEnd, valueAfter } from './value.ts'
+
+export type WriteResult = {
+  readonly reply: RunReply | RefusedReply
+  /** The shard's record is another one now. */
+  readonly isChanged: boolean
+  readonly isRepeated: boolean
+  /** It is the first that its client did here. */
+  readonly isNewSession: boolean
+}
+
+const EMPTY = new Uint8Array(0)
+
+/** The shard must be serving: the caller checked, in the same apply. Counts in its record. */
+export function runWrite(
+  write: LoggedWrite,
+  state: ShardState,
+  options: Place & { readonly applied: Applied; readonly sessions: OpenSessions },
+): WriteResult {
+  const { sessions, shard, applied, transaction } = options
+  const held = sessions.at(shard, write.client, transaction)
+  const { session } = held
+  const known = session.lookUp(write, write.fingerprint)
+  if (known.type === 'repeated') return { reply: known.reply, ...UNCHANGED, isRepeated: true }
+  if (known.type === 'mismatch') return refused('requestMismatch')
+  if (known.type === 'expired') return refused('sessionExpired')
+  const isNewSession = session.isNew
+  const before = state.version
+  const reply = runOnce(write, state, options)
+  const sizeBefore = session.size
+  session.remember(write, { reply: lasting(reply), at: applied.wallMs }, applied.rules.session)
+  sessions.change(held, sizeBefore, transaction)
+  options.changed?.push(relativeSessionKey(held.name))
+  return { reply, isChanged: state.version !== before, isRepeated: false, isNewSession }
+}
+
+/** Without the buffer that a previous value is a view on: a session outlives it. */
+function lasting(reply: RunReply): RunReply {
+  if (reply.type !== 'ok' || reply.value.length === 0) return reply
+  return { ...reply, value: Buffer.from(reply.value) }
+}
+
+/** The reply of a write that has run already, as far as this replica knows; null for any other. */
+export function replyOfRun(
+  request: WriteRequest,
+  shard: number,
+  places: { readonly sessions: OpenSessions; readonly store: Pick<StoreReader, 'get'> },
+): RunReply | null {
+  const session = places.sessions.look(shard, request.session.client, places.store)
+  const known = session.lookUp(request.session, fingerprintOf(request))
+  return known.type === 'repeated' ? known.reply : null
+}
+
+const UNCHANGED = { isChanged: false, isRepeated: false, isNewSession: false } as const
+
+function refused(type: 'requestMismatch' | 'sessionExpired'): WriteResult {
+  return { reply: { type }, ...UNCHANGED }
+}
+
+function runOnce(
+  write: LoggedWrite,
+  state: ShardState,
+  place: Place & { readonly applied: Applied },
+): RunReply {
+  const { op, key } = write
+  const { slot } = place.applied
+  const version = state.version + 1
+  if (isBlind(write, state)) {
+    putBlindly(place, state, key, new Versioned(version, write.source, write.start, write.end))
+    return { type: 'ok', version, value: EMPTY, slot }
+  }
+  const stored = place.transaction.find(dataKey(place.shard, key))
+  const current = stored === undefined ? null : decodeVersioned(stored)
+  if (!isMet(write.condition, current)) {
+    return { type: 'conditionFailed', version: current?.version ?? 0, slot }
+  }
+  if (current === null && (op === 'delete' || op === 'touch')) return { type: 'noSuchKey', slot }
+  const dueAt = write.ttlMs === 0 ? 0 : (place.time ?? 0) + write.ttlMs
+  if (op === 'touch' && current !== null) {
+    setEnd(place, key, current, dueAt)
+    return { type: 'ok', version: current.version, value: EMPTY, slot }
+  }
+  const next = valueAfter(write, version, current, dueAt)
+  if (next === 'notNumber') return { type: next, slot }
+  replace(place, state, key, { current, next, version })
+  return { type: 'ok', version, value: answerOf(op, current, next), slot }
+}
+
+/** Nobody asks what it replaces: most of what a put costs among millions of keys is finding that. */
+function isBlind(
+  { op, condition, key, ttlMs, keepsTtl }: LoggedWrite,
+  { counting, sample }: ShardState,
+): boolean {
+  if (counting !== 'sample' || op !== 'put' || condition.type !== 'none') return false
+  if (keepsTtl) return false
+  return ttlMs === 0 && !isInSample(key, sample)
+}
+
+function answerOf(
+  op: LoggedWrite['op'],
+  current: Versioned | null,
+  next: Versioned | null,
+): Uint8Array {
+  if (op === 'puthash') return current?.value ?? EMPTY
+  return op === 'add' ? (next?.value ?? EMPTY) : EMPTY
+}

@@ -1,0 +1,78 @@
+// Applies writes, and tells all who keep account of a shard's keys what came of them.
+
+import type { ByteString } from '../../base/bytes.ts'
+import type { Applied, MachineContext } from '../../base/machine.ts'
+import type { StoreTransaction } from '../../base/store.ts'
+import type { HeldKeys } from '../atomic/held-keys.ts'
+import type { Changes } from '../handoff/changes.ts'
+import type { Loads } from '../load/loads.ts'
+import type { OpenSessions } from '../sessions/open-sessions.ts'
+import type { GroupState } from '../state.ts'
+import type { RecentChanges } from '../watch/recent.ts'
+import type { KeyReply, RefusedReply, RunReply, ShardkvReply } from '../wire/reply.ts'
+import type { DueKeys } from './expiry.ts'
+import type { LoggedWrite } from './operation.ts'
+import { runWrite } from './write.ts'
+
+type Context = MachineContext<ShardkvReply>
+
+type Accounts = {
+  readonly state: GroupState
+  readonly sessions: OpenSessions
+  readonly changes: Changes
+  readonly loads: Loads
+  readonly recent: RecentChanges
+  readonly dueKeys: DueKeys
+  readonly held: HeldKeys
+}
+
+export class Writes {
+  private readonly accounts: Accounts
+
+  constructor(accounts: Accounts) {
+    this.accounts = accounts
+  }
+
+  run(
+    write: LoggedWrite,
+    applied: Applied,
+    transaction: StoreTransaction,
+    context: Context,
+  ): KeyReply {
+    const reply = this.apply(write, applied, transaction, context)
+    if (applied.rules.sumsOutcomes) this.accounts.state.outcomes.add(reply)
+    return reply
+  }
+
+  private apply(
+    write: LoggedWrite,
+    applied: Applied,
+    transaction: StoreTransaction,
+    context: Context,
+  ): RunReply | RefusedReply {
+    const { state, sessions, changes, loads, recent, dueKeys, held } = this.accounts
+    const shard = state.shardOfKey(write.key)
+    const refusal = state.refusal(shard, applied.rules)
+    if (refusal !== null || shard === null) return refusal ?? { type: 'noGroup', config: 0 }
+    const record = state.shard(shard)
+    const isHeld = record.underWay > 0 && held.of(shard, write.key, transaction) !== null
+    if (isHeld) return { type: 'keyHeld' }
+    loads.onApplied(shard, write.key, true, context)
+    if (write.ttlMs > 0) {
+      state.time.pass(write.time, context)
+      dueKeys.note(shard, state.time.latest + write.ttlMs)
+    }
+    const time = state.time.latest + record.ahead
+    const changed: ByteString[] | null = record.phase === 'copying' ? [] : null
+    const options = { shard, applied, transaction, sessions, recent, time, changed }
+    const result = runWrite(write, record, options)
+    if (result.isRepeated) context.event({ type: 'requestRepeated', shard })
+    else if (result.reply.type === 'conditionFailed') {
+      loads.onUnmet(shard, write, result.reply.version, context)
+    }
+    if (result.isNewSession) state.sessions.add(shard, 1)
+    if (result.isChanged) state.countChanged(shard)
+    if (changed !== null) changes.note(shard, changed)
+    return result.reply
+  }
+}

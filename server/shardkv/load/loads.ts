@@ -1,0 +1,74 @@
+// How many requests each shard gets, for plans that even them out (shardmaster/balance.ts). Each replica
+// counts what it runs or answers; the leader's word counts. It also reports a sample of the keys, and their conflicts.
+
+import type { ByteString } from '../../base/bytes.ts'
+import type { MachineContext } from '../../base/machine.ts'
+import { isProbeKey } from '../../base/probe-key.ts'
+import type { Condition } from '../kv/operation.ts'
+import { Sampler } from './sampler.ts'
+
+type Context = Pick<MachineContext<never>, 'now' | 'isLeader' | 'event'>
+
+const SECOND = 1e6
+/** The means are those of about so long. */
+const MEMORY_SECONDS = 20
+
+export class Loads {
+  private counts = new Map<number, number>()
+  private readonly rates = new Map<number, number>()
+  private countedAt: number | null = null
+  private readonly sampler = new Sampler()
+
+  onRead(shard: number, key: ByteString, context: Context): void {
+    if (isProbeKey(key)) return
+    this.add(shard)
+    this.sample(shard, key, false, context)
+  }
+
+  /** A write, or a transaction's check. Every replica applies it, so only the leader samples it. */
+  onApplied(shard: number, key: ByteString, isWrite: boolean, context: Context): void {
+    this.add(shard)
+    if (context.isLeader) this.sample(shard, key, isWrite, context)
+  }
+
+  /**
+   * A condition failed on a key at `version`. Only a version that another writer has replaced is a conflict: to find
+   * a lock taken, or a job already deleted, is a normal result that nobody retries at once.
+   */
+  onUnmet(
+    shard: number,
+    { key, condition }: { readonly key: ByteString; readonly condition: Condition },
+    version: number,
+    context: Context,
+  ): void {
+    const isConflict = condition.type === 'ifVersion' && condition.version > 0 && version > 0
+    if (isConflict && context.isLeader) context.event({ type: 'keyConflicted', shard, key })
+  }
+
+  private sample(shard: number, key: ByteString, isWrite: boolean, context: Context): void {
+    const weight = this.sampler.weigh(context.now.micros)
+    if (weight > 0) context.event({ type: 'keySampled', shard, key, isWrite, weight })
+  }
+
+  private add(shard: number): void {
+    this.counts.set(shard, (this.counts.get(shard) ?? 0) + 1)
+  }
+
+  /** Requests a second, as of now (µs). */
+  at(micros: number): ReadonlyMap<number, number> {
+    const seconds = (micros - (this.countedAt ?? micros)) / SECOND
+    if (this.countedAt !== null && seconds < 1) return this.rates
+    const { counts } = this
+    this.counts = new Map()
+    this.countedAt = micros
+    if (seconds === 0) return this.rates
+    for (const shard of new Set([...counts.keys(), ...this.rates.keys()])) {
+      const before = this.rates.get(shard) ?? 0
+      const share = seconds / (seconds + MEMORY_SECONDS)
+      const rate = before + share * ((counts.get(shard) ?? 0) / seconds - before)
+      if (rate < 0.01) this.rates.delete(shard)
+      else this.rates.set(shard, rate)
+    }
+    return this.rates
+  }
+}

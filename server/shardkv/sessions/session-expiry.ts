@@ -1,0 +1,133 @@
+// Sessions of clients that went away: the leader has each shard looked through now and then, a
+// bounded number of sessions per command, and the log's own time decides, so that all replicas
+// agree. An idle session first gives up its replies and only refuses; much later it is forgotten.
+// A few commands are on their way at once, and a round begins when the last one is over: on a slow
+// disk they would otherwise pile up before everything else in the log.
+
+import type { Now } from '../../base/contract.ts'
+import { SESSION_EXPIRIES_OPEN_MAX } from '../../base/limits.ts'
+import type { Applied, MachineContext } from '../../base/machine.ts'
+import type { StoreEntry, StoreTransaction } from '../../base/store.ts'
+import { decodeSession, encodeSession, retired } from '../../replica/session.ts'
+import { relativeKey, sessionRangeAfter } from '../keyspace.ts'
+import type { GroupState } from '../state.ts'
+import { type Command, encodeCommand } from '../wire/command.ts'
+import type { ShardkvReply } from '../wire/reply.ts'
+
+const MS = 1000
+
+/** What is known of a shard's sessions since it came here. */
+type Looked = {
+  readonly installed: number
+  /** None of them expires before; ms of the log's time. */
+  until: number
+  /** All of them were looked at. */
+  isWhole: boolean
+}
+
+export class SessionExpiry {
+  private readonly state: GroupState
+  private nextAt = Number.POSITIVE_INFINITY
+  /** What is left of the round: a shard, and the last session of it that was looked at. */
+  private left: { readonly shard: number; readonly after: string }[] = []
+  /** Looking through a shard among millions of keys takes several ms: it is done when it is due. */
+  private looked = new Map<number, Looked>()
+  /** Commands proposed and not applied. */
+  private open = 0
+
+  constructor(state: GroupState) {
+    this.state = state
+  }
+
+  clear(): void {
+    this.nextAt = Number.POSITIVE_INFINITY
+    this.left = []
+    this.looked = new Map()
+    this.open = 0
+  }
+
+  wakeAt(): number {
+    if (this.open >= SESSION_EXPIRIES_OPEN_MAX) return Number.POSITIVE_INFINITY
+    if (this.left.length > 0) return 0
+    return this.open > 0 ? Number.POSITIVE_INFINITY : this.nextAt
+  }
+
+  /** Only on a leader. */
+  tick(context: MachineContext<ShardkvReply>): void {
+    if (this.open === 0 && this.left.length === 0) this.beginRound(context.now)
+    const room = SESSION_EXPIRIES_OPEN_MAX - this.open
+    for (const { shard, after } of this.left.splice(0, room)) {
+      if (context.propose(encodeCommand({ type: 'expire', shard, after }), null) === 'taken') {
+        this.open += 1
+      }
+    }
+  }
+
+  private beginRound({ micros, wallMs }: Now): void {
+    const isFirst = this.nextAt === Number.POSITIVE_INFINITY
+    if (!isFirst && micros < this.nextAt) return
+    this.nextAt = micros + this.state.settings.sessionExpiryIntervalMs * MS
+    if (isFirst) return
+    for (const [shard, { phase, installed }] of this.state.shards) {
+      const looked = this.looked.get(shard)
+      const isKnown = looked?.isWhole === true && looked.installed === installed
+      const isQuiet = isKnown && wallMs < looked.until
+      if (phase === 'serving' && !isQuiet) this.left.push({ shard, after: '' })
+    }
+  }
+
+  /** A frozen shard stays as it is: its copy elsewhere must be the same. */
+  apply(
+    command: Extract<Command, { type: 'expire' }>,
+    applied: Applied,
+    transaction: StoreTransaction,
+    context: MachineContext<ShardkvReply>,
+  ): void {
+    const { shard, after } = command
+    this.open = Math.max(0, this.open - 1)
+    const { phase, installed } = this.state.shard(shard)
+    if (phase !== 'serving') return
+    const { sessionExpiryStep, sessionIdleMs } = applied.rules
+    const entries: StoreEntry[] = []
+    for (const entry of transaction.range(sessionRangeAfter(shard, after))) {
+      entries.push(entry)
+      if (entries.length >= sessionExpiryStep) break
+    }
+    // Those that begin after this are idle later.
+    const first = { installed, until: applied.wallMs + sessionIdleMs, isWhole: false }
+    const looked = after === '' ? first : (this.looked.get(shard) ?? first)
+    this.looked.set(shard, looked)
+    let count = 0
+    for (const entry of entries) {
+      const { dueAt, isRetired } = this.expire(shard, entry, applied, transaction)
+      looked.until = Math.min(looked.until, dueAt)
+      if (isRetired) count += 1
+    }
+    if (count > 0) context.event({ type: 'sessionsRetired', shard, count })
+    const last = entries.at(-1)?.[0]
+    looked.isWhole = entries.length < sessionExpiryStep || last === undefined
+    if (looked.isWhole || last === undefined || !context.isLeader) return
+    this.left.push({ shard, after: relativeKey(last).slice(1) })
+  }
+
+  /** `dueAt`: when it is to be looked at again. */
+  private expire(
+    shard: number,
+    [key, value]: StoreEntry,
+    { wallMs, rules }: Applied,
+    transaction: StoreTransaction,
+  ): { readonly dueAt: number; readonly isRetired: boolean } {
+    const session = decodeSession(value)
+    const idleAt = session.activeAt + rules.sessionIdleMs
+    const forgottenAt = session.activeAt + rules.sessionForgetMs
+    if (wallMs >= forgottenAt) {
+      transaction.delete(key)
+      this.state.sessions.add(shard, -1)
+      return { dueAt: Number.POSITIVE_INFINITY, isRetired: false }
+    }
+    if (session.kept.length === 0) return { dueAt: forgottenAt, isRetired: false }
+    if (wallMs < idleAt) return { dueAt: idleAt, isRetired: false }
+    transaction.put(key, encodeSession(retired(session)))
+    return { dueAt: forgottenAt, isRetired: true }
+  }
+}

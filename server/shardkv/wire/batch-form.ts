@@ -1,0 +1,166 @@
+// The compact form of many operations on keys in one message, and of what became of each: what JSON
+// says to people, for programs. Numbers, texts and bytes are those of bytes.ts. An operation is its
+// kind, its key, and where they belong to it the version that is expected and the value.
+
+import { type ByteReader, type ByteString, ByteWriter, DecodeError } from '../../base/bytes.ts'
+import { BATCH_REQUEST_OPS_MAX, TTL_MS_MAX } from '../../base/limits.ts'
+import type { Condition, Write } from '../kv/operation.ts'
+
+export const COMPACT_BATCH_TYPE = 'application/vnd.shardglass.batch'
+/** In `Accept`: the client can read results that carry a TTL. Older clients cannot; older nodes ignore it. */
+export const COMPACT_BATCH_WITH_TTL = `${COMPACT_BATCH_TYPE};ttl=true`
+
+const OPS = ['get', 'put', 'puthash', 'delete', 'touch', 'add'] as const
+type OpName = (typeof OPS)[number]
+
+/** Added to the kind of an operation that expects a version. */
+const IS_CONDITIONAL = 8
+/** … and to that of one that says how long the key lives, ms, which stands last. */
+const HAS_TTL = 16
+/** … and to that of a put that keeps the key's expiry. */
+const KEEPS_TTL = 32
+const NO_CONDITION: Condition = { type: 'none' }
+
+/**
+ * What is asked for. `value`: what is put, or added; null for all others. `version` 0: the key must be absent.
+ * `ttlMs`: how long the key lives, where that is said.
+ */
+export type AskedOp = {
+  readonly op: OpName
+  readonly key: ByteString
+  readonly value: Uint8Array | string | null
+  readonly version: number | null
+  readonly ttlMs?: number
+  readonly keepTtl?: boolean
+}
+
+/** What is understood; `write` is null for a read. */
+export type BatchOp<Name extends string = OpName> = {
+  readonly name: Name
+  readonly key: ByteString
+  readonly write: Write | null
+  readonly condition: Condition
+}
+
+export function writeBatchOp(
+  writer: ByteWriter,
+  { op, key, value, version, ttlMs = 0, keepTtl = false }: AskedOp,
+): void {
+  const more = (version === null ? 0 : IS_CONDITIONAL) + (ttlMs === 0 ? 0 : HAS_TTL)
+  writer.u8(OPS.indexOf(op) + more + (keepTtl ? KEEPS_TTL : 0)).byteString(key)
+  if (version !== null) writer.uint(version)
+  if (typeof value === 'string') writer.text(value)
+  else if (value !== null) writer.bytes(value)
+  if (ttlMs > 0) writer.uint(ttlMs)
+}
+
+/** Values are views on the message; keys are as they were given. Throws DecodeError. */
+export function readBatchOps(reader: ByteReader): readonly BatchOp[] {
+  const ops: BatchOp[] = []
+  let left = reader.uint()
+  if (left < 1 || left > BATCH_REQUEST_OPS_MAX) throw new DecodeError('number of operations')
+  for (; left > 0; left--) ops.push(readBatchOp(reader))
+  reader.end()
+  return ops
+}
+
+function readBatchOp(reader: ByteReader): BatchOp {
+  const kind = reader.u8()
+  const name = OPS[kind % IS_CONDITIONAL]
+  if (name === undefined || kind >= KEEPS_TTL + HAS_TTL) throw new DecodeError('operation')
+  const key = reader.byteString()
+  const isConditional = kind % HAS_TTL >= IS_CONDITIONAL
+  const condition = isConditional ? conditionOf(name, reader.uint()) : NO_CONDITION
+  const write = readWrite(reader, name, kind % KEEPS_TTL >= HAS_TTL)
+  if (kind < KEEPS_TTL) return { name, key, write, condition }
+  if (write?.op !== 'put') throw new DecodeError('only a put can keep the TTL')
+  return { name, key, write: { ...write, keepTtl: true }, condition }
+}
+
+function readWrite(reader: ByteReader, name: OpName, hasTtl: boolean): Write | null {
+  const isTtlOptional = name === 'put' || name === 'add'
+  if (hasTtl !== (name === 'touch') && !isTtlOptional) throw new DecodeError('TTL')
+  switch (name) {
+    case 'get':
+      return null
+    case 'delete':
+      return { op: name }
+    case 'touch':
+      return { op: name, ttlMs: readTtl(reader) }
+    case 'put': {
+      const value = reader.bytes()
+      return hasTtl ? { op: name, value, ttlMs: readTtl(reader) } : { op: name, value }
+    }
+    case 'add': {
+      const value = reader.bytes()
+      const digits = value.toString('latin1')
+      const isInteger = /^-?\d{1,16}$/.test(digits) && Number.isSafeInteger(Number(digits))
+      if (!isInteger) throw new DecodeError('whole number')
+      return hasTtl ? { op: name, value, ttlMs: readTtl(reader) } : { op: name, value }
+    }
+    case 'puthash':
+      return { op: name, value: reader.bytes() }
+  }
+}
+
+function readTtl(reader: ByteReader): number {
+  const ttlMs = reader.uint()
+  if (ttlMs < 1 || ttlMs > TTL_MS_MAX) throw new DecodeError('TTL')
+  return ttlMs
+}
+
+function conditionOf(name: OpName, version: number): Condition {
+  if (name === 'get' || name === 'puthash' || name === 'add') throw new DecodeError('condition')
+  return version === 0 ? { type: 'ifAbsent' } : { type: 'ifVersion', version }
+}
+
+/** What became of one operation; `value` is that of get, and the previous one of puthash. */
+export type BatchResult<Bytes extends Uint8Array = Uint8Array> =
+  | { readonly type: 'written'; readonly version: number; readonly slot: number }
+  | {
+      readonly type: 'value'
+      readonly version: number
+      readonly slot: number
+      readonly value: Bytes
+      /** Remaining TTL, for a get of a key that expires. */
+      readonly ttlMs?: number | undefined
+    }
+  /** It was run, and the values of the batch exceed one answer. */
+  | { readonly type: 'valueOmitted'; readonly version: number; readonly slot: number }
+  /** HTTP status and members of its problem document. */
+  | { readonly type: 'problem'; readonly status: number; readonly members: unknown }
+
+const RESULTS = ['written', 'value', 'valueOmitted', 'problem', 'valueWithTtl'] as const
+
+export function encodeBatchResults(results: readonly BatchResult[], hasTtls = false): Uint8Array {
+  const writer = new ByteWriter().uint(results.length)
+  for (const result of results) {
+    const ttlMs = hasTtls && result.type === 'value' ? result.ttlMs : undefined
+    writer.u8(RESULTS.indexOf(ttlMs === undefined ? result.type : 'valueWithTtl'))
+    if (result.type === 'problem') writer.uint(result.status).json(result.members)
+    else writer.uint(result.version).uint(result.slot)
+    if (result.type === 'value') writer.bytes(result.value)
+    if (ttlMs !== undefined) writer.uint(ttlMs)
+  }
+  return writer.done()
+}
+
+/** Values are views on the message. Throws DecodeError. */
+export function readBatchResults(reader: ByteReader): readonly BatchResult<Buffer>[] {
+  const results: BatchResult<Buffer>[] = []
+  for (let left = reader.uint(); left > 0; left--) results.push(readBatchResult(reader))
+  reader.end()
+  return results
+}
+
+function readBatchResult(reader: ByteReader): BatchResult<Buffer> {
+  const type = RESULTS[reader.u8()]
+  if (type === undefined) throw new DecodeError('result')
+  if (type === 'problem') return { type, status: reader.uint(), members: reader.json() }
+  const version = reader.uint()
+  const slot = reader.uint()
+  if (type === 'valueWithTtl') {
+    return { type: 'value', version, slot, value: reader.bytes(), ttlMs: reader.uint() }
+  }
+  return type === 'value' ? { type, version, slot, value: reader.bytes() } : { type, version, slot }
+}

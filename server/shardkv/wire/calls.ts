@@ -1,0 +1,204 @@
+// What one replica of a group may ask another, and its replies, as they must look when they arrive.
+
+import {
+  ATOMIC_KEYS_MAX,
+  BATCH_REQUEST_OPS_MAX,
+  CLIENT_ID_LENGTH_MAX,
+  KEY_BYTES_MAX,
+  LIST_BYTES_MAX,
+  LIST_KEYS_MAX,
+  LIST_SHARDS,
+  SHARDS_MAX,
+  WATCH_SHARDS_MAX,
+} from '../../base/limits.ts'
+import {
+  byteString,
+  bytes,
+  type CallSchema,
+  flag,
+  integer,
+  list,
+  nullable,
+  object,
+  oneOf,
+  optional,
+  pair,
+  type Schema,
+  text,
+  uint,
+  union,
+  variant,
+} from '../../base/schema.ts'
+import { LABEL_LENGTH_MAX, LABEL_PATTERN } from '../../replica/session-label.ts'
+import { client, label, leader, number, session } from '../../shardmaster/calls.ts'
+import { gid, servers } from '../../shardmaster/config-schema.ts'
+import { backupResult, backupStep } from '../backup/protocol.ts'
+import {
+  type Condition,
+  type Item,
+  keepsTtl,
+  type NumberedWrite,
+  needsVersion3,
+  type ShardkvRequest,
+  type Write,
+} from '../kv/operation.ts'
+import { restoreRequest, restoreStatus } from '../restore/batch.ts'
+import { labelledOf, unlabelled } from '../sessions/labelled-requests.ts'
+import type { Change } from '../watch/recent.ts'
+import { shardkvCallForm } from './call-form.ts'
+import type { KeyReply, ListedEntry, RunReply, ServedShard, ShardkvReply } from './reply.ts'
+
+const key = byteString(KEY_BYTES_MAX)
+/** A client's name as it stands in the log. */
+export const labelledClient = text(
+  CLIENT_ID_LENGTH_MAX + LABEL_LENGTH_MAX,
+  new RegExp(`^[A-Za-z0-9._-]+(?:${LABEL_PATTERN})?$`),
+)
+
+const put = variant({ value: bytes, ttlMs: optional(uint), keepTtl: optional(flag) })
+const add = variant({ value: bytes, ttlMs: optional(uint) })
+
+const write = union<Write, 'op'>('op', {
+  put,
+  delete: variant({}),
+  puthash: variant({ value: bytes }),
+  touch: variant({ ttlMs: uint }),
+  add,
+})
+
+const condition = union<Condition, 'type'>('type', {
+  none: variant({}),
+  ifVersion: variant({ version: uint }),
+  ifAbsent: variant({}),
+  ifPresent: variant({}),
+})
+
+const staleMicros = optional(uint)
+const ttlMs = optional(uint)
+
+const runReplies = {
+  ok: variant({ version: uint, value: bytes, slot: uint, staleMicros, ttlMs }),
+  noSuchKey: variant({ slot: uint, staleMicros }),
+  conditionFailed: variant({ version: uint, slot: uint, staleMicros }),
+  notNumber: variant({ slot: uint, staleMicros }),
+  checkFailed: variant({ version: uint, key, slot: uint, staleMicros }),
+  givenUp: variant({ slot: uint, staleMicros }),
+}
+
+const source = optional(object<{ gid: number; servers: readonly string[] }>({ gid, servers }))
+
+const keyReplies = {
+  ...runReplies,
+  requestMismatch: variant({ staleMicros }),
+  sessionExpired: variant({ staleMicros }),
+  wrongGroup: variant({
+    config: uint,
+    gid,
+    servers,
+    isComing: optional(flag),
+    source,
+    staleMicros,
+  }),
+  shardMoving: variant({ config: uint, staleMicros }),
+  shardLost: variant({ shard: uint, staleMicros }),
+  noGroup: variant({ config: uint, missing: optional(uint), staleMicros }),
+  olderRules: variant({ isPending: optional(flag), staleMicros }),
+  keyHeld: variant({ staleMicros }),
+  restoring: variant({ staleMicros }),
+  notLeader: variant({ leader, staleMicros }),
+  diskFull: variant({ staleMicros }),
+  overloaded: variant({ staleMicros }),
+  unknown: variant({ staleMicros }),
+}
+
+export const runReply = union<RunReply, 'type'>('type', runReplies)
+export const keyReply = union<KeyReply, 'type'>('type', keyReplies)
+
+const atomicWrite = union<NonNullable<Item['write']>, 'op'>('op', {
+  put,
+  delete: variant({}),
+  add,
+})
+export const items = list(
+  object<Item>({ key, condition, write: nullable(atomicWrite), resultIndex: optional(uint) }),
+  ATOMIC_KEYS_MAX,
+)
+
+const entry = object<ListedEntry>({ key, version: uint, value: bytes, ttlMs })
+
+const change = object<Change>({
+  shard: uint,
+  version: uint,
+  key,
+  value: nullable(bytes),
+  isExpired: optional(flag),
+})
+/** Each has a key at least. */
+const CHANGES_MAX = LIST_BYTES_MAX + 1
+
+const many = <T>(inner: Schema<T>): Schema<readonly T[]> => list(inner, BATCH_REQUEST_OPS_MAX)
+
+function refusalAt(version: number, request: ShardkvRequest): ShardkvReply | null {
+  if (version >= 3 || !needsVersion3(request)) return null
+  if (request.type !== 'writes') return { type: 'olderRules' }
+  // The other writes of a batch are retried on their own.
+  const replies = request.writes.map(
+    ({ write }): KeyReply =>
+      keepsTtl(write) ? { type: 'olderRules' } : { type: 'notLeader', leader: null },
+  )
+  return { type: 'each', replies }
+}
+
+export const shardkvCalls: CallSchema<ShardkvRequest, ShardkvReply> = {
+  since4: ['list', 'changes', 'atomic', 'restore', 'backup'] satisfies ShardkvRequest['type'][],
+  forWire3: request => (labelledOf(request) === null ? null : unlabelled(request)),
+  refusalAt,
+  form: shardkvCallForm,
+  request: union<ShardkvRequest, 'type'>('type', {
+    get: variant({ key, consistency: oneOf('linearizable', 'stale') }),
+    write: variant({ key, write, condition, session }),
+    gets: variant({ keys: many(key) }),
+    writes: variant({
+      client,
+      label,
+      acked: uint,
+      writes: many(object<NumberedWrite>({ number, key, write, condition })),
+    }),
+    list: variant({
+      gid,
+      first: uint,
+      end: uint,
+      // A byte behind a key, or before all others that begin like it.
+      from: byteString(KEY_BYTES_MAX + 1),
+      to: byteString(KEY_BYTES_MAX + 1),
+      limit: integer(1, LIST_KEYS_MAX),
+      hasValues: flag,
+      asOf: optional(uint),
+    }),
+    backup: variant({ gid, step: backupStep }),
+    atomic: variant({ session, items }),
+    restore: restoreRequest,
+    changes: variant({
+      gid,
+      after: list(pair(uint, uint), WATCH_SHARDS_MAX),
+      isPatient: flag,
+    }),
+  }),
+  reply: union<ShardkvReply, 'type'>('type', {
+    ...keyReplies,
+    backup: variant({ result: backupResult }),
+    restoreStatus: variant({ status: restoreStatus }),
+    each: variant({ replies: many(keyReply) }),
+    listed: variant({
+      shards: list(uint, LIST_SHARDS),
+      givers: list(gid, LIST_SHARDS),
+      entries: list(entry, LIST_KEYS_MAX),
+      isWhole: flag,
+      lockedAsOf: optional(uint),
+    }),
+    changes: variant({
+      served: list(object<ServedShard>({ shard: uint, version: uint }), SHARDS_MAX),
+      changes: list(change, CHANGES_MAX),
+    }),
+  }),
+}

@@ -1,0 +1,330 @@
+// The commands of a shardkv group's log, as bytes. What cannot be decoded was written by a newer
+// version, or is damaged: a broken invariant, for every replica must run the same commands.
+
+import { ByteReader, type ByteString, ByteWriter, DecodeError } from '../../base/bytes.ts'
+import type { StoreEntry } from '../../base/store.ts'
+import type { Config } from '../../shardmaster/config.ts'
+import { decodeConfig, encodeConfig } from '../../shardmaster/decode.ts'
+import {
+  type Finished,
+  readFinished,
+  readTask,
+  type Task,
+  writeFinished,
+  writeTask,
+} from '../atomic/task.ts'
+import { type BackupCommand, readBackupCommand, writeBackupCommand } from '../backup/command.ts'
+import { type RebaseStep, readRebaseStep, writeRebaseStep } from '../handoff/rebase.ts'
+import {
+  type LoggedWrite,
+  type ManyRequest,
+  readPlainWrite,
+  readWriteRequest,
+  readWrites,
+  sizeOf,
+  type WriteRequest,
+  writeWriteRequest,
+  writeWrites,
+} from '../kv/operation.ts'
+import { SAMPLE_BEFORE } from '../kv/shard-counts.ts'
+import { type RecoveryStep, readRecoveryStep } from '../recovery/step.ts'
+import { type RestoreCommand, readBatch, writeBatch } from '../restore/batch.ts'
+import type { CopyPlace, ShardTotal } from './message.ts'
+
+export type Command =
+  /** `time`: what their leader has measured, for keys that end (group-time.ts). */
+  | { readonly type: 'write'; readonly request: WriteRequest; readonly time?: number }
+  | {
+      readonly type: 'writes'
+      readonly request: Extract<ManyRequest, { type: 'writes' }>
+      readonly time?: number
+    }
+  /** Follow this configuration; has no effect unless it is the next one and may be adopted. */
+  | { readonly type: 'config'; readonly config: Config }
+  /** The same without the moves of these shards, which a later configuration has voided. */
+  | { readonly type: 'configExcept'; readonly config: Config; readonly skipped: readonly number[] }
+  /** The source will never hand the shard over in this move. `isForced`: even if it is frozen. */
+  | {
+      readonly type: 'cancel'
+      readonly config: number
+      readonly shard: number
+      readonly isRequested: boolean
+      readonly isForced: boolean
+    }
+  /** A part of a shard that comes in: what follows `after`; `total` is set on the last. */
+  | {
+      readonly type: 'receive'
+      readonly config: number
+      readonly shard: number
+      readonly after: ByteString
+      readonly entries: readonly StoreEntry[]
+      readonly total: LoggedTotal | null
+    }
+  /** The receiver's log holds the whole shard as of this configuration. */
+  | { readonly type: 'release'; readonly config: number; readonly shard: number }
+  /** The receiver holds something else than was given: the data of the released shard stays. */
+  | { readonly type: 'keep'; readonly config: number; readonly shard: number }
+  /** Delete the next keys of a released shard. */
+  | { readonly type: 'sweep'; readonly shard: number }
+  /** Look at the next sessions of a shard for idle ones. */
+  | { readonly type: 'expire'; readonly shard: number; readonly after: ByteString }
+  /** The giver begins to copy the shard, or begins anew; it is served on. */
+  | { readonly type: 'copy'; readonly config: number; readonly shard: number }
+  /**
+   * The giver serves the shard no more: what was begun at slot `copy` has nearly all of it. 0: nothing is there
+   * yet, since it is small, or its taker wants it frozen first.
+   */
+  | {
+      readonly type: 'give'
+      readonly config: number
+      readonly shard: number
+      readonly copy: number
+    }
+  /** The taker deletes what it has of an older copy. */
+  | {
+      readonly type: 'clear'
+      readonly config: number
+      readonly shard: number
+      readonly copy: number
+    }
+  | TakeCommand
+  | RestoreCommand
+  | BackupCommand
+  | { readonly type: 'rebase'; readonly step: RebaseStep }
+  | { readonly type: 'recovery'; readonly step: RecoveryStep }
+  /** A step of an atomic change. `time`: what the leader has measured. */
+  | { readonly type: 'task'; readonly task: Task; readonly time: number }
+  /** Other shards have finished what home has decided: it is forgotten there. */
+  | { readonly type: 'forget'; readonly finished: readonly Finished[] }
+  /** So much time has passed; keys of these shards are deleted whose end has come. */
+  | { readonly type: 'lapse'; readonly time: number; readonly shards: readonly number[] }
+
+/** `now`: the taker's time when it came, which the shard's own is set beside: group-time.ts. */
+export type LoggedTotal = ShardTotal & { readonly now?: number }
+
+/**
+ * The taker's copy goes from one place to another. With `total` the giver has frozen the shard, and this is
+ * the rest of it.
+ */
+export type TakeCommand = {
+  readonly type: 'take'
+  readonly config: number
+  readonly shard: number
+  readonly copy: number
+  readonly at: CopyPlace
+  readonly next: CopyPlace
+  readonly entries: readonly StoreEntry[]
+  readonly deleted: readonly ByteString[]
+  readonly total: LoggedTotal | null
+}
+
+/** A command as it is applied. */
+export type LoggedCommand =
+  | LoggedWrite
+  | { readonly type: 'writes'; readonly writes: readonly LoggedWrite[] }
+  | Exclude<Command, { readonly type: 'write' | 'writes' }>
+
+/** `plainWrite`: what writes were before their fingerprints stood in the log; read, not written. */
+const KINDS = [
+  'plainWrite',
+  'config',
+  'receive',
+  'release',
+  'sweep',
+  'expire',
+  'write',
+  'writes',
+  'copy',
+  'give',
+  'clear',
+  'take',
+  'keep',
+  'lapse',
+  'task',
+  'forget',
+  'configExcept',
+  'cancel',
+  'recovery',
+  'rebase',
+  'backup',
+  'restore',
+  'discardRestore',
+] as const
+
+/** About what a large command takes: to grow to it would copy it twice. */
+function roomFor(command: Command): number {
+  if (command.type === 'writes') return sizeOf(command.request)
+  if (command.type !== 'take' && command.type !== 'receive') return 0
+  return command.entries.reduce((sum, [key, value]) => sum + key.length + value.length + 8, 256)
+}
+
+export function encodeCommand(command: Command): Uint8Array {
+  const writer = new ByteWriter(roomFor(command)).u8(KINDS.indexOf(command.type))
+  switch (command.type) {
+    case 'write':
+      return writeWriteRequest(writer, command.request, command.time).done()
+    case 'writes':
+      return writeWrites(writer, command.request, command.time).done()
+    case 'rebase':
+      return writeRebaseStep(writer, command.step).done()
+    case 'config':
+      return writer.bytes(encodeConfig(command.config)).done()
+    case 'configExcept':
+      writer.bytes(encodeConfig(command.config)).uint(command.skipped.length)
+      for (const shard of command.skipped) writer.uint(shard)
+      return writer.done()
+    case 'cancel':
+      writer.uint(command.config).uint(command.shard)
+      return writer.u8(Number(command.isRequested)).u8(Number(command.isForced)).done()
+    case 'receive':
+      writer.uint(command.config).uint(command.shard).byteString(command.after)
+      writeEntries(writer, command.entries)
+      return writeTotal(writer, command.total).done()
+    case 'take': {
+      writer.uint(command.config).uint(command.shard).uint(command.copy)
+      for (const { cursor, upTo } of [command.at, command.next])
+        writer.byteString(cursor).uint(upTo)
+      writeEntries(writer, command.entries).uint(command.deleted.length)
+      for (const key of command.deleted) writer.byteString(key)
+      return writeTotal(writer, command.total).done()
+    }
+    case 'give':
+    case 'clear':
+      return writer.uint(command.config).uint(command.shard).uint(command.copy).done()
+    case 'copy':
+    case 'keep':
+    case 'release':
+      return writer.uint(command.config).uint(command.shard).done()
+    case 'recovery':
+      return writer.json(command.step).done()
+    case 'sweep':
+      return writer.uint(command.shard).done()
+    case 'expire':
+      return writer.uint(command.shard).byteString(command.after).done()
+    case 'task':
+      return writeTask(writer, command.task).uint(command.time).done()
+    case 'backup':
+      return writeBackupCommand(writer, command).done()
+    case 'restore':
+      return writeBatch(writer.uint(command.time), command.batch).done()
+    case 'discardRestore':
+      return writer.done()
+    case 'forget':
+      return writeFinished(writer, command.finished).done()
+    case 'lapse':
+      writer.uint(command.time).uint(command.shards.length)
+      for (const shard of command.shards) writer.uint(shard)
+      return writer.done()
+  }
+}
+
+export function decodeCommand(bytes: Uint8Array): LoggedCommand {
+  const reader = new ByteReader(bytes)
+  const command = readCommand(reader)
+  reader.end()
+  return command
+}
+
+export function readCommand(reader: ByteReader): LoggedCommand {
+  const type = KINDS[reader.u8()]
+  switch (type) {
+    case 'write':
+      return readWriteRequest(reader)
+    case 'writes':
+      return { type, writes: readWrites(reader) }
+    case 'plainWrite':
+      return readPlainWrite(reader)
+    case 'rebase':
+      return { type, step: readRebaseStep(reader) }
+    case 'config':
+      return { type, config: decodeConfig(reader.bytes()) }
+    case 'configExcept': {
+      const config = decodeConfig(reader.bytes())
+      return { type, config, skipped: Array.from({ length: reader.uint() }, () => reader.uint()) }
+    }
+    case 'cancel': {
+      const move = { config: reader.uint(), shard: reader.uint() }
+      return { type, ...move, isRequested: reader.u8() === 1, isForced: reader.u8() === 1 }
+    }
+    case 'receive': {
+      const config = reader.uint()
+      const shard = reader.uint()
+      const after = reader.byteString()
+      return { type, config, shard, after, entries: readEntries(reader), total: readTotal(reader) }
+    }
+    case 'take':
+      return readTake(reader)
+    case 'give':
+    case 'clear':
+      return { type, config: reader.uint(), shard: reader.uint(), copy: reader.uint() }
+    case 'copy':
+    case 'keep':
+    case 'release':
+      return { type, config: reader.uint(), shard: reader.uint() }
+    case 'recovery':
+      return { type, step: readRecoveryStep(reader) }
+    case 'sweep':
+      return { type, shard: reader.uint() }
+    case 'expire':
+      return { type, shard: reader.uint(), after: reader.byteString() }
+    case 'task':
+      return { type, task: readTask(reader), time: reader.uint() }
+    case 'backup':
+      return readBackupCommand(reader)
+    case 'restore':
+      return { type, time: reader.uint(), batch: readBatch(reader) }
+    case 'discardRestore':
+      return { type }
+    case 'forget':
+      return { type, finished: readFinished(reader) }
+    case 'lapse': {
+      const time = reader.uint()
+      return { type, time, shards: Array.from({ length: reader.uint() }, () => reader.uint()) }
+    }
+    default:
+      throw new DecodeError('command of an unknown kind')
+  }
+}
+
+function readTake(reader: ByteReader): TakeCommand {
+  const of = { config: reader.uint(), shard: reader.uint(), copy: reader.uint() }
+  const at = { cursor: reader.byteString(), upTo: reader.uint() }
+  const next = { cursor: reader.byteString(), upTo: reader.uint() }
+  const entries = readEntries(reader)
+  const deleted: ByteString[] = []
+  for (let left = reader.uint(); left > 0; left--) deleted.push(reader.byteString())
+  return { type: 'take', ...of, at, next, entries, deleted, total: readTotal(reader) }
+}
+
+function writeEntries(writer: ByteWriter, entries: readonly StoreEntry[]): ByteWriter {
+  writer.uint(entries.length)
+  for (const [key, value] of entries) writer.byteString(key).bytes(value)
+  return writer
+}
+
+function readEntries(reader: ByteReader): readonly StoreEntry[] {
+  const entries: StoreEntry[] = []
+  for (let left = reader.uint(); left > 0; left--) {
+    entries.push([reader.byteString(), reader.bytes()])
+  }
+  return entries
+}
+
+function writeTotal(writer: ByteWriter, total: LoggedTotal | null): ByteWriter {
+  if (total === null) return writer.u8(0)
+  const { keys, bytes, version, sample, time, now = 0 } = total
+  writer.u8(time === undefined ? 3 : total.isLost ? 5 : 4)
+  writer.uint(keys).uint(bytes).uint(version).uint(sample)
+  return time === undefined ? writer : writer.uint(time).uint(now)
+}
+
+function readTotal(reader: ByteReader): LoggedTotal | null {
+  const kind = reader.u8()
+  if (kind === 0) return null
+  const total = { keys: reader.uint(), bytes: reader.uint(), version: reader.uint() }
+  // Older logs have 1 for all, and 2 for a sample.
+  const sample = kind >= 3 ? reader.uint() : kind === 2 ? SAMPLE_BEFORE : 1
+  if (kind < 4) return { ...total, sample }
+  const timed = { ...total, sample, time: reader.uint(), now: reader.uint() }
+  return kind === 5 ? { ...timed, isLost: true } : timed
+}
