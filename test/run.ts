@@ -6,9 +6,9 @@ import { availableParallelism } from 'node:os'
 import { basename, dirname, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { Command } from 'commander'
-import { compile, compiledPath, filesBelow } from './runner/compile.ts'
-import { type Ending, inParallel, killRunsOnExit, runNode } from './runner/processes.ts'
-import { hasBenchmarks, TIERS, type Tier, tierOf } from './runner/tiers.ts'
+import { compile, compiledPath, filesBelow } from './support/runner/compile.ts'
+import { type Ending, inParallel, killRunsOnExit, runNode } from './support/runner/processes.ts'
+import { hasBenchmarks, TIERS, type Tier, tierOf } from './support/runner/tiers.ts'
 
 const ROOT = resolve(import.meta.dirname, '..')
 const TEST_FILE = /\.test\.tsx?$/

@@ -1,6 +1,6 @@
 // A step of the build, for speed alone. Node 20 gives each object made by `{ ...one, more }` a hidden class of its
 // own: that takes ten times as long as the copy, and all code that reads such objects misses its caches for ever.
-// `{ ...null, ...one, more }` means the same, and its objects share one class. test/ops/stable-shapes.test.ts shows it.
+// `{ ...null, ...one, more }` means the same, and its objects share one class. test/cluster/stable-shapes.test.ts shows it.
 
 import { parse } from 'acorn'
 import { simple } from 'acorn-walk'

@@ -1,7 +1,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { BackupPanel } from '../../dashboard/views/backup-panel.tsx'
-import { DashboardRig, TOKEN } from '../support/dashboard-rig.ts'
+import { DashboardRig, TOKEN } from '../support/dashboard/dashboard-rig.ts'
 
 const test = suite('backup panel and token form')
 

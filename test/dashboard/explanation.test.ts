@@ -6,7 +6,7 @@ import { parseRetried } from '../../server/client/retry-report.ts'
 import { ATTR, SPAN } from '../../server/telemetry/otlp/span-model.ts'
 import { archivedForm } from '../../server/telemetry/traces/archived-form.ts'
 import { RequestSpans } from '../../server/telemetry/traces/request-spans.ts'
-import { KvNode } from '../support/kv-node.ts'
+import { KvNode } from '../support/http/kv-node.ts'
 
 const test = suite('from a slow request to one sentence')
 

@@ -4,7 +4,7 @@ import * as assert from 'uvu/assert'
 import { SESSION_BOUNDS } from '../../dashboard/auth/session.ts'
 import { ACTIONS, PAGES } from '../../dashboard/pages.ts'
 import { readTokens } from '../../server/credentials/tokens-file.ts'
-import { DashboardRig, TOKEN } from '../support/dashboard-rig.ts'
+import { DashboardRig, TOKEN } from '../support/dashboard/dashboard-rig.ts'
 
 const test = suite('gate of the dashboard')
 let rig: DashboardRig

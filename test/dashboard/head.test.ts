@@ -1,9 +1,9 @@
 import type { Browser, Page } from 'playwright-core'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { CHROMIUM, launchBrowser, watchedPage } from '../support/browser.ts'
-import { DashboardRig, TOKEN } from '../support/dashboard-rig.ts'
-import { simulated, urlsOf } from '../support/simulated-asker.ts'
+import { CHROMIUM, launchBrowser, watchedPage } from '../support/dashboard/browser.ts'
+import { DashboardRig, TOKEN } from '../support/dashboard/dashboard-rig.ts'
+import { simulated, urlsOf } from '../support/dashboard/simulated-asker.ts'
 
 const all = suite('head of the dashboard')
 const test = CHROMIUM === undefined ? () => undefined : all

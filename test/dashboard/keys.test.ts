@@ -2,8 +2,8 @@ import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { DashboardRig, TOKEN } from '../support/dashboard-rig.ts'
-import { MASTERS, simulated, statusOf, urlsOf } from '../support/simulated-asker.ts'
+import { DashboardRig, TOKEN } from '../support/dashboard/dashboard-rig.ts'
+import { MASTERS, simulated, statusOf, urlsOf } from '../support/dashboard/simulated-asker.ts'
 
 const test = suite('keys of the dashboard')
 let rig: DashboardRig

@@ -1,7 +1,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { axeFindings, CHROMIUM, launchBrowser, watchedPage } from '../support/browser.ts'
-import { TOKEN } from '../support/dashboard-rig.ts'
+import { axeFindings, CHROMIUM, launchBrowser, watchedPage } from '../support/dashboard/browser.ts'
+import { TOKEN } from '../support/dashboard/dashboard-rig.ts'
 import { busyNode, withDashboard } from './shard-rig.ts'
 
 const test = suite('10,000 shards in a browser')

@@ -4,8 +4,8 @@ import type { AddressInfo } from 'node:net'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { benchmark } from '../support/benchmark.ts'
-import { DashboardRig, TOKEN } from '../support/dashboard-rig.ts'
-import { serving, simulated, statusOf, urlsOf } from '../support/simulated-asker.ts'
+import { DashboardRig, TOKEN } from '../support/dashboard/dashboard-rig.ts'
+import { serving, simulated, statusOf, urlsOf } from '../support/dashboard/simulated-asker.ts'
 
 const test = suite('pages of the dashboard')
 let rig: DashboardRig

@@ -6,8 +6,8 @@ import { previewOf } from '../../dashboard/model/preview.ts'
 import type { HeldShard } from '../../ops/views/node-status.ts'
 import { ShardglassError } from '../../server/client/clerk.ts'
 import { withPins } from '../../server/client/config-decode.ts'
-import { DashboardRig, TOKEN } from '../support/dashboard-rig.ts'
-import { serving, simulated, statusOf, urlsOf } from '../support/simulated-asker.ts'
+import { DashboardRig, TOKEN } from '../support/dashboard/dashboard-rig.ts'
+import { serving, simulated, statusOf, urlsOf } from '../support/dashboard/simulated-asker.ts'
 
 const test = suite('reconfiguration on the dashboard')
 let rig: DashboardRig

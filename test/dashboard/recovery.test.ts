@@ -5,8 +5,8 @@ import { createServer } from 'node:http'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ShardglassError } from '../../server/client/clerk.ts'
-import { DashboardRig, TOKEN } from '../support/dashboard-rig.ts'
-import { MASTERS, serving, statusOf, urlsOf } from '../support/simulated-asker.ts'
+import { DashboardRig, TOKEN } from '../support/dashboard/dashboard-rig.ts'
+import { MASTERS, serving, statusOf, urlsOf } from '../support/dashboard/simulated-asker.ts'
 
 const test = suite('recovery on the dashboard')
 const PLAN = {

@@ -2,8 +2,8 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { DashboardRig, TOKEN } from '../support/dashboard-rig.ts'
-import { serving, simulated, urlsOf } from '../support/simulated-asker.ts'
+import { DashboardRig, TOKEN } from '../support/dashboard/dashboard-rig.ts'
+import { serving, simulated, urlsOf } from '../support/dashboard/simulated-asker.ts'
 
 const test = suite('shard map and configuration differences')
 

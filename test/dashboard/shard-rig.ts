@@ -3,9 +3,9 @@
 import * as assert from 'uvu/assert'
 import { KeyActivity } from '../../server/telemetry/keys/key-activity.ts'
 import { topRoute } from '../../server/telemetry/keys/top-route.ts'
-import { DashboardRig, TOKEN } from '../support/dashboard-rig.ts'
-import { KvNode, withServer } from '../support/kv-node.ts'
-import { simulated, urlsOf } from '../support/simulated-asker.ts'
+import { DashboardRig, TOKEN } from '../support/dashboard/dashboard-rig.ts'
+import { simulated, urlsOf } from '../support/dashboard/simulated-asker.ts'
+import { KvNode, withServer } from '../support/http/kv-node.ts'
 
 const SHARDS = 10_000
 export const KEY = '<img src=x>'

@@ -3,8 +3,8 @@
 import '../support/steady-clock.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { TOKEN } from '../support/dashboard-rig.ts'
-import { KvNode } from '../support/kv-node.ts'
+import { TOKEN } from '../support/dashboard/dashboard-rig.ts'
+import { KvNode } from '../support/http/kv-node.ts'
 import { busyNode, KEY, withDashboard } from './shard-rig.ts'
 
 const test = suite('shard pages')

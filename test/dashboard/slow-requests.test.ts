@@ -3,9 +3,15 @@ import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { freePorts } from '../../ops/local/ports.ts'
-import { axeFindings, CHROMIUM, launchBrowser, tabTo, watchedPage } from '../support/browser.ts'
-import { TestCluster, TOKEN, until } from '../support/cluster.ts'
-import { rawExchange } from '../support/kv-node.ts'
+import { TestCluster, TOKEN, until } from '../support/cluster/cluster.ts'
+import {
+  axeFindings,
+  CHROMIUM,
+  launchBrowser,
+  tabTo,
+  watchedPage,
+} from '../support/dashboard/browser.ts'
+import { rawExchange } from '../support/http/kv-node.ts'
 import { prepare } from '../support/prepare.ts'
 
 const test = suite('an outage with nobody logged in, and its requests afterwards')

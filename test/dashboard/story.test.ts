@@ -2,6 +2,8 @@ import type { Browser, Page } from 'playwright-core'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { benchmark, isBenchmark } from '../support/benchmark.ts'
+import { until } from '../support/cluster/cluster.ts'
+import { costOf } from '../support/cluster/process-cost.ts'
 import {
   axeFindings,
   CHROMIUM,
@@ -9,14 +11,12 @@ import {
   tabTo,
   type Watched,
   watchedPage,
-} from '../support/browser.ts'
-import { until } from '../support/cluster.ts'
-import { programOf, useThrough } from '../support/dashboard-proxies.ts'
-import { DashboardSite } from '../support/dashboard-site.ts'
-import { causesOf } from '../support/findings.ts'
-import { OpenDashboards } from '../support/open-dashboards.ts'
+} from '../support/dashboard/browser.ts'
+import { programOf, useThrough } from '../support/dashboard/dashboard-proxies.ts'
+import { DashboardSite } from '../support/dashboard/dashboard-site.ts'
+import { OpenDashboards } from '../support/dashboard/open-dashboards.ts'
+import { causesOf } from '../support/observe/findings.ts'
 import { prepare } from '../support/prepare.ts'
-import { costOf } from '../support/process-cost.ts'
 
 const all = suite('the dashboard in a browser')
 /** What needs one; without it the file still shows that all three kinds of process come up. */

@@ -5,8 +5,8 @@ import * as assert from 'uvu/assert'
 import { Changes } from '../../dashboard/recorder/changes.ts'
 import { withoutFigures } from '../../dashboard/recorder/episodes.ts'
 import { EventLog } from '../../dashboard/recorder/event-log.ts'
-import { DashboardRig, TOKEN } from '../support/dashboard-rig.ts'
-import { serving, simulated, urlsOf } from '../support/simulated-asker.ts'
+import { DashboardRig, TOKEN } from '../support/dashboard/dashboard-rig.ts'
+import { serving, simulated, urlsOf } from '../support/dashboard/simulated-asker.ts'
 
 const test = suite('the recorder and the timeline')
 const [A, B, C] = urlsOf(1)

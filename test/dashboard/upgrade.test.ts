@@ -4,8 +4,8 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ShardglassError } from '../../server/client/clerk.ts'
 import type { UpgradeState } from '../../server/client/upgrade-state.ts'
-import { DashboardRig, TOKEN } from '../support/dashboard-rig.ts'
-import { MASTERS, urlsOf } from '../support/simulated-asker.ts'
+import { DashboardRig, TOKEN } from '../support/dashboard/dashboard-rig.ts'
+import { MASTERS, urlsOf } from '../support/dashboard/simulated-asker.ts'
 
 const test = suite('upgrades on the dashboard')
 let rig: DashboardRig

@@ -9,9 +9,9 @@ import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { gzipSync } from 'node:zlib'
 import type { Found } from '../../ops/archive/client.ts'
-import { INSTANCE_EVENTS, LeadersBatches } from '../support/archive-load.ts'
-import { ArchiveProcess, READER } from '../support/archive-process.ts'
-import { runShardctl } from '../support/shardctl.ts'
+import { runShardctl } from '../support/cluster/shardctl.ts'
+import { INSTANCE_EVENTS, LeadersBatches } from '../support/traces/archive-load.ts'
+import { ArchiveProcess, READER } from '../support/traces/archive-process.ts'
 
 const { values } = parseArgs({
   options: {

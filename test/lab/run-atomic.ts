@@ -5,8 +5,8 @@
 import { tmpdir } from 'node:os'
 import { parseArgs } from 'node:util'
 import { shardOf } from '../../server/shardmaster/config.ts'
-import { TestCluster, TOKEN } from '../support/cluster.ts'
-import { joined } from '../support/joined.ts'
+import { TestCluster, TOKEN } from '../support/cluster/cluster.ts'
+import { joined } from '../support/cluster/joined.ts'
 import { startEtcd } from './compare/peers.ts'
 import { Wire } from './load/wire.ts'
 

@@ -5,8 +5,8 @@
 import { Clerk } from '../../server/client/clerk.ts'
 import { isOfKeys, type ShardkvRequest, singly } from '../../server/shardkv/kv/operation.ts'
 import type { KeyReply, ShardkvReply } from '../../server/shardkv/wire/reply.ts'
-import { configOf, scriptedNode } from '../client/scripted-node.ts'
-import { KvNode, TOKENS, withServer } from '../support/kv-node.ts'
+import { configOf, scriptedNode } from '../server/client/scripted-node.ts'
+import { KvNode, TOKENS, withServer } from '../support/http/kv-node.ts'
 
 const [, , op = 'put', callers = '1024', calls = '100000'] = process.argv
 const VALUE = 'v'.repeat(256)

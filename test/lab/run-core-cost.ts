@@ -16,8 +16,8 @@ import { type Config, initialConfig } from '../../server/shardmaster/config.ts'
 import { Layers } from '../../server/storage/lmdb/layers.ts'
 import { encodeRecords, type Link } from '../../server/storage/log/segment.ts'
 import { StoreOwner } from '../../server/storage/owner.ts'
-import { decodeFrame, encodeFrame } from '../support/message-frames.ts'
-import { TinyStore } from '../support/tiny-store.ts'
+import { decodeFrame, encodeFrame } from '../support/network/message-frames.ts'
+import { TinyStore } from '../support/storage/tiny-store.ts'
 
 const [, , batchText = '20', how = 'alone'] = process.argv
 const BATCH = Number(batchText)

@@ -5,10 +5,10 @@
 
 import { execFile } from 'node:child_process'
 import { parseArgs, promisify } from 'node:util'
-import { until } from '../support/cluster.ts'
-import { DashboardSite } from '../support/dashboard-site.ts'
-import { OpenDashboards } from '../support/open-dashboards.ts'
-import { costOf } from '../support/process-cost.ts'
+import { until } from '../support/cluster/cluster.ts'
+import { costOf } from '../support/cluster/process-cost.ts'
+import { DashboardSite } from '../support/dashboard/dashboard-site.ts'
+import { OpenDashboards } from '../support/dashboard/open-dashboards.ts'
 import { labProgram } from './launcher.ts'
 
 const CLIENTS = 64

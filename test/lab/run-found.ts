@@ -15,9 +15,9 @@ import {
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
-import { type ClusterNode, TestCluster, until } from '../support/cluster.ts'
-import { damage } from '../support/damage.ts'
-import { Writers } from '../support/writers.ts'
+import { type ClusterNode, TestCluster, until } from '../support/cluster/cluster.ts'
+import { Writers } from '../support/cluster/writers.ts'
+import { damage } from '../support/storage/damage.ts'
 
 const ROOT = resolve(import.meta.dirname, '../..')
 const VALUE = Buffer.alloc(10_000, 'v')

@@ -3,7 +3,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
-import { IdleCluster } from '../support/idle-cluster.ts'
+import { IdleCluster } from '../support/cluster/idle-cluster.ts'
 
 const { values } = parseArgs({
   options: {

@@ -2,8 +2,8 @@
 
 import { resolve } from 'node:path'
 import { parseArgs } from 'node:util'
-import { TestCluster } from '../support/cluster.ts'
-import { filesBelow, runJob } from '../support/real-job.ts'
+import { TestCluster } from '../support/cluster/cluster.ts'
+import { filesBelow, runJob } from '../support/cluster/real-job.ts'
 
 const { values } = parseArgs({
   options: {

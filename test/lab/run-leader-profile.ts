@@ -5,7 +5,7 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { inspect } from '../support/inspect.ts'
+import { inspect } from '../support/cluster/inspect.ts'
 import { drive, httpGenerator } from './compare/drive.ts'
 import { Shardglass } from './compare/shardglass.ts'
 

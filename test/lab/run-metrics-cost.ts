@@ -13,7 +13,7 @@ import { EventMetrics } from '../../server/telemetry/metrics/event-metrics.ts'
 import type { Format } from '../../server/telemetry/metrics/metric-registry.ts'
 import { shardkvSources } from '../../server/telemetry/metrics/shardkv-metrics.ts'
 import { NodeTelemetry } from '../../server/telemetry/node-telemetry.ts'
-import { STATUS } from '../support/kv-backend.ts'
+import { STATUS } from '../support/http/kv-backend.ts'
 
 const SHARDS = 64
 const telemetry = new NodeTelemetry(1)

@@ -10,10 +10,10 @@ import { parseArgs } from 'node:util'
 import { runningPlan } from '../../ops/observe/local-prometheus.ts'
 import { prometheusConfig } from '../../ops/observe/prometheus-config.ts'
 import { followTargets } from '../../ops/observe/target-file.ts'
-import { Alertmanager, type Labels } from '../support/alertmanager.ts'
-import { LocalProcesses } from '../support/local-processes.ts'
-import { MixedLoad } from '../support/mixed-load.ts'
-import { Prometheus } from '../support/prometheus.ts'
+import { LocalProcesses } from '../support/cluster/local-processes.ts'
+import { MixedLoad } from '../support/cluster/mixed-load.ts'
+import { Alertmanager, type Labels } from '../support/observe/alertmanager.ts'
+import { Prometheus } from '../support/observe/prometheus.ts'
 
 const OPS = resolve(fileURLToPath(import.meta.url), '../../../ops')
 const LOOK_MS = 5_000

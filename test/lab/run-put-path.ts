@@ -6,7 +6,7 @@ import { execFileSync } from 'node:child_process'
 import { cpSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
-import { inspect } from '../support/inspect.ts'
+import { inspect } from '../support/cluster/inspect.ts'
 import { Shardglass } from './compare/shardglass.ts'
 
 const ROOT = resolve(import.meta.dirname, '../..')

@@ -7,9 +7,9 @@ import { execFile } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { type ClusterNode, TestCluster, TOKEN } from '../support/cluster.ts'
-import { ClusterArchive } from '../support/cluster-archive.ts'
-import { costOf } from '../support/process-cost.ts'
+import { type ClusterNode, TestCluster, TOKEN } from '../support/cluster/cluster.ts'
+import { costOf } from '../support/cluster/process-cost.ts'
+import { ClusterArchive } from '../support/traces/cluster-archive.ts'
 import { labProgram } from './launcher.ts'
 
 const run = promisify(execFile)

@@ -4,8 +4,8 @@
 // A line for each, and a summary. Exit code 1 if a request failed, a write is missing or replicas differ.
 
 import { parseArgs } from 'node:util'
-import { RELEASES } from '../support/releases.ts'
-import { type Upgrade, upgradeUnderLoad } from '../support/rolling-upgrade.ts'
+import { RELEASES } from '../support/releases/releases.ts'
+import { type Upgrade, upgradeUnderLoad } from '../support/releases/rolling-upgrade.ts'
 
 const { values } = parseArgs({
   options: { times: { type: 'string', default: '1' }, from: { type: 'string', default: '1' } },

@@ -7,7 +7,7 @@ import { execFile } from 'node:child_process'
 import { type ClientRequest, get } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs, promisify } from 'node:util'
-import { TestCluster, TOKEN, until } from '../support/cluster.ts'
+import { TestCluster, TOKEN, until } from '../support/cluster/cluster.ts'
 import { labProgram } from './launcher.ts'
 import { measureFailover, measureMemory } from './watch-stress.ts'
 

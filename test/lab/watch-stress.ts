@@ -6,8 +6,8 @@ import { get } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { shardOf } from '../../server/shardmaster/config.ts'
-import { type ClusterNode, type TestCluster, TOKEN } from '../support/cluster.ts'
-import { joined } from '../support/joined.ts'
+import { type ClusterNode, type TestCluster, TOKEN } from '../support/cluster/cluster.ts'
+import { joined } from '../support/cluster/joined.ts'
 
 const KEYS = 1_000
 const VALUE_BYTES = 4_000

@@ -4,10 +4,10 @@ import type { Mutant } from './mutant.ts'
 
 const CHANGE = 'server/shardmaster/change.ts'
 const CLIENT = 'server/client/shardmaster-client.ts'
-const moved = (test: string) => ({ file: 'test/shardmaster/addresses.test.ts', test })
-const asked = (test: string) => ({ file: 'test/client/shardmaster-client.test.ts', test })
-const known = (test: string) => ({ file: 'test/runtime/addresses.test.ts', test })
-const ruled = (test: string) => ({ file: 'test/replica/group-rules.test.ts', test })
+const moved = (test: string) => ({ file: 'test/server/shardmaster/addresses.test.ts', test })
+const asked = (test: string) => ({ file: 'test/server/client/shardmaster-client.test.ts', test })
+const known = (test: string) => ({ file: 'test/server/runtime/addresses.test.ts', test })
+const ruled = (test: string) => ({ file: 'test/server/replica/group-rules.test.ts', test })
 
 export const ADDRESS_MUTANTS: readonly Mutant[] = [
   {
@@ -24,7 +24,7 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
     file: 'server/runtime/discovery/auto-join.ts',
     find: 'idsIn(join.addresses.of(0))',
     replace: '[...idsIn(join.addresses.of(0)).keys()]',
-    by: { file: 'test/runtime/auto-join.test.ts', test: 'the ids that there are' },
+    by: { file: 'test/server/runtime/auto-join.test.ts', test: 'the ids that there are' },
   },
   {
     name: 'shardmasters-renumbered-by-join',
@@ -32,7 +32,7 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
     file: 'server/runtime/discovery/join.ts',
     find: "withIds(found['0'] ?? [])",
     replace: "withIds(found['0'].filter(Boolean))",
-    by: { file: 'test/runtime/discovery.test.ts', test: 'under its own id' },
+    by: { file: 'test/server/runtime/discovery.test.ts', test: 'under its own id' },
   },
   {
     name: 'shardmasters-of-the-flags-trusted',
@@ -40,7 +40,7 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
     file: 'server/runtime/discovery/hear-addresses.ts',
     find: ' || !addresses.isInformed',
     replace: '',
-    by: { file: 'test/runtime/discovery.test.ts', test: 'nothing but its flags' },
+    by: { file: 'test/server/runtime/discovery.test.ts', test: 'nothing but its flags' },
   },
   {
     name: 'leaver-missed-by-recover',
@@ -48,7 +48,7 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
     file: 'ops/views/recovery-preview.ts',
     find: 'if (reachable * 2 <=',
     replace: 'if (peers.length * 2 <=',
-    by: { file: 'test/ops/shardctl-members.test.ts', test: 'not taken for lost' },
+    by: { file: 'test/ops/shardctl/members.test.ts', test: 'not taken for lost' },
   },
   {
     name: 'leaver-missed-by-the-dashboard',
@@ -96,7 +96,7 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
     file: 'server/http/gateway.ts',
     find: 'moved ?? next.servers',
     replace: 'next.servers',
-    by: { file: 'test/http/gateway.test.ts', test: 'where it has moved to since' },
+    by: { file: 'test/server/http/gateway.test.ts', test: 'where it has moved to since' },
   },
   {
     name: 'shardmasters-looked-for-late',
@@ -104,7 +104,10 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
     file: 'server/client/router.ts',
     find: 'setTimeout(find, FIND_AFTER_MS)',
     replace: 'setTimeout(find, 60_000)',
-    by: { file: 'test/client/replaced-shardmasters.test.ts', test: 'nodes are asked for them' },
+    by: {
+      file: 'test/server/client/replaced-shardmasters.test.ts',
+      test: 'nodes are asked for them',
+    },
   },
   {
     name: 'address-of-another-cluster',
@@ -136,7 +139,7 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
     file: 'server/runtime/discovery/hear-addresses.ts',
     find: 'this.turn++',
     replace: 'this.turn',
-    by: { file: 'test/runtime/discovery.test.ts', test: 'all have their turn' },
+    by: { file: 'test/server/runtime/discovery.test.ts', test: 'all have their turn' },
   },
   {
     name: 'nobody-asked-for-a-gone-shardmaster',
@@ -144,7 +147,7 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
     file: 'server/runtime/discovery/hear-addresses.ts',
     find: ' ?? (await this.askMany(nowMs))',
     replace: '',
-    by: { file: 'test/runtime/discovery.test.ts', test: 'where that one is gone' },
+    by: { file: 'test/server/runtime/discovery.test.ts', test: 'where that one is gone' },
   },
   {
     name: 'nodes-of-a-configuration-forgotten',
@@ -152,6 +155,9 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
     file: 'server/client/shardmaster-discovery.ts',
     find: 'this.nodes = nodesOf(config)',
     replace: '',
-    by: { file: 'test/client/shardmaster-client.test.ts', test: 'when all shardmasters are gone' },
+    by: {
+      file: 'test/server/client/shardmaster-client.test.ts',
+      test: 'when all shardmasters are gone',
+    },
   },
 ]

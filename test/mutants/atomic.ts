@@ -4,8 +4,8 @@ import { LOCK_QUEUE_MUTANTS } from './lock-queue.ts'
 import { LOCKED_KEY_MUTANTS } from './locked-keys.ts'
 import type { Mutant } from './mutant.ts'
 
-const by = (test: string) => ({ file: 'test/shardkv/atomic.test.ts', test })
-const alone = (test: string) => ({ file: 'test/shardkv/atomic-alone.test.ts', test })
+const by = (test: string) => ({ file: 'test/server/shardkv/atomic/atomic.test.ts', test })
+const alone = (test: string) => ({ file: 'test/server/shardkv/atomic/atomic-alone.test.ts', test })
 const HOLDS = 'server/shardkv/atomic/holds.ts'
 const TRANSACTIONS = 'server/shardkv/atomic/transactions.ts'
 
@@ -26,7 +26,7 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/kv/writes.ts',
     find: "if (isHeld) return { type: 'keyHeld' }",
     replace: '',
-    by: { file: 'test/shardkv/locked-keys.test.ts', test: 'a lock that stays' },
+    by: { file: 'test/server/shardkv/atomic/locked-keys.test.ts', test: 'a lock that stays' },
   },
   {
     name: 'atomic-checks-not-held',
@@ -90,7 +90,7 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
     file: TRANSACTIONS,
     find: 'others.slice(prepare.locked)',
     replace: 'others.toReversed().slice(prepare.locked)',
-    by: { file: 'test/shardkv/lock-queue.test.ts', test: 'keeps higher shards' },
+    by: { file: 'test/server/shardkv/atomic/lock-queue.test.ts', test: 'keeps higher shards' },
   },
   {
     name: 'atomic-move-leaves-holds',
@@ -162,7 +162,10 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/atomic/transactions.ts',
     find: "if (result.type === 'refused') return\n",
     replace: '\n',
-    by: { file: 'test/shardkv/atomic.test.ts', test: 'a late repeat that home refuses' },
+    by: {
+      file: 'test/server/shardkv/atomic/atomic.test.ts',
+      test: 'a late repeat that home refuses',
+    },
   },
   {
     name: 'atomic-follows-hints-in-a-circle',
@@ -170,7 +173,10 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/atomic/tasks.ts',
     find: 'asked.detours % DETOURS !== 0',
     replace: 'true',
-    by: { file: 'test/shardkv/atomic-finding.test.ts', test: 'names home as its owner' },
+    by: {
+      file: 'test/server/shardkv/atomic/atomic-finding.test.ts',
+      test: 'names home as its owner',
+    },
   },
   {
     name: 'atomic-asks-known-replicas-alone',
@@ -178,7 +184,7 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/atomic/tasks.ts',
     find: 'asked.patience === PATIENCE_MICROS_MAX',
     replace: 'false',
-    by: { file: 'test/shardkv/atomic-finding.test.ts', test: 'are gone' },
+    by: { file: 'test/server/shardkv/atomic/atomic-finding.test.ts', test: 'are gone' },
   },
   {
     name: 'task-asks-two-in-a-circle',
@@ -186,6 +192,6 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/atomic/tasks.ts',
     find: '?? nextOf(asked, count)',
     replace: '?? (from.replica + 1) % count',
-    by: { file: 'test/shardkv/atomic-finding.test.ts', test: 'names its neighbour' },
+    by: { file: 'test/server/shardkv/atomic/atomic-finding.test.ts', test: 'names its neighbour' },
   },
 ]

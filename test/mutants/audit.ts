@@ -2,7 +2,7 @@
 
 import type { Mutant } from './mutant.ts'
 
-const file = 'test/audit/auditor.test.ts'
+const file = 'test/ops/audit/auditor.test.ts'
 
 export const AUDIT_MUTANTS: readonly Mutant[] = [
   {
@@ -11,7 +11,7 @@ export const AUDIT_MUTANTS: readonly Mutant[] = [
     file: 'server/replica/attestation.ts',
     find: 'times[times.length >> 1]',
     replace: 'times[0]',
-    by: { file: 'test/audit/simulated.test.ts', test: 'attests no later time' },
+    by: { file: 'test/ops/audit/simulated.test.ts', test: 'attests no later time' },
   },
   {
     name: 'audit-counts-late-votes',

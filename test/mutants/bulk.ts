@@ -8,10 +8,10 @@ const STRAGGLERS = 'server/paxos/stragglers.ts'
 const HANDOFF = 'server/shardkv/handoff'
 const LMDB = 'server/storage/lmdb'
 
-const chunks = (test: string) => ({ file: 'test/paxos/snapshot-chunks.test.ts', test })
-const rests = (test: string) => ({ file: 'test/shardkv/handoff/throttle.test.ts', test })
-const straggles = (test: string) => ({ file: 'test/paxos/stragglers.test.ts', test })
-const scans = (test: string) => ({ file: 'test/storage/lmdb/tree-scan.test.ts', test })
+const chunks = (test: string) => ({ file: 'test/server/paxos/snapshot-chunks.test.ts', test })
+const rests = (test: string) => ({ file: 'test/server/shardkv/handoff/throttle.test.ts', test })
+const straggles = (test: string) => ({ file: 'test/server/paxos/stragglers.test.ts', test })
+const scans = (test: string) => ({ file: 'test/server/storage/lmdb/tree-scan.test.ts', test })
 
 export const BULK_MUTANTS: readonly Mutant[] = [
   {
@@ -52,7 +52,7 @@ export const BULK_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/promotion.ts',
     find: 'const isDue = state.now - silentSince >= state.settings.formerSilence',
     replace: 'const isDue = true',
-    by: { file: 'test/paxos/members.test.ts', test: 'may only be slow' },
+    by: { file: 'test/server/paxos/members.test.ts', test: 'may only be slow' },
   },
   {
     name: 'copy-does-not-rest-for-its-taker',
@@ -108,7 +108,7 @@ export const BULK_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/acceptor.ts',
     find: 'log.bytes >= settings.snapshotLogBytes',
     replace: 'false',
-    by: { file: 'test/paxos/snapshot-log.test.ts', test: 'a bound in bytes' },
+    by: { file: 'test/server/paxos/snapshot-log.test.ts', test: 'a bound in bytes' },
   },
   {
     name: 'a-snapshot-outlives-its-gap',
@@ -116,7 +116,7 @@ export const BULK_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/catch-up.ts',
     find: '    endFetching(state)\n',
     replace: '    catchUp.fetch = catchUp.keeper = null\n',
-    by: { file: 'test/paxos/snapshot-log.test.ts', test: 'gives its snapshot up' },
+    by: { file: 'test/server/paxos/snapshot-log.test.ts', test: 'gives its snapshot up' },
   },
   {
     name: 'large-steps-beside-clients',
@@ -140,7 +140,7 @@ export const BULK_MUTANTS: readonly Mutant[] = [
     file: 'server/shardmaster/forecast.ts',
     find: 'sizes.paceOf(to))',
     replace: 'null)',
-    by: { file: 'test/shardmaster/forecast.test.ts', test: 'of its taker' },
+    by: { file: 'test/server/shardmaster/forecast.test.ts', test: 'of its taker' },
   },
   {
     name: 'range-ends-with-a-page-of-large-values',

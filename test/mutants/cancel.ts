@@ -5,8 +5,8 @@ import type { Mutant } from './mutant.ts'
 const MOVES = 'server/shardkv/handoff/moves.ts'
 const VOIDED = 'server/shardkv/handoff/voided-moves.ts'
 
-const inGroups = (test: string) => ({ file: 'test/shardkv/handoff/cancel.test.ts', test })
-const inMasters = (test: string) => ({ file: 'test/shardmaster/cancel.test.ts', test })
+const inGroups = (test: string) => ({ file: 'test/server/shardkv/handoff/cancel.test.ts', test })
+const inMasters = (test: string) => ({ file: 'test/server/shardmaster/cancel.test.ts', test })
 
 export const CANCEL_MUTANTS: readonly Mutant[] = [
   {

@@ -2,13 +2,13 @@
 
 import type { Mutant } from './mutant.ts'
 
-const GATEWAY = 'test/http/gateway.test.ts'
-const AUTH = 'test/http/gate/auth.test.ts'
-const DECODE = 'test/http/gate/decode.test.ts'
-const TARGET = 'test/http/gate/target.test.ts'
-const BATCH = 'test/http/routes/kv-batch.test.ts'
-const CLERK = 'test/client/clerk.test.ts'
-const COALESCING = 'test/client/coalescing.test.ts'
+const GATEWAY = 'test/server/http/gateway.test.ts'
+const AUTH = 'test/server/http/gate/auth.test.ts'
+const DECODE = 'test/server/http/gate/decode.test.ts'
+const TARGET = 'test/server/http/gate/target.test.ts'
+const BATCH = 'test/server/http/routes/kv-batch.test.ts'
+const CLERK = 'test/server/client/clerk.test.ts'
+const COALESCING = 'test/server/client/coalescing.test.ts'
 
 export const CLIENT_MUTANTS: readonly Mutant[] = [
   {
@@ -17,7 +17,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     file: 'server/client/router.ts',
     find: 'const NODE_PATIENCE_MS = 500',
     replace: 'const NODE_PATIENCE_MS = 5_000',
-    by: { file: 'test/client/clerk.test.ts', test: 'costs half a second' },
+    by: { file: 'test/server/client/clerk.test.ts', test: 'costs half a second' },
   },
   {
     name: 'lost-call-called-definite',
@@ -57,7 +57,10 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     file: 'server/http/gate/bounds.ts',
     find: 'LANE_OUTSTANDING_MAX = 256',
     replace: 'LANE_OUTSTANDING_MAX = 2_048',
-    by: { file: 'test/http/gate/idempotency.test.ts', test: 'all that a lane has under way' },
+    by: {
+      file: 'test/server/http/gate/idempotency.test.ts',
+      test: 'all that a lane has under way',
+    },
   },
   {
     name: 'numbers-under-way-called-over',
@@ -65,7 +68,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     file: 'server/client/numbering.ts',
     find: 'lane.acked += oldest.count',
     replace: 'lane.acked = lane.next',
-    by: { file: 'test/client/numbering.test.ts', test: 'numbers that are over' },
+    by: { file: 'test/server/client/numbering.test.ts', test: 'numbers that are over' },
   },
   {
     name: 'new-number-at-each-attempt',
@@ -106,7 +109,10 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     file: 'server/client/deadline-list.ts',
     find: 'while (before !== null && before.deadlineAt > item.deadlineAt) before = before.before',
     replace: '',
-    by: { file: 'test/client/deadline-list.test.ts', test: 'each call ends at its own deadline' },
+    by: {
+      file: 'test/server/client/deadline-list.test.ts',
+      test: 'each call ends at its own deadline',
+    },
   },
   {
     name: 'sent-batch-called-unsent',
@@ -138,7 +144,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     file: 'server/client/numbering.ts',
     find: 'oldest?.left === 0',
     replace: 'oldest !== undefined',
-    by: { file: 'test/client/numbering.test.ts', test: 'none under way is said to be over' },
+    by: { file: 'test/server/client/numbering.test.ts', test: 'none under way is said to be over' },
   },
   {
     name: 'client-ids-collide',
@@ -154,7 +160,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     file: 'server/http/gate/headers.ts',
     find: 'acked === null || acked >= number',
     replace: 'acked === null',
-    by: { file: 'test/http/gate/idempotency.test.ts', test: 'a client number acknowledges' },
+    by: { file: 'test/server/http/gate/idempotency.test.ts', test: 'a client number acknowledges' },
   },
   {
     name: 'field-given-twice',
@@ -226,7 +232,10 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     file: 'server/http/gate/problem.ts',
     find: "problem('session-expired', words.expired, { outcome: 'unknown' })",
     replace: "problem('session-expired', words.expired, { outcome: 'not_applied' })",
-    by: { file: 'test/http/routes/kv-routes.test.ts', test: 'a repeated number answers as before' },
+    by: {
+      file: 'test/server/http/routes/kv-routes.test.ts',
+      test: 'a repeated number answers as before',
+    },
   },
   {
     name: 'lost-leader-called-definite',
@@ -242,7 +251,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     file: 'server/client/node-queue.ts',
     find: ' * 2 ** silences',
     replace: '',
-    by: { file: 'test/client/clerk.test.ts', test: 'itself twice that' },
+    by: { file: 'test/server/client/clerk.test.ts', test: 'itself twice that' },
   },
   {
     name: 'former-owner-left-early',
@@ -250,7 +259,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     file: 'server/client/router.ts',
     find: 'this.formerOwners.of(shard) ?? ',
     replace: '',
-    by: { file: 'test/client/router.test.ts', test: 'until it refuses' },
+    by: { file: 'test/server/client/router.test.ts', test: 'until it refuses' },
   },
   {
     name: 'former-owner-asked-though-silent',
@@ -258,7 +267,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     file: 'server/client/router.ts',
     find: 'this.formerOwners.onFailed(target.gid)',
     replace: '',
-    by: { file: 'test/client/router.test.ts', test: 'a former owner that is silent' },
+    by: { file: 'test/server/client/router.test.ts', test: 'a former owner that is silent' },
   },
   {
     name: 'clerk-waits-for-group-that-lags',
@@ -266,7 +275,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     file: 'server/client/router.ts',
     find: ' || this.lagging.has(base)',
     replace: '',
-    by: { file: 'test/client/router.test.ts', test: 'left to find the owner' },
+    by: { file: 'test/server/client/router.test.ts', test: 'left to find the owner' },
   },
   {
     name: 'older-word-not-followed',
@@ -274,7 +283,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     file: 'server/http/gateway.ts',
     find: 'const next = trail.next(',
     replace: 'const next = judgement.config < this.newestConfig ? null : trail.next(',
-    by: { file: 'test/http/gateway.test.ts', test: 'that lags is believed' },
+    by: { file: 'test/server/http/gateway.test.ts', test: 'that lags is believed' },
   },
   {
     name: 'circle-of-groups-never-left',
@@ -282,7 +291,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     file: 'server/http/trail.ts',
     find: '? this.anyOther()',
     replace: '? null',
-    by: { file: 'test/http/trail.test.ts', test: 'a third is asked' },
+    by: { file: 'test/server/http/trail.test.ts', test: 'a third is asked' },
   },
   {
     name: 'wait-for-a-silent-node-counts',
@@ -290,7 +299,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     file: 'server/client/call.ts',
     find: 'this.heldMs = this.held()\n    this.queue = queue',
     replace: 'this.queue = queue',
-    by: { file: 'test/client/burst.test.ts', test: 'nor when that node falls silent' },
+    by: { file: 'test/server/client/burst.test.ts', test: 'nor when that node falls silent' },
   },
   {
     name: 'client-keeps-every-exchange',
@@ -298,7 +307,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     file: 'server/client/connections.ts',
     find: 'this.running.splice(place, 1)',
     replace: 'this.running.splice(place, 0)',
-    by: { file: 'test/client/connections.test.ts', test: 'are let go' },
+    by: { file: 'test/server/client/connections.test.ts', test: 'are let go' },
   },
   {
     name: 'late-first-attempt-forgotten',
@@ -306,6 +315,6 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     file: 'server/client/retry.ts',
     find: 'made !== null || time.hasTime()',
     replace: 'time.hasTime()',
-    by: { file: 'test/client/clerk.test.ts', test: 'when the time ends' },
+    by: { file: 'test/server/client/clerk.test.ts', test: 'when the time ends' },
   },
 ]

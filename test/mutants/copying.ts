@@ -8,8 +8,11 @@ const HANDOFF = 'server/shardkv/handoff/source.ts'
 const MOVES = 'server/shardkv/handoff/moves.ts'
 const RECEIVE = 'server/shardkv/handoff/destination.ts'
 
-const directly = (test: string) => ({ file: 'test/shardkv/handoff/copying.test.ts', test })
-const deposed = (test: string) => ({ file: 'test/shardkv/handoff/deposed-giver.test.ts', test })
+const directly = (test: string) => ({ file: 'test/server/shardkv/handoff/copying.test.ts', test })
+const deposed = (test: string) => ({
+  file: 'test/server/shardkv/handoff/deposed-giver.test.ts',
+  test,
+})
 const byChance = {
   file: 'test/pitfalls/handoff-chance.test.ts',
   test: 'whatever happens to moves, each write',
@@ -142,7 +145,10 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
     file: 'server/http/gateway.ts',
     find: "!this.isDirect || (judgement.type === 'group' && judgement.isComing)",
     replace: '!this.isDirect',
-    by: { file: 'test/http/gateway.test.ts', test: 'a direct request for a shard on its way here' },
+    by: {
+      file: 'test/server/http/gateway.test.ts',
+      test: 'a direct request for a shard on its way here',
+    },
   },
   {
     name: 'copy-batch-refused-in-part',
@@ -150,7 +156,10 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
     file: 'server/http/routes/batch-run.ts',
     find: "own?.type === 'wrongGroup' && own.isComing === true",
     replace: "own?.type === 'wrongGroup' && own.isComing === null",
-    by: { file: 'test/http/routes/kv-batch.test.ts', test: 'keys that are on their way here' },
+    by: {
+      file: 'test/server/http/routes/kv-batch.test.ts',
+      test: 'keys that are on their way here',
+    },
   },
   {
     name: 'copy-frozen-and-gone-on-with',
@@ -190,7 +199,7 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/handoff/throttle.ts',
     find: 'if (this.isIdle(micros)) return micros',
     replace: '',
-    by: { file: 'test/shardkv/handoff/copying.test.ts', test: 'rests only in a group' },
+    by: { file: 'test/server/shardkv/handoff/copying.test.ts', test: 'rests only in a group' },
   },
   {
     name: 'copy-rests-while-changes-pile-up',
@@ -198,7 +207,7 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
     file: HANDOFF,
     find: 'transfer.isBehind = part.isBehind',
     replace: '',
-    by: { file: 'test/shardkv/handoff/copying.test.ts', test: 'more has changed than' },
+    by: { file: 'test/server/shardkv/handoff/copying.test.ts', test: 'more has changed than' },
   },
   {
     name: 'forecast-ignores-clients',
@@ -206,7 +215,7 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/handoff/paces.ts',
     find: "this.rest.isIdle(micros) ? 'idle' : 'busy'",
     replace: "'busy'",
-    by: { file: 'test/shardkv/handoff/paces.test.ts', test: 'by their own kind' },
+    by: { file: 'test/server/shardkv/handoff/paces.test.ts', test: 'by their own kind' },
   },
   {
     name: 'copy-ignores-clients',
@@ -214,7 +223,7 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/requests.ts',
     find: 'giver.rest.onRequest(context.now.micros)',
     replace: '',
-    by: { file: 'test/shardkv/handoff/copying.test.ts', test: 'rests only in a group' },
+    by: { file: 'test/server/shardkv/handoff/copying.test.ts', test: 'rests only in a group' },
   },
   {
     name: 'batch-of-frozen-shard-refused',
@@ -222,7 +231,7 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/requests.ts',
     find: 'other === undefined && this.holds',
     replace: 'false && this.holds',
-    by: { file: 'test/shardkv/handoff/copying.test.ts', test: 'a batch for a shard' },
+    by: { file: 'test/server/shardkv/handoff/copying.test.ts', test: 'a batch for a shard' },
   },
   {
     name: 'comparison-passes-deleted-shards',
@@ -230,7 +239,7 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/part.ts',
     find: "record?.phase === 'absent'",
     replace: 'false',
-    by: { file: 'test/shardkv/part.test.ts', test: 'none that was given away' },
+    by: { file: 'test/server/shardkv/part.test.ts', test: 'none that was given away' },
   },
   {
     name: 'late-question-clears-copy',
@@ -238,7 +247,7 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/handoff/destination.ts',
     find: 'if (after === COPY_END && part.total === null) return',
     replace: '',
-    by: { file: 'test/shardkv/handoff/copying.test.ts', test: 'which comes late' },
+    by: { file: 'test/server/shardkv/handoff/copying.test.ts', test: 'which comes late' },
   },
   {
     name: 'giver-never-goes-back',
@@ -246,7 +255,7 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/handoff/transfer.ts',
     find: ' && this.misses === 0',
     replace: '',
-    by: { file: 'test/shardkv/handoff/cleared-taker.test.ts', test: 'that of the copy' },
+    by: { file: 'test/server/shardkv/handoff/cleared-taker.test.ts', test: 'that of the copy' },
   },
   {
     name: 'copy-taken-from-a-deposed-giver',

@@ -2,7 +2,7 @@
 
 import type { Mutant } from './mutant.ts'
 
-const CUTS = 'test/network/cuts.test.ts'
+const CUTS = 'test/server/network/cuts.test.ts'
 
 export const CUT_MUTANTS: readonly Mutant[] = [
   {

@@ -7,8 +7,8 @@ const KEYS = 'test/dashboard/keys.test.ts'
 const PAGES = 'test/dashboard/pages.test.ts'
 const LIVE = 'test/dashboard/live.test.ts'
 const PARTS = 'test/dashboard/parts.test.ts'
-const TOKENS = 'test/credentials/tokens-file.test.ts'
-const LEADER = 'test/http/routes/leader-routes.test.ts'
+const TOKENS = 'test/server/credentials/tokens-file.test.ts'
+const LEADER = 'test/server/http/routes/leader-routes.test.ts'
 
 export const DASHBOARD_MUTANTS: readonly Mutant[] = [
   {

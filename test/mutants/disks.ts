@@ -2,8 +2,8 @@
 
 import type { Mutant } from './mutant.ts'
 
-const FULL = 'test/shardkv/full-disks.test.ts'
-const DISK = 'test/runtime/disk.test.ts'
+const FULL = 'test/server/shardkv/full-disks.test.ts'
+const DISK = 'test/server/runtime/disk.test.ts'
 
 export const DISK_MUTANTS: readonly Mutant[] = [
   {
@@ -44,7 +44,7 @@ export const DISK_MUTANTS: readonly Mutant[] = [
     file: 'server/storage/lmdb/lmdb-store.ts',
     find: 'layers.active = this.current.active',
     replace: '',
-    by: { file: 'test/storage/lmdb/defragment.test.ts', test: 'the file shrinks' },
+    by: { file: 'test/server/storage/lmdb/defragment.test.ts', test: 'the file shrinks' },
   },
   {
     name: 'disk-rollback-unnoticed',

@@ -2,7 +2,7 @@
 
 import type { Mutant } from './mutant.ts'
 
-const due = (test: string) => ({ file: 'test/shardkv/expiry.test.ts', test })
+const due = (test: string) => ({ file: 'test/server/shardkv/kv/expiry.test.ts', test })
 const DUE_KEYS = 'server/shardkv/kv/expiry.ts'
 const REQUESTS = 'server/shardkv/requests.ts'
 
@@ -53,7 +53,7 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/kv/group-time.ts',
     find: ' && this.at(now.micros) >= this.latest',
     replace: '',
-    by: { file: 'test/shardkv/group-time.test.ts', test: 'a leader measures on' },
+    by: { file: 'test/server/shardkv/kv/group-time.test.ts', test: 'a leader measures on' },
   },
   {
     name: 'expiry-of-a-value-that-was-replaced',
@@ -117,6 +117,6 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/kv/group-time.ts',
     find: 'if (time > this.latest) {',
     replace: 'if (time <= this.latest) return; {',
-    by: { file: 'test/shardkv/group-time.test.ts', test: 'writes the old time again' },
+    by: { file: 'test/server/shardkv/kv/group-time.test.ts', test: 'writes the old time again' },
   },
 ]

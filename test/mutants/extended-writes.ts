@@ -2,7 +2,7 @@
 
 import type { Mutant } from './mutant.ts'
 
-const by = (test: string) => ({ file: 'test/shardkv/extended-writes.test.ts', test })
+const by = (test: string) => ({ file: 'test/server/shardkv/kv/extended-writes.test.ts', test })
 
 export const EXTENDED_WRITE_MUTANTS: readonly Mutant[] = [
   {
@@ -75,7 +75,7 @@ export const EXTENDED_WRITE_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/wire/calls.ts',
     find: 'version >= 3',
     replace: 'version >= 2',
-    by: { file: 'test/network/wire.test.ts', test: 'options of cluster version 3' },
+    by: { file: 'test/server/network/wire.test.ts', test: 'options of cluster version 3' },
   },
   {
     name: 'deposed-coordinator-denies-effect',
@@ -83,7 +83,10 @@ export const EXTENDED_WRITE_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/atomic/transactions.ts',
     find: 'change.mayCommit = true',
     replace: '',
-    by: { file: 'test/shardkv/deposed-coordinator.test.ts', test: 'once the decision is proposed' },
+    by: {
+      file: 'test/server/shardkv/atomic/deposed-coordinator.test.ts',
+      test: 'once the decision is proposed',
+    },
   },
   {
     name: 'counter-ttl-slides-in-simulation',

@@ -2,8 +2,8 @@
 
 import type { Mutant } from './mutant.ts'
 
-const REDIRECT = 'test/shardkv/redirect.test.ts'
-const FRAMES = 'test/network/call-frame.test.ts'
+const REDIRECT = 'test/server/shardkv/redirect.test.ts'
+const FRAMES = 'test/server/network/call-frame.test.ts'
 
 export const FORWARDING_MUTANTS: readonly Mutant[] = [
   {
@@ -12,7 +12,7 @@ export const FORWARDING_MUTANTS: readonly Mutant[] = [
     file: 'server/http/gateway.ts',
     find: 'const redirect = this.isDirect ? null : ',
     replace: 'const redirect = ',
-    by: { file: 'test/http/gateway.test.ts', test: 'a redirect that leads nowhere' },
+    by: { file: 'test/server/http/gateway.test.ts', test: 'a redirect that leads nowhere' },
   },
   {
     name: 'redirect-to-an-older-release',

@@ -6,8 +6,11 @@ const APPLY = 'server/shardkv/recovery/apply.ts'
 const RECONCILER = 'server/shardkv/recovery/reconciler.ts'
 const HOLDS = 'server/shardkv/atomic/holds.ts'
 
-const inGroups = (test: string) => ({ file: 'test/shardkv/recovery/reconcile.test.ts', test })
-const inMasters = (test: string) => ({ file: 'test/shardmaster/recovery.test.ts', test })
+const inGroups = (test: string) => ({
+  file: 'test/server/shardkv/recovery/reconcile.test.ts',
+  test,
+})
+const inMasters = (test: string) => ({ file: 'test/server/shardmaster/recovery.test.ts', test })
 
 export const GROUP_RECOVERY_MUTANTS: readonly Mutant[] = [
   {

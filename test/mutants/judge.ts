@@ -13,8 +13,8 @@ import {
 } from 'node:fs'
 import { availableParallelism, tmpdir } from 'node:os'
 import { dirname, join, relative } from 'node:path'
-import { compile, compileFile, filesBelow, SOURCE_FOLDERS } from '../runner/compile.ts'
-import { inParallel, type Run, runNode } from '../runner/processes.ts'
+import { compile, compileFile, filesBelow, SOURCE_FOLDERS } from '../support/runner/compile.ts'
+import { inParallel, type Run, runNode } from '../support/runner/processes.ts'
 import {
   type Catcher,
   commandOf,

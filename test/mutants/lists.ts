@@ -2,7 +2,7 @@
 
 import type { Mutant } from './mutant.ts'
 
-const LISTS = 'test/http/routes/kv-list.test.ts'
+const LISTS = 'test/server/http/routes/kv-list.test.ts'
 
 export const LIST_MUTANTS: readonly Mutant[] = [
   {
@@ -35,7 +35,7 @@ export const LIST_MUTANTS: readonly Mutant[] = [
     file: 'ops/shardctl/import-rows.ts',
     find: 'if (error) throw',
     replace: 'if (error && parser.rows.length > 0) throw',
-    by: { file: 'test/ops/import-files.test.ts', test: 'all rows before a wrong quote' },
+    by: { file: 'test/ops/shardctl/import-files.test.ts', test: 'all rows before a wrong quote' },
   },
   {
     name: 'import-holds-a-thousand-large-values',
@@ -43,7 +43,7 @@ export const LIST_MUTANTS: readonly Mutant[] = [
     file: 'ops/shardctl/batches.ts',
     find: ' || this.waitingBytes >= BATCH_BYTES',
     replace: '',
-    by: { file: 'test/ops/shardctl-batches.test.ts', test: 'few large ones' },
+    by: { file: 'test/ops/shardctl/batches.test.ts', test: 'few large ones' },
   },
   {
     name: 'deletion-ends-after-one-turn',
@@ -51,7 +51,7 @@ export const LIST_MUTANTS: readonly Mutant[] = [
     file: 'ops/shardctl/delete-prefix.ts',
     find: 'left = unfinished',
     replace: 'left = []',
-    by: { file: 'test/ops/shardctl-delete.test.ts', test: 'many keys go shard by shard' },
+    by: { file: 'test/ops/shardctl/delete.test.ts', test: 'many keys go shard by shard' },
   },
   {
     name: 'list-behind-what-was-told',
@@ -75,7 +75,7 @@ export const LIST_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/kv/list.ts',
     find: 'if (isServed(record)) shards.push(shard)',
     replace: 'shards.push(shard)',
-    by: { file: 'test/shardkv/list.test.ts', test: 'the keys of all its shards' },
+    by: { file: 'test/server/shardkv/kv/list.test.ts', test: 'the keys of all its shards' },
   },
   {
     name: 'recent-change-in-reused-memory',
@@ -83,7 +83,7 @@ export const LIST_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/watch/recent.ts',
     find: 'Buffer.from(piece.subarray(valueAt, valueAt + size))',
     replace: 'piece.subarray(valueAt, valueAt + size)',
-    by: { file: 'test/shardkv/recent.test.ts', test: 'each comes as it was, and stays so' },
+    by: { file: 'test/server/shardkv/recent.test.ts', test: 'each comes as it was, and stays so' },
   },
   {
     name: 'recent-changes-with-a-gap',
@@ -91,7 +91,7 @@ export const LIST_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/watch/recent.ts',
     find: 'row.first += kept',
     replace: 'row.first += kept - 1',
-    by: { file: 'test/shardkv/recent.test.ts', test: 'the oldest are forgotten' },
+    by: { file: 'test/server/shardkv/recent.test.ts', test: 'the oldest are forgotten' },
   },
   {
     name: 'watch-told-from-a-forgotten-piece',
@@ -99,7 +99,7 @@ export const LIST_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/watch/recent.ts',
     find: 'isForgotten ? null : ',
     replace: '',
-    by: { file: 'test/shardkv/recent.test.ts', test: 'a piece that is forgotten' },
+    by: { file: 'test/server/shardkv/recent.test.ts', test: 'a piece that is forgotten' },
   },
   {
     name: 'watch-rests-whatever-waits',
@@ -107,7 +107,7 @@ export const LIST_MUTANTS: readonly Mutant[] = [
     file: 'server/http/watch/follower.ts',
     find: 'this.sleep(ms, PLENTY_BYTES)',
     replace: 'this.sleep(ms, Infinity)',
-    by: { file: 'test/http/watch/pace.test.ts', test: 'lets few changes gather' },
+    by: { file: 'test/server/http/watch/pace.test.ts', test: 'lets few changes gather' },
   },
   {
     name: 'watch-tells-a-key-unescaped',
@@ -115,7 +115,7 @@ export const LIST_MUTANTS: readonly Mutant[] = [
     file: 'server/http/watch/told.ts',
     find: ' || !PLAIN.test(key)',
     replace: '',
-    by: { file: 'test/http/watch/told.test.ts', test: 'any character' },
+    by: { file: 'test/server/http/watch/told.test.ts', test: 'any character' },
   },
   {
     name: 'range-leaves-its-prefix',
@@ -139,7 +139,7 @@ export const LIST_MUTANTS: readonly Mutant[] = [
     file: 'server/http/exchange.ts',
     find: 'if (grant === null) return true',
     replace: 'if (grant !== undefined) return true',
-    by: { file: 'test/http/streams.test.ts', test: 'a stream tells no more' },
+    by: { file: 'test/server/http/streams.test.ts', test: 'a stream tells no more' },
   },
   {
     name: 'watches-take-all-connections',
@@ -147,7 +147,7 @@ export const LIST_MUTANTS: readonly Mutant[] = [
     file: 'server/client/connections.ts',
     find: 'this.streamLine(base).request',
     replace: 'this.line(base).request',
-    by: { file: 'test/client/many-keys.test.ts', test: 'watches leave each other' },
+    by: { file: 'test/server/client/many-keys.test.ts', test: 'watches leave each other' },
   },
   {
     name: 'reader-changes-keys-atomically',
@@ -155,7 +155,7 @@ export const LIST_MUTANTS: readonly Mutant[] = [
     file: 'server/http/routes/kv-atomic.ts',
     find: "roleProblem(grant, 'writer')",
     replace: 'null',
-    by: { file: 'test/http/routes/kv-atomic.test.ts', test: 'a reader may check' },
+    by: { file: 'test/server/http/routes/kv-atomic.test.ts', test: 'a reader may check' },
   },
   {
     name: 'two-reads-are-not-checked',
@@ -163,7 +163,7 @@ export const LIST_MUTANTS: readonly Mutant[] = [
     file: 'server/client/atomic.ts',
     find: 'checks.length <= 1 &&',
     replace: 'checks.length <= 2 &&',
-    by: { file: 'test/client/many-keys.test.ts', test: 'a transaction that only reads' },
+    by: { file: 'test/server/client/many-keys.test.ts', test: 'a transaction that only reads' },
   },
   {
     name: 'lists-as-lines-without-bound',

@@ -3,9 +3,9 @@
 import type { Mutant } from './mutant.ts'
 
 const LIVES = 'server/shardmaster/incarnations.ts'
-const there = (test: string) => ({ file: 'test/shardmaster/incarnations.test.ts', test })
+const there = (test: string) => ({ file: 'test/server/shardmaster/incarnations.test.ts', test })
 
-const alone = (test: string) => ({ file: 'test/paxos/forced-recovery.test.ts', test })
+const alone = (test: string) => ({ file: 'test/server/paxos/forced-recovery.test.ts', test })
 
 export const LIFE_MUTANTS: readonly Mutant[] = [
   {
@@ -46,7 +46,10 @@ export const LIFE_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/config/follow.ts',
     find: "message.data === 'lost' || !isPresent(config, this.state.gid)",
     replace: 'isPresent(config, this.state.gid) || this.known < 0',
-    by: { file: 'test/shardkv/lost-data.test.ts', test: 'what its first configuration gives it' },
+    by: {
+      file: 'test/server/shardkv/lost-data.test.ts',
+      test: 'what its first configuration gives it',
+    },
   },
   {
     name: 'lives-another-history-begins',
@@ -63,7 +66,7 @@ export const LIFE_MUTANTS: readonly Mutant[] = [
     find: 'if (isSameLife && count <= known.count) return false',
     replace: '',
     by: {
-      file: 'test/network/rollback-detection.test.ts',
+      file: 'test/server/network/rollback-detection.test.ts',
       test: 'a start that somebody knows already',
     },
   },
@@ -74,7 +77,7 @@ export const LIFE_MUTANTS: readonly Mutant[] = [
     find: 'if (dialled.refused?.status === OLD_STATUS) shared.onOld()',
     replace: '',
     by: {
-      file: 'test/network/rollback-detection.test.ts',
+      file: 'test/server/network/rollback-detection.test.ts',
       test: 'it is turned away, and hears why',
     },
   },

@@ -2,8 +2,11 @@
 
 import type { Mutant } from './mutant.ts'
 
-const by = (test: string) => ({ file: 'test/shardkv/lock-queue.test.ts', test })
-const wide = (test: string) => ({ file: 'test/shardkv/wide-transactions.test.ts', test })
+const by = (test: string) => ({ file: 'test/server/shardkv/atomic/lock-queue.test.ts', test })
+const wide = (test: string) => ({
+  file: 'test/server/shardkv/atomic/wide-transactions.test.ts',
+  test,
+})
 const PREPARE = 'server/shardkv/atomic/prepare.ts'
 const QUEUE = 'server/shardkv/atomic/lock-queue.ts'
 const TRANSACTIONS = 'server/shardkv/atomic/transactions.ts'

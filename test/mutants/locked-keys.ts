@@ -2,7 +2,7 @@
 
 import type { Mutant } from './mutant.ts'
 
-const by = (test: string) => ({ file: 'test/shardkv/locked-keys.test.ts', test })
+const by = (test: string) => ({ file: 'test/server/shardkv/atomic/locked-keys.test.ts', test })
 const READS = 'server/shardkv/kv/reads.ts'
 const LIST_IGNORES_LOCKS = {
   row: 'shards',
@@ -80,6 +80,6 @@ export const LOCKED_KEY_MUTANTS: readonly Mutant[] = [
     file: 'server/http/routes/shard-lists.ts',
     find: 'gids.filter(gid => expected.has(gid))',
     replace: 'gids',
-    by: { file: 'test/http/routes/kv-list.test.ts', test: 'while another group is silent' },
+    by: { file: 'test/server/http/routes/kv-list.test.ts', test: 'while another group is silent' },
   },
 ]

@@ -2,7 +2,7 @@
 
 import type { Mutant } from './mutant.ts'
 
-const file = 'test/client/lock.test.ts'
+const file = 'test/server/client/lock.test.ts'
 
 export const LOCK_MUTANTS: readonly Mutant[] = [
   {

@@ -2,10 +2,10 @@
 
 import type { Mutant } from './mutant.ts'
 
-const WAL = 'test/storage/log/log-writer.test.ts'
-const FAULT = 'test/storage/log/fault.test.ts'
-const DAMAGE = 'test/storage/log/damage.test.ts'
-const CRASH = 'test/storage/log/crash.test.ts'
+const WAL = 'test/server/storage/log/log-writer.test.ts'
+const FAULT = 'test/server/storage/log/fault.test.ts'
+const DAMAGE = 'test/server/storage/log/damage.test.ts'
+const CRASH = 'test/server/storage/log/crash.test.ts'
 
 export const LOG_MUTANTS: readonly Mutant[] = [
   {
@@ -150,7 +150,7 @@ export const LOG_MUTANTS: readonly Mutant[] = [
     file: 'server/storage/log/pool.ts',
     find: '2 * Math.max(next.bytes, position)',
     replace: 'next.bytes',
-    by: { file: 'test/storage/log/pool.test.ts', test: 'doubles its segments' },
+    by: { file: 'test/server/storage/log/pool.test.ts', test: 'doubles its segments' },
   },
   {
     name: 'full-disk-waits-for-a-large-segment',
@@ -158,7 +158,7 @@ export const LOG_MUTANTS: readonly Mutant[] = [
     file: 'server/storage/log/pool.ts',
     find: 'this.nextBytes = this.options.firstBytes',
     replace: '',
-    by: { file: 'test/storage/log/pool.test.ts', test: 'goes on with small segments' },
+    by: { file: 'test/server/storage/log/pool.test.ts', test: 'goes on with small segments' },
   },
   {
     name: 'files-let-go-are-made-anew',
@@ -182,7 +182,10 @@ export const LOG_MUTANTS: readonly Mutant[] = [
     file: 'server/storage/log/pool.ts',
     find: ' || isAwaited',
     replace: '',
-    by: { file: 'test/storage/log/pool.test.ts', test: 'the rest of a file is made at once' },
+    by: {
+      file: 'test/server/storage/log/pool.test.ts',
+      test: 'the rest of a file is made at once',
+    },
   },
   {
     name: 'next-file-made-at-one-go',
@@ -190,6 +193,6 @@ export const LOG_MUTANTS: readonly Mutant[] = [
     file: 'server/storage/log/pool.ts',
     find: 'HASTE_SHARE = 0.25',
     replace: 'HASTE_SHARE = 0',
-    by: { file: 'test/storage/log/pool.test.ts', test: 'far from needed' },
+    by: { file: 'test/server/storage/log/pool.test.ts', test: 'far from needed' },
   },
 ]

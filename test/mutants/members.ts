@@ -4,7 +4,7 @@ import type { Mutant } from './mutant.ts'
 
 const MEMBERS = 'server/paxos/members.ts'
 const TAKING_IN = 'server/paxos/promotion.ts'
-const directly = (test: string) => ({ file: 'test/paxos/members.test.ts', test })
+const directly = (test: string) => ({ file: 'test/server/paxos/members.test.ts', test })
 const byChance = {
   file: 'test/pitfalls/agreement-chance.test.ts',
   test: 'where disks are lost again and again',
@@ -177,7 +177,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     file: 'server/replica/replica.ts',
     find: 'if (leading === this.leading) return',
     replace: 'if ((leading === null) === (this.leading === null)) return',
-    by: { file: 'test/replica/replica.test.ts', test: 'a leader that was elected anew' },
+    by: { file: 'test/server/replica/replica.test.ts', test: 'a leader that was elected anew' },
   },
   {
     name: 'members-left-out-by-mistake',
@@ -185,7 +185,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     file: 'server/shardmaster/change.ts',
     find: 'if (length >= replicas) return null',
     replace: 'if (length >= 0) return null',
-    by: { file: 'test/shardmaster/addresses.test.ts', test: 'nobody removes a replica' },
+    by: { file: 'test/server/shardmaster/addresses.test.ts', test: 'nobody removes a replica' },
   },
   {
     name: 'only-known-shardmasters-asked',
@@ -193,7 +193,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/config/follow.ts',
     find: 'this.silentMicros < LOST_MICROS',
     replace: 'true',
-    by: { file: 'test/shardkv/follow.test.ts', test: 'those that were' },
+    by: { file: 'test/server/shardkv/follow.test.ts', test: 'those that were' },
   },
   {
     name: 'only-known-takers-asked',
@@ -201,7 +201,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/handoff/source.ts',
     find: '[to, ...unknown]',
     replace: '[to]',
-    by: { file: 'test/shardkv/handoff/finding-takers.test.ts', test: 'are gone' },
+    by: { file: 'test/server/shardkv/handoff/finding-takers.test.ts', test: 'are gone' },
   },
   {
     name: 'removed-takers-asked-for-ever',
@@ -209,7 +209,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/handoff/transfer.ts',
     find: 'this.misses >= MISSES_MAX',
     replace: 'this.patienceMs >= HANDOFF_TIMEOUT_MS',
-    by: { file: 'test/shardkv/handoff/finding-takers.test.ts', test: 'know no leader' },
+    by: { file: 'test/server/shardkv/handoff/finding-takers.test.ts', test: 'know no leader' },
   },
   {
     name: 'removal-counts-on-the-dead',
@@ -217,7 +217,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/promotion.ts',
     find: 'at > rollCallAt',
     replace: 'at >= now - settings.electionMax',
-    by: { file: 'test/paxos/members.test.ts', test: 'died a moment before' },
+    by: { file: 'test/server/paxos/members.test.ts', test: 'died a moment before' },
   },
   {
     name: 'newcomer-votes-at-first-sight',
@@ -225,7 +225,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/promotion.ts',
     find: 'isLevel(state, learner, state.settings.learnerLevel)',
     replace: 'isLevel(state, learner, 0)',
-    by: { file: 'test/paxos/members.test.ts', test: 'wanted as one more' },
+    by: { file: 'test/server/paxos/members.test.ts', test: 'wanted as one more' },
   },
   {
     name: 'newcomer-waits-like-a-successor',
@@ -233,7 +233,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/promotion.ts',
     find: 'isLevel(state, learner, state.settings.learnerLevel)',
     replace: 'isLevel(state, learner, state.settings.formerSilence)',
-    by: { file: 'test/paxos/members.test.ts', test: 'wanted as one more' },
+    by: { file: 'test/server/paxos/members.test.ts', test: 'wanted as one more' },
   },
   {
     name: 'removed-before-others-have-its-past',
@@ -241,7 +241,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     file: 'ops/views/cluster-view.ts',
     find: "slotOf(view, 'durable') >= slot",
     replace: "slotOf(view, 'decided') >= slot",
-    by: { file: 'test/ops/shardctl-members.test.ts', test: 'is needed until' },
+    by: { file: 'test/ops/shardctl/members.test.ts', test: 'is needed until' },
   },
   {
     name: 'added-when-the-leader-alone-knows',
@@ -249,7 +249,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     file: 'ops/shardctl/members.ts',
     find: 'forGood(gid, voters => voters.includes(replica))',
     replace: '(views: readonly NodeView[]) => votersOf(gid, views)?.includes(replica) === true',
-    by: { file: 'test/ops/shardctl-members.test.ts', test: 'an added replica is waited for' },
+    by: { file: 'test/ops/shardctl/members.test.ts', test: 'an added replica is waited for' },
   },
   {
     name: 'preview-counts-on-the-dead',
@@ -257,6 +257,6 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     file: 'server/shardmaster/survival.ts',
     find: 'wanted.length - silent.length',
     replace: 'wanted.length',
-    by: { file: 'test/shardmaster/survival.test.ts', test: 'the wrong one is removed' },
+    by: { file: 'test/server/shardmaster/survival.test.ts', test: 'the wrong one is removed' },
   },
 ]

@@ -2,11 +2,11 @@
 
 import type { Mutant } from './mutant.ts'
 
-const EVENTS = 'test/telemetry/metrics/event-metrics.test.ts'
-const REGISTRY = 'test/telemetry/metrics/metric-registry.test.ts'
-const TRAFFIC = 'test/http/traffic.test.ts'
-const KEYS = 'test/telemetry/keys.test.ts'
-const SESSIONS = 'test/shardkv/session-counts.test.ts'
+const EVENTS = 'test/server/telemetry/metrics/event-metrics.test.ts'
+const REGISTRY = 'test/server/telemetry/metrics/metric-registry.test.ts'
+const TRAFFIC = 'test/server/http/traffic.test.ts'
+const KEYS = 'test/server/telemetry/keys.test.ts'
+const SESSIONS = 'test/server/shardkv/sessions/session-counts.test.ts'
 
 export const METRIC_MUTANTS: readonly Mutant[] = [
   {

@@ -7,9 +7,12 @@ const REBALANCE = 'server/shardmaster/rebalance.ts'
 const DEPARTURES = 'server/shardkv/handoff/departures.ts'
 const HANDOFF = 'server/shardkv/handoff/source.ts'
 
-const compared = (test: string) => ({ file: 'test/shardkv/handoff/compared-shards.test.ts', test })
-const moves = (test: string) => ({ file: 'test/shardmaster/moves.test.ts', test })
-const again = (test: string) => ({ file: 'test/shardkv/again.test.ts', test })
+const compared = (test: string) => ({
+  file: 'test/server/shardkv/handoff/compared-shards.test.ts',
+  test,
+})
+const moves = (test: string) => ({ file: 'test/server/shardmaster/moves.test.ts', test })
+const again = (test: string) => ({ file: 'test/server/shardkv/again.test.ts', test })
 
 export const MOVE_MUTANTS: readonly Mutant[] = [
   {
@@ -58,7 +61,10 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
     file: HANDOFF,
     find: 'begun.get(way) ?? 0',
     replace: 'this.transfers.size',
-    by: { file: 'test/shardkv/handoff/copying.test.ts', test: 'a large shard is not held up' },
+    by: {
+      file: 'test/server/shardkv/handoff/copying.test.ts',
+      test: 'a large shard is not held up',
+    },
   },
   {
     name: 'moves-made-in-part',
@@ -130,7 +136,10 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/handoff/source.ts',
     find: 'const replica = this.takers.get(gid) ?? 0',
     replace: 'const replica = 1',
-    by: { file: 'test/shardkv/handoff/finding-takers.test.ts', test: 'compared with who took it' },
+    by: {
+      file: 'test/server/shardkv/handoff/finding-takers.test.ts',
+      test: 'compared with who took it',
+    },
   },
   {
     name: 'kept-shard-never-comes-back',
@@ -138,7 +147,7 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/handoff/departures.ts',
     find: 'departure?.config !== config',
     replace: 'departure === undefined',
-    by: { file: 'test/shardkv/handoff/compared-shards.test.ts', test: 'to the same leader' },
+    by: { file: 'test/server/shardkv/handoff/compared-shards.test.ts', test: 'to the same leader' },
   },
   {
     name: 'balance-ends-at-a-group-that-cannot-give',
@@ -154,7 +163,10 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
     file: 'server/telemetry/logs/move-lines.ts',
     find: "return this.begin(this.moveOf(event, 'away', event.to, now), event.shard)\n",
     replace: 'return null\n',
-    by: { file: 'test/telemetry/logs/event-lines.test.ts', test: 'copied one after the other' },
+    by: {
+      file: 'test/server/telemetry/logs/event-lines.test.ts',
+      test: 'copied one after the other',
+    },
   },
   {
     name: 'wait-gives-up-on-a-long-move',
@@ -162,7 +174,7 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
     file: 'ops/shardctl/patience.ts',
     find: 'this.givenMs === null) this',
     replace: 'this.givenMs !== null) this',
-    by: { file: 'test/ops/shardctl-patience.test.ts', test: 'waits while things get further' },
+    by: { file: 'test/ops/shardctl/patience.test.ts', test: 'waits while things get further' },
   },
   {
     name: 'wait-sees-no-progress',
@@ -170,7 +182,7 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
     file: 'ops/shardctl/config.ts',
     find: 'if (progress !== null) patience.note',
     replace: 'if (progress === null) patience.note',
-    by: { file: 'test/ops/shardctl-patience.test.ts', test: 'comes in for ten minutes' },
+    by: { file: 'test/ops/shardctl/patience.test.ts', test: 'comes in for ten minutes' },
   },
   {
     name: 'members-wait-sees-no-progress',
@@ -178,6 +190,6 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
     file: 'ops/shardctl/members.ts',
     find: 'patience.note(String(bytesComing(views)))',
     replace: '',
-    by: { file: 'test/ops/shardctl-patience.test.ts', test: 'while its snapshot comes in' },
+    by: { file: 'test/ops/shardctl/patience.test.ts', test: 'while its snapshot comes in' },
   },
 ]

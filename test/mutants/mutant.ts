@@ -1,7 +1,7 @@
 // A planted bug: one line of the code changed, and the test that must notice. The list shows what
 // the tests are worth: a mutant that survives is a test that is missing.
 
-import { compiledPath } from '../runner/compile.ts'
+import { compiledPath } from '../support/runner/compile.ts'
 
 export type Mutant = {
   readonly name: string

@@ -92,6 +92,6 @@ export const OBSERVE_MUTANTS: readonly Mutant[] = [
     file: 'server/runtime/discovery/targets-route.ts',
     find: '...leavers(), ',
     replace: '',
-    by: { file: 'test/shardmaster/leavers.test.ts', test: 'is scraped for as long' },
+    by: { file: 'test/server/shardmaster/leavers.test.ts', test: 'is scraped for as long' },
   },
 ]

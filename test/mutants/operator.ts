@@ -61,7 +61,7 @@ export const OPERATOR_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/undecided-tail.ts',
     find: 'const last = lastUsable(log)',
     replace: 'const last = highest',
-    by: { file: 'test/paxos/undecided-tail.test.ts', test: 'nothing after a gap' },
+    by: { file: 'test/server/paxos/undecided-tail.test.ts', test: 'nothing after a gap' },
   },
   {
     name: 'tail-without-prelude',
@@ -69,7 +69,7 @@ export const OPERATOR_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/undecided-tail.ts',
     find: 'prelude === null ? [] : [prelude]',
     replace: '[]',
-    by: { file: 'test/paxos/undecided-tail.test.ts', test: 'the prelude runs' },
+    by: { file: 'test/server/paxos/undecided-tail.test.ts', test: 'the prelude runs' },
   },
   {
     name: 'tail-never-omitted',
@@ -77,7 +77,7 @@ export const OPERATOR_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/undecided-tail.ts',
     find: 'commands.filter(isKept)',
     replace: 'commands',
-    by: { file: 'test/paxos/undecided-tail.test.ts', test: 'commands omitted' },
+    by: { file: 'test/server/paxos/undecided-tail.test.ts', test: 'commands omitted' },
   },
   {
     name: 'latest-configuration-not-as-stored',
@@ -85,7 +85,7 @@ export const OPERATOR_MUTANTS: readonly Mutant[] = [
     file: 'server/shardmaster/history.ts',
     find: 'this.newest = decodeConfig(encoded)',
     replace: 'this.newest = config',
-    by: { file: 'test/shardmaster/history.test.ts', test: 'the same bytes' },
+    by: { file: 'test/server/shardmaster/history.test.ts', test: 'the same bytes' },
   },
   {
     name: 'empty-start-skips-unheard-moves',
@@ -93,7 +93,7 @@ export const OPERATOR_MUTANTS: readonly Mutant[] = [
     file: 'server/shardmaster/empty-start.ts',
     find: '!this.settled.has(other)',
     replace: 'false',
-    by: { file: 'test/shardmaster/empty-start.test.ts', test: 'have not heard since' },
+    by: { file: 'test/server/shardmaster/empty-start.test.ts', test: 'have not heard since' },
   },
   {
     name: 'abandoned-group-still-pending',
@@ -101,7 +101,7 @@ export const OPERATOR_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/recovery/locator.ts',
     find: "'pending' && !this.isAbandoned(gid, config)",
     replace: "'pending'",
-    by: { file: 'test/shardkv/recovery/reconcile.test.ts', test: 'before it was abandoned' },
+    by: { file: 'test/server/shardkv/recovery/reconcile.test.ts', test: 'before it was abandoned' },
   },
   {
     name: 'rebuild-resumes-a-shard-in-doubt',
@@ -109,6 +109,6 @@ export const OPERATOR_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/handoff/rebase.ts',
     find: 'record.isSuspended && isSending(record)',
     replace: 'false',
-    by: { file: 'test/shardkv/recovery/across-rebuild.test.ts', test: 'stays suspended' },
+    by: { file: 'test/server/shardkv/recovery/across-rebuild.test.ts', test: 'stays suspended' },
   },
 ]

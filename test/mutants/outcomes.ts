@@ -2,8 +2,8 @@
 
 import type { Mutant } from './mutant.ts'
 
-const CLERK = 'test/client/outcomes.test.ts'
-const KEYS = 'test/http/routes/idempotency.test.ts'
+const CLERK = 'test/server/client/outcomes.test.ts'
+const KEYS = 'test/server/http/routes/idempotency.test.ts'
 
 export const OUTCOME_MUTANTS: readonly Mutant[] = [
   {
@@ -28,7 +28,7 @@ export const OUTCOME_MUTANTS: readonly Mutant[] = [
     file: 'server/http/gateway.ts',
     find: 'this.ownCopies > 0',
     replace: 'false',
-    by: { file: 'test/http/gateway.test.ts', test: 'the own replica took' },
+    by: { file: 'test/server/http/gateway.test.ts', test: 'the own replica took' },
   },
   {
     name: 'batch-waits-for-unavailable-keys',

@@ -2,8 +2,8 @@
 
 import type { Mutant } from './mutant.ts'
 
-const PATIENCE = 'test/paxos/patience.test.ts'
-const RECORD = 'test/paxos/record.test.ts'
+const PATIENCE = 'test/server/paxos/patience.test.ts'
+const RECORD = 'test/server/paxos/record.test.ts'
 const PITFALLS = 'test/pitfalls/paxos.test.ts'
 const NETWORK = 'test/pitfalls/network.test.ts'
 
@@ -14,7 +14,7 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/state.ts',
     find: 'after: state.effects.recordCount, to',
     replace: 'after: 0, to',
-    by: { file: 'test/paxos/acceptor.test.ts', test: 'P1' },
+    by: { file: 'test/server/paxos/acceptor.test.ts', test: 'P1' },
   },
   {
     name: 'own-vote-at-once',
@@ -22,7 +22,7 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/proposer.ts',
     find: 'votes: [],',
     replace: 'votes: [state.self.replica],',
-    by: { file: 'test/paxos/proposer.test.ts', test: 'P1' },
+    by: { file: 'test/server/paxos/proposer.test.ts', test: 'P1' },
   },
   {
     name: 'own-vote-with-any-write',
@@ -38,7 +38,7 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/peer.ts',
     find: 'if (after > state.durable) break',
     replace: '',
-    by: { file: 'test/paxos/acceptor.test.ts', test: 'P1' },
+    by: { file: 'test/server/paxos/acceptor.test.ts', test: 'P1' },
   },
   {
     name: 'promise-of-another-ballot',
@@ -46,7 +46,7 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/election.ts',
     find: '!== 0) return\n  if (message.from !== candidate.from) return',
     replace: '> 0) return\n  if (message.from !== candidate.from) return',
-    by: { file: 'test/paxos/election.test.ts', test: 'P2' },
+    by: { file: 'test/server/paxos/election.test.ts', test: 'P2' },
   },
   {
     name: 'vote-for-another-ballot',
@@ -62,7 +62,7 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/acceptor.ts',
     find: 'if (compareBallots(ballot, state.promised) > 0) setPromised(state, ballot)',
     replace: '',
-    by: { file: 'test/paxos/acceptor.test.ts', test: 'P3' },
+    by: { file: 'test/server/paxos/acceptor.test.ts', test: 'P3' },
   },
   {
     name: 'lower-ballot-accepted',
@@ -70,7 +70,7 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/acceptor.ts',
     find: "return refuse(state, from, { phase: 'accept', ballot, slot, reason: 'ballot' })",
     replace: '',
-    by: { file: 'test/paxos/acceptor.test.ts', test: 'P3' },
+    by: { file: 'test/server/paxos/acceptor.test.ts', test: 'P3' },
   },
   {
     name: 'lower-ballot-promised',
@@ -102,7 +102,7 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/election.ts',
     find: 'raisePromise(state, ballot)',
     replace: 'state.promised = ballot',
-    by: { file: 'test/paxos/election.test.ts', test: 'P4' },
+    by: { file: 'test/server/paxos/election.test.ts', test: 'P4' },
   },
   {
     name: 'prepare-before-durable',
@@ -126,7 +126,7 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/proposer.ts',
     find: 'if (inFlight.votes.includes(timing.replica)) return',
     replace: '',
-    by: { file: 'test/paxos/proposer.test.ts', test: 'P5' },
+    by: { file: 'test/server/paxos/proposer.test.ts', test: 'P5' },
   },
   {
     name: 'quorum-of-less-than-half',
@@ -134,7 +134,7 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/state.ts',
     find: 'Math.floor(members / 2) + 1',
     replace: 'Math.floor(members / 2)',
-    by: { file: 'test/paxos/proposer.test.ts', test: 'P5' },
+    by: { file: 'test/server/paxos/proposer.test.ts', test: 'P5' },
   },
   {
     name: 'quorum-of-half',
@@ -150,7 +150,7 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/election.ts',
     find: 'compareBallots(entry.ballot, known.ballot) > 0',
     replace: 'compareBallots(entry.ballot, known.ballot) < 0',
-    by: { file: 'test/paxos/election.test.ts', test: 'P6' },
+    by: { file: 'test/server/paxos/election.test.ts', test: 'P6' },
   },
   {
     name: 'first-seen-adopted',
@@ -158,7 +158,7 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/election.ts',
     find: 'known === undefined || compareBallots(entry.ballot, known.ballot) > 0',
     replace: 'known === undefined',
-    by: { file: 'test/paxos/election.test.ts', test: 'P6' },
+    by: { file: 'test/server/paxos/election.test.ts', test: 'P6' },
   },
   {
     name: 'noop-over-a-value',
@@ -166,7 +166,7 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/proposer.ts',
     find: 'value: value ?? NOOP.value, origin',
     replace: 'value: NOOP.value, origin',
-    by: { file: 'test/paxos/election.test.ts', test: 'P7' },
+    by: { file: 'test/server/paxos/election.test.ts', test: 'P7' },
   },
   {
     name: 'decided-past-a-gap',
@@ -206,7 +206,7 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/leader-duties.ts',
     find: "return stepDown(state, 'unreachable')",
     replace: '',
-    by: { file: 'test/paxos/unreachable-leader.test.ts', test: 'it steps down' },
+    by: { file: 'test/server/paxos/unreachable-leader.test.ts', test: 'it steps down' },
   },
   {
     name: 'pre-vote-disturbs',
@@ -222,7 +222,7 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/leader-duties.ts',
     find: "return stepDown(state, 'slowDisk')",
     replace: '',
-    by: { file: 'test/paxos/election.test.ts', test: 'G1' },
+    by: { file: 'test/server/paxos/election.test.ts', test: 'G1' },
   },
   {
     name: 'former-life-votes',
@@ -230,7 +230,7 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/state.ts',
     find: 'return member.incarnation === sender.incarnation',
     replace: 'return true',
-    by: { file: 'test/paxos/members.test.ts', test: "a member's former life" },
+    by: { file: 'test/server/paxos/members.test.ts', test: "a member's former life" },
   },
   {
     name: 'emptied-disk-votes',
@@ -294,7 +294,7 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/leadership.ts',
     find: 'return !isFull && !isDiskBehind(settings, leadership)',
     replace: 'return !isFull',
-    by: { file: 'test/paxos/own-disk.test.ts', test: 'slower than the others' },
+    by: { file: 'test/server/paxos/own-disk.test.ts', test: 'slower than the others' },
   },
   {
     name: 'own-disk-behind-and-not-awaited',
@@ -302,7 +302,7 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/peer.ts',
     find: ' || isDiskBehind(state.settings, leadership)',
     replace: '',
-    by: { file: 'test/paxos/own-disk.test.ts', test: 'slower than the others' },
+    by: { file: 'test/server/paxos/own-disk.test.ts', test: 'slower than the others' },
   },
   {
     name: 'kept-batch-holds-its-neighbours',
@@ -366,6 +366,6 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/peer-status.ts',
     find: 'peer.readyAt = leadership === null ? leaderHeardAt : quorumHeardAt(peer, leadership)',
     replace: 'peer.readyAt = now',
-    by: { file: 'test/paxos/readiness.test.ts', test: 'gone is not ready' },
+    by: { file: 'test/server/paxos/readiness.test.ts', test: 'gone is not ready' },
   },
 ]

@@ -2,8 +2,8 @@
 
 import type { Mutant } from './mutant.ts'
 
-const PLAIN = 'test/http/fast/plain.test.ts'
-const LATE = 'test/http/fast/plain-connections.test.ts'
+const PLAIN = 'test/server/http/fast/plain.test.ts'
+const LATE = 'test/server/http/fast/plain-connections.test.ts'
 const REQUEST = 'server/http/fast/plain-exchange.ts'
 const CONNECTIONS = 'server/http/fast/plain-connections.ts'
 const AS_PARSED = 'every kind of request'
@@ -111,7 +111,10 @@ export const PLAIN_MUTANTS: readonly Mutant[] = [
     file: CONNECTIONS,
     find: 'const isRead = !this.writer.isBehind',
     replace: 'const isRead = !this.socket.writableNeedDrain',
-    by: { file: 'test/http/fast/small-answers.test.ts', test: 'who has not got the last answer' },
+    by: {
+      file: 'test/server/http/fast/small-answers.test.ts',
+      test: 'who has not got the last answer',
+    },
   },
   {
     name: 'small-answers-wait-for-more',
@@ -119,6 +122,6 @@ export const PLAIN_MUTANTS: readonly Mutant[] = [
     file: CONNECTIONS,
     find: 'else if (count === 1) process.nextTick(sendAll)',
     replace: '',
-    by: { file: 'test/http/fast/small-answers.test.ts', test: 'they leave together' },
+    by: { file: 'test/server/http/fast/small-answers.test.ts', test: 'they leave together' },
   },
 ]

@@ -3,9 +3,9 @@
 import type { Mutant } from './mutant.ts'
 
 const PITFALLS = 'test/pitfalls/clients.test.ts'
-const QUEUE = 'test/replica/command-queue.test.ts'
-const READS = 'test/paxos/read-batching.test.ts'
-const LOG_TIME = 'test/replica/log-time.test.ts'
+const QUEUE = 'test/server/replica/command-queue.test.ts'
+const READS = 'test/server/paxos/read-batching.test.ts'
+const LOG_TIME = 'test/server/replica/log-time.test.ts'
 
 export const QUEUE_MUTANTS: readonly Mutant[] = [
   {
@@ -62,7 +62,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     file: 'server/node/host.ts',
     find: 'output.hasMore || output.isGathering',
     replace: 'output.hasMore',
-    by: { file: 'test/node/host-order.test.ts', test: 'get the next turn' },
+    by: { file: 'test/server/node/host-order.test.ts', test: 'get the next turn' },
   },
   {
     name: 'batch-waits-where-nothing-is-known',

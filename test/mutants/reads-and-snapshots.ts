@@ -5,7 +5,7 @@ import type { Mutant } from './mutant.ts'
 const TIME = 'test/pitfalls/time.test.ts'
 const STORAGE = 'test/pitfalls/storage.test.ts'
 
-const COMPARED = 'test/replica/compare.test.ts'
+const COMPARED = 'test/server/replica/compare.test.ts'
 export const READ_MUTANTS: readonly Mutant[] = [
   {
     name: 'read-without-confirmation',
@@ -21,7 +21,7 @@ export const READ_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/reads.ts',
     find: 'leadership.confirm += 1',
     replace: 'leadership.confirm = Math.max(1, leadership.confirm)',
-    by: { file: 'test/paxos/reads.test.ts', test: 'a read waits' },
+    by: { file: 'test/server/paxos/reads.test.ts', test: 'a read waits' },
   },
   {
     name: 'deposed-leader-confirmed',
@@ -45,7 +45,7 @@ export const READ_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/reads.ts',
     find: 'reads.isUnread = true',
     replace: 'reads.isUnread = false',
-    by: { file: 'test/paxos/reads.test.ts', test: 'a read is done' },
+    by: { file: 'test/server/paxos/reads.test.ts', test: 'a read is done' },
   },
   {
     name: 'lease-checked-at-no-time',
@@ -77,7 +77,7 @@ export const READ_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/acceptor.ts',
     find: 'state.now < state.leaseHeldUntil && !isOwnLeader',
     replace: 'state.now < 0',
-    by: { file: 'test/paxos/acceptor.test.ts', test: 'T6' },
+    by: { file: 'test/server/paxos/acceptor.test.ts', test: 'T6' },
   },
   {
     name: 'lease-vote-forgotten-by-restart',
@@ -133,7 +133,7 @@ export const READ_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/snapshot.ts',
     find: "state.effects.record({ type: 'installed', slot: target.slot })",
     replace: '',
-    by: { file: 'test/paxos/snapshot.test.ts', test: 'mark in the log' },
+    by: { file: 'test/server/paxos/snapshot.test.ts', test: 'mark in the log' },
   },
   {
     name: 'snapshot-not-loaded',
@@ -149,7 +149,7 @@ export const READ_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/recovery.ts',
     find: 'isDoubtful: slot <= watermark',
     replace: 'isDoubtful: false',
-    by: { file: 'test/paxos/recovery.test.ts', test: 'watermark from before a restart' },
+    by: { file: 'test/server/paxos/recovery.test.ts', test: 'watermark from before a restart' },
   },
   {
     name: 'snapshot-doubts-nothing',
@@ -157,7 +157,7 @@ export const READ_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/recovery.ts',
     find: "if (record.type === 'installed') doubt(entries, watermark + 1, record.slot)",
     replace: '',
-    by: { file: 'test/paxos/recovery.test.ts', test: 'under a snapshot' },
+    by: { file: 'test/server/paxos/recovery.test.ts', test: 'under a snapshot' },
   },
   {
     name: 'log-cut-before-the-store-is-durable',
@@ -181,7 +181,7 @@ export const READ_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/log.ts',
     find: 'if (below > this.first) this.trimBelow(below)',
     replace: '',
-    by: { file: 'test/paxos/snapshot.test.ts', test: 'P9' },
+    by: { file: 'test/server/paxos/snapshot.test.ts', test: 'P9' },
   },
   {
     name: 'requests-under-a-snapshot-forgotten',
@@ -205,7 +205,7 @@ export const READ_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/catch-up.ts',
     find: 'catchUp.source = otherThan(state, from.replica)\n',
     replace: '\n',
-    by: { file: 'test/paxos/catch-up.test.ts', test: 'not asked in a circle' },
+    by: { file: 'test/server/paxos/catch-up.test.ts', test: 'not asked in a circle' },
   },
   {
     name: 'state-compared-at-any-slot',
@@ -245,7 +245,7 @@ export const READ_MUTANTS: readonly Mutant[] = [
     file: 'server/network/channels.ts',
     find: 'const isKnown = presence.versions.wire >= wire',
     replace: 'const isKnown = wire > 0 || presence.versions.wire >= wire',
-    by: { file: 'test/network/wire.test.ts', test: 'is not sent what it does not know' },
+    by: { file: 'test/server/network/wire.test.ts', test: 'is not sent what it does not know' },
   },
   {
     name: 'late-sum-counted-for-the-next-part',
@@ -261,7 +261,7 @@ export const READ_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/part.ts',
     find: ', outcomes.value)',
     replace: ', 0 * outcomes.value)',
-    by: { file: 'test/shardkv/part.test.ts', test: 'what came of a write is in it' },
+    by: { file: 'test/server/shardkv/part.test.ts', test: 'what came of a write is in it' },
   },
   {
     name: 'outcomes-forgotten-by-a-restart',
@@ -269,7 +269,7 @@ export const READ_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/state.ts',
     find: '    this.outcomes.load(store)\n',
     replace: '',
-    by: { file: 'test/shardkv/part.test.ts', test: 'what came of a write is in it' },
+    by: { file: 'test/server/shardkv/part.test.ts', test: 'what came of a write is in it' },
   },
   {
     name: 'rest-before-all-records-were-compared',
@@ -285,7 +285,7 @@ export const READ_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/part.ts',
     find: '(sum + fnv1aBytes',
     replace: '(sum + 0 * fnv1aBytes',
-    by: { file: 'test/shardkv/part.test.ts', test: 'records of many shards take turns' },
+    by: { file: 'test/server/shardkv/part.test.ts', test: 'records of many shards take turns' },
   },
   {
     name: 'snapshot-log-forgotten',
@@ -293,7 +293,7 @@ export const READ_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/peer.ts',
     find: 'neededAfter(state) ?? applied',
     replace: 'applied',
-    by: { file: 'test/paxos/snapshot-log.test.ts', test: 'one snapshot is enough' },
+    by: { file: 'test/server/paxos/snapshot-log.test.ts', test: 'one snapshot is enough' },
   },
   {
     name: 'snapshot-log-without-bound',
@@ -301,7 +301,7 @@ export const READ_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/peer.ts',
     find: 'if (upTo < applied)',
     replace: 'if (false)',
-    by: { file: 'test/paxos/snapshot-log.test.ts', test: 'has a bound' },
+    by: { file: 'test/server/paxos/snapshot-log.test.ts', test: 'has a bound' },
   },
   {
     name: 'snapshot-log-dropped-while-fetched',
@@ -309,7 +309,7 @@ export const READ_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/catch-up.ts',
     find: 'onLogFetched(state, from.replica)',
     replace: 'void 0',
-    by: { file: 'test/paxos/snapshot-log.test.ts', test: 'as long as it is being fetched' },
+    by: { file: 'test/server/paxos/snapshot-log.test.ts', test: 'as long as it is being fetched' },
   },
   {
     name: 'snapshot-log-asked-of-leader',
@@ -317,7 +317,7 @@ export const READ_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/snapshot.ts',
     find: 'state.catchUp.keeper = target.source',
     replace: '',
-    by: { file: 'test/paxos/snapshot-log.test.ts', test: 'another one leads' },
+    by: { file: 'test/server/paxos/snapshot-log.test.ts', test: 'another one leads' },
   },
   {
     name: 'snapshot-log-asked-of-the-dead',
@@ -325,7 +325,7 @@ export const READ_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/catch-up.ts',
     find: 'if (catchUp.patience >= settings.fetchTimeout) catchUp.keeper = null',
     replace: '',
-    by: { file: 'test/paxos/snapshot-log.test.ts', test: 'is not waited for' },
+    by: { file: 'test/server/paxos/snapshot-log.test.ts', test: 'is not waited for' },
   },
   {
     name: 'catch-up-by-chance-alone',
@@ -333,6 +333,6 @@ export const READ_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/catch-up.ts',
     find: 'if (catchUp.source === catchUp.fetch.source) catchUp.source = otherThan(state, catchUp.source)',
     replace: 'catchUp.source = otherThan(state, catchUp.fetch.source)',
-    by: { file: 'test/paxos/catch-up.test.ts', test: 'the one that told of decisions' },
+    by: { file: 'test/server/paxos/catch-up.test.ts', test: 'the one that told of decisions' },
   },
 ]

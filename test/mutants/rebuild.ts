@@ -2,8 +2,8 @@
 
 import type { Mutant } from './mutant.ts'
 
-const rebuilding = (test: string) => ({ file: 'test/shardmaster/rebuild.test.ts', test })
-const beginning = (test: string) => ({ file: 'test/shardmaster/empty-start.test.ts', test })
+const rebuilding = (test: string) => ({ file: 'test/server/shardmaster/rebuild.test.ts', test })
+const beginning = (test: string) => ({ file: 'test/server/shardmaster/empty-start.test.ts', test })
 
 export const REBUILD_MUTANTS: readonly Mutant[] = [
   {

@@ -2,8 +2,8 @@
 
 import type { Mutant } from './mutant.ts'
 
-const SUCCESSION = 'test/node/succession.test.ts'
-const APPEND = 'test/storage/lmdb/append.test.ts'
+const SUCCESSION = 'test/server/node/succession.test.ts'
+const APPEND = 'test/server/storage/lmdb/append.test.ts'
 
 export const REPLACING_MUTANTS: readonly Mutant[] = [
   {
@@ -68,7 +68,7 @@ export const REPLACING_MUTANTS: readonly Mutant[] = [
     file: 'server/client/router.ts',
     find: 'if (problem.leader !== null) this.leaders',
     replace: 'if (problem.leader !== null && problem.config === known) this.leaders',
-    by: { file: 'test/client/router.test.ts', test: 'at its new address' },
+    by: { file: 'test/server/client/router.test.ts', test: 'at its new address' },
   },
   {
     name: 'snapshot-round-at-one-go',
@@ -84,7 +84,7 @@ export const REPLACING_MUTANTS: readonly Mutant[] = [
     file: 'server/storage/lmdb/writer.ts',
     find: 'merger.filled(portion))) return false',
     replace: 'merger.filled(portion))) break',
-    by: { file: 'test/storage/lmdb/full-disk.test.ts', test: 'a part finds room' },
+    by: { file: 'test/server/storage/lmdb/full-disk.test.ts', test: 'a part finds room' },
   },
   {
     name: 'zeros-left-to-the-commit',

@@ -6,8 +6,8 @@ const GROUP = 'server/replica/group-rules.ts'
 const MARK = 'server/paxos/mark.ts'
 const UPGRADE = 'server/shardmaster/upgrade.ts'
 
-const inGroup = (test: string) => ({ file: 'test/replica/group-rules.test.ts', test })
-const inCluster = (test: string) => ({ file: 'test/shardmaster/upgrade.test.ts', test })
+const inGroup = (test: string) => ({ file: 'test/server/replica/group-rules.test.ts', test })
+const inCluster = (test: string) => ({ file: 'test/server/shardmaster/upgrade.test.ts', test })
 
 export const RULES_MUTANTS: readonly Mutant[] = [
   {

@@ -2,7 +2,7 @@
 
 import { resolve } from 'node:path'
 import { Command } from 'commander'
-import { killRunsOnExit } from '../runner/processes.ts'
+import { killRunsOnExit } from '../support/runner/processes.ts'
 import { ALL_MUTANTS } from './all.ts'
 import { judgeAll } from './judge.ts'
 import { recentChanges, sampleOf } from './sample.ts'

@@ -2,12 +2,12 @@
 
 import type { Mutant } from './mutant.ts'
 
-const WRITE = 'test/shardkv/write.test.ts'
+const WRITE = 'test/server/shardkv/kv/write.test.ts'
 const HANDOFF = 'test/pitfalls/handoff.test.ts'
-const SHARD = 'test/shardkv/shard.test.ts'
-const COUNTS = 'test/shardkv/shard-counts.test.ts'
-const CHANGE = 'test/shardmaster/change.test.ts'
-const MACHINE = 'test/shardmaster/machine.test.ts'
+const SHARD = 'test/server/shardkv/shard.test.ts'
+const COUNTS = 'test/server/shardkv/kv/shard-counts.test.ts'
+const CHANGE = 'test/server/shardmaster/change.test.ts'
+const MACHINE = 'test/server/shardmaster/machine.test.ts'
 
 export const SHARD_MUTANTS: readonly Mutant[] = [
   {
@@ -32,7 +32,7 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
     file: 'server/replica/session.ts',
     find: 'this.first = this.kept.length\n    this.bytes = 0',
     replace: 'this.first = this.kept.length',
-    by: { file: 'test/replica/session.test.ts', test: 'leave their room' },
+    by: { file: 'test/server/replica/session.test.ts', test: 'leave their room' },
   },
   {
     name: 'client-taken-for-a-longer-one',
@@ -40,7 +40,7 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
     file: 'server/base/bytes.ts',
     find: 'if (length !== before.length) return this.characters(length)',
     replace: '',
-    by: { file: 'test/base/bytes.test.ts', test: 'whatever came before it' },
+    by: { file: 'test/server/base/bytes.test.ts', test: 'whatever came before it' },
   },
   {
     name: 'other-content-takes-the-answer',
@@ -88,7 +88,10 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/machine.ts',
     find: 'if (!LEAVES_SESSIONS.has(command.type)) this.sessions.close(transaction)',
     replace: '',
-    by: { file: 'test/shardkv/open-sessions.test.ts', test: 'one transaction for all' },
+    by: {
+      file: 'test/server/shardkv/sessions/open-sessions.test.ts',
+      test: 'one transaction for all',
+    },
   },
   {
     name: 'open-session-outlives-its-expiry',
@@ -96,7 +99,10 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/machine.ts',
     find: 'if (!LEAVES_SESSIONS.has(command.type)) this.sessions.close(transaction)',
     replace: 'if (!isWrite) this.sessions.write(transaction)',
-    by: { file: 'test/shardkv/open-sessions.test.ts', test: 'one transaction for all' },
+    by: {
+      file: 'test/server/shardkv/sessions/open-sessions.test.ts',
+      test: 'one transaction for all',
+    },
   },
   {
     name: 'open-sessions-without-a-bound',
@@ -104,7 +110,7 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/sessions/open-sessions.ts',
     find: 'if (this.bytes > OPEN_SESSIONS_BYTES_MAX) this.close(transaction)',
     replace: '',
-    by: { file: 'test/shardkv/open-sessions.test.ts', test: 'held back in bounds' },
+    by: { file: 'test/server/shardkv/sessions/open-sessions.test.ts', test: 'held back in bounds' },
   },
   {
     name: 'idle-sessions-kept-for-ever',
@@ -128,7 +134,7 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/sessions/session-expiry.ts',
     find: 'if (this.open === 0 && this.left.length === 0) this.beginRound',
     replace: 'if (this.left.length === 0) this.beginRound',
-    by: { file: 'test/shardkv/found.test.ts', test: 'pile up' },
+    by: { file: 'test/server/shardkv/found.test.ts', test: 'pile up' },
   },
   {
     name: 'repeated-part-logged-again',
@@ -136,7 +142,7 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/handoff/destination.ts',
     find: 'if (isQueued) return',
     replace: '',
-    by: { file: 'test/shardkv/handoff/destination.test.ts', test: 'in the log once' },
+    by: { file: 'test/server/shardkv/handoff/destination.test.ts', test: 'in the log once' },
   },
   {
     name: 'slow-receiver-not-believed',
@@ -144,7 +150,7 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/handoff/transfer.ts',
     find: "return result.type === 'progress' && result.cursor > this.place.cursor",
     replace: 'return false',
-    by: { file: 'test/shardkv/found.test.ts', test: 'slow receiver' },
+    by: { file: 'test/server/shardkv/found.test.ts', test: 'slow receiver' },
   },
   {
     name: 'sessions-stay-behind',
@@ -282,7 +288,7 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
     file: 'server/shardmaster/rebalance.ts',
     find: '[true, false]',
     replace: '[false, true]',
-    by: { file: 'test/shardmaster/rebalance.test.ts', test: 'leaves an even assignment' },
+    by: { file: 'test/server/shardmaster/rebalance.test.ts', test: 'leaves an even assignment' },
   },
   {
     name: 'gid-reused',
@@ -298,7 +304,10 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
     file: 'server/http/routes/shardmaster-routes.ts',
     find: "if (dryRun === 'true') return execute(options, exchange, { type: 'plan', change })\n      if (dryRun !== 'false')",
     replace: "if (dryRun === 'maybe')",
-    by: { file: 'test/http/routes/shardmaster-routes.test.ts', test: 'a plan changes nothing' },
+    by: {
+      file: 'test/server/http/routes/shardmaster-routes.test.ts',
+      test: 'a plan changes nothing',
+    },
   },
   {
     name: 'if-match-ignored',
@@ -323,7 +332,7 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
     file: 'server/shardmaster/state.ts',
     find: "if (found.type === 'repeated') return this.repeat(decodeOutcome(found.reply), command, place)",
     replace: '',
-    by: { file: 'test/shardmaster/session.test.ts', test: 'a repeated change' },
+    by: { file: 'test/server/shardmaster/session.test.ts', test: 'a repeated change' },
   },
   {
     name: 'late-answer-of-another-config',
@@ -339,7 +348,7 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/sessions/session-expiry.ts',
     find: 'this.open = Math.max(0, this.open - 1)',
     replace: 'this.open -= 1',
-    by: { file: 'test/shardkv/found.test.ts', test: "another leader's commands of expiry" },
+    by: { file: 'test/server/shardkv/found.test.ts', test: "another leader's commands of expiry" },
   },
   {
     name: 'sampled-key-put-blindly',
@@ -379,7 +388,7 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/wire/command.ts',
     find: 'kind === 2 ? SAMPLE_BEFORE : 1',
     replace: '1',
-    by: { file: 'test/shardkv/handoff/destination.test.ts', test: 'older logs say only' },
+    by: { file: 'test/server/shardkv/handoff/destination.test.ts', test: 'older logs say only' },
   },
   {
     name: 'estimate-handed-over-as-exact',
@@ -395,6 +404,6 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
     file: 'server/base/rules.ts',
     find: 'sweepKeys: 1_000',
     replace: 'sweepKeys: 500',
-    by: { file: 'test/base/rules.test.ts', test: 'a released row is never changed' },
+    by: { file: 'test/server/base/rules.test.ts', test: 'a released row is never changed' },
   },
 ]

@@ -2,8 +2,8 @@
 
 import type { Mutant } from './mutant.ts'
 
-const HOST = 'test/node/host.test.ts'
-const DAMAGE = 'test/storage/log/damage.test.ts'
+const HOST = 'test/server/node/host.test.ts'
+const DAMAGE = 'test/server/storage/log/damage.test.ts'
 const PITFALLS = 'test/pitfalls/clients.test.ts'
 
 export const SHELL_MUTANTS: readonly Mutant[] = [
@@ -13,7 +13,7 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
     file: 'server/network/post/receiver.ts',
     find: 'newest = exchange',
     replace: 'newest ??= exchange',
-    by: { file: 'test/network/post/exchange.test.ts', test: 'newest POST' },
+    by: { file: 'test/server/network/post/exchange.test.ts', test: 'newest POST' },
   },
   {
     name: 'copy-let-in',
@@ -21,7 +21,7 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
     file: 'server/network/starts.ts',
     find: 'if (heardAt - known.heardAt < PEER_TWIN_MS) return null',
     replace: '',
-    by: { file: 'test/network/starts.test.ts', test: 'starts later is turned away' },
+    by: { file: 'test/server/network/starts.test.ts', test: 'starts later is turned away' },
   },
   {
     name: 'former-process-listened-to',
@@ -29,7 +29,7 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
     file: 'server/network/starts.ts',
     find: 'if (known !== undefined) known.isOusted = true',
     replace: '',
-    by: { file: 'test/network/starts.test.ts', test: 'heard last keeps its place' },
+    by: { file: 'test/server/network/starts.test.ts', test: 'heard last keeps its place' },
   },
   {
     name: 'restart-taken-for-a-copy',
@@ -37,7 +37,7 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
     file: 'server/network/starts.ts',
     find: 'if (link !== null) presence.links.delete(link)',
     replace: '',
-    by: { file: 'test/network/starts.test.ts', test: 'is no copy' },
+    by: { file: 'test/server/network/starts.test.ts', test: 'is no copy' },
   },
   {
     name: 'misplaced-first-record-taken',
@@ -53,7 +53,7 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/peer.ts',
     find: ' || behind > APPLY_BEHIND_SLOTS',
     replace: '',
-    by: { file: 'test/replica/replica.test.ts', test: 'unless it is too far behind' },
+    by: { file: 'test/server/replica/replica.test.ts', test: 'unless it is too far behind' },
   },
   {
     name: 'awaited-record-written-last',
@@ -61,7 +61,7 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
     file: 'server/node/host.ts',
     find: 'if (output.isAwaited) this.writeLog(true)',
     replace: '',
-    by: { file: 'test/node/host-order.test.ts', test: 'first when others wait for it' },
+    by: { file: 'test/server/node/host-order.test.ts', test: 'first when others wait for it' },
   },
   {
     name: 'waiter-id-used-twice',
@@ -69,7 +69,7 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
     file: 'server/node/waiters.ts',
     find: ' || this.ids[place] !== id',
     replace: '',
-    by: { file: 'test/node/waiters.test.ts', test: 'given back once' },
+    by: { file: 'test/server/node/waiters.test.ts', test: 'given back once' },
   },
   {
     name: 'batch-loses-a-command',
@@ -93,7 +93,7 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
     file: 'server/replica/replica.ts',
     find: "reply: { type: 'unknown' }",
     replace: "reply: { type: 'notLeader', leader: null }",
-    by: { file: 'test/paxos/election.test.ts', test: 'without a quorum of answers' },
+    by: { file: 'test/server/paxos/election.test.ts', test: 'without a quorum of answers' },
   },
   {
     name: 'lost-read-never-answered',
@@ -110,7 +110,7 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
     find: 'this.append(output.records)\n    for (const { to, message } of output.sends) transport.send(to, message)',
     replace:
       'for (const { to, message } of output.sends) transport.send(to, message)\n    this.append(output.records)',
-    by: { file: 'test/node/host-order.test.ts', test: 'in the order promised' },
+    by: { file: 'test/server/node/host-order.test.ts', test: 'in the order promised' },
   },
   {
     name: 'announced-too-much',
@@ -142,7 +142,10 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/peer.ts',
     find: 'if (claims.length > 0 || isPromising(state)) return true',
     replace: '',
-    by: { file: 'test/paxos/own-disk.test.ts', test: 'a follower owes its leader an answer' },
+    by: {
+      file: 'test/server/paxos/own-disk.test.ts',
+      test: 'a follower owes its leader an answer',
+    },
   },
   {
     name: 'own-vote-never-decisive',
@@ -150,7 +153,10 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/proposer.ts',
     find: 'if (votes + 1 >= quorum) return true',
     replace: '',
-    by: { file: 'test/paxos/own-disk.test.ts', test: 'as soon as its own vote would decide' },
+    by: {
+      file: 'test/server/paxos/own-disk.test.ts',
+      test: 'as soon as its own vote would decide',
+    },
   },
   {
     name: 'other-frames-taken',
@@ -158,7 +164,10 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
     file: 'server/network/transport.ts',
     find: 'if (!speaksFrames(headers)) return refuse(OTHER_FRAMES)',
     replace: '',
-    by: { file: 'test/network/transport.test.ts', test: 'speaks other frames is turned away' },
+    by: {
+      file: 'test/server/network/transport.test.ts',
+      test: 'speaks other frames is turned away',
+    },
   },
   {
     name: 'compact-frame-with-a-tail',
@@ -166,7 +175,7 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
     file: 'server/network/frame.ts',
     find: 'if (onSkipped === null) reader.end()',
     replace: 'if (onSkipped === null) reader.rest()',
-    by: { file: 'test/network/frame.test.ts', test: 'anything but its fields is refused' },
+    by: { file: 'test/server/network/frame.test.ts', test: 'anything but its fields is refused' },
   },
   {
     name: 'held-back-into-the-next-state',
@@ -174,7 +183,7 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
     file: 'server/storage/durable-store.ts',
     find: 'this.owner.onReplaced()',
     replace: '',
-    by: { file: 'test/storage/store.test.ts', test: 'does not get into the next one' },
+    by: { file: 'test/server/storage/store.test.ts', test: 'does not get into the next one' },
   },
   {
     name: 'half-a-slot-made-durable',
@@ -182,7 +191,7 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
     file: 'server/replica/replica.ts',
     find: "assert(!this.isApplying, 'a state is kept only with all of its last slot')",
     replace: '',
-    by: { file: 'test/replica/replica.test.ts', test: 'fails half way' },
+    by: { file: 'test/server/replica/replica.test.ts', test: 'fails half way' },
   },
   {
     name: 'snapshot-sees-later-changes',
@@ -190,7 +199,7 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
     file: 'server/storage/memory.ts',
     find: 'return { state: this.clone(), release',
     replace: 'return { state: this, release',
-    by: { file: 'test/storage/store.test.ts', test: 'does not see later transactions' },
+    by: { file: 'test/server/storage/store.test.ts', test: 'does not see later transactions' },
   },
   {
     name: 'emptied-folder-keeps-its-name',
@@ -198,7 +207,7 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
     file: 'server/node/identity.ts',
     find: "randomBytes(8).toString('hex')",
     replace: 'randomBytes(8).fill(1).toString("hex")',
-    by: { file: 'test/node/identity.test.ts', test: 'another incarnation' },
+    by: { file: 'test/server/node/identity.test.ts', test: 'another incarnation' },
   },
   {
     name: 'reads-without-a-bound',
@@ -214,7 +223,7 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
     file: 'server/network/identity.ts',
     find: 'if (target === null || addressKey(target) === addressKey(sender.from)) return sender',
     replace: 'if (target === null || addressKey(target) !== 0) return sender',
-    by: { file: 'test/network/transport.test.ts', test: 'a listener that is no replica' },
+    by: { file: 'test/server/network/transport.test.ts', test: 'a listener that is no replica' },
   },
   {
     name: 'own-records-as-if-awaited',
@@ -222,7 +231,7 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
     file: 'server/node/host.ts',
     find: 'this.writeLog(false)',
     replace: 'this.writeLog(true)',
-    by: { file: 'test/node/host-order.test.ts', test: 'last when nobody does' },
+    by: { file: 'test/server/node/host-order.test.ts', test: 'last when nobody does' },
   },
   {
     name: 'slow-disk-written-in-place',
@@ -231,7 +240,7 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
     find: ' && isLarge && this.pace.isBlocking',
     replace: ' && isLarge',
     by: {
-      file: 'test/storage/log/log-writer.test.ts',
+      file: 'test/server/storage/log/log-writer.test.ts',
       test: 'in the background, the next write starts',
     },
   },

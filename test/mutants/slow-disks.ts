@@ -5,7 +5,7 @@ import type { Mutant } from './mutant.ts'
 const ELECTION = 'server/paxos/election.ts'
 const DUTIES = 'server/paxos/leader-duties.ts'
 
-const slow = (test: string) => ({ file: 'test/paxos/slow-disks.test.ts', test })
+const slow = (test: string) => ({ file: 'test/server/paxos/slow-disks.test.ts', test })
 
 export const SLOW_DISK_MUTANTS: readonly Mutant[] = [
   {

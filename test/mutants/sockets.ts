@@ -3,9 +3,9 @@
 import type { Mutant } from './mutant.ts'
 
 const WRITE = 'server/sockets/direct.ts'
-const WRITING = 'test/sockets/direct-write.test.ts'
+const WRITING = 'test/server/sockets/direct-write.test.ts'
 const READ = 'server/sockets/direct.ts'
-const READING = 'test/sockets/shared-read.test.ts'
+const READING = 'test/server/sockets/shared-read.test.ts'
 
 export const SOCKET_MUTANTS: readonly Mutant[] = [
   {
@@ -62,7 +62,7 @@ export const SOCKET_MUTANTS: readonly Mutant[] = [
     file: 'server/sockets/trial.ts',
     find: "if (!isWanted) return { type: 'off' }",
     replace: '',
-    by: { file: 'test/sockets/trial.test.ts', test: 'a switch turns all of it off' },
+    by: { file: 'test/server/sockets/trial.test.ts', test: 'a switch turns all of it off' },
   },
   {
     name: 'insides-used-without-a-trial',

@@ -3,7 +3,7 @@
 
 import type { Mutant } from './mutant.ts'
 
-const SPREAD = 'test/paxos/thrifty.test.ts'
+const SPREAD = 'test/server/paxos/thrifty.test.ts'
 
 export const SPREAD_MUTANTS: readonly Mutant[] = [
   {

@@ -2,9 +2,12 @@
 
 import type { Mutant } from './mutant.ts'
 
-const image = { file: 'test/storage/lmdb/image.test.ts', test: 'nothing of what is written over' }
-const lent = (test: string) => ({ file: 'test/paxos/lent.test.ts', test })
-const copier = (test: string) => ({ file: 'test/runtime/store-copy/copier.test.ts', test })
+const image = {
+  file: 'test/server/storage/lmdb/image.test.ts',
+  test: 'nothing of what is written over',
+}
+const lent = (test: string) => ({ file: 'test/server/paxos/lent.test.ts', test })
+const copier = (test: string) => ({ file: 'test/server/runtime/store-copy/copier.test.ts', test })
 const STORE = 'server/storage/lmdb/lmdb-store.ts'
 const SNAPSHOT = 'server/paxos/snapshot.ts'
 const LENDER = 'server/runtime/store-copy/donor.ts'
@@ -78,7 +81,7 @@ const PLANTED: readonly Omit<Mutant, 'row'>[] = [
     file: 'server/node/host.ts',
     find: 'await nextTurn()',
     replace: '',
-    by: { file: 'test/node/host-order.test.ts', test: 'knows of a loan' },
+    by: { file: 'test/server/node/host-order.test.ts', test: 'knows of a loan' },
   },
   {
     name: 'copy-over-a-log',

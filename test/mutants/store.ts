@@ -2,9 +2,9 @@
 
 import type { Mutant } from './mutant.ts'
 
-const APPEND = 'test/storage/lmdb/append.test.ts'
-const FULL = 'test/storage/lmdb/full-disk.test.ts'
-const RUNS = 'test/storage/lmdb/runs.test.ts'
+const APPEND = 'test/server/storage/lmdb/append.test.ts'
+const FULL = 'test/server/storage/lmdb/full-disk.test.ts'
+const RUNS = 'test/server/storage/lmdb/runs.test.ts'
 
 export const STORE_MUTANTS: readonly Mutant[] = [
   {
@@ -70,7 +70,7 @@ export const STORE_MUTANTS: readonly Mutant[] = [
     find: 'const hasMore = !active.isEmpty || this.isSwitchPending',
     replace: 'const hasMore = active.bytes < 0 || this.isSwitchPending',
     by: {
-      file: 'test/storage/replacement.test.ts',
+      file: 'test/server/storage/replacement.test.ts',
       test: 'after closing and opening (on disk)',
     },
   },
@@ -80,7 +80,7 @@ export const STORE_MUTANTS: readonly Mutant[] = [
     file: 'server/storage/lmdb/layer.ts',
     find: 'this.bytes += source.length',
     replace: '',
-    by: { file: 'test/storage/lmdb/lmdb-store.test.ts', test: 'what values lie in counts' },
+    by: { file: 'test/server/storage/lmdb/lmdb-store.test.ts', test: 'what values lie in counts' },
   },
   {
     name: 'taken-back-change-leaves-its-order',
@@ -88,7 +88,7 @@ export const STORE_MUTANTS: readonly Mutant[] = [
     file: 'server/storage/lmdb/layer.ts',
     find: 'this.changes.delete(key)\n    this.forgetOrder()',
     replace: 'this.changes.delete(key)',
-    by: { file: 'test/storage/lmdb/layer.test.ts', test: 'an order does not outlast' },
+    by: { file: 'test/server/storage/lmdb/layer.test.ts', test: 'an order does not outlast' },
   },
   {
     name: 'order-keeps-the-older-value',
@@ -96,7 +96,7 @@ export const STORE_MUTANTS: readonly Mutant[] = [
     file: 'server/storage/lmdb/layer.ts',
     find: '=== entry[0] ? place + 1 : place',
     replace: '=== entry[0] ? place : place',
-    by: { file: 'test/storage/lmdb/layer.test.ts', test: 'an order follows' },
+    by: { file: 'test/server/storage/lmdb/layer.test.ts', test: 'an order follows' },
   },
   {
     name: 'mark-of-a-later-search',
@@ -104,7 +104,7 @@ export const STORE_MUTANTS: readonly Mutant[] = [
     file: 'server/storage/lmdb/run-scan.ts',
     find: 'mark.from <= from && ',
     replace: '',
-    by: { file: 'test/storage/lmdb/run-scan.test.ts', test: 'marks change nothing' },
+    by: { file: 'test/server/storage/lmdb/run-scan.test.ts', test: 'marks change nothing' },
   },
   {
     name: 'each-page-searches-all-runs',
@@ -120,7 +120,7 @@ export const STORE_MUTANTS: readonly Mutant[] = [
     file: 'server/storage/lmdb/piece.ts',
     find: 'found.sort((one, other) => (one.key < other.key ? -1 : 1))',
     replace: '',
-    by: { file: 'test/storage/lmdb/order.test.ts', test: 'of many keys that begin alike' },
+    by: { file: 'test/server/storage/lmdb/order.test.ts', test: 'of many keys that begin alike' },
   },
   {
     name: 'round-without-what-is-held-back',
@@ -128,7 +128,7 @@ export const STORE_MUTANTS: readonly Mutant[] = [
     file: 'server/storage/lmdb/lmdb-store.ts',
     find: 'this.complete()\n    this.writing',
     replace: 'this.writing',
-    by: { file: 'test/storage/lmdb/lmdb-store.test.ts', test: 'what the owner holds back' },
+    by: { file: 'test/server/storage/lmdb/lmdb-store.test.ts', test: 'what the owner holds back' },
   },
   {
     name: 'deleted-key-comes-back-from-disk',
@@ -136,7 +136,7 @@ export const STORE_MUTANTS: readonly Mutant[] = [
     file: 'server/storage/lmdb/layers.ts',
     find: 'if (newest !== undefined) return newest ?? undefined',
     replace: 'if (newest) return newest',
-    by: { file: 'test/storage/store.test.ts', test: 'a deleted key is gone' },
+    by: { file: 'test/server/storage/store.test.ts', test: 'a deleted key is gone' },
   },
   {
     name: 'replaced-store-not-emptied',
@@ -144,7 +144,7 @@ export const STORE_MUTANTS: readonly Mutant[] = [
     file: 'server/storage/lmdb/lmdb-store.ts',
     find: 'this.writing.filter(({ base }) => base === null)',
     replace: 'this.writing.filter(() => false)',
-    by: { file: 'test/storage/replacement.test.ts', test: 'leaves nothing behind' },
+    by: { file: 'test/server/storage/replacement.test.ts', test: 'leaves nothing behind' },
   },
   {
     name: 'rounds-of-any-number-of-keys',
@@ -152,7 +152,7 @@ export const STORE_MUTANTS: readonly Mutant[] = [
     file: 'server/storage/lmdb/lmdb-store.ts',
     find: ' || size >= roundKeys',
     replace: '',
-    by: { file: 'test/storage/lmdb/lmdb-store.test.ts', test: 'many small changes' },
+    by: { file: 'test/server/storage/lmdb/lmdb-store.test.ts', test: 'many small changes' },
   },
   {
     name: 'same-hash-same-key',
@@ -168,7 +168,10 @@ export const STORE_MUTANTS: readonly Mutant[] = [
     file: 'server/storage/lmdb/run-scan.ts',
     find: '(other?.age ?? 0) > age)',
     replace: '(other?.age ?? 0) < age)',
-    by: { file: 'test/storage/lmdb/run-scan.test.ts', test: 'of each key the newest change' },
+    by: {
+      file: 'test/server/storage/lmdb/run-scan.test.ts',
+      test: 'of each key the newest change',
+    },
   },
   {
     name: 'oldest-run-counts',
@@ -208,7 +211,7 @@ export const STORE_MUTANTS: readonly Mutant[] = [
     file: 'server/storage/lmdb/run-index.ts',
     find: 'if (fence <= key) {',
     replace: "if (fence <= key + '~') {",
-    by: { file: 'test/storage/lmdb/run-scan.test.ts', test: 'a range misses no key' },
+    by: { file: 'test/server/storage/lmdb/run-scan.test.ts', test: 'a range misses no key' },
   },
   {
     name: 'blocks-deleted-while-looked-into',
@@ -224,7 +227,7 @@ export const STORE_MUTANTS: readonly Mutant[] = [
     file: 'server/storage/lmdb/merge.ts',
     find: 'this.keysInGaps += keysInGapsOf(changes)',
     replace: '',
-    by: { file: 'test/storage/lmdb/runs.test.ts', test: 'delete many keys in a row' },
+    by: { file: 'test/server/storage/lmdb/runs.test.ts', test: 'delete many keys in a row' },
   },
   {
     name: 'stretch-written-below-its-runs',
@@ -232,7 +235,7 @@ export const STORE_MUTANTS: readonly Mutant[] = [
     file: 'server/storage/lmdb/stretches.ts',
     find: 'if (!inRuns.has(key)) ',
     replace: '',
-    by: { file: 'test/storage/lmdb/stretches.test.ts', test: 'does not count before it' },
+    by: { file: 'test/server/storage/lmdb/stretches.test.ts', test: 'does not count before it' },
   },
   {
     name: 'last-key-of-a-stretch-not-looked-for',
@@ -240,7 +243,7 @@ export const STORE_MUTANTS: readonly Mutant[] = [
     file: 'server/storage/lmdb/stretches.ts',
     find: '}\\0`',
     replace: '}`',
-    by: { file: 'test/storage/lmdb/stretches.test.ts', test: 'does not count before it' },
+    by: { file: 'test/server/storage/lmdb/stretches.test.ts', test: 'does not count before it' },
   },
   {
     name: 'runs-of-a-stretch-half-read',
@@ -248,7 +251,7 @@ export const STORE_MUTANTS: readonly Mutant[] = [
     file: 'server/storage/lmdb/stretches.ts',
     find: 'keys.length) return null',
     replace: 'keys.length) break',
-    by: { file: 'test/storage/lmdb/stretches.test.ts', test: 'more keys of runs' },
+    by: { file: 'test/server/storage/lmdb/stretches.test.ts', test: 'more keys of runs' },
   },
   {
     name: 'deletions-never-a-stretch',
@@ -256,7 +259,7 @@ export const STORE_MUTANTS: readonly Mutant[] = [
     file: 'server/storage/lmdb/stretches.ts',
     find: 'areDeleted ? WINDOW : 0',
     replace: '0',
-    by: { file: 'test/storage/lmdb/stretches.test.ts', test: 'passes by the runs' },
+    by: { file: 'test/server/storage/lmdb/stretches.test.ts', test: 'passes by the runs' },
   },
   {
     name: 'range-begins-behind-the-block-before-its-head',
@@ -264,7 +267,7 @@ export const STORE_MUTANTS: readonly Mutant[] = [
     file: 'server/storage/lmdb/heads.ts',
     find: 'countBelow(heads, head) - 1',
     replace: 'countBelow(heads, head)',
-    by: { file: 'test/storage/lmdb/run-scan.test.ts', test: 'a range misses no key' },
+    by: { file: 'test/server/storage/lmdb/run-scan.test.ts', test: 'a range misses no key' },
   },
   {
     name: 'equal-heads-are-taken-for-later-keys',
@@ -272,7 +275,7 @@ export const STORE_MUTANTS: readonly Mutant[] = [
     file: 'server/storage/lmdb/heads.ts',
     find: 'countBelow(heads, head + 1)',
     replace: 'countBelow(heads, head)',
-    by: { file: 'test/storage/lmdb/run-scan.test.ts', test: 'a range misses no key' },
+    by: { file: 'test/server/storage/lmdb/run-scan.test.ts', test: 'a range misses no key' },
   },
   {
     name: 'each-shard-is-searched-in-each-run',
@@ -280,7 +283,7 @@ export const STORE_MUTANTS: readonly Mutant[] = [
     file: 'server/storage/lmdb/run-index.ts',
     find: 'blocksAround(run, heads, key)',
     replace: 'run',
-    by: { file: 'test/storage/lmdb/run-scan.test.ts', test: 'one or two blocks' },
+    by: { file: 'test/server/storage/lmdb/run-scan.test.ts', test: 'one or two blocks' },
   },
   {
     name: 'mark-covers-the-key-it-passed',
@@ -288,6 +291,6 @@ export const STORE_MUTANTS: readonly Mutant[] = [
     file: 'server/storage/lmdb/run-scan.ts',
     find: '}\\0`)',
     replace: '}`)',
-    by: { file: 'test/storage/lmdb/run-scan.test.ts', test: 'anywhere in or near' },
+    by: { file: 'test/server/storage/lmdb/run-scan.test.ts', test: 'anywhere in or near' },
   },
 ]

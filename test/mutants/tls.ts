@@ -3,7 +3,10 @@
 import type { Mutant } from './mutant.ts'
 
 const LISTENER = 'server/http/tls-listener.ts'
-const by = (test: string) => ({ row: 'http', by: { file: 'test/tls/listener.test.ts', test } })
+const by = (test: string) => ({
+  row: 'http',
+  by: { file: 'test/server/tls/listener.test.ts', test },
+})
 
 export const TLS_MUTANTS: readonly Mutant[] = [
   {

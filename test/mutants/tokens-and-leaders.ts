@@ -2,7 +2,7 @@
 
 import type { Mutant } from './mutant.ts'
 
-const TOKENS = 'test/shardmaster/tokens.test.ts'
+const TOKENS = 'test/server/shardmaster/tokens.test.ts'
 
 export const TOKEN_AND_LEADER_MUTANTS: readonly Mutant[] = [
   {
@@ -35,6 +35,6 @@ export const TOKEN_AND_LEADER_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/hand-over.ts',
     find: 'to === self.replica ? 0 : delay',
     replace: 'delay',
-    by: { file: 'test/paxos/election.test.ts', test: 'names its successor' },
+    by: { file: 'test/server/paxos/election.test.ts', test: 'names its successor' },
   },
 ]

@@ -2,12 +2,12 @@
 
 import type { Mutant } from './mutant.ts'
 
-const TOLD = 'test/paxos/events.test.ts'
-const EXPORT = 'test/telemetry/export.test.ts'
-const INSTANCES = 'test/telemetry/instances.test.ts'
+const TOLD = 'test/server/paxos/events.test.ts'
+const EXPORT = 'test/server/telemetry/export.test.ts'
+const INSTANCES = 'test/server/telemetry/instances.test.ts'
 const REQUESTS = 'server/telemetry/traces/request-spans.ts'
-const DRAWING = 'test/telemetry/requests.test.ts'
-const HANDOFFS = 'test/telemetry/handoffs.test.ts'
+const DRAWING = 'test/server/telemetry/requests.test.ts'
+const HANDOFFS = 'test/server/telemetry/handoffs.test.ts'
 
 export const TRACE_MUTANTS: readonly Mutant[] = [
   {
@@ -24,7 +24,7 @@ export const TRACE_MUTANTS: readonly Mutant[] = [
     file: 'server/telemetry/traces/tracing.ts',
     find: 'dropped = missed',
     replace: 'dropped = 0',
-    by: { file: 'test/telemetry/pause.test.ts', test: 'what a pause leaves out' },
+    by: { file: 'test/server/telemetry/pause.test.ts', test: 'what a pause leaves out' },
   },
   {
     name: 'busy-node-draws-one-in-a-hundred',
@@ -48,7 +48,7 @@ export const TRACE_MUTANTS: readonly Mutant[] = [
     file: 'server/telemetry/traces/held-spans.ts',
     find: '    if (this.held.length >= HELD_MAX) this.held.shift()',
     replace: '    if (this.held.length >= HELD_MAX) return',
-    by: { file: 'test/telemetry/held-spans.test.ts', test: 'the newest are kept' },
+    by: { file: 'test/server/telemetry/held-spans.test.ts', test: 'the newest are kept' },
   },
   {
     name: 'late-answer-untold',
@@ -121,7 +121,7 @@ export const TRACE_MUTANTS: readonly Mutant[] = [
     find: 'keep(this.holding, partOf(event), this.moment(EVENT.held, event))',
     replace: 'keep(this.holding, partOf(event), this.moment(EVENT.finished, event))',
     by: {
-      file: 'test/telemetry/atomic-changes.test.ts',
+      file: 'test/server/telemetry/atomic-changes.test.ts',
       test: 'each shard that holds keys tells of it',
     },
   },
@@ -131,7 +131,7 @@ export const TRACE_MUTANTS: readonly Mutant[] = [
     file: 'server/telemetry/traces/request-spans.ts',
     find: 'if (atomic !== undefined) return [atomicIds(context.cluster, atomic)]',
     replace: 'if (atomic !== undefined) return []',
-    by: { file: 'test/telemetry/requests.test.ts', test: 'what it decided is linked' },
+    by: { file: 'test/server/telemetry/requests.test.ts', test: 'what it decided is linked' },
   },
   {
     name: 'old-news-told-as-new',

@@ -2,9 +2,9 @@
 
 import type { Mutant } from './mutant.ts'
 
-const FEED = 'test/http/watch/cluster-feed.test.ts'
-const EVENTS = 'test/http/watch/key-events.test.ts'
-const LISTING = 'test/http/watch/listing.test.ts'
+const FEED = 'test/server/http/watch/cluster-feed.test.ts'
+const EVENTS = 'test/server/http/watch/key-events.test.ts'
+const LISTING = 'test/server/http/watch/listing.test.ts'
 
 export const WATCH_MUTANTS: readonly Mutant[] = [
   {
@@ -101,7 +101,7 @@ export const WATCH_MUTANTS: readonly Mutant[] = [
     file: 'server/client/failover.ts',
     find: 'hasPings ? PING_SILENCE_MS : SILENCE_MS',
     replace: 'SILENCE_MS',
-    by: { file: 'test/client/watch-failover.test.ts', test: 'leaves a frozen group' },
+    by: { file: 'test/server/client/watch-failover.test.ts', test: 'leaves a frozen group' },
   },
   {
     name: 'watch-forgets-an-earlier-stay',
@@ -109,6 +109,6 @@ export const WATCH_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/watch/recent.ts',
     find: '[...earlier, ',
     replace: '[',
-    by: { file: 'test/shardkv/recent.test.ts', test: 'its earlier stay' },
+    by: { file: 'test/server/shardkv/recent.test.ts', test: 'its earlier stay' },
   },
 ]

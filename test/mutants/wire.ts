@@ -2,7 +2,7 @@
 
 import type { Mutant } from './mutant.ts'
 
-const WIRE = 'test/network/wire.test.ts'
+const WIRE = 'test/server/network/wire.test.ts'
 
 export const WIRE_MUTANTS: readonly Mutant[] = [
   {

@@ -21,7 +21,7 @@ import { dirname, join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { freeBase, until } from '../support/cluster.ts'
+import { freeBase, until } from '../support/cluster/cluster.ts'
 import { prepare } from '../support/prepare.ts'
 
 const test = suite('package')

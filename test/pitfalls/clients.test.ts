@@ -10,9 +10,9 @@ import {
 } from '../../server/base/limits.ts'
 import { Numbering } from '../../server/client/numbering.ts'
 import { hashToken } from '../../server/http/gate/auth.ts'
-import { DirectedGroup } from '../support/directed-group.ts'
-import { DirectedShards, type Session } from '../support/directed-shards.ts'
-import { KvNode, TOKENS } from '../support/kv-node.ts'
+import { DirectedGroup } from '../support/core/directed-group.ts'
+import { DirectedShards, type Session } from '../support/core/directed-shards.ts'
+import { KvNode, TOKENS } from '../support/http/kv-node.ts'
 
 const test = suite('pitfalls of clients')
 

@@ -8,7 +8,7 @@ import * as assert from 'uvu/assert'
 import { fnv1aBytes } from '../../server/base/bytes.ts'
 import { RULES } from '../../server/base/rules.ts'
 import { recordCancelled } from '../../server/shardmaster/change.ts'
-import { DirectedShards, KEYS, type Passing } from '../support/directed-shards.ts'
+import { DirectedShards, KEYS, type Passing } from '../support/core/directed-shards.ts'
 import { Random } from '../support/random.ts'
 
 const test = suite('handoffs by chance')

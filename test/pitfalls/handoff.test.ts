@@ -5,7 +5,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { CONFIG_POLL_TIMEOUT_MS, HANDOFF_CHUNK_BYTES } from '../../server/base/limits.ts'
 import type { Command } from '../../server/shardkv/wire/command.ts'
-import { DirectedShards, KEYS, ofKind, type Passing } from '../support/directed-shards.ts'
+import { DirectedShards, KEYS, ofKind, type Passing } from '../support/core/directed-shards.ts'
 
 const test = suite('pitfalls of handoffs')
 

@@ -3,9 +3,9 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ELECTION_TIMEOUT_MAX_MS } from '../../server/base/limits.ts'
-import { overSeeds, Scenario } from '../course/scenario.ts'
+import { overSeeds, Scenario } from '../cluster/course/scenario.ts'
 import { CALM } from '../simulation/network.ts'
-import { DirectedGroup, elect, type OnWire, passLosing } from '../support/directed-group.ts'
+import { DirectedGroup, elect, type OnWire, passLosing } from '../support/core/directed-group.ts'
 
 const test = suite('pitfalls of networks')
 

@@ -1,11 +1,11 @@
-// Ways to lose agreement or progress, beside those in test/paxos/.
+// Ways to lose agreement or progress, beside those in test/server/paxos/.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Message } from '../../server/base/contract.ts'
 import { ELECTION_TIMEOUT_MAX_MS } from '../../server/base/limits.ts'
 import { type Ballot, compareBallots } from '../../server/paxos/ballot.ts'
-import { DirectedGroup, elect, ofType } from '../support/directed-group.ts'
+import { DirectedGroup, elect, ofType } from '../support/core/directed-group.ts'
 import * as fc from '../support/property.ts'
 
 const test = suite('pitfalls of Paxos')

@@ -212,7 +212,7 @@ export const CLUSTER_ROWS: readonly Row[] = [
     pitfall: 'a flood after healing',
     shown: [
       transport('what waits for a peer that does not read'),
-      { file: 'test/network/queue.test.ts', test: 'a queue drops' },
+      { file: 'test/server/network/queue.test.ts', test: 'a queue drops' },
     ],
   },
   {

@@ -8,11 +8,11 @@ import type { MachineContext } from '../../server/base/machine.ts'
 import { readApplied } from '../../server/replica/store-meta.ts'
 import { createShardkvMachine } from '../../server/shardkv/machine.ts'
 import type { ShardkvReply } from '../../server/shardkv/wire/reply.ts'
-import { DirectedGroup, elect, type OnWire, ofType } from '../support/directed-group.ts'
-import { DirectedShards } from '../support/directed-shards.ts'
-import { fixedRules } from '../support/fixed-rules.ts'
-import { systemError, WalDisk } from '../support/wal-disk.ts'
-import { own, runWal, until } from '../support/wal-run.ts'
+import { DirectedGroup, elect, type OnWire, ofType } from '../support/core/directed-group.ts'
+import { DirectedShards } from '../support/core/directed-shards.ts'
+import { fixedRules } from '../support/core/fixed-rules.ts'
+import { systemError, WalDisk } from '../support/storage/wal-disk.ts'
+import { own, runWal, until } from '../support/storage/wal-run.ts'
 
 const test = suite('pitfalls of logs and snapshots')
 

@@ -4,8 +4,8 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { CLOCK_DRIFT_MAX, LEASE_MS } from '../../server/base/limits.ts'
 import type { Settings } from '../../server/paxos/settings.ts'
-import { DirectedGroup, ofType } from '../support/directed-group.ts'
-import { DirectedShards } from '../support/directed-shards.ts'
+import { DirectedGroup, ofType } from '../support/core/directed-group.ts'
+import { DirectedShards } from '../support/core/directed-shards.ts'
 
 const test = suite('pitfalls of reads and time')
 

@@ -7,10 +7,10 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { classOf } from '../../ops/archive/retention.ts'
 import { SPAN } from '../../server/telemetry/otlp/span-model.ts'
-import { unpack } from '../support/packed.ts'
-import { importRelease, RELEASES, type Release, releaseFile } from '../support/releases.ts'
-import { storedSpan } from '../support/stored-spans.ts'
-import { ANY_TIME, DAY_MS, TestShelf } from '../support/test-shelf.ts'
+import { unpack } from '../support/releases/packed.ts'
+import { importRelease, RELEASES, type Release, releaseFile } from '../support/releases/releases.ts'
+import { storedSpan } from '../support/traces/stored-spans.ts'
+import { ANY_TIME, DAY_MS, TestShelf } from '../support/traces/test-shelf.ts'
 
 const test = suite('archives of earlier releases')
 let rig: TestShelf

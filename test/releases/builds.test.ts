@@ -5,7 +5,7 @@ import { statSync } from 'node:fs'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { RELEASES, releaseFile, releaseRoot } from '../support/releases.ts'
+import { RELEASES, releaseFile, releaseRoot } from '../support/releases/releases.ts'
 
 const test = suite('builds of earlier releases')
 const BYTES_MAX = 600_000

@@ -8,13 +8,18 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { RULES } from '../../server/base/rules.ts'
 import * as library from '../../server/client/clerk.ts'
-import { featuresProgram } from '../compatibility/features-program.ts'
-import { TOKEN, until } from '../support/cluster.ts'
-import { reachVersion } from '../support/cluster-version.ts'
-import { KeptCluster } from '../support/kept-cluster.ts'
-import { addToSums, type Facts, factsOf } from '../support/kept-facts.ts'
-import { unpack } from '../support/packed.ts'
-import { CLUSTER_VERSION, RELEASES, releaseFile, releaseRoot } from '../support/releases.ts'
+import { TOKEN, until } from '../support/cluster/cluster.ts'
+import { reachVersion } from '../support/cluster/cluster-version.ts'
+import { KeptCluster } from '../support/releases/kept-cluster.ts'
+import { addToSums, type Facts, factsOf } from '../support/releases/kept-facts.ts'
+import { unpack } from '../support/releases/packed.ts'
+import {
+  CLUSTER_VERSION,
+  RELEASES,
+  releaseFile,
+  releaseRoot,
+} from '../support/releases/releases.ts'
+import { featuresProgram } from './programs/features-program.ts'
 
 const test = suite('directories of earlier releases')
 const MORE = Array.from({ length: 40 }, (_, at) => `more/${at}`)

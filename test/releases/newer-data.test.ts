@@ -6,7 +6,7 @@ import * as assert from 'uvu/assert'
 import { RULES } from '../../server/base/rules.ts'
 import { encodeRecord } from '../../server/paxos/record.ts'
 import { openWal } from '../../server/storage/log/log-writer.ts'
-import { TestCluster, until } from '../support/cluster.ts'
+import { TestCluster, until } from '../support/cluster/cluster.ts'
 import { prepare } from '../support/prepare.ts'
 
 const test = suite('data of a later release')

@@ -7,10 +7,10 @@ import * as assert from 'uvu/assert'
 import { RULES } from '../../server/base/rules.ts'
 import { decodeCommand } from '../../server/shardkv/wire/command.ts'
 import { decodeCommand as decodeMasters } from '../../server/shardmaster/command.ts'
-import { releaseCore, today } from '../support/core-build.ts'
-import { DrawnCommands } from '../support/drawn-commands.ts'
 import { Random } from '../support/random.ts'
-import { TwinCluster } from '../support/twin-cluster.ts'
+import { releaseCore, today } from '../support/releases/core-build.ts'
+import { DrawnCommands } from '../support/releases/drawn-commands.ts'
+import { TwinCluster } from '../support/releases/twin-cluster.ts'
 
 const test = suite('one log, two builds')
 const SEEDS = Number(process.env.SEEDS ?? 10)

@@ -7,8 +7,8 @@ import { mkdtempSync, readdirSync, rmSync, statSync, symlinkSync } from 'node:fs
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { build } from 'esbuild'
-import { pack } from '../support/packed.ts'
-import { RELEASES, releaseFile } from '../support/releases.ts'
+import { pack } from '../support/releases/packed.ts'
+import { RELEASES, releaseFile } from '../support/releases/releases.ts'
 
 const ROOT = resolve(import.meta.dirname, '../..')
 /** Programs, threads, the client library and the bundler, below `dist/`. */

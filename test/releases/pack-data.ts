@@ -8,19 +8,19 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Clerk } from '../../server/client/clerk.ts'
 import { shardOf } from '../../server/shardmaster/config.ts'
-import { TOKEN, until } from '../support/cluster.ts'
-import { reachVersion } from '../support/cluster-version.ts'
-import { KeptCluster } from '../support/kept-cluster.ts'
-import { addToSums, factsOf, SUMS } from '../support/kept-facts.ts'
-import { pack } from '../support/packed.ts'
+import { TOKEN, until } from '../support/cluster/cluster.ts'
+import { reachVersion } from '../support/cluster/cluster-version.ts'
+import { runShardctl } from '../support/cluster/shardctl.ts'
+import { KeptCluster } from '../support/releases/kept-cluster.ts'
+import { addToSums, factsOf, SUMS } from '../support/releases/kept-facts.ts'
+import { pack } from '../support/releases/packed.ts'
 import {
   CLUSTER_VERSION,
   importRelease,
   RELEASES,
   releaseFile,
   releaseRoot,
-} from '../support/releases.ts'
-import { runShardctl } from '../support/shardctl.ts'
+} from '../support/releases/releases.ts'
 
 const MB = 1024 * 1024
 /** More than a leader's log keeps for others: who was away gets a snapshot. */

@@ -5,12 +5,12 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { RULES } from '../../server/base/rules.ts'
 import * as library from '../../server/client/clerk.ts'
-import { featuresProgram } from '../compatibility/features-program.ts'
-import { TestCluster, TOKEN } from '../support/cluster.ts'
-import { reachVersion } from '../support/cluster-version.ts'
-import { CLUSTER_VERSION, RELEASES, releaseRoot } from '../support/releases.ts'
-import { changeBuild } from '../support/rolling-upgrade.ts'
-import { runShardctl } from '../support/shardctl.ts'
+import { TestCluster, TOKEN } from '../support/cluster/cluster.ts'
+import { reachVersion } from '../support/cluster/cluster-version.ts'
+import { runShardctl } from '../support/cluster/shardctl.ts'
+import { CLUSTER_VERSION, RELEASES, releaseRoot } from '../support/releases/releases.ts'
+import { changeBuild } from '../support/releases/rolling-upgrade.ts'
+import { featuresProgram } from './programs/features-program.ts'
 
 const test = suite('upgrade group by group')
 const KEYS = Array.from({ length: 24 }, (_, at) => `key-${at}`)

@@ -4,8 +4,8 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { RULES } from '../../server/base/rules.ts'
-import { RELEASES } from '../support/releases.ts'
-import { upgradeUnderLoad } from '../support/rolling-upgrade.ts'
+import { RELEASES } from '../support/releases/releases.ts'
+import { upgradeUnderLoad } from '../support/releases/rolling-upgrade.ts'
 
 const test = suite('upgrade')
 

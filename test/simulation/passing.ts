@@ -2,7 +2,7 @@
 
 import type { Message } from '../../server/base/contract.ts'
 import type { KeyRequest, ShardkvRequest } from '../../server/shardkv/kv/operation.ts'
-import { decodeFrame, encodeFrame } from '../support/message-frames.ts'
+import { decodeFrame, encodeFrame } from '../support/network/message-frames.ts'
 
 const FRAME_LENGTH_BYTES = 4
 

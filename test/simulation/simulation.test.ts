@@ -20,7 +20,7 @@ const GROUP: RunShape = { isSingle: true, seconds: SECONDS }
 
 const test = suite('simulation')
 
-/** Seeds that once failed, each for the reason that is named. Smaller forms stand in test/paxos/. */
+/** Seeds that once failed, each for the reason that is named. Smaller forms stand in test/server/paxos/. */
 const FOUND: readonly { readonly shape: RunShape; readonly seed: number; readonly why: string }[] =
   [
     {

@@ -1,7 +1,7 @@
 // What a simulated cluster's replicas send each other: idle, for a put and for a configuration. Sizes are those of the
 // transport's frames. The idle traffic of the same time is subtracted from the other two.
 
-import { encodeFrame } from '../support/message-frames.ts'
+import { encodeFrame } from '../support/network/message-frames.ts'
 import { Scenario } from './backup/scenario.ts'
 
 export type Cost = { messages: number; bytes: number }

@@ -151,7 +151,7 @@ export function decodeBatchOps(body: Buffer): readonly BatchOp[] | Problem {
 
 /**
  * The same from the compact form, which serves who is in a hurry: to check JSON costs as much for each
- * operation as all the rest of its way. Both must agree: test/http/routes/batch-ops.test.ts.
+ * operation as all the rest of its way. Both must agree: test/server/http/routes/batch-ops.test.ts.
  */
 export function decodeCompactOps(body: Buffer): readonly BatchOp[] | Problem {
   try {

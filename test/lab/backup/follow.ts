@@ -2,8 +2,8 @@
 // newest restore point gets.
 
 import { join } from 'node:path'
-import { type TestCluster, until } from '../../support/cluster.ts'
-import { built, Child } from '../../support/rig/child.ts'
+import { built, Child } from '../../support/cluster/child.ts'
+import { type TestCluster, until } from '../../support/cluster/cluster.ts'
 
 type Cut = { readonly at: number; readonly cutMs: number }
 /** `at`: its start, ms since 1970. */

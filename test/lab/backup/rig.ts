@@ -6,8 +6,8 @@ import { once } from 'node:events'
 import { closeSync, openSync } from 'node:fs'
 import { BackupWriter } from '../../../ops/backup/file-writer.ts'
 import { cutAt, ORIGIN, put } from '../../support/backup-files.ts'
-import { TestCluster, until } from '../../support/cluster.ts'
-import { built } from '../../support/rig/child.ts'
+import { built } from '../../support/cluster/child.ts'
+import { TestCluster, until } from '../../support/cluster/cluster.ts'
 import { memoryOf } from '../load/memory.ts'
 
 /** Peaks are in MB, without mapped files; `nodeMb` is that of the largest node. */

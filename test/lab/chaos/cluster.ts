@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { freePorts } from '../../../ops/local/ports.ts'
 import { type NodeView, nodeViews } from '../../../ops/views/cluster-view.ts'
 import { Clerk, ShardmasterClient } from '../../../server/client/clerk.ts'
-import { Child } from '../../support/rig/child.ts'
+import { Child } from '../../support/cluster/child.ts'
 import {
   archiveFlags,
   type NodeAddress,
@@ -15,7 +15,7 @@ import {
   nodeName,
   nodesOf,
   writeCredentials,
-} from '../../support/rig/topology.ts'
+} from '../../support/cluster/topology.ts'
 import { commandOf } from '../launcher.ts'
 import { eventually } from './command.ts'
 import { Disk } from './disk.ts'

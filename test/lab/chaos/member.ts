@@ -2,8 +2,8 @@
 
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs'
 import { join } from 'node:path'
-import { Child } from '../../support/rig/child.ts'
-import { nodeProgram } from '../../support/rig/topology.ts'
+import { Child } from '../../support/cluster/child.ts'
+import { nodeProgram } from '../../support/cluster/topology.ts'
 import { commandOf } from '../launcher.ts'
 import type { Disk } from './disk.ts'
 

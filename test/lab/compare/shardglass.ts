@@ -10,7 +10,12 @@ import { INTERVAL_SECONDS } from '../../../ops/observe/local-prometheus.ts'
 import { nodeViews } from '../../../ops/views/cluster-view.ts'
 import { ShardmasterClient } from '../../../server/client/clerk.ts'
 import { Connections } from '../../../server/client/connections.ts'
-import { archiveFlags, nodeFlags, nodesOf, writeCredentials } from '../../support/rig/topology.ts'
+import {
+  archiveFlags,
+  nodeFlags,
+  nodesOf,
+  writeCredentials,
+} from '../../support/cluster/topology.ts'
 import { eventually } from '../chaos/command.ts'
 import { Member } from '../chaos/member.ts'
 import { commandOf } from '../launcher.ts'

@@ -1,7 +1,7 @@
 // A dashboard process, and its pages as an operator reads them after logging in.
 
-import { until } from '../../support/cluster.ts'
-import { built, Child } from '../../support/rig/child.ts'
+import { built, Child } from '../../support/cluster/child.ts'
+import { until } from '../../support/cluster/cluster.ts'
 
 const ENTITIES = { amp: '&', lt: '<', gt: '>', quot: '"', '#39': "'" }
 

@@ -2,7 +2,7 @@
 // `shardctl health`, the repair, and what a dashboard that nobody visited remembers after a crash.
 
 import type { Verdict } from '../../../ops/health/verdict.ts'
-import { causesOf } from '../../support/findings.ts'
+import { causesOf } from '../../support/observe/findings.ts'
 import { pause } from '../chaos/command.ts'
 import type { Fault, Incident } from './incidents.ts'
 import type { Site } from './site.ts'

@@ -6,8 +6,8 @@ import * as assert from 'uvu/assert'
 import { cursorPlace } from '../../../ops/archive/cursor.ts'
 import { answer } from '../../../ops/archive/question.ts'
 import { ATTR, SPAN } from '../../../server/telemetry/otlp/span-model.ts'
-import { storedSpan, storedSpans } from '../../support/stored-spans.ts'
-import { ANY_TIME, DAY_MS, TestShelf } from '../../support/test-shelf.ts'
+import { storedSpan, storedSpans } from '../../support/traces/stored-spans.ts'
+import { ANY_TIME, DAY_MS, TestShelf } from '../../support/traces/test-shelf.ts'
 
 const test = suite('queries across classes')
 let rig: TestShelf

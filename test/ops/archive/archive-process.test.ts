@@ -6,9 +6,14 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Found } from '../../../ops/archive/client.ts'
 import { changeTokens, readTokens } from '../../../server/credentials/tokens-file.ts'
-import { ArchiveProcess } from '../../support/archive-process.ts'
-import { instanceSpan, jsonBody, nodeResource, protobufBody } from '../../support/archive-spans.ts'
-import { until } from '../../support/cluster.ts'
+import { until } from '../../support/cluster/cluster.ts'
+import { ArchiveProcess } from '../../support/traces/archive-process.ts'
+import {
+  instanceSpan,
+  jsonBody,
+  nodeResource,
+  protobufBody,
+} from '../../support/traces/archive-spans.ts'
 
 const test = suite('archive process')
 let folder = ''

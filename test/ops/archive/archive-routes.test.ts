@@ -14,10 +14,15 @@ import { type HttpServer, startHttpServer } from '../../../server/http/server.ts
 import { PROCESS_FAMILIES } from '../../../server/telemetry/metrics/families-process.ts'
 import { PREFIX } from '../../../server/telemetry/metrics/metric-family.ts'
 import { metricsRoute } from '../../../server/telemetry/metrics/metrics-route.ts'
-import { handoffSpans, instanceSpan, jsonBody, protobufBody } from '../../support/archive-spans.ts'
-import { decodeStatus } from '../../support/otlp-definitions.ts'
+import { ask } from '../../support/http/web-exchange.ts'
 import { prepare } from '../../support/prepare.ts'
-import { ask } from '../../support/web-exchange.ts'
+import {
+  handoffSpans,
+  instanceSpan,
+  jsonBody,
+  protobufBody,
+} from '../../support/traces/archive-spans.ts'
+import { decodeStatus } from '../../support/traces/otlp-definitions.ts'
 
 const test = suite('archive routes')
 const MICROS = Date.UTC(2024, 10, 25, 10) * 1000

@@ -9,7 +9,7 @@ import {
   nodeResource,
   protobufBody,
   readableSpan,
-} from '../../support/archive-spans.ts'
+} from '../../support/traces/archive-spans.ts'
 
 const test = suite('lines')
 const MICROS = 1_795_571_764_613_457

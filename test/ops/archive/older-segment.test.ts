@@ -10,8 +10,8 @@ import { ProtobufDecoder } from '../../../ops/archive/otlp-protobuf.ts'
 import { SegmentReader } from '../../../ops/archive/segment-reader.ts'
 import { SegmentWriter } from '../../../ops/archive/segment-writer.ts'
 import { SPAN } from '../../../server/telemetry/otlp/span-model.ts'
-import { instanceSpan, protobufBody } from '../../support/archive-spans.ts'
 import { prepare } from '../../support/prepare.ts'
+import { instanceSpan, protobufBody } from '../../support/traces/archive-spans.ts'
 
 const test = suite('older segment')
 const START = Date.UTC(2026, 10, 25) * 1000

@@ -10,8 +10,8 @@ import { ProtobufDecoder } from '../../../ops/archive/otlp-protobuf.ts'
 import { answer, type Question } from '../../../ops/archive/question.ts'
 import { Search } from '../../../ops/archive/search.ts'
 import { SegmentWriter } from '../../../ops/archive/segment-writer.ts'
-import { instanceSpan, protobufBody } from '../../support/archive-spans.ts'
 import { prepare } from '../../support/prepare.ts'
+import { instanceSpan, protobufBody } from '../../support/traces/archive-spans.ts'
 
 const test = suite('open segments')
 const START = Date.UTC(2026, 10, 25) * 1000

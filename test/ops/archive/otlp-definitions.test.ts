@@ -4,8 +4,12 @@ import { exportAnswer } from '../../../ops/archive/otlp-answer.ts'
 import { decodeJsonSpans } from '../../../ops/archive/otlp-json.ts'
 import { ProtobufDecoder } from '../../../ops/archive/otlp-protobuf.ts'
 import { EVENTS_OF_REQUEST_MAX } from '../../../server/telemetry/otlp/otlp-span.ts'
-import { handoffSpans, instanceSpan, protobufBody } from '../../support/archive-spans.ts'
-import { decodeRequest, decodeResponse, encodeRequest } from '../../support/otlp-definitions.ts'
+import { handoffSpans, instanceSpan, protobufBody } from '../../support/traces/archive-spans.ts'
+import {
+  decodeRequest,
+  decodeResponse,
+  encodeRequest,
+} from '../../support/traces/otlp-definitions.ts'
 
 const test = suite('OTLP by its definitions')
 const MICROS = 1_795_571_764_613_457

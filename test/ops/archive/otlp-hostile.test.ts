@@ -13,7 +13,7 @@ import {
   SPANS_MAX,
   TEXT_LENGTH_MAX,
 } from '../../../server/telemetry/otlp/otlp-span.ts'
-import { event, jsonBody, protobufBody, readableSpan } from '../../support/archive-spans.ts'
+import { event, jsonBody, protobufBody, readableSpan } from '../../support/traces/archive-spans.ts'
 
 const test = suite('hostile OTLP')
 const MICROS = 1_795_571_764_613_457

@@ -8,6 +8,7 @@ import { ProtobufDecoder } from '../../../ops/archive/otlp-protobuf.ts'
 import { Block, BlockEncoder } from '../../../ops/archive/span-block.ts'
 import { BadBody } from '../../../server/telemetry/otlp/otlp-span.ts'
 import { microsOf } from '../../../server/telemetry/otlp/protobuf.ts'
+import * as fc from '../../support/property.ts'
 import {
   event,
   handoffSpans,
@@ -16,8 +17,7 @@ import {
   jsonBody,
   protobufBody,
   readableSpan,
-} from '../../support/archive-spans.ts'
-import * as fc from '../../support/property.ts'
+} from '../../support/traces/archive-spans.ts'
 
 const test = suite('OTLP')
 const MICROS = 1_795_571_764_613_457

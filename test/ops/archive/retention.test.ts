@@ -2,8 +2,8 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { classOf, SHARES } from '../../../ops/archive/retention.ts'
 import { ATTR, SPAN } from '../../../server/telemetry/otlp/span-model.ts'
-import { storedSpan, storedSpans } from '../../support/stored-spans.ts'
-import { DAY_MS, TestShelf } from '../../support/test-shelf.ts'
+import { storedSpan, storedSpans } from '../../support/traces/stored-spans.ts'
+import { DAY_MS, TestShelf } from '../../support/traces/test-shelf.ts'
 
 const test = suite('retention')
 const MB = 1024 ** 2

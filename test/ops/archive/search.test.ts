@@ -14,6 +14,7 @@ import { Shelf } from '../../../ops/archive/segment-store.ts'
 import { SegmentWriter } from '../../../ops/archive/segment-writer.ts'
 import * as shape from '../../../server/telemetry/otlp/archive-responses.ts'
 import { ATTR, EVENT, SPAN } from '../../../server/telemetry/otlp/span-model.ts'
+import { prepare } from '../../support/prepare.ts'
 import {
   event,
   handoffSpans,
@@ -21,8 +22,7 @@ import {
   nodeResource,
   protobufBody,
   readableSpan,
-} from '../../support/archive-spans.ts'
-import { prepare } from '../../support/prepare.ts'
+} from '../../support/traces/archive-spans.ts'
 
 const test = suite('search')
 const START = Date.UTC(2026, 10, 25) * 1000

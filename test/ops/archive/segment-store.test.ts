@@ -19,7 +19,7 @@ import { openForReading, STEPS, versionOf } from '../../../ops/archive/segment-s
 import { Shelf, type ShelfOptions } from '../../../ops/archive/segment-store.ts'
 import { extentOf, SegmentWriter } from '../../../ops/archive/segment-writer.ts'
 import type { OtlpSpan } from '../../../server/telemetry/otlp/otlp-span.ts'
-import { instanceSpan, protobufBody } from '../../support/archive-spans.ts'
+import { instanceSpan, protobufBody } from '../../support/traces/archive-spans.ts'
 
 const test = suite('shelf')
 const DAY_MS = 86_400_000

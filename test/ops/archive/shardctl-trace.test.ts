@@ -7,7 +7,8 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import * as shape from '../../../server/telemetry/otlp/archive-responses.ts'
 import { ATTR, EVENT, SPAN } from '../../../server/telemetry/otlp/span-model.ts'
-import { ArchiveProcess, READER } from '../../support/archive-process.ts'
+import { prepare } from '../../support/prepare.ts'
+import { ArchiveProcess, READER } from '../../support/traces/archive-process.ts'
 import {
   event,
   handoffSpans,
@@ -15,8 +16,7 @@ import {
   nodeResource,
   protobufBody,
   readableSpan,
-} from '../../support/archive-spans.ts'
-import { prepare } from '../../support/prepare.ts'
+} from '../../support/traces/archive-spans.ts'
 
 const test = suite('shardctl trace')
 const SHARDCTL = fileURLToPath(new URL('../../../dist/ops/shardctl.js', import.meta.url))

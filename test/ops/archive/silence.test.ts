@@ -3,7 +3,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Found } from '../../../ops/archive/client.ts'
 import { Silence } from '../../../ops/archive/silence.ts'
-import { until } from '../../support/cluster.ts'
+import { until } from '../../support/cluster/cluster.ts'
 
 const test = suite('silence of the archive')
 

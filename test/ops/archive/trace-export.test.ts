@@ -8,19 +8,19 @@ import * as assert from 'uvu/assert'
 import { changeTokens } from '../../../server/credentials/tokens-file.ts'
 import { hashToken } from '../../../server/http/gate/auth.ts'
 import { ATTR, SPAN } from '../../../server/telemetry/otlp/span-model.ts'
-import { ArchiveProcess, READER } from '../../support/archive-process.ts'
+import { until } from '../../support/cluster/cluster.ts'
+import { runShardctl } from '../../support/cluster/shardctl.ts'
+import { DashboardRig, TOKEN } from '../../support/dashboard/dashboard-rig.ts'
+import { prepare } from '../../support/prepare.ts'
+import { ArchiveProcess, READER } from '../../support/traces/archive-process.ts'
 import {
   handoffSpans,
   instanceSpan,
   nodeResource,
   protobufBody,
   readableSpan,
-} from '../../support/archive-spans.ts'
-import { until } from '../../support/cluster.ts'
-import { DashboardRig, TOKEN } from '../../support/dashboard-rig.ts'
-import { rowsOf, runDocumentedQueries } from '../../support/documented-queries.ts'
-import { prepare } from '../../support/prepare.ts'
-import { runShardctl } from '../../support/shardctl.ts'
+} from '../../support/traces/archive-spans.ts'
+import { rowsOf, runDocumentedQueries } from '../../support/traces/documented-queries.ts'
 
 const test = suite('shardctl trace export')
 const START = (Date.now() - 600_000) * 1000

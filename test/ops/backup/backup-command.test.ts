@@ -12,12 +12,12 @@ import * as assert from 'uvu/assert'
 import { chainsIn } from '../../../ops/backup/folder.ts'
 import { openSnapshot } from '../../../ops/backup/snapshot.ts'
 import { cutsInFiles, cutsInFolder } from '../../lab/history/backup-files.ts'
-import { TestCluster, until } from '../../support/cluster.ts'
-import { ClusterArchive } from '../../support/cluster-archive.ts'
-import { KvNode, TOKENS } from '../../support/kv-node.ts'
-import { settled } from '../../support/recovered.ts'
-import { RunningShardctl } from '../../support/running-shardctl.ts'
-import { runShardctl } from '../../support/shardctl.ts'
+import { TestCluster, until } from '../../support/cluster/cluster.ts'
+import { settled } from '../../support/cluster/recovered.ts'
+import { RunningShardctl } from '../../support/cluster/running-shardctl.ts'
+import { runShardctl } from '../../support/cluster/shardctl.ts'
+import { KvNode, TOKENS } from '../../support/http/kv-node.ts'
+import { ClusterArchive } from '../../support/traces/cluster-archive.ts'
 
 const test = suite('shardctl backup')
 

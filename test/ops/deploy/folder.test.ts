@@ -19,7 +19,7 @@ import { groupUrls, parseHost, withGroups } from '../../../ops/deploy/plan.ts'
 import { optionsInContext } from '../../../ops/shardctl/context.ts'
 import { issuersOf, readCertificates } from '../../../server/tls/certificates.ts'
 import { TlsContext } from '../../../server/tls/tls-context.ts'
-import { ROOT } from '../../support/rig/child.ts'
+import { ROOT } from '../../support/cluster/child.ts'
 
 const test = suite("a deployment's folder")
 const folder = mkdtempSync(join(tmpdir(), 'deploy-'))

@@ -11,9 +11,9 @@ import * as assert from 'uvu/assert'
 import { freePorts, reservePort } from '../../../ops/local/ports.ts'
 import { expiryMs, readCertificates } from '../../../server/tls/certificates.ts'
 import { hasProgram } from '../../lab/chaos/command.ts'
-import { freeBase, until } from '../../support/cluster.ts'
+import { Child, ROOT } from '../../support/cluster/child.ts'
+import { freeBase, until } from '../../support/cluster/cluster.ts'
 import { prepare } from '../../support/prepare.ts'
-import { Child, ROOT } from '../../support/rig/child.ts'
 
 const missing = ['prometheus', 'systemd-analyze', 'curl'].filter(name => !hasProgram(name))
 if (missing.length > 0) console.log(`SKIPPED: the deployment page needs ${missing.join(', ')}`)

@@ -9,7 +9,7 @@ import { ALERTS } from '../../../ops/observe/alert-rules.ts'
 import { CAUSES } from '../../../ops/observe/inhibitions.ts'
 import { RECORDINGS } from '../../../ops/observe/recording-rules.ts'
 import { durationOf } from '../../../server/base/duration.ts'
-import { CASES } from '../../support/alert-cases.ts'
+import { CASES } from '../../support/observe/alert-cases.ts'
 
 const test = suite('alert rules without Prometheus')
 const engine = () => new Engine(new Map(RECORDINGS.map(({ record, expr }) => [record, expr])))

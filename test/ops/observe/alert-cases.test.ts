@@ -9,8 +9,8 @@ import { ALERT_GROUPS, ALERTS } from '../../../ops/observe/alert-rules.ts'
 import { PAGES } from '../../../ops/observe/pages.ts'
 import { RECORDING_GROUPS } from '../../../ops/observe/recording-rules.ts'
 import { alertsText, recordingsText } from '../../../ops/observe/rules-text.ts'
-import { CASES } from '../../support/alert-cases.ts'
-import type { AlertCase, Situation } from '../../support/alert-series.ts'
+import { CASES } from '../../support/observe/alert-cases.ts'
+import type { AlertCase, Situation } from '../../support/observe/alert-series.ts'
 
 const test = suite('alert cases')
 const folder = mkdtempSync(join(tmpdir(), 'alerts-'))

@@ -7,8 +7,8 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ALERTS } from '../../../ops/observe/alert-rules.ts'
 import { INHIBITIONS } from '../../../ops/observe/inhibitions.ts'
-import { Alertmanager, hasAlertmanager, type Labels } from '../../support/alertmanager.ts'
-import { until } from '../../support/cluster.ts'
+import { until } from '../../support/cluster/cluster.ts'
+import { Alertmanager, hasAlertmanager, type Labels } from '../../support/observe/alertmanager.ts'
 
 const test = suite('alertmanager')
 const folder = mkdtempSync(join(tmpdir(), 'alertmanager-'))

@@ -11,9 +11,9 @@ import { panelsOf } from '../../../ops/observe/board.ts'
 import { BOARDS } from '../../../ops/observe/boards/all.ts'
 import { generatedFiles } from '../../../ops/observe/generated.ts'
 import { CATALOG } from '../../../server/telemetry/metrics/metric-catalog.ts'
-import { type DashboardJson, expressionsOf, lint } from '../../support/dashboard-lint.ts'
-import { displayOf, PANELS } from '../../support/grafana-display.ts'
-import { familiesIn, unknownIn } from '../../support/known-series.ts'
+import { type DashboardJson, expressionsOf, lint } from '../../support/observe/dashboard-lint.ts'
+import { displayOf, PANELS } from '../../support/observe/grafana-display.ts'
+import { familiesIn, unknownIn } from '../../support/observe/known-series.ts'
 import { TILES } from './tile-expectations.ts'
 
 const test = suite('Grafana dashboards')

@@ -9,8 +9,8 @@ import { ALERTS } from '../../../ops/observe/alert-rules.ts'
 import { panelsOf } from '../../../ops/observe/board.ts'
 import { BOARDS } from '../../../ops/observe/boards/all.ts'
 import { RECORDINGS } from '../../../ops/observe/recording-rules.ts'
-import { unknownIn } from '../../support/known-series.ts'
-import { parsed } from '../../support/promql.ts'
+import { unknownIn } from '../../support/observe/known-series.ts'
+import { parsed } from '../../support/observe/promql.ts'
 
 const test = suite('alerts, runbook, Prometheus')
 const ROOT = resolve(fileURLToPath(import.meta.url), '../../../..')

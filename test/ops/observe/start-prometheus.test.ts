@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { localCluster } from '../../../ops/local/defaults.ts'
-import { freeBase, until } from '../../support/cluster.ts'
+import { freeBase, until } from '../../support/cluster/cluster.ts'
 import { prepare } from '../../support/prepare.ts'
 
 const test = suite('npm run observe')

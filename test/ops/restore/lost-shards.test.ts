@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { suite } from 'uvu'
 import { lostAmong, restoreLostShards } from '../../../ops/restore/lost-shards.ts'
 import { put } from '../../support/backup-files.ts'
-import { RestoreRig } from '../../support/restore-rig.ts'
+import { RestoreRig } from '../../support/core/restore-rig.ts'
 
 const test = suite('restore of lost shards')
 const LOST = new Set([1])

@@ -9,9 +9,9 @@ import { Comparison } from '../../../ops/restore/differences.ts'
 import { applyDifferences } from '../../../ops/restore/live-keys.ts'
 import { shardOf } from '../../../server/shardmaster/config.ts'
 import { del, fill, ORIGIN, put, stateOf, writeBackup } from '../../support/backup-files.ts'
-import { TestCluster, TOKEN, until } from '../../support/cluster.ts'
-import { built, Child } from '../../support/rig/child.ts'
-import { runShardctl } from '../../support/shardctl.ts'
+import { built, Child } from '../../support/cluster/child.ts'
+import { TestCluster, TOKEN, until } from '../../support/cluster/cluster.ts'
+import { runShardctl } from '../../support/cluster/shardctl.ts'
 
 // The cases build on each other: the cluster is empty, then closed, then restored.
 const test = suite('shardctl restore')

@@ -4,9 +4,9 @@ import fs from 'node:fs'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import { chainsIn } from '../../../ops/backup/folder.ts'
-import { TestCluster, TOKEN, until } from '../../support/cluster.ts'
-import { built, Child } from '../../support/rig/child.ts'
-import { runShardctl } from '../../support/shardctl.ts'
+import { built, Child } from '../../support/cluster/child.ts'
+import { TestCluster, TOKEN, until } from '../../support/cluster/cluster.ts'
+import { runShardctl } from '../../support/cluster/shardctl.ts'
 
 const test = suite('backup and restore')
 let old: TestCluster

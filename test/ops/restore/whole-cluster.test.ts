@@ -3,8 +3,8 @@ import { suite } from 'uvu'
 import { abandonRestore, restoreCluster } from '../../../ops/restore/whole-cluster.ts'
 import { BATCH_BYTES, probe } from '../../../server/shardkv/restore/batch.ts'
 import { del, put, stateOf } from '../../support/backup-files.ts'
-import { DirectedShards, KEYS } from '../../support/directed-shards.ts'
-import { RestoreRig } from '../../support/restore-rig.ts'
+import { DirectedShards, KEYS } from '../../support/core/directed-shards.ts'
+import { RestoreRig } from '../../support/core/restore-rig.ts'
 
 const test = suite('restore of a cluster')
 

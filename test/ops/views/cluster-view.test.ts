@@ -9,8 +9,8 @@ import {
   progressOf,
   statusTable,
 } from '../../../ops/views/cluster-view.ts'
-import { scriptedNode } from '../../client/scripted-node.ts'
-import { statusJson, statusWith } from '../../support/node-views.ts'
+import { scriptedNode } from '../../server/client/scripted-node.ts'
+import { statusJson, statusWith } from '../../support/dashboard/node-views.ts'
 
 const test = suite('cluster view')
 

@@ -21,7 +21,7 @@ import {
   nodeResource,
   protobufBody,
   readableSpan,
-} from '../../support/archive-spans.ts'
+} from '../../support/traces/archive-spans.ts'
 
 const test = suite('trace text')
 const MICROS = Date.UTC(2026, 10, 25, 10, 42, 1) * 1000 + 123_456

@@ -5,7 +5,7 @@ import * as assert from 'uvu/assert'
 import type { NodeView } from '../../../ops/views/cluster-view.ts'
 import { oldLeader, upgradeLine, upgradeText } from '../../../ops/views/upgrade-text.ts'
 import type { UpgradeState } from '../../../server/client/upgrade-state.ts'
-import { statusWith } from '../../support/node-views.ts'
+import { statusWith } from '../../support/dashboard/node-views.ts'
 
 const test = suite('words on upgrades')
 

@@ -1,0 +1,143 @@
+// Accounts in both groups of a cluster whose leaders die and whose shards move: their sum stays.
+
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import type { Clerk } from '../../server/client/clerk.ts'
+import { TestCluster, until } from '../support/cluster/cluster.ts'
+import { joined } from '../support/cluster/joined.ts'
+import { runShardctl } from '../support/cluster/shardctl.ts'
+import { prepare } from '../support/prepare.ts'
+
+const test = suite('atomic changes')
+let cluster: TestCluster
+const ACCOUNTS = Array.from({ length: 6 }, (_, index) => `account/${index}`)
+const BEGIN = 1_000
+
+prepare(test, async () => {
+  cluster = await TestCluster.start({ groups: [3, 3] })
+  await joined(cluster, 1, 2)
+})
+test.after(() => cluster?.stop())
+
+async function disturb(isOver: () => boolean): Promise<void> {
+  const masters = cluster.shardmasters(30_000)
+  const { shards } = await masters.query()
+  for (let turn = 0; !isOver(); turn++) {
+    const gid = 1 + (turn % 2)
+    await masters.moves(
+      shards.flatMap((_, shard) => (shard % 4 === turn % 4 ? [{ shard, gid }] : [])),
+    )
+    const { name } = await cluster.leader(gid)
+    await cluster.kill(name)
+    cluster.restart(name)
+    await cluster.ready()
+  }
+}
+
+/** All of them as they were at one time. */
+function sum(clerk: Clerk): Promise<number> {
+  return clerk.transact(async transaction => {
+    const values = await Promise.all(ACCOUNTS.map(key => transaction.get(key)))
+    return values.reduce((total, value) => total + Number(value), 0)
+  })
+}
+
+test('the sum of accounts stays, whoever moves money, dies or looks', async () => {
+  const clerk = cluster.clerk(30_000)
+  await clerk.atomic(
+    [],
+    ACCOUNTS.map(key => ({ op: 'put', key, value: String(BEGIN) })),
+  )
+  let isOver = false
+  let moved = 0
+  const banker = async (seed: number): Promise<void> => {
+    const own = cluster.clerk(30_000)
+    for (let turn = seed; !isOver; turn += 7) {
+      const [from = '', to = ''] = [turn, turn * 5 + 1].map(at => ACCOUNTS[at % ACCOUNTS.length])
+      if (from === to) continue
+      const amount = turn % 50
+      if (turn % 2 === 0) {
+        const ops = [
+          [from, -amount],
+          [to, amount],
+        ] as const
+        await own.atomic(
+          [],
+          ops.map(([key, by]) => ({ op: 'add', key, amount: by })),
+        )
+      } else {
+        await own.transact(async transaction => {
+          const [one, other] = [await transaction.get(from), await transaction.get(to)]
+          transaction.put(from, String(Number(one) - amount))
+          transaction.put(to, String(Number(other) + amount))
+        })
+      }
+      moved += 1
+      // Whoever reads all of them needs a moment in which none changes.
+      if (moved % 10 === 0) await lookedAt()
+    }
+  }
+  let looks = 0
+  const lookedAt = () => {
+    const before = looks
+    return until('somebody has looked', () => isOver || looks > before, 60_000)
+  }
+  const bankers = [1, 2, 3].map(banker)
+  const disturbing = disturb(() => isOver)
+  try {
+    await until('enough was moved and looked at', async () => {
+      assert.is(await sum(clerk), BEGIN * ACCOUNTS.length)
+      looks += 1
+      return moved > 100 && looks > 10
+    })
+  } finally {
+    isOver = true
+    await Promise.all([...bankers, disturbing])
+  }
+  assert.is(await sum(clerk), BEGIN * ACCOUNTS.length)
+})
+
+test('shardctl says what was done, and what kept it from happening', async () => {
+  const shardctl = (change: object | string) => {
+    const text = typeof change === 'string' ? change : JSON.stringify(change)
+    return runShardctl(['atomic', text], cluster.shardctlEnv, null)
+  }
+  const create = {
+    checks: [{ key: 'one', version: 0 }],
+    ops: [
+      { op: 'put', key: 'one', value: '1' },
+      { op: 'put', key: 'two', value: '2', ttl: 60 },
+    ],
+  }
+  const [first, again] = [await shardctl(create), await shardctl(create)]
+  assert.equal([first.code, first.out.toString()], [0, 'done\n'], first.err)
+  assert.equal([again.code, again.out.toString()], [1, 'nothing was changed: one has version 1\n'])
+  assert.is((await shardctl('no json')).code, 2)
+  assert.is((await shardctl({ ops: [{ op: 'get', key: 'one' }] })).code, 2)
+})
+
+test('shardctl takes a change as HTTP does, also from a file that an editor has saved', async () => {
+  const long = 'x'.repeat(700_000)
+  const ops = [
+    { op: 'put', key: 'bytes', value: { base64: '/w==' }, version: 0 },
+    ...['long 1', 'long 2'].map(key => ({ op: 'put', key, value: long })),
+  ]
+  const file = Buffer.from(`\ufeff${JSON.stringify({ ops })}\r\n`)
+  const shardctl = () => runShardctl(['atomic', '-'], cluster.shardctlEnv, file)
+  assert.equal([(await shardctl()).code, (await shardctl()).code], [0, 1])
+  assert.equal((await cluster.clerk().get('bytes'))?.value, Buffer.from([255]))
+  const { err } = await runShardctl(['atomic', '{"ops":{}}'], cluster.shardctlEnv, null)
+  assert.match(err, 'the transaction must be JSON')
+})
+
+test('shardctl reads a transaction in UTF-16, and refuses a repeated member', async () => {
+  const run = (members: string) => {
+    const file = Buffer.from(`\ufeff{"ops":[{"op":"put","key":"wide",${members}}]}`, 'utf16le')
+    return runShardctl(['atomic', '-'], cluster.shardctlEnv, file)
+  }
+  assert.is((await run('"value":"größe"')).code, 0)
+  assert.match((await run('"value":"1","value":"2"')).err, 'ops, entry 1 has "value" twice')
+  assert.is(String((await cluster.clerk().get('wide'))?.value), 'größe')
+})
+
+test.run()

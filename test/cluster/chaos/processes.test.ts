@@ -1,0 +1,12 @@
+// Clusters of real processes that are killed, stopped and replaced, under clients and moves.
+
+import { suite } from 'uvu'
+import { shortChaos } from '../../support/cluster/chaos-program.ts'
+
+const test = suite('chaos, processes')
+
+for (const fault of ['kill-all', 'pause-leader', 'grow-and-shrink', 'overtake']) {
+  test(`nothing is lost or told wrong: ${fault}`, () => shortChaos(fault))
+}
+
+test.run()

@@ -1,0 +1,85 @@
+// Two of three disks are lost: what is left serves again by one command, and new disks join it.
+
+import { existsSync, readdirSync, renameSync, rmSync } from 'node:fs'
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { isRecord } from '../../../server/base/json.ts'
+import { benchmark } from '../../support/benchmark.ts'
+import { type ClusterNode, TestCluster, until } from '../../support/cluster/cluster.ts'
+import { joined } from '../../support/cluster/joined.ts'
+import { runShardctl, type Said } from '../../support/cluster/shardctl.ts'
+import { prepare } from '../../support/prepare.ts'
+
+const test = suite('recovering a group')
+let cluster: TestCluster
+
+prepare(test, async () => {
+  cluster = await TestCluster.start({ groups: [3] })
+  await joined(cluster, 1)
+})
+test.after(() => cluster?.stop())
+
+const textOf = ({ out, err }: Said) => `${out}${err}`
+const recover = (...flags: readonly string[]) =>
+  runShardctl(['recover', '1', ...flags], cluster.shardctlEnv)
+
+async function decidedAt({ name }: ClusterNode): Promise<number> {
+  const slots = (await cluster.status(name))?.slots
+  return isRecord(slots) ? Number(slots.decided) : Number.NaN
+}
+
+test('nothing is given up while a majority is there', async () => {
+  const said = await recover('--yes')
+  assert.match(textOf(said), '3 of 3 replicas are reachable: nothing is lost')
+  assert.is(said.code, 2)
+})
+
+test('what is left serves again, and new disks get their votes', async () => {
+  const [one, two, three] = cluster.group(1) as [ClusterNode, ClusterNode, ClusterNode]
+  const clerk = cluster.clerk(30_000)
+  for (let key = 0; key < 20; key++) await clerk.put(`key${key}`, `value ${key}`)
+  // A follower whose vote is not needed is told later, and what it lacks then is lost with the others.
+  const decided = Math.max(...(await Promise.all([one, two, three].map(decidedAt))))
+  await until('the one that is left has them all', async () => (await decidedAt(three)) >= decided)
+  for (const { name } of [one, two]) await cluster.kill(name)
+  rmSync(one.folder, { recursive: true })
+  renameSync(two.folder, `${two.folder}.lost`)
+  // Its leader must be missed for a while, or somebody may only be late.
+  let plan = ''
+  await until('it may go on', async () => {
+    const status = await cluster.status(three.name)
+    return Number(status?.leaderSilentMicros) > 5_000_000
+  })
+  plan = textOf(await recover())
+  assert.match(plan, '2 of 3 replicas of group 1 are unreachable')
+  const startedAt = performance.now()
+  const recovering = recover('--yes')
+  await until('it ends', () => !three.isRunning)
+  cluster.restart(three.name)
+  const said = await recovering
+  assert.is(said.code, 0, textOf(said))
+  assert.is((await clerk.get('key19'))?.value.toString(), 'value 19')
+  benchmark('forced recovery, ms', performance.now() - startedAt, 10_000)
+  for (const { name } of [one, two]) cluster.restart(name)
+  await cluster.ready()
+  const { out } = await runShardctl(['members'], cluster.shardctlEnv)
+  assert.match(out.toString(), 'group 1: 3 of 3 vote: 1 more may fail')
+  assert.match(textOf(await runShardctl(['history'], cluster.shardctlEnv)), 'recovered from 1/2')
+})
+
+test('a disk that comes back after all is set aside, and its replica learns', async () => {
+  const [, two] = cluster.group(1) as [ClusterNode, ClusterNode]
+  await cluster.kill(two.name)
+  rmSync(two.folder, { recursive: true })
+  renameSync(`${two.folder}.lost`, two.folder)
+  cluster.restart(two.name)
+  await until('it ends', () => !two.isRunning)
+  assert.match(two.output, 'its group was recovered with a different log')
+  assert.ok(readdirSync(two.folder).some(name => name.startsWith('old-')))
+  assert.not.ok(existsSync(`${two.folder}/identity.json`))
+  cluster.restart(two.name)
+  await cluster.ready()
+  assert.is((await cluster.clerk().get('key19'))?.value.toString(), 'value 19')
+})
+
+test.run()

@@ -1,0 +1,61 @@
+// How `shardctl del --prefix` goes through many keys, and what it says when it breaks off.
+
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { deleteKeys } from '../../../ops/shardctl/delete-prefix.ts'
+import { CODE, type Session } from '../../../ops/shardctl/session.ts'
+import type { ListOptions } from '../../../server/client/clerk.ts'
+
+const test = suite('shardctl del --prefix')
+
+test('many keys go shard by shard, a few of each in turn', async () => {
+  const keys = Array.from({ length: 1_000 }, (_, index) => String(1_000 + index))
+  const turns: (number | undefined)[] = []
+  async function* list({ after = '', shard, limit }: ListOptions) {
+    turns.push(shard)
+    const own = keys.filter(key => key > after && (shard ?? Number(key) % 2) === Number(key) % 2)
+    for (const key of own.slice(0, limit)) yield { key }
+  }
+  const deleted: string[] = []
+  const batch = async (operations: readonly { readonly key: string }[]) => {
+    deleted.push(...operations.map(({ key }) => key))
+    return []
+  }
+  const clerk = { list, batch, config: async () => ({ shards: [1, 1] }) }
+  await deleteKeys({ clerk } as unknown as Session, '1', { yes: true, fast: true })
+  assert.equal(deleted.sort(), keys)
+  assert.equal(turns, [undefined, 0, 1, 0, 1, 0, 1])
+})
+
+test('one that breaks off says how many keys are gone', async () => {
+  async function* list() {
+    for (let index = 0; index < 250; index++) yield { key: `many/${index}` }
+    throw new Error('no next page')
+  }
+  const clerk = { list, batch: async () => [], config: async () => null }
+  const session = { clerk, isJson: true } as unknown as Session
+  const { write } = process.stderr
+  let said = ''
+  process.stderr.write = text => {
+    said += String(text)
+    return true
+  }
+  const code = await deleteKeys(session, 'many/', { yes: true }).catch(String)
+  process.stderr.write = write
+  assert.is(code, CODE.unavailable)
+  const { outcome, detail } = JSON.parse(said)
+  assert.is(outcome, 'unknown')
+  assert.match(detail, /^no next page; at least 200 keys are deleted/)
+})
+
+test('one that is refused from its first key on says no more than why', async () => {
+  async function* list() {
+    yield { key: 'many/0' }
+  }
+  const error = Object.assign(new Error('no writer'), { outcome: 'not_applied' })
+  const clerk = { list, batch: async () => [{ type: 'failed', error }], config: async () => null }
+  const session = { clerk } as unknown as Session
+  assert.is(await deleteKeys(session, 'many/', { yes: true }).catch(String), 'Error: no writer')
+})
+
+test.run()

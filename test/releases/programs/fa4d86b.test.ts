@@ -1,0 +1,293 @@
+// What fa4d86b offered to programs is still there. That release and this one each run a small cluster
+// and get the same requests and commands: the old one's results are the expected ones.
+
+import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
+import { join, resolve } from 'node:path'
+import { suite } from 'uvu'
+import { RULES } from '../../../server/base/rules.ts'
+import * as library from '../../../server/client/clerk.ts'
+import { TestCluster, TOKEN } from '../../support/cluster/cluster.ts'
+import { reachVersion } from '../../support/cluster/cluster-version.ts'
+import { prepare } from '../../support/prepare.ts'
+import { CLUSTER_VERSION, importRelease, releaseRoot } from '../../support/releases/releases.ts'
+import { differences, parsedOutput, type Strictness } from './differences.ts'
+import { featuresProgram } from './features-program.ts'
+import { asked } from './http-requests.ts'
+
+type Side = { readonly root: string; readonly version: number; cluster?: TestCluster }
+
+const test = suite('compatibility with fa4d86b')
+const old: Side = { root: releaseRoot('fa4d86b'), version: CLUSTER_VERSION.fa4d86b }
+const current: Side = { root: resolve(import.meta.dirname, '../../..'), version: RULES.length - 1 }
+const onBoth = <T>(work: (side: Side) => Promise<T>) => Promise.all([work(old), work(current)])
+
+const ORIGIN = 'https://app.example.org'
+const RETRIED = { 'idempotency-key': '8e03978e-40d5-43e8-bc93-6894a57f9324' }
+const TRANSFER = [
+  { op: 'add', key: 'h/from', amount: -5 },
+  { op: 'add', key: 'h/to', amount: 5 },
+]
+
+/** In this order: request line, body, headers. */
+const KEY_REQUESTS = [
+  ['PUT /v1/kv/h/a?ttl=1h', 'one'],
+  ['PUT /v1/kv/h/b', 'two', { 'shardglass-ttl': '3600', 'if-match': '"0"' }],
+  ['PUT /v1/kv/h/b', 'no', { 'if-match': '"77", "99"' }],
+  ['PUT /v1/kv/h/b?ttl=soon', 'no'],
+  ['GET /v1/kv/h/a', undefined, { origin: ORIGIN }],
+  ['OPTIONS /v1/kv/h/a', undefined, { origin: ORIGIN, 'access-control-request-method': 'PUT' }],
+  ['POST /v1/touch/h/a?ttl=30min'],
+  ['POST /v1/touch/h/none?ttl=30min'],
+  ['POST /v1/add/h/n'],
+  ['POST /v1/add/h/n', '-7', RETRIED],
+  ['POST /v1/add/h/n', '-7', RETRIED],
+  ['POST /v1/add/h/n', '-8', RETRIED],
+  ['POST /v1/add/h/a'],
+  ['POST /v1/atomic', { checks: [{ key: 'h/a', version: 0 }], ops: TRANSFER }],
+  ['POST /v1/atomic', { checks: [{ key: 'h/none', version: 0 }], ops: TRANSFER }],
+  [
+    'POST /v1/atomic',
+    {
+      ops: [
+        { op: 'put', key: 'h/c', value: { base64: '/wA=' }, ttl: 3600 },
+        { op: 'delete', key: 'h/b' },
+      ],
+    },
+  ],
+  [
+    'POST /v1/batch',
+    { ops: ['from', 'to', 'b', 'c'].map(key => ({ op: 'get', key: `h/${key}` })) },
+  ],
+  [
+    'POST /v1/batch',
+    {
+      ops: [
+        { op: 'add', key: 'h/n', amount: 2 },
+        { op: 'touch', key: 'h/a', ttl: 3600 },
+      ],
+    },
+  ],
+  ['GET /v1/keys?prefix=h/&values=true'],
+  ['GET /v1/keys?from=h/b&to=h/u&limit=2'],
+  ['GET /v1/keys?prefix=h/&after=h/c'],
+  ['GET /v1/keys?prefix=h/&count=true'],
+  ['GET /v1/keys?shard=1'],
+  ['GET /v1/keys?prefix=h/', undefined, { accept: 'application/x-ndjson' }],
+]
+
+/** In this order: arguments, standard input. */
+const KEY_COMMANDS = [
+  ['put c/a one --ttl 1h --json'],
+  ['touch c/a 30min --json'],
+  ['touch c/none 30min --json'],
+  ['add c/n -- -5'],
+  ['add c/a --json'],
+  ['atomic {"ops":[{"op":"add","key":"c/n"}]} --json'],
+  ['atomic - --json', '{"checks":[{"key":"c/a","version":0}]}'],
+  ['import - --json', '{"key":"c/line","value":"x"}\n'],
+  ['import - --json', 'key,value\r\nc/row,"y,z"\r\n'],
+  ['list c/'],
+  ['list --from c/b --to c/z --count'],
+  ['export c/'],
+  ['del --prefix c/ --yes --fast --json'],
+  ['lock c/lock --ttl 1h -- sh -c exit$IFS$((6+(SHARDGLASS_LOCK_VERSION>0)))'],
+]
+
+prepare(test, async () => {
+  await onBoth(async side => {
+    side.cluster = await TestCluster.start({
+      ...{ root: side.root, shardmasters: 1, groups: [1, 1], joining: [] },
+      ...{ shardmasterFlags: ['--shards', '8'], flags: ['--cors-origin', ORIGIN] },
+    })
+    // In a fixed order, so that both clusters assign the shards alike.
+    for (const gid of [1, 2])
+      await side.cluster.shardmasters(60_000).join(gid, [side.cluster.group(gid)[0].url])
+    await reachVersion(side.cluster, side.version)
+    await side.cluster.clerk(60_000).count() // waits for every shard
+  })
+})
+
+test.after(() => onBoth(async ({ cluster }) => cluster?.stop()))
+
+async function compare(
+  what: string,
+  strictness: Strictness,
+  work: (side: Side) => Promise<unknown>,
+) {
+  const [before, after] = await onBoth(work)
+  const found = differences(before, after, strictness)
+  assert.equal(found.length, 0, `${what}\n${found.join('\n')}`)
+}
+
+/** Names as members, so that `compare` allows more of them but not fewer. */
+function named(names: Iterable<string>): Record<string, true> {
+  const entries = [...names].map(name => [name, true])
+  assert.ok(entries.length > 0)
+  return Object.fromEntries(entries)
+}
+
+async function request({ cluster }: Side, node: string, line: string, body?, more = {}) {
+  const [method, path] = line.split(' ')
+  const isJson = typeof body === 'object'
+  const headers = {
+    'shardglass-timeout-ms': '60000',
+    ...(isJson && { 'content-type': 'application/json' }),
+    ...more,
+  }
+  const site = { url: cluster.node(node).url, token: TOKEN }
+  const got = await asked(site, path, {
+    method,
+    headers,
+    body: isJson ? JSON.stringify(body) : body,
+  })
+  return {
+    status: got.status,
+    etag: got.headers.get('etag') ?? undefined,
+    type: got.headers.get('content-type'),
+    headers: Object.fromEntries(
+      [...got.headers.keys()]
+        .filter(name => /^(shardglass|access-control)-/.test(name))
+        .map(name => [name, true]),
+    ),
+    body: parsedOutput(got.body.toString()),
+  }
+}
+
+function run({ root, cluster }: Side, program: string, line: string, input = '') {
+  const args = [join(root, 'dist', `${program}.js`), ...line.trim().split(' ')]
+  const env = { ...process.env, ...cluster.shardctlEnv }
+  return new Promise(done => {
+    const child = execFile(process.execPath, args, { env }, (error, out, err) =>
+      done({ code: error?.code ?? 0, out, err }),
+    )
+    child.stdin.end(input || undefined)
+  })
+}
+
+async function shardctl(side: Side, line: string, input?: string) {
+  const { code, out, err } = await run(side, 'ops/shardctl', `--timeout 60 ${line}`, input)
+  assert.notEqual(code, 2, `${line}: ${err}`)
+  return { code, output: parsedOutput(err.startsWith('{') ? err : out) }
+}
+
+/** The flags and variables that a help text lists. */
+const flagsIn = (help: string) =>
+  help.match(/(?<=^ {2}(-\w, )?)--[a-z-]+( <)?|(?<=env:\s+)[A-Z_]+/gm) ?? []
+
+test('requests for keys get the same statuses, headers and bodies', async () => {
+  for (const row of KEY_REQUESTS)
+    await compare(row[0], 'values', side => request(side, 'kv1-0', ...row))
+})
+
+test('shardctl gives the same exit codes and output for keys', async () => {
+  for (const row of KEY_COMMANDS) await compare(row[0], 'values', side => shardctl(side, ...row))
+})
+
+test('administrative commands succeed with the same JSON members, also from the old shardctl', async () => {
+  for (const line of ['members', 'upgrade', 'upgrade finish', 'plan move 0-7 2 --pin']) {
+    await compare(line, 'types', async side => {
+      const { code, output } = await shardctl(side, `${line} --json`)
+      assert.equal(code, 0, line)
+      return output
+    })
+    assert.equal((await shardctl({ ...current, root: old.root }, line)).code, 0, line)
+  }
+})
+
+test('every route is still described, with its parameters and statuses', async () => {
+  for (const node of ['sm0', 'kv1-0']) {
+    await compare(node, 'values', async side => {
+      const { paths } = (await request(side, node, 'GET /openapi.json')).body
+      const names = Object.entries(paths).flatMap(([path, methods]) =>
+        Object.entries(methods).flatMap(([method, { operationId, parameters = [], responses }]) =>
+          [operationId, ...parameters.map(({ name }) => name), ...Object.keys(responses)].map(
+            name => `${method} ${path} ${name}`,
+          ),
+        ),
+      )
+      return named(names)
+    })
+  }
+})
+
+test('a program runs with either client library against either release', async () => {
+  const oldLibrary = await importRelease('fa4d86b')
+  assert.deepEqual(
+    Object.keys(oldLibrary).filter(name => !(name in library)),
+    [],
+  )
+  await onBoth(async ({ cluster }) => {
+    const place = { shardmasters: cluster.shardmasterUrls, token: TOKEN }
+    for (const used of [oldLibrary, library]) await featuresProgram(used, place)
+  })
+})
+
+test('every metric keeps its name, type and labels', async () => {
+  for (const node of ['sm0', 'kv1-0']) {
+    const [before, after] = await onBoth(
+      async side => (await request(side, node, 'GET /metrics')).body,
+    )
+    const families = before.filter(line => line.startsWith('# TYPE '))
+    assert.ok(families.length > 50)
+    assert.deepEqual(
+      families.filter(line => !after.includes(line)),
+      [],
+    )
+    // A family without a series yet has no labels to show.
+    const labelsOf = lines =>
+      new Map(lines.map(line => [/^\w*(?=[{ ])/.exec(line)?.[0], line.match(/\w+(?==")/g) ?? []]))
+    const now = labelsOf(after)
+    for (const [name, labels] of labelsOf(before)) {
+      if (name && now.has(name))
+        assert.deepEqual(
+          labels.filter(label => !now.get(name).includes(label)),
+          [],
+          name,
+        )
+    }
+  }
+})
+
+test('every server keeps its flags and variables', async () => {
+  for (const program of [
+    'ops/start-shardmaster',
+    'ops/start-shardkv',
+    'ops/start-archive',
+    'dashboard/start',
+  ]) {
+    await compare(program, 'values', async side =>
+      named(flagsIn((await run(side, program, '--help')).out)),
+    )
+  }
+})
+
+test('shardctl keeps every command and flag', async () => {
+  const commands = ['']
+  for (const command of commands) {
+    await compare(command, 'values', async side => {
+      const { out } = await run(side, 'ops/shardctl', `${command} --help`)
+      const listed = /^Commands:\n(.*?)(\n\n|$(?!\n))/ms.exec(out)?.[1] ?? ''
+      // Only commands with options or subcommands have more to show in their own help.
+      const deeper =
+        listed.match(/(?<=^ {2})([a-z]+(?= \[options)|(plan|trace|members|upgrade)\b)/gm) ?? []
+      if (side === old) commands.push(...deeper.map(name => `${command} ${name}`))
+      return named([
+        ...flagsIn(out),
+        ...((side === old ? listed : out).match(/(?<=^ {2})[a-z]+/gm) ?? []),
+      ])
+    })
+  }
+  assert.ok(commands.includes(' members add'), commands.join())
+})
+
+test('--version and the status tell this release from the old one', async () => {
+  const { version, commit } = (await request(current, 'kv1-0', 'GET /v1/status')).body
+  assert.notEqual(version, (await request(old, 'kv1-0', 'GET /v1/status')).body.version)
+  assert.match(commit, /^([\da-f]{7,}(-dirty)?|unknown)$/)
+  for (const program of ['ops/shardctl', 'ops/start-shardkv']) {
+    assert.ok((await run(current, program, '--version')).out.startsWith(`${version} (commit `))
+  }
+})
+
+test.run()

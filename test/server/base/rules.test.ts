@@ -1,0 +1,69 @@
+// What was released is kept: directories and other replicas rely on it.
+
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { RULES } from '../../../server/base/rules.ts'
+
+const test = suite('rules')
+
+const VERSION_0 = {
+  number: 0,
+  session: { replies: 1_064, bytes: 4_194_304 },
+  sessionIdleMs: 3_600_000,
+  sessionForgetMs: 604_800_000,
+  sessionExpiryStep: 1_000,
+  sweepKeys: 1_000,
+  exactKeys: 8_192,
+  gidMax: 2_147_483_647,
+  groupsMax: 10_000,
+  groupServersMax: 9,
+  keepsRefusalWords: true,
+  servesWhileCopied: false,
+  movesMany: false,
+  knowsLives: false,
+  changesAddresses: false,
+  changesMembers: false,
+  sumsOutcomes: false,
+  keysExpire: false,
+  expiredKeys: 1_000,
+}
+const VERSION_1 = {
+  ...VERSION_0,
+  number: 1,
+  sweepKeys: 200,
+  keepsRefusalWords: false,
+  servesWhileCopied: true,
+  movesMany: true,
+  knowsLives: true,
+  changesAddresses: true,
+  changesMembers: true,
+  sumsOutcomes: true,
+}
+const VERSION_2 = { ...VERSION_1, number: 2, keysExpire: true }
+
+/** Only a new release adds a row. */
+const RELEASED = [VERSION_0, VERSION_1, VERSION_2]
+
+test('a released row is never changed', () => {
+  for (const row of RELEASED) assert.equal(RULES[row.number], { ...RULES[row.number], ...row })
+})
+
+test('a switch that was added after a row was released is off in that row', () => {
+  for (const row of RELEASED) {
+    const added = Object.entries(RULES[row.number]).filter(([name]) => !(name in row))
+    assert.equal(
+      added.filter(([, value]) => value === true),
+      [],
+      `row ${row.number}`,
+    )
+  }
+})
+
+test('each row stands at its number', () => {
+  assert.equal(
+    RULES.map(({ number }) => number),
+    [...RULES.keys()],
+  )
+})
+
+test.run()

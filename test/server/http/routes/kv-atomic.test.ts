@@ -1,0 +1,121 @@
+// What people send to `POST /v1/atomic`, and what they are told.
+
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { KvNode, TOKENS } from '../../../support/http/kv-node.ts'
+
+const test = suite('atomic changes over HTTP')
+
+type Said = { readonly status: number; readonly [member: string]: unknown }
+
+async function send(
+  node: KvNode,
+  body: unknown,
+  headers: Record<string, string> = {},
+): Promise<Said> {
+  const init = {
+    body: JSON.stringify(body),
+    headers: { 'content-type': 'application/json', ...headers },
+  }
+  const answer = await node.request('POST', '/v1/atomic', init)
+  return { status: answer.status, ...((await answer.json()) as Record<string, unknown>) }
+}
+
+const textAt = async (node: KvNode, key: string) =>
+  (await node.request('GET', `/v1/kv?key=${key}`)).text()
+
+test('all of it happens, or a check says why nothing did', async () => {
+  const node = new KvNode()
+  const ops = [
+    { op: 'put', key: 'a', value: 'x', ttl: 60 },
+    { op: 'add', key: 'n', amount: 5 },
+  ]
+  const first = await send(node, { checks: [{ key: 'free', version: 0 }], ops })
+  assert.equal([first.status, first.outcome], [200, 'applied'])
+  assert.equal([await textAt(node, 'a'), await textAt(node, 'n')], ['x', '5'])
+  const wrong = await send(node, { checks: [{ key: 'a', version: 99 }], ops })
+  assert.equal(
+    [wrong.status, wrong.type, wrong.outcome, wrong.key, wrong.version],
+    [412, 'urn:shardglass:condition-failed', 'not_applied', 'a', 1],
+  )
+  assert.is(await textAt(node, 'n'), '5')
+  const own = await send(node, { ops: [{ op: 'delete', key: 'a', version: 1 }] })
+  assert.is(own.status, 200)
+})
+
+test('a check and a change of one key are one condition', async () => {
+  const node = new KvNode()
+  const create = { checks: [{ key: 'a', version: 0 }], ops: [{ op: 'put', key: 'a', value: '1' }] }
+  assert.is((await send(node, create)).status, 200)
+  assert.is((await send(node, create)).status, 412)
+})
+
+test('what cannot be meant is refused, with the reason', async () => {
+  const node = new KvNode()
+  const put = { op: 'put', key: 'a', value: '1' }
+  const rows: readonly [object, RegExp][] = [
+    [{}, /nothing to check/],
+    [{ ops: [put, put] }, /a key appears twice in ops/],
+    [{ ops: [{ ...put, version: 1 }], checks: [{ key: 'a', version: 2 }] }, /twice with a version/],
+    [{ checks: [1, 2].map(version => ({ key: 'a', version })) }, /twice with a version/],
+    [{ ops: [{ op: 'get', key: 'a' }] }, /op/],
+    [{ ops: [{ ...put, key: '' }] }, /empty/],
+    [{ checks: [{ key: 'a' }] }, /version/],
+  ]
+  for (const [body, reason] of rows) {
+    const { status, detail } = await send(node, body)
+    assert.is(status, 400, JSON.stringify(body))
+    assert.match(String(detail), reason)
+  }
+  const many = Array.from({ length: 1_001 }, (_, index) => ({ key: `k${index}`, version: 0 }))
+  assert.is((await send(node, { checks: many })).status, 400)
+  assert.is(node.backend.seen.length, 0)
+})
+
+test('a token of a prefix changes and checks nothing beyond it', async () => {
+  const node = new KvNode()
+  const headers = { authorization: `Bearer ${TOKENS.prefixed}` }
+  const body = (key: string) => ({ checks: [{ key, version: 0 }], ops: [] })
+  assert.is((await send(node, body('other/x'), headers)).status, 403)
+})
+
+test('what took too long is asked for anew, if the node has numbered it', async () => {
+  const node = new KvNode()
+  const numbers = new Set<string>()
+  const { submit } = node.backend
+  node.backend.submit = (request, done) => {
+    if (request.type !== 'atomic') return submit.call(node.backend, request, done)
+    numbers.add(`${request.session.client}/${request.session.number}`)
+    if (numbers.size < 3) return done({ type: 'givenUp', slot: 1 })
+    submit.call(node.backend, request, done)
+  }
+  const body = { ops: [{ op: 'put', key: 'a', value: 'x' }] }
+  assert.is((await send(node, body)).status, 200)
+  assert.is(numbers.size, 3)
+  numbers.clear()
+  const own = await send(node, body, { 'idempotency-key': 'me/1' })
+  assert.equal([own.status, own.type], [503, 'urn:shardglass:given-up'])
+})
+
+test('a reader may check keys, under no number of its choice, and change none', async () => {
+  const node = new KvNode()
+  const named = { 'idempotency-key': 'worker/1' }
+  const reader = { ...named, authorization: `Bearer ${TOKENS.reader}` }
+  const checks = [{ key: 'a', version: 0 }]
+  const ops = [{ op: 'put', key: 'a', value: '1' }]
+  const { submit } = node.backend
+  const clients: string[] = []
+  node.backend.submit = (request, done) => {
+    if (request.type === 'atomic') clients.push(request.session.client)
+    submit.call(node.backend, request, done)
+  }
+  assert.is((await send(node, { checks }, reader)).status, 200)
+  assert.is((await send(node, { checks, ops }, reader)).status, 403)
+  assert.is((await send(node, { checks, ops }, named)).status, 200)
+  assert.equal(
+    clients.map(client => client === 'worker'),
+    [false, true],
+  )
+})
+
+test.run()

@@ -1,0 +1,379 @@
+// Connections that are cut without an end, as by a network that drops packets: what was sent waits
+// for TCP, which tries again ever more rarely.
+
+import '../../support/steady-clock.ts'
+import { type ChildProcess, spawn } from 'node:child_process'
+import { readFileSync } from 'node:fs'
+import { connect, createServer, type Socket } from 'node:net'
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import type { Message } from '../../../server/base/contract.ts'
+import { PEER_CONNECT_MS, PEER_DOUBT_BYTES, PEER_PING_MS } from '../../../server/base/limits.ts'
+import { hasProc } from '../../support/cluster/process-cost.ts'
+import { introduce, type PeerNode, startPeer, until } from '../../support/network/peer-node.ts'
+
+const test = suite('transport over a network with cuts')
+
+const BALLOT = { round: 3, replica: 0, incarnation: 'aa' }
+const open: { close(): unknown }[] = []
+
+test.after.each(async () => {
+  for (const each of open.splice(0)) await each.close()
+})
+
+const beat = (decided: number): Message => ({
+  type: 'heartbeat',
+  ballot: BALLOT,
+  decided,
+  confirm: 0,
+  sentAt: 0,
+})
+
+const newest = (node: PeerNode): number =>
+  node.received.reduce((most, { message }) => {
+    return message.type === 'heartbeat' ? Math.max(most, message.decided) : most
+  }, 0)
+
+/** The oldest that arrived of those after `decided`. */
+function firstAfter(node: PeerNode, decided: number): number | undefined {
+  return node.received.flatMap(({ message }) =>
+    message.type === 'heartbeat' && message.decided > decided ? [message.decided] : [],
+  )[0]
+}
+
+/** Carries bytes to a port, until it is told that those of the open connections go nowhere. */
+class CutProxy {
+  url = ''
+  connections = 0
+  /** False: whoever connects is turned away. */
+  isTaking = true
+  /** True: whoever connects is taken, and hears nothing. */
+  isMute = false
+  /** Of each byte, on connections from now on. */
+  delayMs = 0
+  private readonly pairs: [Socket, Socket][] = []
+  private readonly mute: Socket[] = []
+  private readonly server = createServer(socket => this.carry(socket))
+  private readonly port: number
+
+  constructor(port: number) {
+    this.port = port
+  }
+
+  async start(): Promise<this> {
+    const port = await new Promise<number>(resolve => {
+      this.server.listen(0, '127.0.0.1', () => {
+        const address = this.server.address()
+        resolve(typeof address === 'object' && address !== null ? address.port : 0)
+      })
+    })
+    this.url = `http://127.0.0.1:${port}`
+    return this
+  }
+
+  cut(): void {
+    for (const [from, to] of this.pairs) {
+      for (const socket of [from, to]) socket.unpipe().removeAllListeners('data').resume()
+    }
+  }
+
+  /** Who was connected to hears nothing any more, and is heard. */
+  deafen(): void {
+    for (const [from] of this.pairs) from.unpipe().removeAllListeners('data').resume()
+  }
+
+  /** What is sent from now on arrives at the release, none of it lost. */
+  hold(): void {
+    for (const [from, to] of this.pairs) for (const socket of [from, to]) socket.unpipe().pause()
+  }
+
+  release(): void {
+    for (const [from, to] of this.pairs) {
+      from.pipe(to)
+      to.pipe(from)
+    }
+  }
+
+  close(): void {
+    for (const socket of [...this.pairs.flat(), ...this.mute]) socket.destroy()
+    this.server.close()
+  }
+
+  private carry(from: Socket): void {
+    if (!this.isTaking) return void from.destroy()
+    this.connections += 1
+    if (this.isMute) return void this.mute.push(from)
+    const to = connect(this.port, '127.0.0.1')
+    this.pairs.push([from, to])
+    this.join(from, to)
+    this.join(to, from)
+    for (const socket of [from, to]) socket.on('error', () => socket.destroy())
+    from.on('close', () => to.destroy())
+    to.on('close', () => from.destroy())
+  }
+
+  private join(from: Socket, to: Socket): void {
+    const { delayMs } = this
+    if (delayMs === 0) from.pipe(to)
+    else from.on('data', chunk => setTimeout(() => to.write(chunk), delayMs))
+  }
+}
+
+/** Two replicas, of which the first reaches the second through the proxy, and has done so. */
+async function pair(): Promise<{ a: PeerNode; b: PeerNode; proxy: CutProxy }> {
+  const [a, b] = [await startPeer({ replica: 0 }), await startPeer({ replica: 1 })]
+  const proxy = await new CutProxy(b.port).start()
+  open.push(a, b, proxy)
+  introduce(a, b)
+  a.urls.set('1/1', proxy.url)
+  a.transport.send([b.self], beat(1))
+  await until(() => newest(b) === 1, 'the first message')
+  return { a, b, proxy }
+}
+
+/** Says something every 20 ms until it holds; returns how long that took, in ms. */
+async function sayUntil(a: PeerNode, b: PeerNode, isOver: () => boolean): Promise<number> {
+  const startedAt = performance.now()
+  let count = 1
+  const timer = setInterval(() => a.transport.send([b.self], beat(++count)), 20)
+  await until(isOver, 'what is waited for').finally(() => clearInterval(timer))
+  return performance.now() - startedAt
+}
+
+/** As long as it takes until a connection of two others, cut now and spoken over, is replaced. */
+async function anotherIsReplaced(): Promise<void> {
+  const { a, b, proxy } = await pair()
+  proxy.cut()
+  await sayUntil(a, b, () => proxy.connections === 2)
+}
+
+test('a connection that carries nothing any more is replaced within half a second or so', async () => {
+  const { a, b, proxy } = await pair()
+  proxy.cut()
+  const tookMs = await sayUntil(a, b, () => newest(b) > 1)
+  assert.ok(tookMs < 1_500, `${tookMs} ms, which is as long as pings take`)
+  assert.is(proxy.connections, 2)
+  assert.is(a.transport.counters.failures.silent, 1)
+})
+
+test('what is sent while it is doubted arrives over the fresh one', async () => {
+  const { a, b, proxy } = await pair()
+  proxy.cut()
+  let sent = 1
+  let sentBefore = 0
+  const timer = setInterval(() => {
+    if (proxy.connections === 1) sentBefore = sent
+    a.transport.send([b.self], beat(++sent))
+  }, 20)
+  await until(() => newest(b) > 1, 'the fresh one').finally(() => clearInterval(timer))
+  const first = firstAfter(b, 1)
+  assert.ok(first !== undefined && first <= sentBefore, `${first} of ${sentBefore} sent before`)
+})
+
+test('no ping takes it along on a connection that stays doubted', async () => {
+  const { a, b, proxy } = await pair()
+  proxy.cut()
+  proxy.isTaking = false
+  let sent = 1
+  const timer = setInterval(() => a.transport.send([b.self], beat(++sent)), 20)
+  // Doubted before the first look, at which a ping may ride along; another is due at the third.
+  await new Promise(resolve => setTimeout(resolve, 1.5 * PEER_PING_MS))
+  const sentBefore = sent
+  await new Promise(resolve => setTimeout(resolve, 2 * PEER_PING_MS))
+  assert.is(a.transport.counters.failures.silent, 0, 'it is not given up yet')
+  proxy.isTaking = true
+  await until(() => newest(b) > 1, 'the fresh one').finally(() => clearInterval(timer))
+  const first = firstAfter(b, 1)
+  assert.ok(first !== undefined && first <= sentBefore, `${first} of ${sentBefore} sent before`)
+})
+
+test('a request that was passed on over it is known to be lost at once', async () => {
+  const { a, b, proxy } = await pair()
+  proxy.cut()
+  const get = { type: 'get', key: 'k', consistency: 'linearizable' } as const
+  const asked = a.transport.call(b.self, get, 60_000)
+  await sayUntil(a, b, () => newest(b) > 1)
+  assert.equal(await asked, { type: 'unreachable', isDefinite: false })
+})
+
+test('one whose peer is only silent is asked, and kept', async () => {
+  const { a, b, proxy } = await pair()
+  await sayUntil(a, b, () => (b.transport.counters.sent.pong ?? 0) >= 3)
+  assert.is(proxy.connections, 1)
+})
+
+test('who is heard again on another connection looks after its own', async () => {
+  const { a, b, proxy } = await pair()
+  b.transport.send([a.self], beat(1))
+  await until(() => newest(a) === 1 && b.transport.peers()[0]?.isConnected === true, 'the way back')
+  proxy.cut()
+  a.transport.send([b.self], beat(2))
+  await anotherIsReplaced()
+  assert.is(proxy.connections, 1, 'nothing is said, nothing is missed')
+  b.transport.send([a.self], beat(3))
+  await until(() => proxy.connections === 2, 'a fresh connection')
+})
+
+test('one that carries answers to earlier questions, and no new ones, is replaced too', async () => {
+  const { a, b, proxy } = await pair()
+  b.urls.delete('1/0')
+  proxy.deafen()
+  const pings = a.transport.counters.sent.ping ?? 0
+  const tookMs = await sayUntil(a, b, () => {
+    if ((a.transport.counters.sent.ping ?? 0) > pings) b.transport.send([a.self], beat(1))
+    return newest(b) > 1
+  })
+  assert.ok(tookMs < 1_500, `${tookMs} ms`)
+  assert.ok(newest(a) > 0, 'the other is heard on it')
+  assert.is(proxy.connections, 2)
+})
+
+test('a round trip that lay in a cut makes nobody patient with the next one', async () => {
+  const { a, b, proxy } = await pair()
+  const roundTrip = (): number => a.transport.peers()[0]?.roundTripMicros ?? 0
+  await sayUntil(a, b, () => roundTrip() > 0)
+  proxy.hold()
+  const pings = a.transport.counters.sent.ping ?? 0
+  a.transport.send([b.self], beat(1))
+  await until(() => (a.transport.counters.sent.ping ?? 0) > pings, 'a ping')
+  await new Promise(resolve => setTimeout(resolve, PEER_PING_MS))
+  proxy.release()
+  await until(() => roundTrip() > PEER_PING_MS * 900, 'its answer')
+  proxy.cut()
+  const tookMs = await sayUntil(a, b, () => proxy.connections === 2)
+  assert.ok(
+    tookMs < 1_000,
+    `${tookMs} ms, where ${roundTrip() / 500} would be two such round trips`,
+  )
+})
+
+test('while its own is doubted, the connection on which the other is heard is used', async () => {
+  const { a, b, proxy } = await pair()
+  const way = await new CutProxy(a.port).start()
+  open.push(way)
+  b.urls.set('1/0', way.url)
+  b.transport.send([a.self], beat(1))
+  await until(() => newest(a) === 1 && b.transport.peers()[0]?.isConnected === true, 'the way back')
+  way.cut()
+  way.isTaking = false
+  await sayUntil(b, a, () => b.transport.counters.dials === 2)
+  const tookMs = await sayUntil(b, a, () => {
+    a.transport.send([b.self], beat(1))
+    return newest(a) > 1
+  })
+  assert.ok(tookMs < 500, `${tookMs} ms`)
+  assert.is(b.transport.counters.failures.silent, 0, 'its own is not given up yet')
+  assert.is(proxy.connections, 1)
+})
+
+test('one on which nothing is heard either is not used in its place', async () => {
+  const { a, b, proxy } = await pair()
+  const way = await new CutProxy(a.port).start()
+  open.push(way)
+  b.urls.set('1/0', way.url)
+  b.transport.send([a.self], beat(1))
+  await until(() => newest(a) === 1 && b.transport.peers()[0]?.isConnected === true, 'the way back')
+  proxy.cut()
+  way.cut()
+  let sent = 1
+  let sentBefore = 0
+  const timer = setInterval(() => {
+    if (way.connections === 1) sentBefore = sent
+    b.transport.send([a.self], beat(++sent))
+  }, 20)
+  await until(() => newest(a) > 1, 'the fresh one').finally(() => clearInterval(timer))
+  const first = firstAfter(a, 1)
+  assert.ok(first !== undefined && first <= sentBefore, `${first} of ${sentBefore} sent before`)
+})
+
+test('a way on which all takes long is left two round trips', async () => {
+  const { a, b, proxy } = await pair()
+  proxy.cut()
+  proxy.delayMs = 250
+  await sayUntil(a, b, () => (a.transport.peers()[0]?.roundTripMicros ?? 0) > 400_000)
+  const pongs = a.transport.counters.received.pong ?? 0
+  const arePongs = (more: number) => () => (a.transport.counters.received.pong ?? 0) >= pongs + more
+  await sayUntil(a, b, arePongs(1)) // until then a fresh one was dialled beside it
+  const { connections } = proxy
+  await sayUntil(a, b, arePongs(4))
+  assert.is(proxy.connections, connections)
+})
+
+test('a dial that was connected and is not answered is not waited for', async () => {
+  const [a, b] = [await startPeer({ replica: 0 }), await startPeer({ replica: 1 })]
+  const proxy = await new CutProxy(b.port).start()
+  open.push(a, b, proxy)
+  introduce(a, b)
+  a.urls.set('1/1', proxy.url)
+  proxy.isMute = true
+  a.transport.send([b.self], beat(1))
+  await until(() => proxy.connections === 1, 'the dial')
+  proxy.isMute = false
+  const startedAt = performance.now()
+  await until(() => newest(b) === 1, 'the message')
+  const tookMs = performance.now() - startedAt
+  assert.ok(tookMs < PEER_CONNECT_MS / 2, `${tookMs} ms`)
+})
+
+test('much on its way is left the time that it takes', async () => {
+  const { a, b, proxy } = await pair()
+  proxy.cut()
+  const value = Buffer.alloc(PEER_DOUBT_BYTES + 1)
+  const entries = { type: 'entries', from: 1, entries: [{ slot: 1, value }], first: 1, decided: 1 }
+  a.transport.send([b.self], entries as Message)
+  let isReplaced = false
+  void anotherIsReplaced().then(() => {
+    isReplaced = true
+  })
+  await sayUntil(a, b, () => isReplaced)
+  assert.is(proxy.connections, 1)
+})
+
+/** A process that listens and accepts nobody, until it is woken up: its kernel drops connects. */
+async function startSleeper(): Promise<{ child: ChildProcess; port: number }> {
+  const source =
+    "const s = require('net').createServer(c => c.destroy());" +
+    "s.listen({ port: 0, host: '127.0.0.1', backlog: 1 }, () => console.log(s.address().port))"
+  const child = spawn(process.execPath, ['-e', source], { stdio: ['ignore', 'pipe', 'inherit'] })
+  open.push({ close: () => void child.kill('SIGKILL') })
+  let text = ''
+  child.stdout?.setEncoding('utf8').on('data', (chunk: string) => {
+    text += chunk
+  })
+  await until(() => text.includes('\n'), 'a port')
+  child.kill('SIGSTOP')
+  const port = Number(text)
+  for (let count = 0; count < 4; count++) {
+    const socket = connect(port, '127.0.0.1')
+    socket.on('error', () => socket.destroy())
+    open.push({ close: () => void socket.destroy() })
+  }
+  return { child, port }
+}
+
+/** Connects to a port of this machine whose first packet was not answered yet (SYN_SENT). */
+function unanswered(port: number): number {
+  const remote = `:${port.toString(16).toUpperCase().padStart(4, '0')}`
+  return readFileSync('/proc/net/tcp', 'utf8')
+    .split('\n')
+    .map(line => line.trim().split(/\s+/))
+    .filter(([, , peer = '', state]) => peer.endsWith(remote) && state === '02').length
+}
+
+test('a dial whose first packet was lost does not wait for TCP to send another', async () => {
+  if (!hasProc('a lost first packet')) return
+  const { child, port } = await startSleeper()
+  const a = await startPeer({ replica: 0 })
+  open.push(a)
+  a.urls.set('1/1', `http://127.0.0.1:${port}`)
+  await until(() => unanswered(port) > 0, 'no room for another')
+  const others = unanswered(port)
+  a.transport.send([{ gid: 1, replica: 1 }], beat(1))
+  await until(() => unanswered(port) >= others + 2, 'a second attempt')
+  assert.is(a.transport.counters.failures.refused, 0, 'nobody is there')
+  assert.is(a.transport.counters.failures.timeout, 0, 'the first attempt is still under way')
+  child.kill('SIGCONT')
+  await until(() => a.transport.counters.failures.refused > 0, 'it ends what it accepts')
+})
+
+test.run()

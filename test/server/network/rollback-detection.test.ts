@@ -1,0 +1,82 @@
+// What peers remember of a data directory's starts.
+
+import '../../support/steady-clock.ts'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { admits, type KnownStart, type Pasts } from '../../../server/network/rollback-detection.ts'
+import { openPasts } from '../../../server/node/past.ts'
+import { until } from '../../support/cluster/cluster.ts'
+import { introduce, type PeerNode, startPeer } from '../../support/network/peer-node.ts'
+
+const test = suite('pasts of data directories')
+const nodes: PeerNode[] = []
+test.after(async () => {
+  await Promise.all(nodes.map(node => node.close()))
+})
+
+function pasts(count: number): Pasts {
+  const known = new Map<number, KnownStart>()
+  return {
+    count,
+    recall: replica => known.get(replica) ?? null,
+    remember: (replica, start) => void known.set(replica, start),
+  }
+}
+
+test('a start that somebody knows already is that of an old copy', () => {
+  const versions = { wire: 3, wires: { from: 3, to: 3 }, rules: { from: 0, to: 0 } }
+  const own = pasts(1)
+  const says = (start: string, count: number, incarnation = 'a') =>
+    admits(own, { from: { gid: 1, replica: 2, incarnation }, start, count, versions })
+  assert.ok(says('first', 4))
+  assert.ok(says('first', 4), 'the same process once more')
+  assert.ok(says('second', 5))
+  assert.not.ok(says('of a copy', 5))
+  assert.not.ok(says('of an older one', 2))
+  assert.ok(says('of the first release', 0))
+  assert.ok(says('another life', 1, 'b'))
+})
+
+test('it is turned away, and hears why', async () => {
+  let isTold = false
+  const start = async (replica: number, id: string, count: number, known = pasts(count)) => {
+    const node = await startPeer({
+      replica,
+      start: id,
+      pasts: known,
+      onOld: () => {
+        isTold = true
+      },
+    })
+    nodes.push(node)
+    return node
+  }
+  const one = await start(0, 'aa', 1)
+  const first = await start(1, 'bb', 7)
+  introduce(one, first)
+  first.transport.meet([one.self])
+  await until('they have met', () => one.transport.rulesOf(first.self) !== null, 5_000)
+  await first.kill()
+  const copy = await start(1, 'cc', 7)
+  introduce(one, copy)
+  const isHeard = () => {
+    copy.transport.meet([one.self])
+    return isTold
+  }
+  await until('it is told', isHeard, 5_000)
+})
+
+test('a directory counts its starts, and remembers others', () => {
+  const dir = mkdtempSync(join(tmpdir(), 'pasts-'))
+  const known = { incarnation: 'a', start: 'b', count: 3 }
+  const first = openPasts(dir)
+  first.remember(2, known)
+  const second = openPasts(dir)
+  assert.equal([first.count, second.count, second.recall(2)], [1, 2, known])
+  rmSync(dir, { recursive: true })
+})
+
+test.run()

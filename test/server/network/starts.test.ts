@@ -1,0 +1,188 @@
+// A data directory that was copied and started twice (C6): whoever is in touch with one of the two
+// processes turns the other away.
+
+import '../../support/steady-clock.ts'
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import type { Message, Sender } from '../../../server/base/contract.ts'
+import { PEER_ASK_MS, PEER_TWIN_MS } from '../../../server/base/limits.ts'
+import type { Speaker } from '../../../server/network/identity.ts'
+import { PeerStarts, type Presence } from '../../../server/network/starts.ts'
+import {
+  introduce,
+  type PeerNode,
+  type PeerNodeOptions,
+  startPeer,
+  until,
+} from '../../support/network/peer-node.ts'
+import { dialRaw, rawFrame } from '../../support/network/raw-peer.ts'
+
+const test = suite('two processes with one life of a replica')
+
+const ONE: Sender = { gid: 1, replica: 1, incarnation: 'aa' }
+const open: PeerNode[] = []
+
+test.after.each(async () => {
+  for (const node of open.splice(0)) await node.close()
+})
+
+async function start(options: PeerNodeOptions): Promise<PeerNode> {
+  const node = await startPeer(options)
+  open.push(node)
+  return node
+}
+
+const beat = (decided: number): Message => ({
+  type: 'heartbeat',
+  ballot: { round: 1, replica: 1, incarnation: 'aa' },
+  decided,
+  confirm: 0,
+  sentAt: 0,
+})
+const decidedOf = (node: PeerNode) =>
+  node.received.map(({ message }) => ('decided' in message ? message.decided : null))
+
+function speaker(from: Sender, start: string): Speaker {
+  const first = { from: 0, to: 0 }
+  return { from, start, count: 0, versions: { wire: 3, wires: first, rules: first } }
+}
+
+/** It has entered, by one more connection. */
+function present(presence: Presence | null): Presence {
+  if (presence === null) throw new Error('turned away')
+  presence.links.add({ ask: () => {} })
+  return presence
+}
+
+/** One of its connections is closed. */
+function leave(starts: PeerStarts, presence: Presence): void {
+  const [link = null] = presence.links
+  starts.leave(presence, link)
+}
+
+test('the one that was heard last keeps its place until it is silent', () => {
+  let now = 0
+  const starts = new PeerStarts(
+    () => {},
+    () => now,
+  )
+  const first = present(starts.enter(speaker(ONE, 'first')))
+  now = PEER_TWIN_MS - 1
+  assert.is(starts.enter(speaker(ONE, 'second')), null)
+  assert.is(starts.onHeard(first), true)
+  now += PEER_TWIN_MS - 1
+  assert.is(starts.enter(speaker(ONE, 'second')), null, 'it was heard meanwhile')
+  now += 1
+  const second = present(starts.enter(speaker(ONE, 'second')))
+  assert.is(starts.onHeard(first), false, 'and comes too late now')
+  leave(starts, first)
+  assert.is(starts.onHeard(second), true)
+  assert.is(starts.enter(speaker(ONE, 'first')), null)
+})
+
+test('a process that is gone makes room at once, when its last connection is closed', () => {
+  const starts = new PeerStarts(() => 0)
+  const first = present(starts.enter(speaker(ONE, 'first')))
+  assert.is(present(starts.enter(speaker(ONE, 'first'))), first, 'each process may have several')
+  leave(starts, first)
+  assert.is(starts.enter(speaker(ONE, 'second')), null)
+  leave(starts, first)
+  present(starts.enter(speaker(ONE, 'second')))
+})
+
+test('another life of the replica, and other replicas, are others', () => {
+  const starts = new PeerStarts(() => 0)
+  const first = present(starts.enter(speaker(ONE, 'first')))
+  present(starts.enter(speaker({ ...ONE, replica: 2 }, 'second')))
+  assert.is(starts.onHeard(first), true)
+  present(starts.enter(speaker({ ...ONE, incarnation: 'bb' }, 'third')))
+  assert.is(starts.onHeard(first), false, 'an emptied directory has no use for the former one')
+})
+
+test('the copy that starts later is turned away, and both are told who it is', async () => {
+  const told: (Sender | null)[] = []
+  const saidOfItself: (Sender | null)[] = []
+  const a = await start({ replica: 0, onTwin: peer => told.push(peer) })
+  const b = await start({ replica: 1, start: 'b1' })
+  introduce(a, b)
+  b.transport.send([a.self], beat(1))
+  await until(() => a.received.length === 1, 'the first process')
+  const copy = await start({ replica: 1, start: 'b2', onTwin: peer => saidOfItself.push(peer) })
+  introduce(a, copy)
+  copy.transport.send([a.self], beat(2))
+  await until(() => saidOfItself.length > 0, 'a refusal')
+  assert.equal([told[0], saidOfItself[0]], [b.self, null])
+  assert.is(copy.transport.counters.failures.twin, saidOfItself.length)
+  b.transport.send([a.self], beat(3))
+  await until(() => a.received.length === 2, 'the first one goes on')
+  assert.equal(decidedOf(a), [1, 3])
+})
+
+test('a restart is no copy: it is let in when the former process is gone', async () => {
+  const a = await start({ replica: 0 })
+  const b = await start({ replica: 1, start: 'b1' })
+  introduce(a, b)
+  b.transport.send([a.self], beat(1))
+  await until(() => a.received.length === 1, 'the first process')
+  await b.kill()
+  const again = await start({ replica: 1, start: 'b2' })
+  introduce(a, again)
+  again.transport.send([a.self], beat(2))
+  await until(() => a.received.length === 2, 'the second one')
+  assert.is(a.transport.counters.failures.twin, 0)
+})
+
+test('who stood still meanwhile takes a restart for a restart', async () => {
+  const told: (Sender | null)[] = []
+  const onTwin = (peer: Sender | null) => told.push(peer)
+  const a = await start({ replica: 0, onTwin })
+  // Its last words are read only now, right before its next process comes: it cannot answer any more.
+  const dead = await dialRaw(a)
+  dead.write(rawFrame('{"type":"ping"}'))
+  await until(() => a.transport.counters.received.ping === 1, 'the last words')
+  const again = await start({ replica: 4, incarnation: 'ee', start: 'b2', onTwin })
+  introduce(a, again)
+  again.transport.send([a.self], beat(1))
+  a.transport.send([again.self], beat(2))
+  await new Promise(resolve => setTimeout(resolve, PEER_ASK_MS / 5))
+  assert.equal([a.received.length, again.received.length], [0, 0], 'it may be a copy')
+  dead.destroy()
+  await until(() => a.received.length === 1, 'the restarted one, at once')
+  assert.equal(told, [])
+  assert.equal(
+    [a, again].map(({ transport }) => transport.counters.failures.twin),
+    [0, 0],
+  )
+})
+
+test('whoever hears the former life of a peer does not take itself for a copy', async () => {
+  const told: (Sender | null)[] = []
+  const a = await start({ replica: 0, onTwin: peer => told.push(peer) })
+  const former = await start({ replica: 1 })
+  a.urls.set('1/1', former.url)
+  a.transport.send([former.self], beat(1))
+  await until(() => former.received.length === 1, 'the former life')
+  const next = await dialRaw(a, former.self)
+  former.transport.send([a.self], beat(2))
+  await until(() => a.transport.counters.failures.twin === 1, 'its last words')
+  assert.equal([told, a.received], [[], []])
+  next.destroy()
+})
+
+test('a copy at the address of the first is not spoken to while that one is there', async () => {
+  const told: (Sender | null)[] = []
+  const a = await start({ replica: 0, onTwin: peer => told.push(peer) })
+  const b = await start({ replica: 1, start: 'b1' })
+  introduce(a, b)
+  const copy = await start({ replica: 1, start: 'b2' })
+  a.urls.set('1/1', copy.url)
+  b.transport.send([a.self], beat(1))
+  await until(() => a.received.length === 1, 'the first process')
+  // Its own channel stays; a dial, begun because it is better, finds the other one.
+  a.transport.send([b.self], beat(2))
+  await until(() => told.length > 0, 'the copy')
+  assert.equal(told[0], b.self)
+  assert.equal(decidedOf(copy), [])
+})
+
+test.run()

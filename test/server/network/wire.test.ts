@@ -1,0 +1,428 @@
+// Which messages a peer is sent, and what becomes of those that only a later release knows.
+
+import { readFileSync } from 'node:fs'
+import { join, resolve } from 'node:path'
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { ByteWriter } from '../../../server/base/bytes.ts'
+import type { Address, Message } from '../../../server/base/contract.ts'
+import * as limits from '../../../server/base/limits.ts'
+import { RULES } from '../../../server/base/rules.ts'
+import type { Schema } from '../../../server/base/schema.ts'
+import { SKIPPED_TYPES_MAX } from '../../../server/network/counters.ts'
+import { encodeFrameOf } from '../../../server/network/frame.ts'
+import { checkPeer, type Range } from '../../../server/network/identity.ts'
+import { wireOf } from '../../../server/network/messages.ts'
+import { Transport } from '../../../server/network/transport.ts'
+import { shardkvCalls } from '../../../server/shardkv/wire/calls.ts'
+import { shardmasterCalls } from '../../../server/shardmaster/calls.ts'
+import { encodeFrame } from '../../support/network/message-frames.ts'
+import {
+  KV_REPLIES,
+  KV_REQUESTS,
+  MASTER_REPLIES,
+  MASTER_REQUESTS,
+  MESSAGES,
+} from '../../support/network/message-samples.ts'
+import { introduce, type PeerNode, startPeer, until } from '../../support/network/peer-node.ts'
+import { dialRaw, rawFrame, startRaw } from '../../support/network/raw-peer.ts'
+import { releaseRoot } from '../../support/releases/releases.ts'
+
+const test = suite('versions of the messages')
+
+const TO = [{ gid: 1, replica: 1 }]
+const NEW: Message = { type: 'compare', form: 1, slot: 7, after: '', turn: 1 }
+/** In JSON, so that its type can be read. */
+const OLD: Message = { type: 'fetch', from: 3 }
+const BEAT = {
+  type: 'heartbeat',
+  ballot: { round: 1, replica: 0, incarnation: 'ab' },
+  decided: 1,
+  confirm: 2,
+  sentAt: 3,
+} as const
+const LATER = { 'shardglass-wire': '4-7', 'shardglass-rules': '0-12' }
+
+const messagesOf = (node: PeerNode) => node.received.map(({ message }) => message)
+
+test('the first release, which says no version, is not sent what it does not know', async () => {
+  const node = await startPeer({ replica: 0 })
+  const first = await startRaw('open')
+  node.urls.set('1/1', first.url)
+  for (const message of [NEW, OLD, NEW]) node.transport.send(TO, message)
+  const came = () => Buffer.concat(first.chunks).toString('latin1')
+  await until(() => came().includes('fetch'), 'the message')
+  node.transport.send(TO, OLD)
+  await until(() => came().split('fetch').length > 2, 'the message')
+  assert.not.match(came(), /compare/)
+  await node.close()
+  await first.close()
+})
+
+test('the first release understands what it is sent', async () => {
+  const from = (file: string) => import(join(releaseRoot('5bd4582'), 'dist/server/host', file))
+  const [frames, calls] = [await from('frame.js'), await from('call-schema.js')]
+  const old = MESSAGES.filter(({ type }) => wireOf(type) === 3)
+  assert.ok(old.length > 20)
+  for (const message of old) frames.decodeFrame(encodeFrame(message).subarray(4))
+  const understands = <T>(theirs: unknown, ours: Schema<T>, values: readonly T[]) => {
+    for (const value of values) frames.decodeFrameOf(theirs, encodeFrameOf(ours, value).subarray(4))
+  }
+  const { since4 = [] } = shardmasterCalls
+  const asked = MASTER_REQUESTS.filter(({ type }) => !since4.includes(type))
+  const answered = MASTER_REPLIES.filter(({ type }) => !since4.includes(type))
+  understands(calls.shardmasterCalls.request, shardmasterCalls.request, asked)
+  understands(calls.shardmasterCalls.reply, shardmasterCalls.reply, answered)
+  understands(calls.shardkvCalls.request, shardkvCalls.request, KV_REQUESTS)
+  understands(calls.shardkvCalls.reply, shardkvCalls.reply, KV_REPLIES)
+})
+
+test('a session label reaches a current peer, and is left out for the first release', async () => {
+  const [node, peer] = [await startPeer({ replica: 0 }), await startPeer({ replica: 1 })]
+  const first = await startRaw('open')
+  introduce(node, peer)
+  peer.onCall = (_, done) => done({ type: 'overloaded' })
+  const session = { client: 'worker', number: 1, acked: 0, label: '#all' }
+  const write = {
+    type: 'write',
+    key: 'k',
+    write: { op: 'delete' },
+    condition: { type: 'none' },
+    session,
+  } as const
+  await node.transport.call(peer.self, write, 60_000)
+  void node.transport.call({ url: first.url }, write, 60_000)
+  const came = () => Buffer.concat(first.chunks).toString('latin1')
+  await until(() => came().includes('worker'), 'the request')
+  await Promise.all([node.close(), peer.close(), first.close()])
+  assert.equal(peer.requests, [write])
+  assert.not.match(came(), /label/)
+})
+
+test('a request that the first release does not know has no effect, and costs no connection', async () => {
+  const first = await startRaw('open')
+  const transport = new Transport({
+    self: { gid: 1, replica: 0, incarnation: 'aa' },
+    cluster: 'test',
+    peerTokens: () => ['secret'],
+    mode: 'channel',
+    calls: shardmasterCalls,
+    resolve: () => first.url,
+    onMessage: () => {},
+    onCall: () => {},
+  })
+  const asked = transport.call({ gid: 1, replica: 1 }, { type: 'upgrade' }, 60_000)
+  assert.equal(await asked, { type: 'unreachable', isDefinite: true })
+  transport.send(TO, OLD)
+  await until(() => first.chunks.length > 0, 'the message')
+  assert.not.match(Buffer.concat(first.chunks).toString('latin1'), /upgrade/)
+  assert.is(transport.counters.dials, 1)
+  transport.close()
+  await first.close()
+})
+
+test('options of cluster version 3 are not sent while a peer might skip them', async () => {
+  const session = { client: 'c', number: 1, acked: 0 }
+  const value = Buffer.from('1')
+  const plain = { key: 'k', condition: { type: 'none' }, write: { op: 'put', value, ttlMs: 5 } }
+  const kept = { ...plain, write: { op: 'put', value, keepTtl: true } }
+  const counted = { ...plain, write: { op: 'add', value, ttlMs: 5 }, number: 1 }
+  const requests = [
+    { type: 'write', session, ...plain },
+    { type: 'write', session, ...kept },
+    { type: 'writes', client: 'c', acked: 0, writes: [counted] },
+    { type: 'atomic', session, items: [{ ...plain, resultIndex: 0 }] },
+  ]
+  for (const version of [2, 3]) {
+    const node = await startPeer({ replica: 0, leastRules: () => version })
+    const peer = await startPeer({ replica: 1 })
+    introduce(node, peer)
+    peer.onCall = (_, done) => done({ type: 'overloaded' })
+    const replies = await Promise.all(
+      requests.map(one => node.transport.call(peer.self, one, 60_000)),
+    )
+    await Promise.all([node.close(), peer.close()])
+    assert.is(peer.requests.length, version === 2 ? 1 : 4)
+    const refused = replies.filter(reply => (reply.replies?.[0] ?? reply).type === 'olderRules')
+    assert.is(refused.length, version === 2 ? 3 : 0)
+  }
+})
+
+test('a peer of this build is sent all', async () => {
+  for (const mode of ['channel', 'post'] as const) {
+    const one = await startPeer({ replica: 0, mode })
+    const other = await startPeer({ replica: 1, mode, incarnation: 'bb' })
+    introduce(one, other)
+    one.transport.send(TO, NEW)
+    await until(() => other.received.length > 0, 'the message')
+    assert.equal(other.received[0]?.message, NEW)
+    await one.close()
+    await other.close()
+  }
+})
+
+/** A frame in the compact form with something behind its last field, as a later release may send. */
+function longer(message: Message): Buffer {
+  const frame = Buffer.concat([encodeFrame(message), Buffer.from([7, 7])])
+  frame.writeUInt32LE(frame.length - 4, 0)
+  return frame
+}
+
+function attached(header: string, bytes: Uint8Array): Buffer {
+  const frame = Buffer.concat([rawFrame(header), bytes])
+  frame.writeUInt32LE(frame.length - 4, 0)
+  return frame
+}
+
+test('what only a later release knows is left out and counted, and the connection goes on', async () => {
+  const node = await startPeer({ replica: 0 })
+  const peer = await dialRaw(node, undefined, LATER)
+  const kind = new ByteWriter()
+    .u32(7)
+    .u32(0)
+    .u8(9)
+    .raw(Buffer.from([1, 2]))
+    .done()
+  const reject = { ...BEAT, type: 'reject', phase: 'accept', slot: 1, reason: 'mood' }
+  const accept = { ...BEAT, type: 'accept', slot: 1, later: 2, value: 3 }
+  peer.write(
+    Buffer.concat([
+      rawFrame('{"type":"gossip","words":[1,{"a":2}]}'),
+      rawFrame('{"type":"fetch","from":3,"by":{"type":"x"},"__proto__":1}'),
+      rawFrame(`{"type":"handOver","ballot":{"round":1,"replica":0,"incarnation":"a","era":9}}`),
+      rawFrame(`{"type":"receiveShardReply","config":1,"shard":2,"result":{"type":"postponed"}}`),
+      rawFrame(JSON.stringify({ ...reject, promised: BEAT.ballot })),
+      attached(JSON.stringify(accept), Buffer.from('abcde')),
+      kind,
+      longer(BEAT),
+      encodeFrame(BEAT),
+    ]),
+  )
+  await until(() => node.received.length === 5, 'what is known')
+  const ballot = { round: 1, replica: 0, incarnation: 'a' }
+  const value = Buffer.from('abc')
+  assert.equal(JSON.parse(JSON.stringify(messagesOf(node))), [
+    OLD,
+    { type: 'handOver', ballot },
+    JSON.parse(JSON.stringify({ ...BEAT, type: 'accept', slot: 1, value })),
+    BEAT,
+    BEAT,
+  ])
+  const { skipped, failures } = node.transport.counters
+  assert.equal(Object.fromEntries(skipped), {
+    gossip: 1,
+    fetch: 1,
+    handOver: 1,
+    receiveShardReply: 1,
+    accept: 1,
+    other: 1,
+    heartbeat: 1,
+    reject: 1,
+  })
+  assert.is(failures.invalid, 0)
+  peer.destroy()
+  await node.close()
+})
+
+test('a peer may name as many types as it wants: few are kept', async () => {
+  const node = await startPeer({ replica: 0 })
+  const peer = await dialRaw(node, undefined, LATER)
+  const letters = [...'abcdefghijklmnopqrstuvwxyz']
+  const names = letters.flatMap(first => letters.map(second => first + second))
+  for (const name of [...names, 'x'.repeat(1_000), '{}']) {
+    peer.write(rawFrame(JSON.stringify({ type: name })))
+  }
+  const { skipped } = node.transport.counters
+  const count = () => [...skipped.values()].reduce((sum, each) => sum + each, 0)
+  await until(() => count() === names.length + 2, 'all of them')
+  assert.is(skipped.size, SKIPPED_TYPES_MAX)
+  peer.destroy()
+  await node.close()
+})
+
+test('a request that only a later release knows is answered at once, as without effect', async () => {
+  const node = await startPeer({ replica: 0 })
+  const peer = await dialRaw(node, undefined, LATER)
+  const chunks: Buffer[] = []
+  peer.on('data', (chunk: Buffer) => chunks.push(chunk))
+  peer.write(rawFrame('{"type":"call","id":5,"request":{"type":"scan","from":"a"}}'))
+  await until(() => chunks.length > 0, 'the reply')
+  assert.match(Buffer.concat(chunks).toString(), '{"type":"callReply","id":5,"reply":null}')
+  assert.is(node.requests.length, 0)
+  peer.destroy()
+  await node.close()
+})
+
+test('the same holds for what comes by POST; a person is told of a wrong field', async () => {
+  const node = await startPeer({ replica: 0 })
+  const from = {
+    authorization: 'Bearer secret',
+    'shardglass-cluster': 'test',
+    'shardglass-gid': '1',
+    'shardglass-replica': '1',
+    'shardglass-incarnation': 'bb',
+  }
+  const post = async (type: string, json: string, headers = {}) => {
+    const answer = node.transport.handlePost(type, { ...from, ...headers }, Buffer.from(json))
+    return (await answer).status
+  }
+  assert.is(await post('handOver', '{"type":"gossip"}', LATER), 204)
+  const further = '{"type":"handOver","ballot":{"round":1,"replica":0,"incarnation":"a"},"by":1}'
+  assert.is(await post('handOver', further, LATER), 204)
+  assert.is(node.received.length, 1)
+  assert.is(await post('handOver', further), 400)
+  assert.is(await post('request', '{"type":"scan"}', LATER), 400)
+  assert.equal(Object.fromEntries(node.transport.counters.skipped), {
+    other: 0,
+    handOver: 2,
+    call: 1,
+  })
+  await node.close()
+})
+
+test('it is known of each peer which rules its build has', async () => {
+  const told: [Address, Range][] = []
+  const node = await startPeer({ replica: 0, onRules: (peer, rules) => told.push([peer, rules]) })
+  const peer = { gid: 1, replica: 4 }
+  assert.is(node.transport.rulesOf(peer), null)
+  const first = await dialRaw(node, peer)
+  assert.equal(node.transport.rulesOf(peer), { from: 0, to: 0 })
+  first.destroy()
+  const second = await dialRaw(node, peer, { ...LATER, 'shardglass-incarnation': 'ff' })
+  assert.equal(node.transport.rulesOf(peer), { from: 0, to: 12 })
+  second.destroy()
+  assert.equal(node.transport.rulesOf(peer), { from: 0, to: 12 }, 'also when it has left')
+  assert.equal(
+    told.map(([{ replica }, { to }]) => [replica, to]),
+    [
+      [4, 0],
+      [4, 12],
+    ],
+  )
+  await node.close()
+})
+
+test('whoever dials or posts learns the rules of who answers, and tells its own', async () => {
+  const numbers = RULES.map(({ number }) => number)
+  const own = { from: Math.min(...numbers), to: Math.max(...numbers) }
+  for (const mode of ['channel', 'post'] as const) {
+    const one = await startPeer({ replica: 0, mode })
+    const other = await startPeer({ replica: 1, mode, incarnation: 'bb' })
+    one.urls.set('1/1', other.url)
+    one.transport.send(TO, OLD)
+    await until(() => one.transport.rulesOf(other.self) !== null, 'the answer')
+    assert.equal([one.transport.rulesOf(other.self), other.transport.rulesOf(one.self)], [own, own])
+    const [state] = one.transport.peers()
+    const versions = { wire: 5, wires: { from: 3, to: 5 }, rules: own }
+    assert.equal(state?.versions, mode === 'channel' ? versions : undefined)
+    await one.close()
+    await other.close()
+  }
+})
+
+test('no message outgrows what the first release takes', async () => {
+  const first = await import(join(releaseRoot('5bd4582'), 'dist/server/limits.js'))
+  const schemas = [
+    'paxos/message.ts',
+    'replica/message.ts',
+    'shardkv/wire/message.ts',
+    'shardmaster/config-schema.ts',
+    'shardkv/wire/calls.ts',
+    'shardmaster/calls.ts',
+  ]
+  /** Others bound what it is not sent. */
+  const isKnown = (name: string): boolean => first[name] !== undefined
+  const bounds = schemas.flatMap(file => {
+    const text = readFileSync(resolve(import.meta.dirname, '../../../server', file), 'utf8')
+    const [, names = ''] = /import \{([^}]*)\} from '\.\.\/base\/limits\.ts'/.exec(text) ?? []
+    return names
+      .split(',')
+      .flatMap(name => name.trim() || [])
+      .filter(isKnown)
+  })
+  assert.ok(bounds.length > 8)
+  const today: Readonly<Record<string, unknown>> = { ...limits }
+  for (const name of bounds) assert.ok(Number(today[name]) <= first[name], name)
+})
+
+test('who does not know the rules that hold here is turned away, also when it was let in', async () => {
+  let least = 0
+  const notes = []
+  const node = await startPeer({
+    replica: 0,
+    leastRules: () => least,
+    onNote: note => notes.push(note),
+  })
+  const first = await startRaw('open')
+  node.urls.set('1/1', first.url)
+  node.transport.send(TO, OLD)
+  await until(() => first.chunks.length > 0, 'the message')
+  const { length } = first.chunks
+  least = 1
+  node.transport.send(TO, OLD)
+  node.transport.flush()
+  const { failures } = node.transport.counters
+  assert.is(failures.tooOld, 1)
+  await until(() => notes.some(note => note.status === 426), 'the note for the log')
+  const refused = await dialRaw(node).then(String, String)
+  assert.match(refused, /status 426/)
+  assert.equal([failures.tooOld, failures.stranger], [3, 0])
+  const later = await dialRaw(node, { gid: 1, replica: 4 }, LATER)
+  later.destroy()
+  assert.is(first.chunks.length, length)
+  await node.close()
+  await first.close()
+})
+
+test('a peer that was upgraded since it was last seen is reached, whatever became of its connection', async () => {
+  for (const mode of ['channel', 'post'] as const) {
+    for (const isClosed of [true, false]) {
+      let least = 0
+      const node = await startPeer({ replica: 0, mode, leastRules: () => least })
+      const old = await dialRaw(node, TO[0])
+      if (isClosed) old.destroy()
+      const upgraded = await startPeer({ replica: 1, incarnation: 'ee' })
+      node.urls.set('1/1', upgraded.url)
+      least = 1
+      try {
+        await until(() => {
+          node.transport.send(TO, OLD)
+          return upgraded.received.length > 0
+        }, `a message by ${mode}`)
+      } finally {
+        old.destroy()
+        await Promise.all([node.close(), upgraded.close()])
+      }
+    }
+  }
+})
+
+test('who knows no common version is turned away, with both ranges', () => {
+  const self = { gid: 1, replica: 0, incarnation: 'aa' }
+  const identity = {
+    self,
+    start: 'ab',
+    cluster: 'test',
+    peerTokens: (): [string] => ['secret'],
+    leastRules: () => 0,
+    count: 0,
+  }
+  const answerTo = (wire: string) =>
+    checkPeer(identity, {
+      authorization: 'Bearer secret',
+      'shardglass-cluster': 'test',
+      'shardglass-gid': '1',
+      'shardglass-replica': '1',
+      'shardglass-incarnation': 'bb',
+      'shardglass-wire': wire,
+    })
+  for (const wire of ['3-3', '4-9', '2-3']) assert.is(answerTo(wire).type, 'sender', wire)
+  for (const wire of ['6-7', '1-2', 'x', '4']) {
+    const answer = answerTo(wire)
+    assert.is(answer.type === 'refused' && answer.status, 426, wire)
+  }
+  const refused = answerTo('6-7')
+  assert.match(refused.type === 'refused' ? refused.detail : '', /6-7, the receiver 3 to 5/)
+})
+
+test.run()

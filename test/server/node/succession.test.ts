@@ -1,0 +1,137 @@
+// Requests at a leader that goes of its own accord: a real host and gateway around a scripted core.
+
+import '../../support/steady-clock.ts'
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import type { Event } from '../../../server/base/contract.ts'
+import { SUCCESSION_MS } from '../../../server/base/limits.ts'
+import { DeadlineList } from '../../../server/client/deadline-list.ts'
+import { createForwarder } from '../../../server/http/gateway.ts'
+import { FINAL, type Judgement, PERHAPS_RUN } from '../../../server/http/judgement.ts'
+import type { StepDownReason } from '../../../server/paxos/event.ts'
+import { BEAT, createRig, PEER, type Reply, turns } from '../../support/core/host-rig.ts'
+
+const test = suite('succession')
+const ballot = { round: 1, replica: 0, incarnation: 'aa' }
+const OK = { type: 'ok' }
+const notLeader = (leader: number | null) => ({ type: 'notLeader', leader })
+
+function judge({ type, leader = null }: Reply & { readonly leader?: number | null }): Judgement {
+  if (type === 'wrongGroup')
+    return { type: 'group', config: 1, gid: 2, servers: [], isComing: false }
+  if (type === 'unknown') return PERHAPS_RUN
+  return type === 'notLeader' ? { type: 'leader', leader } : FINAL
+}
+
+class Leader {
+  readonly rig = createRig()
+  private readonly gateway = createForwarder<string, Reply>(
+    {
+      backend: this.rig.host,
+      peers: { call: async () => OK },
+      self: { gid: 1, replica: 0 },
+      replicas: () => [0, 1, 2],
+      deadlines: new DeadlineList(),
+      onFault: error => assert.unreachable(String(error)),
+    },
+    { judge, mayChange: () => true },
+  )
+
+  ask(isDirect = true) {
+    return this.gateway.ask('put', { deadlineMs: 60_000, isDirect })
+  }
+
+  stepsDown(reason: StepDownReason, reply: Reply = notLeader(null)): Promise<void> {
+    return this.tells({ type: 'steppedDown', ballot, reason }, reply)
+  }
+
+  hears(leader: number): Promise<void> {
+    this.rig.leader = leader
+    const reply = leader === 0 ? OK : notLeader(leader)
+    return this.tells({ type: 'leaderChanged', ballot, leader }, reply)
+  }
+
+  /** The event comes with the next step, and all requests get this reply from that one on. */
+  private tells(event: Event, reply: Reply): Promise<void> {
+    const events = [event]
+    this.rig.answer = inputs => ({
+      events: events.splice(0),
+      replies: inputs.flatMap(input => (input.type === 'request' ? [{ id: input.id, reply }] : [])),
+    })
+    this.rig.host.deliver(PEER, BEAT)
+    return turns()
+  }
+}
+
+test('nobody is refused while new members elect the same leader', async () => {
+  const leader = new Leader()
+  for (let change = 1; change <= 2; change++) {
+    const queued = leader.ask()
+    await leader.stepsDown('members')
+    const later = leader.ask()
+    await turns()
+    await leader.hears(0)
+    assert.is(leader.rig.host.nextLeader, null)
+    for (const { reply, tries } of [await queued, await later])
+      assert.equal([reply, tries], [OK, 2])
+  }
+})
+
+test('a write that was under way stays in doubt when the successor is named', async () => {
+  const leader = new Leader()
+  const asked = leader.ask()
+  await leader.stepsDown('handedOver', { type: 'unknown' })
+  await leader.hears(2)
+  const { reply, isDefinite } = await asked
+  assert.equal([reply, isDefinite], [notLeader(2), false])
+})
+
+test('a leader that is cut off, sick or outdone keeps nobody waiting', async () => {
+  for (const reason of ['noQuorum', 'unreachable', 'slowDisk', 'ballot'] as const) {
+    const leader = new Leader()
+    const asked = leader.ask()
+    await leader.stepsDown(reason)
+    assert.is((await asked).tries, 1, reason)
+  }
+})
+
+test('a key of another group waits for no leader of this one', async () => {
+  const leader = new Leader()
+  const asked = leader.ask()
+  await leader.stepsDown('handedOver', { type: 'wrongGroup' })
+  assert.is((await asked).tries, 1)
+})
+
+test('a successor that does not come is waited for once', async () => {
+  const leader = new Leader()
+  const startedAt = performance.now()
+  const asked = leader.ask()
+  await leader.stepsDown('handedOver')
+  assert.equal((await asked).reply, notLeader(null))
+  assert.ok(performance.now() - startedAt >= SUCCESSION_MS / 2)
+  assert.is((await leader.ask()).tries, 1)
+})
+
+test('a leader that stops names its successor, also while its store closes', async () => {
+  const leader = new Leader()
+  const { rig } = leader
+  let onFlushed = (): void => {}
+  rig.flushStore = () =>
+    new Promise(resolve => {
+      onFlushed = resolve
+    })
+  const replies: (Reply | null)[] = []
+  void leader.ask().then(({ reply }) => replies.push(reply))
+  const stopped = rig.host.stop({ graceMs: 5_000 })
+  await leader.stepsDown('handedOver')
+  assert.not(rig.effects.includes('flush store'), 'its vote may be needed')
+  await leader.hears(1)
+  assert.equal(replies, [notLeader(1)])
+  assert.is(rig.effects.at(-1), 'flush store')
+  assert.equal((await leader.ask()).reply, notLeader(1))
+  assert.equal((await leader.ask(false)).reply, OK, 'passed on')
+  onFlushed()
+  await stopped
+})
+
+test.run()

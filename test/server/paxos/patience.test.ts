@@ -1,0 +1,122 @@
+// How long followers wait for a silent leader: less where they used to hear it all the time.
+
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import {
+  BUSY_MS,
+  ELECTION_SOON_MAX_MS,
+  ELECTION_TIMEOUT_MIN_MS,
+  HEARTBEAT_BUSY_MS,
+  HEARTBEAT_MS,
+  STEADY_MS,
+} from '../../../server/base/limits.ts'
+import { DEFAULT_SETTINGS } from '../../../server/paxos/settings.ts'
+import { DirectedGroup, ofType } from '../../support/core/directed-group.ts'
+
+const test = suite('patience with a leader')
+
+const ALL = [0, 1, 2]
+const FOLLOWERS = [1, 2]
+/** For asking twice, promising, and steps of 10 ms. */
+const ELECTION_MS = 60
+
+function groupOfThree(): DirectedGroup {
+  const { electionMax, steady } = DEFAULT_SETTINGS
+  return new DirectedGroup(3, { electionMax, steady })
+}
+
+function led(): DirectedGroup {
+  const group = groupOfThree()
+  group.campaign(0)
+  group.settle()
+  assert.is(group.status(0).role, 'leader')
+  return group
+}
+
+/** The leader has something to propose every 50 ms, which only some hear. */
+function work(group: DirectedGroup, ms: number, among: readonly number[] = ALL): void {
+  for (let passed = 0; passed < ms; passed += 50) {
+    group.request(0, 'x')
+    group.pass(50, among)
+  }
+  assert.is(group.status(0).role, 'leader')
+}
+
+/** How long the followers, left alone, take until one of them leads, ms. */
+function untilReplaced(group: DirectedGroup, followers: readonly number[] = FOLLOWERS): number {
+  for (let passed = 0; passed < 5_000; passed += 10) {
+    if (followers.some(replica => group.status(replica).role === 'leader')) return passed
+    group.pass(10, followers)
+  }
+  throw new Error('nobody leads')
+}
+
+test('one that was heard all the time is replaced soon', () => {
+  const group = led()
+  work(group, STEADY_MS + 100)
+  assert.ok(untilReplaced(group) <= ELECTION_SOON_MAX_MS + ELECTION_MS)
+})
+
+test('one that was late lately is given its time', () => {
+  const group = led()
+  work(group, STEADY_MS + 100)
+  group.pass(HEARTBEAT_MS, FOLLOWERS)
+  work(group, STEADY_MS - 500)
+  assert.ok(untilReplaced(group) >= ELECTION_TIMEOUT_MIN_MS)
+})
+
+test('so is the next of one that was only late, and was replaced for it', () => {
+  const group = led()
+  work(group, STEADY_MS + 100)
+  assert.ok(untilReplaced(group) <= ELECTION_SOON_MAX_MS + ELECTION_MS)
+  group.pass(500)
+  const next = group.status(2).role === 'leader' ? 2 : 1
+  const others = ALL.filter(replica => replica !== next)
+  group.request(next, 'x')
+  group.settle()
+  assert.ok(untilReplaced(group, others) >= ELECTION_TIMEOUT_MIN_MS)
+})
+
+test('so is one that has nothing to say but heartbeats', () => {
+  const group = led()
+  work(group, STEADY_MS + 100)
+  group.pass(BUSY_MS + 1_000)
+  assert.ok(untilReplaced(group) >= ELECTION_TIMEOUT_MIN_MS)
+})
+
+test('a follower that was cut off itself does not call it late', () => {
+  const group = led()
+  work(group, STEADY_MS + 100)
+  work(group, ELECTION_TIMEOUT_MIN_MS + 100, [0, 2])
+  work(group, 500)
+  assert.ok(untilReplaced(group) <= ELECTION_SOON_MAX_MS + ELECTION_MS)
+})
+
+test('where none was heard yet, elections have their time', () => {
+  const group = groupOfThree()
+  group.pass(STEADY_MS + 100, [0])
+  group.told.length = 0
+  group.pass(5_000, [0])
+  const events = group.told.flatMap(told => told.events)
+  const tries = events.filter(({ type }) => type === 'electionLost').length
+  assert.ok(tries > 0 && tries <= 5_000 / ELECTION_TIMEOUT_MIN_MS, `${tries} tries`)
+})
+
+test('a leader beats more often for a while after a proposal', () => {
+  const group = led()
+  const beats = (ms: number): number => {
+    let count = 0
+    for (let passed = 0; passed < ms; passed += 10) {
+      for (const life of group.lives) life.micros += 10_000
+      group.step(0, { type: 'tick' })
+      count += group.wire.filter(ofType('heartbeat')).length / FOLLOWERS.length
+      group.settle()
+    }
+    return count
+  }
+  work(group, 50)
+  assert.ok(Math.abs(beats(BUSY_MS) - BUSY_MS / HEARTBEAT_BUSY_MS) <= 1)
+  assert.ok(Math.abs(beats(2_000) - 2_000 / HEARTBEAT_MS) <= 1)
+})
+
+test.run()

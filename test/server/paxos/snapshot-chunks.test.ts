@@ -1,0 +1,101 @@
+// A snapshot travels packed between releases that know how, and as a list where one of them may not.
+
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { STORE_KEY_BYTES_MAX } from '../../../server/base/limits.ts'
+import type { StoreEntry } from '../../../server/base/store.ts'
+import { contentOf, entriesIn } from '../../../server/paxos/chunk.ts'
+import {
+  DirectedGroup,
+  type OnWire,
+  ofType,
+  passLosing,
+} from '../../support/core/directed-group.ts'
+import * as fc from '../../support/property.ts'
+
+const test = suite('chunks of a snapshot')
+
+/** Replica 2 has missed more than the others' logs keep; each entry of their store is a chunk. */
+function farBehind(hasNewerRules: boolean): DirectedGroup {
+  const group = new DirectedGroup(3, { retainedBytes: 1000, snapshotChunkBytes: 1 })
+  group.campaign(0)
+  group.settle()
+  if (hasNewerRules) group.request(0, 'rules')
+  group.pass(3_000)
+  for (let count = 0; count < 50; count++) {
+    group.request(0, 'x')
+    group.settle([0, 1])
+  }
+  return group
+}
+
+/** All messages of the snapshot by which replica 2 catches up. */
+function caughtUp(group: DirectedGroup): readonly OnWire['message'][] {
+  const seen = new Set<OnWire['message']>()
+  passLosing(group, 3_000, item => {
+    if (ofType('snapshotFetch', 'snapshotChunk')(item)) seen.add(item.message)
+    return false
+  })
+  assert.is(group.life(2).machine.log, 'x'.repeat(50))
+  return [...seen]
+}
+
+test('chunks come packed once the rules in them show that their source is a later release', () => {
+  const messages = caughtUp(farBehind(true))
+  const chunks = messages.filter(message => message.type === 'snapshotChunk')
+  assert.is(chunks.at(0)?.packed, undefined)
+  assert.ok(chunks.at(-1)?.packed?.length)
+  assert.equal(chunks.at(-1)?.entries, [])
+})
+
+test('a source that may be the first release is asked with no field that it would refuse', () => {
+  const fetches = caughtUp(farBehind(false)).filter(({ type }) => type === 'snapshotFetch')
+  assert.ok(fetches.length > 1)
+  for (const fetch of fetches) assert.equal(Object.keys(fetch), ['type', 'slot', 'cursor'])
+})
+
+test('who asks for a chunk again, as a release that knows only lists, gets a list', () => {
+  const group = farBehind(true)
+  const from = { gid: 1, replica: 2, incarnation: group.life(2).incarnation }
+  const chunkFor = (more: { readonly takesPacked?: true }) => {
+    group.inject({ from, to: 0, message: { type: 'snapshotFetch', slot: 0, cursor: '', ...more } })
+    const [chunk] = group.drop(ofType('snapshotChunk'))
+    assert.ok(chunk?.message.type === 'snapshotChunk')
+    return chunk.message
+  }
+  assert.is(chunkFor({ takesPacked: true }).entries.length, 0)
+  const { entries, packed } = chunkFor({})
+  assert.equal([entries.length, packed], [1, undefined])
+})
+
+test('any keys and values come out of a packed chunk as they went in', () => {
+  const key = fc.uint8Array({ maxLength: 200 }).map(bytes => Buffer.from(bytes).toString('latin1'))
+  const value = fc.uint8Array({ maxLength: 300 }).map(bytes => Buffer.from(bytes))
+  const isSame = (entries: readonly StoreEntry[]): void =>
+    assert.equal(entriesIn(contentOf(entries, true)), entries)
+  fc.assert(fc.property(fc.array(fc.tuple(key, value)), isSame))
+})
+
+test('a packed chunk with one changed bit, or the same one in two words, is not taken', () => {
+  const whole = contentOf([['key', Buffer.from('a value that ends within a word.!')]], true)
+  const bytes = Buffer.from(whole.packed ?? [])
+  assert.is.not(bytes.length % 4, 0)
+  const isTaken = (...bits: readonly number[]): boolean => {
+    const packed = Buffer.from(bytes)
+    for (const bit of bits)
+      packed.writeUInt8(packed.readUInt8(bit >> 3) ^ (1 << (bit & 7)), bit >> 3)
+    return entriesIn({ ...whole, packed }) !== null
+  }
+  assert.ok(isTaken())
+  for (let bit = 0; bit < 8 * bytes.length; bit++) {
+    assert.not(isTaken(bit), `bit ${bit}`)
+    if (bit >= 32) assert.not(isTaken(bit - 32, bit), `bits ${bit - 32} and ${bit}`)
+  }
+})
+
+test('a packed chunk with a key that no store takes is not taken', () => {
+  const entries = [['k'.repeat(STORE_KEY_BYTES_MAX + 1), Buffer.alloc(0)]] as const
+  assert.is(entriesIn(contentOf(entries, true)), null)
+})
+
+test.run()

@@ -1,0 +1,150 @@
+// A state that differs from that of its group is found and named, whoever has it.
+
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import type { Event } from '../../../server/base/contract.ts'
+import type { Settings } from '../../../server/paxos/settings.ts'
+import { DirectedGroup, elect, ofType } from '../../support/core/directed-group.ts'
+
+const test = suite('comparing states')
+
+const COMPARING = { compare: 50_000, compareIdle: 200_000 }
+
+/** Three replicas that have written a few things; 0 leads. */
+function group(count = 3, more: Partial<Settings> = {}): DirectedGroup {
+  const made = new DirectedGroup(count, { ...COMPARING, ...more })
+  elect(made, 0, [...made.lives.keys()].slice(1))
+  made.settle()
+  for (const letter of 'abc') made.request(0, letter)
+  made.pass(300) // until all have applied them
+  return made
+}
+
+/** As a bad disk would: nobody is told. */
+function damage(from: DirectedGroup, replica: number): void {
+  const { store } = from.life(replica)
+  store.transact(transaction => transaction.put('text', Buffer.from(`damage ${replica}`)))
+}
+
+function told<Type extends Event['type']>(by: DirectedGroup, type: Type) {
+  return by.told.flatMap(({ replica, events }) =>
+    events.flatMap(event => (event.type === type ? [{ replica, event }] : [])),
+  ) as { readonly replica: number; readonly event: Extract<Event, { type: Type }> }[]
+}
+
+test('replicas that applied the same hold the same, under writes and without', () => {
+  const same = group()
+  for (let count = 0; count < 20; count++) {
+    same.request(0, `${count}`)
+    same.pass(30)
+  }
+  same.pass(1_000)
+  const compared = told(same, 'statesCompared')
+  assert.ok(compared.length > 10, `${compared.length} comparisons`)
+  for (const { event } of compared) {
+    assert.equal([event.answered, event.different], [[0, 1, 2], []])
+  }
+})
+
+test('they rest when all was compared, also under writes', () => {
+  const comparisons = (compareRest: number): number => {
+    const writing = group(3, { compareRest })
+    const before = told(writing, 'statesCompared').length
+    for (let count = 0; count < 100; count++) {
+      writing.request(0, `${count}`)
+      writing.pass(30)
+    }
+    return told(writing, 'statesCompared').length - before
+  }
+  const [seldom, often] = [comparisons(1_000_000), comparisons(0)]
+  assert.ok(seldom >= 2 && seldom <= 4, `${seldom} comparisons in 3 s`)
+  assert.ok(often > 20, `${often} comparisons`)
+})
+
+test('they do not rest before each turn had its comparison', () => {
+  const many = group(3, { compareRest: 1_000_000 })
+  for (const { machine } of many.lives) machine.turns = 20
+  many.pass(5_000)
+  const before = told(many, 'statesCompared').length
+  many.request(0, 'more')
+  many.pass(3_000)
+  const seen = told(many, 'statesCompared').length - before
+  assert.ok(seen >= 20, `${seen} comparisons`)
+})
+
+test('a follower that holds something else is told so, and nobody else', () => {
+  const broken = group()
+  damage(broken, 2)
+  broken.pass(300)
+  assert.equal(told(broken, 'statesCompared').at(-1)?.event.different, [2])
+  assert.equal([...new Set(told(broken, 'stateDiffers').map(({ replica }) => replica))], [2])
+})
+
+test('a leader that holds something else tells itself', () => {
+  const broken = group()
+  damage(broken, 0)
+  broken.pass(300)
+  assert.equal([...new Set(told(broken, 'stateDiffers').map(({ replica }) => replica))], [0])
+})
+
+test('where no majority holds the same, nobody is told to forget what it has', () => {
+  const broken = group()
+  damage(broken, 1)
+  damage(broken, 2)
+  broken.pass(300)
+  assert.is(told(broken, 'statesCompared').at(-1)?.event.different, null)
+  assert.equal(told(broken, 'stateDiffers'), [])
+})
+
+test('two that differ wait for a third', () => {
+  const broken = group()
+  damage(broken, 1)
+  broken.pass(700, [0, 1])
+  assert.is(told(broken, 'statesCompared').at(-1)?.event.different, null)
+  assert.equal(told(broken, 'stateDiffers'), [])
+  broken.pass(300)
+  assert.equal([...new Set(told(broken, 'stateDiffers').map(({ replica }) => replica))], [1])
+})
+
+test('who is past the slot in question says nothing', () => {
+  const late = group()
+  for (const life of late.lives) life.micros += 300_000
+  late.step(0, { type: 'tick' })
+  const asked = late.drop(ofType('compare'))
+  assert.is(asked.length, 2)
+  for (const text of ['later', 'last']) {
+    late.request(0, text)
+    late.settle()
+  }
+  for (const item of asked) late.inject(item)
+  assert.equal(late.drop(ofType('compared')), [])
+})
+
+test('a late answer is not taken for that of the next question about the same slot', () => {
+  const slow = group()
+  const ask = () => {
+    for (const life of slow.lives) life.micros += 300_000
+    slow.step(0, { type: 'tick' })
+    slow.deliver(ofType('compare'))
+    return slow.drop(ofType('compared'))
+  }
+  const late = ask()
+  ask()
+  for (const item of late) slow.inject(item)
+  ask()
+  assert.equal(slow.drop(ofType('differs')), [])
+  assert.equal(told(slow, 'stateDiffers'), [])
+  assert.ok(told(slow, 'statesCompared').every(({ event }) => event.different?.length === 0))
+})
+
+test('who learned again with nothing but its log holds the same', () => {
+  const broken = group()
+  damage(broken, 2)
+  broken.pass(300)
+  broken.restart(2)
+  broken.pass(2_000)
+  assert.equal(told(broken, 'statesCompared').at(-1)?.event.different, [])
+  assert.is(broken.life(2).machine.log, broken.life(0).machine.log)
+})
+
+test.run()

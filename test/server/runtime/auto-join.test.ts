@@ -1,0 +1,43 @@
+// A group that joins by itself finds the leader of the shardmasters, whatever ids these have by now.
+
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { Addresses } from '../../../server/runtime/discovery/addresses.ts'
+import { type AutoJoinOptions, startAutoJoin } from '../../../server/runtime/discovery/auto-join.ts'
+import { until } from '../../support/cluster/cluster.ts'
+
+const test = suite('joining by itself')
+const GROUP = { gid: 1, name: 'kv', peers: ['kv'] }
+
+/** The ids that it asks until the leader answers. `moved`: what it hears after its first question. */
+async function askedUntil(leader: number, shardmasters: string[], moved = shardmasters) {
+  const addresses = new Addresses({ ...GROUP, cluster: 'test', shardmasters, config: () => null })
+  const asked: number[] = []
+  const said: string[] = []
+  const call: AutoJoinOptions['masters']['call'] = async target => {
+    assert.ok('replica' in target)
+    asked.push(target.replica)
+    addresses.hear({ config: 5, groups: {}, moved: { 0: moved } })
+    return target.replica === leader ? { type: 'sessionExpired' } : { type: 'overloaded' }
+  }
+  const joining = startAutoJoin({
+    ...{ options: GROUP, addresses, masters: { call }, hasJoined: false },
+    log: (_, text) => void said.push(text),
+  })
+  await until('an answer', () => said.length > 0 || asked.length > 9).finally(joining.stop)
+  return asked
+}
+
+test('it asks the ids that there are, and no others', async () => {
+  assert.equal(await askedUntil(4, ['', 'b', 'c', '', 'e']), [1, 2, 4])
+})
+
+test('it goes on with those of which it hears meanwhile', async () => {
+  assert.equal(await askedUntil(3, ['a', 'b', 'c'], ['', 'b', 'c', 'd']), [0, 1, 2, 3])
+})
+
+test('after the last one it begins again with the first', async () => {
+  assert.equal(await askedUntil(0, ['', 'b'], ['a', 'b']), [1, 0])
+})
+
+test.run()

@@ -1,0 +1,69 @@
+// A value that a bad disk changed is found by comparison, and the replica that holds it learns again.
+
+import { mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { refuseIfAgain, setAside } from '../../../server/runtime/quarantine.ts'
+import { type ClusterNode, TestCluster, TOKEN, until } from '../../support/cluster/cluster.ts'
+import { damage } from '../../support/storage/damage.ts'
+
+const test = suite('states set aside')
+let folder = ''
+let cluster: TestCluster | null = null
+
+test.before(() => {
+  folder = mkdtempSync(join(tmpdir(), 'set-aside-'))
+})
+
+test.after(async () => {
+  await cluster?.stop()
+  rmSync(folder, { recursive: true, force: true })
+})
+
+async function staleValue(node: ClusterNode, key: string): Promise<string> {
+  const headers = { authorization: `Bearer ${TOKEN}` }
+  const answer = await fetch(`${node.url}/v1/kv/${key}?consistency=stale`, { headers })
+  return await answer.text()
+}
+
+test('a changed value is found, named, kept for inspection and put right', async () => {
+  const started = await TestCluster.start({ groups: [3] })
+  cluster = started
+  const clerk = started.clerk()
+  for (let count = 0; count < 50; count++) await clerk.put(`key${count}`, `value ${count}`)
+  const leader = await started.leader(1)
+  const [follower] = started.group(1).filter(({ name }) => name !== leader.name)
+  if (follower === undefined) throw new Error('no follower')
+  await started.kill(follower.name, 'SIGTERM')
+  await damage(follower, 'key7')
+  started.restart(follower.name)
+  await until('its end', () => !follower.isRunning)
+  assert.match(follower.output, /state diverged from the majority of the group/)
+  assert.ok(readdirSync(follower.folder).some(name => name.startsWith('store-differed-')))
+  started.restart(follower.name)
+  await started.ready()
+  assert.is(await staleValue(follower, 'key7'), 'value 7')
+  assert.is((await clerk.get('key7'))?.value.toString(), 'value 7')
+})
+
+test('whoever differs twice within an hour stays out, until somebody has looked', () => {
+  const store = join(folder, 'store')
+  const differ = (at: number): void => {
+    mkdirSync(store)
+    setAside(store, at)
+  }
+  const minutes = (count: number): number => 1e12 + count * 60_000
+  differ(minutes(0))
+  refuseIfAgain(store, minutes(1))
+  differ(minutes(61))
+  refuseIfAgain(store, minutes(62))
+  differ(minutes(100))
+  assert.throws(() => refuseIfAgain(store, minutes(101)), /twice within an hour/)
+  assert.is(readdirSync(folder).length, 2)
+  rmSync(join(folder, `store-differed-${minutes(100)}`), { recursive: true })
+  refuseIfAgain(store, minutes(101))
+})
+
+test.run()

@@ -1,0 +1,156 @@
+// Asking for configurations where questions, answers and those who are asked get lost.
+
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import type { Message } from '../../../server/base/contract.ts'
+import {
+  CONFIG_POLL_MS,
+  CONFIG_POLL_REPEAT_MS,
+  CONFIG_POLL_TIMEOUT_MS,
+} from '../../../server/base/limits.ts'
+import type { MachineContext } from '../../../server/base/machine.ts'
+import { RULES } from '../../../server/base/rules.ts'
+import { Follow } from '../../../server/shardkv/config/follow.ts'
+import { Paces } from '../../../server/shardkv/handoff/paces.ts'
+import { Rest } from '../../../server/shardkv/handoff/throttle.ts'
+import { Loads } from '../../../server/shardkv/load/loads.ts'
+import { GroupState } from '../../../server/shardkv/state.ts'
+import type { ShardkvReply } from '../../../server/shardkv/wire/reply.ts'
+import { type Config, initialConfig } from '../../../server/shardmaster/config.ts'
+import { fixedRules } from '../../support/core/fixed-rules.ts'
+import { TinyStore } from '../../support/storage/tiny-store.ts'
+
+const test = suite('following the shardmaster')
+
+const EMPTY = initialConfig(10, 'hash')
+
+/** A group's leader that has adopted `config`, in the hands of a test. */
+class Leader {
+  micros = 0
+  readonly polls: { replica: number; after: number }[] = []
+  proposals = 0
+  /** As the last poll has told it. */
+  pauseMicros = 0
+  readonly follow: Follow
+  private readonly context: MachineContext<ShardkvReply>
+
+  constructor(config: Config, more: Partial<MachineContext<ShardkvReply>> = {}) {
+    const rest = new Rest()
+    rest.onRequest(0)
+    const state = new GroupState(1)
+    const store = new TinyStore()
+    store.transact(transaction => state.setConfig(config, transaction))
+    this.follow = new Follow(state, 3, {
+      loads: new Loads(),
+      giver: { paces: new Paces(rest) },
+    })
+    const leader = this
+    this.context = {
+      get now() {
+        return { micros: leader.micros, wallMs: 0 }
+      },
+      self: { gid: 1, replica: 0 },
+      isLeader: true,
+      leader: 0,
+      life: null,
+      leaderSilentMicros: 0,
+      hasStraggler: false,
+      space: 'free',
+      answerMicros: 0,
+      rules: fixedRules(),
+      store,
+      propose: () => {
+        leader.proposals += 1
+        return 'taken'
+      },
+      read: () => 'notLeader',
+      reply: () => {},
+      send: (to, message) => {
+        for (const { replica } of to) leader.note(replica, message)
+      },
+      event: () => {},
+      ...more,
+    }
+    this.follow.tick(this.context)
+  }
+
+  private note(replica: number, message: Message): void {
+    if (message.type !== 'configPoll') return
+    this.polls.push({ replica, after: message.after })
+    this.pauseMicros = message.pace?.pauseMicros ?? 0
+  }
+
+  /** Wakes it when it wants to be woken, until the time is over. */
+  pass(ms: number): void {
+    const until = this.micros + ms * 1000
+    while (this.follow.wakeAt() <= until) {
+      this.micros = this.follow.wakeAt()
+      this.follow.tick(this.context)
+    }
+    this.micros = until
+  }
+
+  answer(replica: number, after: number, configs: readonly Config[]): void {
+    const from = { gid: 0, replica, incarnation: 'm' }
+    this.follow.onConfigs(from, { type: 'configs', after, configs, latest: 9 }, this.context)
+  }
+}
+
+test('a question without an answer soon goes to the next shardmaster', () => {
+  const leader = new Leader(EMPTY)
+  leader.pass(2 * CONFIG_POLL_REPEAT_MS + 10)
+  assert.equal(
+    leader.polls.map(({ replica }) => replica),
+    [0, 1, 2],
+  )
+})
+
+test('whoever answers with something new is heard, once', () => {
+  const leader = new Leader(EMPTY)
+  leader.pass(CONFIG_POLL_REPEAT_MS + 10)
+  const next = { ...EMPTY, num: 1 }
+  leader.answer(0, 0, [next])
+  leader.answer(1, 0, [next])
+  assert.is(leader.proposals, 1)
+  assert.equal(leader.polls.at(-1), { replica: 1, after: 1 })
+})
+
+test('questions stay few, however many are answered late with nothing new', () => {
+  const leader = new Leader(EMPTY)
+  for (let step = 0; step < 100; step++) {
+    leader.pass(100)
+    for (const replica of [0, 1, 2]) leader.answer((replica + step) % 3, 0, [])
+  }
+  const most = 100 + (100 * 100) / CONFIG_POLL_REPEAT_MS
+  assert.ok(leader.polls.length <= most, `${leader.polls.length} in 10 s`)
+})
+
+test('of thousands of groups each asks only as often as it is answered', () => {
+  const groups = Object.fromEntries(
+    Array.from({ length: 5_000 }, (_, index) => [String(index + 1), ['http://a:1']]),
+  )
+  const leader = new Leader({ ...EMPTY, groups })
+  leader.pass(CONFIG_POLL_MS + 100)
+  assert.is(leader.polls.length, 1)
+  leader.pass(CONFIG_POLL_TIMEOUT_MS)
+  assert.is(leader.polls.length, 2)
+})
+
+test('where the shardmasters that it knows are silent, it asks those that were, and may have come', () => {
+  const leader = new Leader({ ...EMPTY, addresses: { 0: ['', 'http://b:1'] } })
+  const wasAsked = (id: number) => leader.polls.some(({ replica }) => replica === id)
+  leader.pass(CONFIG_POLL_TIMEOUT_MS)
+  assert.equal([1, 2, 8].map(wasAsked), [true, false, false])
+  leader.pass(2 * CONFIG_POLL_TIMEOUT_MS)
+  assert.equal([2, 8].map(wasAsked), [true, true])
+  leader.answer(8, 0, [{ ...EMPTY, num: 1 }])
+  assert.is(leader.proposals, 1)
+})
+
+test('a poll tells a longer pause where followers answer more slowly', () => {
+  const told = (answerMicros: number) =>
+    new Leader(EMPTY, { answerMicros, rules: fixedRules(RULES[1]) }).pauseMicros
+  assert.is(told(3_000) / told(1_000), 3)
+})
+
+test.run()

@@ -1,0 +1,132 @@
+// What a group admits while its disks are full.
+
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { RULES } from '../../../server/base/rules.ts'
+import { ledGroup } from '../../support/core/directed-group.ts'
+import { DirectedShards } from '../../support/core/directed-shards.ts'
+
+const test = suite('full disks')
+const FULL = { type: 'disk', isFull: true } as const
+const FREE = { type: 'disk', isFull: false } as const
+const condition = { type: 'none' } as const
+const value = Buffer.from('1')
+const put = key => ({ key, condition, write: { op: 'put', value } })
+const remove = key => ({ key, condition, write: { op: 'delete' } })
+
+/** Group 1 serves `d` and `e`, group 2 `f` and `g`. */
+function cluster(rules = RULES.length - 1) {
+  const world = new DirectedShards(2, {}, () => rules)
+  world.configure(1, 1, 2, 2)
+  world.settle()
+  world.put(1, 'd', 'old')
+  world.put(2, 'g', 'old')
+  world.settle()
+  const result = id => {
+    world.settle()
+    return world.said(id)
+  }
+  const transact = (client, ...items) =>
+    result(world.request(1, { type: 'atomic', items, session: { client, number: 1, acked: 0 } }))
+  return { world, result, transact }
+}
+
+test('writes that add data are refused without a log record, until there is space', () => {
+  const { world, result } = cluster()
+  world.step(1, FULL)
+  const records = world.life(1).records.length
+  for (const op of ['put', 'puthash', 'add']) {
+    assert.is(result(world.write(1, 'e', { op, value })), 'diskFull')
+  }
+  assert.is(world.life(1).records.length, records)
+  world.step(1, FREE)
+  assert.is(result(world.put(1, 'e', 'new')), 'ok()')
+})
+
+test('reads, deletes, TTL renewals and expiry continue', () => {
+  const { world, result } = cluster()
+  for (const gid of world.gids) world.step(gid, FULL)
+  assert.is(world.read(1, 'd'), 'ok(old)')
+  assert.is(result(world.write(1, 'd', { op: 'delete' })), 'ok()')
+  assert.is(result(world.write(2, 'g', { op: 'touch', ttlMs: 100 })), 'ok()')
+  world.pass(500)
+  assert.equal([world.read(1, 'd'), world.read(2, 'g')], ['noSuchKey', 'noSuchKey'])
+})
+
+test('a retry of an admitted write is never told that the disk is full', () => {
+  const { world, result } = cluster()
+  const session = { client: 'retry', number: 1 }
+  world.puthash(1, 'd', 'x', session)
+  world.step(1, FULL)
+  assert.is(result(world.puthash(1, 'd', 'x', session)), 'overloaded')
+  assert.is(result(world.puthash(1, 'd', 'x', session)), 'ok(old)')
+  assert.is(result(world.puthash(1, 'd', 'y', session)), 'requestMismatch')
+})
+
+test('each write of a batch gets its own response', () => {
+  const { world, result } = cluster()
+  result(world.put(1, 'd1', '1', { client: 'batch', number: 1 }))
+  world.step(1, FULL)
+  const items = [put('d1'), put('d2'), remove('d'), put('g')]
+  const writes = items.map((item, index) => ({ ...item, number: index + 1 }))
+  const id = world.request(1, { type: 'writes', client: 'batch', acked: 0, writes })
+  const types = world.replies.get(id).replies.map(({ type }) => type)
+  assert.equal(types, ['ok', 'diskFull', 'overloaded', 'wrongGroup'])
+})
+
+test('a transaction aborts if its coordinator or a participant has no space for it', () => {
+  for (const full of [1, 2]) {
+    const { world, transact } = cluster()
+    assert.is(transact('before', put('e'), put('f')), 'ok()')
+    world.step(full, FULL)
+    assert.is(transact('before', put('e'), put('f')), 'ok()')
+    assert.is(transact('after', put('d'), put('g')), 'diskFull')
+    assert.equal([world.read(1, 'd'), world.read(2, 'g')], ['ok(old)', 'ok(old)'])
+    const away = full === 1 ? [remove('d'), put('g')] : [put('d'), remove('g')]
+    assert.is(transact('away', ...away), 'ok()')
+  }
+})
+
+test('shards leave a full group, and wait at their source to enter one', () => {
+  for (const wholeShardBytes of [0, 1_000]) {
+    const { world, result } = cluster()
+    world.wholeShardBytes = wholeShardBytes
+    for (const gid of world.gids) world.restart(gid)
+    world.step(2, FULL)
+    world.configure(2, 1, 2, 1)
+    world.pass(3_000)
+    assert.is(world.read(1, 'g'), 'ok(old)')
+    assert.is(result(world.put(1, 'd', 'new')), 'ok()')
+    assert.is(world.held(2, 0), 0)
+    world.step(2, FREE)
+    world.pass(3_000)
+    assert.is(world.read(2, 'd'), 'ok(new)')
+  }
+})
+
+test('below cluster version 3 the refusal is one that older nodes can forward', () => {
+  const { world, result } = cluster(2)
+  world.step(1, FULL)
+  assert.is(result(world.put(1, 'd', 'new')), 'overloaded')
+})
+
+test('a group is full when its reachable voters with space are no majority', () => {
+  const group = ledGroup()
+  const isFullAfter = (ms, among?) => {
+    group.pass(ms, among)
+    return group.status(0).isGroupFull === true
+  }
+  group.step(1, FULL)
+  assert.not.ok(isFullAfter(100), 'one of three')
+  assert.ok(isFullAfter(4_000, [0, 1]), 'one full and one down')
+  assert.not.ok(isFullAfter(500))
+  group.step(2, FULL)
+  assert.ok(isFullAfter(10), 'two of three')
+  group.step(2, FREE)
+  assert.not.ok(isFullAfter(10))
+  group.step(2, FULL)
+  group.restart(2)
+  assert.not.ok(isFullAfter(4_000), 'a report expires')
+})
+
+test.run()

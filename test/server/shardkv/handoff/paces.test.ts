@@ -1,0 +1,53 @@
+// What a giver expects of its next move.
+
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { USUAL_PACES } from '../../../../server/base/limits.ts'
+import { Paces } from '../../../../server/shardkv/handoff/paces.ts'
+import { Rest } from '../../../../server/shardkv/handoff/throttle.ts'
+
+const test = suite('paces of moves')
+const SECOND = 1e6
+
+test('moves beside clients and moves without are forecast each by their own kind', () => {
+  const rest = new Rest()
+  const paces = new Paces(rest)
+  assert.equal(paces.at(0), USUAL_PACES.idle)
+  paces.note(0, { bytesPerSecond: 90_000_000, pauseMicros: 3_000 })
+  rest.onRequest(SECOND)
+  assert.equal(paces.at(SECOND), { ...USUAL_PACES.busy, hasClients: true })
+  paces.note(SECOND, { bytesPerSecond: 3_000, pauseMicros: 9_000 })
+  paces.note(SECOND, null)
+  paces.note(SECOND, { bytesPerSecond: 6_000, pauseMicros: 6_000 })
+  assert.equal(paces.at(SECOND), { bytesPerSecond: 4_000, pauseMicros: 8_000, hasClients: true })
+  assert.equal(paces.at(5 * SECOND), { bytesPerSecond: 90_000_000, pauseMicros: 3_000 })
+})
+
+function busyAfter(answers: readonly number[]): Paces {
+  const rest = new Rest()
+  rest.onRequest(0)
+  const paces = new Paces(rest)
+  for (const micros of answers) paces.noteAnswers(micros)
+  return paces
+}
+
+test('a first move beside clients is forecast by how quickly followers answer', () => {
+  const [quick, slow] = [busyAfter([0, 1_000, 0]).at(0), busyAfter([3_000]).at(0)]
+  assert.is(Math.round(quick.bytesPerSecond / slow.bytesPerSecond), 3)
+  assert.is(slow.pauseMicros, 3 * quick.pauseMicros)
+  assert.equal(busyAfter([1_000]).at(5 * SECOND), USUAL_PACES.idle)
+})
+
+test('one stall changes a forecast little, and a move that was measured counts before all answers', () => {
+  const paces = busyAfter([1_000, 200_000])
+  assert.ok(paces.at(0).pauseMicros < 2 * busyAfter([1_000]).at(0).pauseMicros)
+  paces.note(0, { bytesPerSecond: 3_000, pauseMicros: 9_000 })
+  assert.is(paces.at(0).bytesPerSecond, 3_000)
+})
+
+test('a forecast follows answers that stay slower', () => {
+  const slowed = busyAfter([1_000, ...Array(40).fill(3_000)])
+  assert.ok(slowed.at(0).pauseMicros > 0.9 * busyAfter([3_000]).at(0).pauseMicros)
+})
+
+test.run()

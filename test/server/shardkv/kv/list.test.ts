@@ -1,0 +1,75 @@
+// A group's own part of a page: its shards' keys as one order.
+
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import type { ListRequest } from '../../../../server/shardkv/kv/operation.ts'
+import type { ShardkvReply } from '../../../../server/shardkv/wire/reply.ts'
+import { config, LoneLeader } from '../../../support/core/lone-leader.ts'
+
+const test = suite('keys of a group')
+
+const ALL: ListRequest = {
+  type: 'list',
+  gid: 1,
+  first: 0,
+  end: 3,
+  from: '',
+  to: '',
+  limit: 100,
+  hasValues: false,
+}
+
+/** Group 1 has shards 0 and 1 of three, by the keys' first bytes. */
+function leader(...keys: readonly string[]): LoneLeader {
+  const made = new LoneLeader({})
+  made.follow(config(0, [0, 0, 0]))
+  made.follow(config(1, [1, 1, 2]))
+  for (const [number, key] of keys.entries()) made.write(`client${number}`, key)
+  return made
+}
+
+function listed(from: LoneLeader, more: Partial<ListRequest> = {}) {
+  const reply = from.machine.read({ ...ALL, ...more }, from.context()) as ShardkvReply
+  assert.is(reply.type, 'listed')
+  return reply as Extract<ShardkvReply, { type: 'listed' }>
+}
+
+const keysOf = (...found: Parameters<typeof listed>): string => {
+  return listed(...found)
+    .entries.map(({ key }) => key)
+    .join(' ')
+}
+
+test('the keys of all its shards come in the order of their bytes', () => {
+  const made = leader('d1', 'a', 'c2', 'c', 'd', 'a\xc3\xa9', 'g')
+  assert.is(keysOf(made), 'a a\xc3\xa9 c c2 d d1 g')
+  assert.equal(listed(made).shards, [0, 1])
+  assert.is(keysOf(made, { from: 'c', to: 'd1' }), 'c c2 d')
+  assert.is(keysOf(made, { end: 1 }), 'c c2')
+})
+
+test('what it awaits is still with its giver', () => {
+  const made = leader('a')
+  made.follow(config(2, [1, 1, 1]))
+  assert.equal([listed(made).shards, listed(made).givers], [[0, 1], [2]])
+})
+
+test('a page ends at its limit, and says whether there is more', () => {
+  const made = leader('a', 'c', 'd')
+  const page = listed(made, { limit: 2 })
+  assert.equal([page.entries.length, page.isWhole], [2, false])
+  assert.ok(listed(made, { limit: 3 }).isWhole)
+  const [first] = listed(made, { hasValues: true }).entries
+  assert.equal([first?.version, Buffer.from(first?.value ?? []).toString()], [1, 'x'])
+})
+
+test('whoever means another group is told where it is', () => {
+  const made = leader()
+  const replies: unknown[] = []
+  const context = { ...made.context(), reply: (_: number, reply: unknown) => replies.push(reply) }
+  for (const gid of [2, 7]) made.machine.onRequest(1, { ...ALL, gid }, context as never)
+  const [other, none] = replies as { type: string; gid?: number }[]
+  assert.equal([other?.type, other?.gid, none?.type], ['wrongGroup', 2, 'noGroup'])
+})
+
+test.run()

@@ -1,0 +1,95 @@
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { RULES } from '../../../server/base/rules.ts'
+import { mergeTokens, NO_TOKENS, tokenState, withFileTokens } from '../../../server/base/tokens.ts'
+import { hashToken } from '../../../server/http/gate/auth.ts'
+import { Group } from './group.ts'
+
+const test = suite('token table')
+
+const token = (name, more = {}) => ({ name, role: 'writer', hash: hashToken(name), ...more })
+const admin = (name, more = {}) => token(name, { role: 'admin', ...more })
+
+function masters(rules = {}) {
+  const group = new Group({ replicas: 2 })
+  group.rules = { ...group.rules, current: { ...RULES[3], ...rules } }
+  group.begin()
+  const ask = action => group.pass(1).ask({ type: 'tokens', action })
+  const list = () => group.first.machine.tokens.list()
+  const stored = entry => list().entries.find(({ hash }) => hash === entry.hash) ?? entry
+  const terms = { op: 'revoke', fileAdmins: [], force: false, actor: 'a' }
+  return {
+    ...{ group, ask, list },
+    create: entry => ask({ op: 'create', entry, actor: 'a' }),
+    revoke: (entry, more = {}) => ask({ ...terms, entries: [stored(entry)], ...more }),
+  }
+}
+
+const validIn = entries =>
+  entries.filter(one => tokenState(one, 0) === 'valid').map(one => one.name)
+
+test('a retry changes nothing, and a name is free again once revoked', () => {
+  const { create, revoke } = masters()
+  const second = token('app', { hash: hashToken('second') })
+  assert.equal([create(token('app')).revision, create(token('app')).revision], [1, 1])
+  assert.match(create(second).detail, 'already exists')
+  assert.equal([revoke(token('app')).revision, revoke(token('app')).revision], [2, 2])
+  assert.match(create(token('app')).detail, 'used before')
+  assert.is(create(second).revision, 3)
+})
+
+test('the last admin is kept, counting tokens files and expiry', () => {
+  const { create, revoke, group } = masters()
+  const fileAdmins = [admin('root')]
+  assert.match(revoke(admin('root'), { fileAdmins }).detail, 'last admin')
+  create(admin('temporary', { expiresAt: group.wallMs + 60_000 }))
+  assert.match(revoke(admin('root'), { fileAdmins }).detail, 'expire earlier')
+  create(admin('ops'))
+  assert.is(revoke(admin('root'), { fileAdmins }).type, 'tokens')
+  assert.is(revoke(admin('ops'), { fileAdmins }).type, 'refused', 'root was revoked meanwhile')
+  assert.is(revoke(admin('ops'), { force: true }).type, 'tokens')
+})
+
+test('no old copy brings a token back, even after its entry was forgotten', () => {
+  const { create, revoke, list, ask, group } = masters({ tokenEntriesKept: 3 })
+  create(token('kept'))
+  const copies = [NO_TOKENS]
+  for (const name of 'abcdef') {
+    create(token(name))
+    copies.push(list())
+    revoke(token(name))
+    group.replicas[1].restart()
+  }
+  assert.is(list().entries.length, 3)
+  for (const copy of copies) {
+    ask({ op: 'merge', entries: copy.entries })
+    for (const merged of [list(), mergeTokens(copy, list()), mergeTokens(list(), copy)]) {
+      assert.equal(validIn(merged.entries), ['kept'])
+    }
+  }
+  assert.equal(group.replicas[1].dump(), group.first.dump())
+})
+
+test("revoking a file's token covers other hashes under its name", () => {
+  const { revoke, list } = masters()
+  revoke(token('app'))
+  const file = [token('app', { hash: hashToken('elsewhere') }), token('other')]
+  assert.equal(validIn(withFileTokens(list().entries, file)), ['other'])
+})
+
+test('the limit counts valid tokens only', () => {
+  const { create, revoke } = masters({ validTokensMax: 1 })
+  create(token('a'))
+  assert.match(create(token('b')).detail, 'limit')
+  revoke(token('a'))
+  assert.is(create(token('b')).type, 'tokens')
+})
+
+test('nothing enters the log before cluster version 3', () => {
+  const { create, group } = masters(RULES[2])
+  const { length } = group.log
+  assert.match(create(token('a')).detail, 'cluster version 3')
+  assert.is(group.log.length, length)
+})
+
+test.run()

@@ -1,0 +1,147 @@
+// Sockets are used past Node's streams only where a trial went well: here in a Node whose insides are
+// otherwise than known, in each way that a future version may choose, and where they change later.
+
+import { once } from 'node:events'
+import { type AddressInfo, connect, createServer } from 'node:net'
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { SWITCH, trust } from '../../../server/sockets/direct.ts'
+import { judgeSockets, trySockets } from '../../../server/sockets/trial.ts'
+import { KvNode, withServer } from '../../support/http/kv-node.ts'
+import { open, PUT } from '../../support/http/plain-requests.ts'
+
+const test = suite('trial of sockets')
+
+type Insides = Record<string, unknown>
+type Method = (this: object, ...given: unknown[]) => unknown
+
+/** What all sockets of this process have behind them. */
+async function insides(): Promise<Insides> {
+  const server = createServer().listen(0, '127.0.0.1')
+  await once(server, 'listening')
+  const socket = connect((server.address() as AddressInfo).port, '127.0.0.1')
+  await once(socket, 'connect')
+  const found: object = Object.getPrototypeOf(Reflect.get(socket, '_handle'))
+  socket.destroy()
+  server.close()
+  return found as Insides
+}
+
+delete process.env[SWITCH]
+
+const prototype = await insides()
+const writeLatin1String = prototype.writeLatin1String as Method
+const useUserBuffer = prototype.useUserBuffer as Method
+
+/** Whether our code itself called who asks; Node's own streams go on as ever. */
+function isOurs(): boolean {
+  const callers = new Error().stack?.split('\n').slice(3, 5) ?? []
+  return callers.some(line => /sockets\/direct/.test(line))
+}
+
+function forUs(method: Method, instead: Method): PropertyDescriptor {
+  const value: Method = function (...given) {
+    return (isOurs() ? instead : method).apply(this, given)
+  }
+  return { value }
+}
+
+const writing = (instead: Method) => forUs(writeLatin1String, instead)
+
+/** Of a number that Node's own streams read, too. */
+function telling(name: string, instead: () => unknown): PropertyDescriptor {
+  function get(this: object): unknown {
+    return isOurs() ? instead() : Reflect.get(Object.getPrototypeOf(prototype), name, this)
+  }
+  return { get }
+}
+
+const fault = (): never => {
+  throw new TypeError('no such thing any more')
+}
+
+const KINDS: readonly (readonly [string, string, PropertyDescriptor])[] = [
+  ['writing throws', 'writeLatin1String', writing(fault)],
+  ['writing fails', 'writeLatin1String', writing(() => 'EPIPE')],
+  [
+    'bytes are lost',
+    'writeLatin1String',
+    writing(function (rest, text) {
+      return writeLatin1String.call(this, rest, (text as string).slice(0, -1))
+    }),
+  ],
+  [
+    'bytes come twice',
+    'writeLatin1String',
+    writing(function (rest, text) {
+      writeLatin1String.call(this, rest, text)
+      return writeLatin1String.call(this, rest, text)
+    }),
+  ],
+  ['who does not read is not told of', 'writeQueueSize', telling('writeQueueSize', () => 0)],
+  ['asking who does not read throws', 'writeQueueSize', telling('writeQueueSize', fault)],
+  ['the count of what was read stands still', 'bytesRead', telling('bytesRead', () => 0)],
+  ['the count of what was read throws', 'bytesRead', telling('bytesRead', fault)],
+  ['a buffer of ours is refused', 'useUserBuffer', forUs(useUserBuffer, fault)],
+  ['a buffer of ours is not used', 'useUserBuffer', forUs(useUserBuffer, () => undefined)],
+]
+
+for (const [kind, name, descriptor] of KINDS) {
+  test(`where ${kind}, all is done as documented`, async () => {
+    Object.defineProperty(prototype, name, { ...descriptor, configurable: true })
+    try {
+      const verdict = await judgeSockets(500)
+      assert.is(verdict.type, 'failed')
+      assert.not(trust.isGiven)
+    } finally {
+      delete prototype[name]
+    }
+  })
+}
+
+test('a switch turns all of it off', async () => {
+  process.env[SWITCH] = 'off'
+  try {
+    assert.equal(await judgeSockets(), { type: 'off' })
+    assert.not(trust.isGiven)
+  } finally {
+    delete process.env[SWITCH]
+  }
+})
+
+test('what throws later ends its connection alone, and the next one is served', async () => {
+  assert.equal(await trySockets(), { type: 'trusted' })
+  const node = new KvNode()
+  const warned = once(process, 'warning')
+  await withServer(node.app, async ({ port }) => {
+    const broken = await open(port)
+    broken.socket.write(PUT)
+    while (!broken.received().includes('204')) await new Promise(setImmediate)
+    Object.defineProperty(prototype, 'writeLatin1String', { ...writing(fault), configurable: true })
+    broken.socket.write(PUT)
+    assert.match(await broken.closed, /^HTTP\/1.1 204 .*\r\n\r\n$/s)
+    const next = await open(port)
+    for (let count = 1; count <= 3; count++) {
+      next.socket.write(PUT)
+      while (next.received().split('204').length <= count) await new Promise(setImmediate)
+    }
+    next.socket.end()
+    await next.closed
+  })
+  delete prototype.writeLatin1String
+  assert.match(String(await warned), /disabled the socket fast path/)
+  assert.equal(node.faults, [])
+})
+
+test('the switch takes any spelling of false, and a typo is reported', async () => {
+  try {
+    for (const [text, type] of Object.entries({ 0: 'off', FALSE: 'off', of: 'failed' })) {
+      process.env[SWITCH] = text
+      assert.is((await judgeSockets()).type, type)
+    }
+  } finally {
+    delete process.env[SWITCH]
+  }
+})
+
+test.run()

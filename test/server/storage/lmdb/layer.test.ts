@@ -1,0 +1,80 @@
+// The newest changes in memory say what a map would, whatever is set and taken back.
+
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { Layer, type LayerValue } from '../../../../server/storage/lmdb/layer.ts'
+import { Random } from '../../../support/random.ts'
+
+const test = suite('store layer')
+
+const KEYS = 3_000
+
+test('it says what a map does, also of what was taken back', () => {
+  for (let seed = 0; seed < 20; seed++) {
+    const random = new Random(seed, 'layer')
+    const layer = new Layer()
+    const model = new Map<string, LayerValue>()
+    const drawn = () => `key ${random.between(0, KEYS)}`
+    for (let transaction = 0; transaction < 100; transaction++) {
+      const undo: (readonly [string, LayerValue | undefined])[] = []
+      for (let count = random.between(1, 200); count > 0; count--) {
+        const [key, value] = [drawn(), random.chance(0.2) ? null : Buffer.from(`${count}`)]
+        undo.push([key, layer.set(key, value)])
+        if (transaction % 3 !== 0) model.set(key, value)
+      }
+      if (transaction % 3 === 0) {
+        for (const [key, before] of undo.reverse()) layer.restore(key, before)
+      }
+    }
+    assert.is(layer.size, model.size)
+    for (let number = 0; number <= KEYS; number++) {
+      assert.is(layer.get(`key ${number}`), model.get(`key ${number}`), `seed ${seed}`)
+    }
+    assert.equal(new Map(layer.entries()), model)
+    assert.equal(new Map(layer.copy().entries()), model)
+    const range = { from: 'key 2', to: 'key 4' }
+    const wanted = [...model].filter(([key]) => key >= range.from && key < range.to)
+    wanted.sort(([left], [right]) => (left < right ? -1 : 1))
+    assert.equal(layer.within(range), wanted)
+    assert.equal(layer.sort().within(range), wanted)
+  }
+})
+
+test('an order does not outlast a change, nor its being taken back', () => {
+  const layer = new Layer([['b', null]])
+  const keys = () => layer.within({ from: 'a', to: 'z' }).map(([key]) => key)
+  layer.sort()
+  layer.set('a', null)
+  assert.equal(keys(), ['a', 'b'])
+  layer.sort().restore('a', undefined)
+  assert.equal(keys(), ['b'])
+})
+
+test('an order follows the changes between its ranges', () => {
+  const random = new Random(1, 'order')
+  const layer = new Layer().sort()
+  const model = new Map<string, LayerValue>()
+  for (let page = 0; page < 200; page++) {
+    for (let count = random.between(0, page % 50 === 49 ? 900 : 20); count > 0; count--) {
+      const value = random.chance(0.2) ? null : Buffer.from(`${page}`)
+      const key = `key ${random.between(0, 500)}`
+      layer.set(key, value)
+      model.set(key, value)
+    }
+    const wanted = [...model].sort(([left], [right]) => (left < right ? -1 : 1))
+    assert.equal(layer.within({ from: '', to: 'z' }), wanted, `page ${page}`)
+    layer.sort()
+  }
+})
+
+test('what was taken back counts nothing', () => {
+  const layer = new Layer()
+  layer.set('a', Buffer.alloc(10))
+  const { bytes } = layer
+  const before = [layer.set('b', Buffer.alloc(100)), layer.set('a', null)]
+  layer.restore('a', before[1])
+  layer.restore('b', before[0])
+  assert.is(layer.bytes, bytes)
+})
+
+test.run()

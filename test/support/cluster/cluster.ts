@@ -1,0 +1,398 @@
+// A real cluster of real processes in a folder of its own on free ports: for tests that kill, pause
+// and restart nodes. Everything ends with `stop`, and with the test's own process at the latest.
+
+import { mkdtempSync, rmSync } from 'node:fs'
+import { setPriority, tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { localCluster } from '../../../ops/local/defaults.ts'
+import { freePorts, reservePort } from '../../../ops/local/ports.ts'
+import { Clerk, ShardmasterClient } from '../../../server/client/clerk.ts'
+import { Connections } from '../../../server/client/connections.ts'
+import { withFlags } from '../../lab/chaos/newcomer.ts'
+import { built, Child, ROOT } from './child.ts'
+import {
+  archiveFlags,
+  type NodeAddress,
+  nodeFlags,
+  nodeProgram,
+  nodesOf,
+  writeCredentials,
+} from './topology.ts'
+
+export type ClusterOptions = {
+  /** Replicas per group, by gid from 1; default one group of 3. */
+  readonly groups?: readonly number[]
+  readonly shardmasters?: number
+  readonly storage?: 'disk' | 'memory'
+  /** Groups that join by themselves; default all. */
+  readonly joining?: readonly number[]
+  /** Further flags for every node, and for shardmasters alone. */
+  readonly flags?: readonly string[]
+  readonly shardmasterFlags?: readonly string[]
+  /** Folder of another build that all nodes are started from; default this one. */
+  readonly root?: string
+  /** Where nodes were before, and are again; default a new folder and free ports. */
+  readonly place?: ClusterPlace
+  /** Puts a proxy before each node, and returns the URL that the node advertises. */
+  readonly proxy?: (node: { readonly name: string; readonly port: number }) => Promise<string>
+  /** Scheduling priority (nice value) of the nodes. */
+  readonly priority?: number
+}
+
+/** Ports from this one on. */
+export type ClusterPlace = {
+  readonly folder: string
+  readonly host: string
+  readonly port: number
+}
+
+export type ClusterNode = {
+  /** `sm0`, `kv1-0` … */
+  readonly name: string
+  readonly gid: number
+  readonly replica: number
+  readonly url: string
+  readonly folder: string
+  readonly pid: number | undefined
+  readonly isRunning: boolean
+  /** What it printed. */
+  readonly output: string
+  /** Code or signal of its last end; null while it runs. */
+  readonly ended: string | null
+}
+
+/** On a slow machine; what a planted bug keeps from coming true is not waited for so long. */
+const READY_MS_MAX = Number(process.env.READY_MS_MAX ?? 120_000)
+const CALL_MS_MAX = 30_000
+export const TOKEN = 'test-token-0123456789abcdef0123456789abcdef'
+export const PEER_TOKEN = 'peer-token-0123456789abcdef0123456789abcdef'
+
+export class TestCluster {
+  readonly folder: string
+  private readonly members: Member[] = []
+  private readonly connections = new Connections({ perNode: 2 })
+  private readonly services: Child[] = []
+  protected readonly clients: { close(): Promise<void> }[] = []
+
+  protected constructor(folder = mkdtempSync(join(tmpdir(), 'shardglass-'))) {
+    this.folder = folder
+  }
+
+  /** Starts all nodes and waits until each is ready. */
+  static start(options: ClusterOptions = {}): Promise<TestCluster> {
+    return new TestCluster(options.place?.folder).launch(options)
+  }
+
+  protected async launch(options: ClusterOptions): Promise<this> {
+    try {
+      await this.plan(options)
+      for (const member of this.members) member.start()
+      await this.ready()
+      return this
+    } catch (error) {
+      await this.stop()
+      throw error
+    }
+  }
+
+  get nodes(): readonly ClusterNode[] {
+    return this.members
+  }
+
+  get shardmasterUrls(): readonly string[] {
+    return this.group(0).map(({ url }) => url)
+  }
+
+  /** Nodes of a group; 0: the shardmasters. */
+  group(gid: number): readonly ClusterNode[] {
+    return this.members.filter(member => member.gid === gid)
+  }
+
+  node(name: string): ClusterNode {
+    return this.member(name)
+  }
+
+  /** SIGKILL, or another signal; resolves when the process is gone. */
+  async kill(name: string, signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
+    await this.member(name).kill(signal)
+  }
+
+  /** Starts a node that has ended, perhaps with further flags, and does not wait until it is ready. */
+  restart(name: string, flags: readonly string[] = []): void {
+    this.member(name).start(flags)
+  }
+
+  /** Starts a node that has ended, and every time after this, from the build in that folder. */
+  restartFrom(name: string, root = ROOT): void {
+    const member = this.member(name)
+    member.root = root
+    member.start()
+  }
+
+  /**
+   * Another machine in the place of one that has ended: its address and folder are new, and `--join` names one
+   * node that knows the others.
+   */
+  async replace(name: string, join: string): Promise<string> {
+    const place = this.members.findIndex(member => member.name === name)
+    const { fields } = this.member(name)
+    const [port] = await freePorts(1)
+    const host = `127.0.0.1:${port}`
+    const successor = `${name}n`
+    const own = { '--name': successor, '--listen': host, '--peers': null, '--shardmasters': null }
+    const args = [...withFlags(fields.args, own), '--join', join]
+    this.members[place] = new Member({
+      ...fields,
+      name: successor,
+      listen: host,
+      url: `http://${host}`,
+      args,
+    })
+    this.members[place]?.start()
+    return successor
+  }
+
+  /** One more replica, which learns from `join` which one it is, once its group is told of its address. */
+  async grow(gid: number, join: string): Promise<ClusterNode> {
+    const replica = this.group(gid).length
+    const sibling = this.members.find(member => member.gid === gid)
+    if (sibling === undefined) throw new Error(`no group ${gid}`)
+    const { fields } = sibling
+    const [port] = await freePorts(1)
+    const host = `127.0.0.1:${port}`
+    const name = `more${gid}-${replica}`
+    const own = { '--name': name, '--listen': host, '--replica': null, '--peers': null }
+    const args = [...withFlags(fields.args, { ...own, '--shardmasters': null }), '--join', join]
+    const member = new Member({
+      ...fields,
+      name,
+      replica,
+      listen: host,
+      url: `http://${host}`,
+      args,
+    })
+    this.members.push(member)
+    member.start()
+    return member
+  }
+
+  /** One more group, of one replica, with the flags of group 1 but for these shardmasters. */
+  async addGroup(gid: number, shardmasters: readonly string[]): Promise<ClusterNode> {
+    const { fields } = this.member('kv1-0')
+    const host = `127.0.0.1:${(await freePorts(1))[0]}`
+    const [name, url] = [`kv${gid}-0`, `http://${host}`]
+    const own = { '--name': name, '--gid': String(gid), '--listen': host, '--peers': `0=${url}` }
+    const args = withFlags(fields.args, { ...own, '--shardmasters': shardmasters.join(',') })
+    const member = new Member({ ...fields, name, gid, listen: host, url, args })
+    this.members.push(member)
+    member.start()
+    return member
+  }
+
+  /** Starts a node that has ended with further flags, and waits until it ends again. */
+  startWith(name: string, flags: readonly string[]): Promise<{ code: number; output: string }> {
+    return this.member(name).runToEnd(flags)
+  }
+
+  /** Starts the archive, which nodes use if they got `--archive`, and waits until it responds. */
+  startArchive(listen: string, flags: readonly string[] = [], root = ROOT): Promise<Child> {
+    const command = built('ops/start-archive.js', archiveFlags(this.folder, listen), root)
+    return this.serve(new Child('archive').run([...command, ...flags]), listen)
+  }
+
+  /** Starts the dashboard and waits until it responds. */
+  startDashboard(listen: string, flags: readonly string[] = [], root = ROOT): Promise<Child> {
+    const all = [
+      ...['--listen', listen, '--data', join(this.folder, 'dashboard')],
+      ...['--tokens-file', join(this.folder, 'tokens.json')],
+      ...['--link-token-file', join(this.folder, 'admin.token')],
+      // Earlier releases have no such flag.
+      ...(root === ROOT ? ['--peer-token-file', join(this.folder, 'peer.token')] : []),
+      ...['--shardmasters', this.shardmasterUrls.join(), ...flags],
+    ]
+    return this.serve(new Child('dashboard').run(built('dashboard/start.js', all, root)), listen)
+  }
+
+  /** Waits until all nodes, or those named, are ready; with `/healthz`, until they respond. */
+  async ready(
+    names: readonly string[] = this.members.map(({ name }) => name),
+    path = '/readyz',
+  ): Promise<void> {
+    const waiting = this.members.filter(({ name }) => names.includes(name))
+    await until(`${names.join(', ')} ready`, async () => {
+      for (const member of waiting) {
+        if (!(await this.responds(member, member.fields.listen, path))) return false
+      }
+      return true
+    })
+  }
+
+  /** Null when the node does not respond. */
+  async status(name: string, timeoutMs = 5_000): Promise<Record<string, unknown> | null> {
+    const body = await this.get(this.member(name).fields.listen, '/v1/status', timeoutMs)
+    return body === null ? null : JSON.parse(body)
+  }
+
+  /** The node that leads a group. */
+  async leader(gid: number): Promise<ClusterNode> {
+    let found: ClusterNode | null = null
+    await until(`a leader of group ${gid}`, async () => {
+      for (const member of this.group(gid)) {
+        if (!member.isRunning) continue
+        if ((await this.status(member.name, 1_000))?.role === 'leader') found = member
+      }
+      return found !== null
+    })
+    if (found === null) throw new Error('no leader')
+    return found
+  }
+
+  /** From the built package, as the examples import it: their `instanceof` needs its error class. */
+  async packagedClerk(): Promise<Clerk> {
+    const { Clerk } = await import('shardglass')
+    const { shardmasterUrls: shardmasters } = this
+    const clerk = new Clerk({ shardmasters, token: TOKEN, timeoutMs: CALL_MS_MAX })
+    this.clients.push(clerk)
+    return clerk
+  }
+
+  clerk(timeoutMs = CALL_MS_MAX, refreshMs = 60_000): Clerk {
+    const { shardmasterUrls: shardmasters } = this
+    const clerk = new Clerk({ shardmasters, token: TOKEN, timeoutMs, refreshMs })
+    this.clients.push(clerk)
+    return clerk
+  }
+
+  shardmasters(timeoutMs = CALL_MS_MAX): ShardmasterClient {
+    const { shardmasterUrls: shardmasters } = this
+    const client = new ShardmasterClient({ shardmasters, token: TOKEN, timeoutMs })
+    this.clients.push(client)
+    return client
+  }
+
+  /** Environment with which shardctl finds this cluster. */
+  get shardctlEnv(): Record<string, string> {
+    return { SHARDGLASS_SHARDMASTERS: this.shardmasterUrls.join(','), SHARDGLASS_TOKEN: TOKEN }
+  }
+
+  /** Ends all processes and removes the folder. */
+  async stop(): Promise<void> {
+    await Promise.all(this.clients.map(client => client.close()))
+    await Promise.all([...this.members, ...this.services].map(child => child.kill()))
+    await this.connections.close()
+    rmSync(this.folder, { recursive: true, force: true })
+  }
+
+  private async serve(service: Child, listen: string): Promise<Child> {
+    this.services.push(service)
+    await until(`${service.name} up`, () => this.responds(service, listen, '/healthz'))
+    return service
+  }
+
+  private async responds(child: Child, listen: string, path: string): Promise<boolean> {
+    if (!child.isRunning) throw new Error(`${child.name} ended:\n${child.output}`)
+    return (await this.get(listen, path, 5_000)) !== null
+  }
+
+  /** The body of a 200 response, past any proxy. */
+  private async get(listen: string, path: string, timeoutMs: number): Promise<string | null> {
+    const request = { method: 'GET', path, headers: { authorization: `Bearer ${TOKEN}` } } as const
+    const answer = await this.connections.exchange(`http://${listen}`, request, { timeoutMs })
+    return answer.type === 'answer' && answer.status === 200 ? answer.body.toString() : null
+  }
+
+  private member(name: string): Member {
+    const member = this.members.find(candidate => candidate.name === name)
+    if (member === undefined) throw new Error(`no node ${name}`)
+    return member
+  }
+
+  private async plan(options: ClusterOptions): Promise<void> {
+    const { groups = [3], shardmasters = 3, storage = 'disk', flags = [], root = ROOT } = options
+    const { place, proxy, joining, shardmasterFlags = [], priority } = options
+    const ids = nodesOf([shardmasters, ...groups])
+    const ports = place ? ids.map((_, index) => place.port + index) : await freePorts(ids.length)
+    const nodes: NodeAddress[] = []
+    for (const id of ids) {
+      const port = ports.pop() ?? 0
+      const listen = `${place?.host ?? '127.0.0.1'}:${port}`
+      nodes.push({ ...id, listen, url: (await proxy?.({ ...id, port })) ?? `http://${listen}` })
+    }
+    const credentials = { name: 'test', token: TOKEN, peerToken: PEER_TOKEN }
+    const common = [...writeCredentials(this.folder, credentials), '--storage', storage, ...flags]
+    for (const node of nodes) {
+      const own = node.gid === 0 ? shardmasterFlags : []
+      const args = [...nodeFlags(node, nodes, joining), ...own, ...common]
+      this.members.push(new Member({ ...node, folder: this.folder, args, root, priority }))
+    }
+  }
+}
+
+type MemberFields = NodeAddress & {
+  /** The cluster's. */
+  readonly folder: string
+  readonly args: readonly string[]
+  readonly root: string
+  readonly priority: number | undefined
+}
+
+class Member extends Child implements ClusterNode {
+  readonly gid: number
+  readonly replica: number
+  readonly url: string
+  readonly folder: string
+  root: string
+  readonly fields: MemberFields
+
+  constructor(fields: MemberFields) {
+    super(fields.name)
+    this.fields = fields
+    this.gid = fields.gid
+    this.replica = fields.replica
+    this.url = fields.url
+    this.root = fields.root
+    this.folder = join(fields.folder, fields.name)
+  }
+
+  start(flags: readonly string[] = []): void {
+    const { pid } = this.run(this.command(flags))
+    const { priority } = this.fields
+    if (pid !== undefined && priority !== undefined) setPriority(pid, priority)
+  }
+
+  /** As a separate process with its own output. */
+  async runToEnd(flags: readonly string[]): Promise<{ code: number; output: string }> {
+    const child = new Child(this.name).run(this.command(flags))
+    return { code: await child.gone(), output: child.output }
+  }
+
+  /** Later flags win. */
+  private command(flags: readonly string[]): readonly string[] {
+    const all = [...this.fields.args, '--data', this.folder, ...flags]
+    return built(nodeProgram(this.gid), all, this.root)
+  }
+}
+
+/** Waits for a condition, not for a time; throws with its name when it does not come true. */
+export async function until(
+  what: string,
+  condition: () => boolean | Promise<boolean>,
+  timeoutMs = READY_MS_MAX,
+): Promise<void> {
+  const deadline = performance.now() + timeoutMs
+  while (!(await condition())) {
+    if (performance.now() > deadline) throw new Error(`not in ${timeoutMs} ms: ${what}`)
+    await new Promise(done => setTimeout(done, 30))
+  }
+}
+
+/** A base port whose local cluster finds all its ports free. */
+export async function freeBase(): Promise<number> {
+  for (;;) {
+    const base = 12_000 + Math.floor(Math.random() * 7_000)
+    const { nodes, ports } = localCluster({ SHARDGLASS_BASE_PORT: String(base) })
+    const all = [...nodes.map(({ port }) => port), ...Object.values(ports)]
+    const free = await Promise.all(all.map(port => reservePort(port)))
+    if (free.every(Boolean)) return base
+  }
+}

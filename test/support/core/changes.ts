@@ -1,0 +1,30 @@
+// Changes of configurations without a log: what becomes of them, or why they are refused.
+
+import * as assert from 'uvu/assert'
+import { RULES } from '../../../server/base/rules.ts'
+import { applyChange, type ChangeFacts } from '../../../server/shardmaster/change.ts'
+import type { Config } from '../../../server/shardmaster/config.ts'
+import { decodeConfig, encodeConfig } from '../../../server/shardmaster/decode.ts'
+import type { Change } from '../../../server/shardmaster/operation.ts'
+
+export const FACTS: ChangeFacts = {
+  actor: 'ann',
+  reason: '',
+  at: 1,
+  formerServers: () => null,
+  isSettled: false,
+  lastLeaveKeys: null,
+  rules: RULES[1],
+}
+
+export function after(config: Config, change: Change, facts: Partial<ChangeFacts> = {}): Config {
+  const result = applyChange(config, change, { ...FACTS, ...facts })
+  if (result.type === 'refused') throw new Error(result.detail)
+  assert.equal(decodeConfig(encodeConfig(result.config)), result.config)
+  return result.config
+}
+
+export function refusal(config: Config, change: Change, facts: Partial<ChangeFacts> = {}): string {
+  const result = applyChange(config, change, { ...FACTS, ...facts })
+  return result.type === 'refused' ? `${result.kind}: ${result.detail}` : result.type
+}

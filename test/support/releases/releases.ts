@@ -1,0 +1,53 @@
+// Earlier releases, compiled, from test/releases/COMMIT/build.tar.br. Each is unpacked once below
+// node_modules, where it finds the packages of this checkout. Needs neither git nor a network.
+
+import { execFileSync } from 'node:child_process'
+import { createHash } from 'node:crypto'
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync } from 'node:fs'
+import { join, resolve } from 'node:path'
+import { unpack } from './packed.ts'
+
+/** By commit, oldest first. */
+export const RELEASES = ['5bd4582', 'fa4d86b'] as const
+export type Release = (typeof RELEASES)[number]
+
+/** The highest cluster version that each release supports. */
+export const CLUSTER_VERSION: Record<Release, number> = { '5bd4582': 0, fa4d86b: 2 }
+
+const ROOT = resolve(import.meta.dirname, '../../..')
+const CACHE = join(ROOT, 'node_modules/.cache/releases')
+
+/** The packed build of a release, or the data directories that it wrote. */
+export function releaseFile(release: Release, content: 'build' | 'data'): string {
+  return join(ROOT, 'test/releases', release, `${content}.tar.br`)
+}
+
+/** The folder of a release, with `dist/` in it: the `root` of a test cluster or of one of its nodes. */
+export function releaseRoot(release: Release): string {
+  const file = releaseFile(release, 'build')
+  const checksum = createHash('sha256').update(readFileSync(file)).digest('hex')
+  const folder = join(CACHE, `${release}-${checksum.slice(0, 12)}`)
+  if (existsSync(folder)) return folder
+  mkdirSync(CACHE, { recursive: true })
+  const next = mkdtempSync(join(CACHE, 'next-'))
+  try {
+    unpack(file, next)
+    bundle(join(next, 'dist'))
+    renameSync(next, folder)
+  } catch (error) {
+    rmSync(next, { recursive: true, force: true })
+    if (!existsSync(folder)) throw error // else another test was faster
+  }
+  return folder
+}
+
+/** A module of a release, by its path below `dist/`; the client library by default. */
+export function importRelease(release: Release, path = 'server/client/clerk.js') {
+  return import(join(releaseRoot(release), 'dist', path))
+}
+
+/** The last step of the release's own build. It copies packages in, so its result is not stored. */
+function bundle(dist: string): void {
+  const bundler = join(dist, 'ops/bundle.js')
+  if (existsSync(bundler)) execFileSync(process.execPath, [bundler, dist])
+}

@@ -1,0 +1,105 @@
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
+import { tmpdir } from 'node:os'
+import { dirname, join, resolve } from 'node:path'
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { ALL_MUTANTS } from '../../mutants/all.ts'
+import { judgeAll } from '../../mutants/judge.ts'
+import { CHANGED_MAX, SAMPLE_SIZE, sampleOf } from '../../mutants/sample.ts'
+import { testFiles } from '../../run.ts'
+import { compile, compiledPath } from './compile.ts'
+import { runNode } from './processes.ts'
+import { LISTED, tierOf } from './tiers.ts'
+
+const test = suite('test runner')
+const ROOT = resolve(import.meta.dirname, '../../..')
+let project = ''
+
+function write(file, ...lines) {
+  mkdirSync(dirname(join(project, file)), { recursive: true })
+  writeFileSync(join(project, file), lines.join('\n'))
+}
+
+const importing = (names, path) => `import ${names} from '${path}'`
+
+test.before.each(() => {
+  project = mkdtempSync(join(tmpdir(), 'shardglass-runner-'))
+  write('package.json', '{ "type": "module" }')
+})
+test.after.each(() => rmSync(project, { recursive: true }))
+
+test('every path listed for a tier matches a test file', () => {
+  const parts = Object.values(LISTED).flat()
+  assert.equal(
+    parts.filter(part => testFiles(join(ROOT, 'test'), [part]).length === 0),
+    [],
+  )
+})
+
+test('a new file is quick unless it or its support code starts processes', () => {
+  write('test/rig.ts', 'TestCluster.start()')
+  write('test/a.test.ts', importing('{\n  rig,\n}', './rig.ts'))
+  write('test/b.test.ts', importing('type { Rig }', './rig.ts'))
+  assert.is(tierOf(project, 'test/a.test.ts'), 'ci')
+  assert.is(tierOf(project, 'test/b.test.ts'), 'quick')
+})
+
+test('compiled code follows edits and deletions, and errors name the source line', async () => {
+  write('test/a.ts', importing('{ n }', '../server/n.ts'), '', '', "throw Error('n is ' + n)")
+  for (const n of [1, 2]) {
+    write('server/n.ts', `export const n: number = ${n}`)
+    await compile(project)
+    const args = ['--enable-source-maps', compiledPath('test/a.ts')]
+    const { output } = await runNode(args, { cwd: project, timeoutMs: 60_000 })
+    assert.match(output, `n is ${n}`)
+    assert.match(output, 'test/a.ts:4')
+  }
+  rmSync(join(project, 'server/n.ts'))
+  await compile(project)
+  assert.not(existsSync(join(project, compiledPath('server/n.ts'))))
+})
+
+test('a process that hangs is killed', async () => {
+  const run = await runNode(['-e', 'for (;;);'], { cwd: project, timeoutMs: 10 })
+  assert.equal(run, { output: '', code: null, isTimedOut: true })
+})
+
+test('a test that fails when run alone catches only the bugs that it really detects', async () => {
+  const hasty = 'test/mutants/hasty-uvu.ts'
+  symlinkSync(join(ROOT, 'node_modules'), join(project, 'node_modules'))
+  write(hasty, readFileSync(join(ROOT, hasty), 'utf8'))
+  write('server/n.ts', 'export const n = 1')
+  write(
+    'test/a.test.ts',
+    importing('{ suite }', 'uvu'),
+    importing('{ n }', '../server/n.ts'),
+    "const test = suite('a'); let sum = 0",
+    "test('adds', () => { sum += n })",
+    "test('is positive', () => { if (sum <= 0) throw Error('no') }); test.run()",
+  )
+  const by = { file: 'test/a.test.ts', test: 'is positive' }
+  const bug = replace => ({ name: replace, row: '', file: 'server/n.ts', find: '1', replace, by })
+  assert.equal(await judgeAll(project, [bug('0')]), { passed: 1, failed: 0 })
+  assert.equal(await judgeAll(project, [bug('2')]), { passed: 0, failed: 1 })
+})
+
+test('the sample of planted bugs prefers changed files, is capped and depends on the commit', () => {
+  const sample = (commit, files) => sampleOf(ALL_MUTANTS, { commit, files: new Set(files) })
+  const files = ALL_MUTANTS.map(({ file }) => file)
+  const changed = ALL_MUTANTS.filter(({ file }) => file === files[0])
+  const chosen = sample('a', [files[0]])
+  assert.ok(changed.length <= CHANGED_MAX && changed.every(bug => chosen.includes(bug)))
+  assert.is(sample('a', files).length, SAMPLE_SIZE)
+  assert.equal(sample('a', []), sample('a', []))
+  assert.not.equal(sample('a', []), sample('b', []))
+})
+
+test.run()
