@@ -12,7 +12,6 @@ const ruled = (test: string) => ({ file: 'test/server/replica/group-rules.test.t
 export const ADDRESS_MUTANTS: readonly Mutant[] = [
   {
     name: 'address-known-to-its-group-alone',
-    row: 'C4',
     file: CHANGE,
     find: 'const groups = gid === 0 ? latest.groups : { ...latest.groups, [name]: shown }',
     replace: 'const groups = latest.groups',
@@ -20,7 +19,6 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'shardmasters-counted-by-auto-join',
-    row: 'C4',
     file: 'server/runtime/discovery/auto-join.ts',
     find: 'idsIn(join.addresses.of(0))',
     replace: '[...idsIn(join.addresses.of(0)).keys()]',
@@ -28,7 +26,6 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'shardmasters-renumbered-by-join',
-    row: 'C4',
     file: 'server/runtime/discovery/join.ts',
     find: "withIds(found['0'] ?? [])",
     replace: "withIds(found['0'].filter(Boolean))",
@@ -36,7 +33,6 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'shardmasters-of-the-flags-trusted',
-    row: 'C4',
     file: 'server/runtime/discovery/hear-addresses.ts',
     find: ' || !addresses.isInformed',
     replace: '',
@@ -44,7 +40,6 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'leaver-missed-by-recover',
-    row: 'C1',
     file: 'ops/views/recovery-preview.ts',
     find: 'if (reachable * 2 <=',
     replace: 'if (peers.length * 2 <=',
@@ -52,7 +47,6 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'leaver-missed-by-the-dashboard',
-    row: 'C1',
     file: 'dashboard/model/groups.ts',
     find: 'concat(leavers)',
     replace: 'concat()',
@@ -60,7 +54,6 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'address-outlives-its-group',
-    row: 'C4',
     file: CHANGE,
     find: '[name]: urls }, addresses }',
     replace: '[name]: urls } }',
@@ -68,7 +61,6 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'address-of-shardmasters-ignored',
-    row: 'C4',
     file: 'server/client/shardmaster-discovery.ts',
     find: "this.goTo(config.addresses?.['0'] ?? [])",
     replace: "this.goTo(config.addresses?.['1'] ?? [])",
@@ -76,7 +68,6 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'address-asked-of-one-node-alone',
-    row: 'C4',
     file: CLIENT,
     find: 'nodes.slice(0, FIND_NODES_MAX)',
     replace: 'nodes.slice(0, 1)',
@@ -84,7 +75,6 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'address-waits-for-its-group',
-    row: 'C4',
     file: 'server/runtime/discovery/addresses.ts',
     find: 'heard !== null && heard.config > config',
     replace: 'heard !== null && config < 0',
@@ -92,7 +82,6 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'request-passed-to-old-addresses',
-    row: 'C4',
     file: 'server/http/gateway.ts',
     find: 'moved ?? next.servers',
     replace: 'next.servers',
@@ -100,7 +89,6 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'shardmasters-looked-for-late',
-    row: 'C4',
     file: 'server/client/router.ts',
     find: 'setTimeout(find, FIND_AFTER_MS)',
     replace: 'setTimeout(find, 60_000)',
@@ -111,7 +99,6 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'address-of-another-cluster',
-    row: 'C4',
     file: 'server/runtime/discovery/ask-members.ts',
     find: 'if (other !== cluster)',
     replace: 'if (other === undefined)',
@@ -119,7 +106,6 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'lost-disk-holds-up-newer-rules',
-    row: 'C1',
     file: 'server/replica/group-rules.ts',
     find: 'if (!isMember(peer, from) && !isHeir(peer, from)) return',
     replace: 'if (!isMember(peer, from)) return',
@@ -127,7 +113,6 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'lost-disk-speaks-for-a-living-member',
-    row: 'C1',
     file: 'server/paxos/promotion.ts',
     find: 'return isLearner && now - silentSince >= settings.formerSilence',
     replace: 'return isLearner && now >= silentSince',
@@ -135,7 +120,6 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'always-the-same-shardmaster-asked',
-    row: 'C4',
     file: 'server/runtime/discovery/hear-addresses.ts',
     find: 'this.turn++',
     replace: 'this.turn',
@@ -143,7 +127,6 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'nobody-asked-for-a-gone-shardmaster',
-    row: 'C4',
     file: 'server/runtime/discovery/hear-addresses.ts',
     find: ' ?? (await this.askMany(nowMs))',
     replace: '',
@@ -151,7 +134,6 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'nodes-of-a-configuration-forgotten',
-    row: 'C4',
     file: 'server/client/shardmaster-discovery.ts',
     find: 'this.nodes = nodesOf(config)',
     replace: '',

@@ -14,7 +14,6 @@ const SILENCE = 'test/ops/archive/silence.test.ts'
 export const ARCHIVE_MUTANTS: readonly Mutant[] = [
   {
     name: 'retention-evicts-rare-spans',
-    row: 'archive',
     file: 'ops/archive/segment-store.ts',
     find: '.filter(segment => !isReserved(segment.class))',
     replace: '.slice()',
@@ -22,7 +21,6 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'retention-admits-a-flood',
-    row: 'archive',
     file: 'ops/archive/retention.ts',
     find: 'burst + refill - usedSince',
     replace: 'burst + refill',
@@ -30,7 +28,6 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'retention-without-headroom',
-    row: 'archive',
     file: 'ops/archive/retention.ts',
     find: 'burst * headroom(name, span)',
     replace: '0 * headroom(name, span)',
@@ -38,7 +35,6 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'answered-batch-waits-for-ever',
-    row: 'archive',
     file: 'ops/archive/archive.ts',
     find: '    this.waitingBytes -= length\n',
     replace: '',
@@ -46,7 +42,6 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'span-stored-twice',
-    row: 'archive',
     file: 'ops/archive/segment-series.ts',
     find: '&& this.activeHas(span)',
     replace: '&& !this.activeHas(span)',
@@ -54,7 +49,6 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'closed-segments-not-asked',
-    row: 'archive',
     file: 'ops/archive/segment-series.ts',
     find: 'return this.probe(segment).has(traceId, spanId)',
     replace: 'return spanId === traceId',
@@ -62,7 +56,6 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'bytes-without-bound',
-    row: 'archive',
     file: 'ops/archive/segment-store.ts',
     find: 'if (bytesIn(this.segments()) <= bytesMax) return null',
     replace: 'if (bytesIn(this.segments()) <= 100 * bytesMax) return null',
@@ -70,7 +63,6 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'old-spans-stay',
-    row: 'archive',
     file: 'ops/archive/segment-store.ts',
     find: 'nowMs - sealedMs > this.options.ageMsMax',
     replace: 'nowMs - sealedMs > 100 * this.options.ageMsMax',
@@ -78,7 +70,6 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'bomb-inflated',
-    row: 'archive',
     file: 'ops/archive/writer-thread.ts',
     find: '{ maxOutputLength: bytesMax }',
     replace: '{}',
@@ -86,7 +77,6 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'peers-read-the-archive',
-    row: 'archive',
     file: 'ops/archive/archive-routes.ts',
     find: "const READ = { method: 'GET',",
     replace: "const READ = { isForPeers: true, method: 'GET',",
@@ -94,7 +84,6 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'nanoseconds-lose-digits',
-    row: 'archive',
     file: 'server/telemetry/otlp/protobuf.ts',
     find: 'Math.floor((high * 296 + low) / 1000)',
     replace: 'Math.floor(low / 1000)',
@@ -102,7 +91,6 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'nesting-without-bound',
-    row: 'archive',
     file: 'ops/archive/otlp-protobuf.ts',
     find: 'value = depth < VALUE_DEPTH_MAX ? readArray',
     replace: 'value = depth < 1e9 ? readArray',
@@ -110,7 +98,6 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'attributes-without-bound',
-    row: 'archive',
     file: 'ops/archive/otlp-protobuf.ts',
     find: 'if (this.list.length >= this.lengthMax) return reader.skip()',
     replace: '',
@@ -118,7 +105,6 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'page-ends-between-blocks',
-    row: 'archive',
     file: 'ops/archive/segment-reader.ts',
     find: 'if (found.length >= query.limit && isBelow(found, query.limit, base + high)) return found',
     replace: 'if (found.length >= query.limit / 2) return found',
@@ -126,7 +112,6 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'slowest-instance-behind-a-full-page',
-    row: 'archive',
     file: 'ops/archive/segment-reader.ts',
     find: 'if (slowest < least) return found',
     replace: 'if (slowest < Number.MAX_SAFE_INTEGER && found.length >= limit) return found',
@@ -134,7 +119,6 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'handoff-listed-for-each-side',
-    row: 'archive',
     file: 'ops/archive/question.ts',
     find: '(startMicros > ended.startMicros || spanId === ended.spanId)',
     replace: 'startMicros > ended.startMicros',
@@ -142,7 +126,6 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'thinned-quorum-misplaced',
-    row: 'archive',
     file: 'ops/archive/thinned.ts',
     find: 'place + 1 === quorum',
     replace: 'place === quorum',
@@ -150,7 +133,6 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'silence-waited-for-again',
-    row: 'archive',
     file: 'ops/archive/silence.ts',
     find: 'return STILL',
     replace: 'return this.noted(ask)',
@@ -158,7 +140,6 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'silence-for-ever',
-    row: 'archive',
     file: 'ops/archive/silence.ts',
     find: 'this.nowMs() - this.since < REST_MS',
     replace: 'this.nowMs() - this.since < 100 * REST_MS',
@@ -166,7 +147,6 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'try-waited-for',
-    row: 'archive',
     file: 'ops/archive/silence.ts',
     find: 'return Promise.race([tried, soon()])',
     replace: 'return tried',

@@ -14,7 +14,6 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
   ...LOCK_QUEUE_MUTANTS,
   {
     name: 'atomic-get-past-hold',
-    row: 'shards',
     file: 'server/shardkv/kv/reads.ts',
     find: 'lock !== null && blocksRead(lock, view.asOf)',
     replace: 'false',
@@ -22,7 +21,6 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'atomic-put-past-hold',
-    row: 'shards',
     file: 'server/shardkv/kv/writes.ts',
     find: "if (isHeld) return { type: 'keyHeld' }",
     replace: '',
@@ -30,7 +28,6 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'atomic-checks-not-held',
-    row: 'shards',
     file: HOLDS,
     find: 'for (const item of items) {\n      held.add(',
     replace: 'for (const item of items.filter(({ write }) => write !== null)) {\n      held.add(',
@@ -38,7 +35,6 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'atomic-decides-past-hold',
-    row: 'shards',
     file: HOLDS,
     find: 'if (this.isBusy(txn, items, transaction)) return BUSY\n    }',
     replace: '}',
@@ -46,7 +42,6 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'atomic-no-number-at-participant',
-    row: 'R1',
     file: HOLDS,
     find: "if (isDone && known.type === 'new') {",
     replace: 'if (slot < 0) {',
@@ -54,7 +49,6 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'atomic-failed-check-unwritten',
-    row: 'R1',
     file: HOLDS,
     find: 'this.remember(txn.home, txn, reply, place)',
     replace: '',
@@ -62,7 +56,6 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'atomic-give-up-unwritten',
-    row: 'R1',
     file: HOLDS,
     find: "if (!isDone && this.lookUp(shard, txn, place).type === 'new') {",
     replace: 'if (place.applied.slot < 0) {',
@@ -70,7 +63,6 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'atomic-released-without-asking',
-    row: 'shards',
     file: TRANSACTIONS,
     find: "this.tasks.ask({ type: 'settle', txn, shard: txn.home }, onSettled, context)",
     replace: "onSettled({ type: 'settled', isDone: false }, context)",
@@ -78,7 +70,6 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'atomic-decision-forgotten-early',
-    row: 'shards',
     file: HOLDS,
     find: 'if (others.length > 0) {',
     replace: 'if (others.length > 9) {',
@@ -86,7 +77,6 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'atomic-lowest-shard-first',
-    row: 'shards',
     file: TRANSACTIONS,
     find: 'others.slice(prepare.locked)',
     replace: 'others.toReversed().slice(prepare.locked)',
@@ -94,7 +84,6 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'atomic-move-leaves-holds',
-    row: 'H1',
     file: HOLDS,
     find: 'this.accounts.state.countUnderWay(shard, 1)\n    this.note(shard, [key])',
     replace: 'this.accounts.state.countUnderWay(shard, 1)',
@@ -102,7 +91,6 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'atomic-holds-not-counted-where-they-arrive',
-    row: 'H1',
     file: 'server/shardkv/handoff/destination.ts',
     find: 'counts.underWay += (value === null ? 0 : 1) - (before === undefined ? 0 : 1)',
     replace: '',
@@ -110,7 +98,6 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'atomic-finished-by-who-knows-nothing',
-    row: 'H1',
     file: HOLDS,
     find: 'return isForgotten ? ELSEWHERE : FINISHED',
     replace: 'return FINISHED',
@@ -118,7 +105,6 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'atomic-followers-look-without-end',
-    row: 'shards',
     file: TRANSACTIONS,
     find: 'this.lookAt = context.isLeader ? 0 : Number.POSITIVE_INFINITY',
     replace: 'this.lookAt = 0',
@@ -126,7 +112,6 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'atomic-asks-a-silent-one-for-ever',
-    row: 'shards',
     file: 'server/shardkv/atomic/tasks.ts',
     find: 'asked.replica === leader ? nextOf(asked, count) : leader',
     replace: 'leader',
@@ -134,7 +119,6 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'atomic-held-key-never-expires',
-    row: 'shards',
     file: 'server/shardkv/kv/expiry.ts',
     find: 'this.note(shard, dueAt - state.ahead)',
     replace: '',
@@ -142,7 +126,6 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'atomic-merged-for-ever',
-    row: 'shards',
     file: 'server/shardkv/atomic/tasks.ts',
     find: 'if (this.isOfSeveral(asked.task)) return this.end(name, asked, result, context)',
     replace: '',
@@ -150,7 +133,6 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'atomic-versions-by-memory',
-    row: 'shards',
     file: HOLDS,
     find: '.sort((one, other) => (one.item.key < other.item.key ? -1 : 1))',
     replace: '',
@@ -158,7 +140,6 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'atomic-refusal-taken-for-decision',
-    row: 'shards',
     file: 'server/shardkv/atomic/transactions.ts',
     find: "if (result.type === 'refused') return\n",
     replace: '\n',
@@ -169,7 +150,6 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'atomic-follows-hints-in-a-circle',
-    row: 'H5',
     file: 'server/shardkv/atomic/tasks.ts',
     find: 'asked.detours % DETOURS !== 0',
     replace: 'true',
@@ -180,7 +160,6 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'atomic-asks-known-replicas-alone',
-    row: 'C4',
     file: 'server/shardkv/atomic/tasks.ts',
     find: 'asked.patience === PATIENCE_MICROS_MAX',
     replace: 'false',
@@ -188,7 +167,6 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'task-asks-two-in-a-circle',
-    row: 'C4',
     file: 'server/shardkv/atomic/tasks.ts',
     find: '?? nextOf(asked, count)',
     replace: '?? (from.replica + 1) % count',

@@ -7,7 +7,6 @@ const file = 'test/ops/audit/auditor.test.ts'
 export const AUDIT_MUTANTS: readonly Mutant[] = [
   {
     name: 'audit-attests-without-a-quorum',
-    row: 'observe',
     file: 'server/replica/attestation.ts',
     find: 'times[times.length >> 1]',
     replace: 'times[0]',
@@ -15,7 +14,6 @@ export const AUDIT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'audit-counts-late-votes',
-    row: 'observe',
     file: 'ops/audit/evidence.ts',
     find: ' && atMicros <= decided.atMicros',
     replace: '',
@@ -23,7 +21,6 @@ export const AUDIT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'audit-takes-half-for-a-quorum',
-    row: 'observe',
     file: 'ops/audit/evidence.ts',
     find: 'counted.length * 2 >',
     replace: 'counted.length * 2 >=',
@@ -31,7 +28,6 @@ export const AUDIT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'audit-changes-voters-a-slot-early',
-    row: 'observe',
     file: 'server/telemetry/traces/span-context.ts',
     find: 'slot < this.voters.slot',
     replace: 'false',
@@ -39,7 +35,6 @@ export const AUDIT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'audit-trusts-arrival-order',
-    row: 'observe',
     file: 'ops/audit/auditor.ts',
     find: 'arrival: this.clock, until,',
     replace: 'arrival: this.clock, until: this.clock,',
@@ -47,7 +42,6 @@ export const AUDIT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'audit-trusts-a-deposed-leader',
-    row: 'observe',
     file: 'server/telemetry/traces/ownership-reports.ts',
     find: 'at < confirmedAt',
     replace: 'true',
@@ -55,7 +49,6 @@ export const AUDIT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'audit-bridges-a-lost-report',
-    row: 'observe',
     file: 'ops/audit/ownership.ts',
     find: 'report.sequence === previous.sequence + 1',
     replace: 'true',
@@ -63,7 +56,6 @@ export const AUDIT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'audit-trusts-old-stamps',
-    row: 'observe',
     file: 'ops/audit/auditor.ts',
     find: 'run === this.run && ',
     replace: '',
@@ -71,7 +63,6 @@ export const AUDIT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'audit-relates-all-clusters',
-    row: 'observe',
     file: 'ops/audit/configurations.ts',
     find: 'if (config === 0) return false',
     replace: '',

@@ -16,7 +16,6 @@ const scans = (test: string) => ({ file: 'test/server/storage/lmdb/tree-scan.tes
 export const BULK_MUTANTS: readonly Mutant[] = [
   {
     name: 'packed-chunk-damaged-on-the-way',
-    row: 'S11',
     file: CHUNK,
     find: 'if (sumOfWords(packed) !== checksum) return null',
     replace: '',
@@ -24,7 +23,6 @@ export const BULK_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'two-damages-cancel-out',
-    row: 'S11',
     file: CHUNK,
     find: '(mixed << 13) | (mixed >>> 19)',
     replace: 'mixed',
@@ -32,7 +30,6 @@ export const BULK_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'first-release-asked-for-packed-chunks',
-    row: 'S11',
     file: SNAPSHOT,
     find: 'rulesAmong(entries) > 0',
     replace: 'true',
@@ -40,7 +37,6 @@ export const BULK_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'packed-chunk-repeated-to-an-older-release',
-    row: 'S11',
     file: SNAPSHOT,
     find: ' && (isPacked || known.last.packed === undefined)',
     replace: '',
@@ -48,7 +44,6 @@ export const BULK_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'vote-taken-from-a-slow-member',
-    row: 'C4',
     file: 'server/paxos/promotion.ts',
     find: 'const isDue = state.now - silentSince >= state.settings.formerSilence',
     replace: 'const isDue = true',
@@ -56,7 +51,6 @@ export const BULK_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'copy-does-not-rest-for-its-taker',
-    row: 'H6',
     file: `${HANDOFF}/source.ts`,
     find: 'if (result.hasClients === true) this.rest.onTakerAsked(micros)',
     replace: '',
@@ -64,7 +58,6 @@ export const BULK_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'copy-outruns-a-follower',
-    row: 'H6',
     file: 'server/shardkv/machine.ts',
     find: 'this.giver.rest.onApplied(context)',
     replace: '',
@@ -72,7 +65,6 @@ export const BULK_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'straggler-by-slots-alone',
-    row: 'H6',
     file: STRAGGLERS,
     find: 'bytes > settings.retainedBytes / 2',
     replace: 'false',
@@ -80,7 +72,6 @@ export const BULK_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'straggler-by-bytes-alone',
-    row: 'H6',
     file: STRAGGLERS,
     find: ' || log.decided - applied > settings.retainedSlots / 2',
     replace: '',
@@ -88,7 +79,6 @@ export const BULK_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'straggler-behind-the-log-overlooked',
-    row: 'H6',
     file: STRAGGLERS,
     find: 'applied + 1 < log.first || ',
     replace: '',
@@ -96,7 +86,6 @@ export const BULK_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'dead-follower-slows-moves-for-ever',
-    row: 'H6',
     file: STRAGGLERS,
     find: 'state.now - heardAt < STRAGGLER_SILENT_MS * 1_000',
     replace: 'true',
@@ -104,7 +93,6 @@ export const BULK_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'accepts-pile-up-behind-a-snapshot',
-    row: 'G8',
     file: 'server/paxos/acceptor.ts',
     find: 'log.bytes >= settings.snapshotLogBytes',
     replace: 'false',
@@ -112,7 +100,6 @@ export const BULK_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'a-snapshot-outlives-its-gap',
-    row: 'G8',
     file: 'server/paxos/catch-up.ts',
     find: '    endFetching(state)\n',
     replace: '    catchUp.fetch = catchUp.keeper = null\n',
@@ -120,7 +107,6 @@ export const BULK_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'large-steps-beside-clients',
-    row: 'H6',
     file: `${HANDOFF}/throttle.ts`,
     find: 'this.isIdle(micros) ? IDLE_STRIDE : 1',
     replace: 'IDLE_STRIDE',
@@ -128,7 +114,6 @@ export const BULK_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'large-sums-beside-clients',
-    row: 'H6',
     file: `${HANDOFF}/departures.ts`,
     find: 'const steps = this.rest.stride(micros)',
     replace: 'const steps = 4',
@@ -136,7 +121,6 @@ export const BULK_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'forecast-ignores-the-clients-of-the-taker',
-    row: 'H6',
     file: 'server/shardmaster/forecast.ts',
     find: 'sizes.paceOf(to))',
     replace: 'null)',
@@ -144,7 +128,6 @@ export const BULK_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'range-ends-with-a-page-of-large-values',
-    row: 'S9',
     file: `${LMDB}/tree-scan.ts`,
     find: ' && bytes < PAGE_BYTES',
     replace: '',
@@ -152,7 +135,6 @@ export const BULK_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'values-of-deleted-keys-are-read',
-    row: 'S9',
     file: `${LMDB}/base.ts`,
     find: ' && (change.done === true || change.value[1] !== null))',
     replace: ')',

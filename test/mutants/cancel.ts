@@ -11,7 +11,6 @@ const inMasters = (test: string) => ({ file: 'test/server/shardmaster/cancel.tes
 export const CANCEL_MUTANTS: readonly Mutant[] = [
   {
     name: 'cancel-takes-a-frozen-shard',
-    row: 'H5',
     file: MOVES,
     find: ' || !(isServed(state) || isForced)) return',
     replace: ') return',
@@ -19,7 +18,6 @@ export const CANCEL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'cancelled-shard-frozen-later',
-    row: 'H5',
     file: MOVES,
     find: "if (state.cancelled !== 'no') return\n    const isCurrent",
     replace: 'const isCurrent',
@@ -27,7 +25,6 @@ export const CANCEL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'cancelled-copy-not-deleted',
-    row: 'H5',
     file: VOIDED,
     find: "phase === 'awaited' && cursor === ''",
     replace: "phase === 'awaited'",
@@ -35,7 +32,6 @@ export const CANCEL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'cancel-voids-no-later-move',
-    row: 'H5',
     file: VOIDED,
     find: 'config <= num && num < later.num',
     replace: 'config === num',
@@ -43,7 +39,6 @@ export const CANCEL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'cancelled-destination-serves-on',
-    row: 'H5',
     file: VOIDED,
     find: "return { ...record, phase: 'kept' }",
     replace: 'return null',
@@ -51,7 +46,6 @@ export const CANCEL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'cancel-recorded-twice',
-    row: 'H5',
     file: 'server/shardmaster/state.ts',
     find: 'latest?.num !== command.base',
     replace: 'latest === null',
@@ -59,7 +53,6 @@ export const CANCEL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'cancel-forced-on-a-running-group',
-    row: 'H5',
     file: 'server/shardmaster/holdings.ts',
     find: 'reports.has(gid)',
     replace: 'false',
@@ -67,7 +60,6 @@ export const CANCEL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'shard-sent-to-an-older-version',
-    row: 'H5',
     file: 'server/shardkv/handoff/destination.ts',
     find: 'rules.current.number < needed',
     replace: 'false',
@@ -75,7 +67,6 @@ export const CANCEL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'transaction-ignores-the-source',
-    row: 'H5',
     file: 'server/shardkv/atomic/tasks.ts',
     find: 'this.askSource(asked, gid, context)',
     replace: '',

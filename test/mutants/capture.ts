@@ -13,7 +13,7 @@ function planted(
   test: string,
 ): Mutant {
   const by = { file: 'test/ops/backup/capture.test.ts', test }
-  return { name: `capture-${name}`, row: 'shards', file, find, replace, by }
+  return { name: `capture-${name}`, file, find, replace, by }
 }
 
 export const CAPTURE_MUTANTS: readonly Mutant[] = [

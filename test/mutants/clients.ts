@@ -13,7 +13,6 @@ const COALESCING = 'test/server/client/coalescing.test.ts'
 export const CLIENT_MUTANTS: readonly Mutant[] = [
   {
     name: 'silent-node-waited-for',
-    row: 'G4',
     file: 'server/client/router.ts',
     find: 'const NODE_PATIENCE_MS = 500',
     replace: 'const NODE_PATIENCE_MS = 5_000',
@@ -21,7 +20,6 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'lost-call-called-definite',
-    row: 'R8',
     file: 'server/http/gateway.ts',
     find: 'if (!reply.isDefinite && context.rules.mayChange(this.request)) this.mayHaveRun = true',
     replace: '',
@@ -29,7 +27,6 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'unknown-forgotten-by-the-gateway',
-    row: 'R8',
     file: 'server/http/gateway.ts',
     find: "if (judgement.type === 'again' && !judgement.isDefinite) this.mayHaveRun = true",
     replace: '',
@@ -37,7 +34,6 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'silence-called-definite',
-    row: 'R8',
     file: 'server/http/gateway.ts',
     find: 'if (this.isTrying && this.context.rules.mayChange(this.request)) this.mayHaveRun = true',
     replace: '',
@@ -45,7 +41,6 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'leader-hint-ignored',
-    row: 'H16',
     file: 'server/http/gateway.ts',
     find: 'if (leader < visit.servers.length) moveFirst(visit.left, leader)',
     replace: '',
@@ -53,7 +48,6 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'lane-longer-than-a-session',
-    row: 'R3',
     file: 'server/http/gate/bounds.ts',
     find: 'LANE_OUTSTANDING_MAX = 256',
     replace: 'LANE_OUTSTANDING_MAX = 2_048',
@@ -64,7 +58,6 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'numbers-under-way-called-over',
-    row: 'R4',
     file: 'server/client/numbering.ts',
     find: 'lane.acked += oldest.count',
     replace: 'lane.acked = lane.next',
@@ -72,7 +65,6 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'new-number-at-each-attempt',
-    row: 'R5',
     file: 'server/client/node-queue.ts',
     find: 'if (first?.numbers === null) this.number',
     replace: 'if (first !== undefined) this.number',
@@ -80,7 +72,6 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'new-numbers-for-a-repeated-batch',
-    row: 'R5',
     file: 'server/client/node-queue.ts',
     find: 'if (first?.numbers === null) this.number',
     replace: 'if (first?.numbers === null || batch.writes.length > 1) this.number',
@@ -88,7 +79,6 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'new-write-joins-a-repeated-batch',
-    row: 'R5',
     file: 'server/client/batch.ts',
     find: '(!isRepeat && call.numbers === null)',
     replace: 'call.numbers === null',
@@ -96,7 +86,6 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'repeated-batch-closes-its-gaps',
-    row: 'R5',
     file: 'server/client/batch.ts',
     find: 'if (next === undefined) return run\n    run.push(next)',
     replace:
@@ -105,7 +94,6 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'short-deadline-behind-long-ones',
-    row: 'R8',
     file: 'server/client/deadline-list.ts',
     find: 'while (before !== null && before.deadlineAt > item.deadlineAt) before = before.before',
     replace: '',
@@ -116,7 +104,6 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'sent-batch-called-unsent',
-    row: 'R8',
     file: 'server/client/node-queue.ts',
     find: 'batch.isSent = true',
     replace: '',
@@ -124,7 +111,6 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'unknown-forgotten-by-the-clerk',
-    row: 'R5',
     file: 'server/client/retry.ts',
     find: "if (step.error.outcome === 'unknown') mayHaveRun = true",
     replace: '',
@@ -132,7 +118,6 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'unknown-refused-as-definite',
-    row: 'R5',
     file: 'server/client/retry.ts',
     find: 'throw mayHaveRun ? step.error.asUnknown() : step.error',
     replace: 'throw step.error',
@@ -140,7 +125,6 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'clerk-says-over-what-is-under-way',
-    row: 'R4',
     file: 'server/client/numbering.ts',
     find: 'oldest?.left === 0',
     replace: 'oldest !== undefined',
@@ -148,15 +132,13 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'client-ids-collide',
-    row: 'R6',
     file: 'server/client/numbering.ts',
     find: "randomBytes(16).toString('hex')",
     replace: "randomBytes(1).toString('hex')",
-    by: { file: 'test/pitfalls/clients.test.ts', test: 'R6' },
+    by: { file: 'test/server/shardkv/sessions/retries.test.ts', test: 'R6' },
   },
   {
     name: 'client-may-acknowledge-itself',
-    row: 'R4',
     file: 'server/http/gate/headers.ts',
     find: 'acked === null || acked >= number',
     replace: 'acked === null',
@@ -164,7 +146,6 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'field-given-twice',
-    row: 'R2',
     file: 'server/http/gate/json.ts',
     find: 'countMembers(value) !== members',
     replace: 'countMembers(value) < 0',
@@ -172,7 +153,6 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'dot-segments-let-in',
-    row: 'R2',
     file: 'server/http/gate/target.ts',
     find: 'mayHaveDots && DOT_SEGMENT',
     replace: '!mayHaveDots && DOT_SEGMENT',
@@ -180,7 +160,6 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'readers-may-write',
-    row: 'S14',
     file: 'server/http/gate/auth.ts',
     find: 'ROLES.indexOf(grant.role) >= ROLES.indexOf(role)',
     replace: 'ROLES.indexOf(grant.role) <= ROLES.indexOf(role)',
@@ -188,7 +167,6 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'prefix-anywhere-in-the-key',
-    row: 'S14',
     file: 'server/http/gate/auth.ts',
     find: 'key.startsWith(grant.keyPrefix)',
     replace: 'key.includes(grant.keyPrefix)',
@@ -196,7 +174,6 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'any-token-opens-the-peer-door',
-    row: 'S14',
     file: 'server/http/gate/auth.ts',
     find: 'if (isPeer(caller)) return null',
     replace: 'if (bearerToken(caller.authorization) !== null) return null',
@@ -204,7 +181,6 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'replaced-token-goes-on',
-    row: 'S14',
     file: 'server/http/gate/auth.ts',
     find: 'proven = new WeakMap()\n',
     replace: '\n',
@@ -212,7 +188,6 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'batch-under-one-number',
-    row: 'R2',
     file: 'server/http/routes/batch-run.ts',
     find: 'number: first + index',
     replace: 'number: first',
@@ -220,7 +195,6 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'batch-goes-on-after-unknown',
-    row: 'R8',
     file: 'server/http/routes/batch-run.ts',
     find: "return op.write !== null && found.outcome === 'unknown'",
     replace: 'return false',
@@ -228,7 +202,6 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'expired-called-definite',
-    row: 'R3',
     file: 'server/http/gate/problem.ts',
     find: "problem('session-expired', words.expired, { outcome: 'unknown' })",
     replace: "problem('session-expired', words.expired, { outcome: 'not_applied' })",
@@ -239,7 +212,6 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'lost-leader-called-definite',
-    row: 'R8',
     file: 'server/http/judgement.ts',
     find: "const PERHAPS_RUN: Judgement = { type: 'again', isDefinite: false }",
     replace: "const PERHAPS_RUN: Judgement = { type: 'again', isDefinite: true }",
@@ -247,7 +219,6 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'silent-leader-asked-all-the-time',
-    row: 'G4',
     file: 'server/client/node-queue.ts',
     find: ' * 2 ** silences',
     replace: '',
@@ -255,7 +226,6 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'former-owner-left-early',
-    row: 'H6',
     file: 'server/client/router.ts',
     find: 'this.formerOwners.of(shard) ?? ',
     replace: '',
@@ -263,7 +233,6 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'former-owner-asked-though-silent',
-    row: 'H6',
     file: 'server/client/router.ts',
     find: 'this.formerOwners.onFailed(target.gid)',
     replace: '',
@@ -271,7 +240,6 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'clerk-waits-for-group-that-lags',
-    row: 'H5',
     file: 'server/client/router.ts',
     find: ' || this.lagging.has(base)',
     replace: '',
@@ -279,7 +247,6 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'older-word-not-followed',
-    row: 'H5',
     file: 'server/http/gateway.ts',
     find: 'const next = trail.next(',
     replace: 'const next = judgement.config < this.newestConfig ? null : trail.next(',
@@ -287,7 +254,6 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'circle-of-groups-never-left',
-    row: 'H5',
     file: 'server/http/trail.ts',
     find: '? this.anyOther()',
     replace: '? null',
@@ -295,7 +261,6 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'wait-for-a-silent-node-counts',
-    row: 'R5',
     file: 'server/client/call.ts',
     find: 'this.heldMs = this.held()\n    this.queue = queue',
     replace: 'this.queue = queue',
@@ -303,7 +268,6 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'client-keeps-every-exchange',
-    row: 'R5',
     file: 'server/client/connections.ts',
     find: 'this.running.splice(place, 1)',
     replace: 'this.running.splice(place, 0)',
@@ -311,7 +275,6 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'late-first-attempt-forgotten',
-    row: 'R5',
     file: 'server/client/retry.ts',
     find: 'made !== null || time.hasTime()',
     replace: 'time.hasTime()',

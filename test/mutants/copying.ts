@@ -14,14 +14,13 @@ const deposed = (test: string) => ({
   test,
 })
 const byChance = {
-  file: 'test/pitfalls/handoff-chance.test.ts',
+  file: 'test/server/shardkv/handoff/handoff-chance.test.ts',
   test: 'whatever happens to moves, each write',
 }
 
 export const COPYING_MUTANTS: readonly Mutant[] = [
   {
     name: 'copy-without-later-changes',
-    row: 'H6',
     file: CHANGES,
     find: 'if (entry[1] > upTo) yield entry',
     replace: 'if (entry[1] < upTo) yield entry',
@@ -29,7 +28,6 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'copy-newest-change-first',
-    row: 'H6',
     file: COPY,
     find: '    upTo = change\n',
     replace: '    upTo = changes.countOf(shard, copy) ?? change\n',
@@ -37,7 +35,6 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'copy-gets-no-further-while-keys-change',
-    row: 'H6',
     file: COPY,
     find: 'if (at.cursor === COPY_END) return',
     replace: 'if (isFull || at.cursor === COPY_END) return',
@@ -45,7 +42,6 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'copy-forgets-deletes',
-    row: 'H6',
     file: COPY,
     find: 'if (value === null) this.deleted.push(key)',
     replace: 'if (value === null) return',
@@ -53,7 +49,6 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'copy-without-sessions',
-    row: 'H1',
     file: 'server/shardkv/kv/write.ts',
     find: 'options.changed?.push(relativeSessionKey(held.name))',
     replace: '',
@@ -61,7 +56,6 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'copy-counts-versions',
-    row: 'H1',
     file: 'server/shardkv/kv/write.ts',
     find: 'options.changed?.push(relativeSessionKey(held.name))',
     replace: 'if (state.version !== before) options.changed?.push(relativeSessionKey(held.name))',
@@ -69,7 +63,6 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'copy-given-and-served',
-    row: 'H3',
     file: MOVES,
     find: "{ ...state, phase: 'leaving', copy }",
     replace: "{ ...state, phase: 'copying', copy }",
@@ -77,7 +70,6 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'copy-served-when-complete',
-    row: 'H3',
     file: HANDOFF,
     find: "const total = phase === 'leaving' && isWhole ?",
     replace: 'const total = isWhole ?',
@@ -85,7 +77,6 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'copy-from-any-place',
-    row: 'H6',
     file: RECEIVE,
     find: 'return cursor === at.cursor && upTo === at.upTo',
     replace: 'return cursor === at.cursor',
@@ -93,7 +84,6 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'copy-list-ends-with-its-leader',
-    row: 'H6',
     file: CHANGES,
     find: 'return list?.copy === copy ? list.count : null',
     replace: 'return list?.count ?? 0',
@@ -101,7 +91,6 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'copy-anew-over-the-old-one',
-    row: 'H6',
     file: RECEIVE,
     find: "phase: 'clearing', copy, cursor: '', upTo: 0",
     replace: "copy, cursor: '', upTo: 0",
@@ -109,7 +98,6 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'copy-held-up-by-a-second-one',
-    row: 'H8',
     file: HANDOFF,
     find: 'if (copy !== transfer.copy) transfer',
     replace: 'if (transfer.copy === 0) transfer',
@@ -117,7 +105,6 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'copy-that-differs-installed',
-    row: 'H6',
     file: RECEIVE,
     find: 'if (isAsMuch(taken, total)) return',
     replace: 'if (total.keys >= 0) return',
@@ -125,7 +112,6 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'copy-request-refused-in-the-pause',
-    row: 'H14',
     file: 'server/shardkv/requests.ts',
     find: 'return this.held.add(id, shard, now.micros)',
     replace: 'return false',
@@ -133,7 +119,6 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'copy-request-held-for-ever',
-    row: 'H14',
     file: 'server/shardkv/handoff/held-requests.ts',
     find: 'until <= micros || isGone(shard)',
     replace: 'isGone(shard)',
@@ -141,7 +126,6 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'copy-direct-requests-refused',
-    row: 'H14',
     file: 'server/http/gateway.ts',
     find: "!this.isDirect || (judgement.type === 'group' && judgement.isComing)",
     replace: '!this.isDirect',
@@ -152,7 +136,6 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'copy-batch-refused-in-part',
-    row: 'H14',
     file: 'server/http/routes/batch-run.ts',
     find: "own?.type === 'wrongGroup' && own.isComing === true",
     replace: "own?.type === 'wrongGroup' && own.isComing === null",
@@ -163,7 +146,6 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'copy-frozen-and-gone-on-with',
-    row: 'H6',
     file: RECEIVE,
     find: "return copy > 0 && cursor !== ''",
     replace: 'return copy < 0',
@@ -171,7 +153,6 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'copy-owner-not-named',
-    row: 'H16',
     file: 'server/shardkv/state.ts',
     find: 'servesWhileCopied && isAwaited(state)',
     replace: 'false',
@@ -179,7 +160,6 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'copy-for-a-taker-that-knows-none',
-    row: 'H5',
     file: HANDOFF,
     find: "case 'freezeFirst':\n",
     replace: "case 'freezeFirst': return\n",
@@ -187,7 +167,6 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'copy-rests-while-frozen',
-    row: 'H6',
     file: 'server/shardkv/handoff/transfer.ts',
     find: 'this.givenAt = micros\n    this.nextAt = micros\n',
     replace: 'this.givenAt = micros\n',
@@ -195,7 +174,6 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'copy-rests-without-clients',
-    row: 'H6',
     file: 'server/shardkv/handoff/throttle.ts',
     find: 'if (this.isIdle(micros)) return micros',
     replace: '',
@@ -203,7 +181,6 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'copy-rests-while-changes-pile-up',
-    row: 'H6',
     file: HANDOFF,
     find: 'transfer.isBehind = part.isBehind',
     replace: '',
@@ -211,7 +188,6 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'forecast-ignores-clients',
-    row: 'H6',
     file: 'server/shardkv/handoff/paces.ts',
     find: "this.rest.isIdle(micros) ? 'idle' : 'busy'",
     replace: "'busy'",
@@ -219,7 +195,6 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'copy-ignores-clients',
-    row: 'H6',
     file: 'server/shardkv/requests.ts',
     find: 'giver.rest.onRequest(context.now.micros)',
     replace: '',
@@ -227,7 +202,6 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'batch-of-frozen-shard-refused',
-    row: 'H6',
     file: 'server/shardkv/requests.ts',
     find: 'other === undefined && this.holds',
     replace: 'false && this.holds',
@@ -235,7 +209,6 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'comparison-passes-deleted-shards',
-    row: 'H6',
     file: 'server/shardkv/part.ts',
     find: "record?.phase === 'absent'",
     replace: 'false',
@@ -243,7 +216,6 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'late-question-clears-copy',
-    row: 'H5',
     file: 'server/shardkv/handoff/destination.ts',
     find: 'if (after === COPY_END && part.total === null) return',
     replace: '',
@@ -251,7 +223,6 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'giver-never-goes-back',
-    row: 'H4',
     file: 'server/shardkv/handoff/transfer.ts',
     find: ' && this.misses === 0',
     replace: '',
@@ -259,7 +230,6 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'copy-taken-from-a-deposed-giver',
-    row: 'H6',
     file: RECEIVE,
     find: 'if (part.next.upTo < part.at.upTo) return',
     replace: '',
@@ -267,7 +237,6 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'deposed-giver-goes-on',
-    row: 'H6',
     file: HANDOFF,
     find: ' || count < transfer.place.upTo',
     replace: '',

@@ -7,7 +7,6 @@ const CUTS = 'test/server/network/cuts.test.ts'
 export const CUT_MUTANTS: readonly Mutant[] = [
   {
     name: 'cut-connection-kept',
-    row: 'G4',
     file: 'server/network/channel.ts',
     find: '    this.askedAt ??= now\n    if (now - this.askedAt >= PEER_SILENT_MS) this.beginDoubt(now)',
     replace: '    this.askedAt ??= now',
@@ -15,7 +14,6 @@ export const CUT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'cut-connection-not-noticed-when-heard',
-    row: 'G4',
     file: 'server/network/channel.ts',
     find: '    if (now - this.askedAt >= PEER_SILENT_MS) this.beginDoubt(now)\n    this.forgetAsked()',
     replace: '    this.forgetAsked()',
@@ -23,7 +21,6 @@ export const CUT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'doubted-connection-written-to',
-    row: 'G4',
     file: 'server/network/channel.ts',
     find: ' || this.queue.length === 0 || this.isDoubted) return',
     replace: ' || this.queue.length === 0) return',
@@ -31,7 +28,6 @@ export const CUT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'patient-after-a-cut',
-    row: 'G4',
     file: 'server/network/channel.ts',
     find: 'const { leastRoundTripMicros: least } = link',
     replace: 'const least = link.roundTripMicros ?? 0',
@@ -39,7 +35,6 @@ export const CUT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'doubted-way-only',
-    row: 'G4',
     file: 'server/network/channels.ts',
     find: 'if (own === undefined || own.heardAt < doubtedAt) return channel',
     replace: 'if (own === undefined || doubtedAt > 0) return channel',
@@ -47,7 +42,6 @@ export const CUT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'unheard-way-used',
-    row: 'G4',
     file: 'server/network/channels.ts',
     find: 'if (own === undefined || own.heardAt < doubtedAt) return channel',
     replace: 'if (own === undefined) return channel',
@@ -55,7 +49,6 @@ export const CUT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'half-open-way-kept',
-    row: 'G4',
     file: 'server/network/channel.ts',
     find: 'if (from === this.link) this.forgetAsked()',
     replace: 'this.forgetAsked()\n        this.endDoubt()',
@@ -63,7 +56,6 @@ export const CUT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'slow-way-dialled-anew',
-    row: 'G4',
     file: 'server/network/channel.ts',
     find: 'Math.max(PEER_DOUBT_MS, (2 * (least ?? 0)) / 1_000)',
     replace: 'PEER_DOUBT_MS + 0 * (least ?? 0)',
@@ -71,7 +63,6 @@ export const CUT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'connected-dial-waited-for',
-    row: 'G4',
     file: 'server/network/dial.ts',
     find: '    attempts.add(request)\n',
     replace:
@@ -80,7 +71,6 @@ export const CUT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'dial-waits-for-tcp',
-    row: 'G4',
     file: 'server/network/dial.ts',
     find: 'setInterval(() => this.attempt(), PEER_CONNECT_AGAIN_MS)',
     replace: 'setInterval(() => {}, PEER_CONNECT_AGAIN_MS)',

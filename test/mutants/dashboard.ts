@@ -13,7 +13,6 @@ const LEADER = 'test/server/http/routes/leader-routes.test.ts'
 export const DASHBOARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'dashboard-takes-forms-of-other-sites',
-    row: 'dashboard',
     file: 'dashboard/auth/gate.ts',
     find: "if (site !== null && site !== 'same-origin' && site !== 'none') return FOREIGN",
     replace: "if (site === 'cross-site') return FOREIGN",
@@ -21,7 +20,6 @@ export const DASHBOARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'dashboard-takes-forms-of-other-sessions',
-    row: 'dashboard',
     file: 'dashboard/auth/gate.ts',
     find: "if (isSame(form.get('csrf') ?? '', session.csrf)) return null",
     replace: "if (form.has('csrf')) return null",
@@ -29,7 +27,6 @@ export const DASHBOARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'dashboard-serves-under-any-name',
-    row: 'dashboard',
     file: 'dashboard/auth/gate.ts',
     find: 'if (own.has(name) || isLoopback',
     replace: 'if (own.size > 0 || isLoopback',
@@ -37,7 +34,6 @@ export const DASHBOARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'dashboard-sends-keys-as-they-are',
-    row: 'dashboard',
     file: 'dashboard/model/key-form.ts',
     find: "['key', encodeURIComponent(key)],",
     replace: "['key', key],",
@@ -45,7 +41,6 @@ export const DASHBOARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'prefix-token-sees-the-cluster',
-    row: 'dashboard',
     file: 'dashboard/auth/gate.ts',
     find: "if (grant.keyPrefix !== '' && wanted.scope !== 'key') {",
     replace: "if (grant.keyPrefix !== '' && wanted.scope === 'node') {",
@@ -53,7 +48,6 @@ export const DASHBOARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'session-outlives-its-token',
-    row: 'dashboard',
     file: 'dashboard/auth/session.ts',
     find: "if (!('role' in grant)) return false",
     replace: "if (!('role' in grant)) return true",
@@ -61,7 +55,6 @@ export const DASHBOARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'login-link-works-twice',
-    row: 'dashboard',
     file: 'dashboard/auth/login-link.ts',
     find: 'if (!isSame(code, this.code)) return null\n    this.renew()',
     replace: 'if (!isSame(code, this.code)) return null',
@@ -69,7 +62,6 @@ export const DASHBOARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'login-leads-elsewhere',
-    row: 'dashboard',
     file: 'dashboard/exchange.ts',
     find: "return to !== null && /^\\/(?![/\\\\])[\\x21-\\x7e]*$/.test(to) ? to : '/'",
     replace: "return to ?? '/'",
@@ -77,7 +69,6 @@ export const DASHBOARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'last-name-is-made-twice',
-    row: 'dashboard',
     file: 'dashboard/model/token-store.ts',
     find: 'if (readTokens(file).some(token => token.name === name))',
     replace: 'if (readTokens(file).length > 99)',
@@ -85,7 +76,6 @@ export const DASHBOARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'hidden-signs-reorder-a-page',
-    row: 'dashboard',
     file: 'dashboard/views/html.ts',
     find: "if (isMultiline && (sign === '\\n' || sign === '\\t')) return sign",
     replace: "if (sign !== '\\0') return sign",
@@ -93,7 +83,6 @@ export const DASHBOARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'progress-goes-back',
-    row: 'dashboard',
     file: 'dashboard/model/handoff-tracker.ts',
     find: 'const sentBytes = Math.max(found.sentBytes, known?.sentBytes ?? 0)',
     replace: 'const sentBytes = found.sentBytes',
@@ -101,7 +90,6 @@ export const DASHBOARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'left-stream-is-closed-twice',
-    row: 'dashboard',
     file: 'dashboard/live.ts',
     find: 'cancel: () => void release(),',
     replace: 'cancel: () => stop(),',
@@ -109,7 +97,6 @@ export const DASHBOARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'stream-outlives-its-session',
-    row: 'dashboard',
     file: 'dashboard/live.ts',
     find: '!sessions.isValid(context.session) ||',
     replace: '',
@@ -117,7 +104,6 @@ export const DASHBOARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'quorum-told-too-early',
-    row: 'dashboard',
     file: 'dashboard/model/replay.ts',
     find: 'const told = [...found].sort((one, other) => one.at - other.at)',
     replace: 'const told = found',
@@ -125,7 +111,6 @@ export const DASHBOARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'tokens-file-not-followed',
-    row: 'dashboard',
     file: 'server/credentials/tokens-file.ts',
     find: 'auth.replaceTokens(tokens)',
     replace: '',
@@ -133,7 +118,6 @@ export const DASHBOARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'anybody-takes-the-leadership',
-    row: 'dashboard',
     file: 'server/http/routes/leader-routes.ts',
     find: "role: 'admin',",
     replace: "role: 'writer',",
@@ -141,7 +125,6 @@ export const DASHBOARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'dashboard-knows-only-frozen-shards',
-    row: 'dashboard',
     file: 'dashboard/model/handoff-tracker.ts',
     find: "(phase === 'serving' || phase === 'leaving')",
     replace: "phase === 'leaving'",
@@ -149,7 +132,6 @@ export const DASHBOARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'dashboard-counts-learners',
-    row: 'dashboard',
     file: 'dashboard/model/groups.ts',
     find: 'Math.min(members, replicas.length)',
     replace: 'replicas.length',
@@ -157,7 +139,6 @@ export const DASHBOARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'map-ignores-lost-quorum',
-    row: 'dashboard',
     file: 'dashboard/model/shard-outages.ts',
     find: 'voting < majority',
     replace: 'voting < 0',
@@ -165,7 +146,6 @@ export const DASHBOARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'nodes-not-worst-first',
-    row: 'dashboard',
     file: 'dashboard/model/node-ranking.ts',
     find: 'one.rank - other.rank',
     replace: 'other.rank - one.rank',

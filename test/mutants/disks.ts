@@ -8,7 +8,6 @@ const DISK = 'test/server/runtime/disk.test.ts'
 export const DISK_MUTANTS: readonly Mutant[] = [
   {
     name: 'disk-refuses-write-in-flight',
-    row: 'S7',
     file: 'server/shardkv/requests.ts',
     find: "if (context.space === 'draining') return 'overloaded'",
     replace: '',
@@ -16,7 +15,6 @@ export const DISK_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'disk-refuses-committed-transaction',
-    row: 'S7',
     file: 'server/shardkv/atomic/transactions.ts',
     find: "if (result.type === 'refused' && result.reply.type === 'diskFull') {",
     replace: 'if (false) {',
@@ -24,7 +22,6 @@ export const DISK_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'disk-takes-shards-when-full',
-    row: 'S7',
     file: 'server/shardkv/machine.ts',
     find: 'if (!admitsMessage(message, this.state, context)) return',
     replace: '',
@@ -32,7 +29,6 @@ export const DISK_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'disk-counts-space-of-dead-replica',
-    row: 'S7',
     file: 'server/replica/disk-space.ts',
     find: 'return reachable.length <',
     replace: 'return withSpace.length <',
@@ -40,7 +36,6 @@ export const DISK_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'disk-defrag-drops-concurrent-changes',
-    row: 'S7',
     file: 'server/storage/lmdb/lmdb-store.ts',
     find: 'layers.active = this.current.active',
     replace: '',
@@ -48,7 +43,6 @@ export const DISK_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'disk-rollback-unnoticed',
-    row: 'C1',
     file: 'server/network/vote-history.ts',
     find: '? records < known.records',
     replace: '? false',
@@ -56,7 +50,6 @@ export const DISK_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'disk-restart-taken-for-rollback',
-    row: 'C1',
     file: 'server/network/vote-history.ts',
     find: '? records < known.records',
     replace: '? records <= known.records',

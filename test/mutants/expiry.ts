@@ -9,7 +9,6 @@ const REQUESTS = 'server/shardkv/requests.ts'
 export const EXPIRY_MUTANTS: readonly Mutant[] = [
   {
     name: 'expiry-from-an-old-time',
-    row: 'T3',
     file: 'server/shardkv/kv/writes.ts',
     find: 'state.time.pass(write.time, context)',
     replace: '',
@@ -17,7 +16,6 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'expiry-time-stays-when-a-shard-moves',
-    row: 'T3',
     file: 'server/shardkv/handoff/destination.ts',
     find: 'time === undefined ? 0 : time - this.state.time.latest',
     replace: '0',
@@ -25,7 +23,6 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'expiry-beside-an-old-time-after-a-move',
-    row: 'T3',
     file: 'server/shardkv/handoff/destination.ts',
     find: 'this.state.time.pass(now, context)',
     replace: '',
@@ -33,7 +30,6 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'expiry-by-a-leader-that-has-not-caught-up',
-    row: 'T3',
     file: REQUESTS,
     find: "if (!context.isLeader && isTimed(request)) return 'notLeader'",
     replace: '',
@@ -41,7 +37,6 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'expiry-by-a-batch-that-comes-too-soon',
-    row: 'T3',
     file: REQUESTS,
     find: '[request] : request.writes',
     replace: '[request] : []',
@@ -49,7 +44,6 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'expiry-leader-behind-its-log',
-    row: 'T3',
     file: 'server/shardkv/kv/group-time.ts',
     find: ' && this.at(now.micros) >= this.latest',
     replace: '',
@@ -57,7 +51,6 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'expiry-of-a-value-that-was-replaced',
-    row: 'shards',
     file: DUE_KEYS,
     find: 'if (current?.dueAt === dueAt) {',
     replace: 'if (current !== null) {',
@@ -65,7 +58,6 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'expiry-without-a-bound',
-    row: 'shards',
     file: DUE_KEYS,
     find: ' || counted === most',
     replace: '',
@@ -73,7 +65,6 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'expiry-not-in-the-copy',
-    row: 'H1',
     file: DUE_KEYS,
     find: "if (state.phase === 'copying') this.accounts.changes.note(shard, changed)",
     replace: '',
@@ -81,7 +72,6 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'expiry-forgotten-by-the-next-leader',
-    row: 'shards',
     file: DUE_KEYS,
     find: 'this.noteFirst(shard, store)',
     replace: '',
@@ -89,7 +79,6 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'expiry-leaves-its-entry',
-    row: 'shards',
     file: 'server/shardkv/kv/value.ts',
     find: 'if (dueAt === before) transaction.delete(shardPrefix(shard) + relative)',
     replace: 'if (dueAt === before) void transaction',
@@ -97,7 +86,6 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'touch-that-changes-the-version',
-    row: 'shards',
     file: 'server/shardkv/kv/value.ts',
     find: 'new Versioned(version, source, start, end, dueAt)',
     replace: 'new Versioned(version + 1, source, start, end, dueAt)',
@@ -105,7 +93,6 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'expiry-by-older-rules',
-    row: 'releases',
     file: 'server/shardkv/kv/operation.ts',
     find: "return keysExpire || (write.op !== 'touch'",
     replace: "return true || (write.op !== 'touch'",
@@ -113,7 +100,6 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'follower-measures-from-long-ago',
-    row: 'shards',
     file: 'server/shardkv/kv/group-time.ts',
     find: 'if (time > this.latest) {',
     replace: 'if (time <= this.latest) return; {',

@@ -7,7 +7,6 @@ const by = (test: string) => ({ file: 'test/server/shardkv/kv/extended-writes.te
 export const EXTENDED_WRITE_MUTANTS: readonly Mutant[] = [
   {
     name: 'counter-ttl-slides',
-    row: 'shards',
     file: 'server/shardkv/kv/value.ts',
     find: 'kept > 0 ? kept : dueAt',
     replace: 'dueAt > 0 ? dueAt : kept',
@@ -15,7 +14,6 @@ export const EXTENDED_WRITE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'keep-ttl-skips-lookup',
-    row: 'shards',
     file: 'server/shardkv/kv/write.ts',
     find: 'if (keepsTtl) return false',
     replace: '',
@@ -23,7 +21,6 @@ export const EXTENDED_WRITE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'keep-ttl-not-in-fingerprint',
-    row: 'shards',
     file: 'server/shardkv/kv/operation.ts',
     find: "fnv1a('keep ', plain)",
     replace: 'plain',
@@ -31,7 +28,6 @@ export const EXTENDED_WRITE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'keep-ttl-at-version-2',
-    row: 'shards',
     file: 'server/shardkv/kv/operation.ts',
     find: 'return extendsWrites',
     replace: 'return keysExpire',
@@ -39,7 +35,6 @@ export const EXTENDED_WRITE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'results-not-stored-by-participant',
-    row: 'shards',
     file: 'server/shardkv/atomic/holds.ts',
     find: 'committed(results, slot), place)',
     replace: 'committed([], slot), place)',
@@ -47,7 +42,6 @@ export const EXTENDED_WRITE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'results-timeout-aborts',
-    row: 'shards',
     file: 'server/shardkv/atomic/result-collector.ts',
     find: "this.end(collection, { type: 'unknown' }",
     replace: "this.end(collection, { type: 'givenUp', slot: 0 }",
@@ -55,7 +49,6 @@ export const EXTENDED_WRITE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'results-at-lagging-participant',
-    row: 'shards',
     file: 'server/shardkv/atomic/task-runner.ts',
     find: '!rules.current.extendsWrites &&',
     replace: 'false &&',
@@ -63,7 +56,6 @@ export const EXTENDED_WRITE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'old-peer-reached-through-move',
-    row: 'shards',
     file: 'server/shardkv/requests.ts',
     find: "refusal.type !== 'olderRules'",
     replace: 'true',
@@ -71,7 +63,6 @@ export const EXTENDED_WRITE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'old-peer-sent-new-options',
-    row: 'shards',
     file: 'server/shardkv/wire/calls.ts',
     find: 'version >= 3',
     replace: 'version >= 2',
@@ -79,7 +70,6 @@ export const EXTENDED_WRITE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'deposed-coordinator-denies-effect',
-    row: 'shards',
     file: 'server/shardkv/atomic/transactions.ts',
     find: 'change.mayCommit = true',
     replace: '',
@@ -90,7 +80,6 @@ export const EXTENDED_WRITE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'counter-ttl-slides-in-simulation',
-    row: 'shards',
     file: 'server/shardkv/kv/value.ts',
     find: 'kept > 0 ? kept : dueAt',
     replace: 'dueAt > 0 ? dueAt : kept',

@@ -8,7 +8,6 @@ const FRAMES = 'test/server/network/call-frame.test.ts'
 export const FORWARDING_MUTANTS: readonly Mutant[] = [
   {
     name: 'direct-request-redirected',
-    row: 'http',
     file: 'server/http/gateway.ts',
     find: 'const redirect = this.isDirect ? null : ',
     replace: 'const redirect = ',
@@ -16,7 +15,6 @@ export const FORWARDING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'redirect-to-an-older-release',
-    row: 'http',
     file: 'server/shardkv/requests.ts',
     find: 'if (!context.rules.current.extendsWrites) return null',
     replace: '',
@@ -24,7 +22,6 @@ export const FORWARDING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'stale-read-redirected',
-    row: 'http',
     file: 'server/shardkv/requests.ts',
     find: 'return isStale ? null : ',
     replace: 'return ',
@@ -32,7 +29,6 @@ export const FORWARDING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'binary-call-to-an-older-peer',
-    row: 'http',
     file: 'server/network/channels.ts',
     find: ' && link.presence.versions.wire >= CALL_FRAMES_WIRE',
     replace: '',
@@ -40,7 +36,6 @@ export const FORWARDING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'binary-call-drops-keep-ttl',
-    row: 'http',
     file: 'server/shardkv/wire/call-form.ts',
     find: ' && write.keepTtl === undefined',
     replace: '',
@@ -48,7 +43,6 @@ export const FORWARDING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'binary-call-drops-the-label',
-    row: 'http',
     file: 'server/shardkv/wire/call-form.ts',
     find: "session.label ?? ''",
     replace: "''",
@@ -56,7 +50,6 @@ export const FORWARDING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'binary-value-stays-in-the-read-buffer',
-    row: 'http',
     file: 'server/shardkv/wire/call-form.ts',
     find: 'Buffer.from(reader.bytes())',
     replace: 'reader.bytes()',
@@ -64,7 +57,6 @@ export const FORWARDING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'calls-leave-one-by-one',
-    row: 'http',
     file: 'server/network/channels.ts',
     find: 'setImmediate(this.onTurnEnd)',
     replace: 'process.nextTick(this.onTurnEnd)',

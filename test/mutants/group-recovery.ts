@@ -15,7 +15,6 @@ const inMasters = (test: string) => ({ file: 'test/server/shardmaster/recovery.t
 export const GROUP_RECOVERY_MUTANTS: readonly Mutant[] = [
   {
     name: 'recovery-serves-unreconciled',
-    row: 'H5',
     file: APPLY,
     find: "return report('suspended', suspendAll(state), to)",
     replace: 'return',
@@ -23,7 +22,6 @@ export const GROUP_RECOVERY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'recovery-resumes-a-shard-that-left',
-    row: 'H5',
     file: RECONCILER,
     find: ' && stays(shard)',
     replace: '',
@@ -31,7 +29,6 @@ export const GROUP_RECOVERY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'recovery-serves-what-it-replays',
-    row: 'H5',
     file: 'server/shardkv/state.ts',
     find: 'this.isReplaying && !isWhole',
     replace: 'false && !isWhole',
@@ -39,7 +36,6 @@ export const GROUP_RECOVERY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'recovery-reissues-versions',
-    row: 'H5',
     file: 'server/shardkv/state.ts',
     find: 'if (epoch <= this.recovery.epoch) return',
     replace: 'if (this.recovery.epoch > 0 || epoch > 0) return',
@@ -47,7 +43,6 @@ export const GROUP_RECOVERY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'recovery-reuses-copy-numbers',
-    row: 'H5',
     file: 'server/shardkv/handoff/moves.ts',
     find: 'recovery.epoch + slot',
     replace: 'slot',
@@ -55,7 +50,6 @@ export const GROUP_RECOVERY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'recovery-leaves-the-old-log-serving',
-    row: 'H5',
     file: RECONCILER,
     find: 'return isReplaced &&',
     replace: 'return false &&',
@@ -63,7 +57,6 @@ export const GROUP_RECOVERY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'recovery-loses-a-shard-that-exists',
-    row: 'H5',
     file: 'server/shardkv/recovery/locator.ts',
     find: '!this.isAbandoned(gid, config)) return false',
     replace: '!this.isAbandoned(gid, config)) return true',
@@ -71,7 +64,6 @@ export const GROUP_RECOVERY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'recovery-replays-a-reopening',
-    row: 'H5',
     file: APPLY,
     find: ' || num < state.recovery.config',
     replace: '',
@@ -79,7 +71,6 @@ export const GROUP_RECOVERY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'recovery-aborts-a-commit',
-    row: 'H5',
     file: HOLDS,
     find: 'isDone || this.hasCommitted(txn, place)',
     replace: 'isDone',
@@ -87,7 +78,6 @@ export const GROUP_RECOVERY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'recovery-of-a-living-group',
-    row: 'H5',
     file: 'server/shardmaster/recovery-guard.ts',
     find: '?? since) > since',
     replace: '?? since) < 0',

@@ -58,7 +58,7 @@ export async function judgeAll(
     counts[verdict.type === 'caught' ? 'passed' : 'failed'] += 1
     const seconds = ((performance.now() - startedAt) / 1000).toFixed(1)
     const progress = `[${counts.passed + counts.failed}/${mutants.length}]`
-    console.log(`${progress} ${mutant.name} [${mutant.row}]: ${words(verdict)} (${seconds} s)`)
+    console.log(`${progress} ${mutant.name}: ${words(verdict)} (${seconds} s)`)
   })
   return counts
 }

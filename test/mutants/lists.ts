@@ -7,7 +7,6 @@ const LISTS = 'test/server/http/routes/kv-list.test.ts'
 export const LIST_MUTANTS: readonly Mutant[] = [
   {
     name: 'list-without-a-shard',
-    row: 'shards',
     file: 'server/http/routes/shard-lists.ts',
     find: 'while (!this.isCovered) {',
     replace: 'while (this.replies.length === 0) {',
@@ -15,7 +14,6 @@ export const LIST_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'list-of-a-shard-with-the-next',
-    row: 'shards',
     file: 'server/http/routes/key-pages.ts',
     find: 'shard === undefined ? count : shard + 1',
     replace: 'shard === undefined ? count : shard + 2',
@@ -23,7 +21,6 @@ export const LIST_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'list-of-all-shards-in-one-step',
-    row: 'shards',
     file: 'server/http/routes/key-pages.ts',
     find: '{ step: 16,',
     replace: '{ step: 256,',
@@ -31,7 +28,6 @@ export const LIST_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'table-ends-at-a-wrong-quote-in-silence',
-    row: 'shards',
     file: 'ops/shardctl/import-rows.ts',
     find: 'if (error) throw',
     replace: 'if (error && parser.rows.length > 0) throw',
@@ -39,7 +35,6 @@ export const LIST_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'import-holds-a-thousand-large-values',
-    row: 'shards',
     file: 'ops/shardctl/batches.ts',
     find: ' || this.waitingBytes >= BATCH_BYTES',
     replace: '',
@@ -47,7 +42,6 @@ export const LIST_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'deletion-ends-after-one-turn',
-    row: 'shards',
     file: 'ops/shardctl/delete-prefix.ts',
     find: 'left = unfinished',
     replace: 'left = []',
@@ -55,7 +49,6 @@ export const LIST_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'list-behind-what-was-told',
-    row: 'shards',
     file: 'server/http/routes/key-pages.ts',
     find: 'entries.filter(({ key }) => horizon === null || key <= horizon)',
     replace: '[...entries]',
@@ -63,7 +56,6 @@ export const LIST_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'list-for-any-token',
-    row: 'http',
     file: 'server/http/routes/kv-list.ts',
     find: 'if (denied !== null) return denied',
     replace: '',
@@ -71,7 +63,6 @@ export const LIST_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'list-of-shards-that-left',
-    row: 'shards',
     file: 'server/shardkv/kv/list.ts',
     find: 'if (isServed(record)) shards.push(shard)',
     replace: 'shards.push(shard)',
@@ -79,7 +70,6 @@ export const LIST_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'recent-change-in-reused-memory',
-    row: 'shards',
     file: 'server/shardkv/watch/recent.ts',
     find: 'Buffer.from(piece.subarray(valueAt, valueAt + size))',
     replace: 'piece.subarray(valueAt, valueAt + size)',
@@ -87,7 +77,6 @@ export const LIST_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'recent-changes-with-a-gap',
-    row: 'shards',
     file: 'server/shardkv/watch/recent.ts',
     find: 'row.first += kept',
     replace: 'row.first += kept - 1',
@@ -95,7 +84,6 @@ export const LIST_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'watch-told-from-a-forgotten-piece',
-    row: 'shards',
     file: 'server/shardkv/watch/recent.ts',
     find: 'isForgotten ? null : ',
     replace: '',
@@ -103,7 +91,6 @@ export const LIST_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'watch-rests-whatever-waits',
-    row: 'shards',
     file: 'server/http/watch/follower.ts',
     find: 'this.sleep(ms, PLENTY_BYTES)',
     replace: 'this.sleep(ms, Infinity)',
@@ -111,7 +98,6 @@ export const LIST_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'watch-tells-a-key-unescaped',
-    row: 'http',
     file: 'server/http/watch/told.ts',
     find: ' || !PLAIN.test(key)',
     replace: '',
@@ -119,7 +105,6 @@ export const LIST_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'range-leaves-its-prefix',
-    row: 'http',
     file: 'server/http/routes/key-pages.ts',
     find: 'ends.sort().at(0)',
     replace: 'ends.at(0)',
@@ -127,7 +112,6 @@ export const LIST_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'lines-end-as-if-whole',
-    row: 'http',
     file: 'server/http/routes/kv-list.ts',
     find: 'if (isProblem(page)) throw new Error(page.detail)',
     replace: 'if (isProblem(page)) break',
@@ -135,7 +119,6 @@ export const LIST_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'stream-outlives-its-token',
-    row: 'http',
     file: 'server/http/exchange.ts',
     find: 'if (grant === null) return true',
     replace: 'if (grant !== undefined) return true',
@@ -143,7 +126,6 @@ export const LIST_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'watches-take-all-connections',
-    row: 'http',
     file: 'server/client/connections.ts',
     find: 'this.streamLine(base).request',
     replace: 'this.line(base).request',
@@ -151,7 +133,6 @@ export const LIST_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'reader-changes-keys-atomically',
-    row: 'http',
     file: 'server/http/routes/kv-atomic.ts',
     find: "roleProblem(grant, 'writer')",
     replace: 'null',
@@ -159,7 +140,6 @@ export const LIST_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'two-reads-are-not-checked',
-    row: 'http',
     file: 'server/client/atomic.ts',
     find: 'checks.length <= 1 &&',
     replace: 'checks.length <= 2 &&',
@@ -167,7 +147,6 @@ export const LIST_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'lists-as-lines-without-bound',
-    row: 'http',
     file: 'server/http/routes/kv-list.ts',
     find: 'streams.open >= LIST_STREAMS_MAX',
     replace: 'streams.open < 0',

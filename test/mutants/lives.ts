@@ -10,7 +10,6 @@ const alone = (test: string) => ({ file: 'test/server/paxos/forced-recovery.test
 export const LIFE_MUTANTS: readonly Mutant[] = [
   {
     name: 'lives-any-group-with-the-gid',
-    row: 'C1',
     file: LIVES,
     find: "return before !== '' && !isSurvivor",
     replace: 'return false',
@@ -18,7 +17,6 @@ export const LIFE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'lives-before-it-has-said-who-it-is',
-    row: 'C1',
     file: LIVES,
     find: "if (life === undefined) return before !== '' && after < (before === UNKNOWN_LIFE ? 1 : 0)",
     replace: 'if (life === undefined) return before !== before && after < 0',
@@ -26,7 +24,6 @@ export const LIFE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'lives-the-last-one-counts',
-    row: 'C1',
     file: LIVES,
     find: 'if (readLife(transaction, gid).id !== before) return',
     replace: '',
@@ -34,7 +31,6 @@ export const LIFE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'lives-kept-over-a-join',
-    row: 'C1',
     file: 'server/shardmaster/state.ts',
     find: "if (config.cause.op === 'join') forgetLife(transaction, config.cause.gid)",
     replace: '',
@@ -42,7 +38,6 @@ export const LIFE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'lives-empty-by-mistake',
-    row: 'C1',
     file: 'server/shardkv/config/follow.ts',
     find: "message.data === 'lost' || !isPresent(config, this.state.gid)",
     replace: 'isPresent(config, this.state.gid) || this.known < 0',
@@ -53,7 +48,6 @@ export const LIFE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'lives-another-history-begins',
-    row: 'C1',
     file: 'server/shardmaster/witnesses.ts',
     find: 'this.ahead.set(gid, { after, at, since: now.micros })',
     replace: '',
@@ -61,7 +55,6 @@ export const LIFE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'old-copy-votes',
-    row: 'C1',
     file: 'server/network/rollback-detection.ts',
     find: 'if (isSameLife && count <= known.count) return false',
     replace: '',
@@ -72,7 +65,6 @@ export const LIFE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'old-copy-by-its-own-word',
-    row: 'C1',
     file: 'server/network/channel.ts',
     find: 'if (dialled.refused?.status === OLD_STATUS) shared.onOld()',
     replace: '',
@@ -83,7 +75,6 @@ export const LIFE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'alone-without-what-it-accepted',
-    row: 'C4',
     file: 'server/paxos/undecided-tail.ts',
     find: 'const last = lastUsable(log)',
     replace: 'const last = decided',
@@ -91,7 +82,6 @@ export const LIFE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'alone-under-the-former-name',
-    row: 'C4',
     file: 'server/paxos/forced-recovery.ts',
     find: 'const id = ticket?.formation ?? renamed(formed.id, self.incarnation)',
     replace: 'const { id } = formed',

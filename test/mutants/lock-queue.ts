@@ -14,7 +14,6 @@ const TRANSACTIONS = 'server/shardkv/atomic/transactions.ts'
 export const LOCK_QUEUE_MUTANTS: readonly Mutant[] = [
   {
     name: 'prepare-locks-shard-by-shard',
-    row: 'shards',
     file: PREPARE,
     find: 'queuesLocks ? this.width : 1',
     replace: 'queuesLocks ? 1 : 1',
@@ -22,7 +21,6 @@ export const LOCK_QUEUE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'prepare-reserves-at-version-2',
-    row: 'shards',
     file: PREPARE,
     find: 'context.rules.current.queuesLocks ? this.width : 1',
     replace: 'this.width',
@@ -30,7 +28,6 @@ export const LOCK_QUEUE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'prepare-locks-below-a-conflict',
-    row: 'shards',
     file: PREPARE,
     find: "outcomes.indexOf('busy')",
     replace: '-1',
@@ -38,7 +35,6 @@ export const LOCK_QUEUE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'prepare-reservations-kept-while-waiting',
-    row: 'shards',
     file: PREPARE,
     find: "'reserved' && index >= count",
     replace: "'reserved' && false",
@@ -46,7 +42,6 @@ export const LOCK_QUEUE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'prepare-waits-out-of-order',
-    row: 'shards',
     file: PREPARE,
     find: 'task === tasks.at(-1)',
     replace: 'true',
@@ -54,7 +49,6 @@ export const LOCK_QUEUE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'prepare-waits-with-inherited-locks',
-    row: 'shards',
     file: PREPARE,
     find: "outcomes.includes('held', count)",
     replace: 'false',
@@ -62,7 +56,6 @@ export const LOCK_QUEUE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'prepare-decides-before-all-locks',
-    row: 'shards',
     file: PREPARE,
     find: 'else if (this.pending.size > 0) return',
     replace: '',
@@ -70,7 +63,6 @@ export const LOCK_QUEUE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'prepare-abort-leaves-locks',
-    row: 'shards',
     file: PREPARE,
     find: 'this.requested.add(task.shard)',
     replace: '',
@@ -78,7 +70,6 @@ export const LOCK_QUEUE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'prepare-abort-stays-queued',
-    row: 'shards',
     file: PREPARE,
     find: 'this.withdraw(task.shard, context)',
     replace: '',
@@ -86,7 +77,6 @@ export const LOCK_QUEUE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'prepare-newcomer-overtakes',
-    row: 'shards',
     file: QUEUE,
     find: 'first === claim && ',
     replace: '',
@@ -94,7 +84,6 @@ export const LOCK_QUEUE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'prepare-joins-all-shards-at-once',
-    row: 'shards',
     file: QUEUE,
     find: 'if (index === claim.joined) this.join(claim, part)',
     replace: 'for (const each of claim.parts) this.join(claim, each)',
@@ -102,7 +91,6 @@ export const LOCK_QUEUE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'prepare-retry-behind-own-lock',
-    row: 'shards',
     file: QUEUE,
     find: 'if (this.isLockedBy(claim.txn, part, context)) return true',
     replace: '',
@@ -110,7 +98,6 @@ export const LOCK_QUEUE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'prepare-reservation-never-expires',
-    row: 'shards',
     file: QUEUE,
     find: 'context.now.micros + RESERVATION_MICROS',
     replace: 'PROPOSED',
@@ -118,7 +105,6 @@ export const LOCK_QUEUE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'prepare-grants-too-late',
-    row: 'shards',
     file: TRANSACTIONS,
     find: 'change.until - GRANT_MICROS',
     replace: 'change.until',
@@ -126,7 +112,6 @@ export const LOCK_QUEUE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'prepare-progress-gains-no-time',
-    row: 'shards',
     file: TRANSACTIONS,
     find: 'Math.min(context.now.micros + ATOMIC_MS * MS, change.endsAt)',
     replace: 'change.until',
@@ -134,7 +119,6 @@ export const LOCK_QUEUE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'prepare-abandoned-shard-by-shard',
-    row: 'shards',
     file: TRANSACTIONS,
     find: 'overdue.get(query)?.shards ?? ',
     replace: '',
@@ -142,7 +126,6 @@ export const LOCK_QUEUE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'prepare-waiter-counts-as-stalled',
-    row: 'shards',
     file: 'server/shardkv/atomic/tasks.ts',
     find: 'this.noteStep(asked.task, context)',
     replace: 'undefined',

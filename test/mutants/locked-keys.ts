@@ -5,7 +5,6 @@ import type { Mutant } from './mutant.ts'
 const by = (test: string) => ({ file: 'test/server/shardkv/atomic/locked-keys.test.ts', test })
 const READS = 'server/shardkv/kv/reads.ts'
 const LIST_IGNORES_LOCKS = {
-  row: 'shards',
   file: READS,
   find: 'if (locks.length === 0) return page',
   replace: 'return page',
@@ -14,7 +13,6 @@ const LIST_IGNORES_LOCKS = {
 export const LOCKED_KEY_MUTANTS: readonly Mutant[] = [
   {
     name: 'advancing-transaction-aborted',
-    row: 'shards',
     file: 'server/shardkv/atomic/tasks.ts',
     find: 'this.isAdvancing(task.txn, context.now.micros)',
     replace: 'false',
@@ -28,7 +26,6 @@ export const LOCKED_KEY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'list-ignores-locks-that-moved',
-    row: 'shards',
     file: 'server/shardkv/atomic/held-keys.ts',
     find: 'slot: 0 }',
     replace: 'slot: this.state.slot }',
@@ -36,7 +33,6 @@ export const LOCKED_KEY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'read-waits-for-later-locks',
-    row: 'shards',
     file: READS,
     find: 'this.read(request, later, { asOf, uncounted })',
     replace: 'this.read(request, later)',
@@ -44,7 +40,6 @@ export const LOCKED_KEY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'retried-list-waits-for-later-locks',
-    row: 'shards',
     file: READS,
     find: 'request.asOf ?? state.slot',
     replace: 'state.slot',
@@ -52,7 +47,6 @@ export const LOCKED_KEY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'write-does-not-wait-for-lock',
-    row: 'shards',
     file: 'server/shardkv/requests.ts',
     find: 'mayBeLocked && ',
     replace: 'false && ',
@@ -60,7 +54,6 @@ export const LOCKED_KEY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'released-key-outlives-its-ttl',
-    row: 'shards',
     file: 'server/shardkv/atomic/holds.ts',
     find: 'this.accounts.dueKeys.onReleased(shard)',
     replace: '',
@@ -68,7 +61,6 @@ export const LOCKED_KEY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'expiry-skips-locks-at-version-2',
-    row: 'rules',
     file: 'server/shardkv/kv/expiry.ts',
     find: '!rules.expirySkipsLocked || ',
     replace: '',
@@ -76,7 +68,6 @@ export const LOCKED_KEY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'list-of-a-shard-asks-every-group',
-    row: 'shards',
     file: 'server/http/routes/shard-lists.ts',
     find: 'gids.filter(gid => expected.has(gid))',
     replace: 'gids',

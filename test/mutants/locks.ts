@@ -7,7 +7,6 @@ const file = 'test/server/client/lock.test.ts'
 export const LOCK_MUTANTS: readonly Mutant[] = [
   {
     name: 'lock-dead-waiter-passes-turn',
-    row: 'shards',
     file: 'server/client/lock-waiter.ts',
     find: '!event.isExpired && ',
     replace: '',
@@ -15,7 +14,6 @@ export const LOCK_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'lock-waits-for-who-is-gone',
-    row: 'shards',
     file: 'server/client/lock-waiter.ts',
     find: "if (event.type === 'reset') value = null",
     replace: '',
@@ -23,7 +21,6 @@ export const LOCK_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'lock-newcomer-jumps-queue',
-    row: 'shards',
     file: 'server/client/lock-waiter.ts',
     find: 'last === null ? await',
     replace: 'last !== undefined ? await',
@@ -31,7 +28,6 @@ export const LOCK_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'lock-waiter-inherits-turn',
-    row: 'shards',
     file: 'server/client/lock-waiter.ts',
     find: ' && value !== CANCELLED',
     replace: '',
@@ -39,7 +35,6 @@ export const LOCK_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'lock-aborted-key-stays',
-    row: 'shards',
     file: 'server/client/lock-waiter.ts',
     find: 'await deleteKey(this.store, leased, { ...this.persistently, timeoutMs })',
     replace: '',
@@ -47,7 +42,6 @@ export const LOCK_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'lock-pending-write-denied',
-    row: 'shards',
     file: 'server/client/lock.ts',
     find: 'waiter.written.size > 0',
     replace: 'false',
@@ -55,7 +49,6 @@ export const LOCK_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'lock-ignores-suspend',
-    row: 'shards',
     file: 'server/client/lock-lease.ts',
     find: 'Date.now() - wall',
     replace: '0',

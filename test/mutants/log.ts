@@ -10,7 +10,6 @@ const CRASH = 'test/server/storage/log/crash.test.ts'
 export const LOG_MUTANTS: readonly Mutant[] = [
   {
     name: 'log-not-synced',
-    row: 'S1',
     file: 'server/storage/log/log-writer.ts',
     find: 'files.syncNow(fd)',
     replace: '',
@@ -18,7 +17,6 @@ export const LOG_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'log-not-synced-in-the-background',
-    row: 'S1',
     file: 'server/storage/log/log-writer.ts',
     find: 'await files.sync(fd).catch(error => this.fail(syncError(error)))',
     replace: '',
@@ -26,7 +24,6 @@ export const LOG_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'failed-sync-tried-again',
-    row: 'S2',
     file: 'server/storage/log/log-writer.ts',
     find: 'throw syncError(error)',
     replace: 'throw error',
@@ -34,7 +31,6 @@ export const LOG_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'short-write-taken-for-whole',
-    row: 'S8',
     file: 'server/storage/log/files.ts',
     find: 'if (count > 0) return count',
     replace: 'if (count > 0) return Number.MAX_SAFE_INTEGER',
@@ -42,7 +38,6 @@ export const LOG_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'full-disk-is-fatal',
-    row: 'S7',
     file: 'server/storage/log/files.ts',
     find: "return code === 'ENOSPC' ||",
     replace: 'return',
@@ -50,7 +45,6 @@ export const LOG_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'record-without-checksum',
-    row: 'S4',
     file: 'server/storage/log/segment.ts',
     find: 'if (crc !== checksum(bytes, check, at + RECORD_HEADER_BYTES, end)) return null',
     replace: '',
@@ -58,7 +52,6 @@ export const LOG_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'record-head-without-checksum',
-    row: 'S4',
     file: 'server/storage/log/segment.ts',
     find: 'if (check !== checksum(bytes, seed, at + 4, at + CHECK_AT)) return null',
     replace: '',
@@ -66,7 +59,6 @@ export const LOG_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'records-not-chained',
-    row: 'S6',
     file: 'server/storage/log/recovery.ts',
     find: 'record.sequence === link.sequence && record.previous === link.previous',
     replace: 'record.sequence === link.sequence',
@@ -74,7 +66,6 @@ export const LOG_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'damage-in-the-middle-cut',
-    row: 'S5',
     file: 'server/storage/log/recovery.ts',
     find: 'if (isSameWrite) continue',
     replace: 'continue',
@@ -82,7 +73,6 @@ export const LOG_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'second-record-passes-for-first',
-    row: 'S6',
     file: 'server/storage/log/recovery.ts',
     find: 'most: first.sequence,',
     replace: 'most: first.sequence - 1,',
@@ -90,7 +80,6 @@ export const LOG_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'checksum-at-each-byte',
-    row: 'S4',
     file: 'server/storage/log/recovery.ts',
     find: 'if (sequence >= least && sequence <= most) return at',
     replace: 'return at',
@@ -98,7 +87,6 @@ export const LOG_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'record-behind-zeros-missed',
-    row: 'S5',
     file: 'server/storage/log/recovery.ts',
     find: 'at += ZEROS.length - RECORD_HEADER_BYTES',
     replace: 'at += ZEROS.length - 1',
@@ -106,7 +94,6 @@ export const LOG_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'torn-write-refused',
-    row: 'S4',
     file: 'server/storage/log/recovery.ts',
     find: 'if (isSameWrite) continue',
     replace: '',
@@ -114,7 +101,6 @@ export const LOG_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'folder-not-synced',
-    row: 'S3',
     file: 'server/storage/log/pool.ts',
     find: 'await this.options.files.syncDirectory()',
     replace: '',
@@ -122,7 +108,6 @@ export const LOG_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'promise-goes-with-its-segment',
-    row: 'S9',
     file: 'server/storage/log/pool.ts',
     find: 'oldest !== undefined && isHeaderDurable &&',
     replace: 'oldest !== undefined && (isHeaderDurable || true) &&',
@@ -130,7 +115,6 @@ export const LOG_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'segment-let-go-too-early',
-    row: 'S9',
     file: 'server/storage/log/pool.ts',
     find: 'oldest.slotMax < this.trimSlot',
     replace: 'oldest.slotMax <= this.trimSlot',
@@ -138,7 +122,6 @@ export const LOG_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'file-made-in-small-pieces',
-    row: 'S9',
     file: 'server/storage/log/pool.ts',
     find: 'const FILL_BYTES = 4 * 1024 * 1024',
     replace: 'const FILL_BYTES = 256 * 1024',
@@ -146,7 +129,6 @@ export const LOG_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'small-segments-never-grow',
-    row: 'S9',
     file: 'server/storage/log/pool.ts',
     find: '2 * Math.max(next.bytes, position)',
     replace: 'next.bytes',
@@ -154,7 +136,6 @@ export const LOG_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'full-disk-waits-for-a-large-segment',
-    row: 'S9',
     file: 'server/storage/log/pool.ts',
     find: 'this.nextBytes = this.options.firstBytes',
     replace: '',
@@ -162,7 +143,6 @@ export const LOG_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'files-let-go-are-made-anew',
-    row: 'S9',
     file: 'server/storage/log/pool.ts',
     find: 'const SPARES_MAX = 4',
     replace: 'const SPARES_MAX = 1',
@@ -170,7 +150,6 @@ export const LOG_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'old-use-of-a-file-comes-back',
-    row: 'S6',
     file: 'server/storage/log/pool.ts',
     find: 'randomInt(1, 2 ** 32)',
     replace: '1 + 0 * randomInt(1, 2)',
@@ -178,7 +157,6 @@ export const LOG_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'record-waits-while-its-file-rests',
-    row: 'S9',
     file: 'server/storage/log/pool.ts',
     find: ' || isAwaited',
     replace: '',
@@ -189,7 +167,6 @@ export const LOG_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'next-file-made-at-one-go',
-    row: 'S9',
     file: 'server/storage/log/pool.ts',
     find: 'HASTE_SHARE = 0.25',
     replace: 'HASTE_SHARE = 0',

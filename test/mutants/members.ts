@@ -6,14 +6,13 @@ const MEMBERS = 'server/paxos/members.ts'
 const TAKING_IN = 'server/paxos/promotion.ts'
 const directly = (test: string) => ({ file: 'test/server/paxos/members.test.ts', test })
 const byChance = {
-  file: 'test/pitfalls/agreement-chance.test.ts',
+  file: 'test/server/paxos/agreement-chance.test.ts',
   test: 'where disks are lost again and again',
 }
 
 export const MEMBER_MUTANTS: readonly Mutant[] = [
   {
     name: 'members-hold-at-once',
-    row: 'C4',
     file: MEMBERS,
     find: 'return { ...next, from: slot + window }',
     replace: 'return { ...next, from: slot + 1 }',
@@ -21,7 +20,6 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'members-and-the-same-leader',
-    row: 'C4',
     file: 'server/paxos/peer.ts',
     find: 'state.leadership.formation !== state.formation',
     replace: 'state.leadership.formation === null',
@@ -29,7 +27,6 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'members-deposed-and-removed-votes',
-    row: 'C4',
     file: 'server/paxos/leadership.ts',
     find: "isMember(state, state.self) ? 'follower' : 'stranger'",
     replace: "'follower'",
@@ -37,7 +34,6 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'members-removed-stands-again',
-    row: 'C4',
     file: 'server/paxos/election.ts',
     find: "if (state.role === 'stranger') return",
     replace: '',
@@ -45,7 +41,6 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'members-proposed-beyond-the-window',
-    row: 'C4',
     file: MEMBERS,
     find: 'return slot <= state.log.decided + state.settings.membersWindow && slot < changesAt(state)',
     replace: 'return slot < changesAt(state)',
@@ -53,7 +48,6 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'members-two-changes-at-once',
-    row: 'C4',
     file: MEMBERS,
     find: 'if (!isNext || (last !== null && last.from > slot)) return null',
     replace: 'if (!isNext) return null',
@@ -61,7 +55,6 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'members-before-they-caught-up',
-    row: 'C1',
     file: TAKING_IN,
     find: 'decided >= learner.mustReach && log.decided - decided <= LEVEL_SLOTS',
     replace: 'decided >= 0 && learner.mustReach >= 0',
@@ -69,7 +62,6 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'members-that-a-lost-election-keeps-out',
-    row: 'C1',
     file: TAKING_IN,
     find: 'state.now >= leaseUntil(state, leadership)',
     replace: 'state.now >= 0',
@@ -77,7 +69,6 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'members-with-a-state-that-a-power-cut-takes',
-    row: 'C1',
     file: 'server/paxos/leader-duties.ts',
     find: "state.role !== 'stranger' || state.flushed >= state.installed",
     replace: 'state.flushed >= 0',
@@ -85,7 +76,6 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'members-known-in-memory-alone',
-    row: 'C4',
     file: MEMBERS,
     find: "if (state.formation !== formation) state.effects.record({ type: 'learn', slot, value })",
     replace: '',
@@ -93,7 +83,6 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'members-lost-with-a-snapshot',
-    row: 'C4',
     file: 'server/paxos/snapshot.ts',
     find: 'state.change = readChange(state.store) ?? state.change',
     replace: '',
@@ -101,7 +90,6 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'members-forgotten-in-a-restart',
-    row: 'C4',
     file: MEMBERS,
     find: 'state.change = readChange(state.store)',
     replace: 'state.change = null',
@@ -109,7 +97,6 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'members-never-taken-back',
-    row: 'C1',
     file: TAKING_IN,
     find: 'if (leadership === null || !changesMembers) return',
     replace: 'if (leadership === null || changesMembers) return',
@@ -117,7 +104,6 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'members-uninvited',
-    row: 'C1',
     file: TAKING_IN,
     find: 'if (isWanted && !votes',
     replace: 'if (!votes',
@@ -125,7 +111,6 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'members-removed-where-others-are-silent',
-    row: 'C4',
     file: TAKING_IN,
     find: '!haveAnswered(state, leadership, members) || ',
     replace: '',
@@ -133,7 +118,6 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'members-well-by-a-new-leader',
-    row: 'C4',
     file: TAKING_IN,
     find: 'at !== undefined && at > rollCallAt',
     replace: 'isHeard(state, leadership, replica)',
@@ -141,7 +125,6 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'members-gone-before-the-next-is-there',
-    row: 'C4',
     file: TAKING_IN,
     find: 'const mayGo = isReplaced || wanted?.every(votes) === true',
     replace: 'const mayGo = isReplaced || wanted !== null',
@@ -149,7 +132,6 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'members-led-for-ever-by-one-that-is-to-go',
-    row: 'C4',
     file: TAKING_IN,
     find: 'if (isSettled && areWell(state, leadership, staying)) handOver(state)',
     replace: '',
@@ -157,7 +139,6 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'members-silent-about-the-past',
-    row: 'C4',
     file: 'server/paxos/election.ts',
     find: 'if (message.decided >= decided) return',
     replace: 'if (message.decided >= 0) return',
@@ -165,7 +146,6 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'members-that-never-ask',
-    row: 'C4',
     file: 'server/paxos/catch-up.ts',
     find: 'return wonder(state)',
     replace: 'return',
@@ -173,7 +153,6 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'members-led-anew-unnoticed',
-    row: 'C4',
     file: 'server/replica/replica.ts',
     find: 'if (leading === this.leading) return',
     replace: 'if ((leading === null) === (this.leading === null)) return',
@@ -181,7 +160,6 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'members-left-out-by-mistake',
-    row: 'C4',
     file: 'server/shardmaster/change.ts',
     find: 'if (length >= replicas) return null',
     replace: 'if (length >= 0) return null',
@@ -189,7 +167,6 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'only-known-shardmasters-asked',
-    row: 'C4',
     file: 'server/shardkv/config/follow.ts',
     find: 'this.silentMicros < LOST_MICROS',
     replace: 'true',
@@ -197,7 +174,6 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'only-known-takers-asked',
-    row: 'C4',
     file: 'server/shardkv/handoff/source.ts',
     find: '[to, ...unknown]',
     replace: '[to]',
@@ -205,7 +181,6 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'removed-takers-asked-for-ever',
-    row: 'C3',
     file: 'server/shardkv/handoff/transfer.ts',
     find: 'this.misses >= MISSES_MAX',
     replace: 'this.patienceMs >= HANDOFF_TIMEOUT_MS',
@@ -213,7 +188,6 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'removal-counts-on-the-dead',
-    row: 'C1',
     file: 'server/paxos/promotion.ts',
     find: 'at > rollCallAt',
     replace: 'at >= now - settings.electionMax',
@@ -221,7 +195,6 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'newcomer-votes-at-first-sight',
-    row: 'C1',
     file: 'server/paxos/promotion.ts',
     find: 'isLevel(state, learner, state.settings.learnerLevel)',
     replace: 'isLevel(state, learner, 0)',
@@ -229,7 +202,6 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'newcomer-waits-like-a-successor',
-    row: 'C1',
     file: 'server/paxos/promotion.ts',
     find: 'isLevel(state, learner, state.settings.learnerLevel)',
     replace: 'isLevel(state, learner, state.settings.formerSilence)',
@@ -237,7 +209,6 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'removed-before-others-have-its-past',
-    row: 'C1',
     file: 'ops/views/cluster-view.ts',
     find: "slotOf(view, 'durable') >= slot",
     replace: "slotOf(view, 'decided') >= slot",
@@ -245,7 +216,6 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'added-when-the-leader-alone-knows',
-    row: 'C1',
     file: 'ops/shardctl/members.ts',
     find: 'forGood(gid, voters => voters.includes(replica))',
     replace: '(views: readonly NodeView[]) => votersOf(gid, views)?.includes(replica) === true',
@@ -253,7 +223,6 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'preview-counts-on-the-dead',
-    row: 'C1',
     file: 'server/shardmaster/survival.ts',
     find: 'wanted.length - silent.length',
     replace: 'wanted.length',

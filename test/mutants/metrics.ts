@@ -11,7 +11,6 @@ const SESSIONS = 'test/server/shardkv/sessions/session-counts.test.ts'
 export const METRIC_MUTANTS: readonly Mutant[] = [
   {
     name: 'top-names-keys-of-other-tenants',
-    row: 'metrics',
     file: 'server/telemetry/keys/top-route.ts',
     find: "grant?.keyPrefix ?? ''",
     replace: "''",
@@ -19,7 +18,6 @@ export const METRIC_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'top-takes-claimed-jobs-for-conflicts',
-    row: 'metrics',
     file: 'server/shardkv/load/loads.ts',
     find: ' && version > 0',
     replace: '',
@@ -27,7 +25,6 @@ export const METRIC_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'failed-batch-counted-as-ok',
-    row: 'metrics',
     file: 'server/http/routes/kv-batch.ts',
     find: '{ problem: code }',
     replace: '{}',
@@ -35,7 +32,6 @@ export const METRIC_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'request-of-a-lost-client-in-flight-for-ever',
-    row: 'metrics',
     file: 'server/http/exchange.ts',
     find: 'if (this.isCounted) this.shared.traffic.ended += 1',
     replace: '',
@@ -43,7 +39,6 @@ export const METRIC_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'mark-of-a-foreign-slot',
-    row: 'metrics',
     file: 'server/http/traffic.ts',
     find: ' || group !== this.gid',
     replace: '',
@@ -51,7 +46,6 @@ export const METRIC_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'intervals-that-do-not-add-up',
-    row: 'metrics',
     file: 'server/telemetry/metrics/family-collector.ts',
     find: 'count += tally.counts[place] ?? 0',
     replace: 'count = tally.counts[place] ?? 0',
@@ -59,7 +53,6 @@ export const METRIC_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'counter-comes-up-with-its-first-value',
-    row: 'metrics',
     file: 'server/telemetry/metrics/family-collector.ts',
     find: 'named === undefined && combinations.length > ZEROS_MAX',
     replace: 'true',
@@ -67,7 +60,6 @@ export const METRIC_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'finished-handoff-ages-for-ever',
-    row: 'metrics',
     file: 'server/telemetry/metrics/shard-metrics.ts',
     find: 'if (!onTheWay.has(shard)) this.moving.delete(shard)',
     replace: 'onTheWay.add(shard)',
@@ -75,7 +67,6 @@ export const METRIC_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'own-data-back-counts-as-handoff',
-    row: 'metrics',
     file: 'server/telemetry/metrics/shard-metrics.ts',
     find: 'if (from === 0 || from === this.gid) return',
     replace: '',
@@ -83,7 +74,6 @@ export const METRIC_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'answers-counted-from-the-start',
-    row: 'metrics',
     file: 'server/telemetry/metrics/paxos-metrics.ts',
     find: '(at - askedAt)',
     replace: 'at',
@@ -91,7 +81,6 @@ export const METRIC_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'swept-sessions-counted',
-    row: 'metrics',
     file: 'server/shardkv/handoff/moves.ts',
     find: 'this.state.sessions.add(shard, -sessions)',
     replace: '',

@@ -17,7 +17,6 @@ const again = (test: string) => ({ file: 'test/server/shardkv/again.test.ts', te
 export const MOVE_MUTANTS: readonly Mutant[] = [
   {
     name: 'moved-shard-not-compared',
-    row: 'H6',
     file: DEPARTURES,
     find: 'const isEqual = theirs === departure.sum.value',
     replace: 'const isEqual = theirs >= 0',
@@ -25,7 +24,6 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'moved-shard-deleted-although-it-differs',
-    row: 'H6',
     file: 'server/shardkv/handoff/moves.ts',
     find: "this.state.setShard(shard, { ...state, phase: 'kept' })",
     replace: "this.state.setShard(shard, { ...state, phase: 'absent' })",
@@ -33,7 +31,6 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'moved-shard-summed-with-what-was-replaced',
-    row: 'H6',
     file: 'server/shardkv/handoff/destination.ts',
     find: 'if (before !== undefined) sum?.remove(key, asBytes(before))',
     replace: '',
@@ -41,7 +38,6 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'moved-shard-waits-for-a-silent-taker',
-    row: 'H5',
     file: DEPARTURES,
     find: 'if (micros >= departure.askedAt + SILENCE_MICROS) {',
     replace: 'if (micros < departure.askedAt) {',
@@ -49,7 +45,6 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'held-requests-wait-for-the-release',
-    row: 'H14',
     file: HANDOFF,
     find: 'transfer.hasArrived = true',
     replace: 'transfer.hasArrived = false',
@@ -57,7 +52,6 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'later-small-shards-first',
-    row: 'H8',
     file: HANDOFF,
     find: 'begun.get(way) ?? 0',
     replace: 'this.transfers.size',
@@ -68,7 +62,6 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'moves-made-in-part',
-    row: 'H11',
     file: CHANGE,
     find: 'for (const { shard, gid } of moves) {',
     replace: 'for (const { shard, gid } of moves.slice(0, 1)) {',
@@ -76,7 +69,6 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'pinned-shard-moved-by-a-join',
-    row: 'H11',
     file: CHANGE,
     find: 'rebalance(latest.shards, gidsOf(made.groups), pinned)',
     replace: 'rebalance(latest.shards, gidsOf(made.groups))',
@@ -84,7 +76,6 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'pinned-shard-gets-company',
-    row: 'H11',
     file: REBALANCE,
     find: 'isFree && least > 0 ? (counts[place] ?? 0) : shardCount',
     replace: 'shardCount',
@@ -92,7 +83,6 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'pin-outlives-its-group',
-    row: 'H11',
     file: CHANGE,
     find: 'return Object.hasOwn(made.groups, String(latest.shards[shard]))',
     replace: 'return shard >= 0',
@@ -100,7 +90,6 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'balance-stops-at-the-heaviest',
-    row: 'H11',
     file: 'server/shardmaster/balance.ts',
     find: '< from.weight - to.weight)',
     replace: '< limit - to.weight - from.weight)',
@@ -108,7 +97,6 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'gid-again-while-its-past-is-on-its-way',
-    row: 'H12',
     file: CHANGE,
     find: 'if (isSame || isSettled) return null',
     replace: 'if (isSame || !isSettled) return null',
@@ -116,7 +104,6 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'gid-again-with-its-past',
-    row: 'H12',
     file: 'server/shardmaster/history.ts',
     find: 'if (joins === 0 || (joins === 1 && isPresent)) return 0',
     replace: 'if (joins >= 0) return 0',
@@ -124,7 +111,6 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'gid-again-asked-at-its-old-place',
-    row: 'H12',
     file: 'server/shardkv/state.ts',
     find: 'if (this.servers.get(Number(gid))?.join() === servers.join()) continue',
     replace: 'if (this.servers.has(Number(gid))) continue',
@@ -132,7 +118,6 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'compared-with-another-replica',
-    row: 'H4',
     file: 'server/shardkv/handoff/source.ts',
     find: 'const replica = this.takers.get(gid) ?? 0',
     replace: 'const replica = 1',
@@ -143,7 +128,6 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'kept-shard-never-comes-back',
-    row: 'H4',
     file: 'server/shardkv/handoff/departures.ts',
     find: 'departure?.config !== config',
     replace: 'departure === undefined',
@@ -151,7 +135,6 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'balance-ends-at-a-group-that-cannot-give',
-    row: 'H11',
     file: 'server/shardmaster/balance.ts',
     find: '      .find(group => placeOfNext',
     replace: '      .slice(0, 1)\n      .find(group => placeOfNext',
@@ -159,7 +142,6 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'move-told-shard-by-shard',
-    row: 'observe',
     file: 'server/telemetry/logs/move-lines.ts',
     find: "return this.begin(this.moveOf(event, 'away', event.to, now), event.shard)\n",
     replace: 'return null\n',
@@ -170,7 +152,6 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'wait-gives-up-on-a-long-move',
-    row: 'observe',
     file: 'ops/shardctl/patience.ts',
     find: 'this.givenMs === null) this',
     replace: 'this.givenMs !== null) this',
@@ -178,7 +159,6 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'wait-sees-no-progress',
-    row: 'observe',
     file: 'ops/shardctl/config.ts',
     find: 'if (progress !== null) patience.note',
     replace: 'if (progress === null) patience.note',
@@ -186,7 +166,6 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'members-wait-sees-no-progress',
-    row: 'observe',
     file: 'ops/shardctl/members.ts',
     find: 'patience.note(String(bytesComing(views)))',
     replace: '',

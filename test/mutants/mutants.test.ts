@@ -34,7 +34,6 @@ test('what must catch it is there, by the name of a test', () => {
 
 const MUTANT: Mutant = {
   name: 'example',
-  row: 'P1',
   file: 'a.ts',
   find: 'one',
   replace: 'two',

@@ -8,7 +8,6 @@ const SCRAPED = 'test/ops/observe/local-prometheus.test.ts'
 export const OBSERVE_MUTANTS: readonly Mutant[] = [
   {
     name: 'restart-forgets-old-trouble',
-    row: 'observe',
     file: 'ops/health/conditions.ts',
     find: "? 'pending' : 'probation'",
     replace: "? 'pending' : 'pending'",
@@ -16,7 +15,6 @@ export const OBSERVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'first-slow-moment-is-a-finding',
-    row: 'observe',
     file: 'ops/health/conditions.ts',
     find: "before === 'probation' && !ongoing.has(match.key)",
     replace: 'false',
@@ -24,7 +22,6 @@ export const OBSERVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'rejected-token-is-an-outage',
-    row: 'observe',
     file: 'ops/health/monitor.ts',
     find: '!isGuess(one, targets)',
     replace: 'true',
@@ -32,7 +29,6 @@ export const OBSERVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'lost-quorum-not-told',
-    row: 'observe',
     file: 'ops/observe/alerts-groups.ts',
     find: 'group:shardglass_failures_survived:min < 0',
     replace: 'group:shardglass_failures_survived:min < -1',
@@ -40,7 +36,6 @@ export const OBSERVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'replica-without-a-vote-counted',
-    row: 'observe',
     file: 'ops/observe/recording-rules.ts',
     find: '(shardglass_paxos_is_voter or 0 * ',
     replace: '(',
@@ -48,7 +43,6 @@ export const OBSERVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'lagging-follower-called-an-owner',
-    row: 'observe',
     file: 'ops/observe/alerts-shards.ts',
     find: ' and on (cluster, role, group, replica) shardglass_paxos_is_leader == 1) > 1',
     replace: ') > 1',
@@ -56,7 +50,6 @@ export const OBSERVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'timeouts-no-errors',
-    row: 'observe',
     file: 'server/http/traffic.ts',
     find: "  'timeout',\n  'disk-full',",
     replace: "  'disk-full',",
@@ -64,7 +57,6 @@ export const OBSERVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'spare-group-not-scraped',
-    row: 'observe',
     file: 'ops/observe/local-prometheus.ts',
     find: 'const JOINING = new Set([0, 1, 2])',
     replace: 'const JOINING = new Set([0, 1, 2, 3])',
@@ -72,7 +64,6 @@ export const OBSERVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'repeats-taken-for-arrivals',
-    row: 'observe',
     file: 'ops/observe/alerts-shards.ts',
     find: '{direction="in"}[1m]',
     replace: '[1m]',
@@ -80,7 +71,6 @@ export const OBSERVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'long-move-called-stuck',
-    row: 'observe',
     file: 'ops/observe/alerts-shards.ts',
     find: '`unless on (cluster) (',
     replace: '`unless on (cluster, group) (',
@@ -88,7 +78,6 @@ export const OBSERVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'leaving-group-not-scraped',
-    row: 'observe',
     file: 'server/runtime/discovery/targets-route.ts',
     find: '...leavers(), ',
     replace: '',

@@ -8,7 +8,6 @@ const seed = (number: number) => ({ simulation: `--operator --quiet --from ${num
 export const OPERATOR_MUTANTS: readonly Mutant[] = [
   {
     name: 'operator-two-owners',
-    row: 'H5',
     file: 'server/shardkv/recovery/apply.ts',
     find: "report('suspended', suspendAll(state), to)",
     replace: 'undefined',
@@ -16,7 +15,6 @@ export const OPERATOR_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'operator-configuration-number-reused',
-    row: 'H5',
     file: 'server/shardmaster/rebuild/rebuild.ts',
     find: "need(context: Context): RebuildPlan['need'] {",
     replace:
@@ -25,7 +23,6 @@ export const OPERATOR_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'operator-leave-stays-stuck',
-    row: 'H5',
     file: 'server/shardkv/handoff/cancellations.ts',
     find: 'isRequested || isPointless',
     replace: 'isRequested',
@@ -33,7 +30,6 @@ export const OPERATOR_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'operator-version-issued-twice',
-    row: 'H5',
     file: 'server/shardkv/state.ts',
     find: 'state.version < epoch',
     replace: 'false',
@@ -41,7 +37,6 @@ export const OPERATOR_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'operator-working-majority-given-up',
-    row: 'H5',
     file: 'server/shardmaster/recovery-guard.ts',
     find: '(this.heard.get(gid) ?? since) > since',
     replace: 'false',
@@ -49,7 +44,6 @@ export const OPERATOR_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'operator-preview-hides-a-loss',
-    row: 'H5',
     file: 'ops/views/shard-fates.ts',
     find: "? 'waiting' : 'lost'",
     replace: "? 'waiting' : 'dropped'",
@@ -57,7 +51,6 @@ export const OPERATOR_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'tail-applied-across-a-gap',
-    row: 'H5',
     file: 'server/paxos/undecided-tail.ts',
     find: 'const last = lastUsable(log)',
     replace: 'const last = highest',
@@ -65,7 +58,6 @@ export const OPERATOR_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'tail-without-prelude',
-    row: 'H5',
     file: 'server/paxos/undecided-tail.ts',
     find: 'prelude === null ? [] : [prelude]',
     replace: '[]',
@@ -73,7 +65,6 @@ export const OPERATOR_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'tail-never-omitted',
-    row: 'H5',
     file: 'server/paxos/undecided-tail.ts',
     find: 'commands.filter(isKept)',
     replace: 'commands',
@@ -81,7 +72,6 @@ export const OPERATOR_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'latest-configuration-not-as-stored',
-    row: 'H5',
     file: 'server/shardmaster/history.ts',
     find: 'this.newest = decodeConfig(encoded)',
     replace: 'this.newest = config',
@@ -89,7 +79,6 @@ export const OPERATOR_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'empty-start-skips-unheard-moves',
-    row: 'H5',
     file: 'server/shardmaster/empty-start.ts',
     find: '!this.settled.has(other)',
     replace: 'false',
@@ -97,7 +86,6 @@ export const OPERATOR_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'abandoned-group-still-pending',
-    row: 'H5',
     file: 'server/shardkv/recovery/locator.ts',
     find: "'pending' && !this.isAbandoned(gid, config)",
     replace: "'pending'",
@@ -105,7 +93,6 @@ export const OPERATOR_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'rebuild-resumes-a-shard-in-doubt',
-    row: 'H5',
     file: 'server/shardkv/handoff/rebase.ts',
     find: 'record.isSuspended && isSending(record)',
     replace: 'false',

@@ -8,7 +8,6 @@ const KEYS = 'test/server/http/routes/idempotency.test.ts'
 export const OUTCOME_MUTANTS: readonly Mutant[] = [
   {
     name: 'not-applied-while-connecting',
-    row: 'R8',
     file: 'server/client/batch.ts',
     find: 'if (this.isWithdrawn) return true',
     replace: 'if (!this.isSent) return true',
@@ -16,7 +15,6 @@ export const OUTCOME_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'omitted-value-called-not-applied',
-    row: 'R8',
     file: 'server/client/node-queue.ts',
     find: 'call.isApplied = true',
     replace: 'call.isApplied = false',
@@ -24,7 +22,6 @@ export const OUTCOME_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'own-copy-not-counted',
-    row: 'R8',
     file: 'server/http/gateway.ts',
     find: 'this.ownCopies > 0',
     replace: 'false',
@@ -32,7 +29,6 @@ export const OUTCOME_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'batch-waits-for-unavailable-keys',
-    row: 'G4',
     file: 'server/client/node-queue.ts',
     find: 'String(nodeMs)',
     replace: "'60000'",
@@ -40,7 +36,6 @@ export const OUTCOME_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'tenants-share-a-session',
-    row: 'R8',
     file: 'server/shardkv/sessions/open-sessions.ts',
     find: 'if (owner === scope) return plain',
     replace: 'return plain',
@@ -48,7 +43,6 @@ export const OUTCOME_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'upgrade-forgets-sessions',
-    row: 'R8',
     file: 'server/shardkv/sessions/open-sessions.ts',
     find: '? plain : plain + scope',
     replace: '? plain + scope : plain + scope',
@@ -56,7 +50,6 @@ export const OUTCOME_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'changed-batch-runs',
-    row: 'R8',
     file: 'server/http/gate/labels.ts',
     find: 'ops.length === 1',
     replace: 'true',

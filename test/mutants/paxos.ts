@@ -4,13 +4,12 @@ import type { Mutant } from './mutant.ts'
 
 const PATIENCE = 'test/server/paxos/patience.test.ts'
 const RECORD = 'test/server/paxos/record.test.ts'
-const PITFALLS = 'test/pitfalls/paxos.test.ts'
-const NETWORK = 'test/pitfalls/network.test.ts'
+const PITFALLS = 'test/server/paxos/agreement.test.ts'
+const NETWORK = 'test/server/paxos/partitions.test.ts'
 
 export const PAXOS_MUTANTS: readonly Mutant[] = [
   {
     name: 'claim-before-durable',
-    row: 'P1',
     file: 'server/paxos/state.ts',
     find: 'after: state.effects.recordCount, to',
     replace: 'after: 0, to',
@@ -18,7 +17,6 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'own-vote-at-once',
-    row: 'P1',
     file: 'server/paxos/proposer.ts',
     find: 'votes: [],',
     replace: 'votes: [state.self.replica],',
@@ -26,7 +24,6 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'own-vote-with-any-write',
-    row: 'P1',
     file: 'server/paxos/proposer.ts',
     find: 'if (own.record > state.durable) break',
     replace: '',
@@ -34,7 +31,6 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'claim-with-any-write',
-    row: 'P1',
     file: 'server/paxos/peer.ts',
     find: 'if (after > state.durable) break',
     replace: '',
@@ -42,7 +38,6 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'promise-of-another-ballot',
-    row: 'P2',
     file: 'server/paxos/election.ts',
     find: '!== 0) return\n  if (message.from !== candidate.from) return',
     replace: '> 0) return\n  if (message.from !== candidate.from) return',
@@ -50,7 +45,6 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'vote-for-another-ballot',
-    row: 'P2',
     file: 'server/paxos/proposer.ts',
     find: 'leadership === null || compareBallots(message.ballot, leadership.ballot) !== 0) return',
     replace: 'leadership === null) return',
@@ -58,7 +52,6 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'accept-keeps-promise',
-    row: 'P3',
     file: 'server/paxos/acceptor.ts',
     find: 'if (compareBallots(ballot, state.promised) > 0) setPromised(state, ballot)',
     replace: '',
@@ -66,7 +59,6 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'lower-ballot-accepted',
-    row: 'P3',
     file: 'server/paxos/acceptor.ts',
     find: "return refuse(state, from, { phase: 'accept', ballot, slot, reason: 'ballot' })",
     replace: '',
@@ -74,7 +66,6 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'lower-ballot-promised',
-    row: 'P3',
     file: 'server/paxos/acceptor.ts',
     find: "return refuse(state, from, { ...about, reason: 'ballot' })",
     replace: 'state.promised = message.ballot',
@@ -82,7 +73,6 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'accept-forgotten-as-promise',
-    row: 'P8',
     file: 'server/paxos/recovery.ts',
     find: "if (record.type === 'promise' || record.type === 'accept') {",
     replace: "if (record.type === 'promise') {",
@@ -90,7 +80,6 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'ballot-not-written',
-    row: 'P8',
     file: 'server/paxos/record.ts',
     find: 'return writer.uint(ballot.round).uint(ballot.replica).byteString(ballot.incarnation)',
     replace: "return writer.uint(ballot.round).uint(ballot.replica).byteString('')",
@@ -98,7 +87,6 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'ballot-reused',
-    row: 'P4',
     file: 'server/paxos/election.ts',
     find: 'raisePromise(state, ballot)',
     replace: 'state.promised = ballot',
@@ -106,7 +94,6 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'prepare-before-durable',
-    row: 'P4',
     file: 'server/paxos/election.ts',
     find: "'persisting') return\n  if (isPromising(state)) return",
     replace: "'persisting') return",
@@ -114,7 +101,6 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'ballots-of-two-lives-equal',
-    row: 'C1',
     file: 'server/paxos/ballot.ts',
     find: 'return a.incarnation < b.incarnation ? -1 : 1',
     replace: 'return 0',
@@ -122,7 +108,6 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'vote-counted-twice',
-    row: 'P5',
     file: 'server/paxos/proposer.ts',
     find: 'if (inFlight.votes.includes(timing.replica)) return',
     replace: '',
@@ -130,7 +115,6 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'quorum-of-less-than-half',
-    row: 'P5',
     file: 'server/paxos/state.ts',
     find: 'Math.floor(members / 2) + 1',
     replace: 'Math.floor(members / 2)',
@@ -138,7 +122,6 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'quorum-of-half',
-    row: 'P5',
     file: 'server/paxos/state.ts',
     find: 'Math.floor(members / 2) + 1',
     replace: 'Math.ceil(members / 2)',
@@ -146,7 +129,6 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'lowest-ballot-adopted',
-    row: 'P6',
     file: 'server/paxos/election.ts',
     find: 'compareBallots(entry.ballot, known.ballot) > 0',
     replace: 'compareBallots(entry.ballot, known.ballot) < 0',
@@ -154,7 +136,6 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'first-seen-adopted',
-    row: 'P6',
     file: 'server/paxos/election.ts',
     find: 'known === undefined || compareBallots(entry.ballot, known.ballot) > 0',
     replace: 'known === undefined',
@@ -162,7 +143,6 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'noop-over-a-value',
-    row: 'P7',
     file: 'server/paxos/proposer.ts',
     find: 'value: value ?? NOOP.value, origin',
     replace: 'value: NOOP.value, origin',
@@ -170,7 +150,6 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'decided-past-a-gap',
-    row: 'P7',
     file: 'server/paxos/proposer.ts',
     find: 'inFlight === undefined || inFlight.decidedAt === 0) return\n    if (leadership.told',
     replace: 'inFlight === undefined) return\n    if (leadership.told',
@@ -178,7 +157,6 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'watermark-over-another-value',
-    row: 'P13',
     file: 'server/paxos/learner.ts',
     find: 'held === undefined || compareBallots(held.ballot, ballot) !== 0) break',
     replace: 'held === undefined) break',
@@ -186,7 +164,6 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'inherited-value-not-proposed-again',
-    row: 'P13',
     file: 'server/paxos/election.ts',
     find: 'entry.slot > promise.decided || entry.slot',
     replace: 'entry.slot',
@@ -194,7 +171,6 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'no-step-down-without-quorum',
-    row: 'P11',
     file: 'server/paxos/leader-duties.ts',
     find: "return stepDown(state, 'noQuorum')",
     replace: '',
@@ -202,7 +178,6 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'unreachable-leader-stays',
-    row: 'P12',
     file: 'server/paxos/leader-duties.ts',
     find: "return stepDown(state, 'unreachable')",
     replace: '',
@@ -210,7 +185,6 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'pre-vote-disturbs',
-    row: 'P12',
     file: 'server/paxos/election.ts',
     find: 'isGranted: isLeaderless && !isPromised && isFresh && isHigher',
     replace: 'isGranted: !isPromised && isFresh && isHigher',
@@ -218,7 +192,6 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'sick-disk-leads',
-    row: 'G1',
     file: 'server/paxos/leader-duties.ts',
     find: "return stepDown(state, 'slowDisk')",
     replace: '',
@@ -226,7 +199,6 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'former-life-votes',
-    row: 'C1',
     file: 'server/paxos/state.ts',
     find: 'return member.incarnation === sender.incarnation',
     replace: 'return true',
@@ -234,7 +206,6 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'emptied-disk-votes',
-    row: 'C1',
     file: 'server/paxos/state.ts',
     find: 'member.incarnation === state.self.incarnation,',
     replace: 'true,',
@@ -242,7 +213,6 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'formed-before-all-met',
-    row: 'C1',
     file: 'server/paxos/bootstrap.ts',
     find: 'if (incarnation === undefined) return\n',
     replace: 'if (incarnation === undefined) continue\n',
@@ -250,7 +220,6 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'leader-below-its-promise',
-    row: 'P3',
     file: 'server/paxos/acceptor.ts',
     find: "    stepDown(state, 'ballot')",
     replace: '',
@@ -258,7 +227,6 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'candidate-below-its-promise',
-    row: 'P3',
     file: 'server/paxos/acceptor.ts',
     find: "    loseElection(state, 'ballot')",
     replace: '',
@@ -266,15 +234,13 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'promise-without-forgotten-slots',
-    row: 'P9',
     file: 'server/paxos/acceptor.ts',
     find: "return refuse(state, from, { ...about, reason: 'behind' })",
     replace: '',
-    by: { file: 'test/pitfalls/storage.test.ts', test: 'P9' },
+    by: { file: 'test/server/replica/durability.test.ts', test: 'P9' },
   },
   {
     name: 'accepts-far-ahead-kept',
-    row: 'G8',
     file: 'server/paxos/acceptor.ts',
     find: 'if (slot > log.decided + settings.retainedSlots) return true',
     replace: '',
@@ -282,7 +248,6 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'pipeline-without-a-bound',
-    row: 'G8',
     file: 'server/paxos/proposer.ts',
     find: 'leadership.inFlightBytes += proposal.value.length',
     replace: '',
@@ -290,7 +255,6 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'own-disk-left-behind',
-    row: 'G8',
     file: 'server/paxos/leadership.ts',
     find: 'return !isFull && !isDiskBehind(settings, leadership)',
     replace: 'return !isFull',
@@ -298,7 +262,6 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'own-disk-behind-and-not-awaited',
-    row: 'G8',
     file: 'server/paxos/peer.ts',
     find: ' || isDiskBehind(state.settings, leadership)',
     replace: '',
@@ -306,7 +269,6 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'kept-batch-holds-its-neighbours',
-    row: 'G8',
     file: 'server/paxos/batch.ts',
     find: 'writer.doneForLong()',
     replace: 'writer.done()',
@@ -314,7 +276,6 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'late-leader-replaced-soon',
-    row: 'G4',
     file: 'server/paxos/learner.ts',
     find: '} else if (isLate(state)) state.lateAt = state.now',
     replace: '}',
@@ -322,7 +283,6 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'late-leaders-next-replaced-soon',
-    row: 'G4',
     file: 'server/paxos/state.ts',
     find: "  if (refused.phase !== 'prepare') noteOutdone(state)\n",
     replace: '',
@@ -330,7 +290,6 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'first-election-in-haste',
-    row: 'G4',
     file: 'server/paxos/peer.ts',
     find: 'lateAt: Number.POSITIVE_INFINITY',
     replace: 'lateAt: nowMicros',
@@ -338,7 +297,6 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'own-cut-called-late',
-    row: 'G4',
     file: 'server/paxos/learner.ts',
     find: ' && gap < settings.electionMin',
     replace: '',
@@ -346,7 +304,6 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'busy-leader-beats-seldom',
-    row: 'G4',
     file: 'server/paxos/leader-duties.ts',
     find: 'isBusy ? settings.heartbeatBusy : ',
     replace: '',
@@ -354,7 +311,6 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'steady-leader-kept-long',
-    row: 'G4',
     file: 'server/paxos/state.ts',
     find: '{ min: settings.electionSoonMin, max: settings.electionSoonMax }',
     replace: '{ min: settings.electionMin, max: settings.electionMax }',
@@ -362,7 +318,6 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'ready-without-a-leader',
-    row: 'P11',
     file: 'server/paxos/peer-status.ts',
     find: 'peer.readyAt = leadership === null ? leaderHeardAt : quorumHeardAt(peer, leadership)',
     replace: 'peer.readyAt = now',

@@ -11,7 +11,6 @@ const AS_PARSED = 'every kind of request'
 export const PLAIN_MUTANTS: readonly Mutant[] = [
   {
     name: 'header-given-twice-taken',
-    row: 'http',
     file: REQUEST,
     find: 'if (fields.has(name) || fields.size === HEADERS_MAX) return null',
     replace: 'if (fields.size === HEADERS_MAX) return null',
@@ -19,7 +18,6 @@ export const PLAIN_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'chunked-body-taken-for-none',
-    row: 'http',
     file: REQUEST,
     find: "const NODES_OWN = ['transfer-encoding', ",
     replace: 'const NODES_OWN = [',
@@ -27,7 +25,6 @@ export const PLAIN_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'bare-line-feed-taken',
-    row: 'http',
     file: REQUEST,
     find: ':[ -~]*\\r\\n)+',
     replace: ':[ -~\\n]*\\r\\n)+',
@@ -35,7 +32,6 @@ export const PLAIN_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'other-head-taken-for-the-last-one',
-    row: 'http',
     file: REQUEST,
     find: 'headAt + known.text.length) === known.text',
     replace: "headAt + known.text.length) !== ''",
@@ -43,7 +39,6 @@ export const PLAIN_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'bytes-behind-a-request-dropped',
-    row: 'http',
     file: REQUEST,
     find: 'if (bodyAt + head.bodyLength !== bytes.length) return null',
     replace: 'if (bodyAt + head.bodyLength > bytes.length) return null',
@@ -51,7 +46,6 @@ export const PLAIN_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'second-request-served-at-once',
-    row: 'http',
     file: CONNECTIONS,
     find: 'if (this.isBusy) {',
     replace: 'if (this.isBusy && this.isAhead) {',
@@ -59,7 +53,6 @@ export const PLAIN_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'connection-cut-at-the-first-check',
-    row: 'http',
     file: CONNECTIONS,
     find: '(this.idleChecks - 1) * checkMs > keepAliveMs',
     replace: 'this.idleChecks * checkMs > 0',
@@ -67,7 +60,6 @@ export const PLAIN_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'last-answer-ends-nothing',
-    row: 'http',
     file: CONNECTIONS,
     find: 'if (this.shared.isClosing) this.socket.end()',
     replace: 'if (this.socket.destroyed) this.socket.end()',
@@ -75,7 +67,6 @@ export const PLAIN_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'unread-answers-pile-up',
-    row: 'http',
     file: CONNECTIONS,
     find: 'const isRead = !this.writer.isBehind',
     replace: 'const isRead = true',
@@ -83,7 +74,6 @@ export const PLAIN_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'plain-body-counted-for-ever',
-    row: 'http',
     file: 'server/http/exchange.ts',
     find: 'this.shared.bodyBytes -= this.heldBytes',
     replace: '',
@@ -91,7 +81,6 @@ export const PLAIN_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'body-left-where-the-next-is-read',
-    row: 'http',
     file: REQUEST,
     find: 'Buffer.from(bytes.subarray(bodyAt))',
     replace: 'bytes.subarray(bodyAt)',
@@ -99,7 +88,6 @@ export const PLAIN_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'request-ahead-left-where-the-next-is-read',
-    row: 'http',
     file: 'server/http/fast/plain-connections.ts',
     find: 'this.socket.unshift(Buffer.from(bytes))',
     replace: 'this.socket.unshift(bytes)',
@@ -107,7 +95,6 @@ export const PLAIN_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'answers-to-slow-readers-past-the-stream',
-    row: 'http',
     file: CONNECTIONS,
     find: 'const isRead = !this.writer.isBehind',
     replace: 'const isRead = !this.socket.writableNeedDrain',
@@ -118,7 +105,6 @@ export const PLAIN_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'small-answers-wait-for-more',
-    row: 'http',
     file: CONNECTIONS,
     find: 'else if (count === 1) process.nextTick(sendAll)',
     replace: '',

@@ -2,7 +2,7 @@
 
 import type { Mutant } from './mutant.ts'
 
-const PITFALLS = 'test/pitfalls/clients.test.ts'
+const PITFALLS = 'test/server/shardkv/sessions/retries.test.ts'
 const QUEUE = 'test/server/replica/command-queue.test.ts'
 const READS = 'test/server/paxos/read-batching.test.ts'
 const LOG_TIME = 'test/server/replica/log-time.test.ts'
@@ -10,7 +10,6 @@ const LOG_TIME = 'test/server/replica/log-time.test.ts'
 export const QUEUE_MUTANTS: readonly Mutant[] = [
   {
     name: 'queue-without-a-bound',
-    row: 'G8',
     file: 'server/replica/command-queue.ts',
     find: 'this.length >= queueOps ||',
     replace: '',
@@ -18,7 +17,6 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'queue-never-empty-again',
-    row: 'G8',
     file: 'server/replica/command-queue.ts',
     find: 'this.bytes -= bytes',
     replace: '',
@@ -26,7 +24,6 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'batch-waits-for-nobody-answered',
-    row: 'G8',
     file: 'server/replica/replica.ts',
     find: 'this.isGathering = isAnswering || this.isGrowing',
     replace: 'this.isGathering = this.isGrowing',
@@ -34,7 +31,6 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'batch-waits-for-ever',
-    row: 'G8',
     file: 'server/replica/replica.ts',
     find: 'this.isGathering = isAnswering || this.isGrowing',
     replace: 'this.isGathering = true',
@@ -42,7 +38,6 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'batch-waits-for-a-slow-slot',
-    row: 'G8',
     file: 'server/replica/replica.ts',
     find: ' && answerTime.mean <= settings.gather',
     replace: '',
@@ -50,7 +45,6 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'batch-waits-for-clients-long-gone',
-    row: 'G8',
     file: 'server/paxos/batching.ts',
     find: 'this.most -= FADING * this.most',
     replace: '',
@@ -58,7 +52,6 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'gathering-without-another-turn',
-    row: 'G8',
     file: 'server/node/host.ts',
     find: 'output.hasMore || output.isGathering',
     replace: 'output.hasMore',
@@ -66,7 +59,6 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'batch-waits-where-nothing-is-known',
-    row: 'G8',
     file: 'server/replica/replica.ts',
     find: 'answerTime.isKnown && ',
     replace: '',
@@ -74,7 +66,6 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'readers-take-turns-for-ever',
-    row: 'G8',
     file: 'server/paxos/reads.ts',
     find: 'return answered > 0 || length > seen',
     replace: 'return false',
@@ -82,7 +73,6 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'reads-wait-for-a-turn-that-brings-nothing',
-    row: 'G8',
     file: 'server/paxos/reads.ts',
     find: 'return answered > 0 || length > seen',
     replace: 'return answered > 0 || length >= seen',
@@ -90,7 +80,6 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'many-reads-wait-for-more',
-    row: 'G8',
     file: 'server/paxos/reads.ts',
     find: ' || length >= settings.gatherReads',
     replace: '',
@@ -98,7 +87,6 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'reads-gather-without-another-turn',
-    row: 'G8',
     file: 'server/replica/replica.ts',
     find: 'isGathering: this.isGathering || this.reads.isGathering',
     replace: 'isGathering: this.isGathering',
@@ -106,7 +94,6 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'log-time-set-by-the-wall-clock',
-    row: 'R3',
     file: 'server/replica/replica.ts',
     find: 'wallMs: this.logTime.at(now)',
     replace: 'wallMs: now.wallMs',
@@ -114,7 +101,6 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'leap-of-a-clock-allowed-anew-each-time',
-    row: 'R3',
     file: 'server/replica/log-time.ts',
     find: 'this.room = Math.max(0, this.roomAfter(measured) - ahead)',
     replace: 'this.room = this.roomAfter(measured)',

@@ -2,14 +2,13 @@
 
 import type { Mutant } from './mutant.ts'
 
-const TIME = 'test/pitfalls/time.test.ts'
-const STORAGE = 'test/pitfalls/storage.test.ts'
+const TIME = 'test/server/paxos/stale-reads.test.ts'
+const STORAGE = 'test/server/replica/durability.test.ts'
 
 const COMPARED = 'test/server/replica/compare.test.ts'
 export const READ_MUTANTS: readonly Mutant[] = [
   {
     name: 'read-without-confirmation',
-    row: 'T1',
     file: 'server/paxos/reads.ts',
     find: "if (!isQuorumAt(state, leadership, 'confirmed', reads.round)) return []",
     replace: '',
@@ -17,7 +16,6 @@ export const READ_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'read-on-an-older-confirmation',
-    row: 'T1',
     file: 'server/paxos/reads.ts',
     find: 'leadership.confirm += 1',
     replace: 'leadership.confirm = Math.max(1, leadership.confirm)',
@@ -25,7 +23,6 @@ export const READ_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'deposed-leader-confirmed',
-    row: 'T1',
     file: 'server/paxos/leader-duties.ts',
     find: 'if (compareBallots(message.ballot, state.promised) < 0) {',
     replace: 'if (message.ballot.round < 0) {',
@@ -33,7 +30,6 @@ export const READ_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'read-before-the-barrier',
-    row: 'T1',
     file: 'server/paxos/reads.ts',
     find: 'if (state.applied < leadership.barrier) return []',
     replace: '',
@@ -41,7 +37,6 @@ export const READ_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'read-only-when-confirmed',
-    row: 'T1',
     file: 'server/paxos/reads.ts',
     find: 'reads.isUnread = true',
     replace: 'reads.isUnread = false',
@@ -49,7 +44,6 @@ export const READ_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'lease-checked-at-no-time',
-    row: 'T2',
     file: 'server/paxos/reads.ts',
     find: "state.settings.readPath === 'lease' && state.now < leaseUntil(state, leadership)",
     replace: "state.settings.readPath === 'lease'",
@@ -57,7 +51,6 @@ export const READ_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'lease-without-drift',
-    row: 'T4',
     file: 'server/paxos/settings.ts',
     find: '(1 - limits.CLOCK_DRIFT_MAX)',
     replace: '1',
@@ -65,7 +58,6 @@ export const READ_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'lease-from-the-answer',
-    row: 'T6',
     file: 'server/paxos/leadership.ts',
     find: 'Math.max(follower.ackedSentAt, message.sentAt)',
     replace: 'state.now',
@@ -73,7 +65,6 @@ export const READ_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'lease-vote-given-away',
-    row: 'T6',
     file: 'server/paxos/acceptor.ts',
     find: 'state.now < state.leaseHeldUntil && !isOwnLeader',
     replace: 'state.now < 0',
@@ -81,7 +72,6 @@ export const READ_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'lease-vote-forgotten-by-restart',
-    row: 'T6',
     file: 'server/paxos/peer.ts',
     find: 'promised.round === 0 ? 0 : nowMicros + settings.leaseHold',
     replace: '0',
@@ -89,7 +79,6 @@ export const READ_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'late-hand-over-breaks-a-lease',
-    row: 'T6',
     file: 'server/paxos/hand-over.ts',
     find: 'if (leader === null || compareBallots(leader, ballot) !== 0) return',
     replace: '',
@@ -97,7 +86,6 @@ export const READ_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'snapshot-steps-back',
-    row: 'S10',
     file: 'server/paxos/snapshot.ts',
     find: 'if (state.log.decided >= chunk.slot) {',
     replace: 'if (chunk.slot === 0) {',
@@ -105,7 +93,6 @@ export const READ_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'snapshot-damaged-on-the-way',
-    row: 'S11',
     file: 'server/paxos/chunk.ts',
     find: 'sumOfList(entries) === checksum ? entries : null',
     replace: 'entries',
@@ -113,7 +100,6 @@ export const READ_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'snapshot-goes-on-whatever-is-asked',
-    row: 'S10',
     file: 'server/paxos/snapshot.ts',
     find: 'known !== undefined && known.cursor === after',
     replace: 'known !== undefined',
@@ -121,7 +107,6 @@ export const READ_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'snapshot-with-a-gap',
-    row: 'S11',
     file: 'server/paxos/snapshot.ts',
     find: 'else if (chunk.after !== target.cursor) return false',
     replace: '',
@@ -129,7 +114,6 @@ export const READ_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'snapshot-without-a-mark',
-    row: 'S9',
     file: 'server/paxos/snapshot.ts',
     find: "state.effects.record({ type: 'installed', slot: target.slot })",
     replace: '',
@@ -137,7 +121,6 @@ export const READ_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'snapshot-not-loaded',
-    row: 'S10',
     file: 'server/replica/replica.ts',
     find: 'machine.load(peer.store)',
     replace: '',
@@ -145,7 +128,6 @@ export const READ_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'lost-value-taken-for-decided',
-    row: 'S9',
     file: 'server/paxos/recovery.ts',
     find: 'isDoubtful: slot <= watermark',
     replace: 'isDoubtful: false',
@@ -153,7 +135,6 @@ export const READ_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'snapshot-doubts-nothing',
-    row: 'S9',
     file: 'server/paxos/recovery.ts',
     find: "if (record.type === 'installed') doubt(entries, watermark + 1, record.slot)",
     replace: '',
@@ -161,7 +142,6 @@ export const READ_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'log-cut-before-the-store-is-durable',
-    row: 'S9',
     file: 'server/paxos/peer.ts',
     find: 'Math.min(log.first, flushed + 1)',
     replace: 'log.first',
@@ -169,7 +149,6 @@ export const READ_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'applied-slot-apart-from-the-data',
-    row: 'S9',
     file: 'server/replica/replica.ts',
     find: 'writeApplied(transaction, this.peer.applied)',
     replace: 'writeApplied(transaction, this.peer.applied - 1)',
@@ -177,7 +156,6 @@ export const READ_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'dead-replica-holds-the-log',
-    row: 'P9',
     file: 'server/paxos/log.ts',
     find: 'if (below > this.first) this.trimBelow(below)',
     replace: '',
@@ -185,7 +163,6 @@ export const READ_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'requests-under-a-snapshot-forgotten',
-    row: 'S10',
     file: 'server/paxos/snapshot.ts',
     find: 'loseDecided(state)\n',
     replace: '\n',
@@ -193,7 +170,6 @@ export const READ_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'learned-value-not-recorded',
-    row: 'P8',
     file: 'server/paxos/learner.ts',
     find: "recordValue(state, { type: 'learn', slot, value })",
     replace: '',
@@ -201,7 +177,6 @@ export const READ_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'asked-in-a-circle',
-    row: 'G8',
     file: 'server/paxos/catch-up.ts',
     find: 'catchUp.source = otherThan(state, from.replica)\n',
     replace: '\n',
@@ -209,7 +184,6 @@ export const READ_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'state-compared-at-any-slot',
-    row: 'releases',
     file: 'server/replica/compare.ts',
     find: 'return this.asked?.slot === this.peer.applied',
     replace: 'return this.asked !== null',
@@ -217,7 +191,6 @@ export const READ_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'one-of-two-states-forgotten',
-    row: 'releases',
     file: 'server/replica/compare.ts',
     find: '>= quorumOf(peer)',
     replace: '>= 1',
@@ -225,7 +198,6 @@ export const READ_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'differing-leader-goes-on',
-    row: 'releases',
     file: 'server/replica/compare.ts',
     find: 'if (replica === peer.self.replica) this.tellDiffers(slot)',
     replace: 'if (replica === peer.self.replica) continue',
@@ -233,7 +205,6 @@ export const READ_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'entries-left-out-of-comparison',
-    row: 'releases',
     file: 'server/base/part.ts',
     find: 'sum = fnv1aBytes(value, fnv1a(key, sum))',
     replace: 'sum = fnv1a(key, sum)',
@@ -241,7 +212,6 @@ export const READ_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'first-release-asked-for-its-state',
-    row: 'releases',
     file: 'server/network/channels.ts',
     find: 'const isKnown = presence.versions.wire >= wire',
     replace: 'const isKnown = wire > 0 || presence.versions.wire >= wire',
@@ -249,7 +219,6 @@ export const READ_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'late-sum-counted-for-the-next-part',
-    row: 'releases',
     file: 'server/replica/compare.ts',
     find: 'one.turn === other.turn && ',
     replace: '',
@@ -257,7 +226,6 @@ export const READ_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'outcomes-left-out-of-comparison',
-    row: 'releases',
     file: 'server/shardkv/part.ts',
     find: ', outcomes.value)',
     replace: ', 0 * outcomes.value)',
@@ -265,7 +233,6 @@ export const READ_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'outcomes-forgotten-by-a-restart',
-    row: 'releases',
     file: 'server/shardkv/state.ts',
     find: '    this.outcomes.load(store)\n',
     replace: '',
@@ -273,7 +240,6 @@ export const READ_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'rest-before-all-records-were-compared',
-    row: 'releases',
     file: 'server/replica/compare.ts',
     find: ' && turn >= this.passAt.turn + turns - 1',
     replace: '',
@@ -281,7 +247,6 @@ export const READ_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'counters-left-out-of-comparison',
-    row: 'releases',
     file: 'server/shardkv/part.ts',
     find: '(sum + fnv1aBytes',
     replace: '(sum + 0 * fnv1aBytes',
@@ -289,7 +254,6 @@ export const READ_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'snapshot-log-forgotten',
-    row: 'P9',
     file: 'server/paxos/peer.ts',
     find: 'neededAfter(state) ?? applied',
     replace: 'applied',
@@ -297,7 +261,6 @@ export const READ_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'snapshot-log-without-bound',
-    row: 'P9',
     file: 'server/paxos/peer.ts',
     find: 'if (upTo < applied)',
     replace: 'if (false)',
@@ -305,7 +268,6 @@ export const READ_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'snapshot-log-dropped-while-fetched',
-    row: 'P9',
     file: 'server/paxos/catch-up.ts',
     find: 'onLogFetched(state, from.replica)',
     replace: 'void 0',
@@ -313,7 +275,6 @@ export const READ_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'snapshot-log-asked-of-leader',
-    row: 'P9',
     file: 'server/paxos/snapshot.ts',
     find: 'state.catchUp.keeper = target.source',
     replace: '',
@@ -321,7 +282,6 @@ export const READ_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'snapshot-log-asked-of-the-dead',
-    row: 'P9',
     file: 'server/paxos/catch-up.ts',
     find: 'if (catchUp.patience >= settings.fetchTimeout) catchUp.keeper = null',
     replace: '',
@@ -329,7 +289,6 @@ export const READ_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'catch-up-by-chance-alone',
-    row: 'P9',
     file: 'server/paxos/catch-up.ts',
     find: 'if (catchUp.source === catchUp.fetch.source) catchUp.source = otherThan(state, catchUp.source)',
     replace: 'catchUp.source = otherThan(state, catchUp.fetch.source)',

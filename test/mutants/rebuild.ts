@@ -8,7 +8,6 @@ const beginning = (test: string) => ({ file: 'test/server/shardmaster/empty-star
 export const REBUILD_MUTANTS: readonly Mutant[] = [
   {
     name: 'rebuild-survivor-trusts-its-history',
-    row: 'C1',
     file: 'server/shardmaster/rebuild/rebuild.ts',
     find: 'wasRecovered(life) &&',
     replace: 'false &&',
@@ -16,7 +15,6 @@ export const REBUILD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'rebuild-ignores-reservations',
-    row: 'C1',
     file: 'server/shardmaster/rebuild/rebuild.ts',
     find: 'hasReported(report) && supportsRebuild(report)',
     replace: 'false',
@@ -24,7 +22,6 @@ export const REBUILD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'rebuild-reclaims-too-early',
-    row: 'C1',
     file: 'server/shardkv/handoff/rebase.ts',
     find: "if (isGiven(record) && record.cancelled === 'no') return record",
     replace: '',
@@ -32,7 +29,6 @@ export const REBUILD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'rebuild-never-reclaims',
-    row: 'C1',
     file: 'server/shardkv/handoff/rebase.ts',
     find: 'reached >= this.num',
     replace: 'false',
@@ -40,7 +36,6 @@ export const REBUILD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'rebuild-answers-unchecked-polls',
-    row: 'C1',
     file: 'server/shardmaster/audience.ts',
     find: 'this.dismissPolls(context)',
     replace: 'void 0',
@@ -48,7 +43,6 @@ export const REBUILD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'rebuild-takes-a-number-for-its-contents',
-    row: 'C1',
     file: 'server/shardmaster/witnesses.ts',
     find: '?.at ?? at) !== at',
     replace: '?.at ?? at) < 0',
@@ -56,7 +50,6 @@ export const REBUILD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'empty-start-flag-acts-again',
-    row: 'C1',
     file: 'server/shardmaster/state.ts',
     find: 'if (hasFlag) setFlagUsed(transaction, gid, true)',
     replace: '',
@@ -64,7 +57,6 @@ export const REBUILD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'empty-start-skips-unfinished-moves',
-    row: 'C1',
     file: 'server/shardmaster/empty-start.ts',
     find: 'first = Math.min(first, num)',
     replace: 'void num',

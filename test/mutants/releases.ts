@@ -9,7 +9,6 @@ function otherBound(name: string, value: string, other: string): Mutant {
   const [find, replace] = [`  ${name}: ${value},`, `  ${name}: ${other},`]
   return {
     name: `release-${name}`,
-    row: 'releases',
     file: 'server/base/rules.ts',
     find,
     replace,
@@ -29,7 +28,6 @@ export const RELEASE_MUTANTS: readonly Mutant[] = [
   otherBound('exactKeys', '8_192', '8_000'),
   {
     name: 'release-refusal-said-better',
-    row: 'releases',
     file: 'server/shardmaster/change.ts',
     find: 'has joined and left: gids are never reused',
     replace: 'has left, and its gid is not used again',
@@ -37,7 +35,6 @@ export const RELEASE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'release-name-put-between-others',
-    row: 'releases',
     file: 'server/shardkv/kv/operation.ts',
     find: "const OPS = ['put', 'delete', 'puthash', ",
     replace: "const OPS = ['put', 'append', 'delete', 'puthash', ",

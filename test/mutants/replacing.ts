@@ -8,7 +8,6 @@ const APPEND = 'test/server/storage/lmdb/append.test.ts'
 export const REPLACING_MUTANTS: readonly Mutant[] = [
   {
     name: 'refused-while-members-change',
-    row: 'C4',
     file: 'server/node/succession.ts',
     find: " || event.reason === 'members'",
     replace: '',
@@ -16,7 +15,6 @@ export const REPLACING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'cut-off-leader-keeps-requests',
-    row: 'C4',
     file: 'server/node/succession.ts',
     find: "event.reason === 'handedOver'",
     replace: "event.reason !== 'ballot'",
@@ -24,7 +22,6 @@ export const REPLACING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'other-groups-keys-wait-too',
-    row: 'C4',
     file: 'server/http/gateway.ts',
     find: "judgement.type === 'group' ? null : ",
     replace: '',
@@ -32,7 +29,6 @@ export const REPLACING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'successor-goes-unnoticed',
-    row: 'C4',
     file: 'server/node/succession.ts',
     find: "if (event.type === 'leaderChanged') this.end?.()",
     replace: '',
@@ -40,7 +36,6 @@ export const REPLACING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'stopped-node-says-overloaded',
-    row: 'C4',
     file: 'server/node/host.ts',
     find: 'this.farewell ?? ',
     replace: '',
@@ -48,7 +43,6 @@ export const REPLACING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'leader-stops-before-the-election',
-    row: 'C4',
     file: 'server/node/host.ts',
     find: 'await this.nextLeader',
     replace: '',
@@ -56,7 +50,6 @@ export const REPLACING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'last-requests-left-unanswered',
-    row: 'C4',
     file: 'server/node/host.ts',
     find: 'this.waiters.take(input.id)?.(farewell)',
     replace: 'continue',
@@ -64,7 +57,6 @@ export const REPLACING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'named-leader-lost-with-new-config',
-    row: 'C4',
     file: 'server/client/router.ts',
     find: 'if (problem.leader !== null) this.leaders',
     replace: 'if (problem.leader !== null && problem.config === known) this.leaders',
@@ -72,7 +64,6 @@ export const REPLACING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'snapshot-round-at-one-go',
-    row: 'C4',
     file: 'server/storage/lmdb/writer.ts',
     find: 'portionsOf(packedChanges(own))',
     replace: '[packedChanges(own)]',
@@ -80,7 +71,6 @@ export const REPLACING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'half-a-snapshot-is-the-state',
-    row: 'S9',
     file: 'server/storage/lmdb/writer.ts',
     find: 'merger.filled(portion))) return false',
     replace: 'merger.filled(portion))) break',
@@ -88,7 +78,6 @@ export const REPLACING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'zeros-left-to-the-commit',
-    row: 'C4',
     file: 'server/storage/lmdb/reserve-space.ts',
     find: 'fs.fdatasyncSync(this.fd)',
     replace: '',

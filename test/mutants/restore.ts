@@ -10,7 +10,6 @@ const FORMAT = 'test/ops/backup/format.test.ts'
 export const RESTORE_MUTANTS: readonly Mutant[] = [
   {
     name: 'restore-serves-while-loading',
-    row: 'shards',
     file: 'server/shardkv/state.ts',
     find: 'isRestoring(this.config) || this.isDiscardingRestore',
     replace: 'this.isDiscardingRestore',
@@ -18,7 +17,6 @@ export const RESTORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'restore-serves-while-discarding',
-    row: 'shards',
     file: 'server/shardkv/state.ts',
     find: 'isRestoring(this.config) || this.isDiscardingRestore',
     replace: 'isRestoring(this.config)',
@@ -26,7 +24,6 @@ export const RESTORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'restore-moves-abandoned-data',
-    row: 'shards',
     file: 'server/shardkv/config/follow.ts',
     find: 'if (state.isDiscardingRestore) return false',
     replace: '',
@@ -34,7 +31,6 @@ export const RESTORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'restore-applies-late-write',
-    row: 'shards',
     file: 'server/shardkv/state.ts',
     find: "if (this.isRestoring) return { type: 'restoring' }",
     replace: '',
@@ -42,7 +38,6 @@ export const RESTORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'restore-applies-late-transaction',
-    row: 'shards',
     file: 'server/shardkv/atomic/holds.ts',
     find: 'if (this.accounts.state.isRestoring) return ELSEWHERE',
     replace: '',
@@ -50,7 +45,6 @@ export const RESTORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'restore-lets-shards-move',
-    row: 'shards',
     file: 'server/shardmaster/change.ts',
     find: 'movesShards && isRestoring(latest)',
     replace: 'false',
@@ -58,7 +52,6 @@ export const RESTORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'restore-applies-batch-twice',
-    row: 'shards',
     file: LOADER,
     find: ' || after !== state.restored.of(since)',
     replace: '',
@@ -66,7 +59,6 @@ export const RESTORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'restore-overwrites-client-keys',
-    row: 'shards',
     file: LOADER,
     find: 'this.isSettled() && this.isEmpty()',
     replace: 'true',
@@ -74,7 +66,6 @@ export const RESTORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'restore-restarts-ttls',
-    row: 'shards',
     file: LOADER,
     find: 'entry, batch.elapsedMs, place',
     replace: 'entry, 0, place',
@@ -82,7 +73,6 @@ export const RESTORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'restore-loads-live-shard',
-    row: 'shards',
     file: LOADER,
     find: '({ isLost }) => isLost',
     replace: '() => true',
@@ -90,7 +80,6 @@ export const RESTORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'restore-reissues-versions',
-    row: 'shards',
     file: 'server/shardmaster/restore.ts',
     find: 'Math.max(latest.epoch ?? 0, version)',
     replace: 'latest.epoch ?? 0',
@@ -98,7 +87,6 @@ export const RESTORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'restore-finishes-unconfirmed',
-    row: 'shards',
     file: 'ops/restore/whole-cluster.ts',
     find: 'confirmed(target, since, loaded)',
     replace: 'target.query()',
@@ -106,7 +94,6 @@ export const RESTORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'restore-skips-missing-file',
-    row: 'shards',
     file: 'ops/backup/snapshot.ts',
     find: 'header.previous === previous',
     replace: 'true',
@@ -114,7 +101,6 @@ export const RESTORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'restore-ignores-rescan',
-    row: 'shards',
     file: 'ops/backup/snapshot.ts',
     find: 'number < (rescans.get(record.shard) ?? 0)',
     replace: 'false',

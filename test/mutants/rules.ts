@@ -12,7 +12,6 @@ const inCluster = (test: string) => ({ file: 'test/server/shardmaster/upgrade.te
 export const RULES_MUTANTS: readonly Mutant[] = [
   {
     name: 'rules-marked-before-all-know-them',
-    row: 'rules',
     file: GROUP,
     find: 'this.isWanting && this.isEach(({ knows, marked }) => (knows ?? marked) >= rules)',
     replace: 'this.isWanting',
@@ -20,7 +19,6 @@ export const RULES_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'rules-when-a-majority-is-marked',
-    row: 'rules',
     file: GROUP,
     find: 'this.isEach(({ marked }) => marked >= rules)',
     replace: 'true',
@@ -28,7 +26,6 @@ export const RULES_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'rules-before-their-slot',
-    row: 'rules',
     file: GROUP,
     find: 'const value = encodeNewRules(merged(this.now, this.wanted))',
     replace: 'this.now = merged(this.now, this.wanted); const value = encodeNewRules(this.now)',
@@ -36,7 +33,6 @@ export const RULES_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'rules-own-newest',
-    row: 'rules',
     file: GROUP,
     find: 'const rules = this.known[this.now.rules]',
     replace: 'const rules = this.known[this.newest]',
@@ -44,7 +40,6 @@ export const RULES_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'rules-not-in-the-store',
-    row: 'rules',
     file: GROUP,
     find: 'transaction.put(RULES_KEY, writeNewRules(new ByteWriter(), this.now).done())',
     replace: '',
@@ -52,7 +47,6 @@ export const RULES_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'rules-change-left-half-done',
-    row: 'rules',
     file: GROUP,
     find: '{ rules: this.peer.mark.rules, without: [] }',
     replace: 'NONE',
@@ -60,7 +54,6 @@ export const RULES_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'rules-of-others-unmarked',
-    row: 'rules',
     file: GROUP,
     find: 'if (message.mark <= newest) mark(peer, message.mark)',
     replace: '',
@@ -68,7 +61,6 @@ export const RULES_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'rules-mark-lost-with-its-segment',
-    row: 'rules',
     file: 'server/paxos/peer.ts',
     find: "if (mark.rules > 0) records.push({ type: 'marked', rules: mark.rules })",
     replace: '',
@@ -76,7 +68,6 @@ export const RULES_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'rules-learned-without-a-mark',
-    row: 'rules',
     file: MARK,
     find: 'mark(state, rulesIn(record.value))',
     replace: '',
@@ -84,7 +75,6 @@ export const RULES_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'rules-snapshot-before-the-mark',
-    row: 'rules',
     file: MARK,
     find: '  mark(state, rules)\n  return isMarked(state, rules)',
     replace: '  return true',
@@ -92,7 +82,6 @@ export const RULES_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'rules-read-from-the-log-alone',
-    row: 'rules',
     file: 'server/replica/replica.ts',
     find: 'this.rules.load(peer.store)',
     replace: '',
@@ -100,7 +89,6 @@ export const RULES_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'upgrade-without-the-silent',
-    row: 'rules',
     file: UPGRADE,
     find: '(knows ?? -1) < newest',
     replace: '(knows ?? newest) < newest',
@@ -108,7 +96,6 @@ export const RULES_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'upgrade-wait-not-begun-anew',
-    row: 'rules',
     file: UPGRADE,
     find: '      this.readyAt = NEVER\n      return',
     replace: '      return',
@@ -116,7 +103,6 @@ export const RULES_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'upgrade-not-held',
-    row: 'rules',
     file: UPGRADE,
     find: ' && !this.isHeld',
     replace: '',

@@ -3,7 +3,7 @@
 import type { Mutant } from './mutant.ts'
 
 const WRITE = 'test/server/shardkv/kv/write.test.ts'
-const HANDOFF = 'test/pitfalls/handoff.test.ts'
+const HANDOFF = 'test/server/shardkv/handoff/ownership.test.ts'
 const SHARD = 'test/server/shardkv/shard.test.ts'
 const COUNTS = 'test/server/shardkv/kv/shard-counts.test.ts'
 const CHANGE = 'test/server/shardmaster/change.test.ts'
@@ -12,7 +12,6 @@ const MACHINE = 'test/server/shardmaster/machine.test.ts'
 export const SHARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'session-skipped',
-    row: 'R1',
     file: 'server/replica/session.ts',
     find: "return { type: 'repeated', reply: kept.reply }",
     replace: "return { type: 'new' }",
@@ -20,7 +19,6 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'last-number-taken-for-a-new-one',
-    row: 'R1',
     file: 'server/replica/session.ts',
     find: 'id.number > this.newest ? -1',
     replace: 'id.number >= this.newest ? -1',
@@ -28,7 +26,6 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'forgotten-replies-keep-their-room',
-    row: 'R1',
     file: 'server/replica/session.ts',
     find: 'this.first = this.kept.length\n    this.bytes = 0',
     replace: 'this.first = this.kept.length',
@@ -36,7 +33,6 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'client-taken-for-a-longer-one',
-    row: 'R1',
     file: 'server/base/bytes.ts',
     find: 'if (length !== before.length) return this.characters(length)',
     replace: '',
@@ -44,7 +40,6 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'other-content-takes-the-answer',
-    row: 'R2',
     file: 'server/replica/session.ts',
     find: 'if (kept.fingerprint !== fingerprint) return MISMATCH',
     replace: '',
@@ -52,7 +47,6 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'older-write-without-a-fingerprint',
-    row: 'R2',
     file: 'server/shardkv/kv/operation.ts',
     find: 'return { ...logged, fingerprint: fingerprintOf(request) }',
     replace: 'return { ...logged, fingerprint: 0 * fingerprintOf(request) }',
@@ -60,7 +54,6 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'forgotten-request-runs-again',
-    row: 'R3',
     file: 'server/replica/session.ts',
     find: 'id.number <= this.acked ? EXPIRED : NEW',
     replace: 'NEW',
@@ -68,7 +61,6 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'retired-session-forgets',
-    row: 'R3',
     file: 'server/replica/session.ts',
     find: 'acked: Math.max(session.acked, newest), kept: []',
     replace: 'acked: session.acked, kept: []',
@@ -76,7 +68,6 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'session-without-bound',
-    row: 'R3',
     file: 'server/replica/session.ts',
     find: 'if (!isOver || count === 1) return',
     replace: 'if (isOver || count > 0) return',
@@ -84,7 +75,6 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'sessions-expire-as-they-were',
-    row: 'R3',
     file: 'server/shardkv/machine.ts',
     find: 'if (!LEAVES_SESSIONS.has(command.type)) this.sessions.close(transaction)',
     replace: '',
@@ -95,7 +85,6 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'open-session-outlives-its-expiry',
-    row: 'R3',
     file: 'server/shardkv/machine.ts',
     find: 'if (!LEAVES_SESSIONS.has(command.type)) this.sessions.close(transaction)',
     replace: 'if (!isWrite) this.sessions.write(transaction)',
@@ -106,7 +95,6 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'open-sessions-without-a-bound',
-    row: 'G8',
     file: 'server/shardkv/sessions/open-sessions.ts',
     find: 'if (this.bytes > OPEN_SESSIONS_BYTES_MAX) this.close(transaction)',
     replace: '',
@@ -114,23 +102,20 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'idle-sessions-kept-for-ever',
-    row: 'R3',
     file: 'server/shardkv/sessions/session-expiry.ts',
     find: 'if (wallMs >= forgottenAt) {',
     replace: 'if (wallMs < 0) {',
-    by: { file: 'test/pitfalls/clients.test.ts', test: 'R3' },
+    by: { file: 'test/server/shardkv/sessions/retries.test.ts', test: 'R3' },
   },
   {
     name: 'frozen-sessions-expire',
-    row: 'R3',
     file: 'server/shardkv/sessions/session-expiry.ts',
     find: "if (phase !== 'serving') return",
     replace: '',
-    by: { file: 'test/pitfalls/clients.test.ts', test: 'R3' },
+    by: { file: 'test/server/shardkv/sessions/retries.test.ts', test: 'R3' },
   },
   {
     name: 'expiry-piles-up',
-    row: 'R3',
     file: 'server/shardkv/sessions/session-expiry.ts',
     find: 'if (this.open === 0 && this.left.length === 0) this.beginRound',
     replace: 'if (this.left.length === 0) this.beginRound',
@@ -138,7 +123,6 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'repeated-part-logged-again',
-    row: 'H6',
     file: 'server/shardkv/handoff/destination.ts',
     find: 'if (isQueued) return',
     replace: '',
@@ -146,7 +130,6 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'slow-receiver-not-believed',
-    row: 'H7',
     file: 'server/shardkv/handoff/transfer.ts',
     find: "return result.type === 'progress' && result.cursor > this.place.cursor",
     replace: 'return false',
@@ -154,7 +137,6 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'sessions-stay-behind',
-    row: 'H1',
     file: 'server/shardkv/handoff/source.ts',
     find: 'entries.push([relativeKey(key), value])',
     replace: 'if (isData(relativeKey(key))) entries.push([relativeKey(key), value])',
@@ -162,7 +144,6 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'versions-begin-again',
-    row: 'H1',
     file: 'server/shardkv/handoff/destination.ts',
     find: 'installed: config, version, ahead }',
     replace: 'installed: config, version: 0 * version, ahead }',
@@ -170,7 +151,6 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'ownership-checked-when-asked',
-    row: 'H2',
     file: 'server/shardkv/kv/writes.ts',
     find: 'if (refusal !== null || shard === null) return',
     replace: 'if (shard === null) return',
@@ -178,7 +158,6 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'read-after-the-shard-left',
-    row: 'T5',
     file: 'server/shardkv/kv/reads.ts',
     find: "if (refusal !== null || shard === null) return refusal ?? { type: 'noGroup', config: 0 }",
     replace: "if (shard === null) return refusal ?? { type: 'noGroup', config: 0 }",
@@ -186,7 +165,6 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'freeze-missed',
-    row: 'H3',
     file: 'server/shardkv/shard.ts',
     find: "return { ...state, phase: 'leaving', config, gid: to }",
     replace: 'return { ...state, config, gid: to }',
@@ -194,7 +172,6 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'config-adopted-too-early',
-    row: 'H5',
     file: 'server/shardkv/shard.ts',
     find: 'return isSettled(state) || isStranded(state)',
     replace: "return state.phase !== 'absent'",
@@ -202,7 +179,6 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'installed-before-logged',
-    row: 'H4',
     file: 'server/shardkv/handoff/destination.ts',
     find: "if (context.propose(encodeCommand(command), null) !== 'taken') this.asking.delete(shard)",
     replace:
@@ -211,7 +187,6 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'deleted-while-leaving',
-    row: 'H4',
     file: 'server/shardkv/handoff/moves.ts',
     find: 'this.changeHands(shard, kind, { before, next, applied }, context)',
     replace:
@@ -220,7 +195,6 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'late-release-of-another-config',
-    row: 'H6',
     file: 'server/shardkv/handoff/moves.ts',
     find: "state.phase !== 'leaving' || state.config !== config",
     replace: "state.phase !== 'leaving'",
@@ -228,7 +202,6 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'part-taken-twice',
-    row: 'H6',
     file: 'server/shardkv/handoff/destination.ts',
     find: 'state.config !== config || state.cursor !== after) return',
     replace: 'state.config !== config) return',
@@ -236,7 +209,6 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'late-part-of-another-config',
-    row: 'H6',
     file: 'server/shardkv/handoff/destination.ts',
     find: "state.phase !== 'awaited' || state.config !== config || state.cursor !== after",
     replace: "state.phase !== 'awaited' || state.cursor !== after",
@@ -244,7 +216,6 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'second-install-not-acknowledged',
-    row: 'H6',
     file: 'server/shardkv/handoff/destination.ts',
     find: 'if (state.installed >= config) return',
     replace: 'if (state.installed > config) return',
@@ -252,7 +223,6 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'config-left-out',
-    row: 'H5',
     file: 'server/shardkv/config/follow.ts',
     find: 'if (next.num !== config.num + 1) return false',
     replace: 'if (next.num <= config.num) return false',
@@ -260,7 +230,6 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'config-rolled-back',
-    row: 'H10',
     file: 'server/shardkv/config/follow.ts',
     find: 'if (next.num !== config.num + 1) return false',
     replace: 'if (next.num > config.num + 1) return false',
@@ -268,7 +237,6 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'data-without-a-group-forgotten',
-    row: 'H13',
     file: 'server/shardmaster/change.ts',
     find: '(former[shard] ?? 0)',
     replace: '0',
@@ -276,7 +244,6 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'last-group-leaves-with-data',
-    row: 'H13',
     file: 'server/shardmaster/change.ts',
     find: 'gids.length === 0 && keys > 0',
     replace: 'gids.length === 0 && keys < 0',
@@ -284,7 +251,6 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'rebalance-not-minimal',
-    row: 'H11',
     file: 'server/shardmaster/rebalance.ts',
     find: '[true, false]',
     replace: '[false, true]',
@@ -292,7 +258,6 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'gid-reused',
-    row: 'H12',
     file: 'server/shardmaster/change.ts',
     find: 'if (!rules.movesMany) {',
     replace: 'if (gid < 0) {',
@@ -300,7 +265,6 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'dry-run-changes',
-    row: 'H11',
     file: 'server/http/routes/shardmaster-routes.ts',
     find: "if (dryRun === 'true') return execute(options, exchange, { type: 'plan', change })\n      if (dryRun !== 'false')",
     replace: "if (dryRun === 'maybe')",
@@ -311,7 +275,6 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'if-match-ignored',
-    row: 'H11',
     file: 'server/shardmaster/state.ts',
     find: 'ifConfig !== null && ifConfig !== latest.num',
     replace: 'ifConfig !== null && ifConfig > latest.num',
@@ -319,7 +282,6 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'latest-without-confirmation',
-    row: 'H10',
     file: 'server/shardmaster/machine.ts',
     find: 'if (config === null) this.onRead(id, request, context)',
     replace:
@@ -328,7 +290,6 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'change-runs-twice',
-    row: 'R1',
     file: 'server/shardmaster/state.ts',
     find: "if (found.type === 'repeated') return this.repeat(decodeOutcome(found.reply), command, place)",
     replace: '',
@@ -336,7 +297,6 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'late-answer-of-another-config',
-    row: 'H6',
     file: 'server/shardkv/handoff/source.ts',
     find: 'transfer === undefined || transfer.config !== config ||',
     replace: 'transfer === undefined ||',
@@ -344,7 +304,6 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'expiries-of-others-counted',
-    row: 'R3',
     file: 'server/shardkv/sessions/session-expiry.ts',
     find: 'this.open = Math.max(0, this.open - 1)',
     replace: 'this.open -= 1',
@@ -352,7 +311,6 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'sampled-key-put-blindly',
-    row: 'shards',
     file: 'server/shardkv/kv/write.ts',
     find: 'ttlMs === 0 && !isInSample(key, sample)',
     replace: 'ttlMs === 0',
@@ -360,7 +318,6 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'condition-not-looked-at-in-a-large-shard',
-    row: 'shards',
     file: 'server/shardkv/kv/write.ts',
     find: " || condition.type !== 'none'",
     replace: '',
@@ -368,7 +325,6 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'sample-taken-for-keys-that-it-misses',
-    row: 'shards',
     file: 'server/shardkv/kv/shard-counts.ts',
     find: 'keys >= exactKeys && isKnown',
     replace: 'keys >= exactKeys',
@@ -376,7 +332,6 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'small-again-and-still-estimated',
-    row: 'shards',
     file: 'server/shardkv/kv/shard-counts.ts',
     find: '2 * keys < exactKeys',
     replace: 'keys < 0',
@@ -384,7 +339,6 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'sample-of-an-older-log-taken-for-all',
-    row: 'shards',
     file: 'server/shardkv/wire/command.ts',
     find: 'kind === 2 ? SAMPLE_BEFORE : 1',
     replace: '1',
@@ -392,7 +346,6 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'estimate-handed-over-as-exact',
-    row: 'shards',
     file: 'server/shardkv/handoff/source.ts',
     find: "sample: counting === 'sample' ? sample : 1",
     replace: 'sample: 1',
@@ -400,7 +353,6 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'released-rules-changed',
-    row: 'releases',
     file: 'server/base/rules.ts',
     find: 'sweepKeys: 1_000',
     replace: 'sweepKeys: 500',

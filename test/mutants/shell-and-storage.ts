@@ -4,12 +4,11 @@ import type { Mutant } from './mutant.ts'
 
 const HOST = 'test/server/node/host.test.ts'
 const DAMAGE = 'test/server/storage/log/damage.test.ts'
-const PITFALLS = 'test/pitfalls/clients.test.ts'
+const PITFALLS = 'test/server/shardkv/sessions/retries.test.ts'
 
 export const SHELL_MUTANTS: readonly Mutant[] = [
   {
     name: 'oldest-post-answered',
-    row: 'G8',
     file: 'server/network/post/receiver.ts',
     find: 'newest = exchange',
     replace: 'newest ??= exchange',
@@ -17,7 +16,6 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'copy-let-in',
-    row: 'C6',
     file: 'server/network/starts.ts',
     find: 'if (heardAt - known.heardAt < PEER_TWIN_MS) return null',
     replace: '',
@@ -25,7 +23,6 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'former-process-listened-to',
-    row: 'C6',
     file: 'server/network/starts.ts',
     find: 'if (known !== undefined) known.isOusted = true',
     replace: '',
@@ -33,7 +30,6 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'restart-taken-for-a-copy',
-    row: 'C6',
     file: 'server/network/starts.ts',
     find: 'if (link !== null) presence.links.delete(link)',
     replace: '',
@@ -41,7 +37,6 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'misplaced-first-record-taken',
-    row: 'S6',
     file: 'server/storage/log/recovery.ts',
     find: 'if (hidden === undefined) return',
     replace: 'return',
@@ -49,7 +44,6 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'applying-put-off-for-ever',
-    row: 'G1',
     file: 'server/paxos/peer.ts',
     find: ' || behind > APPLY_BEHIND_SLOTS',
     replace: '',
@@ -57,7 +51,6 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'awaited-record-written-last',
-    row: 'G1',
     file: 'server/node/host.ts',
     find: 'if (output.isAwaited) this.writeLog(true)',
     replace: '',
@@ -65,7 +58,6 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'waiter-id-used-twice',
-    row: 'R1',
     file: 'server/node/waiters.ts',
     find: ' || this.ids[place] !== id',
     replace: '',
@@ -73,7 +65,6 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'batch-loses-a-command',
-    row: 'R1',
     file: 'server/replica/command-queue.ts',
     find: 'return this.commands.splice(0, count)',
     replace: 'return this.commands.splice(0, count + 1).slice(0, count)',
@@ -81,7 +72,6 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'replies-of-a-batch-mixed-up',
-    row: 'R1',
     file: 'server/replica/replica.ts',
     find: 'position += 1',
     replace: 'position += 2',
@@ -89,7 +79,6 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'lost-proposal-called-definite',
-    row: 'R8',
     file: 'server/replica/replica.ts',
     find: "reply: { type: 'unknown' }",
     replace: "reply: { type: 'notLeader', leader: null }",
@@ -97,7 +86,6 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'lost-read-never-answered',
-    row: 'R8',
     file: 'server/replica/replica.ts',
     find: 'for (const { id } of this.reads.confirming) this.replies.push({ id, reply })',
     replace: '',
@@ -105,7 +93,6 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'sent-before-appended',
-    row: 'P1',
     file: 'server/node/host.ts',
     find: 'this.append(output.records)\n    for (const { to, message } of output.sends) transport.send(to, message)',
     replace:
@@ -114,7 +101,6 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'announced-too-much',
-    row: 'P1',
     file: 'server/node/host.ts',
     find: 'this.durable = Math.max(this.durable, upTo)',
     replace: 'this.durable = this.counters.records',
@@ -122,7 +108,6 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'flushed-slot-read-afterwards',
-    row: 'S9',
     file: 'server/node/host.ts',
     find: "this.feed({ type: 'flushed', slot })",
     replace: "this.feed({ type: 'flushed', slot: this.options.appliedSlot() })",
@@ -130,7 +115,6 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'broken-core-goes-on',
-    row: 'G9',
     file: 'server/node/host.ts',
     find: "this.life = 'failed'\n    this.halt()",
     replace: '',
@@ -138,7 +122,6 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'own-disk-told-to-nobody',
-    row: 'P1',
     file: 'server/paxos/peer.ts',
     find: 'if (claims.length > 0 || isPromising(state)) return true',
     replace: '',
@@ -149,7 +132,6 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'own-vote-never-decisive',
-    row: 'P1',
     file: 'server/paxos/proposer.ts',
     find: 'if (votes + 1 >= quorum) return true',
     replace: '',
@@ -160,7 +142,6 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'other-frames-taken',
-    row: 'G9',
     file: 'server/network/transport.ts',
     find: 'if (!speaksFrames(headers)) return refuse(OTHER_FRAMES)',
     replace: '',
@@ -171,7 +152,6 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'compact-frame-with-a-tail',
-    row: 'G9',
     file: 'server/network/frame.ts',
     find: 'if (onSkipped === null) reader.end()',
     replace: 'if (onSkipped === null) reader.rest()',
@@ -179,7 +159,6 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'held-back-into-the-next-state',
-    row: 'S10',
     file: 'server/storage/durable-store.ts',
     find: 'this.owner.onReplaced()',
     replace: '',
@@ -187,7 +166,6 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'half-a-slot-made-durable',
-    row: 'S9',
     file: 'server/replica/replica.ts',
     find: "assert(!this.isApplying, 'a state is kept only with all of its last slot')",
     replace: '',
@@ -195,7 +173,6 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'snapshot-sees-later-changes',
-    row: 'S10',
     file: 'server/storage/memory.ts',
     find: 'return { state: this.clone(), release',
     replace: 'return { state: this, release',
@@ -203,7 +180,6 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'emptied-folder-keeps-its-name',
-    row: 'C1',
     file: 'server/node/identity.ts',
     find: "randomBytes(8).toString('hex')",
     replace: 'randomBytes(8).fill(1).toString("hex")',
@@ -211,7 +187,6 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'reads-without-a-bound',
-    row: 'G8',
     file: 'server/replica/replica.ts',
     find: "if (this.reads.waiting.length >= settings.reads) return 'overloaded'",
     replace: '',
@@ -219,7 +194,6 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'reply-from-whom-was-not-asked',
-    row: 'R8',
     file: 'server/network/identity.ts',
     find: 'if (target === null || addressKey(target) === addressKey(sender.from)) return sender',
     replace: 'if (target === null || addressKey(target) !== 0) return sender',
@@ -227,7 +201,6 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'own-records-as-if-awaited',
-    row: 'S9',
     file: 'server/node/host.ts',
     find: 'this.writeLog(false)',
     replace: 'this.writeLog(true)',
@@ -235,7 +208,6 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'slow-disk-written-in-place',
-    row: 'S9',
     file: 'server/storage/log/log-writer.ts',
     find: ' && isLarge && this.pace.isBlocking',
     replace: ' && isLarge',

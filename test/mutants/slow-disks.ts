@@ -10,7 +10,6 @@ const slow = (test: string) => ({ file: 'test/server/paxos/slow-disks.test.ts', 
 export const SLOW_DISK_MUTANTS: readonly Mutant[] = [
   {
     name: 'stands-while-promising',
-    row: 'P10',
     file: ELECTION,
     find: 'delayElection(state)\n  if (isPromising(state)) return',
     replace: 'delayElection(state)',
@@ -18,7 +17,6 @@ export const SLOW_DISK_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'supports-while-promising',
-    row: 'P10',
     file: ELECTION,
     find: 'awaitsAnother || isPromising(state)',
     replace: 'awaitsAnother',
@@ -26,7 +24,6 @@ export const SLOW_DISK_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'late-promise-ignored',
-    row: 'P10',
     file: ELECTION,
     find: 'state.candidate?.earlier ?? state.candidate',
     replace: 'state.candidate',
@@ -34,7 +31,6 @@ export const SLOW_DISK_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'late-promise-forgotten',
-    row: 'P10',
     file: ELECTION,
     find: '(last?.earlier ?? null)',
     replace: 'null',
@@ -42,7 +38,6 @@ export const SLOW_DISK_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'outdoes-whom-it-has-promised',
-    row: 'P10',
     file: 'server/paxos/acceptor.ts',
     find: 'compareBallots(ballot, state.candidate.ballot) !== 0',
     replace: 'compareBallots(ballot, state.candidate.ballot) > 0',
@@ -50,7 +45,6 @@ export const SLOW_DISK_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'timeout-runs-while-promising',
-    row: 'P10',
     file: 'server/paxos/state.ts',
     find: 'if (!isAwaited || !wasPromising || isPromising(state)) return',
     replace: 'return',
@@ -58,7 +52,6 @@ export const SLOW_DISK_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'written-promise-not-awaited',
-    row: 'P10',
     file: 'server/paxos/peer.ts',
     find: 'claims.length > 0 || isPromising(state)',
     replace: 'claims.length > 0 || state.candidate !== null',
@@ -66,7 +59,6 @@ export const SLOW_DISK_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'leader-gives-way-to-as-slow-ones',
-    row: 'G1',
     file: DUTIES,
     find: 'OWN_DISK_SLOWER * (oldest.othersAt - oldest.at)',
     replace: '0',
@@ -74,7 +66,6 @@ export const SLOW_DISK_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'quicker-follower-not-noticed',
-    row: 'G1',
     file: 'server/paxos/proposer.ts',
     find: '  noteQuicker(leadership, message.slot, state.now)',
     replace: '',
@@ -82,7 +73,6 @@ export const SLOW_DISK_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'dead-disk-leads-for-ever',
-    row: 'G1',
     file: DUTIES,
     find: 'Math.min(allowed, OWN_DISK_TIMEOUTS_MAX * settings.ownDisk)',
     replace: 'allowed',
@@ -90,7 +80,6 @@ export const SLOW_DISK_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'answer-counted-for-the-oldest-slot',
-    row: 'G1',
     file: 'server/paxos/proposer.ts',
     find: 'ownVotes[slot - first.slot]',
     replace: 'first',
@@ -98,7 +87,6 @@ export const SLOW_DISK_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'leader-judged-by-its-slowest-follower',
-    row: 'G1',
     file: 'server/paxos/proposer.ts',
     find: 'Math.min(own.othersAt, now)',
     replace: 'now',

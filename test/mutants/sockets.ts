@@ -10,7 +10,6 @@ const READING = 'test/server/sockets/shared-read.test.ts'
 export const SOCKET_MUTANTS: readonly Mutant[] = [
   {
     name: 'written-past-what-the-stream-has',
-    row: 'http',
     file: WRITE,
     find: 'if (handle === null || socket.writableLength > 0)',
     replace: 'if (handle === null)',
@@ -18,7 +17,6 @@ export const SOCKET_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'half-a-write-taken-for-all',
-    row: 'http',
     file: WRITE,
     find: 'if (handle.writeQueueSize === 0) return true',
     replace: 'return true',
@@ -26,7 +24,6 @@ export const SOCKET_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'socket-open-after-a-failed-write',
-    row: 'http',
     file: WRITE,
     find: 'if (status < 0) socket.destroy()',
     replace: 'if (status > 0) socket.destroy()',
@@ -34,7 +31,6 @@ export const SOCKET_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'bytes-counted-with-the-ones-before',
-    row: 'http',
     file: READ,
     find: 'seen += count',
     replace: 'seen += 0',
@@ -42,7 +38,6 @@ export const SOCKET_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'end-of-a-socket-unheard',
-    row: 'http',
     file: READ,
     find: 'if (count === 0) return onread.apply(handle, given)',
     replace: 'if (count === 0) return',
@@ -50,7 +45,6 @@ export const SOCKET_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'socket-never-given-back',
-    row: 'http',
     file: READ,
     find: 'handle.onread = onread\n',
     replace: '\n',
@@ -58,7 +52,6 @@ export const SOCKET_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'switch-for-documented-sockets-ignored',
-    row: 'http',
     file: 'server/sockets/trial.ts',
     find: "if (!isWanted) return { type: 'off' }",
     replace: '',
@@ -66,7 +59,6 @@ export const SOCKET_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'insides-used-without-a-trial',
-    row: 'http',
     file: WRITE,
     find: 'isTrusted && makeRest !== null ?',
     replace: 'makeRest !== null ?',

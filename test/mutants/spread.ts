@@ -8,7 +8,6 @@ const SPREAD = 'test/server/paxos/thrifty.test.ts'
 export const SPREAD_MUTANTS: readonly Mutant[] = [
   {
     name: 'spare-never-told',
-    row: 'C6',
     file: 'server/paxos/thrifty.ts',
     find: 'if (entry === undefined) continue',
     replace: 'if (entry !== undefined) continue',
@@ -16,7 +15,6 @@ export const SPREAD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'spare-told-after-a-heartbeat',
-    row: 'C6',
     file: 'server/paxos/leader-duties.ts',
     find: 'tellSpare(state, leadership)\n  leadership.lastBroadcastAt',
     replace: 'leadership.lastBroadcastAt',
@@ -24,7 +22,6 @@ export const SPREAD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'too-few-asked',
-    row: 'P11',
     file: 'server/paxos/thrifty.ts',
     find: '.slice(0, quorumOf(state) - 1)',
     replace: '.slice(0, 1)',
@@ -32,7 +29,6 @@ export const SPREAD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'late-voters-waited-for',
-    row: 'G4',
     file: 'server/paxos/thrifty.ts',
     find: 'since = Math.min(since, proposedAt)',
     replace: '',
@@ -40,7 +36,6 @@ export const SPREAD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'late-voter-asked-again',
-    row: 'G4',
     file: 'server/paxos/thrifty.ts',
     find: '.sort(([, one], [, other]) => other.heardAt - one.heardAt)',
     replace: '.sort(([, one], [, other]) => one.heardAt - other.heardAt)',
@@ -48,7 +43,6 @@ export const SPREAD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'reads-wait-for-a-late-voter',
-    row: 'R3',
     file: 'server/paxos/leader-duties.ts',
     find: 'leadership.spread.confirmSince = state.now',
     replace: '',
@@ -56,7 +50,6 @@ export const SPREAD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'late-voter-asked-by-the-next-read',
-    row: 'R3',
     file: 'server/paxos/thrifty.ts',
     find: 'spread.voters = [] // chosen anew',
     replace: '// chosen anew',
@@ -64,7 +57,6 @@ export const SPREAD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'confirmed-reads-called-late',
-    row: 'R3',
     file: 'server/paxos/reads.ts',
     find: 'leadership.spread.confirmSince = Number.POSITIVE_INFINITY',
     replace: '',
@@ -72,7 +64,6 @@ export const SPREAD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'voters-waited-for-as-long-as-allowed',
-    row: 'G4',
     file: 'server/paxos/thrifty.ts',
     find: 'usualMost(answerTime, settings.votersPatienceMin, settings.votersPatience)',
     replace: 'settings.votersPatience',
@@ -80,7 +71,6 @@ export const SPREAD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'late-voters-never-given-up',
-    row: 'G4',
     file: 'server/paxos/thrifty.ts',
     find: 'isAgain ? Math.min(2 * spread.allFor, settings.askAll) : ',
     replace: '',
@@ -88,7 +78,6 @@ export const SPREAD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'late-voters-never-trusted-again',
-    row: 'G4',
     file: 'server/paxos/thrifty.ts',
     find: 'now < spread.allUntil + 2 * spread.allFor',
     replace: 'spread.allFor > 0',

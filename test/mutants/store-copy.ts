@@ -12,7 +12,7 @@ const STORE = 'server/storage/lmdb/lmdb-store.ts'
 const SNAPSHOT = 'server/paxos/snapshot.ts'
 const LENDER = 'server/runtime/store-copy/donor.ts'
 
-const PLANTED: readonly Omit<Mutant, 'row'>[] = [
+export const STORE_COPY_MUTANTS: readonly Mutant[] = [
   {
     name: 'image-with-a-later-head',
     file: 'server/storage/lmdb/image.ts',
@@ -91,5 +91,3 @@ const PLANTED: readonly Omit<Mutant, 'row'>[] = [
     by: copier('is left as it is'),
   },
 ]
-
-export const STORE_COPY_MUTANTS: readonly Mutant[] = PLANTED.map(one => ({ ...one, row: 'C4' }))

@@ -9,7 +9,6 @@ const RUNS = 'test/server/storage/lmdb/runs.test.ts'
 export const STORE_MUTANTS: readonly Mutant[] = [
   {
     name: 'full-disk-not-asked',
-    row: 'S7',
     file: 'server/storage/lmdb/writer.ts',
     find: 'if (!this.room.has(parts.map(({ changes }) => changes))) return false',
     replace: '',
@@ -17,7 +16,6 @@ export const STORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'stretch-waits-for-room',
-    row: 'S7',
     file: 'server/storage/lmdb/merge.ts',
     find: ' || isRoomShort',
     replace: '',
@@ -25,7 +23,6 @@ export const STORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'btrfs-left-to-write-elsewhere',
-    row: 'S7',
     file: 'server/storage/lmdb/lmdb-store.ts',
     find: '  writeInPlace(dir)',
     replace: '',
@@ -33,7 +30,6 @@ export const STORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'pages-taken-for-small-ones',
-    row: 'S7',
     file: 'server/storage/lmdb/reserve-space.ts',
     find: "pageBytes: 'pageSize'",
     replace: "pageBytes: 'treeDepth'",
@@ -41,7 +37,6 @@ export const STORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'room-for-copied-pages-forgotten',
-    row: 'S7',
     file: 'server/storage/lmdb/reserve-space.ts',
     find: 'const pages = copied + 2 * split',
     replace: 'const pages = split',
@@ -49,7 +44,6 @@ export const STORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'room-for-appended-branches-forgotten',
-    row: 'S7',
     file: 'server/storage/lmdb/reserve-space.ts',
     find: 'return leaves + branches + ownPages',
     replace: 'return leaves + ownPages',
@@ -57,7 +51,6 @@ export const STORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'deletion-appended',
-    row: 'S9',
     file: 'server/storage/lmdb/append.ts',
     find: ' && valueAt(index) !== null',
     replace: '',
@@ -65,7 +58,6 @@ export const STORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'flushed-while-in-memory',
-    row: 'S1',
     file: 'server/storage/lmdb/lmdb-store.ts',
     find: 'const hasMore = !active.isEmpty || this.isSwitchPending',
     replace: 'const hasMore = active.bytes < 0 || this.isSwitchPending',
@@ -76,7 +68,6 @@ export const STORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'replaced-values-not-counted',
-    row: 'G8',
     file: 'server/storage/lmdb/layer.ts',
     find: 'this.bytes += source.length',
     replace: '',
@@ -84,7 +75,6 @@ export const STORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'taken-back-change-leaves-its-order',
-    row: 'S9',
     file: 'server/storage/lmdb/layer.ts',
     find: 'this.changes.delete(key)\n    this.forgetOrder()',
     replace: 'this.changes.delete(key)',
@@ -92,7 +82,6 @@ export const STORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'order-keeps-the-older-value',
-    row: 'S9',
     file: 'server/storage/lmdb/layer.ts',
     find: '=== entry[0] ? place + 1 : place',
     replace: '=== entry[0] ? place : place',
@@ -100,7 +89,6 @@ export const STORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'mark-of-a-later-search',
-    row: 'S9',
     file: 'server/storage/lmdb/run-scan.ts',
     find: 'mark.from <= from && ',
     replace: '',
@@ -108,7 +96,6 @@ export const STORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'each-page-searches-all-runs',
-    row: 'S9',
     file: 'server/storage/lmdb/base.ts',
     find: ', marks: this.marksOf(range) }',
     replace: ' }',
@@ -116,7 +103,6 @@ export const STORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'round-in-no-order',
-    row: 'S9',
     file: 'server/storage/lmdb/piece.ts',
     find: 'found.sort((one, other) => (one.key < other.key ? -1 : 1))',
     replace: '',
@@ -124,7 +110,6 @@ export const STORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'round-without-what-is-held-back',
-    row: 'S9',
     file: 'server/storage/lmdb/lmdb-store.ts',
     find: 'this.complete()\n    this.writing',
     replace: 'this.writing',
@@ -132,7 +117,6 @@ export const STORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'deleted-key-comes-back-from-disk',
-    row: 'S9',
     file: 'server/storage/lmdb/layers.ts',
     find: 'if (newest !== undefined) return newest ?? undefined',
     replace: 'if (newest) return newest',
@@ -140,7 +124,6 @@ export const STORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'replaced-store-not-emptied',
-    row: 'S10',
     file: 'server/storage/lmdb/lmdb-store.ts',
     find: 'this.writing.filter(({ base }) => base === null)',
     replace: 'this.writing.filter(() => false)',
@@ -148,7 +131,6 @@ export const STORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'rounds-of-any-number-of-keys',
-    row: 'G8',
     file: 'server/storage/lmdb/lmdb-store.ts',
     find: ' || size >= roundKeys',
     replace: '',
@@ -156,7 +138,6 @@ export const STORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'same-hash-same-key',
-    row: 'S9',
     file: 'server/storage/lmdb/block.ts',
     find: 'if (keyAt(block, at) === key) return',
     replace: 'return',
@@ -164,7 +145,6 @@ export const STORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'oldest-run-counts-in-ranges',
-    row: 'S9',
     file: 'server/storage/lmdb/run-scan.ts',
     find: '(other?.age ?? 0) > age)',
     replace: '(other?.age ?? 0) < age)',
@@ -175,7 +155,6 @@ export const STORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'oldest-run-counts',
-    row: 'S9',
     file: 'server/storage/lmdb/run-index.ts',
     find: 'number < below && number > newest',
     replace: 'number < below && newest < 0',
@@ -183,7 +162,6 @@ export const STORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'newer-runs-dropped-with-the-merged',
-    row: 'S9',
     file: 'server/storage/lmdb/merge.ts',
     find: 'runs.slice(merging.runs.length)',
     replace: 'runs.slice(runs.length)',
@@ -191,7 +169,6 @@ export const STORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'written-below-runs-that-are-looked-into',
-    row: 'S9',
     file: 'server/storage/lmdb/merge.ts',
     find: 'if (runs.length > 0 || this.isLookedInto) return false',
     replace: '',
@@ -199,7 +176,6 @@ export const STORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'deleted-key-comes-back-from-the-tree',
-    row: 'S9',
     file: 'server/storage/lmdb/base.ts',
     find: 'change.value[0] === key) continue',
     replace: 'change.value[0] === key && change.value[1] !== null) continue',
@@ -207,7 +183,6 @@ export const STORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'range-begins-behind-its-first-keys',
-    row: 'S9',
     file: 'server/storage/lmdb/run-index.ts',
     find: 'if (fence <= key) {',
     replace: "if (fence <= key + '~') {",
@@ -215,7 +190,6 @@ export const STORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'blocks-deleted-while-looked-into',
-    row: 'S9',
     file: 'server/storage/lmdb/merge.ts',
     find: 'if (this.isLookedInto) return []\n',
     replace: '',
@@ -223,7 +197,6 @@ export const STORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'gaps-never-merged',
-    row: 'S10',
     file: 'server/storage/lmdb/merge.ts',
     find: 'this.keysInGaps += keysInGapsOf(changes)',
     replace: '',
@@ -231,7 +204,6 @@ export const STORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'stretch-written-below-its-runs',
-    row: 'S9',
     file: 'server/storage/lmdb/stretches.ts',
     find: 'if (!inRuns.has(key)) ',
     replace: '',
@@ -239,7 +211,6 @@ export const STORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'last-key-of-a-stretch-not-looked-for',
-    row: 'S9',
     file: 'server/storage/lmdb/stretches.ts',
     find: '}\\0`',
     replace: '}`',
@@ -247,7 +218,6 @@ export const STORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'runs-of-a-stretch-half-read',
-    row: 'S9',
     file: 'server/storage/lmdb/stretches.ts',
     find: 'keys.length) return null',
     replace: 'keys.length) break',
@@ -255,7 +225,6 @@ export const STORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'deletions-never-a-stretch',
-    row: 'H6',
     file: 'server/storage/lmdb/stretches.ts',
     find: 'areDeleted ? WINDOW : 0',
     replace: '0',
@@ -263,7 +232,6 @@ export const STORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'range-begins-behind-the-block-before-its-head',
-    row: 'S9',
     file: 'server/storage/lmdb/heads.ts',
     find: 'countBelow(heads, head) - 1',
     replace: 'countBelow(heads, head)',
@@ -271,7 +239,6 @@ export const STORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'equal-heads-are-taken-for-later-keys',
-    row: 'S9',
     file: 'server/storage/lmdb/heads.ts',
     find: 'countBelow(heads, head + 1)',
     replace: 'countBelow(heads, head)',
@@ -279,7 +246,6 @@ export const STORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'each-shard-is-searched-in-each-run',
-    row: 'S9',
     file: 'server/storage/lmdb/run-index.ts',
     find: 'blocksAround(run, heads, key)',
     replace: 'run',
@@ -287,7 +253,6 @@ export const STORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'mark-covers-the-key-it-passed',
-    row: 'S9',
     file: 'server/storage/lmdb/run-scan.ts',
     find: '}\\0`)',
     replace: '}`)',

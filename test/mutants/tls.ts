@@ -4,7 +4,6 @@ import type { Mutant } from './mutant.ts'
 
 const LISTENER = 'server/http/tls-listener.ts'
 const by = (test: string) => ({
-  row: 'http',
   by: { file: 'test/server/tls/listener.test.ts', test },
 })
 

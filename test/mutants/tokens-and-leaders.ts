@@ -7,7 +7,6 @@ const TOKENS = 'test/server/shardmaster/tokens.test.ts'
 export const TOKEN_AND_LEADER_MUTANTS: readonly Mutant[] = [
   {
     name: 'old-copy-undoes-a-revocation',
-    row: 'S14',
     file: 'server/base/tokens.ts',
     find: 'own.revoked === undefined && revoked !== undefined',
     replace: '(own.revoked === undefined) !== (revoked === undefined)',
@@ -15,7 +14,6 @@ export const TOKEN_AND_LEADER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'forgotten-token-returns',
-    row: 'S14',
     file: 'server/base/tokens.ts',
     find: 'created.at > known.forgottenUpTo',
     replace: 'true',
@@ -23,7 +21,6 @@ export const TOKEN_AND_LEADER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'revoked-admin-counts-as-remaining',
-    row: 'S14',
     file: 'server/shardmaster/tokens.ts',
     find: 'withFileTokens(this.list().entries, action.fileAdmins)',
     replace: '[...this.list().entries, ...action.fileAdmins]',
@@ -31,7 +28,6 @@ export const TOKEN_AND_LEADER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'transfer-ignores-its-target',
-    row: 'dashboard',
     file: 'server/paxos/hand-over.ts',
     find: 'to === self.replica ? 0 : delay',
     replace: 'delay',

@@ -12,7 +12,6 @@ const HANDOFFS = 'test/server/telemetry/handoffs.test.ts'
 export const TRACE_MUTANTS: readonly Mutant[] = [
   {
     name: 'nothing-known-after-a-pause',
-    row: 'observe',
     file: 'server/telemetry/traces/event-spans.ts',
     find: "      case 'rejected':\n        return\n      default:\n        return this.onRare(event)",
     replace: "      case 'rejected':\n      default:\n        return",
@@ -20,7 +19,6 @@ export const TRACE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'paused-instances-not-counted',
-    row: 'observe',
     file: 'server/telemetry/traces/tracing.ts',
     find: 'dropped = missed',
     replace: 'dropped = 0',
@@ -28,7 +26,6 @@ export const TRACE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'busy-node-draws-one-in-a-hundred',
-    row: 'observe',
     file: REQUESTS,
     find: 'this.nextDrawAt = now + DRAWN_APART_MS',
     replace: 'this.nextDrawAt = now',
@@ -36,7 +33,6 @@ export const TRACE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'not-all-drawn-where-all-are-wanted',
-    row: 'observe',
     file: REQUESTS,
     find: '    if (ratio === 1) return true\n',
     replace: '',
@@ -44,7 +40,6 @@ export const TRACE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'newest-held-span-dropped',
-    row: 'G10',
     file: 'server/telemetry/traces/held-spans.ts',
     find: '    if (this.held.length >= HELD_MAX) this.held.shift()',
     replace: '    if (this.held.length >= HELD_MAX) return',
@@ -52,7 +47,6 @@ export const TRACE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'late-answer-untold',
-    row: 'G10',
     file: 'server/paxos/proposer.ts',
     find: "    return state.effects.event({ type: 'acceptedLate', slot, ballot, timing })",
     replace: '    return void ballot',
@@ -60,7 +54,6 @@ export const TRACE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'learned-slot-untold',
-    row: 'G10',
     file: 'server/paxos/proposer.ts',
     find: '  tellDecided(state, leadership.ballot, slot, inFlight)\n  decideInOrder',
     replace: '  decideInOrder',
@@ -68,7 +61,6 @@ export const TRACE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'abandoned-slot-untold',
-    row: 'G10',
     file: 'server/paxos/leadership.ts',
     find: '    tellLeft(state, leadership.ballot, slot, inFlight, reason)',
     replace: '    void slot',
@@ -76,7 +68,6 @@ export const TRACE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'dropped-span-uncounted',
-    row: 'G10',
     file: 'server/telemetry/traces/span-queue.ts',
     find: '      this.counters[source.name].dropped += 1\n',
     replace: '',
@@ -84,7 +75,6 @@ export const TRACE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'batch-under-way-lost-at-the-stop',
-    row: 'G10',
     file: 'server/telemetry/traces/span-export.ts',
     find: "      if (sent === 'hurry') continue",
     replace: "      if (sent === 'hurry') return",
@@ -92,7 +82,6 @@ export const TRACE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'time-of-a-span-loses-its-carry',
-    row: 'G10',
     file: 'server/telemetry/otlp/otlp-writer.ts',
     find: 'steps * 125 + high',
     replace: 'steps * 125',
@@ -100,7 +89,6 @@ export const TRACE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'repeated-answer-counted-for-another',
-    row: 'P6',
     file: 'server/telemetry/traces/instance-record.ts',
     find: '    if (this.late?.some(({ replica }) => replica === timing.replica)) return false\n',
     replace: '',
@@ -108,7 +96,6 @@ export const TRACE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'span-of-a-dead-leader-lost',
-    row: 'G10',
     file: 'server/telemetry/traces/event-spans.ts',
     find: '        this.held.release()\n',
     replace: '',
@@ -116,7 +103,6 @@ export const TRACE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'atomic-change-without-its-others',
-    row: 'G10',
     file: 'server/telemetry/traces/transactions.ts',
     find: 'keep(this.holding, partOf(event), this.moment(EVENT.held, event))',
     replace: 'keep(this.holding, partOf(event), this.moment(EVENT.finished, event))',
@@ -127,7 +113,6 @@ export const TRACE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'request-without-its-atomic-change',
-    row: 'G10',
     file: 'server/telemetry/traces/request-spans.ts',
     find: 'if (atomic !== undefined) return [atomicIds(context.cluster, atomic)]',
     replace: 'if (atomic !== undefined) return []',
@@ -135,7 +120,6 @@ export const TRACE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'old-news-told-as-new',
-    row: 'G10',
     file: 'server/telemetry/traces/span-context.ts',
     find: '    return this.isReplay || Math.abs(this.wallMs - loggedMs) > OLD_MS',
     replace: '    return Math.abs(this.wallMs - loggedMs) > OLD_MS',
@@ -143,7 +127,6 @@ export const TRACE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'copy-missing-in-the-trace',
-    row: 'observe',
     file: 'server/telemetry/traces/handoffs.ts',
     find: 'planned ?? this.begin',
     replace: 'this.begin',

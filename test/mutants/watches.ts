@@ -9,7 +9,6 @@ const LISTING = 'test/server/http/watch/listing.test.ts'
 export const WATCH_MUTANTS: readonly Mutant[] = [
   {
     name: 'watch-forgets-group-that-serves',
-    row: 'H14',
     file: 'server/http/watch/sources.ts',
     find: 'reply.served.length > 0',
     replace: 'false',
@@ -17,7 +16,6 @@ export const WATCH_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'watch-finds-no-giver',
-    row: 'H14',
     file: 'server/http/watch/cluster-feed.ts',
     find: 'if (isOwnerMissing) sources.findDeparted()',
     replace: '',
@@ -25,7 +23,6 @@ export const WATCH_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'watch-passes-over-a-gap',
-    row: 'shards',
     file: 'server/http/watch/positions.ts',
     find: 'version - 1 !== this.versions.get(shard)',
     replace: 'version <= (this.versions.get(shard) ?? 0)',
@@ -33,7 +30,6 @@ export const WATCH_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'watch-takes-a-reply-of-an-earlier-run',
-    row: 'shards',
     file: 'server/http/watch/cluster-feed.ts',
     find: 'if (run !== this.run) return',
     replace: '',
@@ -41,7 +37,6 @@ export const WATCH_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'watch-repeats-what-a-quicker-node-sent',
-    row: 'shards',
     file: 'server/http/watch/follower.ts',
     find: 'this.ahead.set(shard, version)',
     replace: 'this.ahead.delete(shard)',
@@ -49,7 +44,6 @@ export const WATCH_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'watch-skips-expired-changes',
-    row: 'shards',
     file: 'server/http/watch/catch-up.ts',
     find: 'if (lost[0] !== undefined) return this.client.onLost(lost[0].reason)',
     replace: '',
@@ -57,7 +51,6 @@ export const WATCH_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'watch-takes-a-full-reply-for-a-gap',
-    row: 'shards',
     file: 'server/http/watch/positions.ts',
     find: 'if (!isTruncated(reply)) ',
     replace: '',
@@ -65,7 +58,6 @@ export const WATCH_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'watch-accepts-another-cluster',
-    row: 'shards',
     file: 'server/http/watch/key-events.ts',
     find: 'origin.cluster !== own.cluster',
     replace: 'false',
@@ -73,7 +65,6 @@ export const WATCH_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'watch-is-current-while-stalled',
-    row: 'shards',
     file: 'server/http/watch/follower.ts',
     find: ' || this.stalledShards > 0',
     replace: '',
@@ -81,7 +72,6 @@ export const WATCH_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'watch-cursor-lags-its-page',
-    row: 'shards',
     file: 'server/http/watch/listing.ts',
     find: 'follower.versionOf(shard) >= version',
     replace: 'true',
@@ -89,7 +79,6 @@ export const WATCH_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'watch-lists-a-deleted-key',
-    row: 'shards',
     file: 'server/http/watch/follower.ts',
     find: '.filter(({ key }) => key <= lastKey)',
     replace: '',
@@ -97,7 +86,6 @@ export const WATCH_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'watch-waits-for-a-frozen-node',
-    row: 'shards',
     file: 'server/client/failover.ts',
     find: 'hasPings ? PING_SILENCE_MS : SILENCE_MS',
     replace: 'SILENCE_MS',
@@ -105,7 +93,6 @@ export const WATCH_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'watch-forgets-an-earlier-stay',
-    row: 'shards',
     file: 'server/shardkv/watch/recent.ts',
     find: '[...earlier, ',
     replace: '[',

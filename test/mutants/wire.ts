@@ -7,7 +7,6 @@ const WIRE = 'test/server/network/wire.test.ts'
 export const WIRE_MUTANTS: readonly Mutant[] = [
   {
     name: 'later-field-refused',
-    row: 'releases',
     file: 'server/base/schema.ts',
     find: "if (from.isStrict) throw new DecodeError('unknown field')",
     replace: "throw new DecodeError('unknown field')",
@@ -15,7 +14,6 @@ export const WIRE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'later-field-passed-on',
-    row: 'releases',
     file: 'server/base/schema.ts',
     find: 'if (!Object.hasOwn(known, name)) delete json[name]',
     replace: 'void name',
@@ -23,7 +21,6 @@ export const WIRE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'later-message-closes-the-connection',
-    row: 'releases',
     file: 'server/network/frame.ts',
     find: 'if (onSkipped === null || !(error instanceof UnknownError)) throw error',
     replace: 'throw error',
@@ -31,7 +28,6 @@ export const WIRE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'longer-compact-frame-refused',
-    row: 'releases',
     file: 'server/network/frame.ts',
     find: 'if (onSkipped === null) reader.end()\n  else if (reader.remaining > 0) onSkipped(type)',
     replace: 'reader.end()',
@@ -39,7 +35,6 @@ export const WIRE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'names-of-a-peer-without-end',
-    row: 'releases',
     file: 'server/network/counters.ts',
     find: 'skipped.size < SKIPPED_TYPES_MAX && ',
     replace: '',
@@ -47,7 +42,6 @@ export const WIRE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'later-request-left-without-answer',
-    row: 'releases',
     file: 'server/network/channels.ts',
     find: 'if (frame.request === null) this.reply(link, frame.id, null)',
     replace: 'if (frame.request === null) return',
@@ -55,7 +49,6 @@ export const WIRE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'later-request-sent-to-the-first-release',
-    row: 'releases',
     file: 'server/network/channels.ts',
     find: 'since4.includes(String(request.type))',
     replace: 'since4.length < 0',
@@ -63,7 +56,6 @@ export const WIRE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'rules-of-the-former-build-kept',
-    row: 'releases',
     file: 'server/network/reach.ts',
     find: 'this.met.set(key, rules)',
     replace: 'if (known === undefined) this.met.set(key, rules)',
@@ -71,7 +63,6 @@ export const WIRE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'rules-in-answers-to-posts-ignored',
-    row: 'releases',
     file: 'server/network/post/posts.ts',
     find: 'if (versions !== null) reach.onMet(address, versions)',
     replace: '',
@@ -79,7 +70,6 @@ export const WIRE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'upgraded-peer-stays-too-old',
-    row: 'releases',
     file: 'server/network/transport.ts',
     find: 'byChannel.push(this.recheck(address))',
     replace: 'this.recheck(address)',
@@ -87,7 +77,6 @@ export const WIRE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'message-outgrows-the-first-release',
-    row: 'releases',
     file: 'server/base/limits.ts',
     find: 'CONFIGS_PER_POLL = 16',
     replace: 'CONFIGS_PER_POLL = 17',

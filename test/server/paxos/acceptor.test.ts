@@ -1,5 +1,5 @@
 // What an acceptor promises, accepts and says of it, and when.
-// Each case is forced message by message; names in brackets are rows of test/pitfalls.
+// Each case is forced message by message.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -1,4 +1,4 @@
-// Who votes changes by values of the log. What chance does to it: pitfalls/agreement-chance.test.ts.
+// Who votes changes by values of the log. What chance does to it: agreement-chance.test.ts.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

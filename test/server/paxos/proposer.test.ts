@@ -1,5 +1,5 @@
 // What a leader proposes, and which votes it counts.
-// Each case is forced message by message; names in brackets are rows of test/pitfalls.
+// Each case is forced message by message.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -1,5 +1,5 @@
 // A read is answered by a leader that a quorum has confirmed since it came.
-// Each case is forced message by message; names in brackets are rows of test/pitfalls.
+// Each case is forced message by message.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

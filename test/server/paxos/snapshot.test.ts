@@ -1,5 +1,5 @@
 // A replica that is too far behind for the log is given a whole state.
-// Each case is forced message by message; names in brackets are rows of test/pitfalls.
+// Each case is forced message by message.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -1,4 +1,4 @@
-// At most once (R1–R6 of the pitfalls), expiry by the log's time, and that the replicated state is
+// At most once, expiry by the log's time, and that the replicated state is
 // all in the store and the same everywhere.
 
 import { suite } from 'uvu'

@@ -2,12 +2,12 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { ELECTION_TIMEOUT_MAX_MS } from '../../server/base/limits.ts'
-import { overSeeds, Scenario } from '../cluster/course/scenario.ts'
-import { CALM } from '../simulation/network.ts'
-import { DirectedGroup, elect, type OnWire, passLosing } from '../support/core/directed-group.ts'
+import { ELECTION_TIMEOUT_MAX_MS } from '../../../server/base/limits.ts'
+import { overSeeds, Scenario } from '../../cluster/course/scenario.ts'
+import { CALM } from '../../simulation/network.ts'
+import { DirectedGroup, elect, type OnWire, passLosing } from '../../support/core/directed-group.ts'
 
-const test = suite('pitfalls of networks')
+const test = suite('partitions and late messages')
 
 const ELECTION_MAX = ELECTION_TIMEOUT_MAX_MS * 1000
 const PUT = { op: 'put', value: 'y', condition: { type: 'none' } } as const

@@ -2,7 +2,7 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { UnluckyGroup } from '../support/core/unlucky-group.ts'
+import { UnluckyGroup } from '../../support/core/unlucky-group.ts'
 
 const test = suite('agreement by chance')
 

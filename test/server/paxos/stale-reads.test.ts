@@ -2,12 +2,12 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { CLOCK_DRIFT_MAX, LEASE_MS } from '../../server/base/limits.ts'
-import type { Settings } from '../../server/paxos/settings.ts'
-import { DirectedGroup, ofType } from '../support/core/directed-group.ts'
-import { DirectedShards } from '../support/core/directed-shards.ts'
+import { CLOCK_DRIFT_MAX, LEASE_MS } from '../../../server/base/limits.ts'
+import type { Settings } from '../../../server/paxos/settings.ts'
+import { DirectedGroup, ofType } from '../../support/core/directed-group.ts'
+import { DirectedShards } from '../../support/core/directed-shards.ts'
 
-const test = suite('pitfalls of reads and time')
+const test = suite('stale reads and clocks')
 
 const LEASE = LEASE_MS * 1000
 

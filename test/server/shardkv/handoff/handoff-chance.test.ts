@@ -5,11 +5,11 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { fnv1aBytes } from '../../server/base/bytes.ts'
-import { RULES } from '../../server/base/rules.ts'
-import { recordCancelled } from '../../server/shardmaster/change.ts'
-import { DirectedShards, KEYS, type Passing } from '../support/core/directed-shards.ts'
-import { Random } from '../support/random.ts'
+import { fnv1aBytes } from '../../../../server/base/bytes.ts'
+import { RULES } from '../../../../server/base/rules.ts'
+import { recordCancelled } from '../../../../server/shardmaster/change.ts'
+import { DirectedShards, KEYS, type Passing } from '../../../support/core/directed-shards.ts'
+import { Random } from '../../../support/random.ts'
 
 const test = suite('handoffs by chance')
 

@@ -3,11 +3,16 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { CONFIG_POLL_TIMEOUT_MS, HANDOFF_CHUNK_BYTES } from '../../server/base/limits.ts'
-import type { Command } from '../../server/shardkv/wire/command.ts'
-import { DirectedShards, KEYS, ofKind, type Passing } from '../support/core/directed-shards.ts'
+import { CONFIG_POLL_TIMEOUT_MS, HANDOFF_CHUNK_BYTES } from '../../../../server/base/limits.ts'
+import type { Command } from '../../../../server/shardkv/wire/command.ts'
+import {
+  DirectedShards,
+  KEYS,
+  ofKind,
+  type Passing,
+} from '../../../support/core/directed-shards.ts'
 
-const test = suite('pitfalls of handoffs')
+const test = suite('ownership during a handoff')
 
 /** Shards 0 and 1 in group 1, 2 and 3 in group 2, each with a value of its key. */
 function settled(groups = 2): DirectedShards {

@@ -7,14 +7,14 @@ import {
   SESSION_EXPIRY_INTERVAL_MS,
   SESSION_FORGET_MS,
   SESSION_IDLE_MS,
-} from '../../server/base/limits.ts'
-import { Numbering } from '../../server/client/numbering.ts'
-import { hashToken } from '../../server/http/gate/auth.ts'
-import { DirectedGroup } from '../support/core/directed-group.ts'
-import { DirectedShards, type Session } from '../support/core/directed-shards.ts'
-import { KvNode, TOKENS } from '../support/http/kv-node.ts'
+} from '../../../../server/base/limits.ts'
+import { Numbering } from '../../../../server/client/numbering.ts'
+import { hashToken } from '../../../../server/http/gate/auth.ts'
+import { DirectedGroup } from '../../../support/core/directed-group.ts'
+import { DirectedShards, type Session } from '../../../support/core/directed-shards.ts'
+import { KvNode, TOKENS } from '../../../support/http/kv-node.ts'
 
-const test = suite('pitfalls of clients')
+const test = suite('retried requests')
 
 function served(groups = 1): DirectedShards {
   const world = new DirectedShards(groups)

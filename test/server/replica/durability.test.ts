@@ -2,19 +2,19 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { ByteWriter, fnv1a, fnv1aBytes } from '../../server/base/bytes.ts'
-import { FETCH_TIMEOUT_MS } from '../../server/base/limits.ts'
-import type { MachineContext } from '../../server/base/machine.ts'
-import { readApplied } from '../../server/replica/store-meta.ts'
-import { createShardkvMachine } from '../../server/shardkv/machine.ts'
-import type { ShardkvReply } from '../../server/shardkv/wire/reply.ts'
-import { DirectedGroup, elect, type OnWire, ofType } from '../support/core/directed-group.ts'
-import { DirectedShards } from '../support/core/directed-shards.ts'
-import { fixedRules } from '../support/core/fixed-rules.ts'
-import { systemError, WalDisk } from '../support/storage/wal-disk.ts'
-import { own, runWal, until } from '../support/storage/wal-run.ts'
+import { ByteWriter, fnv1a, fnv1aBytes } from '../../../server/base/bytes.ts'
+import { FETCH_TIMEOUT_MS } from '../../../server/base/limits.ts'
+import type { MachineContext } from '../../../server/base/machine.ts'
+import { readApplied } from '../../../server/replica/store-meta.ts'
+import { createShardkvMachine } from '../../../server/shardkv/machine.ts'
+import type { ShardkvReply } from '../../../server/shardkv/wire/reply.ts'
+import { DirectedGroup, elect, type OnWire, ofType } from '../../support/core/directed-group.ts'
+import { DirectedShards } from '../../support/core/directed-shards.ts'
+import { fixedRules } from '../../support/core/fixed-rules.ts'
+import { systemError, WalDisk } from '../../support/storage/wal-disk.ts'
+import { own, runWal, until } from '../../support/storage/wal-run.ts'
 
-const test = suite('pitfalls of logs and snapshots')
+const test = suite('durability of logs and snapshots')
 
 /** What a state machine sees on a replica that does not lead. */
 const FOLLOWER: Omit<MachineContext<ShardkvReply>, 'store' | 'reply'> = {

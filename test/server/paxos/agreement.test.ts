@@ -2,13 +2,13 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { Message } from '../../server/base/contract.ts'
-import { ELECTION_TIMEOUT_MAX_MS } from '../../server/base/limits.ts'
-import { type Ballot, compareBallots } from '../../server/paxos/ballot.ts'
-import { DirectedGroup, elect, ofType } from '../support/core/directed-group.ts'
-import * as fc from '../support/property.ts'
+import type { Message } from '../../../server/base/contract.ts'
+import { ELECTION_TIMEOUT_MAX_MS } from '../../../server/base/limits.ts'
+import { type Ballot, compareBallots } from '../../../server/paxos/ballot.ts'
+import { DirectedGroup, elect, ofType } from '../../support/core/directed-group.ts'
+import * as fc from '../../support/property.ts'
 
-const test = suite('pitfalls of Paxos')
+const test = suite('agreement')
 
 const ELECTION_MAX = ELECTION_TIMEOUT_MAX_MS * 1000
 
