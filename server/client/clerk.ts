@@ -204,7 +204,7 @@ export class Clerk {
 
   /**
    * Waits for the lock of this name, a key, in order of arrival. Holds it until `release`, or until it could not be
-   * renewed within its TTL. Also elects a leader: see docs/locks.md.
+   * renewed within its TTL. Also elects a leader: see docs/develop/locks.md.
    */
   lock(name: string, options: LockOptions = NO_OPTIONS): Promise<Lock> {
     return takeLock(lockStore(name, this, this.router, this.sources()), name, options)

@@ -28,7 +28,7 @@ export type KeyWatchOptions = {
 }
 
 export type KeyEvent =
-  /** Discard what you know of the keys: the listing follows. docs/watches.md has the reasons. */
+  /** Discard what you know of the keys: the listing follows. docs/develop/watches.md has the reasons. */
   | {
       readonly type: 'reset'
       readonly cursor: string

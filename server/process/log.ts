@@ -1,5 +1,5 @@
 // One line per thing that happened: time, name, level, text, fields; as text for people, or as JSON
-// (docs/logs.md). Signs that terminals and editors obey are escaped, so that no value can forge a line
+// (docs/on-call/logs.md). Signs that terminals and editors obey are escaped, so that no value can forge a line
 // or change a terminal. What comes in a burst is left out beyond a bound, and counted.
 
 import { LineBound } from './log-rate-limit.ts'

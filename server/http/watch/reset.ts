@@ -1,4 +1,4 @@
-// Why a watch starts over. docs/watches.md explains each reason to users.
+// Why a watch starts over. docs/develop/watches.md explains each reason to users.
 
 export const RESET_DETAILS = {
   start: 'the watch starts without a cursor',

@@ -10,7 +10,7 @@ type Context = Pick<MachineContext<never>, 'now' | 'event' | 'send' | 'rules' | 
 
 export const MISSING_DATA_MESSAGES = { dataMissing: message({ isMissing: flag }) }
 
-declare module '../base/contract.ts' {
+declare module '../../base/contract.ts' {
   interface Messages {
     readonly missingData: MessageOf<typeof MISSING_DATA_MESSAGES>
   }

@@ -228,7 +228,7 @@ export const COPY_MESSAGES = {
 
 export type ShardkvMessage = MessageOf<typeof SHARDKV_MESSAGES & typeof COPY_MESSAGES>
 
-declare module '../base/contract.ts' {
+declare module '../../base/contract.ts' {
   interface Messages {
     readonly shardkv: ShardkvMessage
   }
