@@ -1,4 +1,4 @@
-// `shardglass init`, `run`, `add`, `replace`, `remove` and `renew`: see docs/deploy.md.
+// `shardglass init`, `run`, `add`, `replace`, `remove` and `renew`: see docs/operate/deploy.md.
 
 import { describe, EXIT, Refusal } from '../server/process/lifecycle.ts'
 import { add, init, remove, renew, replace } from './deploy/commands.ts'

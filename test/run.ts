@@ -1,4 +1,4 @@
-// Runs the test files of a tier (docs/testing.md), each in its own process, and ends with the line
+// Runs the test files of a tier (docs/internals/testing.md), each in its own process, and ends with the line
 // `N passed, N failed`. Exits with 1 on a failure, when no test ran and, with REQUIRE_ALL=1, when
 // anything was skipped.
 

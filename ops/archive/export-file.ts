@@ -1,4 +1,4 @@
-// Writes spans into one plain SQLite file that needs no Shardglass code to read (docs/trace-archive.md).
+// Writes spans into one plain SQLite file that needs no Shardglass code to read (docs/on-call/trace-archive.md).
 // An attribute that has a column is moved there; all others stay in a JSON object.
 
 import Database from 'better-sqlite3'

@@ -1,5 +1,5 @@
 // What a backup consists of: records that, replayed in order, give the state of a cluster at one cut. They do not
-// depend on the store's format or on the processor. docs/formats.md describes their bytes.
+// depend on the store's format or on the processor. docs/reference/formats.md describes their bytes.
 
 import {
   ByteReader,

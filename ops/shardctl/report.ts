@@ -23,7 +23,7 @@ status.txt               one line per node
 configurations.json      the latest ${CONFIGURATIONS} configurations
 nodes/                   each node's status and Prometheus metrics
 archive/                 the trace archive's status, metrics and audit
-traces.db                SQLite; docs/trace-archive.md has its tables and example queries
+traces.db                SQLite; docs/on-call/trace-archive.md has its tables and example queries
 
 It contains no keys, values or tokens. It does contain addresses, node names, paths and keyed
 hashes of keys.`

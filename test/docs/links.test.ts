@@ -7,7 +7,7 @@ import { TOOLS } from '../lab/tools.ts'
 const test = suite('the manual')
 const ROOT = resolve(import.meta.dirname, '../..')
 const PAGES = ['.', 'docs', 'ops'].flatMap(folder =>
-  readdirSync(resolve(ROOT, folder))
+  readdirSync(resolve(ROOT, folder), { recursive: folder === 'docs' })
     .filter(name => name.endsWith('.md'))
     .map(name => resolve(ROOT, folder, name)),
 )

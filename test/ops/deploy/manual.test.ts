@@ -1,4 +1,4 @@
-// Runs the commands of docs/deploy.md from the packed tarball. Machines are loopback addresses with a
+// Runs the commands of docs/operate/deploy.md from the packed tarball. Machines are loopback addresses with a
 // home folder each, and `scp` is a shell function that copies there. Install scripts are left out, as
 // in package.test.ts.
 
@@ -18,7 +18,7 @@ import { prepare } from '../../support/prepare.ts'
 const missing = ['prometheus', 'systemd-analyze', 'curl'].filter(name => !hasProgram(name))
 if (missing.length > 0) console.log(`SKIPPED: the deployment page needs ${missing.join(', ')}`)
 const test = suite('the deployment page')
-const PAGE = readFileSync(join(ROOT, 'docs/deploy.md'), 'utf8')
+const PAGE = readFileSync(join(ROOT, 'docs/operate/deploy.md'), 'utf8')
 const NATIVE = 'node_modules/better-sqlite3/build/Release/better_sqlite3.node'
 const NET = `127.61.${process.pid % 250}.`
 const SCP =

@@ -1,4 +1,4 @@
-// The remedies of docs/recovery.md, each applied where its symptom shows.
+// The remedies of docs/on-call/recovery.md, each applied where its symptom shows.
 
 import { lostIn } from '../../../ops/views/group-recovery.ts'
 import type { HeldShard, NodeStatus } from '../../../ops/views/node-status.ts'

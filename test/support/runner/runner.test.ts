@@ -86,7 +86,7 @@ test('a test that fails when run alone catches only the bugs that it really dete
     "test('is positive', () => { if (sum <= 0) throw Error('no') }); test.run()",
   )
   const by = { file: 'test/a.test.ts', test: 'is positive' }
-  const bug = replace => ({ name: replace, row: '', file: 'server/n.ts', find: '1', replace, by })
+  const bug = replace => ({ name: replace, file: 'server/n.ts', find: '1', replace, by })
   assert.equal(await judgeAll(project, [bug('0')]), { passed: 1, failed: 0 })
   assert.equal(await judgeAll(project, [bug('2')]), { passed: 0, failed: 1 })
 })

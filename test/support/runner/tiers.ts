@@ -1,4 +1,4 @@
-// Assigns each test file to a tier (docs/testing.md). A file that starts processes runs in CI and
+// Assigns each test file to a tier (docs/internals/testing.md). A file that starts processes runs in CI and
 // any other in the quick tier, unless it is listed here.
 
 import { existsSync, readFileSync } from 'node:fs'

@@ -1,9 +1,9 @@
-// Runs the SQL examples of docs/trace-archive.md on an exported file.
+// Runs the SQL examples of docs/on-call/trace-archive.md on an exported file.
 
 import { readFileSync } from 'node:fs'
 import Database from 'better-sqlite3'
 
-const PAGE = new URL('../../../docs/trace-archive.md', import.meta.url)
+const PAGE = new URL('../../../docs/on-call/trace-archive.md', import.meta.url)
 
 export function rowsOf(file: string, sql: string) {
   const db = new Database(file, { readonly: true })
