@@ -3,7 +3,7 @@
 // Run: node --import tsx test/support/check/tidy.ts; prints one line per finding, exit code 1 if any.
 
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
-import { dirname, join, relative, resolve } from 'node:path'
+import { join, relative, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { arrowFindings } from './arrows.ts'
 import { ringFindings } from './rings.ts'
@@ -106,7 +106,7 @@ function filesBelow(folder: string): readonly string[] {
 }
 
 function main(): void {
-  const folder = resolve(import.meta.dirname ?? dirname(new URL(import.meta.url).pathname), '../..')
+  const folder = resolve(import.meta.dirname, '../../..')
   const sources = projectSources(folder)
   const testRun = sources.find(({ path }) => path === 'test/run.ts')?.text ?? ''
   const found = findings(sources, testRun)
