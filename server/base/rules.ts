@@ -60,11 +60,13 @@ export type Rules = {
   readonly recovers: boolean
   /** The log may have the commands of backups: shardkv/backup/. */
   readonly takesBackups: boolean
+  /** The cluster has a random identity, which tells it from an earlier one of the same name. */
+  readonly hasIdentity: boolean
 }
 
 export type SessionBounds = { readonly replies: number; readonly bytes: number }
 
-const FIRST = {
+const VERSION_0 = {
   number: 0,
   session: { replies: 1_064, bytes: 4 * 1024 * 1024 },
   sessionIdleMs: 3_600_000,
@@ -95,10 +97,11 @@ const FIRST = {
   tokenEntriesKept: 0,
   recovers: false,
   takesBackups: false,
+  hasIdentity: false,
 } as const
 
-const SECOND = {
-  ...FIRST,
+const VERSION_1 = {
+  ...VERSION_0,
   number: 1,
   sweepKeys: 200,
   keepsRefusalWords: false,
@@ -110,10 +113,10 @@ const SECOND = {
   sumsOutcomes: true,
 } as const
 
-const THIRD = { ...SECOND, number: 2, keysExpire: true } as const
+const VERSION_2 = { ...VERSION_1, number: 2, keysExpire: true } as const
 
-const FOURTH = {
-  ...THIRD,
+const VERSION_3 = {
+  ...VERSION_2,
   number: 3,
   extendsWrites: true,
   expirySkipsLocked: true,
@@ -128,5 +131,17 @@ const FOURTH = {
   takesBackups: true,
 } as const
 
-/** Row 0 was released with 5bd4582, rows 1 and 2 with fa4d86b. Row 3 may change until it is released. */
-export const RULES = [FIRST, SECOND, THIRD, FOURTH] as const satisfies readonly Rules[]
+const VERSION_4 = {
+  ...VERSION_3,
+  number: 4,
+  hasIdentity: true,
+} as const
+
+/** Released: row 0 with 5bd4582, rows 1 and 2 with fa4d86b, row 3 with 78150234. Row 4 may still change. */
+export const RULES = [
+  VERSION_0,
+  VERSION_1,
+  VERSION_2,
+  VERSION_3,
+  VERSION_4,
+] as const satisfies readonly Rules[]

@@ -40,9 +40,24 @@ const VERSION_1 = {
   sumsOutcomes: true,
 }
 const VERSION_2 = { ...VERSION_1, number: 2, keysExpire: true }
+const VERSION_3 = {
+  ...VERSION_2,
+  number: 3,
+  extendsWrites: true,
+  expirySkipsLocked: true,
+  queuesLocks: true,
+  labelsSessions: true,
+  restores: true,
+  rebuildsHistory: true,
+  cancelsMoves: true,
+  validTokensMax: 1_000,
+  tokenEntriesKept: 5_000,
+  recovers: true,
+  takesBackups: true,
+}
 
 /** Only a new release adds a row. */
-const RELEASED = [VERSION_0, VERSION_1, VERSION_2]
+const RELEASED = [VERSION_0, VERSION_1, VERSION_2, VERSION_3]
 
 test('a released row is never changed', () => {
   for (const row of RELEASED) assert.equal(RULES[row.number], { ...RULES[row.number], ...row })

@@ -31,7 +31,7 @@ function atVersion2() {
 
 function finishUpgrade(cluster): void {
   const finish = () => cluster.ask(0, { type: 'finishUpgrade', without: [] })
-  cluster.until('it is upgraded', () => finish().upgrade?.rules === 3)
+  cluster.until('it is upgraded', () => finish().upgrade?.rules === RULES.length - 1)
 }
 
 /** Moves shard 0 to group 2 until group 1 has frozen it, and drops the messages that `isLost` names. */
