@@ -23,21 +23,32 @@ export async function listed(
   asker: KeyAsker,
   own: string,
 ): Promise<KeyList> {
+  return readList(asker, { prefix: query.get('prefix') ?? own, after: query.get('after') ?? '' })
+}
+
+async function readList(
+  asker: KeyAsker,
+  page: { readonly prefix: string; readonly after: string; readonly skipLost?: true },
+): Promise<KeyList> {
   const { connections, token } = asker
-  const prefix = query.get('prefix') ?? own
-  const after = query.get('after') ?? ''
+  const { prefix } = page
   const none = { prefix, keys: [], next: null }
   const headers = { authorization: `Bearer ${token}` }
   const request = {
     method: 'GET',
-    path: pagePath({ prefix, after, limit: PAGE }),
+    path: pagePath({ ...page, limit: PAGE }),
     headers,
   } as const
   for (const url of nodesFor(asker)) {
     const answer = await connections.exchange(url, request, { timeoutMs: TIMEOUT_MS })
     if (answer.type === 'failed') continue
     const { status, body } = answer
-    if (status !== 200) return { ...none, problem: readProblem(status, body).detail }
+    if (status !== 200) {
+      const { code, detail } = readProblem(status, body)
+      if (code !== 'shard-lost' || page.skipLost) return { ...none, problem: detail }
+      const rest = await readList(asker, { ...page, skipLost: true })
+      return { ...rest, problem: rest.problem ?? detail }
+    }
     const found = decodePage(body)
     if (found === null) return { ...none, problem: 'the node sent an invalid response' }
     return { prefix, ...found, problem: null }

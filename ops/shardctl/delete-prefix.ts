@@ -11,19 +11,26 @@ const MANY_IN_SHARD = 10
 /** Others wait while a leader lists them. */
 const TURN_KEYS = 200
 
-export type PrefixFlags = { readonly yes?: boolean; readonly fast?: boolean }
+export type PrefixFlags = {
+  readonly yes?: boolean
+  readonly fast?: boolean
+  readonly skipLost?: boolean
+}
+
+type Selection = { readonly prefix: string; readonly skipLost: boolean }
 
 /** All keys that begin so, after a question. */
 export async function deleteKeys(
   session: Session,
   prefix: string,
-  { yes = false, fast = false }: PrefixFlags,
+  { yes = false, fast = false, skipLost = false }: PrefixFlags,
 ): Promise<number> {
   if (prefix === '') throw new UsageError('--prefix must not be empty')
-  if (!yes && !(await confirmed(session, prefix))) return CODE.usage
+  const selection = { prefix, skipLost }
+  if (!yes && !(await confirmed(session, selection))) return CODE.usage
   const batches = new Batches(session.clerk, { isGentle: !fast })
   try {
-    for await (const { key } of inAnyOrder(session.clerk, prefix)) {
+    for await (const { key } of inAnyOrder(session.clerk, selection)) {
       await batches.add([{ op: 'delete', key }])
     }
     await batches.end()
@@ -39,17 +46,17 @@ export async function deleteKeys(
 }
 
 /** Where they are many, by shards: a page of all shards holds up a leader for several times as long. */
-async function* inAnyOrder(clerk: Clerk, prefix: string): AsyncGenerator<ListedKey> {
+async function* inAnyOrder(clerk: Clerk, selection: Selection): AsyncGenerator<ListedKey> {
   const shards = (await clerk.config())?.shards.length ?? Number.POSITIVE_INFINITY
   let count = 0
-  for await (const listed of clerk.list({ prefix })) {
+  for await (const listed of clerk.list(selection)) {
     yield listed
     count += 1
     if (count < shards * MANY_IN_SHARD) continue
     const after = listed.key
     return yield* inTurns(
       clerk,
-      Array.from({ length: shards }, (_, shard) => ({ prefix, after, shard })),
+      Array.from({ length: shards }, (_, shard) => ({ ...selection, after, shard })),
     )
   }
 }
@@ -73,14 +80,14 @@ async function* inTurns(clerk: Clerk, lists: readonly ListOptions[]): AsyncGener
   }
 }
 
-async function confirmed(session: Session, prefix: string): Promise<boolean> {
+async function confirmed(session: Session, selection: Selection): Promise<boolean> {
   if (!process.stdin.isTTY) {
     throw new UsageError('--prefix deletes many keys: pass --yes when not running in a terminal')
   }
-  const count = await session.clerk.count({ prefix })
+  const count = await session.clerk.count(selection)
   const lines = createInterface({ input: process.stdin, output: process.stderr })
   const answer = await lines.question(
-    `Delete ${count} keys that begin with ${escaped(prefix)}? [y/N] `,
+    `Delete ${count} keys that begin with ${escaped(selection.prefix)}? [y/N] `,
   )
   lines.close()
   return /^y(es)?$/i.test(answer.trim())

@@ -51,6 +51,7 @@ function addSingle(program: Command, run: Run): void {
     .option('--prefix <text>', 'delete all keys with this prefix')
     .option('--yes', 'with --prefix: do not ask for confirmation')
     .option('--fast', 'with --prefix: do not throttle')
+    .option('--skip-lost', 'with --prefix: leave out shards whose data was lost')
     .action(run((session, key: string | undefined, flags: DeleteFlags) => del(session, key, flags)))
 
   withConditions(program.command('puthash <key> <value>'))
@@ -113,6 +114,7 @@ function withRange(command: Command): Command {
   return command
     .option('--from <key>', 'start of the key range (inclusive)')
     .option('--to <key>', 'end of the key range (exclusive)')
+    .option('--skip-lost', 'leave out shards whose data was lost, instead of failing')
 }
 
 function withConditions(command: Command): Command {
@@ -125,10 +127,10 @@ function withConditions(command: Command): Command {
 type DeleteFlags = keys.ConditionFlags & PrefixFlags & { readonly prefix?: string }
 
 function del(session: Session, key: string | undefined, flags: DeleteFlags): Promise<number> {
-  const { prefix, yes = false, fast = false, ...conditions } = flags
+  const { prefix, yes = false, fast = false, skipLost = false, ...conditions } = flags
   if (key !== undefined && prefix === undefined) return keys.del(session, key, conditions)
   if (key !== undefined || prefix === undefined || Object.keys(conditions).length > 0) {
     throw new UsageError('del takes a key, or --prefix alone')
   }
-  return deleteKeys(session, prefix, { yes, fast })
+  return deleteKeys(session, prefix, { yes, fast, skipLost })
 }

@@ -6,7 +6,11 @@ import { jsonValue } from './keys.ts'
 import { CODE, type Session, say, show } from './session.ts'
 
 /** Keys from one on, and before another. */
-export type RangeFlags = { readonly from?: string; readonly to?: string }
+export type RangeFlags = {
+  readonly from?: string
+  readonly to?: string
+  readonly skipLost?: boolean
+}
 
 /** So much of the output is written at once: a write for each line takes longer than all else. */
 const OUTPUT_CHARS = 16 * 1024

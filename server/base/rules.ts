@@ -62,6 +62,10 @@ export type Rules = {
   readonly takesBackups: boolean
   /** The cluster has a random identity, which tells it from an earlier one of the same name. */
   readonly hasIdentity: boolean
+  /** An add refuses a stored integer beyond ±(2^53 − 1), which it would round. */
+  readonly addsExactly: boolean
+  /** The reply to a repeated write says that it comes from the session. The log is unchanged. */
+  readonly marksReplays: boolean
 }
 
 export type SessionBounds = { readonly replies: number; readonly bytes: number }
@@ -98,6 +102,8 @@ const VERSION_0 = {
   recovers: false,
   takesBackups: false,
   hasIdentity: false,
+  addsExactly: false,
+  marksReplays: false,
 } as const
 
 const VERSION_1 = {
@@ -135,6 +141,8 @@ const VERSION_4 = {
   ...VERSION_3,
   number: 4,
   hasIdentity: true,
+  addsExactly: true,
+  marksReplays: true,
 } as const
 
 /** Released: row 0 with 5bd4582, rows 1 and 2 with fa4d86b, row 3 with 78150234. Row 4 may still change. */

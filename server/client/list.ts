@@ -23,6 +23,8 @@ export type ListOptions = CallOptions & {
   readonly limit?: number
   /** With their values; default false. */
   readonly values?: boolean
+  /** Leave out shards whose data was lost in a disaster. Otherwise they fail the call with `shard-lost`. */
+  readonly skipLost?: boolean
 }
 
 export type CountOptions = Omit<ListOptions, 'limit'>
@@ -66,6 +68,7 @@ const COUNT_OPTIONS = new Map([
   ['after', isText],
   ['shard', isCount],
   ['values', isFlag],
+  ['skipLost', isFlag],
 ])
 const LIST_OPTIONS = new Map([...COUNT_OPTIONS, ['limit', isCount]])
 
@@ -75,12 +78,12 @@ export async function* listKeys(
   sources: ListSources,
 ): AsyncGenerator<ListedKey> {
   checkOptions(options, LIST_OPTIONS)
-  const { prefix = '', from = '', to = '', shard = '', values = false } = options
+  const { prefix = '', from = '', to = '', shard = '', values = false, skipLost = false } = options
   const { timeoutMs = sources.timeoutMs, signal } = options
   let { after = '', limit: left = Number.POSITIVE_INFINITY } = options
   while (left > 0) {
     const limit = Math.min(left, PAGE_KEYS)
-    const path = pagePath({ prefix, from, to, after, shard, limit, values })
+    const path = pagePath({ prefix, from, to, after, shard, limit, values, skipLost })
     const page = await fetched(
       { path, shard: options.shard },
       sources,
@@ -102,12 +105,12 @@ type Counted = { readonly count: number; readonly next: string | null }
 /** Without having them sent. `timeoutMs` is for a part of them. */
 export async function countKeys(options: CountOptions, sources: ListSources): Promise<number> {
   checkOptions(options, COUNT_OPTIONS)
-  const { prefix = '', from = '', to = '', shard = '' } = options
+  const { prefix = '', from = '', to = '', shard = '', skipLost = false } = options
   const { timeoutMs = sources.timeoutMs, signal } = options
   let count = 0
   let { after = '' } = options
   for (;;) {
-    const path = pagePath({ prefix, from, to, after, shard, count: true })
+    const path = pagePath({ prefix, from, to, after, shard, count: true, skipLost })
     const part = await fetched(
       { path, shard: options.shard },
       sources,
@@ -121,7 +124,10 @@ export async function countKeys(options: CountOptions, sources: ListSources): Pr
 }
 
 /** Where a page is; '' names nothing. */
-export function pagePath(asked: {
+export function pagePath({
+  skipLost = false,
+  ...asked
+}: {
   readonly prefix: string
   readonly from?: string
   readonly to?: string
@@ -130,8 +136,10 @@ export function pagePath(asked: {
   readonly limit?: number
   readonly values?: boolean
   readonly count?: true
+  readonly skipLost?: boolean
 }): string {
-  return `/v1/keys?${queryOf(asked)}`
+  // Nodes of earlier releases refuse the parameter.
+  return `/v1/keys?${queryOf({ ...asked, ...(skipLost && { skipLost }) })}`
 }
 
 /** Not by URLSearchParams: nodes refuse its + for a space. */

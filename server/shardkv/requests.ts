@@ -42,7 +42,7 @@ import { isGiven, isServed } from './shard.ts'
 import type { GroupState } from './state.ts'
 import type { Feeds } from './watch/feeds.ts'
 import { type Command, encodeCommand } from './wire/command.ts'
-import type { KeyReply, RefusedReply, ShardkvReply } from './wire/reply.ts'
+import { type KeyReply, type RefusedReply, replayed, type ShardkvReply } from './wire/reply.ts'
 
 type Context = MachineContext<ShardkvReply>
 
@@ -264,7 +264,7 @@ export class Requests {
     const { state, sessions } = this.parts
     const shard = state.shardOfKey(request.key)
     if (request.type !== 'write' || shard === null) return null
-    return replyOfRun(request, shard, { sessions, store: context.store })
+    return replyOfRun(request, shard, { sessions, store: context.store }, context.rules.current)
   }
 
   /** Whether a shard is on its way is the leader's word: others may have missed that it came. */
@@ -283,7 +283,7 @@ export class Requests {
     const shard = state.shardOfKey(request.key) ?? 0
     const session = sessions.look(shard, request.session.client, context.store)
     const known = session.lookUp(request.session, fingerprintOf(request))
-    if (known.type === 'repeated') return known.reply
+    if (known.type === 'repeated') return replayed(known.reply, context.rules.current)
     if (known.type === 'new') return diskFullReply(context)
     return { type: known.type === 'mismatch' ? 'requestMismatch' : 'sessionExpired' }
   }

@@ -1,6 +1,7 @@
 // The whole list, in the order of the layers.
 
 import { ADDRESS_MUTANTS } from './addresses.ts'
+import { ANSWER_MUTANTS } from './answers.ts'
 import { ARCHIVE_MUTANTS } from './archive.ts'
 import { ATOMIC_MUTANTS } from './atomic.ts'
 import { AUDIT_MUTANTS } from './audit.ts'
@@ -74,6 +75,7 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...REPLACING_MUTANTS,
   ...STORE_COPY_MUTANTS,
   ...LIST_MUTANTS,
+  ...ANSWER_MUTANTS,
   ...WATCH_MUTANTS,
   ...RESTORE_MUTANTS,
   ...EXPIRY_MUTANTS,

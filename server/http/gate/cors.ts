@@ -8,6 +8,7 @@ import type { Exchange } from '../exchange.ts'
 const EXPOSED = [
   ...['ETag', 'Retry-After', 'traceparent', 'tracestate', 'Shardglass-Config', 'Shardglass-Shard'],
   ...['Shardglass-Group', 'Shardglass-Slot', 'Shardglass-Stale-Ms', 'Shardglass-TTL'],
+  'Idempotent-Replayed',
 ].join(', ')
 
 /** Browsers ask anew after so many seconds, some sooner. */

@@ -49,6 +49,8 @@ export class BatchRun {
   readonly results: BatchResult[] = []
   /** The system did not do one of them that it owed: a problem of the 500s. */
   isFailed = false
+  /** At least one write had run before. */
+  isReplayed = false
   /** Of its operations, in the order in which they ended; undefined: ok. */
   readonly codes = new Set<ProblemCode | undefined>()
   readonly trace = new BatchTrace()
@@ -223,6 +225,7 @@ export class BatchRun {
     const isRead = op.write === null
     const place = this.options.describe(op.key)
     countRun(this.options.traffic, isRead, reply, place.shard)
+    if (reply?.isReplayed === true) this.isReplayed = true
     if (reply === null || reply.type !== 'ok') {
       return replyProblem(reply, isDefinite, { isRead, place, isDirect })
     }

@@ -15,6 +15,8 @@ import { ShardLists } from './shard-lists.ts'
 /** What is asked for: keys from `from` on, before `to` ('': no end); of one shard, or of all. */
 type Range = Pick<ListRequest, 'from' | 'to' | 'limit' | 'hasValues'> & {
   readonly shard?: number
+  /** Leave out shards whose data was lost. Otherwise such a shard fails the page. */
+  readonly skipsLost?: boolean
 }
 /** `prefix` is already part of the range. It decides whether the entries of a lock's queue are listed. */
 export type Asked = Range & { readonly prefix: ByteString }
@@ -28,6 +30,9 @@ export type Bounds = Readonly<Record<'prefix' | 'after' | 'from' | 'to', ByteStr
 
 /** Shards in one question; and a group is asked for so many times its share of a page, or most would be thrown away. */
 type Portion = { readonly step: number; readonly spare: number }
+
+/** In the text of a problem. Its member `shards` has all. */
+const LOST_NAMED_MAX = 16
 
 const OF_ONE: Portion = { step: 16, spare: 1.25 }
 
@@ -69,7 +74,7 @@ export async function readPage(
 
 async function readRange(
   options: KvRoutesOptions,
-  { shard, ...asked }: Range,
+  { shard, skipsLost = false, ...asked }: Range,
   deadlineAt: number,
 ): Promise<Page | Problem> {
   const { shards: count, gids } = options.cluster()
@@ -79,7 +84,18 @@ async function readRange(
   const shards = { first: shard ?? 0, end: shard === undefined ? count : shard + 1 }
   if (shards.end > count) return problem('bad-request', `shard must be 0 to ${count - 1}`)
   const replies = await askAll(options, asked, { gids, shards, deadlineAt })
-  return isProblem(replies) ? replies : joined(options, asked, replies)
+  if (isProblem(replies)) return replies
+  const lost = [...new Set(replies.flatMap(reply => reply.lost ?? []))].sort((a, b) => a - b)
+  return lost.length === 0 || skipsLost ? joined(options, asked, replies) : lostProblem(lost)
+}
+
+function lostProblem(shards: readonly number[]): Problem {
+  const more = shards.length > LOST_NAMED_MAX ? ` and ${shards.length - LOST_NAMED_MAX} more` : ''
+  const named = `${shards.length === 1 ? 'shard' : 'shards'} ${shards.slice(0, LOST_NAMED_MAX).join(', ')}`
+  const remedy =
+    'restore or reopen what was lost, or list the rest with skipLost (shardctl: --skip-lost)'
+  const detail = `the data of ${named}${more} was lost, so keys may be missing: ${remedy}`
+  return problem('shard-lost', detail, { members: { shards } })
 }
 
 /**

@@ -36,6 +36,7 @@ import {
   type KeyPlace,
   type KvRoutesOptions,
   replyProblem,
+  withReplayHeader,
 } from './kv-replies.ts'
 
 export const ATOMIC_SCHEMA = z.strictObject({
@@ -136,13 +137,14 @@ function answerOf(
     const places = of.items.map(({ key }) => describe(key))
     return places.sort((one, other) => one.shard - other.shard)[0] ?? describe('')
   }
-  const headers = exchange.traced(isFailed(reply, of.isDirect), () => {
+  const trace = exchange.traced(isFailed(reply, of.isDirect), () => {
     const outcome = reply?.type ?? 'timeout'
     const keys = () => of.items.map(({ key }) => ({ key, shard: describe(key).shard }))
     const slot = reply !== null && 'slot' in reply ? reply.slot : null
     const gid = coordinator().group
     return { op: 'atomic', outcome, ...PLACELESS, gid, slot, keys, attempts, tries, atomic }
   })
+  const headers = withReplayHeader(exchange, reply?.isReplayed, trace)
   if (reply?.type === 'ok') {
     const results = of.wantsResults ? { results: resultsOf(of.items, reply.value) } : {}
     return jsonAnswer({ outcome: 'applied', slot: reply.slot, ...results }, headers)

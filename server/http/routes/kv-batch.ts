@@ -39,7 +39,7 @@ import {
   writeOf,
 } from './json-operations.ts'
 import { BATCH_DOC } from './kv-docs.ts'
-import type { KvRoutesOptions } from './kv-replies.ts'
+import { type KvRoutesOptions, withReplayHeader } from './kv-replies.ts'
 
 export function batchRoute(options: KvRoutesOptions): Route {
   return {
@@ -83,9 +83,10 @@ async function handleBatch(
   await batch.run(ops).finally(() => numbered?.release())
   const { results, isFailed } = batch
   const outcome = isFailed ? 'partial' : 'ok'
-  const headers = exchange.traced(isFailed, () => {
+  const trace = exchange.traced(isFailed, () => {
     return { op: 'batch', outcome, ...batch.trace.told(ops, options.describe) }
   })
+  const headers = withReplayHeader(exchange, batch.isReplayed, trace)
   const code = codeOfBatch(batch.codes)
   const counted = code === undefined ? {} : { problem: code }
   if (!isCompact) {

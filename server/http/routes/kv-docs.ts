@@ -73,6 +73,11 @@ const ETAG = {
     description: 'on a read: the remaining TTL in seconds, if the key expires',
     schema: { type: 'number' },
   },
+  'Idempotent-Replayed': {
+    description:
+      'on a write: an earlier attempt with this Idempotency-Key ran it, and this is its result',
+    schema: { type: 'string', const: 'true' },
+  },
   'Shardglass-Slot': {
     description: 'position in the log of its group',
     schema: { type: 'integer' },
@@ -144,6 +149,12 @@ export const LIST_DOC: OperationDoc = {
       in: 'query',
       description:
         'return { count, next } in place of keys. Unless next is null, pass it as after= to count the rest',
+      schema: { type: 'string', enum: ['true', 'false'] },
+    },
+    {
+      name: 'skipLost',
+      in: 'query',
+      description: 'leave out shards whose data was lost; otherwise they cause 409 shard-lost',
       schema: { type: 'string', enum: ['true', 'false'] },
     },
     ...ROUTING,

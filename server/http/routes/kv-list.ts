@@ -34,7 +34,7 @@ export function listRoute(options: KvRoutesOptions): Route {
     op: 'list',
     role: 'reader',
     scope: 'key',
-    query: ['prefix', 'from', 'to', 'after', 'shard', 'limit', 'values', 'count'],
+    query: ['prefix', 'from', 'to', 'after', 'shard', 'limit', 'values', 'count', 'skipLost'],
     doc: LIST_DOC,
     handle: exchange => handleList(options, streams, exchange),
   }
@@ -144,11 +144,13 @@ function askedBy({ query, grant }: Exchange, usualLimit: number): Asked | Proble
   if (!Number.isInteger(limit) || limit < 1 || limit > LIST_KEYS_MAX) {
     return problem('bad-request', `limit must be 1 to ${LIST_KEYS_MAX}`)
   }
-  for (const name of ['values', 'count']) {
+  for (const name of ['values', 'count', 'skipLost']) {
     if (/^(true|false)$/.test(query.get(name) ?? 'false')) continue
     return problem('bad-request', `${name} must be true or false`)
   }
-  const asked = { ...rangeOf(bounds), prefix, limit, hasValues: query.get('values') === 'true' }
+  const hasValues = query.get('values') === 'true'
+  const skipsLost = query.get('skipLost') === 'true'
+  const asked = { ...rangeOf(bounds), prefix, limit, hasValues, skipsLost }
   const shard = query.get('shard')
   if (shard === undefined) return asked
   if (!/^\d{1,9}$/.test(shard)) return problem('bad-request', 'shard must be a shard number')

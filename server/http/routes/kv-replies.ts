@@ -164,6 +164,19 @@ export function isFailed(reply: KeyReply | null, isDirect: boolean): boolean {
   }
 }
 
+/**
+ * Marks a stored result, which may no longer describe the key. Without an Idempotency-Key only this node can have
+ * repeated the write, within the same request.
+ */
+export function withReplayHeader(
+  exchange: Exchange,
+  isReplayed: boolean | undefined,
+  headers: readonly string[],
+): readonly string[] {
+  if (isReplayed !== true || exchange.header('idempotency-key') === undefined) return headers
+  return [...headers, 'Idempotent-Replayed', 'true']
+}
+
 /** The answer to the only operation of a request, which says where its key lives. */
 export function kvAnswer(
   exchange: Exchange,
@@ -171,7 +184,8 @@ export function kvAnswer(
   isDefinite: boolean,
   context: ReplyContext,
 ): Answer | Problem {
-  const { request, place, trace } = context
+  const { request, place } = context
+  const trace = withReplayHeader(exchange, reply?.isReplayed, context.trace)
   if (reply === null || reply.type !== 'ok') {
     const found = replyProblem(reply, isDefinite, context)
     const isWeak = reply?.type === 'conditionFailed' && request.type === 'write'

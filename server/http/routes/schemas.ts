@@ -44,6 +44,7 @@ const MORE_OF_PROBLEMS = {
   gid: whole,
   servers: { ...texts, description: 'base URLs of its replicas' },
   leader: { ...orNull, description: 'replica id of the leader, where it is known' },
+  shards: { ...wholes, description: 'the lost shards that a list covers' },
 }
 
 /** Members of every error, then those that some have. */

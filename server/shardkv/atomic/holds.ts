@@ -18,14 +18,14 @@ import {
 } from '../keyspace.ts'
 import type { DueKeys } from '../kv/expiry.ts'
 import { bytesOf, type Item, keepsTtl, ttlOf } from '../kv/operation.ts'
-import { isMet, replace, valueAfter } from '../kv/value.ts'
+import { isMet, replace, roundsValue, valueAfter } from '../kv/value.ts'
 import type { Loads } from '../load/loads.ts'
 import { LocksInDoubt, reportResolved, resultInLostShard } from '../recovery/in-doubt.ts'
 import type { OpenSessions } from '../sessions/open-sessions.ts'
 import { isServed } from '../shard.ts'
 import type { GroupState } from '../state.ts'
 import type { RecentChanges } from '../watch/recent.ts'
-import type { RunReply, ShardkvReply } from '../wire/reply.ts'
+import { type RunReply, replayed, type ShardkvReply } from '../wire/reply.ts'
 import type { HeldKeys, Lock } from './held-keys.ts'
 import { encodeResults, type WriteResult } from './results.ts'
 import {
@@ -156,7 +156,9 @@ export class Holds {
     const { slot } = applied
     const at = { txn, shard: txn.home }
     const known = this.lookUp(txn.home, txn, place)
-    if (known.type === 'repeated') return { type: 'decided', reply: known.reply }
+    if (known.type === 'repeated') {
+      return { type: 'decided', reply: replayed(known.reply, applied.rules) }
+    }
     if (known.type !== 'new') return refused(known.type)
     const own = [...new Set(items.map(({ key }) => this.shardOf(key)))]
     if (failure === null) {
@@ -289,6 +291,10 @@ export class Holds {
       if (!isMet(condition, current)) {
         return { type: 'checkFailed', version: current?.version ?? 0, key, slot }
       }
+      // Checked here only: a lock from before the upgrade is already promised to commit.
+      const isRounded =
+        write !== null && applied.rules.addsExactly && roundsValue(write.op, current)
+      if (isRounded) return { type: 'notNumber', slot }
       const next = write === null ? null : valueAfter(contentOf(write), 0, current, 0)
       if (next === 'notNumber') return { type: next, slot }
     }

@@ -56,14 +56,22 @@ export function listIn(
     if (isServed(record)) shards.push(shard)
     if (isAwaited(record)) others.add(record.gid)
   }
-  const givers = [...others]
-  const heads = new Heads(shards.map(shard => entriesOf(shard, request, store)))
+  const lost = shards.filter(shard => state.shard(shard).isLost)
+  const page = {
+    type: 'listed',
+    shards,
+    givers: [...others],
+    ...(lost.length > 0 && { lost }),
+  } as const
+  // A lost shard may hold a part of a backup that is being restored.
+  const intact = shards.filter(shard => !lost.includes(shard))
+  const heads = new Heads(intact.map(shard => entriesOf(shard, request, store)))
   try {
     const entries: ListedEntry[] = []
     let bytes = 0
     for (let next = heads.take(); next !== null; next = heads.take()) {
       if (entries.length >= request.limit || bytes >= LIST_BYTES_MAX) {
-        return { type: 'listed', shards, givers, entries, isWhole: false }
+        return { ...page, entries, isWhole: false }
       }
       const stored = decodeVersioned(next.entry[1])
       const { version, size, dueAt } = stored
@@ -72,7 +80,7 @@ export function listIn(
       entries.push(dueAt === 0 ? entry : { ...entry, ttlMs })
       bytes += next.key.length + (request.hasValues ? size : 0)
     }
-    return { type: 'listed', shards, givers, entries, isWhole: true }
+    return { ...page, entries, isWhole: true }
   } finally {
     heads.close()
   }

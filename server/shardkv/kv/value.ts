@@ -138,6 +138,12 @@ export function valueAfter(
   return new Versioned(version, text, 0, text.length, expiresAt)
 }
 
+/** Whether `addedTo` would round the stored integer before it adds. */
+export function roundsValue(op: Content['op'], current: Versioned | null): boolean {
+  if (op !== 'add' || current === null) return false
+  return !Number.isSafeInteger(Number(Buffer.from(current.value).toString('latin1')))
+}
+
 const NUMBER = /^-?\d{1,16}$/
 
 /** What is absent counts as 0. Null: that is no whole number, or the sum is none that JavaScript has. */

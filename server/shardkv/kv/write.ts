@@ -3,14 +3,15 @@
 // What becomes of the key itself: value.ts.
 
 import type { Applied } from '../../base/machine.ts'
+import type { Rules } from '../../base/rules.ts'
 import type { StoreReader } from '../../base/store.ts'
 import { dataKey, decodeVersioned, relativeSessionKey, Versioned } from '../keyspace.ts'
 import type { OpenSessions } from '../sessions/open-sessions.ts'
 import type { ShardState } from '../shard.ts'
-import type { RefusedReply, RunReply } from '../wire/reply.ts'
+import { type RefusedReply, type RunReply, replayed } from '../wire/reply.ts'
 import { fingerprintOf, type LoggedWrite, type WriteRequest } from './operation.ts'
 import { isInSample } from './shard-counts.ts'
-import { isMet, type Place, putBlindly, replace, setEnd, valueAfter } from './value.ts'
+import { isMet, type Place, putBlindly, replace, roundsValue, setEnd, valueAfter } from './value.ts'
 
 export type WriteResult = {
   readonly reply: RunReply | RefusedReply
@@ -33,7 +34,9 @@ export function runWrite(
   const held = sessions.at(shard, write.client, transaction)
   const { session } = held
   const known = session.lookUp(write, write.fingerprint)
-  if (known.type === 'repeated') return { reply: known.reply, ...UNCHANGED, isRepeated: true }
+  if (known.type === 'repeated') {
+    return { reply: replayed(known.reply, applied.rules), ...UNCHANGED, isRepeated: true }
+  }
   if (known.type === 'mismatch') return refused('requestMismatch')
   if (known.type === 'expired') return refused('sessionExpired')
   const isNewSession = session.isNew
@@ -57,10 +60,11 @@ export function replyOfRun(
   request: WriteRequest,
   shard: number,
   places: { readonly sessions: OpenSessions; readonly store: Pick<StoreReader, 'get'> },
+  rules: Rules,
 ): RunReply | null {
   const session = places.sessions.look(shard, request.session.client, places.store)
   const known = session.lookUp(request.session, fingerprintOf(request))
-  return known.type === 'repeated' ? known.reply : null
+  return known.type === 'repeated' ? replayed(known.reply, rules) : null
 }
 
 const UNCHANGED = { isChanged: false, isRepeated: false, isNewSession: false } as const
@@ -92,6 +96,8 @@ function runOnce(
     setEnd(place, key, current, dueAt)
     return { type: 'ok', version: current.version, value: EMPTY, slot }
   }
+  if (place.applied.rules.addsExactly && roundsValue(op, current))
+    return { type: 'notNumber', slot }
   const next = valueAfter(write, version, current, dueAt)
   if (next === 'notNumber') return { type: next, slot }
   replace(place, state, key, { current, next, version })

@@ -77,7 +77,8 @@ function readSession(reader: ByteReader): WriteRequest['session'] {
 }
 
 function hasReply(reply: ShardkvReply): boolean {
-  return (reply.type === 'ok' || reply.type === 'noSuchKey') && reply.staleMicros === undefined
+  if (reply.type !== 'ok' && reply.type !== 'noSuchKey') return false
+  return reply.staleMicros === undefined && reply.isReplayed === undefined
 }
 
 function writeReply(writer: ByteWriter, reply: ShardkvReply): void {

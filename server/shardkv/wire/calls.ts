@@ -75,14 +75,15 @@ const condition = union<Condition, 'type'>('type', {
 
 const staleMicros = optional(uint)
 const ttlMs = optional(uint)
+const isReplayed = optional(flag)
 
 const runReplies = {
-  ok: variant({ version: uint, value: bytes, slot: uint, staleMicros, ttlMs }),
-  noSuchKey: variant({ slot: uint, staleMicros }),
-  conditionFailed: variant({ version: uint, slot: uint, staleMicros }),
-  notNumber: variant({ slot: uint, staleMicros }),
-  checkFailed: variant({ version: uint, key, slot: uint, staleMicros }),
-  givenUp: variant({ slot: uint, staleMicros }),
+  ok: variant({ version: uint, value: bytes, slot: uint, staleMicros, ttlMs, isReplayed }),
+  noSuchKey: variant({ slot: uint, staleMicros, isReplayed }),
+  conditionFailed: variant({ version: uint, slot: uint, staleMicros, isReplayed }),
+  notNumber: variant({ slot: uint, staleMicros, isReplayed }),
+  checkFailed: variant({ version: uint, key, slot: uint, staleMicros, isReplayed }),
+  givenUp: variant({ slot: uint, staleMicros, isReplayed }),
 }
 
 const source = optional(object<{ gid: number; servers: readonly string[] }>({ gid, servers }))
@@ -195,6 +196,7 @@ export const shardkvCalls: CallSchema<ShardkvRequest, ShardkvReply> = {
       entries: list(entry, LIST_KEYS_MAX),
       isWhole: flag,
       lockedAsOf: optional(uint),
+      lost: optional(list(uint, LIST_SHARDS)),
     }),
     changes: variant({
       served: list(object<ServedShard>({ shard: uint, version: uint }), SHARDS_MAX),

@@ -9,6 +9,7 @@ import {
   DecodeError,
   uintLength,
 } from '../../base/bytes.ts'
+import type { Rules } from '../../base/rules.ts'
 import type { ReplyForm } from '../../replica/session.ts'
 import type { BackupReply } from '../backup/protocol.ts'
 import type { RestoreReply } from '../restore/batch.ts'
@@ -79,6 +80,8 @@ export type KeyReply = (RunReply | RefusedReply) & {
   readonly staleMicros?: number
   /** Set on reads of a key that ends: in so long. */
   readonly ttlMs?: number
+  /** The write ran earlier, and this is the reply that its session kept. */
+  readonly isReplayed?: boolean
 }
 
 export type ShardkvReply =
@@ -96,6 +99,8 @@ export type ShardkvReply =
       readonly isWhole: boolean
       /** A transaction locked a key of the page in this slot or before. No shard is listed then. */
       readonly lockedAsOf?: number
+      /** Those of `shards` whose data was lost. None of their keys is listed. */
+      readonly lost?: readonly number[]
     }
   /** `served`: shards that this group serves, each with its newest version. */
   | {
@@ -134,6 +139,11 @@ export type KeysReply = Exclude<
   ShardkvReply,
   { type: 'listed' | 'changes' | 'restoreStatus' | 'backup' }
 >
+
+/** A session's stored reply, marked as such. Not below cluster version 4: the first release rejects unknown fields. */
+export function replayed(reply: RunReply, { marksReplays }: Rules): RunReply & KeyReply {
+  return marksReplays ? { ...reply, isReplayed: true } : reply
+}
 
 /** The request was run, now or before. */
 export function isRun(reply: ShardkvReply): reply is RunReply {

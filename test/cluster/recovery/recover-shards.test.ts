@@ -158,7 +158,25 @@ test('a shard that arrived meanwhile is named as lost, blocks nothing, and can b
   await settled(cluster, await masters.move(lost, 2))
   const calls = [clerk.get(keys[lost]), clerk.put(keys[lost], 'x'), clerk.delete(keys[lost])]
   for (const { reason } of await Promise.allSettled(calls)) assert.is(reason?.code, 'shard-lost')
-  assert.is((await shardctl('list', 'key/')).text.match(/key\//g).length, keys.length - 1)
+  const lists = [clerk.list().next(), clerk.count()]
+  for (const { reason } of await Promise.allSettled(lists)) assert.is(reason?.code, 'shard-lost')
+  const deleting = ['del', '--prefix', 'none/', '--yes']
+  for (const command of [['list'], ['list', '--count'], ['export'], deleting]) {
+    const { code, text } = await shardctl(...command)
+    assert.is.not(code, 0, text)
+    assert.match(text, `shard ${lost} was lost`)
+    assert.is((await shardctl(...command, '--skip-lost')).code, 0)
+  }
+  const rest = await shardctl('list', 'key/', '--skip-lost')
+  assert.is(rest.text.match(/key\//g).length, keys.length - 1)
+  const stop = new AbortController()
+  const watch = clerk.watch({
+    prefix: 'key/',
+    signal: stop.signal,
+    onStalled: why => stop.abort(why),
+  })
+  for await (const { type } of watch) assert.is(type, 'reset')
+  assert.match(stop.signal.reason, `shard ${lost} was lost`)
   assert.match((await shardctl('status')).text, `shardctl reopen ${lost}`)
   const metrics = await fetch(`${cluster.node('kv2-0').url}/metrics`, { headers })
   assert.match(await metrics.text(), /recovery_shards\{.*state="lost".*\} 1/)

@@ -158,6 +158,27 @@ test('a shard is listed while another group is silent, also where that was its o
   }
 })
 
+test('a lost shard fails every form of a list that covers it, unless it is to be skipped', async () => {
+  const node = new KvNode({ cluster: () => ({ shards: 40, gids: [1] }) } as never)
+  node.backend.submit = ({ first, end }, done) => {
+    const shards = Array.from({ length: end - first }, (_, index) => first + index)
+    const lost = shards.filter(shard => shard === 3 || shard === 39)
+    const entries = [{ key: `in${first}`, version: 1, value: Buffer.alloc(0) }]
+    done({ type: 'listed', shards, givers: [], entries, isWhole: true, lost })
+  }
+  const forms = [['limit=9'], ['count=true'], ['values=true', { accept: 'application/x-ndjson' }]]
+  for (const [query, headers = {}] of forms) {
+    const ask = more => node.request('GET', `/v1/keys?${query}${more}`, { headers })
+    const refused = await ask('')
+    const { type, detail, shards } = await refused.json()
+    assert.equal([refused.status, type, shards], [409, 'urn:shardglass:shard-lost', [3, 39]])
+    assert.match(detail, 'shards 3, 39')
+    assert.is((await ask('&shard=3')).status, 409)
+    assert.match(await (await ask('&shard=4')).text(), /in4|"count":1/)
+    assert.match(await (await ask('&skipLost=true')).text(), /in0.*in16.*in32|"count":3/s)
+  }
+})
+
 test('a page that met a lock is retried as of the same slot, and names the lock at its deadline', async () => {
   const node = new KvNode({ cluster: () => ({ shards: 1, gids: [1] }) } as never)
   const empty = { type: 'listed', shards: [], givers: [], entries: [], isWhole: true } as const

@@ -84,11 +84,18 @@ test('the answer of a write that has run is known without the log, of no other',
     condition: { type: 'none' },
     session,
   }
-  assert.is(replyOfRun(request, 0, shard.places), null)
+  assert.is(replyOfRun(request, 0, shard.places, RULES[0]), null)
   shard.apply(request)
-  assert.equal(replyOfRun(request, 0, shard.places), shard.apply(request).reply)
-  assert.is(replyOfRun({ ...request, session: { ...session, number: 2 } }, 0, shard.places), null)
-  assert.is(replyOfRun({ ...request, write: puthash('b') }, 0, shard.places), null, 'a mismatch')
+  assert.equal(replyOfRun(request, 0, shard.places, RULES[0]), shard.apply(request).reply)
+  assert.is(
+    replyOfRun({ ...request, session: { ...session, number: 2 } }, 0, shard.places, RULES[0]),
+    null,
+  )
+  assert.is(
+    replyOfRun({ ...request, write: puthash('b') }, 0, shard.places, RULES[0]),
+    null,
+    'a mismatch',
+  )
 })
 
 test('a write in an older log, without its fingerprint, is the same write', () => {

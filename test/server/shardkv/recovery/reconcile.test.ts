@@ -132,6 +132,25 @@ test('versions continue above those that were lost, after a second recovery too'
   }
 })
 
+test('a list names a lost shard until it is reopened', () => {
+  const world = withLostShard()
+  const request = {
+    type: 'list',
+    gid: 1,
+    first: 0,
+    end: 4,
+    from: '',
+    to: '',
+    limit: 9,
+    hasValues: false,
+  }
+  const lost = () => world.replies.get(world.request(1, request)).lost
+  assert.equal(lost(), [2])
+  world.order({ op: 'reopen', shards: [2] })
+  world.settle()
+  assert.is(lost(), undefined)
+})
+
 test('a lost shard fails requests, moves like any other, and begins empty when it is reopened', () => {
   const world = withLostShard()
   assert.is(world.served(), '1:ok(old) 1:ok(old) 1:shardLost 2:ok(old)')
