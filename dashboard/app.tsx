@@ -160,6 +160,9 @@ export class Dashboard {
       if (isTooMany) response.headers.set('retry-after', '60')
       return response
     }
+    if (grant.role === 'backup') {
+      return this.loginForm(request, 403, 'A backup token cannot open the dashboard.')
+    }
     const { sessions, services, cookie } = this.options
     if (cookie.isSecure && request.req.header('origin')?.startsWith('http:') === true) {
       // The browser would drop the cookie without a word, and show the login again.
@@ -338,7 +341,7 @@ const FAULT =
   'Internal dashboard error. See the dashboard log for details. The cluster is not affected.'
 const LOGOUT: Action = {
   path: '/logout',
-  role: 'reader',
+  role: 'monitor',
   scope: 'key',
   run: async () => ({ type: 'go', to: '/login' }),
 }

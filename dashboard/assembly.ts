@@ -55,7 +55,7 @@ export function createDashboard(options: AssemblyOptions): AssembledDashboard {
   const ask = options.ask === undefined ? {} : { ask: options.ask }
   const readerToken = new ReaderToken({
     own: options.ownToken ?? (() => null),
-    ofSession: () => sessions.readingToken(),
+    ofSession: () => sessions.readingToken() ?? sessions.readingToken('monitor'),
     isAccepted: async (url, own) =>
       (await readStatus(url, { token: own, timeoutMs: 1_000 })).status !== null,
   })

@@ -1,6 +1,7 @@
 // One stream of server-sent events per open page: after every look at the cluster each part of the
 // page that has changed is sent whole. What two people see alike is rendered once for both.
 
+import { hasRole } from './auth/gate.ts'
 import type { Sessions } from './auth/session.ts'
 import type { ClusterReader } from './model/cluster-reader.ts'
 import { type AnyPage, loaded, Missing, type PageContext } from './page.ts'
@@ -98,10 +99,12 @@ export class LiveStreams {
 
   private parts(url: string, page: AnyPage, context: PageContext): Promise<Parts> {
     const { version } = this.reader.view
-    const known = this.shared.get(url)
+    // A monitor token must not be shown what was read with a reader's.
+    const key = `${hasRole(context.session, 'reader')} ${url}`
+    const known = this.shared.get(key)
     if (known?.version === version) return known.parts
     const parts = partsOf(url, page, context, this.base)
-    this.shared.set(url, { version, parts })
+    this.shared.set(key, { version, parts })
     for (const [other, entry] of this.shared)
       if (entry.version < version - 5) this.shared.delete(other)
     return parts

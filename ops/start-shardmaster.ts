@@ -92,7 +92,12 @@ async function start(life: Life): Promise<Running> {
         const gateway = createShardmasterGateway(parts.gatewayOptions)
         const moreRoutes = [
           ...(parts.moreRoutes ?? []),
-          ...tokenRoutes({ cluster, roster, gateway }),
+          ...tokenRoutes({
+            cluster,
+            roster,
+            gateway,
+            clusterVersion: () => parts.status().rules.current,
+          }),
         ]
         return createShardmasterApp({ ...parts, gateway, allowedHosts, moreRoutes })
       },

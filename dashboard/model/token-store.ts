@@ -1,6 +1,7 @@
 // Where the Settings page manages tokens: in the cluster, or, before cluster version 3, in this
 // machine's tokens file.
 
+import { hasJobRole } from '../../server/base/tokens.ts'
 import { ShardglassError } from '../../server/client/clerk.ts'
 import type { Delivery, ListedToken, NewToken } from '../../server/client/token-calls.ts'
 import { changeTokens, readTokens } from '../../server/credentials/tokens-file.ts'
@@ -48,6 +49,8 @@ function fileStore(file: string): TokenStore {
       })),
     create: async ({ name, role, prefix, ttlMs }) => {
       if (ttlMs !== undefined) throw conflict('an expiry needs cluster version 3')
+      // Nodes of earlier releases may read the same file, and would reject all of it.
+      if (hasJobRole({ role })) throw conflict(`the role ${role} needs cluster version 4`)
       if (readTokens(file).some(token => token.name === name))
         throw conflict(`a token named ${name} already exists`)
       const token = newToken()

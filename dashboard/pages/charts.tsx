@@ -29,7 +29,7 @@ const GROUPS_DRAWN = 9
 
 export const charts = page<ChartsModel>({
   path: '/charts',
-  role: 'reader',
+  role: 'monitor',
   section: 'charts',
   title: () => 'Metrics',
   isReloading: true,

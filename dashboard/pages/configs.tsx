@@ -33,7 +33,7 @@ type HistoryModel = {
 
 export const configs = page<HistoryModel>({
   path: '/configs',
-  role: 'reader',
+  role: 'monitor',
   section: 'configs',
   title: () => 'Configurations',
   isReloading: true,
@@ -196,7 +196,7 @@ type ConfigModel = {
 export const configPage = page<ConfigModel>({
   path: '/configs/{num}',
   fits: ({ num = '' }) => num === 'at' || !/\D/.test(num),
-  role: 'reader',
+  role: 'monitor',
   section: 'configs',
   title: ({ config }) => `Configuration ${config.num}`,
   async load(context) {
@@ -350,7 +350,7 @@ type CompareModel = {
 export const comparePage = page<CompareModel>({
   path: '/configs/{pair}',
   fits: ({ pair = '' }) => pair === 'compare' || pair.includes('..'),
-  role: 'reader',
+  role: 'monitor',
   section: 'configs',
   title: ({ diff }) => `Configurations ${diff.from} and ${diff.to}`,
   load: async context =>

@@ -24,7 +24,7 @@ type GroupsModel = { readonly at: number; readonly groups: readonly GroupView[] 
 
 export const groupsPage = page<GroupsModel>({
   path: '/groups',
-  role: 'reader',
+  role: 'monitor',
   section: 'groups',
   title: () => 'Groups',
   isReloading: true,
@@ -95,7 +95,7 @@ type GroupModel = {
 
 export const groupPage = page<GroupModel>({
   path: '/groups/{gid}',
-  role: 'reader',
+  role: 'monitor',
   section: 'groups',
   title: ({ group }) => titleOf(group),
   async load({ services, session, params }) {

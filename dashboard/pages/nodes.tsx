@@ -27,7 +27,7 @@ const FINDINGS_SHOWN = 3
 
 export const nodesPage = page<NodesModel>({
   path: '/nodes',
-  role: 'reader',
+  role: 'monitor',
   section: 'nodes',
   title: titleOf,
   isReloading: true,

@@ -38,7 +38,7 @@ const EVENTS_SHOWN = 12
 
 export const overview = page<OverviewModel>({
   path: '/overview',
-  role: 'reader',
+  role: 'monitor',
   section: 'overview',
   title: () => 'Overview',
   isReloading: true,

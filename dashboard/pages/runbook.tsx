@@ -6,7 +6,7 @@ import { type Block, readRunbook, type Span } from '../runbook-text.ts'
 
 export const runbook = page<readonly Block[]>({
   path: '/runbook',
-  role: 'reader',
+  role: 'monitor',
   section: 'charts',
   title: () => 'Runbook',
   load: async () => readRunbook(),

@@ -1,6 +1,6 @@
 // Tokens: who may do what. And the log of what was changed, by whom, with which result.
 
-import { TOKEN_NAME } from '../../server/base/tokens.ts'
+import { ROLES, type Role, TOKEN_NAME, takesPrefix } from '../../server/base/tokens.ts'
 import { ShardglassError } from '../../server/client/clerk.ts'
 import type { Delivery, ListedToken } from '../../server/client/token-calls.ts'
 import type { AuditEntry } from '../auth/audit.ts'
@@ -26,6 +26,14 @@ type SettingsModel = {
 const AUDIT_SHOWN = 100
 const DAY_MS = 86_400_000
 const FILE_ONLY = "before cluster version 3, changes apply only to this machine's tokens file"
+
+const ROLE_TEXTS: Readonly<Record<Role, string>> = {
+  monitor: 'metrics and status, but no keys',
+  reader: 'can also read keys and traces',
+  writer: 'can also write keys',
+  backup: 'can only make backups',
+  admin: 'can also manage configurations, leaders and tokens',
+}
 
 export const settings = page<SettingsModel>({
   path: '/settings',
@@ -163,13 +171,11 @@ function CreateToken({ model, session, draft }: Shown) {
         <label>
           Role
           <select name="role">
-            <option value="reader">reader: read-only access</option>
-            <option value="writer" selected={typed('role') === 'writer'}>
-              writer: can also write keys
-            </option>
-            <option value="admin" selected={typed('role') === 'admin'}>
-              admin: can also manage configurations, leaders and tokens
-            </option>
+            {ROLES.map(role => (
+              <option value={role} selected={role === (typed('role') || 'reader')}>
+                {`${role}: ${ROLE_TEXTS[role]}`}
+              </option>
+            ))}
           </select>
         </label>
         <label>
@@ -226,14 +232,14 @@ export const createTokenAction = tokenAction('/settings/tokens', async (context,
   const refuse = (problem: string): Promise<Outcome> =>
     shown(context, 400, { problem, draft: form })
   const name = (form.get('name') ?? '').trim()
-  const role = form.get('role')
+  const role = ROLES.find(one => one === form.get('role'))
   const prefix = form.get('prefix') || undefined
   const days = (form.get('days') ?? '').trim()
   if (!TOKEN_NAME.test(name))
     return refuse('A name must have 1 to 64 characters from A–Z a–z 0–9 . _ @ -')
-  if (role !== 'reader' && role !== 'writer' && role !== 'admin') return refuse('Choose a role.')
-  if (prefix && role === 'admin')
-    return refuse('An admin token cannot be restricted: leave the prefix empty.')
+  if (role === undefined) return refuse('Choose a role.')
+  if (prefix && !takesPrefix(role))
+    return refuse(`A token with the role ${role} cannot be restricted: leave the prefix empty.`)
   if (!/^(?:[1-9]\d{0,3})?$/.test(days)) return refuse('The expiry must be a whole number of days.')
   const ttlMs = days === '' ? undefined : Number(days) * DAY_MS
   const store = await tokenStore(services, session)

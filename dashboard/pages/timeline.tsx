@@ -31,7 +31,7 @@ const EVENTS_PER_PAGE = 200
 
 export const timeline = page<TimelineModel>({
   path: '/timeline',
-  role: 'reader',
+  role: 'monitor',
   section: 'timeline',
   title: () => 'Timeline',
   async load({ services: { reader, recorder, nowMs }, query }) {

@@ -21,7 +21,7 @@ const ASK_MS = 3_000
 
 export const upgradePage = page<UpgradeModel>({
   path: '/upgrade',
-  role: 'reader',
+  role: 'monitor',
   section: 'groups',
   title: () => 'Upgrade',
   async load(context) {

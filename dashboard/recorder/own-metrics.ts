@@ -1,6 +1,6 @@
 // `GET /metrics` of the dashboard: the prober's results and the recorder's state.
 
-import type { Auth, Caller } from '../../server/http/gate/auth.ts'
+import { type Auth, type Caller, roleProblem } from '../../server/http/gate/auth.ts'
 import { problem, problemAnswer } from '../../server/http/gate/problem.ts'
 import {
   CONTENT_TYPES,
@@ -49,13 +49,14 @@ export async function metricsResponse(
   caller: Caller,
 ): Promise<Response> {
   const grant = auth.authenticate(caller)
-  if (!('code' in grant) && grant.keyPrefix === '') {
+  const restricted = () => problem('forbidden', 'the token is restricted to a key prefix')
+  const refusal =
+    'code' in grant ? grant : grant.keyPrefix === '' ? roleProblem(grant, 'monitor') : restricted()
+  if (refusal === null) {
     return new Response(await registry.scrape('text'), {
       headers: { 'content-type': CONTENT_TYPES.text },
     })
   }
-  const refusal =
-    'code' in grant ? grant : problem('forbidden', 'the token is restricted to a key prefix')
   const { status, headers, body } = problemAnswer(refusal, false)
   const response = new Response(body, { status })
   for (let index = 0; index < headers.length; index += 2) {

@@ -1,9 +1,10 @@
 // The navigation: a few areas in the header, and the pages of the current one as tabs below it.
 
+import { includesRole, type Role } from '../../server/base/tokens.ts'
 import type { Session } from '../auth/session.ts'
 import type { Section } from '../page.ts'
 
-type Tab = readonly [section: Section, href: string, text: string]
+type Tab = readonly [section: Section, href: string, text: string, role?: Role]
 type Area = { readonly name: string; readonly tabs: readonly [Tab, ...Tab[]] }
 
 const AREAS: readonly Area[] = [
@@ -12,7 +13,7 @@ const AREAS: readonly Area[] = [
     name: 'Timeline',
     tabs: [
       ['timeline', '/timeline', 'Events'],
-      ['requests', '/requests', 'Slow requests'],
+      ['requests', '/requests', 'Slow requests', 'reader'],
       ['charts', '/charts', 'Metrics'],
     ],
   },
@@ -21,22 +22,22 @@ const AREAS: readonly Area[] = [
     tabs: [
       ['groups', '/groups', 'Groups'],
       ['nodes', '/nodes', 'Nodes'],
-      ['shards', '/shards', 'Shards'],
+      ['shards', '/shards', 'Shards', 'reader'],
       ['configs', '/configs', 'Configurations'],
-      ['handoffs', '/handoffs', 'Handoffs'],
-      ['reconfigure', '/reconfigure', 'Reconfigure'],
+      ['handoffs', '/handoffs', 'Handoffs', 'reader'],
+      ['reconfigure', '/reconfigure', 'Reconfigure', 'reader'],
     ],
   },
   {
     name: 'Traces',
     tabs: [
-      ['traces', '/traces', 'Spans'],
-      ['instances', '/instances', 'Instances'],
-      ['audit', '/audit', 'Audit'],
+      ['traces', '/traces', 'Spans', 'reader'],
+      ['instances', '/instances', 'Instances', 'reader'],
+      ['audit', '/audit', 'Audit', 'reader'],
     ],
   },
-  { name: 'Keys', tabs: [['keys', '/keys', 'Keys']] },
-  { name: 'Settings', tabs: [['settings', '/settings', 'Settings']] },
+  { name: 'Keys', tabs: [['keys', '/keys', 'Keys', 'reader']] },
+  { name: 'Settings', tabs: [['settings', '/settings', 'Settings', 'admin']] },
 ]
 
 type Place = { readonly session: Session; readonly section: Section | null }
@@ -44,7 +45,12 @@ type Place = { readonly session: Session; readonly section: Section | null }
 /** Those that the token may open. */
 function areasOf({ grant }: Session): readonly Area[] {
   if (grant.keyPrefix !== '') return AREAS.filter(area => has(area, 'keys'))
-  return AREAS.filter(area => !has(area, 'settings') || grant.role === 'admin')
+  return AREAS.flatMap(({ name, tabs }) => {
+    const [first, ...more] = tabs.filter(([, , , role = 'monitor']) =>
+      includesRole(grant.role, role),
+    )
+    return first === undefined ? [] : [{ name, tabs: [first, ...more] as const }]
+  })
 }
 
 function has({ tabs }: Area, section: Section | null): boolean {

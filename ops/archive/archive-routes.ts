@@ -124,7 +124,7 @@ const READ = { method: 'GET', role: 'reader' } as const
 
 function statusRoute({ archive }: ArchiveRoutesOptions): Route {
   const handle = () => jsonAnswer(archive.status())
-  return { ...READ, path: '/v1/archive/status', doc: STATUS_DOC, handle }
+  return { ...READ, role: 'monitor', path: '/v1/archive/status', doc: STATUS_DOC, handle }
 }
 
 function oneRoutes(options: ArchiveRoutesOptions): readonly Route[] {

@@ -12,7 +12,7 @@ function reportRoute(audit: AuditService): Route {
   return {
     method: 'GET',
     path: '/v1/audit',
-    role: 'reader',
+    role: 'monitor',
     doc: {
       operationId: 'audit',
       summary: 'What the audit has checked, what it has not seen, and violations',

@@ -5,7 +5,7 @@ import type { BackupFlags } from './backup.ts'
 import type { Run } from './session.ts'
 
 const HELP = `
-A backup is the state of the whole cluster at one instant. It needs an admin token.
+A backup is the state of the whole cluster at one instant. It needs a backup or admin token.
 
 Examples:
   shardctl backup nightly.backup

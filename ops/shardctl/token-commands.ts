@@ -15,7 +15,11 @@ export function addTokenCommands(program: Command, run: Run): void {
   group
     .command('create <name>')
     .description('create a token and print its secret, which is shown only once')
-    .addOption(new Option('--role <role>', 'what it may do').choices(ROLES).default('reader'))
+    .addOption(
+      new Option('--role <role>', 'monitor sees no keys; backup can only make backups')
+        .choices(ROLES)
+        .default('reader'),
+    )
     .option('--prefix <prefix>', 'restrict it to keys with this prefix')
     .option('--ttl <duration>', 'expire after this long, such as 90d')
     .action(run(create))

@@ -60,6 +60,8 @@ export type Rules = {
   readonly recovers: boolean
   /** The log may have the commands of backups: shardkv/backup/. */
   readonly takesBackups: boolean
+  /** The cluster's tokens may have the roles `monitor` and `backup`. */
+  readonly hasJobRoles: boolean
   /** The cluster has a random identity, which tells it from an earlier one of the same name. */
   readonly hasIdentity: boolean
   /** An add refuses a stored integer beyond ±(2^53 − 1), which it would round. */
@@ -101,6 +103,7 @@ const VERSION_0 = {
   tokenEntriesKept: 0,
   recovers: false,
   takesBackups: false,
+  hasJobRoles: false,
   hasIdentity: false,
   addsExactly: false,
   marksReplays: false,
@@ -140,6 +143,7 @@ const VERSION_3 = {
 const VERSION_4 = {
   ...VERSION_3,
   number: 4,
+  hasJobRoles: true,
   hasIdentity: true,
   addsExactly: true,
   marksReplays: true,

@@ -4,9 +4,46 @@
 
 import { object, oneOf, optional, text, uint } from './schema.ts'
 
-/** Each role includes the ones before it. */
-export const ROLES = ['reader', 'writer', 'admin'] as const
+export const ROLES = ['monitor', 'reader', 'writer', 'backup', 'admin'] as const
 export type Role = (typeof ROLES)[number]
+
+/** Role → the other roles whose rights it has. */
+const INCLUDED: Readonly<Record<Role, readonly Role[]>> = {
+  monitor: [],
+  reader: ['monitor'],
+  writer: ['monitor', 'reader'],
+  backup: [],
+  admin: ['monitor', 'reader', 'writer', 'backup'],
+}
+
+export function includesRole(role: Role, needed: Role): boolean {
+  return role === needed || INCLUDED[role].includes(needed)
+}
+
+/** Only these roles are about single keys, so only they can be restricted to a prefix. */
+export function takesPrefix(role: Role): boolean {
+  return role === 'reader' || role === 'writer'
+}
+
+/** Releases before cluster version 4 cannot decode a token with one of these roles. */
+export function hasJobRole({ role }: Pick<TokenRecord, 'role'>): boolean {
+  return role === 'monitor' || role === 'backup'
+}
+
+/**
+ * The entries that a release without the job roles can decode. A revocation must still reach it, and
+ * the role of a revoked token grants nothing, so those are kept under another role.
+ */
+export function withoutJobRoles(entries: readonly TokenEntry[]): readonly TokenEntry[] {
+  return entries.flatMap(entry => {
+    if (!hasJobRole(entry)) return entry
+    return entry.revoked === undefined ? [] : asReader(entry)
+  })
+}
+
+export function asReader(entry: TokenEntry): TokenEntry {
+  return hasJobRole(entry) ? { ...entry, role: 'reader' } : entry
+}
 
 export const TOKEN_NAME = /^[A-Za-z0-9._@-]{1,64}$/
 export const TOKEN_HASH = /^[0-9a-f]{64}$/

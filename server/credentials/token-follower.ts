@@ -1,7 +1,7 @@
 // The process's side of token-sync.ts: one polling loop for each shardmaster.
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { newsFor, TOKEN_BATCH_MAX } from '../base/tokens.ts'
+import { hasJobRole, newsFor, TOKEN_BATCH_MAX } from '../base/tokens.ts'
 import { jsonOf } from '../client/call-node.ts'
 import { type Answer, Connections } from '../client/connections.ts'
 import { readProblem } from '../client/problem.ts'
@@ -81,11 +81,13 @@ export class TokenFollower {
     const { tokens, process, cluster, usesArchive } = this.options
     const credential = this.options.credential()
     if (credential === null) return null
+    const reported = tokens.fromFile.slice(0, REPORTED_TOKENS_MAX)
     const request: SyncRequest = {
       ...{ process, usesArchive, ...progress },
       cluster: tokens.cluster ?? cluster,
       isSaved: tokens.isSaved,
-      fileTokens: tokens.fromFile.slice(0, REPORTED_TOKENS_MAX),
+      fileTokens: reported.filter(record => !hasJobRole(record)),
+      jobTokens: reported.filter(hasJobRole),
     }
     const headers = { authorization: `Bearer ${credential}`, 'content-type': 'application/json' }
     return this.connections.exchange(

@@ -40,6 +40,11 @@ export const SYNC_REQUEST = z.object({
   /** False: the copy could not be written, so a restart would lose it. */
   isSaved: z.boolean(),
   fileTokens: z.array(TOKEN_RECORD).max(REPORTED_TOKENS_MAX),
+  /**
+   * The file's tokens with the roles `monitor` and `backup`, for which an earlier shardmaster would
+   * reject the whole request. Absent: the process is of a release that does not know these roles.
+   */
+  jobTokens: z.array(TOKEN_RECORD).max(REPORTED_TOKENS_MAX).optional(),
   /** Entries that the last response lacked. */
   missing: z.array(entry),
 })

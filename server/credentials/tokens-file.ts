@@ -13,6 +13,7 @@ import {
   writeSync,
 } from 'node:fs'
 import { basename, dirname } from 'node:path'
+import { hasJobRole } from '../base/tokens.ts'
 import { type Auth, decodeTokens, type TokenRecord } from '../http/gate/auth.ts'
 import { describe, type Life } from '../process/lifecycle.ts'
 import { readSecret } from './secrets.ts'
@@ -81,11 +82,13 @@ export function readTokens(path: string, warn?: (text: string) => void): readonl
 /** Earlier releases accepted these mistakes, so they must not stop a node from starting. */
 function* warningsAbout(tokens: readonly TokenRecord[], text: string): Iterable<string> {
   const names = new Map<string, string>()
-  for (const { name, hash, prefix } of tokens) {
+  for (const { name, role, hash, prefix } of tokens) {
     const earlier = names.get(hash)
     if (earlier !== undefined)
       yield `tokens ${earlier} and ${name} have the same hash: the later one applies`
     if (prefix?.includes('\ufffd')) yield `the prefix of token ${name} is not valid UTF-8`
+    if (prefix !== undefined && hasJobRole({ role }))
+      yield `token ${name} cannot do its job with a prefix: remove the prefix`
     names.set(hash, name)
   }
   // Outside strings, JSON has one colon per member.

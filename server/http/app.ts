@@ -21,7 +21,7 @@ import { isProblem, type Problem, problem } from './gate/problem.ts'
 import { parseQuery, splitTarget, targetProblem } from './gate/target.ts'
 import { listenerOf } from './listener.ts'
 import { NodeExchange } from './node-exchange.ts'
-import type { Route } from './route.ts'
+import { admits, type Route } from './route.ts'
 import type { KvRoutesOptions } from './routes/kv-replies.ts'
 import { kvRoutes } from './routes/kv-routes.ts'
 import { SHARDKV_SCHEMAS, SHARDMASTER_SCHEMAS } from './routes/schemas.ts'
@@ -210,7 +210,7 @@ function grantFor(
   if (route.scope !== 'key' && grant.keyPrefix !== '') {
     return problem('forbidden', 'the token is restricted to a key prefix')
   }
-  return roleProblem(grant, route.role) ?? grant
+  return admits(route, grant.role) ? grant : (roleProblem(grant, route.role) ?? grant)
 }
 
 /** A browser page of elsewhere has no business here, even if it came by a token. */

@@ -1,6 +1,7 @@
 // The one table of routes of a node. Each names the role that it needs; what is not in the table
 // does not exist. The table feeds the router, the 405 answers and openapi.json alike.
 
+import { includesRole } from '../base/tokens.ts'
 import type { Answer, Exchange } from './exchange.ts'
 import type { Role } from './gate/auth.ts'
 import type { Problem } from './gate/problem.ts'
@@ -71,6 +72,8 @@ export type Route = {
   /** Template as in openapi.json. A last segment `{key}` takes the rest of the path, slashes too. */
   readonly path: string
   readonly role: Role | 'public'
+  /** Open to the role `backup` as well, which needs it to find the groups. */
+  readonly isForBackups?: boolean
   /** Open to the credential of this cluster's nodes as well. */
   readonly isForPeers?: boolean
   /** Open to tokens with a key prefix, too: the handler gives them nothing beyond their keys. */
@@ -86,6 +89,11 @@ export type Route = {
   problemAnswer?(found: Problem, exchange: Exchange): Answer | null
   /** Returns the answer, or null when it calls `exchange.answer` by itself. */
   handle(exchange: Exchange): Answer | Problem | Promise<Answer | Problem> | null
+}
+
+export function admits({ role: needed, isForBackups }: Route, role: Role): boolean {
+  if (needed === 'public' || includesRole(role, needed)) return true
+  return role === 'backup' && isForBackups === true
 }
 
 /** Of a body that no cache keeps and no browser takes for anything else. */

@@ -38,7 +38,7 @@ import { RecoveryGuard } from './recovery-guard.ts'
 import { joinMustWait, RESTORE_IN_PROGRESS } from './restore.ts'
 import { ReportedSizes } from './sizes.ts'
 import { ShardmasterState } from './state.ts'
-import type { TokenAction } from './tokens.ts'
+import { type TokenAction, versionRefusal } from './tokens.ts'
 import { Upgrade } from './upgrade.ts'
 
 /** What configuration 0 is made with. Once there is one, the log's word counts and not these. */
@@ -361,8 +361,8 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
     const { latest } = this.state.history
     if (!context.isLeader || latest === null) return refuseAsFollower(id, context)
     if (action === null) return refuseUnlessTaken(id, context.read(id, this.tokens), context)
-    if (context.rules.current.validTokensMax === 0) {
-      const detail = 'managing tokens needs cluster version 3: see shardctl upgrade'
+    const detail = versionRefusal(action, context.rules.current)
+    if (detail !== null) {
       return context.reply(id, { type: 'refused', kind: 'conflict', detail, latest: latest.num })
     }
     refuseUnlessTaken(id, context.propose(encodeCommand({ type: 'tokens', action }), id), context)

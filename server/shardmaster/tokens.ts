@@ -2,9 +2,11 @@
 // `t` alone. Every action is idempotent, so none needs a session.
 
 import type { Applied } from '../base/machine.ts'
+import type { Rules } from '../base/rules.ts'
 import { flag, list, object, text, uint, union, variant } from '../base/schema.ts'
 import { prefixRange, type StoreReader, type StoreTransaction } from '../base/store.ts'
 import {
+  hasJobRole,
   newsFor,
   TOKEN_BATCH_MAX,
   type TokenEntry,
@@ -36,6 +38,18 @@ export const tokenAction = union<TokenAction, 'op'>('op', {
   revoke: variant({ entries, fileAdmins: entries, force: flag, actor }),
   merge: variant({ entries }),
 })
+
+export const JOB_ROLES_REFUSAL =
+  'the roles monitor and backup need cluster version 4: see shardctl upgrade'
+
+/** Why the action must not enter the log under these rules; null if it may. */
+export function versionRefusal(action: TokenAction, rules: Rules): string | null {
+  if (rules.validTokensMax === 0) {
+    return 'managing tokens needs cluster version 3: see shardctl upgrade'
+  }
+  const named = action.op === 'create' ? [action.entry] : action.entries
+  return !rules.hasJobRoles && named.some(hasJobRole) ? JOB_ROLES_REFUSAL : null
+}
 
 type Counters = { readonly revision: number; readonly forgottenUpTo: number }
 

@@ -19,7 +19,7 @@ test.after.each(async () => {
 })
 
 const ROLES = ['reader', 'writer', 'admin'] as const
-const RANK = { reader: 0, writer: 1, admin: 2 } as const
+const RANK = { monitor: 0, reader: 0, writer: 1, admin: 2 } as const
 const filled = (path: string) => path.replace('{pair}', '0..1').replace(/\{\w+\}/g, '1')
 
 test('every page and action names its role, and lets in the roles from its own on alone', async () => {

@@ -161,8 +161,8 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   {
     name: 'readers-may-write',
     file: 'server/http/gate/auth.ts',
-    find: 'ROLES.indexOf(grant.role) >= ROLES.indexOf(role)',
-    replace: 'ROLES.indexOf(grant.role) <= ROLES.indexOf(role)',
+    find: 'includesRole(grant.role, role)',
+    replace: 'includesRole(role, grant.role)',
     by: { file: AUTH, test: 'roles include' },
   },
   {

@@ -4,7 +4,7 @@
 
 import { createHash, createHmac, randomBytes, timingSafeEqual } from 'node:crypto'
 import * as z from 'zod'
-import { ROLES, type Role, type TokenRecord } from '../../base/tokens.ts'
+import { includesRole, type Role, type TokenRecord } from '../../base/tokens.ts'
 import { TOKEN_RECORD } from '../../credentials/token-sync.ts'
 import { REFUSAL_ADDRESSES_MAX, REFUSALS_PER_MINUTE } from './bounds.ts'
 import { type Problem, problem } from './problem.ts'
@@ -124,8 +124,8 @@ export function createAuth(options: AuthOptions): Auth {
 
 /** Null when the grant includes the role. */
 export function roleProblem(grant: Grant, role: Role): Problem | null {
-  if (ROLES.indexOf(grant.role) >= ROLES.indexOf(role)) return null
-  return problem('forbidden', `this needs a token with the role ${role}`)
+  if (includesRole(grant.role, role)) return null
+  return problem('forbidden', `this needs a token with the role ${role}, not ${grant.role}`)
 }
 
 /** Null when the grant includes the key. */

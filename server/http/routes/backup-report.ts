@@ -22,7 +22,7 @@ export function backupReportRoute(execute: Execute): Route {
   return {
     method: 'POST',
     path: '/v1/last-backup',
-    role: 'admin',
+    role: 'backup',
     doc: {
       operationId: 'report-backup',
       summary:

@@ -54,7 +54,7 @@ const DOC: OperationDoc = {
 
 export function backupRoute(options: KvRoutesOptions): Route {
   const handle = (exchange: Exchange) => handleStep(options, exchange)
-  return { method: 'POST', path: BACKUP_PATH, role: 'admin', doc: DOC, handle }
+  return { method: 'POST', path: BACKUP_PATH, role: 'backup', doc: DOC, handle }
 }
 
 async function handleStep(

@@ -3,12 +3,17 @@
 
 import { createHash } from 'node:crypto'
 import { html, raw } from 'hono/html'
-import type { OperationDoc, Route } from '../route.ts'
+import { ROLES } from '../../base/tokens.ts'
+import { admits, type OperationDoc, type Route } from '../route.ts'
 import { HEALTH_SCHEMA, PROBLEM_SCHEMA } from './schemas.ts'
 
 type Json = Readonly<Record<string, unknown>>
 type Operation = Required<Pick<OperationDoc, 'summary' | 'parameters' | 'responses'>> &
-  OperationDoc & { readonly 'x-role': string; readonly 'x-codeSamples': readonly [Sample] }
+  OperationDoc & {
+    readonly 'x-role': string
+    readonly 'x-roles': readonly string[]
+    readonly 'x-codeSamples': readonly [Sample]
+  }
 type Sample = { readonly lang: string; readonly source: string }
 type Operations = Readonly<Record<string, Operation>>
 
@@ -69,6 +74,7 @@ function operation(route: Route, idSuffix = ''): Operation {
       ...query.filter(isNew).map(name => ({ name, in: 'query', ...type })),
     ],
     'x-role': role,
+    'x-roles': ROLES.filter(one => admits(route, one)),
     'x-codeSamples': [{ lang: 'Shell', source: sampleOf(route) }],
     security: role === 'public' ? [] : [{ bearer: [] }],
     responses: { default: PROBLEM_RESPONSE, ...Object.fromEntries(shown) },
@@ -146,7 +152,7 @@ function section(method: string, path: string, of: Operation) {
   const head = html`<tr><th>parameter</th><th>in</th><th></th></tr>`
   const body = JSON.stringify(of.requestBody, null, 2)
   return html`<h2><b>${method}</b> <code>${path}</code></h2>
-<p>${of.summary} · role: ${of['x-role']}</p>
+<p>${of.summary} · ${of['x-role'] === 'public' ? 'needs no token' : `roles: ${of['x-roles'].join(', ')}`}</p>
 ${of.description && html`<p>${of.description}</p>`}
 <pre>${of['x-codeSamples'][0].source}</pre>
 ${parameters.length > 0 && html`<table>${head}${parameters}</table>`}

@@ -166,6 +166,7 @@ function configRoutes(options: ShardmasterRoutesOptions): readonly Route[] {
       ...READ,
       op: 'config',
       path: '/v1/config',
+      isForBackups: true,
       // Whoever may ask for any key has to find its group.
       scope: 'key',
       doc: CONFIG_DOC,
@@ -197,7 +198,7 @@ function configRoutes(options: ShardmasterRoutesOptions): readonly Route[] {
   ]
 }
 
-const READ = { method: 'GET', role: 'reader' } as const
+const READ = { method: 'GET', role: 'monitor' } as const
 
 type Body = { readonly reason?: string | undefined }
 type Asked = { readonly change: AnyChange; readonly reason: string | undefined }

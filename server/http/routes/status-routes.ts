@@ -36,7 +36,8 @@ export function statusRoutes(options: StatusRoutesOptions, api: ApiDescription):
     {
       ...OPEN,
       path: '/v1/status',
-      role: 'reader',
+      role: 'monitor',
+      isForBackups: true,
       doc: described('status', 'Status of this replica and its group', 'role, slots, members, …', {
         $ref: '#/components/schemas/Status',
       }),

@@ -23,7 +23,7 @@ export function upgradeRoutes(execute: Execute): readonly Route[] {
     {
       method: 'GET',
       path: '/v1/upgrade',
-      role: 'reader',
+      role: 'monitor',
       doc: {
         operationId: 'upgrade',
         summary: 'The cluster version, what each replica supports, and what blocks an upgrade',

@@ -50,7 +50,10 @@ export class Roster {
   /** The cluster's tokens, and those of the files of all processes that `isWanted` selects. */
   tokens(isWanted: (process: string) => boolean = () => true): readonly TokenEntry[] {
     const reports = this.recentReports().filter(({ process }) => isWanted(process))
-    const fromFiles = reports.flatMap(({ fileTokens }) => fileTokens)
+    const fromFiles = reports.flatMap(({ fileTokens, jobTokens = [] }) => [
+      ...fileTokens,
+      ...jobTokens,
+    ])
     return withFileTokens(this.table.list().entries, fromFiles)
   }
 

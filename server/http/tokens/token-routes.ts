@@ -1,7 +1,15 @@
 // A shardmaster's routes for tokens. Changes go through the leader's log; the replica that was asked
 // then waits until the processes confirm them.
 
-import { TOKEN_BATCH_MAX, tokenState } from '../../base/tokens.ts'
+import { RULES } from '../../base/rules.ts'
+import {
+  asReader,
+  hasJobRole,
+  TOKEN_BATCH_MAX,
+  takesPrefix,
+  tokenState,
+  withoutJobRoles,
+} from '../../base/tokens.ts'
 import { COPY_FILE } from '../../credentials/accepted-tokens.ts'
 import {
   SYNC_HOLD_MS,
@@ -9,7 +17,7 @@ import {
   SYNC_REQUEST,
   type SyncRequest,
 } from '../../credentials/token-sync.ts'
-import { isFullAdmin, type TokenAction } from '../../shardmaster/tokens.ts'
+import { isFullAdmin, JOB_ROLES_REFUSAL, type TokenAction } from '../../shardmaster/tokens.ts'
 import type { Answer, Exchange } from '../exchange.ts'
 import { hashToken, newToken } from '../gate/auth.ts'
 import { CHANGE_BYTES_MAX } from '../gate/bounds.ts'
@@ -25,6 +33,7 @@ export type TokenRoutesOptions = {
   readonly cluster: string
   readonly roster: Roster
   readonly gateway: ShardmasterGateway
+  readonly clusterVersion: () => number
 }
 
 type Handler = (options: TokenRoutesOptions, exchange: Exchange) => Promise<Answer | Problem>
@@ -63,11 +72,12 @@ const create: Handler = async (options, exchange) => {
   if (isProblem(body)) return body
   const secret = newToken()
   const { ttlMs, hash = hashToken(secret), ...record } = body
-  if (record.role === 'admin' && record.prefix !== undefined) {
-    return problem('bad-request', 'an admin token cannot be restricted to a prefix')
+  if (!takesPrefix(record.role) && record.prefix !== undefined) {
+    return problem('bad-request', `${record.role} tokens cannot be restricted to a prefix`)
   }
   const failure = await catchUp(options, exchange)
   if (failure !== null) return failure
+  if (hasJobRole(record) && !hasJobRoles(options)) return problem('conflict', JOB_ROLES_REFUSAL)
   const inFiles = options.roster.tokens().filter(({ created, revoked }) => !created && !revoked)
   const taken = inFiles.find(other => other.name === record.name || other.hash === hash)
   if (taken) return problem('conflict', `a tokens file already has the token ${taken.name}`)
@@ -86,6 +96,7 @@ const revoke: Handler = async (options, exchange) => {
   if (named.length === 0) return problem('not-found', `there is no token named ${body.name}`)
   const entries = named
     .filter(({ revoked }) => revoked === undefined)
+    .map(entry => (hasJobRoles(options) ? entry : asReader(entry)))
     .sort((one, other) => (other.created?.at ?? Infinity) - (one.created?.at ?? Infinity))
   // Only a token that the shardmasters accept can manage tokens afterwards.
   const others = roster.tokens(process => process.startsWith('0/'))
@@ -116,19 +127,24 @@ const sync: Handler = async (options, exchange) => {
 }
 
 async function* nextChange(
-  { roster, gateway, cluster }: TokenRoutesOptions,
-  { position, missing }: SyncRequest,
+  options: TokenRoutesOptions,
+  { position, missing, jobTokens }: SyncRequest,
   signal: AbortSignal,
 ): AsyncGenerator<string> {
+  const { roster, gateway, cluster } = options
   const hasNews = (): boolean => !roster.includes(position, roster.table.revision)
   const isAhead = missing.length > 0
   if (isAhead && !(await roster.until(hasNews, LAG_MS, signal)) && !signal.aborted) {
-    const action = { op: 'merge', entries: missing.slice(0, TOKEN_BATCH_MAX) } as const
+    const entries = hasJobRoles(options) ? missing : withoutJobRoles(missing)
+    const action = { op: 'merge', entries: entries.slice(0, TOKEN_BATCH_MAX) } as const
     await gateway.ask({ type: 'tokens', action }, { deadlineMs: LAG_MS, isDirect: false })
   }
   await roster.until(hasNews, isAhead ? LAG_MS : SYNC_HOLD_MS, signal)
   if (signal.aborted) return
-  const tokens = isAhead || hasNews() ? roster.table.list() : null
+  const list = isAhead || hasNews() ? roster.table.list() : null
+  const isEarlierRelease = jobTokens === undefined
+  const tokens =
+    list && isEarlierRelease ? { ...list, entries: withoutJobRoles(list.entries) } : list
   yield JSON.stringify({ cluster, position: roster.position, tokens })
 }
 
@@ -167,6 +183,11 @@ async function askLeader(
   const outcome = isDefinite || action === null ? 'not_applied' : 'unknown'
   if (reply?.type === 'refused') return problem('conflict', reply.detail, { outcome })
   return problem('no-leader', 'no leader of the shardmasters could be reached', { outcome })
+}
+
+/** Checked before a request goes to the leader, which may be of a release that cannot decode it. */
+function hasJobRoles({ clusterVersion }: TokenRoutesOptions): boolean {
+  return RULES[clusterVersion()]?.hasJobRoles === true
 }
 
 function actorOf({ grant }: Exchange): string {

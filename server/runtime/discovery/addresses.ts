@@ -127,7 +127,8 @@ export class Addresses {
     return {
       method: 'GET',
       path: '/v1/members',
-      role: 'reader',
+      role: 'monitor',
+      isForBackups: true,
       isForPeers: true,
       // Whoever may ask for any key has to find its group.
       scope: 'key',

@@ -37,7 +37,7 @@ export function targetsRoute(options: TargetOptions): Route {
   return {
     method: 'GET',
     path: '/v1/targets',
-    role: 'reader',
+    role: 'monitor',
     doc: {
       operationId: 'targets',
       summary: 'All nodes of the cluster, as service discovery for Prometheus (http_sd)',

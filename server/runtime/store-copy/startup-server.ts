@@ -69,7 +69,14 @@ async function open(
   const routes: readonly Route[] = [
     ...healthRoutes({ summary: 'Not ready during the store copy', unready: () => why }),
     metricsRoute(registry),
-    { method: 'GET', path: '/v1/status', role: 'reader', doc: STATUS_DOC, handle: status },
+    {
+      method: 'GET',
+      path: '/v1/status',
+      role: 'monitor',
+      isForBackups: true,
+      doc: STATUS_DOC,
+      handle: status,
+    },
   ]
   const server = await listen({
     app: orElsewhere(createApp({ auth, onFault }, routes), why),

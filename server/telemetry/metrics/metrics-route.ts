@@ -9,7 +9,7 @@ export function metricsRoute(registry: MetricRegistry): Route {
   return {
     method: 'GET',
     path: '/metrics',
-    role: 'reader',
+    role: 'monitor',
     isHot: true,
     doc: {
       operationId: 'metrics',

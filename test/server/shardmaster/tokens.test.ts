@@ -92,4 +92,17 @@ test('nothing enters the log before cluster version 3', () => {
   assert.is(group.log.length, length)
 })
 
+test('the roles monitor and backup enter the log only from cluster version 4', () => {
+  for (const role of ['monitor', 'backup']) {
+    const entry = token('job', { role })
+    const { create, revoke, ask, group } = masters()
+    const { length } = group.log
+    for (const reply of [create(entry), revoke(entry), ask({ op: 'merge', entries: [entry] })]) {
+      assert.match(reply.detail, 'cluster version 4')
+    }
+    assert.is(group.log.length, length)
+    assert.is(masters(RULES[4]).create(entry).revision, 1)
+  }
+})
+
 test.run()

@@ -8,7 +8,7 @@ import { ask } from '../../../support/http/web-exchange.ts'
 
 const test = suite('routes')
 
-const RANK = { public: 0, reader: 1, writer: 2, admin: 3 } as const
+const RANK = { public: 0, monitor: 1, reader: 1, writer: 2, backup: 3, admin: 3 } as const
 const CALLERS = [
   [null, 0],
   ['wrong-token', 0],
