@@ -30,10 +30,14 @@ const ACCESS = {
     ...['/v1/handoffs', '/v1/handoffs/{config}/{shard}', '/v1/timeline', '/v1/spans'],
     ...['/v1/slow-requests', '/v1/archive/spans'],
   ],
-  writer: ['/v1/kv', '/v1/kv/{key}', '/v1/traces'],
-  backup: ['/v1/backup', '/v1/last-backup'],
+  writer: [
+    ...['kv', 'puthash', 'touch', 'add'].flatMap(op => [`/v1/${op}`, `/v1/${op}/{key}`]),
+    '/v1/traces',
+  ],
+  backup: ['/v1/backup/step', '/v1/last-backup'],
 }
-const MONITOR_PAGES = /^\/(|timeline|charts|nodes|upgrade|runbook.*|configs.*|groups(\/\{gid\})?)$/
+const MONITOR_PAGES =
+  /^\/(overview|timeline|charts|nodes|upgrade|runbook.*|configs.*|groups(\/\{gid\})?)$/
 const KEY = 'confidential-key'
 const VALUE = 'confidential-value'
 
