@@ -22,6 +22,8 @@ export type FinishedFile = {
 export type ContinuousOptions = Omit<CaptureOptions, 'port' | 'write'> & {
   readonly folder: string
   readonly origin: Origin
+  /** Public age keys to encrypt to. */
+  readonly recipients?: readonly string[]
   readonly cutEveryMs: number
   readonly fullEveryMs: number
   readonly keepMs: number
@@ -81,7 +83,7 @@ class Chains {
   private async writeChain(signal: AbortSignal): Promise<void> {
     const { folder, origin, fullEveryMs, onScan, onFile } = this.options
     const port = this.options.portWith(signal)
-    const chain = new ChainWriter(folder, origin)
+    const chain = new ChainWriter(folder, origin, this.options.recipients)
     let successorAt = port.now() + fullEveryMs
     let isFull = true
     let file = await chain.next()

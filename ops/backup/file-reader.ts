@@ -1,6 +1,9 @@
-// Reads one backup file as a stream. No record is returned before its frame's checksum is verified, and no cut unless
-// the file ends right after it.
+// Reads one backup file as a stream, decrypting it if necessary. No record is returned before its frame's checksum is
+// verified, and no cut before the whole file is.
 
+import { Readable } from 'node:stream'
+import { finished } from 'node:stream/promises'
+import { isDeepStrictEqual } from 'node:util'
 import { brotliDecompressSync } from 'node:zlib'
 import { MESSAGE_TEXT_MAX, SHARDS_MAX } from '../../server/base/limits.ts'
 import {
@@ -13,6 +16,15 @@ import {
   text,
   uint,
 } from '../../server/base/schema.ts'
+import { plural } from '../archive/figures.ts'
+import { decrypted, payloadOf } from './encryption/decrypt.ts'
+import {
+  AGE_SIGNATURE,
+  disclosed,
+  readAgeHeader,
+  type Summary,
+  summaryIn,
+} from './encryption/envelope.ts'
 import {
   BackupError,
   CHECKSUM_BYTES,
@@ -26,12 +38,26 @@ import {
   PAYLOAD_BYTES_MAX,
   SIGNATURE,
 } from './frames.ts'
+import { Input } from './input.ts'
 import { type BackupRecord, type Cut, readRecords } from './records.ts'
+
+export type Reading = {
+  /** Private age keys, for encrypted files. */
+  readonly identities?: readonly string[]
+  /**
+   * Without identities, an encrypted file gives only its header and its cut, without `times`, instead of an error.
+   * The cut still comes only after every byte is verified.
+   */
+  readonly acceptsSummary?: boolean
+  readonly onSummaryOnly?: () => void
+  readonly onWarning?: (text: string) => void
+}
 
 type Content =
   | { readonly type: 'header'; readonly header: Header }
   | { readonly type: 'records'; readonly records: readonly BackupRecord[] }
-  | { readonly type: 'cut'; readonly cut: Cut }
+  /** `unreadRecords`: how many the file has, if only its summary was read. */
+  | { readonly type: 'cut'; readonly cut: Cut; readonly unreadRecords?: number }
 
 /** `bytes`: of the file that this part took. */
 export type FilePart = Content & { readonly checksum: string; readonly bytes: number }
@@ -53,38 +79,122 @@ const CUT = object<Cut>({
   times: list(shardTime, SHARDS_MAX),
 })
 
+const SUMMARY = object<Summary>({
+  header: HEADER,
+  cut: CUT,
+  records: uint,
+  checksum: text(2 * CHECKSUM_BYTES),
+  payloadBytes: uint,
+  payloadSha256: text(2 * CHECKSUM_BYTES),
+})
+
+/** Messages and the padding of a tape are shorter. */
+const TRAILING_BYTES_MAX = 1024 * 1024
+
 /** Throws a BackupError that begins with `name`. */
 export async function* readBackup(
   chunks: AsyncIterable<Uint8Array>,
   name: string,
+  reading: Reading = {},
 ): AsyncGenerator<FilePart> {
   const input = new Input(chunks, name)
   try {
-    await readSignature(input)
-    let before: Buffer = FIRST_LINE
-    let header: Header | null = null
-    for (let start = 0; ; start = input.offset) {
-      const frame = await readFrame(input, before)
-      const content = decode(frame, header, reason => input.damaged(start, reason))
-      const end = input.offset
-      if (content.type === 'cut' && (await input.upTo(1)).length > 0) {
-        throw input.damaged(end, 'there is data after the end mark')
-      }
-      yield { ...content, checksum: frame.checksum.toString('hex'), bytes: end - start }
-      if (content.type === 'cut') return
-      if (content.type === 'header') header = content.header
-      before = frame.checksum
-    }
+    const isEncrypted = (await input.peek(AGE_SIGNATURE.length)).toString() === AGE_SIGNATURE
+    yield* isEncrypted ? encryptedParts(input, reading) : plainParts(input, reading)
   } finally {
     await input.close()
   }
 }
 
+async function* plainParts(input: Input, reading: Reading): AsyncGenerator<FilePart> {
+  await readSignature(input)
+  let before: Buffer = FIRST_LINE
+  let header: Header | null = null
+  for (let start = 0; ; start = input.offset) {
+    const frame = await readFrame(input, before)
+    const content = decode(frame, header, reason => input.damaged(start, reason))
+    const bytes = input.offset - start
+    if (content.type === 'cut') await skipTrailingBytes(input, reading)
+    yield { ...content, checksum: frame.checksum.toString('hex'), bytes }
+    if (content.type === 'cut') return
+    if (content.type === 'header') header = content.header
+    before = frame.checksum
+  }
+}
+
+async function* encryptedParts(input: Input, reading: Reading): AsyncGenerator<FilePart> {
+  const ageHeader = await readAgeHeader(input)
+  const summary = summaryOf(ageHeader, input)
+  const { identities = [] } = reading
+  if (identities.length === 0) return yield* summarizedParts(input, summary, reading)
+  const plaintext = new Input(decrypted(input, ageHeader, summary, identities), input.name)
+  let header: Header | null = null
+  let records = 0
+  let bytes = 0
+  for await (const part of plainParts(plaintext, reading)) {
+    if (part.type === 'header') header = part.header
+    if (part.type === 'records') records += part.records.length
+    if (part.type !== 'cut') {
+      bytes += part.bytes
+      yield part
+      continue
+    }
+    const found = header && disclosed({ header, cut: part.cut, records, checksum: part.checksum })
+    if (summary !== null && !isDeepStrictEqual({ ...summary, ...found }, summary)) {
+      throw input.damaged(0, 'its summary describes another backup')
+    }
+    const end = input.offset
+    await skipTrailingBytes(input, reading)
+    yield { ...part, bytes: end - bytes }
+  }
+}
+
+async function* summarizedParts(
+  input: Input,
+  summary: Summary | null,
+  reading: Reading,
+): AsyncGenerator<FilePart> {
+  if (summary === null || reading.acceptsSummary !== true) {
+    const how = summary === null ? ', and not by shardctl, so nothing of it is readable' : ''
+    const detail = `${input.name} is encrypted${how}: give the private key with --identity FILE`
+    throw new BackupError('backup-encrypted', detail)
+  }
+  const { header, cut, records: unreadRecords, checksum } = summary
+  yield { type: 'header', header, checksum: '', bytes: input.offset }
+  await finished(Readable.from(payloadOf(input, summary)).resume())
+  await skipTrailingBytes(input, reading)
+  reading.onSummaryOnly?.()
+  yield { type: 'cut', cut, unreadRecords, checksum, bytes: summary.payloadBytes }
+}
+
+function summaryOf(ageHeader: string, input: Input): Summary | null {
+  const json = summaryIn(ageHeader, input)
+  try {
+    return json && parse(SUMMARY, json)
+  } catch {
+    throw input.damaged(0, 'its summary is invalid')
+  }
+}
+
+/** Another backup may not follow: after `backup - >>file`, the oldest one would be restored. */
+async function skipTrailingBytes(input: Input, { onWarning }: Reading): Promise<void> {
+  const end = input.offset
+  const trailing = await input.upTo(TRAILING_BYTES_MAX + 1)
+  if (trailing.length === 0) return
+  const isAnother = trailing.includes(SIGNATURE) || trailing.includes(AGE_SIGNATURE)
+  if (isAnother || trailing.length > TRAILING_BYTES_MAX) {
+    const what = isAnother ? 'another backup was appended' : 'more than 1 MiB'
+    throw input.damaged(end, `there is data after the end mark: ${what}`)
+  }
+  const bytes = plural(trailing.length, 'byte')
+  onWarning?.(`${input.name} is a complete backup followed by ${bytes} of other data, now ignored`)
+}
+
 async function readSignature(input: Input): Promise<void> {
   const start = await input.upTo(FIRST_LINE.length)
   if (start.equals(FIRST_LINE)) return
-  if (start.equals(FIRST_LINE.subarray(0, start.length))) throw input.truncated()
   const line = start.toString('latin1')
+  if (`${FIRST_LINE}`.startsWith(line) || AGE_SIGNATURE.startsWith(line)) throw input.truncated()
   if (!line.startsWith(SIGNATURE)) {
     throw new BackupError('not-a-backup', `${input.name} is not a backup${hintFor(line)}`)
   }
@@ -99,6 +209,7 @@ async function readSignature(input: Input): Promise<void> {
 
 function hintFor(start: string): string {
   if (start.startsWith('{"key"')) return ': it looks like an export, which shardctl import reads'
+  if (start.startsWith('-----BEGIN AGE')) return ': it is in ASCII armor, so pipe it through age -d'
   if (start.startsWith('\x1f\x8b')) return ': it is compressed with gzip, so unpack it first'
   if (start.startsWith('\xff\xfes\0h\0')) return ': a shell has converted it to UTF-16'
   return ''
@@ -143,60 +254,4 @@ function contentOf(kind: number, bytes: Buffer, header: Header | null): Content 
 function parse<T>(schema: Schema<T>, json: Buffer): T {
   const reading = { bytes: () => new Uint8Array(0), isStrict: false, further: 0 }
   return schema.decode(JSON.parse(json.toString()), reading)
-}
-
-/** Chunks of any size, read in the sizes that the format needs. */
-class Input {
-  readonly name: string
-  offset = 0
-  private readonly chunks: AsyncIterator<Uint8Array>
-  private rest: Uint8Array = new Uint8Array(0)
-
-  constructor(chunks: AsyncIterable<Uint8Array>, name: string) {
-    this.chunks = chunks[Symbol.asyncIterator]()
-    this.name = name
-  }
-
-  /** Shorter only at the end of the input. */
-  async upTo(length: number): Promise<Buffer> {
-    const pieces: Uint8Array[] = []
-    const end = this.offset + length
-    while (this.offset < end) {
-      if (this.rest.length === 0) {
-        const next = await this.chunks.next()
-        if (next.done === true) break
-        this.rest = next.value
-      }
-      const piece = this.rest.subarray(0, end - this.offset)
-      pieces.push(piece)
-      this.rest = this.rest.subarray(piece.length)
-      this.offset += piece.length
-    }
-    return Buffer.concat(pieces)
-  }
-
-  async exactly(length: number): Promise<Buffer> {
-    const bytes = await this.upTo(length)
-    if (bytes.length < length) throw this.truncated()
-    return bytes
-  }
-
-  truncated(): BackupError {
-    const cause = `is truncated: it ends after ${this.offset} bytes, without its end mark`
-    return new BackupError(
-      'backup-truncated',
-      `${this.name} ${this.offset > 0 ? cause : 'is empty'}`,
-    )
-  }
-
-  damaged(offset: number, reason: string): BackupError {
-    return new BackupError(
-      'backup-damaged',
-      `${this.name} is damaged from byte ${offset}: ${reason}`,
-    )
-  }
-
-  async close(): Promise<void> {
-    await this.chunks.return?.()
-  }
 }

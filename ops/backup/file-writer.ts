@@ -2,14 +2,14 @@
 // the caller fetches the next records.
 
 import { randomUUID } from 'node:crypto'
-import { realpathSync, statSync } from 'node:fs'
 import type { Writable } from 'node:stream'
 import { promisify } from 'node:util'
 import { brotliCompress, constants } from 'node:zlib'
 import { ByteWriter } from '../../server/base/bytes.ts'
+import { Encryption } from './encryption/encrypt.ts'
 import { checksumOf, FIRST_LINE, FRAME, type Header, headOf } from './frames.ts'
 import { type BackupRecord, type Cut, type Origin, writeRecord } from './records.ts'
-import { deviceSink, fileSink, type Sink, streamSink } from './sink.ts'
+import { type Sink, sinkAt, streamSink } from './sink.ts'
 
 /** A block is closed once it has this many bytes. */
 const BLOCK_BYTES = 256 * 1024
@@ -23,8 +23,19 @@ export type Written = {
   readonly checksum: string
 }
 
+export type Writing = {
+  /** The checksum of the file that this one continues. */
+  readonly previous?: string | null
+  /** Public age keys. With none, the file is not encrypted. */
+  readonly recipients?: readonly string[]
+  /** Ends the wait for a pipe that nobody reads. */
+  readonly signal?: AbortSignal
+}
+
 export class BackupWriter {
   private readonly sink: Sink
+  private readonly header: Header
+  private readonly encryption: Encryption | null
   private block = new ByteWriter()
   private checksum: Buffer = FIRST_LINE
   private bytes = FIRST_LINE.length
@@ -32,24 +43,22 @@ export class BackupWriter {
   /** Settles when all frames so far are written. After a failure nothing more is. */
   private written: Promise<void>
 
-  /** `previous`: the checksum of the file that this one continues. */
-  constructor(sink: Sink, origin: Origin, previous: string | null = null) {
+  constructor(sink: Sink, origin: Origin, { previous = null, recipients = [] }: Writing = {}) {
     const { cluster, shards, partitioner } = origin
     const header: Header = { id: randomUUID(), previous, cluster, shards, partitioner }
     this.sink = sink
-    this.written = sink.write(FIRST_LINE)
+    this.header = header
+    this.encryption = recipients.length === 0 ? null : new Encryption(sink, header, recipients)
+    this.written = (this.encryption ?? sink).write(FIRST_LINE)
     this.enqueue(FRAME.header, Buffer.from(JSON.stringify(header)))
   }
 
-  static async toFile(path: string, origin: Origin): Promise<BackupWriter> {
-    const existing = statSync(path, { throwIfNoEntry: false })
-    if (existing === undefined) return new BackupWriter(await fileSink(path), origin)
-    const sink = existing.isFile() ? fileSink(realpathSync(path)) : deviceSink(path)
-    return new BackupWriter(await sink, origin)
+  static async toFile(path: string, origin: Origin, writing: Writing = {}): Promise<BackupWriter> {
+    return new BackupWriter(await sinkAt(path, writing.signal), origin, writing)
   }
 
-  static toStream(stream: Writable, origin: Origin): BackupWriter {
-    return new BackupWriter(streamSink(stream), origin)
+  static toStream(stream: Writable, origin: Origin, writing: Writing = {}): BackupWriter {
+    return new BackupWriter(streamSink(stream, writing.signal), origin, writing)
   }
 
   /** Copies the records at once, so calls may overlap. Resolves when the blocks of earlier calls are written. */
@@ -67,16 +76,20 @@ export class BackupWriter {
   async finish(cut: Cut): Promise<Written> {
     const { at, config, version, times } = cut
     if (this.block.size > 0) this.closeBlock()
-    this.enqueue(FRAME.cut, Buffer.from(JSON.stringify({ at, config, version, times })))
+    const stored = { at, config, version, times }
+    this.enqueue(FRAME.cut, Buffer.from(JSON.stringify(stored)))
     await this.written
     const checksum = this.checksum.toString('hex')
+    const { header, records } = this
+    const encryptedBytes = await this.encryption?.finish({ header, cut: stored, records, checksum })
     await this.sink.commit(cut, checksum)
-    return { bytes: this.bytes, records: this.records, checksum }
+    return { bytes: encryptedBytes ?? this.bytes, records, checksum }
   }
 
   /** Removes an unfinished file. Harmless after `finish`. */
   async abort(): Promise<void> {
     await Promise.allSettled([this.written])
+    await this.encryption?.abort()
     await this.sink.discard()
   }
 
@@ -92,7 +105,7 @@ export class BackupWriter {
       this.checksum = checksumOf(this.checksum, head, payload)
       const frame = Buffer.concat([head, payload, this.checksum])
       this.bytes += frame.length
-      await this.sink.write(frame)
+      await (this.encryption ?? this.sink).write(frame)
     })
     this.written.catch(() => undefined) // the next call reports it
   }

@@ -21,11 +21,13 @@ export class ChainWriter {
   readonly path: string
   private readonly folder: string
   private readonly origin: Origin
+  private readonly recipients: readonly string[]
   private sequence = 0
   private previous: string | null = null
 
-  constructor(folder: string, origin: Origin) {
+  constructor(folder: string, origin: Origin, recipients: readonly string[] = []) {
     this.folder = folder
+    this.recipients = recipients
     this.origin = origin
     this.path = join(folder, `${stampOf(Date.now())}-${randomBytes(4).toString('hex')}`)
   }
@@ -43,7 +45,8 @@ export class ChainWriter {
       this.sequence += 1
       this.previous = checksum
     }
-    return new BackupWriter({ ...file, commit }, this.origin, this.previous)
+    const { previous, recipients } = this
+    return new BackupWriter({ ...file, commit }, this.origin, { previous, recipients })
   }
 }
 

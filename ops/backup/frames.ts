@@ -31,6 +31,7 @@ export class BackupError extends Error {
     | 'backup-damaged'
     | 'backup-too-new'
     | 'backup-incomplete'
+    | 'backup-encrypted'
     | 'no-backup'
 
   constructor(code: BackupError['code'], message: string) {

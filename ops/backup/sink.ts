@@ -2,18 +2,27 @@
 // never replaces an earlier one.
 
 import { randomBytes } from 'node:crypto'
-import { open, rename, rm } from 'node:fs/promises'
+import { constants, openSync, realpathSync, statSync } from 'node:fs'
+import { type FileHandle, open, rename, rm } from 'node:fs/promises'
+import { Socket } from 'node:net'
 import { dirname } from 'node:path'
 import type { Writable } from 'node:stream'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { isCode } from '../../server/credentials/secrets.ts'
 import type { Cut } from './records.ts'
 
 export type Sink = {
   write(bytes: Uint8Array): Promise<void>
+  /** Replaces the first bytes. Absent where that is impossible. */
+  readonly rewriteStart?: (bytes: Uint8Array) => Promise<void>
   commit(cut: Cut, checksum: string): Promise<void>
   discard(): Promise<void>
 }
 
 export const PARTIAL_SUFFIX = '.partial'
+
+const READER_POLL_MS = 50
+const SYNC_UNSUPPORTED = ['EINVAL', 'ENOTSUP', 'ENOSYS']
 
 /** Writes beside `path`. `pathOf` gives the final name, in the same directory. */
 export async function fileSink(
@@ -24,6 +33,11 @@ export async function fileSink(
   const file = await open(partial, 'wx', 0o600)
   return {
     write: bytes => file.writeFile(bytes),
+    async rewriteStart(bytes) {
+      for (let at = 0; at < bytes.length; ) {
+        at += (await file.write(bytes, at, bytes.length - at, at)).bytesWritten
+      }
+    },
     async commit(cut) {
       await file.sync()
       await file.close()
@@ -37,18 +51,47 @@ export async function fileSink(
   }
 }
 
-/** For a named pipe or a device, which a rename would replace. */
-export async function deviceSink(path: string): Promise<Sink> {
+/** A rename would replace a link, a named pipe or a device, so these are followed or written in place. */
+export function sinkAt(path: string, signal?: AbortSignal): Promise<Sink> {
+  const existing = statSync(path, { throwIfNoEntry: false })
+  if (existing === undefined) return fileSink(path)
+  if (existing.isFile()) return fileSink(realpathSync(path))
+  return existing.isFIFO() ? pipeSink(path, signal) : deviceSink(path)
+}
+
+async function deviceSink(path: string): Promise<Sink> {
   const file = await open(path, 'w')
-  const close = (): Promise<void> => file.close()
-  return { write: bytes => file.writeFile(bytes), commit: close, discard: close }
+  const commit = (): Promise<void> => syncIfSupported(file).finally(() => file.close())
+  return { write: bytes => file.writeFile(bytes), commit, discard: () => file.close() }
+}
+
+/** Never blocks a thread: Node cannot exit while one waits for a reader. */
+async function pipeSink(path: string, signal?: AbortSignal): Promise<Sink> {
+  for (;;) {
+    try {
+      const fd = openSync(path, constants.O_WRONLY | constants.O_NONBLOCK)
+      const pipe = new Socket({ fd, readable: false }).on('error', () => undefined)
+      const close = async (): Promise<void> => void pipe.destroy()
+      return { ...streamSink(pipe, signal), commit: close, discard: close }
+    } catch (error) {
+      if (!isCode(error, 'ENXIO')) throw error
+      await sleep(READER_POLL_MS, undefined, { signal })
+    }
+  }
 }
 
 /** Leaves the stream open. */
-export function streamSink(stream: Writable): Sink {
+export function streamSink(stream: Writable, signal?: AbortSignal): Sink {
   const write = (bytes: Uint8Array): Promise<void> =>
     new Promise((resolve, reject) => {
-      stream.write(bytes, error => (error ? reject(error) : resolve()))
+      signal?.throwIfAborted()
+      const onAbort = (): void => reject(signal?.reason)
+      signal?.addEventListener('abort', onAbort)
+      stream.write(bytes, error => {
+        signal?.removeEventListener('abort', onAbort)
+        if (error) reject(error)
+        else resolve()
+      })
     })
   const nothing = (): Promise<void> => Promise.resolve()
   return { write, commit: nothing, discard: nothing }
@@ -56,9 +99,14 @@ export function streamSink(stream: Writable): Sink {
 
 export async function syncDirectory(path: string): Promise<void> {
   const directory = await open(path, 'r')
+  await syncIfSupported(directory).finally(() => directory.close())
+}
+
+/** Directories on SMB and some FUSE file systems cannot be synced, and neither can most devices. */
+async function syncIfSupported(file: FileHandle): Promise<void> {
   try {
-    await directory.sync()
-  } finally {
-    await directory.close()
+    await file.sync()
+  } catch (error) {
+    if (!SYNC_UNSUPPORTED.some(code => isCode(error, code))) throw error
   }
 }

@@ -3,7 +3,7 @@
 
 import { createReadStream } from 'node:fs'
 import { stat } from 'node:fs/promises'
-import { readBackup } from './file-reader.ts'
+import { type Reading, readBackup } from './file-reader.ts'
 import { type Chain, chainAt, chainsIn } from './folder.ts'
 import { BackupError, type Header } from './frames.ts'
 import type { Cut, KeyRecord, Origin } from './records.ts'
@@ -12,6 +12,7 @@ export type BackupFile = {
   readonly name: string
   /** The time of the cut according to the file's name. */
   readonly at?: number
+  readonly reading?: Reading
   read(): AsyncIterable<Uint8Array>
 }
 
@@ -46,11 +47,18 @@ export async function openSnapshot(
   {
     at = Number.POSITIVE_INFINITY,
     onRead,
-  }: { readonly at?: number; readonly onRead?: OnRead } = {},
+    reading = {},
+  }: { readonly at?: number; readonly onRead?: OnRead; readonly reading?: Reading } = {},
 ): Promise<Snapshot> {
   const isFolder = (await stat(path)).isDirectory()
   const files = isFolder ? filesUpTo(await usableChains(path), at) : [fileAt(path)]
-  return notAfter(at, await verify(files, onRead))
+  return notAfter(
+    at,
+    await verify(
+      files.map(file => ({ ...file, reading })),
+      onRead,
+    ),
+  )
 }
 
 export function notAfter(at: number, snapshot: Snapshot): Snapshot {
@@ -96,9 +104,10 @@ export async function verify(files: readonly BackupFile[], onRead?: OnRead): Pro
   let last: { readonly id: string; readonly cut: Cut } | null = null
   try {
     for (const file of files) {
-      for await (const part of readBackup(file.read(), file.name)) {
+      for await (const part of readBackup(file.read(), file.name, file.reading)) {
         totals.bytes += part.bytes
         onRead?.(part.bytes)
+        if (part.type === 'cut') totals.records += part.unreadRecords ?? 0
         if (part.type === 'header') {
           origin = originOf(file, part.header, last?.id ?? null)
           index.ids.push(part.header.id)
@@ -142,7 +151,10 @@ async function* writesIn(
 ): AsyncGenerator<readonly KeyRecord[]> {
   let number = 0
   for (const [position, file] of files.entries()) {
-    for await (const part of readBackup(file.read(), file.name)) {
+    for await (const part of readBackup(file.read(), file.name, {
+      ...file.reading,
+      acceptsSummary: false,
+    })) {
       onRead?.(part.bytes)
       if (part.type === 'header' && part.header.id !== ids[position]) {
         throw new BackupError('backup-damaged', `${file.name} was replaced while it was read`)

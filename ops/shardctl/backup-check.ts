@@ -2,6 +2,7 @@
 
 import { statSync } from 'node:fs'
 import { bytesText, plural } from '../archive/figures.ts'
+import type { Reading } from '../backup/file-reader.ts'
 import {
   type BackupFile,
   fileAt,
@@ -10,15 +11,22 @@ import {
   usableChains,
   verify,
 } from '../backup/snapshot.ts'
-import { backupJson, backupText, meter, pipeAt, refuseBackup } from './backup-source.ts'
+import { backupJson, backupText, meter, pipeAt, readingOf, refuseBackup } from './backup-source.ts'
 import { Progress } from './progress.ts'
 import { CODE, type Output, show } from './session.ts'
 
+export type CheckFlags = { readonly identity?: readonly string[] }
+
+const NOT_DECRYPTED =
+  'encrypted: the checksums and the chain are verified, but only --identity FILE shows that your key opens it'
+
 /** A damaged chain does not hide the intact ones. */
-export async function check(output: Output, path: string): Promise<number> {
+export async function check(output: Output, path: string, flags: CheckFlags): Promise<number> {
+  const reading = { ...(await readingOf(output, flags.identity)), acceptsSummary: true }
   let code: number = CODE.ok
   try {
-    for (const files of await chainsAt(path)) code = Math.max(code, await checkChain(output, files))
+    for (const files of await chainsAt(path))
+      code = Math.max(code, await checkChain(output, files, reading))
   } catch (error) {
     return refuseBackup(error, output)
   }
@@ -31,14 +39,25 @@ async function chainsAt(path: string): Promise<readonly (readonly BackupFile[])[
   return statSync(path).isFile() ? [[fileAt(path)]] : (await usableChains(path)).map(filesOf)
 }
 
-async function checkChain(output: Output, files: readonly BackupFile[]): Promise<number> {
+async function checkChain(
+  output: Output,
+  chain: readonly BackupFile[],
+  given: Reading,
+): Promise<number> {
   const progress = new Progress(output)
+  let recordsVerified = true
+  const onSummaryOnly = (): void => {
+    recordsVerified = false
+  }
+  const files = chain.map(file => ({ ...file, reading: { ...given, onSummaryOnly } }))
   try {
     const found = await verify(files, meter(progress, 'verifying')).finally(() => progress.clear())
     const from = isoOf(files[0]?.at ?? found.cut.at)
     const size = `${plural(found.records, 'record')}, ${bytesText(found.bytes)}`
     const cuts = files.length > 1 ? `, ${files.length} cuts since ${from}` : ''
-    show(output, { from, ...backupJson(found) }, `ok: ${backupText(found)}: ${size}${cuts}`)
+    const caveat = recordsVerified ? '' : `\n${NOT_DECRYPTED}`
+    const result = { from, ...backupJson(found), recordsVerified }
+    show(output, result, `ok: ${backupText(found)}: ${size}${cuts}${caveat}`)
     return CODE.ok
   } catch (error) {
     return refuseBackup(error, output)

@@ -18,6 +18,11 @@ export function addBackupCommand(program: Command, run: Run): Command {
     .description('back up the cluster to a file, or to standard output with -')
     .option('--rate <bytes>', 'scan at most this much per second, such as 20MB')
     .option('--allow-lost', 'back up shards that a recovery has lost as empty')
+    .option(
+      '--encrypt-to <key>',
+      'encrypt to an age public key, or to those in a file; may be repeated',
+      (key, earlier: string[] = []) => [...earlier, key],
+    )
     .option('--follow <dir>', 'back up continuously into a folder, until stopped')
     .option('--every <duration>', 'with --follow: time between restore points (default: 5s)')
     .option('--full-every <duration>', 'with --follow: time between full backups (default: 24h)')

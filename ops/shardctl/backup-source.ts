@@ -4,11 +4,14 @@ import { fstatSync, statSync } from 'node:fs'
 import { isCode } from '../../server/credentials/secrets.ts'
 import { escaped } from '../../server/process/log.ts'
 import { bytesText, durationText } from '../archive/figures.ts'
+import { identitiesOf } from '../backup/encryption/keys.ts'
+import type { Reading } from '../backup/file-reader.ts'
 import { BackupError } from '../backup/frames.ts'
 import { type BackupFile, fileAt, isoOf, type Snapshot } from '../backup/snapshot.ts'
 import type { ScratchFile } from '../restore/scratch-file.ts'
+import { refuseRemote } from './local-path.ts'
 import type { Progress } from './progress.ts'
-import { CODE, type Output, sayFailure, UsageError } from './session.ts'
+import { CODE, type Output, say, sayFailure, UsageError } from './session.ts'
 
 /** Standard input or a named pipe, which can be read only once; null for a file or a folder. */
 export function pipeAt(path: string): BackupFile | null {
@@ -19,8 +22,29 @@ export function pipeAt(path: string): BackupFile | null {
     return { name: 'standard input', read: () => process.stdin }
   }
   const stats = statSync(path, { throwIfNoEntry: false })
-  if (stats === undefined) throw new BackupError('no-backup', `${path} does not exist`)
+  if (stats === undefined) {
+    refuseRemote(path, 'source')
+    throw new BackupError('no-backup', `${path} does not exist`)
+  }
   return stats.isFile() || stats.isDirectory() ? null : fileAt(path)
+}
+
+/** `identityFiles`: as given to `--identity`. A restore reads each file twice, but warns once. */
+export async function readingOf(
+  { isJson }: Output,
+  identityFiles: readonly string[] = [],
+): Promise<Reading> {
+  const warned = new Set<string>()
+  const onWarning = (detail: string): void => {
+    if (warned.has(detail)) return
+    warned.add(detail)
+    say(
+      isJson
+        ? JSON.stringify({ type: 'warning', detail })
+        : `shardctl: warning: ${escaped(detail)}`,
+    )
+  }
+  return { identities: await identitiesOf(identityFiles), onWarning }
 }
 
 /** The first reading keeps a copy for the later ones. */

@@ -14,17 +14,20 @@ import {
   type ContinuousOptions,
   type FinishedFile,
 } from '../backup/continuous.ts'
+import { recipientsOf } from '../backup/encryption/keys.ts'
 import { BackupWriter } from '../backup/file-writer.ts'
 import { rateOf } from '../backup/rate-limit.ts'
 import { nodeViews } from '../views/cluster-view.ts'
 import { BackupReporter } from './backup-report.ts'
 import { exitCodeOfSignal } from './job.ts'
+import { refuseRemote } from './local-path.ts'
 import { Progress } from './progress.ts'
 import { CODE, type Session, say, sayFailure, show, UsageError } from './session.ts'
 
 export type BackupFlags = {
   readonly rate?: string
   readonly allowLost?: boolean
+  readonly encryptTo?: readonly string[]
   readonly follow?: string
   readonly every?: string
   readonly fullEvery?: string
@@ -52,6 +55,7 @@ export async function backup(
     flags.rate === undefined ? Number.POSITIVE_INFINITY : rateOf(flags.rate)
   const alertAfter = flags.alertAfter ?? (typeof target === 'string' ? '26h' : '15min')
   const reporter = new BackupReporter(session, alertAfter)
+  const recipients = await recipientsOf(flags.encryptTo ?? [])
   const cluster = await clusterOf(session)
   const { shardmasters, token, timeoutMs } = session
   const connections = new Connections({ perNode: 4 })
@@ -61,6 +65,7 @@ export async function backup(
   const source: Source = {
     ...cluster,
     reporter,
+    recipients,
     scanBytesPerSecond,
     allowsLost: flags.allowLost === true,
     silenceMs: timeoutMs * SILENCE_SHARE,
@@ -105,8 +110,8 @@ async function toFile(
   // Other commands end quietly when their reader leaves. Here the failed write must fail the backup.
   if (isPiped) process.stdout.removeAllListeners('error').on('error', () => undefined)
   const file = isPiped
-    ? BackupWriter.toStream(process.stdout, source.origin)
-    : await BackupWriter.toFile(path, source.origin)
+    ? BackupWriter.toStream(process.stdout, source.origin, source)
+    : await BackupWriter.toFile(path, source.origin, source)
   const capture: Capture = new Capture({
     ...source,
     port: source.portWith(source.signal),
@@ -178,6 +183,7 @@ function fileOf(file: string | undefined, { every, fullEvery, keep }: BackupFlag
     throw new UsageError('a backup is binary: redirect standard output, or give a file')
   }
   if (file === '-') return file
+  refuseRemote(file, 'backup')
   if (isDirectory(file) || file.endsWith('/')) {
     throw new UsageError(`${file} is a directory: give a file, or use --follow ${file}`)
   }
@@ -191,6 +197,7 @@ function folderOf(file: string | undefined, flags: BackupFlags): Folder {
   if (folder === '' || folder.startsWith('-') || isDirectory(folder) === false) {
     throw new UsageError(`--follow needs a directory, not "${folder}"`)
   }
+  refuseRemote(folder, '--follow')
   return {
     folder,
     cutEveryMs: msOf(every, '--every'),

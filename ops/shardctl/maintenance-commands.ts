@@ -7,6 +7,7 @@ import { completionScript, SHELLS, type Shell } from './completion.ts'
 import { drain } from './drain.ts'
 import { health } from './health.ts'
 import { leader } from './leader.ts'
+import { refuseRemote } from './local-path.ts'
 import { CODE, type Run, type Session, show } from './session.ts'
 
 const TARGETS_INTERVAL_MS = 5_000
@@ -43,6 +44,7 @@ async function targets(
   path: string,
   flags: { readonly follow?: boolean },
 ): Promise<number> {
+  refuseRemote(path, 'output')
   const shardmasters = [...session.givenMasters, ...session.knownNodes]
   const file = { path, shardmasters, token: () => session.token }
   const count = await updateTargets(file)

@@ -4,6 +4,8 @@ import { rmSync } from 'node:fs'
 import { lstat, mkdtemp, open, rename } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { isCode } from '../../server/credentials/secrets.ts'
+import { syncDirectory } from '../backup/sink.ts'
+import { refuseRemote } from './local-path.ts'
 import { UsageError } from './session.ts'
 
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
@@ -29,6 +31,7 @@ export async function buildFile<T extends object>(
     const result = await build(draft)
     const bytes = await syncFile(draft)
     await rename(draft, path)
+    await syncDirectory(dirname(path))
     return { ...result, bytes }
   } finally {
     cleanUp()
@@ -36,6 +39,7 @@ export async function buildFile<T extends object>(
 }
 
 async function scratchFor(path: string, force: boolean): Promise<string> {
+  refuseRemote(path, 'output')
   const existing = await lstat(path).catch(() => null)
   if (/^-?$|\/$/.test(path) || existing?.isFile() === false) {
     throw new UsageError(`the output must be a regular file, not "${path}"`)

@@ -1,6 +1,7 @@
 // `shardctl restore` and `backup check`, as their help shows them. Their code is loaded when they run.
 
 import { type Command, Option } from 'commander'
+import type { CheckFlags } from './backup-check.ts'
 import type { RestoreFlags } from './restore.ts'
 import type { Output, Run } from './session.ts'
 
@@ -23,6 +24,7 @@ export function addRestoreCommand(program: Command, run: Run): void {
     .option('--only-missing', 'with --prefix or --shard: do not overwrite existing keys')
     .option('--delete-extra', 'with --prefix or --shard: delete keys that the backup does not have')
     .option('--yes', 'with --prefix or --shard: do not ask after the preview')
+    .addOption(identityOption())
     .option('--dry-run', 'check and preview; change nothing')
     .option('--rate <size>', 'at most this much data per second, such as 20MB')
     .addOption(
@@ -39,10 +41,18 @@ export function addRestoreCommand(program: Command, run: Run): void {
 }
 
 export function addBackupCheck(backup: Command, run: Run): void {
-  const check = async (output: Output, path: string): Promise<number> =>
-    (await import('./backup-check.ts')).check(output, path)
+  const check = async (output: Output, path: string, flags: CheckFlags): Promise<number> =>
+    (await import('./backup-check.ts')).check(output, path, flags)
   backup
     .command('check <backup>')
     .description('verify a backup file or folder, or - for standard input; needs no cluster')
+    .addOption(identityOption())
     .action(run(check, check))
+}
+
+function identityOption(): Option {
+  return new Option(
+    '--identity <file>',
+    'age private keys that open an encrypted backup; may be repeated',
+  ).argParser((file, earlier: string[] = []) => [...earlier, file])
 }

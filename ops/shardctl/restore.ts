@@ -15,7 +15,15 @@ import {
   restoreCluster,
   statusesIn,
 } from '../restore/whole-cluster.ts'
-import { backupJson, backupText, meter, pipeAt, refuseBackup, rereadable } from './backup-source.ts'
+import {
+  backupJson,
+  backupText,
+  meter,
+  pipeAt,
+  readingOf,
+  refuseBackup,
+  rereadable,
+} from './backup-source.ts'
 import { exitCodeOfSignal } from './job.ts'
 import { Progress } from './progress.ts'
 import { type PartFlags, type RestoreJob, restorePart, selectionOf } from './restore-part.ts'
@@ -24,6 +32,7 @@ import { CODE, type Session, say, sayFailure, show, UsageError } from './session
 export type RestoreFlags = PartFlags & {
   readonly at?: string
   readonly rate?: string
+  readonly identity?: readonly string[]
   readonly abandon?: boolean
 }
 
@@ -62,14 +71,15 @@ async function restoreFrom(
   const at = flags.at === undefined ? Number.POSITIVE_INFINITY : momentOf(flags.at, Date.now())
   const rate = new RateLimit(flags.rate)
   const pipe = pipeAt(path)
+  const reading = await readingOf(session, flags.identity)
   const selection = await selectionOf(target, flags)
   const progress = new Progress(session)
   const copy = new ScratchFile()
   try {
     const onRead = meter(progress, 'verifying')
     const snapshot = pipe
-      ? notAfter(at, await verify([rereadable(pipe, copy)], onRead))
-      : await openSnapshot(path, { at, onRead })
+      ? notAfter(at, await verify([{ ...rereadable(pipe, copy), reading }], onRead))
+      : await openSnapshot(path, { at, onRead, reading })
     progress.clear()
     if (!session.isJson) noteGap(at, snapshot)
     const job = { session, target, snapshot, progress, throttle: rate.take.bind(rate) }

@@ -4,7 +4,10 @@ import { readFileSync } from 'node:fs'
 
 /** UTF-8, or UTF-16 with a byte-order mark (`>` in Windows PowerShell). The mark is dropped. */
 export function readTextFile(path: string): string {
-  const bytes = readFileSync(path)
+  return decodeText(readFileSync(path), path)
+}
+
+export function decodeText(bytes: Buffer, path: string): string {
   const mark = bytes.toString('hex', 0, 2)
   const encoding = { fffe: 'utf-16le', feff: 'utf-16be' }[mark] ?? 'utf-8'
   const text = new TextDecoder(encoding).decode(bytes)

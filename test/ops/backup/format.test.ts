@@ -63,7 +63,7 @@ test('a file that ends at any earlier byte is refused as truncated', async () =>
   }
 })
 
-test('a file with any changed or appended byte is refused as damaged', async () => {
+test('a file with any changed byte, or with another backup appended, is refused as damaged', async () => {
   const bytes = await small()
   for (let at = bytes.indexOf('1'); at < bytes.length; at++) {
     await assert.rejects(opened(bytes.with(at, bytes[at] ^ 1)), { code: 'backup-damaged' })
