@@ -192,8 +192,8 @@ function tagsOf(header: string): readonly string[] {
 const NUMBERED = /^([A-Za-z0-9._-]{1,64})\/([1-9]\d{0,15})$/
 /** A string of RFC 9651, as the drafts about this header have it. */
 const QUOTED = /^"((?:[ !#-[\]-~]|\\["\\]){1,255})"$/
-/** The same without its quotes. A short one is rather a client whose number is missing. */
-const BARE = /^[A-Za-z0-9._~:+=-]{16,255}$/
+/** The same without its quotes. A slash would be a mistake in client/number, a comma a repeated header. */
+const BARE = /^(?!.*[/,"\\])[ -~]{1,255}$/
 
 /**
  * What the client calls its request, null when it gives it no name. Of numbered ones, what it says is over
@@ -234,8 +234,8 @@ function drawnOf(header: string): RequestId | Problem {
   const name = BARE.exec(header)?.[0] ?? QUOTED.exec(header)?.[1]?.replace(/\\(.)/g, '$1')
   if (name !== undefined) return requestNamed(name)
   const detail =
-    'Idempotency-Key must be a UUID or a quoted string, unique for each request, or client/number, ' +
-    'such as worker-7/12'
+    'Idempotency-Key must be client/number, such as worker-7/12, or up to 255 ASCII characters ' +
+    'that are unique for each request, in double quotes if they include / or ,'
   return problem('bad-request', detail)
 }
 

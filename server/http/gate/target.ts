@@ -47,8 +47,8 @@ export function targetProblem(
 }
 
 /**
- * Parameters of a query: percent-decoding only. Unknown or repeated names are refused: a `?` that was
- * meant as part of a key would otherwise name another key. So is a bare `+` in a key: forms mean a space.
+ * Parameters of a query. In a key, `+` is a space, as URLSearchParams, Python and Go write it. Unknown or
+ * repeated names are refused: a `?` that was meant as part of a key would otherwise name another key.
  */
 export function parseQuery(query: string, allowed: readonly string[]): Query | Problem {
   if (query === '') return NO_QUERY
@@ -58,8 +58,8 @@ export function parseQuery(query: string, allowed: readonly string[]): Query | P
     const name = equals < 0 ? part : part.slice(0, equals)
     if (!allowed.includes(name)) return unknownProblem(name, allowed)
     if (found.has(name)) return problem('bad-request', `query parameter ${name} is given twice`)
-    if (part.includes('+') && isKeyName(name, allowed)) return barePlusProblem(name)
-    const value = percentDecoded(equals < 0 ? '' : part.slice(equals + 1))
+    const text = equals < 0 ? '' : part.slice(equals + 1)
+    const value = percentDecoded(isKeyName(name, allowed) ? text.replaceAll('+', ' ') : text)
     if (value === null) return problem('bad-request', `query parameter ${name} is badly escaped`)
     found.set(name, value)
   }
@@ -78,11 +78,6 @@ function unknownProblem(name: string, allowed: readonly string[]): Problem {
 /** Beside a prefix, `after`, `from` and `to` name keys, too; elsewhere they are numbers and times. */
 function isKeyName(name: string, allowed: readonly string[]): boolean {
   return name === 'key' || allowed.includes('prefix')
-}
-
-function barePlusProblem(name: string): Problem {
-  const hint = 'write %20 for a space, %2B for a plus sign'
-  return problem('bad-request', `a bare + in ?${name}= can mean two things: ${hint}`)
 }
 
 /** The key in a path after its route's prefix: all of the rest, slashes included. */

@@ -29,7 +29,7 @@ const ROUTING = [
 const NUMBERING = [
   header(
     'Idempotency-Key',
-    'a new UUID or quoted string for each request: a write retried with it is applied once. ' +
+    'a new UUID or other name for each request: a write retried with it is applied once. ' +
       'The form client/number is cheaper: numbers increase per client, and ' +
       `up to ${CLIENT_OUTSTANDING_MAX} may be outstanding`,
   ),

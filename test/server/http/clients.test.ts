@@ -91,27 +91,37 @@ test('a read of a part gets the whole', async () => {
   })
 })
 
-test('a bare + in ?key= is refused on every route that has it; in a path it is a plus', async () => {
+test('a + in ?key= is a space on every route that has it; in a path it is a plus', async () => {
   await eachWay(async (ask, way, node) => {
     const before = node.backend.data.size
-    for (const [method, base] of [
-      ['PUT', '/v1/kv'],
-      ['GET', '/v1/kv'],
-      ['HEAD', '/v1/kv'],
-      ['DELETE', '/v1/kv'],
-      ['POST', '/v1/puthash'],
+    const query = new URLSearchParams({ key: 'my file' })
+    for (const [method, base, status] of [
+      ['PUT', '/v1/kv', 204],
+      ['GET', '/v1/kv', 200],
+      ['HEAD', '/v1/kv', 200],
+      ['POST', '/v1/puthash', 200],
+      ['DELETE', '/v1/kv', 204],
     ] as const) {
       const body = method === 'PUT' || method === 'POST' ? { body: 'v' } : {}
-      const found = await ask({ method, target: `${base}?key=my+file`, ...body })
-      if (method === 'HEAD') assert.is(found.status, 400, way)
-      else refused(found, '400 bad-request', /%20 for a space, %2B for a plus/, `${method} ${way}`)
+      const found = await ask({ method, target: `${base}?${query}`, ...body })
+      assert.is(found.status, status, `${method} ${way}`)
+      assert.is(node.backend.data.has('my file'), method !== 'DELETE', `${method} ${way}`)
     }
-    assert.is(node.backend.data.size, before, way)
     for (const target of ['/v1/kv?key=a%2Bb', '/v1/kv?key=a%20b', '/v1/kv/c+d']) {
       assert.is((await ask({ ...PUT, target })).status, 204, way)
     }
     const keys = [...node.backend.data.keys()].slice(before)
     assert.equal(keys, ['a+b', 'a b', 'c+d'], way)
+  })
+})
+
+test('a short Idempotency-Key names the same request with and without quotes', async () => {
+  await eachWay(async (ask, way) => {
+    const put = (name: string) =>
+      ask({ ...PUT, target: '/v1/kv/once', headers: { 'if-none-match': '*', 'idempotency-key': name } })
+    const statuses = []
+    for (const name of ['order-17', '"order-17"', 'order-18']) statuses.push((await put(name)).status)
+    assert.equal(statuses, [204, 204, 412], way)
   })
 })
 

@@ -125,10 +125,8 @@ if (has('curl')) {
         )
       }
       assert.is(await curl(key), `${value}200`, 'nothing of it was written')
-      assert.match(
-        await curl('-X', 'PUT', '-d', 'v', `${url}/v1/kv?key=a+b`),
-        /%20 for a space.*400$/,
-      )
+      assert.is(await curl('-X', 'PUT', '-d', 'v', `${url}/v1/kv?key=a+b`), '204')
+      assert.is(await curl(`${url}/v1/kv/a%20b`), 'v200')
     }
   })
 }

@@ -24,7 +24,7 @@ test('a client number acknowledges what lies behind its window, or what it says'
   assert.equal(of('c/65'), { client: 'c', number: 65, acked: 1 })
   assert.equal(of('a.B_c-9/100', '99'), { client: 'a.B_c-9', number: 100, acked: 99 })
   assert.equal(of('c/100', '0'), { client: 'c', number: 100, acked: 0 })
-  const keys = ['c', 'c/', 'c/0', 'c/01', 'c/-1', 'c/1.5', '/1', 'c c/1', 'c/1/2', 'é/1', '']
+  const keys = ['c/', 'c/0', 'c/01', 'c/-1', 'c/1.5', '/1', 'c c/1', 'c/1/2', 'é/1', '']
   keys.push(`${'c'.repeat(65)}/1`, 'c/9007199254740992', 'c/9007199254740991', 'c/1, d/2')
   for (const key of keys) assert.is(codeOf(of(key)), 'bad-request', key)
   for (const acked of ['5', '6', '-1', 'x', '1.0']) {
@@ -62,7 +62,7 @@ test('a drawn key is a request of its own, the same with quotes and without', ()
     '"\\a"',
     `"${'a'.repeat(256)}"`,
   ]
-  for (const key of [...refused, UUID.slice(0, 8), `${UUID}, ${UUID}`]) {
+  for (const key of [...refused, 'a'.repeat(256), `${UUID}, ${UUID}`]) {
     assert.is(codeOf(of(key)), 'bad-request', key)
   }
   assert.is(codeOf(of(`"${UUID}"`, '1')), 'bad-request', 'it has no numbers before it')

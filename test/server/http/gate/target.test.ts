@@ -85,9 +85,9 @@ test('targets that others would rewrite are refused', () => {
   assert.equal(splitTarget('http://localhost:4211?x'), { path: '/', query: 'x' })
 })
 
-test('a query is percent-decoded only, and knows its parameters', () => {
+test('a query is decoded once, and knows its parameters', () => {
   const allowed = ['key', 'consistency']
-  const found = parseQuery('key=a%20b%2Bc%26d=e/..&consistency=stale', allowed)
+  const found = parseQuery('key=a+b%2Bc%26d=e/..&consistency=stale', allowed)
   assert.equal(
     found,
     new Map([
@@ -104,7 +104,6 @@ test('a query is percent-decoded only, and knows its parameters', () => {
     'access_token=x',
     '&',
     'KEY=a',
-    'key=a+b',
   ]) {
     const refusal = parseQuery(query, allowed)
     assert.ok('code' in refusal && refusal.code === 'bad-request', query)

@@ -78,6 +78,19 @@ test('a token of a prefix sees nothing beyond it', async () => {
   assert.is(named(await page(node, '?after=other', TOKENS.prefixed)), 'tenant/a tenant/b | null')
 })
 
+test('a + is a space in every parameter that names a key', async () => {
+  const node = await nodeWith('a b', 'a!', 'a+b')
+  for (const [query, keys] of [
+    ['?prefix=a+', 'a b'],
+    ['?prefix=a%2B', 'a+b'],
+    ['?after=a+b', 'a! a+b'],
+    ['?from=a+b', 'a b a! a+b'],
+    ['?to=a+c', 'a b'],
+  ]) {
+    assert.is(named(await page(node, query)), `${keys} | null`, query)
+  }
+})
+
 test('what cannot be asked for is said', async () => {
   const node = await nodeWith()
   for (const query of [
@@ -88,9 +101,6 @@ test('what cannot be asked for is said', async () => {
     '?shard=100000',
     '?values=yes',
     '?count=1',
-    '?prefix=a+b',
-    '?after=a+b',
-    '?from=a+b',
     '?to=%FF',
     '?prefix=%FF',
   ]) {

@@ -182,7 +182,7 @@ test('bad requests are refused before the replica sees them', async () => {
     ['GET', '/v1/kv/a?consistency=eventual', {}, 400],
     ['PUT', '/v1/kv/a?consistency=stale', { body: 'v' }, 400],
     ['PUT', '/v1/kv/a', h({ 'if-match': 'x' }), 400],
-    ['PUT', '/v1/kv/a', h({ 'idempotency-key': 'x' }), 400],
+    ['PUT', '/v1/kv/a', h({ 'idempotency-key': 'x/y' }), 400],
     ['PUT', '/v1/kv/a', h({ 'idempotency-key': 'c/9007199254740992' }), 400],
     ['PUT', '/v1/kv/a', h({ 'shardglass-direct': '2' }), 400],
     ['PUT', '/v1/kv/a', h({ 'shardglass-timeout-ms': '0' }), 400],
