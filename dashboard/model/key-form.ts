@@ -3,7 +3,7 @@
 // edited is known again and keeps its bytes.
 
 import { createHash } from 'node:crypto'
-import { microsIn, SECOND } from '../../server/base/duration.ts'
+import { ambiguityOf, microsIn, SECOND } from '../../server/base/duration.ts'
 import { bytes } from '../views/format.ts'
 import { visible } from '../views/html.ts'
 import { fromHex, isFieldText, type ValueForm } from '../views/value-view.tsx'
@@ -136,5 +136,7 @@ function expiryOf(
     }
   }
   if ((microsIn(ttl, SECOND) ?? 0) > 0) return { ttl }
+  const ambiguity = ambiguityOf(ttl)
+  if (ambiguity !== null) return { problem: `The TTL ${ambiguity}.` }
   return { problem: 'The TTL must be seconds, or a duration such as 30 min or 7 days.' }
 }

@@ -1,7 +1,8 @@
 // Times and durations as people type them, and as this product prints them: whatever stands in an
 // answer, a table, a page or a log line can be given back. UTC unless a zone is named.
 
-import { DAY, durationOf, HOUR, MINUTE, SECOND } from '../../server/base/duration.ts'
+import { ambiguityOf, DAY, durationOf, HOUR, MINUTE, SECOND } from '../../server/base/duration.ts'
+import { localOffset, offsetAtWall, splitNamedZone, withNumericZone } from './time-zones.ts'
 
 /** What can be said where a text is none of them. */
 export const TIME_FORMS =
@@ -13,24 +14,57 @@ const CLOCK = String.raw`(\d{1,2}):(\d{2})(?::(\d{2})(?:[.,](\d{1,9}))?)?`
 const ZONE = String.raw` *(z|utc|gmt|[+-]\d{2}(?::?\d{2})?)?`
 const MOMENT = new RegExp(String.raw`^(\d{4}-\d{2}-\d{2})(?:[t +]+${CLOCK}${ZONE})?$`)
 const CLOCK_ALONE = new RegExp(`^${CLOCK}${ZONE}$`)
-/** As HTTP's headers have it. */
-const HTTP_DATE = /^[a-z]{3}, \d{2} [a-z]{3} \d{4} \d{2}:\d{2}:\d{2} gmt$/
+const MONTHS = 'jan feb mar apr may jun jul aug sep oct nov dec'.split(' ')
+const MONTH = new RegExp(`^(?:${MONTHS.join('|')})[a-z]*$`)
+const WEEKDAY = /^(?:mon|tue|wed|thu|fri|sat|sun)[a-z]*,? +/
 
 /**
  * µs since 1970. A time without a date is the last one before now. Null for what is no time.
  * Encoders of forms write a space as a plus sign: that one is read as a space.
  */
 export function timeOf(text: string, nowMicros: number): number | null {
+  if (text.trim().length > TEXT_MAX || ambiguityOf(text) !== null) return null
+  const given = standardForm(text, localOffset(nowMicros / 1e3))
+  const zoned = splitNamedZone(given)
+  if (zoned === null) return standardTimeOf(given, nowMicros)
+  const wall = standardTimeOf(zoned.wall, nowMicros + 1e3 * zoned.offsetAt(nowMicros / 1e3))
+  return wall === null ? null : wall - 1e3 * offsetAtWall(wall / 1e3, zoned.offsetAt)
+}
+
+/**
+ * In lower case, with the date as in ISO 8601, the 24-hour clock, and a numeric zone in place of an
+ * abbreviation. `localMs`: the local zone's distance from UTC.
+ */
+export function standardForm(text: string, localMs: number): string {
   const plain = text
     .trim()
     .toLowerCase()
-    .replace(/\+(?!\d{2}:?(?:\d{2})?$)/g, ' ')
-  if (plain.length > TEXT_MAX) return null
+    .replace(/^@(?=\d)/, '')
+    .replace(/(?<![\d:])(0?[1-9]|1[0-2])((?::\d\d){0,2}) *([ap])m\b/, (_, hour, rest, half) => {
+      return `${(hour % 12) + (half === 'p' ? 12 : 0)}${rest || ':00'}`
+    })
+  return withNumericZone(withIsoDate(plain), localMs)
+}
+
+/** The output of `date`, `date -R` and `git log`, and HTTP's dates: the same words in varying order. */
+function withIsoDate(text: string): string {
+  const words = text.replace(WEEKDAY, '').split(/[\s,]+/)
+  const take = (pattern: RegExp): string | undefined => {
+    const at = words.findIndex(word => pattern.test(word))
+    return at < 0 ? undefined : words.splice(at, 1)[0]
+  }
+  const [month, year, day] = [take(MONTH), take(/^\d{4}$/), take(/^\d\d?$/)]
+  if (month === undefined || year === undefined || day === undefined) return text
+  const number = String(MONTHS.indexOf(month.slice(0, 3)) + 1)
+  return [`${year}-${number.padStart(2, '0')}-${day.padStart(2, '0')}`, ...words].join(' ')
+}
+
+function standardTimeOf(text: string, nowMicros: number): number | null {
+  const plain = text.replace(/\+(?!\d{2}:?(?:\d{2})?$)/g, ' ')
   if (/^\d{1,19}$|^\d{9,11}\.\d{1,9}$/.test(plain)) return sinceEpoch(plain)
   if (plain === 'now') return nowMicros
   const ago = durationOf(plain.replace(/^-/, '').replace(/ *ago$/, ''))
   if (ago !== null) return nowMicros - ago
-  if (HTTP_DATE.test(plain)) return numberOrNull(Date.parse(plain) * 1e3)
   const moment = MOMENT.exec(plain)
   if (moment !== null) return dated(moment[1] ?? '', moment.slice(2))
   const clock = CLOCK_ALONE.exec(plain)
@@ -44,7 +78,7 @@ export function timeOf(text: string, nowMicros: number): number | null {
 export function endOf(text: string, startMicros: number, nowMicros: number): number | null {
   const end = timeOf(text, nowMicros)
   const isEarly = end !== null && end < startMicros && end + DAY >= startMicros
-  return isEarly && CLOCK_ALONE.test(text.trim().toLowerCase()) ? end + DAY : end
+  return isEarly && /^\d\d?:\d\d/.test(standardForm(text, 0)) ? end + DAY : end
 }
 
 /** Told apart by their digits: seconds, ms, µs and ns of any time from 1973 to 2286. */
@@ -84,8 +118,4 @@ function zoneMicros(zone: string | undefined): number {
   if (match === null) return 0
   const ahead = Number(match[2]) * HOUR + Number(match[3] ?? 0) * MINUTE
   return match[1] === '-' ? -ahead : ahead
-}
-
-function numberOrNull(value: number): number | null {
-  return Number.isNaN(value) ? null : value
 }

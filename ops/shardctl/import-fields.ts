@@ -1,6 +1,6 @@
 // The fields of an imported entry that mean the same in every format.
 
-import { microsIn, SECOND } from '../../server/base/duration.ts'
+import { ambiguityOf, microsIn, SECOND } from '../../server/base/duration.ts'
 import { UsageError } from './session.ts'
 
 export type Pair = {
@@ -51,6 +51,8 @@ export function readTtlMs(
   }
   const micros = typeof given === 'object' ? null : microsIn(String(given), unit)
   if (micros !== null && micros > 0) return Math.max(1, Math.ceil(Math.round(micros) / 1e3))
+  const ambiguity = typeof given === 'string' ? ambiguityOf(given) : null
+  if (ambiguity !== null) throw new UsageError(`${where}: "${name}": ${ambiguity}`)
   const wanted = 'a positive number, a duration such as 30min, or empty for no expiry'
   throw new UsageError(`${where}: "${name}" must be ${wanted}, not ${excerpt(given)}`)
 }

@@ -2,7 +2,7 @@
 // code an outcome has.
 
 import { connect, createSecureContext } from 'node:tls'
-import { microsIn, SECOND } from '../../server/base/duration.ts'
+import { ambiguityOf, microsIn, SECOND } from '../../server/base/duration.ts'
 import { Clerk, ShardglassError, ShardmasterClient } from '../../server/client/clerk.ts'
 import { setTlsConnector } from '../../server/client/connect.ts'
 import { isCode, readSecret } from '../../server/credentials/secrets.ts'
@@ -190,7 +190,8 @@ export function wholeNumber(text: string, what: string, least = 0): number {
 export function microsOf(text: string, unit: number, what: string): number {
   const found = microsIn(text, unit)
   if (found !== null) return found
-  throw new UsageError(`${what}, or a duration such as 1.5s or 2min, not "${text}"`)
+  const expected = `${what}, or a duration such as 1.5s or 2min, not "${text}"`
+  throw new UsageError(ambiguityOf(text) ?? expected)
 }
 
 const TIMEOUT_SECONDS_MAX = 3_600

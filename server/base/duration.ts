@@ -4,6 +4,8 @@ export const SECOND = 1e6
 export const MINUTE = 60 * SECOND
 export const HOUR = 60 * MINUTE
 export const DAY = 24 * HOUR
+const WEEK = 7 * DAY
+const YEAR = 365 * DAY
 
 /** Unit → µs. Both signs for micro: keyboards and fonts have either. */
 const UNITS: Readonly<Record<string, number>> = {
@@ -13,16 +15,32 @@ const UNITS: Readonly<Record<string, number>> = {
   ...Object.fromEntries(['m', 'min', 'mins', 'minute', 'minutes'].map(unit => [unit, MINUTE])),
   ...Object.fromEntries(['h', 'hr', 'hrs', 'hour', 'hours'].map(unit => [unit, HOUR])),
   ...Object.fromEntries(['d', 'day', 'days'].map(unit => [unit, DAY])),
+  ...Object.fromEntries(['w', 'wk', 'wks', 'week', 'weeks'].map(unit => [unit, WEEK])),
+  ...Object.fromEntries(['y', 'yr', 'yrs', 'year', 'years'].map(unit => [unit, YEAR])),
 }
 
 const TEXT_MAX = 64
 const PART = /(\d{1,16}(?:\.\d{1,20})?) *([a-zµμ]{1,7})/g
 const DURATION = /^(?:\d{1,16}(?:\.\d{1,20})? *[a-zµμ]{1,7} *)+$/
+/** Minutes to some programs, months to others; after hours, as in 1H30M, only minutes. */
+const CAPITAL_M = /(?<![\d.]|[Hh] *)(\d+(?:\.\d+)?) *M(?![A-Za-z])/
+const MONTHS = /(\d+(?:\.\d+)?) *(?:mo|mos|mon|months?)(?![a-z])/i
+
+/** Why a text is not taken as a duration although it looks like one, and what to write; else null. */
+export function ambiguityOf(text: string): string | null {
+  if (text.trim().length > TEXT_MAX) return null
+  const [found, count] = CAPITAL_M.exec(text.trim()) ?? MONTHS.exec(text.trim()) ?? []
+  if (found === undefined) return null
+  const days = `${Math.round(Number(count) * 31)}d`
+  return CAPITAL_M.test(found)
+    ? `${found} is ambiguous: write ${count}min for minutes, or ${days} for months`
+    : `${found} is ambiguous, as months differ in length: write days, such as ${days}`
+}
 
 /** `1h 30min`, `734 µs`, `5 min 12 s`; in µs. Null for what is none, a number without unit too. */
 export function durationOf(text: string): number | null {
   const plain = text.trim().toLowerCase()
-  if (plain.length > TEXT_MAX || !DURATION.test(plain)) return null
+  if (plain.length > TEXT_MAX || !DURATION.test(plain) || ambiguityOf(text) !== null) return null
   let micros = 0
   for (const [, count, unit] of plain.matchAll(PART)) {
     const size = Object.hasOwn(UNITS, unit ?? '') ? UNITS[unit ?? ''] : undefined

@@ -1,6 +1,6 @@
 // Single-key writes from their request: the body, and the expiry from `?ttl=`, `Shardglass-TTL` or `?keepTtl=`.
 
-import { microsIn, SECOND } from '../../base/duration.ts'
+import { ambiguityOf, microsIn, SECOND } from '../../base/duration.ts'
 import { TTL_MS_MAX, VALUE_BYTES_MAX } from '../../base/limits.ts'
 import type { Expiry, Write } from '../../shardkv/kv/operation.ts'
 import type { Exchange } from '../exchange.ts'
@@ -40,7 +40,7 @@ function ttlMsOf(exchange: Exchange, op: Write['op']): number | Problem {
   const ttlMs = Math.ceil((microsIn(text, SECOND) ?? 0) / 1000)
   if (ttlMs > 0 && ttlMs <= TTL_MS_MAX) return ttlMs
   const detail = 'ttl must be seconds, or a duration such as 30min or 7days, up to ten years'
-  return problem('bad-request', detail)
+  return problem('bad-request', ambiguityOf(text) ?? detail)
 }
 
 export function writeOf(op: Write['op'], body: Buffer, expiry: Expiry): Write | Problem {

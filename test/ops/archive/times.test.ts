@@ -27,6 +27,10 @@ test('a time is in UTC unless it names a zone, wherever the process runs', () =>
     ['2026-11-25+10:42', at(10, 42)],
     ['2026-11-25', at(0)],
     ['Wed, 25 Nov 2026 10:42:00 GMT', at(10, 42)],
+    ['Wed Nov 25 10:42:00 AM CET 2026', at(9, 42)],
+    ['2026-11-25 10:42 UTC+2', at(8, 42)],
+    ['2026-11-25 10:42 Europe/Berlin', at(9, 42)],
+    ['10:42 Asia/Kolkata', at(5, 12)],
     [' 2026-11-25 ', at(0)],
   ]
   const zone = process.env.TZ
@@ -55,7 +59,9 @@ test('a time ago has units as people write them', () => {
     ['90s', 90e6],
     ['2h', 2 * HOUR],
     ['7d', 7 * 24 * HOUR],
-    ['30M', HOUR / 2],
+    ['1H30M', 1.5 * HOUR],
+    ['2w', 14 * 24 * HOUR],
+    ['1 year ago', 365 * 24 * HOUR],
     ['1 h', HOUR],
     ['-1h', HOUR],
     ['1h30m', 1.5 * HOUR],
@@ -74,12 +80,24 @@ test('numbers since 1970 are told apart by their length', () => {
 })
 
 test('what is no time is none', () => {
-  const texts = ['', ' ', '1w', '-5', '1e9', 'yesterday', '2026-13-45', '2026-02-30', '25:00']
+  const texts = [
+    '',
+    ' ',
+    '30M',
+    '1y6M',
+    '1 month ago',
+    '-5',
+    '1e9',
+    'yesterday',
+    '2026-13-45',
+    '2026-02-30',
+    '25:00',
+  ]
   const more = ['2026-11-25 10:61', '1h 2', '5 constructor', '1 toString', 'h', '2026-11-25 1h']
   for (const text of [...texts, ...more, '1h '.repeat(40)]) {
     assert.is(timeOf(text, NOON), null, text)
   }
-  for (const text of ['5', '', '1w']) assert.is(durationOf(text), null, text)
+  for (const text of ['5', '', '6M', '1.5 M', '6mo']) assert.is(durationOf(text), null, text)
 })
 
 test('whatever is printed is taken back', () => {

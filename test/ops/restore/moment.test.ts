@@ -28,6 +28,23 @@ test('times are read as people type them and as the product prints them', () => 
     ['2026-10-26T14:02:03.456Z', berlin, '26T14:02:03.456'],
     ['20261026T140203.456Z', berlin, '26T14:02:03.456'],
     ['10 minutes ago', berlin, '26T23:20'],
+    ['14:02 UTC+2', utc, '26T12:02'],
+    ['yesterday 2:02pm GMT-5:30', berlin, '25T19:32'],
+    ['2026-10-20 UTC+2', utc, '19T22:00'],
+    ['14:02 Europe/Berlin', utc, '26T13:02'],
+    ['2026-10-24 14:02 europe/berlin', utc, '24T12:02'],
+    ['yesterday 14:02 America/Argentina/Buenos_Aires', berlin, '25T17:02'],
+    ['14:02 Etc/GMT+2', utc, '26T16:02'],
+    ['1 week ago', berlin, '19T23:30'],
+    ['Mon Oct 26 14:02:03 UTC 2026', berlin, '26T14:02:03'],
+    ['Sun Oct  4 14:02:03 CEST 2026', utc, '04T12:02:03'],
+    ['Mon Oct 26 02:02:03 PM EDT 2026', utc, '26T18:02:03'],
+    ['Mon 26 Oct 2026 02:02:03 PM CET', utc, '26T13:02:03'],
+    ['Mon 26 Oct 14:02:03 -03 2026', utc, '26T17:02:03'],
+    ['Mon Oct 26 14:02:03 CST 2026', () => 8 * 3_600_000, '26T06:02:03'],
+    ['Mon, 26 Oct 2026 14:02:03 +0100', utc, '26T13:02:03'],
+    ['2026-10-26T14:02:03,456000000+01:00', utc, '26T13:02:03.456'],
+    [`@${NOW / 1000}`, berlin, '26T23:30'],
     [String(NOW / 1000), berlin, '26T23:30'],
   ]) {
     assert.equal(momentOf(text, NOW, zone), Date.parse(`2026-10-${expected}Z`), text)
@@ -36,6 +53,8 @@ test('times are read as people type them and as the product prints them', () => 
 
 test('a time that would have to be guessed is refused', () => {
   assert.throws(() => momentOf('14:02', NOW, berlin), /"14:02 local" or "14:02 UTC"/)
+  assert.throws(() => momentOf('Mon Oct 26 14:02:03 2026', NOW, berlin), /needs a time zone/)
+  assert.throws(() => momentOf('6M ago', NOW, utc), /6M is ambiguous/)
   assert.throws(() => momentOf('2026-10-27 14:02', NOW, utc), /in the future/)
   for (const text of [
     '',
@@ -43,6 +62,9 @@ test('a time that would have to be guessed is refused', () => {
     'yesterday',
     '10/11/2026',
     '14:02 CST',
+    '14:02 Europe/Atlantis',
+    '25:00 Europe/Berlin',
+    'Mon Feb 30 14:02:03 UTC 2026',
     '25:00',
     '2026-02-30',
     '13pm',

@@ -118,9 +118,14 @@ test('a + in ?key= is a space on every route that has it; in a path it is a plus
 test('a short Idempotency-Key names the same request with and without quotes', async () => {
   await eachWay(async (ask, way) => {
     const put = (name: string) =>
-      ask({ ...PUT, target: '/v1/kv/once', headers: { 'if-none-match': '*', 'idempotency-key': name } })
+      ask({
+        ...PUT,
+        target: '/v1/kv/once',
+        headers: { 'if-none-match': '*', 'idempotency-key': name },
+      })
     const statuses = []
-    for (const name of ['order-17', '"order-17"', 'order-18']) statuses.push((await put(name)).status)
+    for (const name of ['order-17', '"order-17"', 'order-18'])
+      statuses.push((await put(name)).status)
     assert.equal(statuses, [204, 204, 412], way)
   })
 })

@@ -96,15 +96,7 @@ test('a query is decoded once, and knows its parameters', () => {
     ]),
   )
   assert.equal(parseQuery('', allowed), new Map())
-  for (const query of [
-    'b',
-    'key=a&key=b',
-    'key=%f',
-    'token=x',
-    'access_token=x',
-    '&',
-    'KEY=a',
-  ]) {
+  for (const query of ['b', 'key=a&key=b', 'key=%f', 'token=x', 'access_token=x', '&', 'KEY=a']) {
     const refusal = parseQuery(query, allowed)
     assert.ok('code' in refusal && refusal.code === 'bad-request', query)
   }
