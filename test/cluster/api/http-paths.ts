@@ -25,7 +25,7 @@ const refusal = problem =>
 export async function httpPaths(url: string): Promise<Record<string, Path>> {
   const contract = new ApiContract(await (await fetch(`${url}/openapi.json`)).json())
   const send = async (method: string, route: string, query: object, headers: object, body) => {
-    const search = String(new URLSearchParams(defined(query))).replaceAll('+', '%20')
+    const search = String(new URLSearchParams(defined(query)))
     const all = defined({ authorization: `Bearer ${TOKEN}`, ...headers })
     const response = await fetch(`${url}${route}?${search}`, { method, headers: all, body })
     await contract.check(method, route, response)

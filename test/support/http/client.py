@@ -35,9 +35,7 @@ def by_urllib(base):
     answer(204, url, method='DELETE')
     answer(404, url)
     form = {'key': 'my file'}
-    refused, _ = answer(400, base + '/v1/kv?' + urlencode(form), data=b'v', method='PUT')
-    assert '%20' in json.loads(refused)['detail'], refused
-    answer(204, base + '/v1/kv?' + urlencode(form, quote_via=quote), data=b'v', method='PUT')
+    answer(204, base + '/v1/kv?' + urlencode(form), data=b'v', method='PUT')
     assert answer(200, base + '/v1/kv/my%20file')[0] == b'v'
     ops = json.dumps({'ops': [{'op': 'get', 'key': 'my file'}]}).encode()
     refused, _ = answer(415, base + '/v1/batch', data=ops)
