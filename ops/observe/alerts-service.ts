@@ -1,5 +1,6 @@
 // Alerts on what clients feel, on the processes that serve them, and on their disks.
 
+import { LATENCY_ALERT_NAMES } from '../../server/base/operations.ts'
 import { diskFull } from '../health/explanations.ts'
 import type { Alert } from './alert.ts'
 import { NODE_FIGURES } from './node-figures.ts'
@@ -64,7 +65,7 @@ export const CLIENT_ALERTS: readonly Alert[] = [
   },
   {
     name: 'ShardglassSlowRequests',
-    expr: 'cluster_op:shardglass_request_duration_seconds:p99_rate5m{op=~"get|put|puthash|delete"} > 0.25',
+    expr: `cluster_op:shardglass_request_duration_seconds:p99_rate5m{op=~"${LATENCY_ALERT_NAMES.join('|')}"} > 0.25`,
     forSeconds: 300,
     lingers: true,
     kind: 'symptom',

@@ -1,11 +1,17 @@
 // The JSON of `POST /v1/atomic`, built from the arguments of `Clerk.atomic`, and the results in its response.
 
+import {
+  isTransactional,
+  OPERATION_NAMES,
+  quotedChoices,
+  type TransactionalName,
+} from '../base/operations.ts'
 import { ArgumentError, isCount, isObject, kindOf } from './arguments.ts'
 import { operationOfBatch } from './build-operation.ts'
 import type { Operation, WriteCondition } from './operation.ts'
 import type { Check } from './transaction.ts'
 
-export type AtomicOperation = Extract<Operation, { readonly op: 'put' | 'delete' | 'add' }>
+export type AtomicOperation = Extract<Operation, { readonly op: TransactionalName }>
 
 export type OperationResult = {
   readonly key: string
@@ -28,14 +34,16 @@ export function checkOf(given: Check): Check {
 /** Members that are undefined are left out when it is serialized. */
 export function jsonOf(given: AtomicOperation): Json & { readonly key: string } {
   const operation = operationOfBatch(given)
-  const { op, key } = operation
-  if (op !== 'put' && op !== 'delete' && op !== 'add') {
-    throw new ArgumentError("op in a transaction must be 'put', 'delete' or 'add'")
+  if (!isTransactional(operation)) {
+    const allowed = OPERATION_NAMES.filter(op => isTransactional({ op }))
+    throw new ArgumentError(`op in a transaction must be ${quotedChoices(allowed)}`)
   }
+  const { op, key } = operation
   const common = { op, key, ...conditionJson(operation.condition) }
   if (op === 'delete') return common
   const ttl = operation.ttlMs === undefined ? undefined : operation.ttlMs / 1000
   if (op === 'add') return { ...common, amount: operation.amount, ttl }
+  op satisfies 'put'
   return { ...common, value: valueJson(operation.value), ttl, keepTtl: operation.keepTtl }
 }
 

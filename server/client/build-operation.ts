@@ -3,6 +3,7 @@
 
 import { types } from 'node:util'
 import { TTL_MS_MAX, VALUE_BYTES_MAX } from '../base/limits.ts'
+import { OPERATION_NAMES, type OperationName, quotedChoices } from '../base/operations.ts'
 import {
   ArgumentError,
   CALL_OPTIONS,
@@ -22,7 +23,6 @@ import { ShardglassError } from './problem.ts'
 const CONSISTENCIES: readonly unknown[] = ['linearizable', 'stale']
 const isConsistency = (value: unknown): string | null =>
   CONSISTENCIES.includes(value) ? null : "'linearizable' or 'stale'"
-const OPS: readonly unknown[] = ['get', 'put', 'puthash', 'delete', 'touch', 'add']
 export const isTtl = (value: unknown): string | null =>
   typeof value === 'number' && value > 0 && value <= TTL_MS_MAX
     ? null
@@ -39,15 +39,18 @@ const EXPIRY_OPTIONS: OptionChecks = new Map([
 const PUT_OPTIONS: OptionChecks = new Map([...WRITE_OPTIONS, ...EXPIRY_OPTIONS])
 const CAS_OPTIONS: OptionChecks = new Map([...CALL_OPTIONS, ...EXPIRY_OPTIONS])
 const ADD_OPTIONS: OptionChecks = new Map([...WRITE_OPTIONS, ['ttlMs', isTtl]])
-const OPTIONS: Readonly<Record<string, OptionChecks>> = {
+const OPTIONS: Readonly<Record<OperationName, OptionChecks>> = {
   get: READ_OPTIONS,
   put: PUT_OPTIONS,
+  puthash: WRITE_OPTIONS,
+  delete: WRITE_OPTIONS,
+  touch: WRITE_OPTIONS,
   add: ADD_OPTIONS,
 }
 
 /** What a call is about, beside its options. */
 type Given = {
-  readonly op: Operation['op']
+  readonly op: OperationName
   readonly key: unknown
   readonly value?: unknown
   readonly ttlMs?: unknown
@@ -66,7 +69,7 @@ export function operationOf<Op extends Operation['op']>(
 ): Extract<Operation, { readonly op: Op }>
 export function operationOf(given: Given, options: Terms): Operation {
   const { op, key, value, ttlMs, amount = 1 } = given
-  checkOptions(options, OPTIONS[op] ?? WRITE_OPTIONS)
+  checkOptions(options, OPTIONS[op])
   if (typeof key !== 'string') throw new ArgumentError(`a key must be a string, not ${kindOf(key)}`)
   if (op === 'get') return { op, key, consistency: options.consistency ?? 'linearizable' }
   const condition = conditionOf(options.condition)
@@ -100,9 +103,11 @@ export function casOf(given: Given, expected: number | null, options: object): O
 }
 
 /** What of an operation is no option. */
-const ARGUMENTS: Readonly<Record<string, string>> = {
+const ARGUMENTS: Readonly<Record<OperationName, string | null>> = {
+  get: null,
   put: 'value',
   puthash: 'value',
+  delete: null,
   touch: 'ttlMs',
   add: 'amount',
 }
@@ -112,10 +117,8 @@ export function operationOfBatch(given: Operation): Operation {
   if (!isObject(given))
     throw new ArgumentError(`an operation must be an object, not ${kindOf(given)}`)
   const { op } = given
-  if (!OPS.includes(op)) {
-    throw new ArgumentError(
-      "an operation's op must be 'get', 'put', 'puthash', 'delete', 'touch' or 'add'",
-    )
+  if (!OPERATION_NAMES.includes(op)) {
+    throw new ArgumentError(`an operation's op must be ${quotedChoices(OPERATION_NAMES)}`)
   }
   const fields: Readonly<Record<string, unknown>> = given
   let options: Terms = NO_OPTIONS

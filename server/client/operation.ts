@@ -2,6 +2,7 @@
 
 import { ByteReader, type ByteString, ByteWriter, DecodeError } from '../base/bytes.ts'
 import { KEY_BYTES_MAX } from '../base/limits.ts'
+import { OPERATIONS } from '../base/operations.ts'
 import {
   type BatchResult,
   COMPACT_BATCH_TYPE,
@@ -106,12 +107,11 @@ export function singleRequest(operation: Operation): Exchange {
   const { op } = operation
   const path = pathOf(operation)
   const headers = op === 'get' ? {} : conditionHeaders(operation.condition)
-  if (op === 'get') return { method: 'GET', path, headers }
-  if (op === 'delete') return { method: 'DELETE', path, headers }
-  if (op === 'touch') return { method: 'POST', path, headers }
+  const { method, operand } = OPERATIONS[op]
+  if (operand === 'none') return { method, path, headers }
   const typed = { ...headers, 'content-type': 'application/octet-stream' }
   const body = given(operation) ?? ''
-  return { method: op === 'put' ? 'PUT' : 'POST', path, headers: typed, body }
+  return { method, path, headers: typed, body }
 }
 
 /** What is put, or added. */
@@ -127,7 +127,7 @@ export function isBatchable(operation: Operation): boolean {
   const { condition } = operation
   if (condition === undefined) return true
   if ('ifAbsent' in condition) return op === 'put'
-  if (op === 'puthash' || op === 'add' || !('ifVersion' in condition)) return false
+  if (!OPERATIONS[op].takesBatchVersion || !('ifVersion' in condition)) return false
   return Number.isSafeInteger(condition.ifVersion) && condition.ifVersion > 0
 }
 
@@ -219,14 +219,14 @@ function refusalOf(status: number, problem: Problem, version: number | null): Kv
 }
 
 function resultOf(operation: Operation, version: number, value: Buffer): Result {
-  const hasValue = ['get', 'puthash', 'add'].includes(operation.op)
+  const hasValue = OPERATIONS[operation.op].returns !== 'nothing'
   return hasValue ? { type: 'value', value, version } : { type: 'written', version }
 }
 
 /** Dots and slashes go as a query: as path segments they could be rewritten on the way. */
 function pathOf(operation: Operation): string {
   const { op } = operation
-  const route = op === 'get' || op === 'put' || op === 'delete' ? '/v1/kv' : `/v1/${op}`
+  const route = OPERATIONS[op].path
   const key = encodeURIComponent(operation.key)
   const isPlain = !key.includes('.') && !key.includes('%2F')
   const asked = isPlain ? [] : [`key=${key}`]

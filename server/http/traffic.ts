@@ -2,13 +2,17 @@
 // for. On the path of every request: no object is made.
 
 import { assert } from '../base/assert.ts'
+import { OPERATION_NAMES } from '../base/operations.ts'
 import { LATENCY_SECONDS, MarkedTally } from '../base/tally.ts'
 import type { Answer } from './exchange.ts'
 import { PROBLEM_CODES, type ProblemCode } from './gate/problem.ts'
 
+/** The requests that a shardkv group serves. */
+export const GROUP_OPS = [...OPERATION_NAMES, 'atomic', 'batch', 'list'] as const
+
 /** What a request asks for; `other` is all that no route has a name for, and what does not exist. */
 export const REQUEST_OPS = [
-  ...(['get', 'put', 'puthash', 'delete', 'touch', 'add', 'atomic', 'batch', 'list'] as const),
+  ...GROUP_OPS,
   ...([
     'config',
     'history',
@@ -27,7 +31,10 @@ export const REQUEST_OPS = [
 ] as const
 export type RequestOp = (typeof REQUEST_OPS)[number]
 
-export const BATCH_OPS = ['get', 'put', 'puthash', 'delete', 'cas', 'touch', 'add'] as const
+/** A JSON batch also has `cas`: a put with an expected version. */
+export const BATCH_OPS = OPERATION_NAMES.flatMap(op =>
+  op === 'delete' ? ([op, 'cas'] as const) : [op],
+)
 export type BatchOpName = (typeof BATCH_OPS)[number]
 
 /** `ok`, or the problem's code. */

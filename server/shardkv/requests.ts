@@ -132,9 +132,8 @@ export class Requests {
   /** Its home is the lowest of its shards. */
   private onAtomic(id: number, request: AtomicRequest, context: Context): void {
     const { state, transactions } = this.parts
-    const { keysExpire, extendsWrites } = context.rules.current
-    const isSupported = extendsWrites || (keysExpire && !needsVersion3(request))
-    if (!isSupported) return context.reply(id, this.versionLag.refusal(context))
+    if (!isTransactionKnown(request, context))
+      return context.reply(id, this.versionLag.refusal(context))
     const shards = request.items.map(({ key }) => state.shardOfKey(key))
     const home = shards.includes(null) ? null : Math.min(...shards.map(Number))
     const refusal = this.refusalIn(home, context)
@@ -307,6 +306,13 @@ export class Requests {
 
 function isEachKnown(many: ManyRequest, { rules }: Context): boolean {
   return many.type === 'gets' || many.writes.every(({ write }) => isKnown(write, rules.current))
+}
+
+function isTransactionKnown(request: AtomicRequest, { rules: { current } }: Context): boolean {
+  const isSupported = current.extendsWrites || (current.keysExpire && !needsVersion3(request))
+  return (
+    isSupported && request.items.every(({ write }) => write === null || isKnown(write, current))
+  )
 }
 
 function isTimed(request: Writing): boolean {

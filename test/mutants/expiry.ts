@@ -94,8 +94,8 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
   {
     name: 'expiry-by-older-rules',
     file: 'server/shardkv/kv/operation.ts',
-    find: "return keysExpire || (write.op !== 'touch'",
-    replace: "return true || (write.op !== 'touch'",
+    find: 'if (rules.number < OPERATIONS[write.op].since) return false',
+    replace: 'if (!keepsTtl(write)) return true',
     by: due('by older rules'),
   },
   {

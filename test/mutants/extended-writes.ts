@@ -29,8 +29,8 @@ export const EXTENDED_WRITE_MUTANTS: readonly Mutant[] = [
   {
     name: 'keep-ttl-at-version-2',
     file: 'server/shardkv/kv/operation.ts',
-    find: 'return extendsWrites',
-    replace: 'return keysExpire',
+    find: '? rules.extendsWrites',
+    replace: '? rules.keysExpire',
     by: by('cluster version 2 refuses'),
   },
   {

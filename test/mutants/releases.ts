@@ -35,9 +35,9 @@ export const RELEASE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'release-name-put-between-others',
-    file: 'server/shardkv/kv/operation.ts',
-    find: "const OPS = ['put', 'delete', 'puthash', ",
-    replace: "const OPS = ['put', 'append', 'delete', 'puthash', ",
+    file: 'server/base/operations.ts',
+    find: 'logCode: 1,',
+    replace: 'logCode: 5,',
     by,
   },
 ]

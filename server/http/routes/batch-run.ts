@@ -4,6 +4,7 @@
 
 import { assert } from '../../base/assert.ts'
 import { BATCH_BYTES_MAX } from '../../base/limits.ts'
+import { OPERATIONS } from '../../base/operations.ts'
 import type { RequestId } from '../../replica/session.ts'
 import { bytesOf, type NumberedWrite, type ShardkvRequest } from '../../shardkv/kv/operation.ts'
 import type { BatchResult } from '../../shardkv/wire/batch-form.ts'
@@ -78,13 +79,13 @@ export class BatchRun {
     const parcels: Parcel[] = []
     const open = new Map<number, Parcel>()
     for (const chain of chains) {
-      const { name, key, write } = chain.first.op
+      const { key, write } = chain.first.op
       const isRead = write === null
       const bytes = key.length + (isRead ? 0 : bytesOf(write).length)
       const group = this.options.describe(key).group * 2 + Number(isRead)
       const known = open.get(group)
       // The previous values that puthash answers might have no room in one reply.
-      const isAlone = name === 'puthash'
+      const isAlone = !isRead && OPERATIONS[write.op].returns === 'before'
       if (known !== undefined && !isAlone && known.bytes + bytes <= BATCH_BYTES_MAX) {
         known.chains.push(chain)
         known.bytes += bytes
@@ -232,7 +233,7 @@ export class BatchRun {
     const { version, slot, value, ttlMs } = reply
     // Version 0: absent, which a condition takes as well.
     if (op.write?.op === 'delete') return { type: 'written', version: 0, slot }
-    if (!isRead && op.name !== 'puthash' && op.name !== 'add')
+    if (op.write !== null && OPERATIONS[op.write.op].returns === 'nothing')
       return { type: 'written', version, slot }
     this.valueBytes += value.length
     if (this.valueBytes <= BATCH_ANSWER_BYTES_MAX)

@@ -3,6 +3,7 @@
 
 import * as z from 'zod'
 import { KEY_BYTES_MAX, TTL_MS_MAX } from '../../base/limits.ts'
+import type { OperationName, TransactionalName } from '../../base/operations.ts'
 import type { Condition, Expiry, Write } from '../../shardkv/kv/operation.ts'
 import type { Exchange } from '../exchange.ts'
 import { NO_CONDITION } from '../gate/headers.ts'
@@ -55,16 +56,34 @@ const ADD = z.strictObject({
 })
 
 export const VERSIONED_KEY = z.strictObject({ key, version })
-export const ATOMIC_OPERATION = z.discriminatedUnion('op', [PUT, DELETE, ADD]).check(compatible)
-export const BATCH_OPERATION = z.discriminatedUnion('op', [
-  z.strictObject({ op: z.literal('get'), key }),
-  PUT.check(compatible),
-  z.strictObject({ op: z.literal('puthash'), key, value, ...conditions }).check(compatible),
-  DELETE.check(compatible),
-  z.strictObject({ op: z.literal('cas'), key, value, version, ttl, keepTtl }).check(compatible),
-  z.strictObject({ op: z.literal('touch'), key, ttl: seconds, ...conditions }).check(compatible),
-  ADD.check(compatible),
-])
+
+const { put: FIRST_ATOMIC, ...OTHER_ATOMIC } = {
+  put: PUT,
+  delete: DELETE,
+  add: ADD,
+} satisfies Record<TransactionalName, z.ZodObject>
+
+export const ATOMIC_OPERATION = z
+  .discriminatedUnion('op', [FIRST_ATOMIC, ...Object.values(OTHER_ATOMIC)])
+  .check(compatible)
+
+const { get: GET, ...BATCH_WRITES } = {
+  get: z.strictObject({ op: z.literal('get'), key }),
+  put: PUT.check(compatible),
+  puthash: z
+    .strictObject({ op: z.literal('puthash'), key, value, ...conditions })
+    .check(compatible),
+  delete: DELETE.check(compatible),
+  cas: z
+    .strictObject({ op: z.literal('cas'), key, value, version, ttl, keepTtl })
+    .check(compatible),
+  touch: z
+    .strictObject({ op: z.literal('touch'), key, ttl: seconds, ...conditions })
+    .check(compatible),
+  add: ADD.check(compatible),
+} satisfies Record<OperationName | 'cas', z.ZodObject>
+
+export const BATCH_OPERATION = z.discriminatedUnion('op', [GET, ...Object.values(BATCH_WRITES)])
 
 export type JsonOperation = z.output<typeof BATCH_OPERATION>
 

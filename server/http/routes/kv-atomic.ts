@@ -4,6 +4,7 @@ import * as z from 'zod'
 import { assert } from '../../base/assert.ts'
 import { textOf } from '../../base/bytes.ts'
 import { ATOMIC_KEYS_MAX, BATCH_REQUEST_BYTES_MAX, VALUE_BYTES_MAX } from '../../base/limits.ts'
+import { isTransactional } from '../../base/operations.ts'
 import type { RequestId } from '../../replica/session.ts'
 import { decodeResults } from '../../shardkv/atomic/results.ts'
 import { bytesOf, type Item } from '../../shardkv/kv/operation.ts'
@@ -192,7 +193,7 @@ function itemsOf(found: z.output<typeof ATOMIC_SCHEMA>): readonly Item[] | Probl
     const key = Buffer.from(op.key, 'utf8').toString('latin1')
     const write = writeOf(op)
     if (items.has(key)) return problem('bad-request', 'a key appears twice in ops')
-    if (write.op === 'touch' || write.op === 'puthash') continue // the schema has none
+    assert(isTransactional(write), 'the schema admits only the operations of transactions')
     items.set(key, { key, condition: conditionFor(op), write })
   }
   const checked = new Set<string>()

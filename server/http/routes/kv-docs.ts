@@ -7,6 +7,7 @@ import {
   CLIENT_OUTSTANDING_MAX,
   LIST_KEYS_MAX,
 } from '../../base/limits.ts'
+import { OPERATION_NAMES, OPERATIONS } from '../../base/operations.ts'
 import { COMPACT_BATCH_TYPE, COMPACT_BATCH_WITH_TTL } from '../../shardkv/wire/batch-form.ts'
 import { header, jsonOf, jsonOfEither, type OperationDoc } from '../route.ts'
 
@@ -260,9 +261,10 @@ export const ATOMIC_DOC: OperationDoc = {
   },
 }
 
+const BATCH_CODES = OPERATION_NAMES.map(op => `${OPERATIONS[op].batchCode} ${op}`).join(', ')
 const COMPACT_REQUEST =
   'Numbers are unsigned LEB128 varints; byte strings are prefixed with their length. The body is the number ' +
-  'of operations, then for each: a kind byte (0 get, 1 put, 2 puthash, 3 delete, 4 touch, 5 add; plus 8 with ' +
+  `of operations, then for each: a kind byte (${BATCH_CODES}; plus 8 with ` +
   'an expected version, plus 16 with a TTL, plus 32 for a put that keeps the TTL), the key in UTF-8, the ' +
   'expected version if any (0: absent; put, delete and touch only), the value of put or puthash or the ' +
   'decimal amount of add, and the TTL in ms if any.'

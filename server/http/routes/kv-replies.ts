@@ -3,6 +3,7 @@
 import { unreachable } from '../../base/assert.ts'
 import type { NodeStatus } from '../../base/backend.ts'
 import { type ByteString, textOf } from '../../base/bytes.ts'
+import { OPERATIONS } from '../../base/operations.ts'
 import type { Numbering } from '../../client/numbering.ts'
 import { missingDataText } from '../../shardkv/config/missing-data.ts'
 import type { KeyRequest, ShardkvRequest } from '../../shardkv/kv/operation.ts'
@@ -201,7 +202,7 @@ export function kvAnswer(
   const etag = `"${version}"`
   headers.push('ETag', etag)
   if (request.type === 'write') {
-    if (NO_VALUE.has(request.write.op))
+    if (OPERATIONS[request.write.op].returns === 'nothing')
       return { status: 204, common, headers, body: null, slot, group }
     return { status: 200, common: valued, headers, body: value, slot, group }
   }
@@ -214,9 +215,6 @@ export function kvAnswer(
   const judged = judgedRead(exchange, answer, etag)
   return judged ?? placed(replyProblem(other, true, context), place, trace)
 }
-
-/** Writes that answer none. */
-const NO_VALUE: ReadonlySet<string> = new Set(['put', 'touch'])
 
 /** Problems say where the key lives, too. */
 function placed(found: Problem, place: KeyPlace, trace: readonly string[]): Problem {

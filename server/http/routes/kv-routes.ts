@@ -2,6 +2,7 @@
 // path: no promise, no web object, no schema between the socket and the replica.
 
 import type { ByteString } from '../../base/bytes.ts'
+import { OPERATION_NAMES, OPERATIONS, type OperationName } from '../../base/operations.ts'
 import { isProbeKey } from '../../base/probe-key.ts'
 import type { Condition, KeyRequest, Write } from '../../shardkv/kv/operation.ts'
 import { type KeyReply, replyAlone } from '../../shardkv/wire/reply.ts'
@@ -21,7 +22,7 @@ import {
 } from '../gate/headers.ts'
 import { isProblem, type Problem, problem } from '../gate/problem.ts'
 import { checkedKey, keyInPath } from '../gate/target.ts'
-import type { Method, OperationDoc, Route } from '../route.ts'
+import type { OperationDoc, Route } from '../route.ts'
 import { backupRoute } from './backup-route.ts'
 import { atomicRoute } from './kv-atomic.ts'
 import { batchRoute } from './kv-batch.ts'
@@ -34,12 +35,7 @@ import { bodyBytesOf, expiryOf, writeOf } from './write-form.ts'
 
 export function kvRoutes(options: KvRoutesOptions): readonly Route[] {
   return [
-    ...bothForms(options, { base: '/v1/kv', method: 'GET', op: 'get', doc: GET_DOC }),
-    ...bothForms(options, { base: '/v1/kv', method: 'PUT', op: 'put', doc: PUT_DOC }),
-    ...bothForms(options, { base: '/v1/kv', method: 'DELETE', op: 'delete', doc: DELETE_DOC }),
-    ...bothForms(options, { base: '/v1/puthash', method: 'POST', op: 'puthash', doc: PUTHASH_DOC }),
-    ...bothForms(options, { base: '/v1/touch', method: 'POST', op: 'touch', doc: TOUCH_DOC }),
-    ...bothForms(options, { base: '/v1/add', method: 'POST', op: 'add', doc: ADD_DOC }),
+    ...OPERATION_NAMES.flatMap(op => bothForms(options, op)),
     atomicRoute(options),
     batchRoute(options),
     listRoute(options),
@@ -49,27 +45,26 @@ export function kvRoutes(options: KvRoutesOptions): readonly Route[] {
   ]
 }
 
-const PARAMETERS: Readonly<Record<string, readonly string[]>> = {
-  get: ['consistency'],
-  put: ['ttl', 'keepTtl'],
-  add: ['ttl'],
-  touch: ['ttl'],
+const DOCS: Readonly<Record<OperationName, OperationDoc>> = {
+  get: GET_DOC,
+  put: PUT_DOC,
+  puthash: PUTHASH_DOC,
+  delete: DELETE_DOC,
+  touch: TOUCH_DOC,
+  add: ADD_DOC,
 }
 
-type KeyRoute = {
-  readonly base: string
-  readonly method: Method
-  readonly op: Write['op'] | 'get'
-  readonly doc: OperationDoc
+function queryParametersOf(op: OperationName): readonly string[] {
+  if (op === 'get') return ['consistency']
+  const { ttl, takesKeepTtl } = OPERATIONS[op]
+  return [...(ttl === 'none' ? [] : ['ttl']), ...(takesKeepTtl ? ['keepTtl'] : [])]
 }
 
 /** Any key can be named as `?key=`; most can stand in the path, too. */
-function bothForms(options: KvRoutesOptions, route: KeyRoute): readonly Route[] {
-  const { base, method, op, doc } = route
-  const isRead = op === 'get'
-  const role = isRead ? 'reader' : 'writer'
-  const common = { method, op, doc, role, scope: 'key' } as const
-  const parameters = PARAMETERS[op] ?? []
+function bothForms(options: KvRoutesOptions, op: OperationName): readonly Route[] {
+  const { path: base, method, role } = OPERATIONS[op]
+  const common = { method, op, doc: DOCS[op], role, scope: 'key' } as const
+  const parameters = queryParametersOf(op)
   const prefix = `${base}/`
   const handle = (exchange: Exchange, key: ByteString | Problem): Problem | null => {
     if (typeof key !== 'string') return key

@@ -2,6 +2,7 @@
 
 import { ambiguityOf, microsIn, SECOND } from '../../base/duration.ts'
 import { TTL_MS_MAX, VALUE_BYTES_MAX } from '../../base/limits.ts'
+import { OPERATIONS } from '../../base/operations.ts'
 import type { Expiry, Write } from '../../shardkv/kv/operation.ts'
 import type { Exchange } from '../exchange.ts'
 import { type Problem, problem } from '../gate/problem.ts'
@@ -9,9 +10,10 @@ import { type Problem, problem } from '../gate/problem.ts'
 const NUMBER_BYTES_MAX = 64
 const NUMBER = /^[+-]?\d{1,16}$/
 
+const OPERAND_BYTES_MAX = { none: 0, integer: NUMBER_BYTES_MAX, bytes: VALUE_BYTES_MAX } as const
+
 export function bodyBytesOf(op: Write['op']): number {
-  if (op === 'delete' || op === 'touch') return 0
-  return op === 'add' ? NUMBER_BYTES_MAX : VALUE_BYTES_MAX
+  return OPERAND_BYTES_MAX[OPERATIONS[op].operand]
 }
 
 const NO_EXPIRY: Expiry = {}
@@ -34,7 +36,7 @@ function ttlMsOf(exchange: Exchange, op: Write['op']): number | Problem {
   if (header !== undefined && header !== text) {
     return problem('bad-request', 'give ?ttl= or Shardglass-TTL, not both')
   }
-  if (op === 'delete' || op === 'puthash') {
+  if (OPERATIONS[op].ttl === 'none') {
     return problem('bad-request', `${op} takes no Shardglass-TTL`)
   }
   const ttlMs = Math.ceil((microsIn(text, SECOND) ?? 0) / 1000)

@@ -11,6 +11,7 @@ import {
   DecodeError,
   fnv1aBytes,
 } from '../../base/bytes.ts'
+import { namesByCode, OPERATIONS } from '../../base/operations.ts'
 import type { RequestId } from '../../replica/session.ts'
 import { bytesOf, CONDITIONS, conditionOf, type Item, keepsTtl, ttlOf } from '../kv/operation.ts'
 import { type RefusedReply, type RunReply, readRunReply, writeRunReply } from '../wire/reply.ts'
@@ -117,7 +118,7 @@ export function readFinished(reader: ByteReader): readonly Finished[] {
 }
 
 const TYPES = ['hold', 'decide', 'finish', 'settle', 'report'] as const
-const OPS = ['put', 'delete', 'add'] as const
+const OPS = namesByCode('transactionCode')
 /** Flags on an item's operation, from cluster version 3. Older releases fail to decode them. */
 const KEEPS_TTL = 8
 const HAS_RESULT = 16
@@ -199,7 +200,7 @@ function writeItem(writer: ByteWriter, { key, condition, write, resultIndex }: I
   writer.uint(condition.type === 'ifVersion' ? condition.version : 0)
   if (write === null) return void writer.u8(0)
   const flags = (keepsTtl(write) ? KEEPS_TTL : 0) + (resultIndex === undefined ? 0 : HAS_RESULT)
-  writer.u8(1 + OPS.indexOf(write.op) + flags)
+  writer.u8(OPERATIONS[write.op].transactionCode + flags)
   writer.bytes(bytesOf(write)).uint(ttlOf(write))
   if (resultIndex !== undefined) writer.uint(resultIndex)
 }
@@ -217,7 +218,7 @@ function readItem(reader: ByteReader): Item {
 }
 
 function readWrite(reader: ByteReader, kind: number): Item['write'] {
-  const op = OPS[(kind % KEEPS_TTL) - 1]
+  const op = OPS[kind % KEEPS_TTL]
   const value = reader.bytes()
   const ttlMs = reader.uint()
   if (op === undefined || kind >= 2 * HAS_RESULT) throw new DecodeError('operation')

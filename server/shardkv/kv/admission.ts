@@ -3,6 +3,7 @@
 
 import type { Message } from '../../base/contract.ts'
 import type { MachineContext } from '../../base/machine.ts'
+import { OPERATIONS } from '../../base/operations.ts'
 import type { Task } from '../atomic/task.ts'
 import type { GroupState } from '../state.ts'
 import { COPY_END } from '../wire/message.ts'
@@ -22,7 +23,7 @@ export class UnadmittedWrite {
 }
 
 export function addsData(write: Write | null): boolean {
-  return write !== null && write.op !== 'delete' && write.op !== 'touch'
+  return write !== null && OPERATIONS[write.op].operand !== 'none'
 }
 
 export function admitsWrite(request: Writing, { space }: Context): boolean {

@@ -8,6 +8,13 @@ import {
   fnv1a,
   fnv1aBytes,
 } from '../../base/bytes.ts'
+import {
+  type NameWith,
+  namesByCode,
+  OPERATIONS,
+  type TransactionalName,
+  type WriteName,
+} from '../../base/operations.ts'
 import type { Rules } from '../../base/rules.ts'
 import type { RequestId } from '../../replica/session.ts'
 import type { BackupRequest } from '../backup/protocol.ts'
@@ -26,33 +33,37 @@ export type Condition =
 /** At most one of the two. A put with neither removes the key's expiry. */
 export type Expiry = { readonly ttlMs?: number; readonly keepTtl?: boolean }
 
-export type Write =
-  | ({ readonly op: 'put'; readonly value: Uint8Array } & Expiry)
-  | { readonly op: 'delete' }
-  /** New value = decimal FNV-1a 32 of previous + value; answers the previous value. */
-  | { readonly op: 'puthash'; readonly value: Uint8Array }
-  /** The key is deleted so long from now; its value and version stay. */
-  | { readonly op: 'touch'; readonly ttlMs: number }
-  /** New value = previous + value, both whole numbers in digits; answers the new one. `ttlMs`: unless it has a TTL. */
-  | { readonly op: 'add'; readonly value: Uint8Array; readonly ttlMs?: number }
+/** A write has the fields that its row in base/operations.ts calls for. */
+export type Write = { [Name in WriteName]: WriteOf<Name> }[WriteName]
+
+type WriteOf<Name extends WriteName> = { readonly op: Name } & FieldIf<
+  Name,
+  { operand: 'bytes' | 'integer' },
+  { value: Uint8Array }
+> &
+  FieldIf<Name, { ttl: 'required' }, { ttlMs: number }> &
+  FieldIf<Name, { ttl: 'optional' }, { ttlMs?: number }> &
+  FieldIf<Name, { takesKeepTtl: true }, { keepTtl?: boolean }>
+
+type FieldIf<Name, Columns, Field> = Name extends NameWith<Columns> ? Readonly<Field> : unknown
 
 export function ttlOf(write: Write): number {
-  return write.op === 'delete' || write.op === 'puthash' ? 0 : (write.ttlMs ?? 0)
+  return 'ttlMs' in write ? (write.ttlMs ?? 0) : 0
 }
 
 /** Whether an expiry that the key already has overrides the write's own. Needs cluster version 3. */
 export function keepsTtl(write: Write): boolean {
-  return write.op === 'put' ? write.keepTtl === true : write.op === 'add' && ttlOf(write) > 0
+  return write.op === 'add' ? ttlOf(write) > 0 : 'keepTtl' in write && write.keepTtl === true
 }
 
 export function bytesOf(write: Write): Uint8Array {
-  return write.op === 'delete' || write.op === 'touch' ? EMPTY : write.value
+  return 'value' in write ? write.value : EMPTY
 }
 
 /** Whether a group that goes by these rules knows it. */
-export function isKnown(write: Write, { keysExpire, extendsWrites }: Rules): boolean {
-  if (keepsTtl(write)) return extendsWrites
-  return keysExpire || (write.op !== 'touch' && write.op !== 'add' && ttlOf(write) === 0)
+export function isKnown(write: Write, rules: Rules): boolean {
+  if (rules.number < OPERATIONS[write.op].since) return false
+  return keepsTtl(write) ? rules.extendsWrites : rules.keysExpire || ttlOf(write) === 0
 }
 
 /** One key, one outcome. */
@@ -127,7 +138,7 @@ export type AtomicRequest = {
 export type Item = {
   readonly key: ByteString
   readonly condition: Condition
-  readonly write: Extract<Write, { readonly op: 'put' | 'delete' | 'add' }> | null
+  readonly write: Extract<Write, { readonly op: TransactionalName }> | null
   /** The response is to have the write's result, under this index: atomic/results.ts. */
   readonly resultIndex?: number
 }
@@ -175,7 +186,7 @@ export function isRead(request: unknown): request is ReadRequest {
   return isTyped && ['get', 'gets', 'list'].includes(String(request.type))
 }
 
-const OPS = ['put', 'delete', 'puthash', 'touch', 'add'] as const
+const OPS = namesByCode('logCode')
 /** Added to the place of an operation that says how long the key lives. */
 const HAS_TTL = 16
 /** Added where `keepsTtl` holds: an older release fails to decode the write, and cannot apply it differently. */
@@ -183,14 +194,8 @@ const KEEPS_TTL = 8
 export const CONDITIONS = ['none', 'ifVersion', 'ifAbsent', 'ifPresent'] as const
 const ALWAYS: Condition = { type: 'none' }
 
-/** op → the hash of what precedes the key where there is no condition, as nearly always. */
-const PLAIN_HEADS: Readonly<Record<Write['op'], number>> = {
-  put: fnv1a('put none 0 '),
-  delete: fnv1a('delete none 0 '),
-  puthash: fnv1a('puthash none 0 '),
-  touch: fnv1a('touch none 0 '),
-  add: fnv1a('add none 0 '),
-}
+/** Log code → the hash of what precedes the key where there is no condition, as nearly always. */
+const PLAIN_HEADS = OPS.map(op => fnv1a(`${op} none 0 `))
 
 /** Identifies the content of a write, so that a number used twice for different things is noticed. */
 export function fingerprintOf({ key, write, condition }: Content): number {
@@ -202,7 +207,8 @@ export function fingerprintOf({ key, write, condition }: Content): number {
 }
 
 function headOf({ op }: Write, condition: Condition): number {
-  if (condition.type === 'none') return PLAIN_HEADS[op]
+  const plain = condition.type === 'none' ? PLAIN_HEADS[OPERATIONS[op].logCode] : undefined
+  if (plain !== undefined) return plain
   const version = condition.type === 'ifVersion' ? condition.version : 0
   return fnv1a(`${op} ${condition.type} ${version} `)
 }
@@ -290,7 +296,7 @@ function writeContent(
   const { key, write, condition } = content
   writer.u32(fingerprintOf(content))
   const flags = (ttlOf(write) === 0 ? 0 : HAS_TTL) + (keepsTtl(write) ? KEEPS_TTL : 0)
-  writer.u8(OPS.indexOf(write.op) + flags)
+  writer.u8(OPERATIONS[write.op].logCode + flags)
   writer.u8(CONDITIONS.indexOf(condition.type))
   writer.uint(condition.type === 'ifVersion' ? condition.version : 0)
   if (own !== null) writer.byteString(own.client)
@@ -308,7 +314,7 @@ function writeLife(writer: ByteWriter, write: Write, time: number): ByteWriter {
 export function readPlainWrite(reader: ByteReader): LoggedWrite {
   const logged = readWrite(reader, 0, null)
   const { op, condition, key, source, start, end } = logged
-  if (op === 'touch') throw new DecodeError('write request')
+  if (op !== 'put' && op !== 'puthash' && op !== 'delete') throw new DecodeError('write request')
   const write: Write = op === 'delete' ? { op } : { op, value: source.subarray(start, end) }
   const request: WriteRequest = { type: 'write', key, write, condition, session: logged }
   return { ...logged, fingerprint: fingerprintOf(request) }

@@ -1,5 +1,6 @@
 // What becomes of one key in the store: its value, when it ends, and all that keeps account of it.
 
+import { assert, unreachable } from '../../base/assert.ts'
 import { type ByteString, fnv1aBytes } from '../../base/bytes.ts'
 import { prefixRange, type StoreTransaction } from '../../base/store.ts'
 import {
@@ -125,6 +126,7 @@ export function valueAfter(
   dueAt: number,
 ): Versioned | null | 'notNumber' {
   const { op, source, start, end } = write
+  assert(op !== 'touch', 'a touch does not replace the value')
   if (op === 'delete') return null
   // A counter keeps its expiry however often it counts: its TTL applies only if it has none.
   const kept = op === 'add' || write.keepsTtl ? (current?.dueAt ?? 0) : 0
@@ -132,7 +134,7 @@ export function valueAfter(
   if (op === 'put') return new Versioned(version, source, start, end, expiresAt)
   const given = source.subarray(start, end)
   const previous = current?.value ?? NOTHING
-  const made = op === 'add' ? addedTo(previous, given) : fnv1aBytes(given, fnv1aBytes(previous))
+  const made = computeValue(op, previous, given)
   if (made === null) return 'notNumber'
   const text = Buffer.from(String(made), 'latin1')
   return new Versioned(version, text, 0, text.length, expiresAt)
@@ -142,6 +144,22 @@ export function valueAfter(
 export function roundsValue(op: Content['op'], current: Versioned | null): boolean {
   if (op !== 'add' || current === null) return false
   return !Number.isSafeInteger(Number(Buffer.from(current.value).toString('latin1')))
+}
+
+/** The result of an operation that derives the new value from the previous one. */
+function computeValue(
+  op: Exclude<Content['op'], 'put' | 'delete' | 'touch'>,
+  previous: Uint8Array,
+  operand: Uint8Array,
+): number | null {
+  switch (op) {
+    case 'add':
+      return addedTo(previous, operand)
+    case 'puthash':
+      return fnv1aBytes(operand, fnv1aBytes(previous))
+    default:
+      return unreachable(op)
+  }
 }
 
 const NUMBER = /^-?\d{1,16}$/

@@ -3,6 +3,7 @@
 // What becomes of the key itself: value.ts.
 
 import type { Applied } from '../../base/machine.ts'
+import { OPERATIONS } from '../../base/operations.ts'
 import type { Rules } from '../../base/rules.ts'
 import type { StoreReader } from '../../base/store.ts'
 import { dataKey, decodeVersioned, relativeSessionKey, Versioned } from '../keyspace.ts'
@@ -119,6 +120,7 @@ function answerOf(
   current: Versioned | null,
   next: Versioned | null,
 ): Uint8Array {
-  if (op === 'puthash') return current?.value ?? EMPTY
-  return op === 'add' ? (next?.value ?? EMPTY) : EMPTY
+  const { returns } = OPERATIONS[op]
+  if (returns === 'nothing') return EMPTY
+  return (returns === 'before' ? current : next)?.value ?? EMPTY
 }

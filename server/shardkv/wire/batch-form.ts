@@ -4,14 +4,14 @@
 
 import { type ByteReader, type ByteString, ByteWriter, DecodeError } from '../../base/bytes.ts'
 import { BATCH_REQUEST_OPS_MAX, TTL_MS_MAX } from '../../base/limits.ts'
+import { namesByCode, OPERATIONS, type OperationName } from '../../base/operations.ts'
 import type { Condition, Write } from '../kv/operation.ts'
 
 export const COMPACT_BATCH_TYPE = 'application/vnd.shardglass.batch'
 /** In `Accept`: the client can read results that carry a TTL. Older clients cannot; older nodes ignore it. */
 export const COMPACT_BATCH_WITH_TTL = `${COMPACT_BATCH_TYPE};ttl=true`
 
-const OPS = ['get', 'put', 'puthash', 'delete', 'touch', 'add'] as const
-type OpName = (typeof OPS)[number]
+const OPS = namesByCode('batchCode')
 
 /** Added to the kind of an operation that expects a version. */
 const IS_CONDITIONAL = 8
@@ -26,7 +26,7 @@ const NO_CONDITION: Condition = { type: 'none' }
  * `ttlMs`: how long the key lives, where that is said.
  */
 export type AskedOp = {
-  readonly op: OpName
+  readonly op: OperationName
   readonly key: ByteString
   readonly value: Uint8Array | string | null
   readonly version: number | null
@@ -35,7 +35,7 @@ export type AskedOp = {
 }
 
 /** What is understood; `write` is null for a read. */
-export type BatchOp<Name extends string = OpName> = {
+export type BatchOp<Name extends string = OperationName> = {
   readonly name: Name
   readonly key: ByteString
   readonly write: Write | null
@@ -47,7 +47,7 @@ export function writeBatchOp(
   { op, key, value, version, ttlMs = 0, keepTtl = false }: AskedOp,
 ): void {
   const more = (version === null ? 0 : IS_CONDITIONAL) + (ttlMs === 0 ? 0 : HAS_TTL)
-  writer.u8(OPS.indexOf(op) + more + (keepTtl ? KEEPS_TTL : 0)).byteString(key)
+  writer.u8(OPERATIONS[op].batchCode + more + (keepTtl ? KEEPS_TTL : 0)).byteString(key)
   if (version !== null) writer.uint(version)
   if (typeof value === 'string') writer.text(value)
   else if (value !== null) writer.bytes(value)
@@ -77,9 +77,8 @@ function readBatchOp(reader: ByteReader): BatchOp {
   return { name, key, write: { ...write, keepTtl: true }, condition }
 }
 
-function readWrite(reader: ByteReader, name: OpName, hasTtl: boolean): Write | null {
-  const isTtlOptional = name === 'put' || name === 'add'
-  if (hasTtl !== (name === 'touch') && !isTtlOptional) throw new DecodeError('TTL')
+function readWrite(reader: ByteReader, name: OperationName, hasTtl: boolean): Write | null {
+  if (OPERATIONS[name].ttl === (hasTtl ? 'none' : 'required')) throw new DecodeError('TTL')
   switch (name) {
     case 'get':
       return null
@@ -109,8 +108,8 @@ function readTtl(reader: ByteReader): number {
   return ttlMs
 }
 
-function conditionOf(name: OpName, version: number): Condition {
-  if (name === 'get' || name === 'puthash' || name === 'add') throw new DecodeError('condition')
+function conditionOf(name: OperationName, version: number): Condition {
+  if (!OPERATIONS[name].takesBatchVersion) throw new DecodeError('condition')
   return version === 0 ? { type: 'ifAbsent' } : { type: 'ifVersion', version }
 }
 

@@ -1,6 +1,6 @@
 // Metrics of requests: what clients ask of a node's HTTP API, and how they are answered.
 
-import { ANSWER_CODES, BATCH_OPS, FAILURES, REQUEST_OPS } from '../../http/traffic.ts'
+import { ANSWER_CODES, BATCH_OPS, FAILURES, GROUP_OPS, REQUEST_OPS } from '../../http/traffic.ts'
 import {
   counter,
   GROUPS,
@@ -15,7 +15,6 @@ import {
 
 export const FAILURE_CODES: readonly string[] = FAILURES
 
-const ON_GROUPS = ['get', 'put', 'puthash', 'delete', 'touch', 'add', 'atomic', 'batch', 'list']
 const ON_MASTERS = [
   'config',
   'history',
@@ -40,7 +39,7 @@ export const REQUEST_FAMILIES = {
       { op: REQUEST_OPS, code: ANSWER_CODES },
     ),
     {
-      shardkv: { op: ON_GROUPS, code: ['ok', ...FAILURE_CODES] },
+      shardkv: { op: GROUP_OPS, code: ['ok', ...FAILURE_CODES] },
       shardmaster: { op: ON_MASTERS, code: ['ok', ...FAILURE_CODES] },
     },
   ),

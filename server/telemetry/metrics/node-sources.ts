@@ -1,5 +1,6 @@
 // The metrics of what surrounds a replica in its process: requests, disk, transport, host, spans.
 
+import { LATENCY_ALERT_NAMES } from '../../base/operations.ts'
 import { LATENCY_SECONDS, Tally } from '../../base/tally.ts'
 import type { TraceCounters } from '../traces/tracing.ts'
 import type { HealthName } from './health-signals.ts'
@@ -35,7 +36,7 @@ export function requestSources(numbers: NodeNumbers): SourcesOf<RequestName> {
 }
 
 /** An alert looks at how long these take: their series are there before the first slow one. */
-const OF_KEYS: ReadonlySet<string> = new Set(['get', 'put', 'puthash', 'delete'])
+const OF_KEYS: ReadonlySet<string> = new Set(LATENCY_ALERT_NAMES)
 
 /** A stream lasts as long as its reader wants, and `other` is a mixture. */
 export function isTimed(op: string): boolean {
