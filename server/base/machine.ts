@@ -3,7 +3,7 @@
 // asks for proposals, and sends messages. server/replica/replica.ts joins it to a Paxos peer.
 
 import type { ByteReader } from './bytes.ts'
-import type { Address, Event, Message, Now, Sender, Slot } from './contract.ts'
+import type { Address, Event, Message, Messages, Now, Sender, Slot } from './contract.ts'
 import type { Ownership } from './ownership.ts'
 import type { Part, PartAsked } from './part.ts'
 import type { Rules } from './rules.ts'
@@ -86,6 +86,12 @@ export interface MachineContext<Reply> {
 
 /** Where in the log a command stands, the wall time that its leader logged with it, and what it goes by. */
 export type Applied = { readonly slot: Slot; readonly wallMs: number; readonly rules: Rules }
+
+/** Handled by the transport, Paxos or the replica. A machine's `onMessage` must name every other. */
+export type LowerLayerMessage = Messages[Extract<
+  keyof Messages,
+  'votes' | 'paxos' | 'compare' | 'rules' | 'disk'
+>]
 
 export interface Machine<Request, Reply> {
   /** Loads what it holds in memory from the store: at the start, and after a snapshot came in. */

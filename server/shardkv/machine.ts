@@ -5,7 +5,7 @@
 import { unreachable } from '../base/assert.ts'
 import type { ByteReader } from '../base/bytes.ts'
 import type { Address, Message, Sender } from '../base/contract.ts'
-import type { Applied, Machine, MachineContext } from '../base/machine.ts'
+import type { Applied, LowerLayerMessage, Machine, MachineContext } from '../base/machine.ts'
 import type { Ownership } from '../base/ownership.ts'
 import type { Part, PartAsked } from '../base/part.ts'
 import type { Rules } from '../base/rules.ts'
@@ -327,28 +327,47 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
   onMessage(from: Sender, message: Message, context: Context): void {
     if (!admitsMessage(message, this.state, context)) return
     if (this.state.recovery.isFenced && from.gid !== 0) return
-    if (message.type === 'dataMissing' && !context.isLeader)
-      this.follow.missing.set(message.isMissing, context)
-    if (message.type === 'receiveShard') return this.taker.onPart(from, message, context)
-    if (message.type === 'copyPart') return this.taker.onCopyPart(from, message, context)
-    if (message.type === 'task') return this.tasks.onTask(from, message.task, context)
-    if (!context.isLeader) return
-    if (message.type === 'receiveShardReply' && this.reconciler.mayHandOver) {
-      this.follow.cancellations.onResponse(from.gid, message, context.now.micros)
-      this.giver.onReply(from, message, context)
-      this.requests.answerHeld(context)
+    const { isLeader } = context
+    switch (message.type) {
+      case 'receiveShard':
+        return this.taker.onPart(from, message, context)
+      case 'copyPart':
+        return this.taker.onCopyPart(from, message, context)
+      case 'receiveShardReply':
+        if (!isLeader || !this.reconciler.mayHandOver) return
+        this.follow.cancellations.onResponse(from.gid, message, context.now.micros)
+        this.giver.onReply(from, message, context)
+        return this.requests.answerHeld(context)
+      case 'task':
+        return this.tasks.onTask(from, message.task, context)
+      case 'taskDone':
+        if (isLeader) this.tasks.onDone(from, message, context)
+        return
+      case 'configs':
+        if (!isLeader) return
+        this.follow.onConfigs(from, message, context)
+        return this.tickHandoffs(context)
+      case 'clusterRules':
+        if (isLeader) context.rules.change({ rules: message.rules, without: message.without })
+        return
+      case 'dataMissing':
+        if (!isLeader) this.follow.missing.set(message.isMissing, context)
+        return
+      case 'survey':
+        if (isLeader) this.reporter.onSurvey(message.reservation)
+        return
+      case 'locateShards':
+      case 'shardsLocated':
+        if (isLeader) this.locator.onMessage(from, message, context)
+        return
+      case 'configPoll':
+      case 'groupReport':
+      case 'groupRules':
+      case 'movesCancelled':
+        return // meant for the shardmasters
+      default:
+        message satisfies LowerLayerMessage
     }
-    if (message.type === 'survey') this.reporter.onSurvey(message.reservation)
-    if (message.type === 'taskDone') this.tasks.onDone(from, message, context)
-    if (message.type === 'locateShards' || message.type === 'shardsLocated') {
-      this.locator.onMessage(from, message, context)
-    }
-    if (message.type === 'configs') {
-      this.follow.onConfigs(from, message, context)
-      this.tickHandoffs(context)
-    }
-    if (message.type === 'clusterRules')
-      context.rules.change({ rules: message.rules, without: message.without })
   }
 
   onLeadership(context: Context): void {

@@ -13,7 +13,7 @@ import {
   REASON_LENGTH_MAX,
   SHARDS_MAX,
 } from '../base/limits.ts'
-import type { Applied, Machine, MachineContext, Taken } from '../base/machine.ts'
+import type { Applied, LowerLayerMessage, Machine, MachineContext, Taken } from '../base/machine.ts'
 import type { Ownership } from '../base/ownership.ts'
 import { type Part, type PartAsked, partOf } from '../base/part.ts'
 import { RULES } from '../base/rules.ts'
@@ -178,13 +178,33 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
   }
 
   onMessage(from: Sender, message: Message, context: Context): void {
-    if (message.type === 'groupRules') this.upgrade.onReport(from, message, context)
-    if (message.type === 'movesCancelled') this.onCancelled({ ...message, gid: from.gid }, context)
-    if (message.type === 'groupReport') this.rebuild.onReport(from, message, context)
-    if (message.type === 'survey') this.rebuild.survey.join(message.reservation, context)
-    if (message.type !== 'configPoll') return
-    this.onPoll(from, message, context)
-    if (from.gid !== context.self.gid) this.rebuild.survey.ask(from, context)
+    switch (message.type) {
+      case 'configPoll':
+        this.onPoll(from, message, context)
+        if (from.gid !== context.self.gid) this.rebuild.survey.ask(from, context)
+        return
+      case 'groupRules':
+        return this.upgrade.onReport(from, message, context)
+      case 'movesCancelled':
+        return this.onCancelled({ ...message, gid: from.gid }, context)
+      case 'groupReport':
+        return this.rebuild.onReport(from, message, context)
+      case 'survey':
+        return this.rebuild.survey.join(message.reservation, context)
+      case 'clusterRules':
+      case 'configs':
+      case 'copyPart':
+      case 'dataMissing':
+      case 'locateShards':
+      case 'receiveShard':
+      case 'receiveShardReply':
+      case 'shardsLocated':
+      case 'task':
+      case 'taskDone':
+        return // meant for a shardkv group
+      default:
+        message satisfies LowerLayerMessage
+    }
   }
 
   private onPoll(
