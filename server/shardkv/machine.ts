@@ -18,6 +18,7 @@ import { TaskRunner } from './atomic/task-runner.ts'
 import { Tasks } from './atomic/tasks.ts'
 import { Transactions } from './atomic/transactions.ts'
 import { Backups } from './backup/backups.ts'
+import { type Component, Components, leaderWork, onEveryEvent } from './components.ts'
 import { Follow } from './config/follow.ts'
 import { Reporter } from './config/reporter.ts'
 import { Arrivals } from './handoff/arrivals.ts'
@@ -102,6 +103,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
   private readonly sessions = new OpenSessions()
   private readonly reconciler: Reconciler
   private readonly locator: Locator
+  private readonly components: Components
   private settled = -1
 
   constructor({ gid, shardmasters, settings, mayBeginEmpty }: ShardkvMachineOptions) {
@@ -136,15 +138,80 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
       loader: this.loader,
       backups: this.backups,
     })
+    this.components = new Components(this.listComponents())
+  }
+
+  /** In the order of their effects. */
+  private listComponents(): readonly Component[] {
+    const { state, sessions, changes, held, backups, reporter, follow, giver, taker } = this
+    const { arrivals, loader, reconciler, locator, expiry, dueKeys, lockWaits } = this
+    const { tasks, transactions, requests, feeds } = this
+    return [
+      { load: store => state.load(store), onApplied: context => this.noteSettled(context) },
+      { load: () => sessions.clear() },
+      { load: () => changes.clear() },
+      { load: () => held.load() },
+      {
+        load: () => backups.load(),
+        reset: context => backups.onLeadership(context),
+        tick: context => backups.tick(context),
+        wakeAt: () => backups.wakeAt,
+      },
+      { tick: context => reporter.tick(context), wakeAt: () => reporter.wakeAt },
+      { tick: context => follow.missing.tick(context), wakeAt: () => follow.missing.wakeAt },
+      { onAppliedAsLeader: context => giver.rest.onApplied(context) },
+      { reset: () => taker.clear(), onAppliedAsLeader: context => taker.onApplied(context) },
+      { reset: () => arrivals.clear() },
+      // `loader` and `follow` are listed twice: after an apply the order is loader, handoffs, follow;
+      // on a tick it is the reverse.
+      { onAppliedAsLeader: context => loader.tick(context) },
+      {
+        reset: () => follow.clear(),
+        tickAsLeader: context => follow.tick(context),
+        wakeAt: () => follow.wakeAt(),
+      },
+      {
+        ...leaderWork(context => this.tickHandoffs(context)),
+        reset: () => {
+          giver.clear()
+          reconciler.clear()
+          locator.clear()
+        },
+        wakeAt: () => Math.min(giver.wakeAt(), locator.wakeAt),
+      },
+      { onAppliedAsLeader: context => follow.tick(context) },
+      {
+        reset: () => expiry.clear(),
+        tickAsLeader: context => expiry.tick(context),
+        wakeAt: () => expiry.wakeAt(),
+      },
+      { reset: () => loader.clear(), tickAsLeader: context => loader.tick(context) },
+      // An unlocked key expires first, then serves the waiting requests, then the next transaction.
+      {
+        ...leaderWork(context => dueKeys.tick(context)),
+        load: () => dueKeys.load(),
+        reset: () => dueKeys.clear(),
+        wakeAt: () => dueKeys.wakeAt(),
+      },
+      {
+        afterReset: context => lockWaits.tick(context),
+        onAppliedAsLeader: context => lockWaits.tick(context),
+        tick: context => lockWaits.tick(context),
+        wakeAt: () => lockWaits.wakeAt,
+      },
+      { onAppliedAsLeader: context => tasks.onApplied(context) },
+      {
+        ...leaderWork(context => transactions.tick(context)),
+        reset: context => transactions.clear(context),
+        wakeAt: () => transactions.wakeAt(),
+      },
+      { ...onEveryEvent(context => requests.answerHeld(context)), wakeAt: () => requests.wakeAt() },
+      { ...onEveryEvent(context => feeds.tick(context)), wakeAt: () => feeds.wakeAt },
+    ]
   }
 
   load(store: StoreReader): void {
-    this.state.load(store)
-    this.sessions.clear()
-    this.changes.clear()
-    this.dueKeys.load()
-    this.held.load()
-    this.backups.load()
+    this.components.load(store)
   }
 
   /** The adopted configuration; null before the first. */
@@ -288,20 +355,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
   }
 
   onApplied(context: Context): void {
-    this.noteSettled(context)
-    this.requests.answerHeld(context)
-    this.feeds.tick(context)
-    if (!context.isLeader) return
-    this.giver.rest.onApplied(context)
-    this.taker.onApplied(context)
-    this.loader.tick(context)
-    this.tickHandoffs(context)
-    this.follow.tick(context)
-    // A released key expires first, then serves the requests that waited, then the next transaction.
-    this.dueKeys.tick(context)
-    this.lockWaits.tick(context)
-    this.tasks.onApplied(context)
-    this.transactions.tick(context)
+    this.components.onApplied(context)
   }
 
   private tickHandoffs(context: Context): void {
@@ -371,52 +425,16 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
   }
 
   onLeadership(context: Context): void {
-    this.backups.onLeadership(context)
-    this.follow.clear()
-    this.giver.clear()
-    this.taker.clear()
-    this.reconciler.clear()
-    this.locator.clear()
-    this.arrivals.clear()
-    this.expiry.clear()
-    this.loader.clear()
-    this.dueKeys.clear()
-    this.transactions.clear(context)
-    this.lockWaits.tick(context)
-    this.requests.answerHeld(context)
-    this.feeds.tick(context)
+    this.components.onLeadership(context)
     if (context.isLeader) this.onTick(context)
   }
 
   onTick(context: Context): void {
-    this.backups.tick(context)
-    this.reporter.tick(context)
-    this.follow.missing.tick(context)
-    this.lockWaits.tick(context)
-    this.requests.answerHeld(context)
-    this.feeds.tick(context)
-    if (!context.isLeader) return
-    this.follow.tick(context)
-    this.tickHandoffs(context)
-    this.expiry.tick(context)
-    this.loader.tick(context)
-    this.dueKeys.tick(context)
-    this.transactions.tick(context)
+    this.components.tick(context)
   }
 
   wakeAt(): number {
-    const { follow, giver, expiry, requests, feeds, dueKeys, transactions } = this
-    const keys = Math.min(dueKeys.wakeAt(), transactions.wakeAt(), this.lockWaits.wakeAt)
-    const waits = Math.min(
-      requests.wakeAt(),
-      feeds.wakeAt,
-      this.backups.wakeAt,
-      this.reporter.wakeAt,
-      follow.missing.wakeAt,
-      this.locator.wakeAt,
-      keys,
-    )
-    return Math.min(follow.wakeAt(), giver.wakeAt(), expiry.wakeAt(), waits)
+    return this.components.wakeAt()
   }
 
   replicas(): readonly number[] | null {

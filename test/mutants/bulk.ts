@@ -59,7 +59,7 @@ export const BULK_MUTANTS: readonly Mutant[] = [
   {
     name: 'copy-outruns-a-follower',
     file: 'server/shardkv/machine.ts',
-    find: 'this.giver.rest.onApplied(context)',
+    find: '{ onAppliedAsLeader: context => giver.rest.onApplied(context) },',
     replace: '',
     by: rests('beside a straggler'),
   },

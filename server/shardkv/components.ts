@@ -1,0 +1,84 @@
+// The lifecycle that the components of a shardkv machine share, and the list that drives it.
+//
+// Each event of the machine is two passes over the list: one hook on every component, then a second.
+// Within a pass the order of the list is the order of replies, proposals and messages.
+
+import type { MachineContext } from '../base/machine.ts'
+import type { StoreReader } from '../base/store.ts'
+import type { ShardkvReply } from './wire/reply.ts'
+
+type Context = MachineContext<ShardkvReply>
+type Hook = (context: Context) => void
+
+/** A component has only the hooks that it needs. */
+export type Component = {
+  /** Rebuilds what is kept in memory: at startup, and after a snapshot was installed. */
+  readonly load?: (store: StoreReader) => void
+  /** Leadership was gained or lost: drops the work in flight. */
+  readonly reset?: Hook
+  /** Runs when all components have been reset. */
+  readonly afterReset?: Hook
+  /** Commands were applied. Runs on every replica. */
+  readonly onApplied?: Hook
+  /** Follows `onApplied`, on the leader only. */
+  readonly onAppliedAsLeader?: Hook
+  /** Time has passed. Runs on every replica. */
+  readonly tick?: Hook
+  /** Follows `tick`, on the leader only. */
+  readonly tickAsLeader?: Hook
+  /** When the component needs its next tick, in µs; Infinity: never. */
+  readonly wakeAt?: () => number
+}
+
+/** For work that a leader continues both after an apply and on a tick. */
+export function leaderWork(hook: Hook): Component {
+  return { onAppliedAsLeader: hook, tickAsLeader: hook }
+}
+
+/** For waiting requests, which an apply, a timeout or a change of leadership may end. */
+export function onEveryEvent(hook: Hook): Component {
+  return { afterReset: hook, onApplied: hook, tick: hook }
+}
+
+export class Components {
+  /** Collected once, so that a step does not visit components that lack the hook. */
+  private readonly hooks
+
+  constructor(components: readonly Component[]) {
+    this.hooks = {
+      load: components.flatMap(({ load }) => load ?? []),
+      reset: components.flatMap(({ reset }) => reset ?? []),
+      afterReset: components.flatMap(({ afterReset }) => afterReset ?? []),
+      onApplied: components.flatMap(({ onApplied }) => onApplied ?? []),
+      onAppliedAsLeader: components.flatMap(({ onAppliedAsLeader }) => onAppliedAsLeader ?? []),
+      tick: components.flatMap(({ tick }) => tick ?? []),
+      tickAsLeader: components.flatMap(({ tickAsLeader }) => tickAsLeader ?? []),
+      wakeAt: components.flatMap(({ wakeAt }) => wakeAt ?? []),
+    } satisfies Record<keyof Component, unknown>
+  }
+
+  load(store: StoreReader): void {
+    for (const load of this.hooks.load) load(store)
+  }
+
+  onLeadership(context: Context): void {
+    for (const hook of this.hooks.reset) hook(context)
+    for (const hook of this.hooks.afterReset) hook(context)
+  }
+
+  onApplied(context: Context): void {
+    for (const hook of this.hooks.onApplied) hook(context)
+    if (context.isLeader) for (const hook of this.hooks.onAppliedAsLeader) hook(context)
+  }
+
+  tick(context: Context): void {
+    for (const hook of this.hooks.tick) hook(context)
+    if (context.isLeader) for (const hook of this.hooks.tickAsLeader) hook(context)
+  }
+
+  wakeAt(): number {
+    let earliest = Number.POSITIVE_INFINITY
+    for (const wakeAt of this.hooks.wakeAt) earliest = Math.min(earliest, wakeAt())
+    return earliest
+  }
+}
