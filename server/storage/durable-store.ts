@@ -1,5 +1,5 @@
-// What the stores on disk and in memory do alike: transactions that happen as a whole or not at all,
-// snapshots, and a second state that takes the first one's place. What a state is kept in is theirs.
+// The logic that the disk store and the memory store share: atomic transactions, snapshots, and
+// replacing the state with a second one. Subclasses decide how a state is kept.
 
 import { assert } from '../base/assert.ts'
 import type { ByteString } from '../base/bytes.ts'
@@ -16,21 +16,21 @@ import type {
 import { StoreOwner } from './owner.ts'
 import { assertKey, compactValue } from './tree.ts'
 
-/** All keys and values of one time. */
+/** All keys and values at one moment. */
 export interface StoreState extends StoreReader {
   find(key: ByteString): StoreValue | undefined
-  /** Null deletes the key. Returns what `restore` needs to take it back. */
+  /** A null value deletes the key. Returns what `restore` needs to undo the change. */
   set(key: ByteString, value: StoreValue | null): StoreValue | null | undefined
-  /** Takes back a `set`; of several the last one first. */
+  /** Undoes a `set`. Several must be undone in reverse order. */
   restore(key: ByteString, before: StoreValue | null | undefined): void
-  /** As it is now, whatever is changed later. */
+  /** A view that later changes do not affect, valid until `release`. */
   hold(): { readonly state: StoreReader; readonly release: () => void }
 }
 
-/** A store that can be made durable, or pretends to (memory.ts). */
+/** A store that can be flushed. The memory store only simulates durability. */
 export abstract class DurableStore<State extends StoreState = StoreState> implements Store {
   protected current: State
-  /** Being filled, to take the place of the current one. */
+  /** The state that is being filled to replace the current one. */
   protected replacement: State | null = null
   private isInTransaction = false
   private readonly owner = new StoreOwner()
@@ -41,19 +41,22 @@ export abstract class DurableStore<State extends StoreState = StoreState> implem
 
   /** Resolves when all transactions so far are durable; rejects when they never will be. */
   abstract flush(): Promise<void>
-  /** Flushes, and lets go of everything. Snapshots must be closed before. */
+  /** Flushes and frees all resources. Snapshots must be closed first. */
   abstract close(): Promise<void>
   /** Bytes on disk, or in memory. */
   abstract get sizeBytes(): number
 
   protected abstract emptyState(): State
-  /** What the replacement keeps of a value that lies in one buffer with all others of its `put`. */
+  /**
+   * Prepares a value for the replacement. By default it is copied out of the large buffer that it
+   * arrived in.
+   */
   protected toFill(value: Uint8Array): Uint8Array {
     return compactValue(value)
   }
-  /** Entries were put into the replacement. */
+  /** Called after entries were put into the replacement. */
   protected onFilled(_state: State): void {}
-  /** The replacement is the current state now. */
+  /** Called after the replacement became the current state. */
   protected onReplaced(): void {}
   protected onAborted(_state: State): void {}
 
@@ -136,7 +139,7 @@ export abstract class DurableStore<State extends StoreState = StoreState> implem
     assert(!this.isInTransaction, claim)
   }
 
-  /** Has what the owner holds back put in. */
+  /** Has the state machine write the changes that it has deferred (`Store.completeBy`). */
   protected complete(): void {
     this.owner.ask(work => this.change(work))
   }

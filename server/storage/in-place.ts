@@ -1,7 +1,7 @@
-// Zeros written ahead are room only where a file is overwritten in place. btrfs writes elsewhere, and on a
-// full disk then has no room for what has some; it even ends a process that changes a page of a file in
-// memory, as LMDB does for each reader. Its folders can be told to write in place (`chattr +C`), for the
-// files that are made in them from then on.
+// Turns off copy-on-write for a data folder on btrfs. Preallocating a file reserves space only if
+// the file is overwritten in place. btrfs writes to new blocks, so on a full disk such a write
+// fails, and changing a mapped page (as LMDB does for each reader) kills the process. `chattr +C`
+// applies to the files that are created in the folder afterwards.
 
 import { spawnSync } from 'node:child_process'
 import fs from 'node:fs'
@@ -9,10 +9,10 @@ import path from 'node:path'
 
 /** BTRFS_SUPER_MAGIC */
 const BTRFS = 0x9123683e
-/** What LMDB tells its readers by. It is of no use once no process has the store open. */
+/** LMDB's reader table. It can be deleted while no process has the store open. */
 const LOCK = 'lock.mdb'
 
-/** For a folder that this process alone uses, before it opens the files there. */
+/** Call before opening any file in the folder, which no other process may be using. */
 export function writeInPlace(folder: string): void {
   if (fs.statfsSync(folder).type !== BTRFS) return
   const { status } = spawnSync('chattr', ['+C', folder], { stdio: 'ignore' })

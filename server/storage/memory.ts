@@ -1,5 +1,6 @@
-// The state in memory: the twin of lmdb-store.ts for simulation, tests and `--storage memory`. It
-// keeps apart what the last flush covered, which is all that a crash leaves.
+// The in-memory counterpart of lmdb/lmdb-store.ts, for the simulation, tests and `--storage
+// memory`. It keeps a copy of the state as of the last flush, which is what a simulated crash
+// leaves.
 
 import type { ByteString } from '../base/bytes.ts'
 import { asBytes, type StoreEntry, type StoreRange, type StoreValue } from '../base/store.ts'
@@ -7,7 +8,7 @@ import { DurableStore, type StoreState } from './durable-store.ts'
 import { newTree, type Tree, treeRange } from './tree.ts'
 
 class TreeState implements StoreState {
-  /** Of keys and values. */
+  /** The total size of keys and values. */
   bytes = 0
   private readonly tree: Tree<Uint8Array>
 
@@ -23,7 +24,7 @@ class TreeState implements StoreState {
     return this.tree.get(key)
   }
 
-  /** Never sees a later change. */
+  /** An iteration does not see changes made after it began. */
   range(range: StoreRange): Iterable<StoreEntry> {
     return { [Symbol.iterator]: () => treeRange(this.tree.clone(), range) }
   }
@@ -63,7 +64,7 @@ export class MemoryStore extends DurableStore<TreeState> {
     this.durable = state.clone()
   }
 
-  /** Done when it returns; the promise is there for the other store's sake. */
+  /** Completes synchronously. The promise only satisfies the interface. */
   flush(): Promise<void> {
     this.refuseWithin('no flush within a transaction')
     this.complete()
@@ -71,7 +72,7 @@ export class MemoryStore extends DurableStore<TreeState> {
     return Promise.resolve()
   }
 
-  /** The store as a power cut now would leave it. This one is to be thrown away. */
+  /** Returns the store as a power cut would leave it. Do not use this instance afterwards. */
   crash(): MemoryStore {
     return new MemoryStore(this.durable.clone())
   }

@@ -1,4 +1,5 @@
-// Whether the owner of a store holds something back, and its way in: see `Store.completeBy`.
+// Tracks whether the state machine may have deferred writes, and collects them on demand. See
+// `Store.completeBy`.
 
 import type { StoreTransaction } from '../base/store.ts'
 
@@ -8,23 +9,23 @@ export class StoreOwner {
   private complete: Work = () => {}
   private isComplete = true
 
-  /** Another owner: whatever the last one held is lost with it. */
+  /** Registers a new state machine. The deferred writes of the previous one are dropped. */
   take(complete: Work): void {
     this.complete = complete
     this.isComplete = true
   }
 
-  /** A transaction has ended: there may be more to it than the store was given. */
+  /** After any transaction, the state machine may have deferred writes. */
   onTransaction(): void {
     this.isComplete = false
   }
 
-  /** Another state is in place: what was held back belonged to the last one. */
+  /** The state was replaced, so the deferred writes of the old state are obsolete. */
   onReplaced(): void {
     this.isComplete = true
   }
 
-  /** Has what is held back put in, by `transact`, if there can be any. */
+  /** Writes the deferred changes in one transaction, if there can be any. */
   ask(transact: (work: Work) => void): void {
     if (this.isComplete) return
     transact(this.complete)

@@ -1,5 +1,4 @@
-// Sorted maps of byte strings, as both stores use them: B+ trees whose clone costs nothing until one
-// of the two is changed.
+// Sorted maps of byte strings for both stores: copy-on-write B+ trees, which are cheap to clone.
 
 import btree from 'sorted-btree'
 import { assert } from '../base/assert.ts'
@@ -12,7 +11,7 @@ const BTree = btree.default
 /** A sorted map. Iterate over a clone: a change would confuse an iterator. */
 export type Tree<Value> = InstanceType<typeof BTree<ByteString, Value>>
 
-/** LMDB takes 1,978 bytes; some are kept back for the key that follows another. */
+/** LMDB allows 1,978 bytes. The margin leaves space for the suffix that forms a key's successor. */
 const KEY_LENGTH_MAX = 1900
 
 export function newTree<Value>(): Tree<Value> {
@@ -31,21 +30,25 @@ export function* treeRange<Value>(
 }
 
 /**
- * Small buffers are cut from slabs, and one value that stays keeps its slab. Node 24 made them eight times
- * as large: here they are as before, from the next one on. Some versions add a few bytes.
+ * Node cuts small buffers from shared slabs, so one retained value keeps a whole slab alive. Node
+ * 24 made slabs eight times as large. The code below restores the old size and uses up the current
+ * slab. Some Node versions add a few bytes to each slab.
  */
 const SLAB_BYTES = 8 * 1024
 const SLAB_BYTES_MAX = SLAB_BYTES + 64
 Buffer.poolSize = Math.min(Buffer.poolSize, SLAB_BYTES)
 while (Buffer.allocUnsafe(SLAB_BYTES / 8).buffer.byteLength > SLAB_BYTES_MAX);
 
-/** A value without the rest of a large buffer that it may be a view on: a pool's slab is not large. */
+/**
+ * Copies a value that is a view on a much larger buffer, so that the buffer can be freed. Views on
+ * a slab are kept.
+ */
 export function compactValue(value: Uint8Array): Uint8Array {
   const { byteLength } = value.buffer
   return byteLength <= Math.max(SLAB_BYTES_MAX, 2 * value.length) ? value : Buffer.from(value)
 }
 
-/** LMDB refuses other keys, and only when they are written, long after the transaction. */
+/** Checks early what LMDB would reject only at the flush, long after the transaction. */
 export function assertKey(key: ByteString): void {
   assert(key.length > 0 && key.length <= KEY_LENGTH_MAX, 'a store key has 1 to 1,900 bytes')
 }

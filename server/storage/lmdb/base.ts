@@ -1,4 +1,4 @@
-// A state on disk as the main thread reads it: its tree, and over it the runs that are not merged yet.
+// The main thread's view of a state on disk: its tree, overlaid with the sorted runs (runs.ts).
 
 import { assert } from '../../base/assert.ts'
 import type { ByteString } from '../../base/bytes.ts'
@@ -18,23 +18,23 @@ import { NO_RUNS } from './runs.ts'
 import { type Held, PAGE_BYTES, TreeScan } from './tree-scan.ts'
 
 const NO_VALUE = new Uint8Array()
-/** Ranges whose marks are kept: a list has one in each shard. 5 MB at most. */
+/** Ranges whose scan positions are cached, in at most 5 MB. A list scans one range per shard. */
 const MARKED_RANGES = 256
 
-/** The first entries of a range; there may be more from `rest` on, null: there are none. */
+/** The first entries of a range. `rest` is the key to continue from, or null at the end. */
 export type BasePage = { readonly entries: readonly StoreEntry[]; readonly rest: ByteString | null }
 
 export class LmdbBase {
   private readonly file: LmdbFile
   private readonly state: StateNumber
   private readonly index: RunIndex
-  /** Null: it reads the state as it is now. */
+  /** The read transaction of a snapshot, or null to read the latest commit. */
   private readonly held: Held | null
   private list = NO_RUNS
-  /** By the end of their range, which all its pages share. */
+  /** Cached scan positions, keyed by the end of the range, which all its pages share. */
   private marks = new Map<ByteString, Marks>()
 
-  /** `index`: what is known of its runs already. */
+  /** `index` may already cover some of the state's runs. */
   constructor(
     file: LmdbFile,
     state: StateNumber,
@@ -48,7 +48,7 @@ export class LmdbBase {
     if (held === null) this.refresh()
   }
 
-  /** To be called when a round has landed or runs were merged, after the reading transaction's reset. */
+  /** Call after a flush or a compaction, once the read transaction has been reset. */
   refresh(): void {
     const [oldest] = this.list.runs
     this.list = readRuns(this.file, this.state)
@@ -56,7 +56,7 @@ export class LmdbBase {
     this.index.follow(this.list, this.read)
   }
 
-  /** It stays as it is. */
+  /** Whether this is a snapshot. */
   get isHeld(): boolean {
     return this.held !== null
   }
@@ -90,7 +90,10 @@ export class LmdbBase {
     return { entries, rest: null }
   }
 
-  /** All of a range, in order; in one go, or while it is held. */
+  /**
+   * Yields a range in key order. Unless this is a snapshot, the scan must finish within one
+   * event-loop turn.
+   */
   *scan(range: StoreRange): Generator<StoreEntry> {
     const { read, index } = this
     const near = index.near.bind(index)
@@ -99,7 +102,7 @@ export class LmdbBase {
     const tree = new TreeScan(this.file.states[this.state], this.held, range)
     const isForKeys = range.isForKeys === true
     for (;;) {
-      // A deletion may be the first of thousands, whose values are never read.
+      // Skip the values if a deletion is next: it may be the first of thousands.
       const page = tree.nextPage(!isForKeys && (change.done === true || change.value[1] !== null))
       if (page.length === 0) break
       for (const [key, found] of page) {
@@ -107,7 +110,7 @@ export class LmdbBase {
           const [changed, value] = change.value
           if (value !== null) yield [changed, value]
         }
-        // A key that was changed comes in its turn.
+        // A run overrides this key; its change is yielded by the next iteration.
         if (change.done !== true && change.value[0] === key) continue
         yield [key, found ?? (isForKeys ? NO_VALUE : this.valueInTree(key))]
       }
@@ -133,7 +136,7 @@ export class LmdbBase {
     return value
   }
 
-  /** The same for as long as it is held, whatever is written meanwhile. */
+  /** A snapshot that later flushes do not affect, valid until `release`. */
   hold(): { readonly base: LmdbBase; readonly release: () => void } {
     if (this.held !== null) return { base: this, release: () => {} }
     const { transaction, release } = holdFile(this.file)

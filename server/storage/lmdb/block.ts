@@ -1,17 +1,19 @@
-// Changes in the order of their keys, in blocks that fill a page of the LMDB file each: what a round
-// changed is written one page behind another, and found again by a hash of the key (run-index.ts).
-// Count 4 | for each change: hash of its key 4, where it is 4 | the changes.
+// The blocks of a sorted run (runs.ts). Each fills one LMDB page with changes in key order.
+//
+//   count 4 | per change: key hash 4, offset 4 | the changes (change.ts)
 
 import { type ByteString, fnv1a, fnv1aBytes, writeStretch } from '../../base/bytes.ts'
 import { endOf, keyAt, keyEnd, keyStart, valueAt } from './change.ts'
 import type { PackedChanges } from './piece.ts'
 
-/** A page without LMDB's own head of 24. */
+/** A page minus LMDB's header of 24 bytes. */
 const BLOCK_BYTES = 4_072
 const HEAD_BYTES = 4
 const PLACE_BYTES = 8
 
-/** 32 bits; the lowest ones choose a place in the index, and must depend on all of the key. */
+/**
+ * A 32-bit hash. Its low bits select a slot of the run index, so they must depend on the whole key.
+ */
 export function hashOf(key: ByteString): number {
   return mixed(fnv1a(key))
 }
@@ -52,7 +54,9 @@ function pack(bytes: Buffer, places: readonly number[], length: number): Buffer 
   return block
 }
 
-/** What the block says of a key, as a view; undefined: nothing. */
+/**
+ * Returns a view on the key's value, null for a deletion, or undefined if the block lacks the key.
+ */
 export function findInBlock(
   block: Buffer,
   key: ByteString,
@@ -71,7 +75,7 @@ export function countOf(block: Buffer): number {
   return block.readUInt32LE(0)
 }
 
-/** Of the key with this index. */
+/** The key hash of the change at `index`. */
 export function hashAt(block: Buffer, index: number): number {
   return block.readUInt32LE(HEAD_BYTES + PLACE_BYTES * index)
 }
@@ -84,7 +88,10 @@ export function keyIn(block: Buffer, index: number): ByteString {
   return keyAt(block, placeOf(block, index))
 }
 
-/** Below 0 where the key with this index comes before the other one, 0 where it is the same. No text is made of it. */
+/**
+ * Compares the key at `index` with `other` without allocating a string: negative if it sorts first,
+ * 0 if equal.
+ */
 export function compareIn(block: Buffer, index: number, other: ByteString): number {
   const at = placeOf(block, index)
   const start = keyStart(at)
@@ -96,12 +103,12 @@ export function compareIn(block: Buffer, index: number, other: ByteString): numb
   return length - other.length
 }
 
-/** A view; null: the key is deleted. */
+/** A view on the value at `index`, or null for a deletion. */
 export function valueIn(block: Buffer, index: number): Buffer | null {
   return valueAt(block, placeOf(block, index))
 }
 
-/** Of a view that LMDB gives: it lies in a buffer that is longer than it says. */
+/** Copies a view from LMDB, whose underlying buffer is longer than its `length`. */
 export function copyOf(view: Buffer): Buffer {
   const copy = Buffer.allocUnsafe(view.length)
   writeStretch(copy, 0, { source: view, start: 0, end: view.length })

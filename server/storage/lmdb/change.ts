@@ -1,16 +1,17 @@
-// One change of a state as bytes, on its way to the writer thread and in blocks on disk.
-// Key length 2 | value length 4, all ones for a deletion | key | value.
+// The encoding of one change, used for messages to the writer thread and in blocks on disk.
+//
+//   key length 2 | value length 4, all ones for a deletion | key | value
 
 import { type ByteString, writeByteString } from '../../base/bytes.ts'
 import type { LayerEntry } from './layer.ts'
 
-/** Null: the key is deleted. */
+/** A null value deletes the key. */
 export type Change = readonly [key: ByteString, value: Buffer | null]
 
-/** Some of them, by their index: the view on a value may be made when it is asked for, and is gone with that. */
+/** Changes by index. Views on values are created on demand, so that they are short-lived. */
 export type Changes = {
   readonly keys: readonly ByteString[]
-  /** Of the value; 0 where there is none. */
+  /** The length of the value, or 0 for a deletion. */
   lengthAt(index: number): number
   valueAt(index: number): Buffer | null
 }
@@ -30,7 +31,7 @@ export function changeLength([key, value]: LayerEntry): number {
   return HEADER_BYTES + key.length + (value?.length ?? 0)
 }
 
-/** Returns the place behind it. */
+/** Returns the offset after the change. */
 export function writeChange(bytes: Buffer, at: number, [key, value]: LayerEntry): number {
   const length = value?.length ?? DELETED
   bytes.writeUInt16LE(key.length, at)
@@ -42,7 +43,7 @@ export function writeChange(bytes: Buffer, at: number, [key, value]: LayerEntry)
   return valueAt + length
 }
 
-/** Of the packed change there: the place behind it. */
+/** The offset after the change that begins at `at`. */
 export function endOf(bytes: Buffer, at: number): number {
   const length = bytes.readUInt32LE(at + 2)
   return keyEnd(bytes, at) + (length === DELETED ? 0 : length)
@@ -62,12 +63,12 @@ export function valueAt(bytes: Buffer, at: number): Buffer | null {
   return isDeletedAt(bytes, at) ? null : bytes.subarray(start, endOf(bytes, at))
 }
 
-/** Its key's own bytes are those from here … */
+/** The offset of the key of the change that begins at `at`. */
 export function keyStart(at: number): number {
   return at + HEADER_BYTES
 }
 
-/** … to before there. */
+/** The offset after that key. */
 export function keyEnd(bytes: Buffer, at: number): number {
   return at + HEADER_BYTES + bytes.readUInt16LE(at)
 }

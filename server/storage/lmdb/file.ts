@@ -1,8 +1,9 @@
-// The LMDB file and how the two threads that share it talk: the main thread reads it and sends
-// rounds of changes, the writer thread (writer.ts) commits them.
-// Mode: LMDB's plain one. Each commit syncs the data, then writes the page that makes it the state
-// with O_DSYNC. `noSync` may leave a torn tree after a power cut; `overlappingSync` syncs just as
-// often when a transaction is synchronous, as `strace` shows.
+// The layout of the LMDB file, and the messages between the two threads that share it. The main
+// thread reads the file and sends flushes, and the writer thread (writer.ts) commits them.
+//
+// LMDB runs in its default mode: each commit syncs the data, then writes the meta page with
+// O_DSYNC. `noSync` can leave a torn tree after a power cut, and `overlappingSync` saves no sync
+// with synchronous transactions.
 
 import { type Database, open, type RootDatabase } from 'lmdb'
 import { assert } from '../../base/assert.ts'
@@ -11,25 +12,25 @@ import { copyOf } from './block.ts'
 import type { IndexParts } from './run-index.ts'
 import { decodeRuns, encodeRuns, NO_RUNS, type RunList } from './runs.ts'
 
-/** Which of the two trees in the file: one is the state, the other empty or being filled. */
+/** One of the file's two state trees. One is current; the other is empty or receives a snapshot. */
 export type StateNumber = 0 | 1
 
 export type LmdbFile = {
   readonly root: RootDatabase<Buffer, ByteString>
   readonly meta: Tree
   readonly states: readonly [Tree, Tree]
-  /** Blocks of what is not merged into the state's tree yet, by their numbers: see runs.ts. */
+  /** For each state, the blocks of its sorted runs by block number (runs.ts). */
   readonly runs: readonly [Tree, Tree]
-  /** Snapshots and images of it that are open in this thread. */
+  /** The number of open snapshots and images in this thread. */
   readers: number
 }
 
 export type Tree = Database<Buffer, ByteString>
 
 export type RunOptions = {
-  /** Every round is written as a run; otherwise where that costs less. */
+  /** Writes every flush as a run. By default only those for which a run is cheaper. */
   readonly isAlways: boolean
-  /** So many are merged, however few changes they have: ranges are looked for in each. */
+  /** The number of runs that forces a compaction, since a range scan searches each of them. */
   readonly most: number
 }
 
@@ -37,54 +38,58 @@ export type RunOptions = {
 export type WriterOptions = {
   readonly dir: string
   readonly mapBytes: number
-  /** Shared: how many rounds have ended, and whether the last one failed (1). */
+  /** Shared memory: the number of finished flushes, and 1 if the last one failed. */
   readonly progress: Int32Array
   readonly runs: RunOptions
 }
 
 export type WriterMessage =
-  /** A part of the next round's changes (piece.ts). */
+  /** A piece of the next flush's changes (piece.ts). */
   | { readonly type: 'piece'; readonly state: StateNumber; readonly bytes: Uint8Array }
-  /** All of the round was sent: empty the trees `clear`, put it, and make `state` the state. */
+  /**
+   * All pieces are sent: empty the trees in `clear`, write the changes, and make `state` current.
+   */
   | {
       readonly type: 'commit'
       readonly round: number
       readonly clear: readonly StateNumber[]
       readonly state: StateNumber | null
     }
-  /** This tree is not needed any more. */
+  /** This tree is unused and can be emptied. */
   | { readonly type: 'clear'; readonly state: StateNumber }
-  /** What was `merged` is looked for in the tree now. */
+  /** The main thread has stopped reading the runs reported as `merged`. */
   | { readonly type: 'forget'; readonly state: StateNumber }
   /** While space is low, runs are compacted at once, and the file keeps space for deletes. */
   | { readonly type: 'space'; readonly isLow: boolean }
-  /** Answered by `head`, between two commits. */
+  /** Requests the file's meta pages. The `head` report is taken between two commits. */
   | { readonly type: 'head' }
   | { readonly type: 'close' }
 
 export type WriterReport =
-  /** `index`: of the state's runs. */
+  /** The file is open. `index` covers the runs of the current state. */
   | { readonly type: 'ready'; readonly state: StateNumber; readonly index: IndexParts }
   | { readonly type: 'refused'; readonly message: string }
   | { readonly type: 'landed'; readonly round: number; readonly ms: number }
-  /** `isFull`: may work when there is more room on the disk. */
+  /** `isFull` means that a retry may succeed once the disk has space. */
   | {
       readonly type: 'failed'
       readonly round: number
       readonly message: string
       readonly isFull: boolean
     }
-  /** All of some runs is in the tree. Their blocks stay until the answer, `forget`. */
+  /**
+   * A compaction has finished. The blocks of its runs stay until the main thread sends `forget`.
+   */
   | { readonly type: 'merged'; readonly state: StateNumber }
   | ({ readonly type: 'head' } & FileHead)
   | { readonly type: 'closed' }
 
-/** The pages that say where the last commit begins, and how many bytes of the file belong to that. */
+/** LMDB's two meta pages, which locate the last commit, and the file's length as of that commit. */
 export type FileHead = { readonly head: Uint8Array; readonly bytes: number }
 
-/** 2 may have runs; a file of 1 has none, and is one of 2. */
+/** Format 2 adds sorted runs. A file of format 1 is a valid file of format 2 without runs. */
 export const FORMAT = 2
-/** As LMDB calls it. */
+/** LMDB's name for the file. */
 export const DATA_FILE = 'data.mdb'
 
 const READERS_MAX = 512
@@ -95,11 +100,16 @@ const KEYS = {
   readKey: (source: Buffer, start: number, end: number) => source.toString('latin1', start, end),
 }
 
-/** LMDB's own copy of a value has memory of its own, which costs as much to make and collect as finding it does. */
+/**
+ * Copies values into pooled buffers. LMDB's own copies are allocated singly, which costs as much as
+ * the lookup.
+ */
 const VALUES = { encode: (value: Buffer) => value, decode: copyOf }
 
-/** Opens the file, creating it when it is not there; in both threads with the same options. `pageBytes`: of a
- * new one, for tests; otherwise as the system has it. */
+/**
+ * Opens or creates the file. Both threads must pass the same options. Tests set `pageBytes` for a
+ * new file; the default is the system's page size.
+ */
 export function openLmdbFile(
   options: Pick<WriterOptions, 'dir' | 'mapBytes'> & {
     readonly pageBytes?: number
@@ -148,12 +158,12 @@ export function readRuns({ meta }: LmdbFile, state: StateNumber): RunList {
   return bytes === undefined ? NO_RUNS : decodeRuns(bytes)
 }
 
-/** What to put into `meta`. */
+/** The `meta` entry that lists a state's runs. */
 export function runsEntry(state: StateNumber, list: RunList): readonly [ByteString, Buffer] {
   return [`runs-${state}`, encodeRuns(list)]
 }
 
-/** In the order of the numbers. */
+/** Big-endian, so that keys sort like block numbers. */
 export function blockKey(block: number): ByteString {
   const bytes = Buffer.allocUnsafe(BLOCK_KEY_BYTES)
   bytes.writeUIntBE(block, 0, BLOCK_KEY_BYTES)

@@ -1,6 +1,6 @@
-// The main thread's end of the writer thread: sends it one round of changes at a time, a few at once
-// so that the event loop goes on, and says when the round is durable. A round that found the disk
-// full is sent again; any other failure is final.
+// The main thread's side of the writer thread. Sends one flush at a time, in pieces so that the
+// event loop keeps running, and reports when it is durable. A flush that finds the disk full is
+// retried; any other failure is final.
 
 import { Worker } from 'node:worker_threads'
 import { assert } from '../../base/assert.ts'
@@ -16,12 +16,12 @@ import type { Layer } from './layer.ts'
 import { packPieces } from './piece.ts'
 import type { IndexParts } from './run-index.ts'
 
-/** What becomes durable together. The layers must not change until the round has landed. */
+/** The changes that become durable together. The layers must not change until the commit. */
 export type Round = {
   readonly parts: readonly { readonly state: StateNumber; readonly layer: Layer }[]
   /** Trees of the file to be emptied first. */
   readonly clear: readonly StateNumber[]
-  /** The tree that is the state from now on; null: no change. */
+  /** The tree that becomes the current state, or null to keep it. */
   readonly state: StateNumber | null
 }
 
@@ -32,19 +32,19 @@ export type RoundWriterOptions = {
   readonly runs: RunOptions
   readonly onLanded: (round: Round, ms: number) => void
   readonly onFull: () => void
-  /** What runs of this state held is in its tree now; to be answered by `forget`. */
+  /** Runs of this state were compacted into its tree. The receiver must call `forget`. */
   readonly onMerged: (state: StateNumber) => void
-  /** Called once; nothing lands any more. */
+  /** Called once. No flush is committed afterwards. */
   readonly onFailure: (error: Error) => void
 }
 
-/** What the thread found in the file. */
+/** What the writer thread found in the file. */
 type Opened = { readonly state: StateNumber; readonly index: IndexParts }
 
 type Sending = { readonly round: Round; number: number; pieces: Iterator<WriterMessage> | null }
 
 export class RoundWriter {
-  /** The disk is full; the round under way is tried again. */
+  /** The disk is full, and the flush in flight will be retried. */
   isFull = false
   private readonly options: RoundWriterOptions
   private readonly worker: Worker
@@ -53,7 +53,7 @@ export class RoundWriter {
   private rounds = 0
   private retry: NodeJS.Timeout | null = null
   private isOver = false
-  /** Who waits for the file's head, in the order of asking. */
+  /** The pending calls of `head`, oldest first. */
   private readonly asking: ((head: FileHead) => void)[] = []
 
   private constructor(options: RoundWriterOptions) {
@@ -63,7 +63,7 @@ export class RoundWriter {
     this.worker = startThread(workerData)
   }
 
-  /** Resolves with the tree that is the state, once the thread has opened the file. */
+  /** Resolves with the current state's tree and index once the thread has opened the file. */
   static async start(
     options: RoundWriterOptions,
   ): Promise<Opened & { readonly writer: RoundWriter }> {
@@ -94,7 +94,7 @@ export class RoundWriter {
     this.post({ type: 'clear', state })
   }
 
-  /** Merged runs are not looked into any more. */
+  /** Tells the thread that compacted runs are no longer read. */
   forget(state: StateNumber): void {
     this.post({ type: 'forget', state })
   }
@@ -103,13 +103,16 @@ export class RoundWriter {
     this.post({ type: 'space', isLow })
   }
 
-  /** Of the last commit. Never settles once the store has failed or is closed. */
+  /** The meta pages of the last commit. Never settles once the store has failed or is closed. */
   head(): Promise<FileHead> {
     this.post({ type: 'head' })
     return new Promise(resolve => this.asking.push(resolve))
   }
 
-  /** Blocks until the round under way has landed; false: it has not, within `ms` or at all. */
+  /**
+   * Blocks until the flush in flight is committed. Returns false on a timeout or a failure, or if
+   * there is none.
+   */
   wait(ms: number): boolean {
     const { sending } = this
     if (sending === null || this.isFull || this.isOver) return false
@@ -121,7 +124,7 @@ export class RoundWriter {
     return true
   }
 
-  /** Ends the thread. A round under way is dropped unless it was sent already. */
+  /** Ends the thread. A flush in flight is dropped unless it was sent completely. */
   async close(): Promise<void> {
     if (this.retry !== null) clearTimeout(this.retry)
     if (this.isOver) return
@@ -155,7 +158,7 @@ export class RoundWriter {
     }
   }
 
-  /** False when all was sent. */
+  /** Returns false once all pieces are sent. */
   private sendPiece(sending: Sending): boolean {
     const next = sending.pieces?.next()
     if (next === undefined || next.done === true) {
@@ -186,7 +189,7 @@ export class RoundWriter {
     this.options.onFull()
   }
 
-  /** The thread's own report comes later again when the round was waited for. */
+  /** After `wait`, the thread's own report of the same flush still arrives, and is ignored. */
   private onLanded(number: number, ms: number): void {
     const { sending } = this
     if (sending === null || sending.number !== number) return
@@ -203,11 +206,16 @@ export class RoundWriter {
   }
 }
 
-/** Its garbage is mostly buffers, which lie outside the heap: they go with the young generation, and
- * with V8's usual size of that they come to 50 MB. */
+/**
+ * The thread's garbage is mostly off-heap buffers, which are freed with the young generation. At
+ * V8's default size they would add up to 50 MB.
+ */
 const LIMITS = { maxYoungGenerationSizeMb: 3 }
 
-/** From a build it is a file; from source, TypeScript needs its loader in the new thread too. */
+/**
+ * Starts the compiled file or, when running from source, registers the TypeScript loader in the
+ * thread first.
+ */
 function startThread(workerData: WriterOptions): Worker {
   if (!import.meta.url.endsWith('.ts')) {
     return new Worker(new URL('writer.js', import.meta.url), {

@@ -1,14 +1,15 @@
-// The first bytes of each block's first key, as a number: 8 bytes for a block of 4 KiB. They are as many as name a
-// shard and a kind of its entries, so that most ranges of such a kind find their block in a run without reading any.
-// A new leader begins one in each shard, and its clients wait for that.
+// Finds a key's block in a run without reading blocks. A key's *head* is its first six bytes as a
+// number, and the index keeps the head of each block's first key (8 bytes per 4 KiB). Six bytes
+// cover the shard and the kind of entry, which locates most ranges. A new leader starts one range
+// scan per shard while its clients wait.
 
 import type { ByteString } from '../../base/bytes.ts'
 import type { Run } from './runs.ts'
 
-/** A number holds no more. */
+/** The most bytes that a JavaScript number holds exactly. */
 const HEAD_BYTES = 6
 
-/** Of two keys, the one with the lower head comes first. Equal heads say nothing. */
+/** A lower head means a lower key. Keys with equal heads may be in any order. */
 export function headOf(key: ByteString): number {
   let head = 0
   for (let at = 0; at < HEAD_BYTES; at++) {
@@ -17,7 +18,10 @@ export function headOf(key: ByteString): number {
   return head
 }
 
-/** The blocks of a run that have the head of this key, and the one before them. `heads`: of all its blocks. */
+/**
+ * Narrows a run to the blocks with the key's head, and the block before them. `heads` has one entry
+ * per block.
+ */
 export function blocksAround(run: Run, heads: Float64Array, key: ByteString): Run {
   const head = headOf(key)
   const first = run.first + Math.max(0, countBelow(heads, head) - 1)

@@ -1,13 +1,15 @@
-// The store's file as of one commit, byte for byte, while later ones are written. LMDB changes no page that a
-// commit uses as long as a reader of that commit, or of an earlier one, is there. Only the two pages at the file's
-// head, which say where a commit begins, are written in place: the thread that writes them has read them (reserve-space.ts).
+// Reads the store's file byte for byte as of one commit, while later commits are written. LMDB
+// keeps a commit's pages as long as a reader of that or an earlier commit exists. Only the two meta
+// pages are overwritten in place, so the writer thread supplies a copy of them (reserve-space.ts).
 
 import fs from 'node:fs'
 import { endianness } from 'node:os'
 import { promisify } from 'node:util'
 import { type FileHead, FORMAT } from './file.ts'
 
-/** A file is of use only where this is the same: LMDB writes its numbers as the machine has them. */
+/**
+ * Two replicas can share a file only if this is equal, since LMDB stores numbers in native form.
+ */
 export const FILE_FORM = `${FORMAT}-${process.arch}-${endianness()}`
 
 const read = promisify(fs.read)
@@ -18,7 +20,7 @@ export class FileImage {
   private readonly fd: number
   private readonly release: () => void
 
-  /** `release`: ends a reader that was there before `head` was read. */
+  /** `release` ends a read transaction that began before `head` was read. */
   constructor(path: string, { head, bytes }: FileHead, release: () => void) {
     this.bytes = bytes
     this.head = head
@@ -26,7 +28,7 @@ export class FileImage {
     this.fd = fs.openSync(path, 'r')
   }
 
-  /** The bytes from `at` on, in `buffer`: as many as that holds, or as are left. Pages that are free hold anything. */
+  /** Fills `buffer` from offset `at`, or reads to the end. Free pages have arbitrary content. */
   async read(at: number, buffer: Buffer): Promise<Buffer> {
     const piece = buffer.subarray(0, Math.min(buffer.length, this.bytes - at))
     for (let done = 0; done < piece.length; ) {
@@ -38,7 +40,7 @@ export class FileImage {
     return piece
   }
 
-  /** Once, when nothing is being read, and before the store is closed. */
+  /** Call once, with no read in flight, before the store is closed. */
   close(): void {
     fs.closeSync(this.fd)
     this.release()

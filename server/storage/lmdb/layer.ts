@@ -1,39 +1,41 @@
-// The newest changes of a state, in memory until one disk transaction takes them. Nearly all that is
-// asked of it is one key, so it has no order; that is made when somebody asks for many ranges, as
-// each page of a list does.
+// The unflushed changes of a state. Nearly all reads are of single keys, so the changes are kept in
+// a hash map. A sorted copy is built only for repeated range scans, such as the pages of a list.
 
 import type { ByteString } from '../../base/bytes.ts'
 import type { StoreRange, StoreValue } from '../../base/store.ts'
 
-/** What a layer says of a key: its value, or null for deleted. */
+/** A key's new value, or null if it was deleted. */
 export type LayerValue = StoreValue | null
 export type LayerEntry = readonly [ByteString, LayerValue]
 
-/** For so many ranges in a row all changes are looked at; for more, an order costs less. */
+/** Consecutive range scans that filter the whole map. For more, sorting is cheaper. */
 const SCANS_MAX = 8
-/** An entry takes about so much beside its key and value. */
+/** The approximate memory of an entry, without its key and value. */
 const ENTRY_BYTES = 100
 const SMALL_BYTES = 128
 
 export class Layer {
-  /** Of keys, values, and what keeping them takes; all that values lie in counts to the end. */
+  /** The estimated memory. A buffer that values are views on counts in full until the flush. */
   bytes = 0
-  /** Of values that are not small, as they will be written. */
+  /** The bytes by which values exceed `SMALL_BYTES`, in total. */
   bulkBytes = 0
   private lastSource: Uint8Array | null = null
   private readonly changes: Map<ByteString, LayerValue>
-  /** All entries in order, as they were when somebody wanted them last, … */
+  /** All entries in key order, as of the last sort. */
   private sorted: readonly LayerEntry[] | null = null
-  /** … and the keys that were changed since. To sort all for each page of a list would hold up others for 10 ms. */
+  /**
+   * The keys changed since that sort. Sorting everything for each page of a list would block for 10
+   * ms.
+   */
   private changedSince: ByteString[] = []
-  /** Ranges since the last change. */
+  /** The range scans since the last change. */
   private scans = 0
 
   constructor(entries: Iterable<LayerEntry> = []) {
     this.changes = new Map(entries)
   }
 
-  /** How many keys it says something of. */
+  /** The number of changed keys. */
   get size(): number {
     return this.changes.size
   }
@@ -42,12 +44,12 @@ export class Layer {
     return this.changes.size === 0
   }
 
-  /** Undefined: the layer says nothing of the key. */
+  /** Returns undefined if the key is unchanged in this layer. */
   get(key: ByteString): LayerValue | undefined {
     return this.changes.get(key)
   }
 
-  /** Returns what the layer said of the key before: to be given to `restore`. */
+  /** Returns the key's previous entry, for `restore`. */
   set(key: ByteString, value: LayerValue): LayerValue | undefined {
     const before = this.changes.get(key)
     this.changes.set(key, value)
@@ -64,14 +66,14 @@ export class Layer {
     this.changedSince = []
   }
 
-  /** Values that lie in the same bytes are put one after another. */
+  /** Counts each source buffer once. Values from the same buffer are put consecutively. */
   private countSource(source: Uint8Array): void {
     if (source === this.lastSource) return
     this.lastSource = source
     this.bytes += source.length
   }
 
-  /** Takes back a `set`; of several the last one first. */
+  /** Undoes a `set`. Several must be undone in reverse order. */
   restore(key: ByteString, before: LayerValue | undefined): void {
     if (before !== undefined) {
       this.set(key, before)
@@ -88,7 +90,7 @@ export class Layer {
     return this.changes
   }
 
-  /** Those of the range, in order, as they are now. */
+  /** A sorted copy of the changes within the range. */
   within({ from, to }: StoreRange): readonly LayerEntry[] {
     this.scans += 1
     if (this.sorted !== null || this.scans > SCANS_MAX) this.sort()
@@ -102,7 +104,7 @@ export class Layer {
     return found.sort(byKey)
   }
 
-  /** Makes the order, or brings it up to date, for all later ranges. */
+  /** Builds or updates the sorted copy, which all later range scans use. */
   sort(): this {
     this.sorted ??= [...this.changes].sort(byKey)
     if (this.changedSince.length === 0) return this
@@ -113,13 +115,13 @@ export class Layer {
     return this
   }
 
-  /** The same entries in a layer of their own, which counts no bytes. */
+  /** A copy for a snapshot. Its byte counts are zero. */
   copy(): Layer {
     return new Layer(this.changes)
   }
 }
 
-/** Both are in order. Of a key that both have, the newer entry counts. */
+/** Merges two sorted arrays. For a key in both, the newer entry wins. */
 function overlaid(older: readonly LayerEntry[], newer: readonly LayerEntry[]): LayerEntry[] {
   const all: LayerEntry[] = []
   let next = 0
@@ -136,7 +138,7 @@ function overlaid(older: readonly LayerEntry[], newer: readonly LayerEntry[]): L
   return all
 }
 
-/** Of the first entry whose key is not below. */
+/** The index of the first entry at or after `key`. */
 function placeIn(sorted: readonly LayerEntry[], key: ByteString): number {
   let low = 0
   let high = sorted.length
@@ -149,7 +151,6 @@ function placeIn(sorted: readonly LayerEntry[], key: ByteString): number {
   return low
 }
 
-/** The order of all ranges. */
 function byKey(left: LayerEntry, right: LayerEntry): number {
   return left[0] < right[0] ? -1 : left[0] > right[0] ? 1 : 0
 }

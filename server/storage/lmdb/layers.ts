@@ -1,6 +1,5 @@
-// The newest state over an older one on disk: changes are kept in a layer in memory until one large
-// disk transaction takes them. While that is under way the layer is frozen, and changes go to
-// a fresh one. Reading looks into the active layer, the frozen one and the base, in this order.
+// A state as up to three layers: the active one in memory, a frozen one that is being flushed, and
+// the base on disk. Writes go to the active layer, and reads try the layers in that order.
 
 import type { ByteString } from '../../base/bytes.ts'
 import { asBytes, type StoreEntry, type StoreRange, type StoreValue } from '../../base/store.ts'
@@ -9,17 +8,17 @@ import type { LmdbBase } from './base.ts'
 import type { StateNumber } from './file.ts'
 import { Layer, type LayerEntry, type LayerValue } from './layer.ts'
 
-/** Entries read from the base at first. */
+/** The entries in the first page of a range scan. */
 const PAGE_ENTRIES = 16
 
 export class Layers implements StoreState {
-  /** Where the file has it, or will have it. */
+  /** The file's tree that holds, or will hold, this state. */
   readonly number: StateNumber
-  /** Null as long as the file holds none of it. */
+  /** Null until the state's first flush. */
   base: LmdbBase | null
   active = new Layer()
   frozen: Layer | null = null
-  /** Nobody changes its layers any more. */
+  /** True for a snapshot, whose layers never change. */
   private isHeld = false
 
   constructor(number: StateNumber, base: LmdbBase | null) {
@@ -48,7 +47,7 @@ export class Layers implements StoreState {
         const layers = this.frozen === null ? [this.active] : [this.frozen, this.active]
         let entries: Iterable<LayerEntry> = this.inBase(range)
         for (const layer of layers) {
-          // Ranges are what held layers are for: their order is made once.
+          // Snapshots exist for range scans, so sorting their layers once pays off.
           const changes = (this.isHeld ? layer.sort() : layer).within(range)
           if (changes.length > 0) entries = under(changes, entries)
         }
@@ -80,7 +79,7 @@ export class Layers implements StoreState {
     return { state, release: () => held?.release() }
   }
 
-  /** The layer to write now, null when there is nothing; the same one until `thaw`. */
+  /** Returns the layer to flush, or null if there are no changes. It stays frozen until `thaw`. */
   freeze(): Layer | null {
     if (this.frozen !== null || this.active.isEmpty) return this.frozen
     this.frozen = this.active
@@ -88,18 +87,18 @@ export class Layers implements StoreState {
     return this.frozen
   }
 
-  /** The frozen layer is in the base now. */
+  /** Drops the frozen layer, which the base now includes. */
   thaw(): void {
     this.frozen = null
   }
 
-  /** Of changes that are not in the base. */
+  /** The size of the unflushed changes. */
   get bytes(): number {
     return this.active.bytes + (this.frozen?.bytes ?? 0)
   }
 }
 
-/** Both are in order. Of a key that both have, the newer entry counts. */
+/** Merges two sorted sequences. For a key in both, the newer entry wins. */
 function* under(newer: readonly LayerEntry[], older: Iterable<LayerEntry>): Generator<LayerEntry> {
   let next = 0
   let head = newer[0]
@@ -114,7 +113,7 @@ function* present(entries: Iterable<LayerEntry>): Generator<StoreEntry> {
   for (const entry of entries) if (entry[1] !== null) yield [entry[0], asBytes(entry[1])]
 }
 
-/** A range that ends within its first page, as most do, needs not hold the base. */
+/** Takes a read transaction only if the range is longer than its first page, which is rare. */
 function* pages(base: LmdbBase, range: StoreRange): Generator<LayerEntry> {
   const { entries, rest } = base.page(range, PAGE_ENTRIES)
   if (rest === null) return yield* entries

@@ -1,7 +1,7 @@
-// The state on disk: an LMDB file, with the newest changes in memory over it (layers.ts).
-// A transaction costs no disk access; rounds of changes become durable in the background, each as
-// one disk transaction in its own thread. A crash leaves the state as of the end of some round; the
-// log, trimmed only behind what `flush` covered, has the rest.
+// The disk store: an LMDB file, with the newest changes in memory above it (layers.ts). A
+// transaction does not write to disk. Changes are flushed in the background by a writer thread,
+// each flush as one LMDB transaction. A crash leaves the state as of some flush. The log has the
+// rest, because it is trimmed only up to a completed `flush`.
 
 import fs from 'node:fs'
 import path from 'node:path'
@@ -31,51 +31,60 @@ export { ReadOnlyStore } from './read-only-store.ts'
 export type { StoreSpace } from './reserve-space.ts'
 
 export type LmdbStoreOptions = {
-  /** Nothing becomes durable any more: the process must stop. Called once. */
+  /** The store has failed and nothing more becomes durable. The process must stop. Called once. */
   readonly onFailure: (error: Error) => void
-  /** After each round, for metrics. */
+  /** Called after each flush, for metrics. */
   readonly onRound?: (round: { readonly ms: number; readonly bytes: number }) => void
-  /** After each round that found no room on the disk, for metrics. */
+  /** Called after each flush that failed for lack of disk space, for metrics. */
   readonly onFull?: () => void
-  /** The file's largest size, which costs address space only; 1 TiB. */
+  /** The file's maximum size, which costs only address space; default 1 TiB. */
   readonly mapBytes?: number
-  /** Bytes of changes with which a round begins by itself, 8 MiB. */
+  /** Unflushed bytes that trigger a flush; default 8 MiB. */
   readonly roundBytes?: number
-  /** Changed keys with which it does, 16,384. */
+  /** Unflushed keys that trigger a flush; default 16,384. */
   readonly roundKeys?: number
-  /** Bytes of changes at which a transaction waits for the disk, 32 MiB. */
+  /** Unflushed bytes at which a transaction blocks until a flush ends; default 32 MiB. */
   readonly layerBytesMax?: number
-  /** How long to wait for room on a full disk, 1,000 ms. */
+  /** The delay before retrying on a full disk; default 1,000 ms. */
   readonly retryMs?: number
-  /** When rounds are kept beside the tree, and for how long. */
+  /** When flushes are written as sorted runs, and when those are compacted (runs.ts). */
   readonly runs?: Partial<RunOptions>
 }
 
 type Waiter = { readonly resolve: () => void; readonly reject: (error: Error) => void }
 
 const MAP_BYTES = 2 ** 40
-/** Values in the log's bytes count with all that these hold, replaced ones too. */
+/**
+ * A value that is a view on a log entry counts with the entry's whole size, even once overwritten.
+ */
 const ROUND_BYTES = 8 * 1024 * 1024
-/** LMDB holds the pages that change in memory until they are written: 4 KiB for each key at worst. */
+/** Bounds LMDB's dirty pages, which stay in memory until the commit: up to 4 KiB per key. */
 const ROUND_KEYS = 16_384
 /**
- * Syncs of the log wait behind a round for as long as the disk takes for it. So one begins with so much to write, or up
- * to twice that, by chance: replicas apply the same, and would otherwise all be slow at once.
+ * The log's syncs queue behind a flush on the disk, so large values trigger a flush at one to two
+ * times this size. The factor is random, because replicas apply the same writes and would otherwise
+ * all be slow at once.
  */
 const BULK_BYTES = 1024 * 1024
-/** … but no more often, where values may be replaced before they are written: else a quarter fewer puts of 4 KiB. */
+/**
+ * The least time between flushes for large values, so that overwritten ones are never written.
+ * Without it, the throughput of 4 KiB puts falls by a quarter.
+ */
 const BULK_MS = 250
 const LAYER_BYTES_MAX = 32 * 1024 * 1024
 const RETRY_MS = 1000
 const RUNS: RunOptions = { isAlways: false, most: 128 }
-/** A disk that takes longer for one round is left to the caller's own watchdogs. */
+/**
+ * The longest that a transaction blocks on a flush. A slower disk is left to the caller's
+ * watchdogs.
+ */
 const WAIT_MS = 10_000
-/** Below the store's folder, while it is defragmented. */
+/** The subfolder that holds the new file during a defragmentation. */
 const REWRITE_DIR = 'defrag'
 const LOCK_FILE = 'lock.mdb'
 const SNAPSHOT = 'the replica is receiving a snapshot'
 
-/** Opens the store in `dir`, a folder of its own that is made if need be. */
+/** Opens the store in its own folder `dir`, which is created if necessary. */
 export async function openLmdbStore(dir: string, options: LmdbStoreOptions): Promise<LmdbStore> {
   fs.mkdirSync(dir, { recursive: true, mode: 0o700 })
   writeInPlace(dir)
@@ -121,23 +130,23 @@ type Parts = {
   readonly path: string
 }
 
-/** A store on disk. When that is full, changes are kept in memory and tried again. */
+/** A store on disk. While the disk is full, changes stay in memory and the flush is retried. */
 export class LmdbStore extends DurableStore<Layers> {
   private parts: Parts
   private rewrite: Rewrite | null = null
   private defragmenting: Promise<void> = Promise.resolve()
-  /** No flush begins: the file is about to be replaced. */
+  /** Prevents new flushes while the file is about to be replaced. */
   private isPaused = false
   private isLowOnSpace = false
-  /** The current state is not the one on disk yet. */
+  /** The state was replaced, but the file does not yet name the new tree as current. */
   private isSwitchPending = false
   private bulkBytes = BULK_BYTES
   private bulkAt = 0
   private isClosing = false
   private failure: Error | null = null
-  /** The states that the round under way is about. */
+  /** The states that the flush in flight covers. */
   private writing: readonly Layers[] = []
-  /** Who waits for the round under way, and for the one after it. */
+  /** Callers that wait for the flush in flight, and for the next one. */
   private waiters: Waiter[] = []
   private laterWaiters: Waiter[] = []
 
@@ -181,7 +190,7 @@ export class LmdbStore extends DurableStore<Layers> {
     }
   }
 
-  /** Its file with all transactions so far, and perhaps later ones. */
+  /** A byte-for-byte view of the file, with all transactions so far and perhaps later ones. */
   async image(): Promise<FileImage> {
     await this.flush()
     const { file, writer, path } = this.parts
@@ -194,7 +203,7 @@ export class LmdbStore extends DurableStore<Layers> {
     }
   }
 
-  /** How much of its file was ever used, and how much is now. */
+  /** The file's high-water mark, and the bytes that are in use now. */
   usage(): { readonly fileBytes: number; readonly usedBytes: number } {
     const { fileBytes, usedBytes } = this.space()
     return { fileBytes, usedBytes }
@@ -204,7 +213,7 @@ export class LmdbStore extends DurableStore<Layers> {
     return { ...spaceOf(this.parts.file, this.parts.path), layerBytes: this.unflushedBytes }
   }
 
-  /** In memory, including those of an incoming snapshot. */
+  /** Bytes of changes in memory, including those of an incoming snapshot. */
   get unflushedBytes(): number {
     return this.current.bytes + (this.replacement?.bytes ?? 0)
   }
@@ -214,13 +223,16 @@ export class LmdbStore extends DurableStore<Layers> {
     this.parts.writer.setLowOnSpace(isLow)
   }
 
-  /** Replaces the file with one without free pages, while it is in use. A failure or crash leaves the old one. */
+  /**
+   * Rewrites the file without its free pages, while it stays in use. A failure or crash leaves the
+   * old file.
+   */
   defragment(): Promise<void> {
     if (this.rewrite === null) this.defragmenting = this.rewriteFile()
     return this.defragmenting
   }
 
-  /** Copied so far; null unless it is being defragmented. */
+  /** The bytes that a running defragmentation has copied, or null if none runs. */
   get defragmentedBytes(): number | null {
     return this.rewrite?.copiedBytes ?? null
   }
@@ -280,18 +292,18 @@ export class LmdbStore extends DurableStore<Layers> {
     return this.current.bytes
   }
 
-  /** Changes that are on disk in runs and not in the tree yet (runs.ts). */
+  /** The number of changes in sorted runs that are not yet compacted into the tree (runs.ts). */
   get unmergedChanges(): number {
     return this.current.base?.unmergedChanges ?? 0
   }
 
-  /** The disk has no room. */
+  /** Whether the last flush failed for lack of disk space. */
   get isFull(): boolean {
     return this.parts.writer.isFull
   }
 
   onLanded(round: Round, ms: number): void {
-    // Reading must see the file as it is now before the layers that are in it are let go.
+    // Readers must see the new commit before the flushed layers are dropped.
     const { file, options } = this.parts
     file.root.resetReadTxn()
     const { writing } = this
@@ -323,7 +335,7 @@ export class LmdbStore extends DurableStore<Layers> {
   onFull(): void {
     this.rewrite?.abort('the disk filled up during the copy')
     this.parts.options.onFull?.()
-    // Who closes the store does not wait for room.
+    // Closing does not wait for free space.
     if (this.isClosing) this.rejectAll(new Error('the store was closed while the disk was full'))
   }
 
@@ -338,7 +350,7 @@ export class LmdbStore extends DurableStore<Layers> {
     return new Layers(this.current.number === 0 ? 1 : 0, null)
   }
 
-  /** One round takes them all. */
+  /** No copy is needed: the values that share a buffer are flushed, and freed, together. */
   protected override toFill(value: Uint8Array): Uint8Array {
     return value
   }
@@ -360,7 +372,7 @@ export class LmdbStore extends DurableStore<Layers> {
     return this.replacement === null ? [this.current] : [this.current, this.replacement]
   }
 
-  /** Begins a round with all that is not on disk yet, unless one is under way. */
+  /** Starts a flush of all unflushed changes, unless one is in flight. */
   private write(): void {
     const { writer } = this.parts
     if (writer.isBusy || this.isPaused || this.failure !== null) return
@@ -385,7 +397,7 @@ export class LmdbStore extends DurableStore<Layers> {
     })
   }
 
-  /** Lets changes wait in memory only up to a bound: beyond, whoever makes more waits for the disk. */
+  /** Starts a flush if one is due, and blocks the caller while too many changes are unflushed. */
   private writeIfLarge(state: Layers): void {
     if (!this.isRound(state)) return
     this.write()

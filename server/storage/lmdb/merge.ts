@@ -1,6 +1,6 @@
-// In the writer thread: whether a round goes into a state's tree or becomes a run beside it, and the
-// merging of runs into the tree, in steps between the rounds. A step may be lost or done twice: until
-// all of its runs are in the tree, they count before it.
+// Compaction, in the writer thread. Decides whether a flush goes into a state's tree or becomes a
+// sorted run (runs.ts), and merges runs into the tree in steps between flushes. A step may be lost
+// or repeated, because runs override the tree until their compaction is complete.
 
 import type { ByteString } from '../../base/bytes.ts'
 import { packBlocks } from './block.ts'
@@ -24,42 +24,54 @@ import { splitOffStretches } from './stretches.ts'
 /** Changes to one tree of the file. */
 export type TreeChanges = { readonly tree: Tree; readonly changes: Changes }
 
-/** Fewer changes cost the tree too little to keep them beside it. */
+/** A flush with fewer changes is cheap enough to write into the tree. */
 const RUN_CHANGES_MIN = 1_024
-/** Neighbours among a round's changes that are looked at. */
+/** The pairs of adjacent changes that are sampled to estimate a flush's locality. */
 const SAMPLES = 64
-/** With so many changes for each page of it, the tree is the place for them. */
+/** With this many changes per leaf page, writing into the tree is efficient. */
 const CHANGES_PER_PAGE = 4
-/** Of one step: LMDB holds the pages that change in memory, and the log's syncs wait while they are written. */
+/**
+ * Bounds one compaction step: LMDB keeps dirty pages in memory, and the log's syncs wait while they
+ * are written.
+ */
 const STEP = { changes: 4_096, bytes: 1024 * 1024 }
-/** Where merging is behind, a round may come between any two steps: each must take away what that brings. */
+/**
+ * Used when compaction is behind. A flush may follow every step, so a step must remove as much as a
+ * flush adds.
+ */
 const LARGE_STEP = { changes: 16_384, bytes: 32 * 1024 * 1024 }
-/** When the disk has no space for the worst case of a usual one. */
+/** Used when the disk has no space for the worst case of a normal step. */
 const SMALL_STEP = { changes: 256, bytes: 128 * 1024 }
-/** So many deletions in a row are a gap: whoever reads across it passes each of them, until they are merged. … */
+/**
+ * Consecutive deletions that count as a gap. A scan must pass each of them until they are
+ * compacted.
+ */
 const GAP_KEYS = 64
-/** … That is done when so many are in gaps: a tenth of a second to pass, where a million would cost an election. */
+/**
+ * Deletions in gaps that force a compaction. Passing them takes 100 ms; a million would cause an
+ * election.
+ */
 const GAPS_KEYS_MAX = 65_536
 /** Greater than every key. */
 const END = '\xff'.repeat(2_000)
 
-/** One step of merging, to be written in one transaction. */
+/** One compaction step, to be written in one transaction. */
 export type Step = { readonly parts: readonly TreeChanges[]; readonly onWritten: () => void }
 
 type Merging = { readonly runs: readonly Run[]; readonly marks: Marks; from: ByteString }
 
-/** Of one state. */
+/** Places the flushes of one state, and compacts its runs. */
 export class Merger {
-  /** Every run is due, because a deletion frees no page until it is merged. */
+  /** Compacts every run at once, because a deletion frees no page until then. */
   isEager = false
   private readonly file: LmdbFile
   private readonly state: StateNumber
   private readonly options: RunOptions
   private readonly onMerged: () => void
   private merging: Merging | null = null
-  /** The main thread still looks into runs that are merged: they count before the tree. */
+  /** The main thread still reads compacted runs, which would hide newer writes to the tree. */
   private isLookedInto = false
-  /** In runs that this process has written, and that no merge has begun with. */
+  /** Deletions in gaps, among the runs written by this process since the last compaction began. */
   private keysInGaps = 0
 
   constructor(parts: {
@@ -75,8 +87,9 @@ export class Merger {
   }
 
   /**
-   * Where a round's changes go; `isCleared`: after all else was cleared. `isRoomShort`: stretches stay in the run, where
-   * a deletion needs room for its key and not for two pages. Shards are given away just when a disk is nearly full.
+   * Distributes a flush's changes between the tree and a new run. `isCleared`: the state is emptied
+   * first. `isSpaceShort`: everything goes into the run, where a deletion needs space for its key
+   * instead of two pages. That lets a nearly full disk give shards away.
    */
   placed(changes: PackedChanges, isCleared: boolean, isRoomShort = false): readonly TreeChanges[] {
     const { file, state } = this
@@ -93,7 +106,10 @@ export class Merger {
     return [{ tree, changes: unpacked(stretches) }, ...this.asRun(others, { runs, next })]
   }
 
-  /** The same for a portion of a snapshot. One that is tried again takes its own place, where a run would take another. */
+  /**
+   * Places a portion of a snapshot. The tree is preferred: a retry overwrites its own keys there,
+   * but would add a second run.
+   */
   filled(portion: PackedChanges): readonly TreeChanges[] {
     const list = readRuns(this.file, this.state)
     if (this.options.isAlways || list.runs.length > 0) return this.asRun(portion, list)
@@ -116,7 +132,7 @@ export class Merger {
     ]
   }
 
-  /** To be written when no run of the state counts any more; null: there is none. */
+  /** The change that discards all runs of the state, or null if there are none. */
   drop(): TreeChanges | null {
     this.merging = null
     const { runs, next } = readRuns(this.file, this.state)
@@ -124,7 +140,7 @@ export class Merger {
     return runs.length === 0 ? null : { tree: this.file.meta, changes: listed([entry]) }
   }
 
-  /** Null when there is not enough to merge. */
+  /** The next compaction step, or null if none is due. */
   step(isSmall = false): Step | null {
     const merging = this.merging ?? this.begin()
     if (merging === null) return null
@@ -160,17 +176,17 @@ export class Merger {
     }
   }
 
-  /** So many runs that merging them cannot wait. */
+  /** Whether there are so many runs that compaction must not pause. */
   get isBehind(): boolean {
     return readRuns(this.file, this.state).runs.length >= 2 * this.options.most
   }
 
-  /** The main thread looks into the tree for what was merged. */
+  /** Notes that the main thread has stopped reading the compacted runs. */
   forget(): void {
     this.isLookedInto = false
   }
 
-  /** Keys of blocks that nobody looks for any more. */
+  /** The keys of blocks that no reader needs and that can be deleted. */
   leftovers(limit: number): readonly ByteString[] {
     if (this.isLookedInto) return []
     const { runs, next } = readRuns(this.file, this.state)
@@ -194,7 +210,7 @@ export class Merger {
     return { runs, marks: new Map(), from: '\0' }
   }
 
-  /** Whether the changes share the tree's pages well enough to go there at once. */
+  /** Whether the changes are few or close enough together to be written directly into the tree. */
   private isForTree({ keys }: PackedChanges, runs: readonly Run[]): boolean {
     if (runs.length > 0 || this.isLookedInto) return false
     if (keys.length < RUN_CHANGES_MIN) return true
@@ -204,7 +220,7 @@ export class Merger {
     const limit = Math.max(1, Math.round(perPage / CHANGES_PER_PAGE))
     let near = 0
     for (let sample = 0; sample < SAMPLES; sample++) {
-      // At random: even steps may meet each shard at its end.
+      // Sample at random: even steps could hit every shard's boundary.
       const index = Math.floor(Math.random() * (keys.length - 1))
       const [start = '', end = ''] = keys.slice(index, index + 2)
       if ([...tree.getKeys({ start, end, limit })].length < limit) near += 1

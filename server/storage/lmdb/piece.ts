@@ -1,17 +1,17 @@
-// A round of changes on its way to the writer thread, in pieces: packed bytes can be handed over
-// without a copy, and packing a few at a time does not hold up the main thread. They stay packed there:
-// an object for each key and value was half of what a put of one of many keys cost the writer.
+// Packs a flush into pieces for the writer thread. Buffers are transferred without a copy, and
+// packing a piece at a time keeps the main thread responsive. The writer leaves the changes packed,
+// since an object per key and value would double its cost per put.
 
 import type { ByteString } from '../../base/bytes.ts'
 import { type Changes, changeLength, endOf, keyAt, keyEnd, valueAt, writeChange } from './change.ts'
 import type { Layer } from './layer.ts'
 
-/** Packed in about 0.3 ms. */
+/** Packing one piece takes about 0.3 ms. */
 const PIECE_BYTES = 128 * 1024
-/** Enough for a usual round. */
+/** The largest buffer that is kept for reuse; enough for a normal flush. */
 const ROOM_KEPT_BYTES = 16 * 1024 * 1024
 
-/** Changes to one state in the order of their keys. Each begins at its place (change.ts). */
+/** Changes to one state in key order. `offsets` locates each in `bytes` (change.ts). */
 export type PackedChanges = {
   readonly bytes: Buffer
   readonly keys: readonly ByteString[]
@@ -34,14 +34,14 @@ export function* packPieces(layer: Layer): Generator<Buffer<ArrayBuffer>> {
   if (at > 0) yield piece.subarray(0, at)
 }
 
-/** Not of the buffers' pool: its memory is handed over as a whole. */
+/** Allocates outside the buffer pool, because the whole ArrayBuffer is transferred. */
 function emptyPiece(length: number): Buffer<ArrayBuffer> {
   return Buffer.allocUnsafeSlow(Math.max(PIECE_BYTES, length))
 }
 
 /**
- * The pieces of a round, one behind the other in memory that serves the next round again. Kept as they come they would
- * outlive the young generation, and tens of MB of them would wait to be collected.
+ * Concatenates the pieces of a flush in a reused buffer. Kept separately, they would outlive the
+ * young generation, and tens of MB would wait for garbage collection.
  */
 export class Gathered {
   private room = Buffer.alloc(0)
@@ -58,7 +58,7 @@ export class Gathered {
     this.length = length
   }
 
-  /** All since the last time; it holds until the next piece is added. */
+  /** The pieces added since the last call. The view is valid until the next `add`. */
   take(): Buffer {
     const bytes = this.room.subarray(0, this.length)
     if (this.room.length > ROOM_KEPT_BYTES) this.room = Buffer.alloc(0)
@@ -67,7 +67,7 @@ export class Gathered {
   }
 }
 
-/** Without `map`: V8 throws its compiled code away at each array of a whole round's length. */
+/** Sorts the packed changes by key. Avoids `map`, which V8 deoptimizes on arrays of this length. */
 export function packedChanges(bytes: Buffer): PackedChanges {
   const found: { readonly key: ByteString; readonly at: number }[] = []
   for (let at = 0; at < bytes.length; at = endOf(bytes, at)) {

@@ -1,12 +1,12 @@
-// A tree that a snapshot fills is not the state yet, so a crash may find any part of a round in it. Its rounds are
-// written in portions: they grow to 32 MB where the network is quicker than the disk, and as one transaction such a
-// round keeps the disk from every log on it for up to a second, with the room that is made for it (reserve-space.ts).
+// Splits the flush of an incoming snapshot into several LMDB transactions. Such a flush reaches 32
+// MB if the network is faster than the disk, and as one transaction it would delay the log's syncs
+// by up to a second. Splitting is safe because the tree is not yet the current state.
 
 import { type PackedChanges, unpacked } from './piece.ts'
 
 const PORTION = { changes: 4_096, bytes: 2 * 1024 * 1024 }
 
-/** All of the changes, in their order. */
+/** Yields all changes, in order. */
 export function* portionsOf(changes: PackedChanges): Generator<PackedChanges, undefined> {
   const { keys, lengthAt } = unpacked(changes)
   for (let end = 0; end < keys.length; ) {

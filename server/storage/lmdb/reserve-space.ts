@@ -1,7 +1,7 @@
-// Room for a round, made before LMDB writes. A write of LMDB that the disk refuses overruns a buffer of
-// the package (mdb.c prints its message into 100 bytes) and ends the process sooner or later; so the
-// file is lengthened here first, by zeros, far enough for any page that the round can need. LMDB uses
-// pages beyond its last one whatever is in them.
+// Reserves disk space for a transaction before LMDB writes it, so that a full disk fails here,
+// where the flush can be retried, and never in the middle of a commit. The file is extended with
+// zeros, far enough for every page that the transaction can need. LMDB ignores the content of pages
+// after its last one.
 
 import fs from 'node:fs'
 import { assert } from '../../base/assert.ts'
@@ -9,12 +9,12 @@ import { isOutOfRoom } from '../log/files.ts'
 import type { Changes } from './change.ts'
 import type { FileHead, LmdbFile, Tree } from './file.ts'
 
-/** What changes, as far as it takes room. */
+/** The size of a set of changes. */
 type Extent = {
   readonly count: number
-  /** Of keys and values that share pages, with what LMDB keeps beside them. */
+  /** The bytes of keys and values that share leaf pages, including LMDB's overhead per entry. */
   readonly sharedBytes: number
-  /** Pages of values that have their own. */
+  /** The overflow pages of large values. */
   readonly ownPages: number
 }
 
@@ -26,21 +26,25 @@ const STATS = {
   lastPage: 'lastPageNumber',
   pageBytes: 'pageSize',
 }
-/** An entry of more than about half a page has its value in pages of its own: both count near there. */
+/**
+ * An entry above about half a page moves its value to overflow pages. Near that threshold both
+ * cases are counted.
+ */
 const SHARED_PAGE_MAX = 0.54
 const OWN_PAGE_MIN = 0.43
 const ENTRY_BYTES = 24
-/** Page numbers in one page of LMDB's list of free pages, fewer than there can be in the smallest. */
+/** A lower bound on the page numbers in one page of LMDB's free list. */
 const FREED_PER_PAGE = 400
 const SPARE_PAGES = 16
 const HEAD_PAGES = 2
 const PAGE_HEAD_BYTES = 32
-/** From a tree's root to a leaf. */
+/** An upper bound on a tree's depth. */
 const DEPTH_MAX = 32
 const ZEROS = Buffer.alloc(1024 * 1024)
 /**
- * The first large round of a file needs a dozen times its size. Left to its commit, these zeros would stand before
- * the log's next sync all at once. More than a portion of a snapshot needs, whose zeros never reach the disk.
+ * Zeros written between syncs. A file's first large flush needs a dozen times its size, and syncing
+ * all that with the commit would stall the log. The bound exceeds what a portion of a snapshot
+ * needs, so those zeros are overwritten before they reach the disk.
  */
 const UNSYNCED_BYTES = 3 * 1024 * 1024
 
@@ -68,7 +72,7 @@ function ownPagesOf(entry: number, value: number, pageBytes: number): number {
   return entry > OWN_PAGE_MIN * pageBytes ? Math.ceil((value + ENTRY_BYTES) / pageBytes) : 0
 }
 
-/** The new pages of changes that are appended (append.ts). */
+/** The new pages that appending these changes needs (append.ts). */
 function appendedPages({ keys, lengthAt }: Changes, pageBytes: number): number {
   let leaves = 0
   let ownPages = 0
@@ -86,12 +90,13 @@ function appendedPages({ keys, lengthAt }: Changes, pageBytes: number): number {
     ownPages += ownPagesOf(entry, length, pageBytes)
     longest = Math.max(longest, key.length)
   }
-  // Each leaf has a key in a branch, which may be half full, and all levels above have no more than that one.
+  // Each leaf has one key in a branch page, which may be half full. All higher levels together are
+  // no larger than that level.
   const branches = Math.ceil((4 * leaves * (ENTRY_BYTES + longest)) / pageBytes)
   return leaves + branches + ownPages
 }
 
-/** An open data file that can be lengthened. */
+/** An open data file that can be extended. */
 export class FileRoom {
   private readonly file: LmdbFile
   private readonly fd: number
@@ -101,7 +106,10 @@ export class FileRoom {
     this.fd = fs.openSync(path, 'r+')
   }
 
-  /** Whether these changes, as one transaction, find room; if not, nothing is taken. */
+  /**
+   * Reserves space for these changes as one transaction. Returns false, and reserves nothing, if
+   * the disk is full.
+   */
   has(round: readonly Changes[], marginBytes = 0): boolean {
     const { lastPage, treePages, pageBytes } = pagesOf(this.file)
     const changes = extentOf(round, pageBytes)
@@ -113,7 +121,10 @@ export class FileRoom {
     return this.lengthenTo((lastPage + 1 + pages) * pageBytes + marginBytes)
   }
 
-  /** The same for changes that are appended. Zeros that they leave over reach the disk, to be written once more. */
+  /**
+   * Reserves space for an append, with a tighter estimate: surplus zeros would reach the disk and
+   * be written twice.
+   */
   hasBehindAll(changes: Changes): boolean {
     const { lastPage, treePages, ownPages, pageBytes } = pagesOf(this.file)
     const free = (lastPage - treePages - ownPages) / FREED_PER_PAGE
@@ -121,7 +132,10 @@ export class FileRoom {
     return this.lengthenTo((lastPage + 1 + pages) * pageBytes)
   }
 
-  /** Leaves this many bytes behind the last page, or as many as the disk has. No other program can take them. */
+  /**
+   * Keeps this many bytes allocated after the last page, or as many as the disk has, out of reach
+   * of other programs.
+   */
   setTail(bytes: number): void {
     const { lastPage, pageBytes } = pagesOf(this.file)
     const wanted = withFreeList((lastPage + 1) * pageBytes) + bytes
@@ -130,7 +144,7 @@ export class FileRoom {
     while (size < wanted && this.lengthenTo(size + ZEROS.length)) size += ZEROS.length
   }
 
-  /** For image.ts. */
+  /** The meta pages and the length of the last commit, for image.ts. */
   head(): FileHead {
     const { lastPage, pageBytes } = pagesOf(this.file)
     const head = new Uint8Array(HEAD_PAGES * pageBytes)
@@ -156,15 +170,15 @@ export class FileRoom {
       return true
     } catch (error) {
       if (!isOutOfRoom(error)) throw error
-      fs.ftruncateSync(this.fd, size) // others may make better use of it
+      fs.ftruncateSync(this.fd, size) // give the space back to the log and other programs
       return false
     }
   }
 }
 
 /**
- * The last page of the file that was ever used, and how many pages trees have, and their values. They are
- * as large as those of the machine that made the file.
+ * The file's highest used page number, and the pages of its trees and overflow values. The page
+ * size is that of the machine that created the file.
  */
 export function pagesOf({ root, meta, states, runs }: LmdbFile): {
   readonly lastPage: number
@@ -181,7 +195,7 @@ export function pagesOf({ root, meta, states, runs }: LmdbFile): {
 
 /** Where a store's bytes are. */
 export type StoreSpace = {
-  /** Up to the last page that was ever used, and those of them that are in use now. */
+  /** The bytes up to the highest used page, and those of them that are in use now. */
   readonly fileBytes: number
   readonly usedBytes: number
   /** Allocated behind the last page, and available to flushes. */
@@ -210,7 +224,7 @@ function withFreeList(fileBytes: number): number {
   return fileBytes + Math.ceil(fileBytes / FREED_PER_PAGE)
 }
 
-/** Of one tree of the file; `lastPage` is the file's. */
+/** LMDB's statistics of one tree. `lastPage` refers to the whole file. */
 export function statsOf(tree: Pick<Tree, 'getStats'>): Record<keyof typeof STATS, number> {
   const stats: Readonly<Record<string, unknown>> = { ...tree.getStats() }
   const numbers = {

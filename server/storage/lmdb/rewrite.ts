@@ -12,7 +12,7 @@ import { Layer } from './layer.ts'
 const END = '\xff'.repeat(STORE_KEY_BYTES_MAX)
 const PAGE_ENTRIES = 512
 const CHUNK_BYTES = 1024 * 1024
-/** Of changes that wait for the new file. */
+/** Bounds the changes that wait to be written to the new file. */
 const BACKLOG_BYTES_MAX = 256 * 1024 * 1024
 const BUSY_MS_MAX = 30_000
 const POLL_MS = 10
@@ -21,14 +21,14 @@ const TREE = 1
 
 export class Rewrite {
   copiedBytes = 0
-  /** The first key that is not copied yet; null: all are. */
+  /** The first key that is not yet copied, or null when all are. */
   private cursor: ByteString | null = '\0'
   private backlog = new Layer()
   private writer: RoundWriter | null = null
   private failure: Error | null = null
   private onSettled = (): void => undefined
 
-  /** `layer` has become part of the old file. */
+  /** Called after `layer` was flushed to the old file. */
   onFlushed(layer: Layer): void {
     for (const [key, value] of layer.entries()) {
       if (this.cursor === null || key < this.cursor) this.backlog.set(key, value)

@@ -1,7 +1,8 @@
-// In which blocks (block.ts) a key may be, by the hash of the key: 8 bytes for each, and as much
-// again unused. It grows by whole tables, for making one larger would take as long as filling it.
-// Beside it the first keys of some blocks, and the heads of all (heads.ts): a range begins in each of up to 256 runs,
-// and a search there would read ten blocks.
+// The in-memory index of a state's sorted runs. For point reads, hash tables map a key's hash to
+// the blocks that may hold it, at 8 bytes per change and at most half full. The index grows by
+// adding a table, since rehashing one would take as long as filling it. For range scans it keeps
+// the head of every block (heads.ts) and the whole first key of every eighth (a *fence*). A scan
+// starts in up to 256 runs, and a binary search on disk would read ten blocks in each.
 
 import { assert } from '../../base/assert.ts'
 import type { ByteString } from '../../base/bytes.ts'
@@ -9,16 +10,16 @@ import { countOf, firstKeyOf, hashAt } from './block.ts'
 import { blocksAround, headOf } from './heads.ts'
 import type { ReadBlock, Run, RunList } from './runs.ts'
 
-/** Open addressing. */
+/** A hash table with open addressing. */
 type Table = {
-  /** Blocks are counted from here, plus 1: 0 is an empty place. */
+  /** Block numbers are stored relative to this one, plus 1, so that 0 marks an empty slot. */
   readonly first: number
-  /** Place → hash, block: side by side, since both are far from the processor. */
+  /** Pairs of hash and block, adjacent so that a lookup costs one cache miss. */
   readonly pairs: Uint32Array
   size: number
 }
 
-/** What one thread can give to another. */
+/** The index in a form that can be transferred between threads. */
 export type IndexParts = {
   readonly tables: readonly Table[]
   readonly fences: ReadonlyMap<number, ByteString>
@@ -38,13 +39,13 @@ const FENCE = 8
 export class RunIndex {
   /** Newest first. */
   private tables: Table[]
-  /** Number of a block, in units of FENCE → its first key. In order. */
+  /** Block number / FENCE → the block's first key, in block order. */
   private readonly fences: Map<number, ByteString>
-  /** By the first block of their run. */
+  /** A run's first block number → the heads of its blocks. */
   private readonly heads: Map<number, Float64Array>
-  /** Blocks before this one are forgotten. */
+  /** The first block that is still indexed. */
   private first: number
-  /** The block that comes next. */
+  /** The next block to index. */
   private end: number
 
   constructor({ tables, fences, heads, first, end } = NOTHING) {
@@ -55,13 +56,13 @@ export class RunIndex {
     this.end = end
   }
 
-  /** Not to be used any more once the other thread has them. */
+  /** Once the parts are transferred to another thread, this index is unusable. */
   get parts(): IndexParts {
     const { tables, fences, heads, first, end } = this
     return { tables, fences, heads, first, end }
   }
 
-  /** Adds what is new in a list of runs, and forgets what is not in it. */
+  /** Indexes the new runs of the list, and drops those that have left it. */
   follow({ runs, next }: RunList, read: ReadBlock): void {
     this.forgetBefore(runs[0]?.first ?? next)
     for (const run of runs) if (run.first >= this.end) this.add(run, read)
@@ -96,10 +97,10 @@ export class RunIndex {
     table.size += count
   }
 
-  /** The part of a run in which the last block lies that begins with this key or one before it. */
+  /** Narrows a run to a span that includes the last block whose first key is at most `key`. */
   near(run: Run, key: ByteString): Run {
     const heads = this.heads.get(run.first)
-    if (heads === undefined) return run // it is merged: a held state has it still
+    if (heads === undefined) return run // already compacted, but a snapshot still reads it
     const around = blocksAround(run, heads, key)
     return around.end - around.first === 1 ? around : this.betweenFences(around, key)
   }

@@ -1,5 +1,6 @@
-// What all runs say of a range, in the order of the keys, at the cost of reading each of their blocks once. A page at
-// a time, with a search in every run for each, takes seconds where many keys are deleted: longer than an election.
+// Scans a range across all sorted runs: a k-way merge that reads each block once. Cursor positions
+// are cached between pages, because searching every run for every page takes seconds if many keys
+// are deleted, which is longer than an election timeout.
 
 import type { ByteString } from '../../base/bytes.ts'
 import type { StoreRange } from '../../base/store.ts'
@@ -9,13 +10,19 @@ import type { ReadBlock, Run } from './runs.ts'
 
 export type Blocks = {
   readonly read: ReadBlock
-  /** The part of a run in which the last block lies that begins with this key or one before it. Default: all of it. */
+  /**
+   * Narrows the search for a key within a run (`RunIndex.near`). By default the whole run is
+   * searched.
+   */
   readonly near?: (run: Run, key: ByteString) => Run
-  /** Read, and added to. */
+  /** The cached positions of this range. The scan reads and updates them. */
   readonly marks?: Marks
 }
 
-/** From `from` on, the run's next key is `key`, at this place. Runs never change. */
+/**
+ * A position in a run: its first key at or after `from` is `key`, in block `number` at `index`.
+ * Runs are immutable, so a mark stays valid.
+ */
 type Mark = {
   readonly from: ByteString
   readonly key: ByteString | null
@@ -24,21 +31,24 @@ type Mark = {
 }
 
 /**
- * Where the last page began in a run, and how far it has read. A list uses a part of what it reads, and goes on at the
- * first in most runs; a copy or a sweep uses all, and goes on at the second.
+ * Where the last page began in a run, and how far it read. A list uses only part of a page, so it
+ * usually resumes at `begun`. A copy or a sweep uses all of it, and resumes at `reached`.
  */
 type Visit = { readonly begun: Mark; reached: Mark }
 
-/** Of a range that is read page by page, by the first block of each run. */
+/** The positions of one paged range, keyed by each run's first block. */
 export type Marks = Map<number, Visit>
 
-/** Of each key the newest change; the oldest run comes first. The blocks must stay as they are meanwhile. */
+/**
+ * Yields the newest change of each key, in key order. `runs` is oldest first. The blocks must not
+ * change during the scan.
+ */
 export function* changesOfRuns(
   runs: readonly Run[],
   blocks: Blocks,
   { from, to }: StoreRange,
 ): Generator<Change> {
-  /** By their next keys; of those with the same one, the newest run first. */
+  /** Sorted by next key; for equal keys, the newest run first. */
   const places: Place[] = []
   const add = (place: Place): void => {
     const { key } = place
@@ -57,10 +67,10 @@ export function* changesOfRuns(
   }
 }
 
-/** How far one run is read. */
+/** A read position in one run. */
 class Place {
   readonly age: number
-  /** Of the next change; null at the end. */
+  /** The key of the next change, or null at the end. */
   key: ByteString | null = null
   private readonly run: Run
   private readonly blocks: Blocks
@@ -75,12 +85,12 @@ class Place {
     this.blocks = blocks
   }
 
-  /** A view, which stays as it is. */
+  /** A view on a private copy of the block, so it stays valid. */
   get value(): Buffer | null {
     return valueIn(this.block, this.index)
   }
 
-  /** To the first change whose key is not below. */
+  /** Moves to the first change at or after `from`. */
   goTo(from: ByteString): this {
     const { marks } = this.blocks
     const last = marks?.get(this.run.first) ?? null
@@ -94,7 +104,7 @@ class Place {
     return this
   }
 
-  /** False: the mark says nothing of this key. */
+  /** Returns false if the mark does not cover `from`. */
   private resumeAt(mark: Mark, from: ByteString): boolean {
     const isKnown = mark.from <= from && (mark.key === null || from <= mark.key)
     if (!isKnown) return false
@@ -111,7 +121,7 @@ class Place {
   private search(key: ByteString): void {
     const { run, blocks } = this
     this.open(blockOf(blocks.near?.(run, key) ?? run, blocks.read, key))
-    // Not copied: most runs have nothing for a page.
+    // The block is not copied yet, since most runs contribute nothing to a page.
     const view = blocks.read(this.number)
     this.index = indexIn(view, key)
     if (this.index < countOf(view)) this.key = keyIn(view, this.index)
@@ -151,7 +161,7 @@ class Place {
   }
 }
 
-/** The last block that begins with this key or one before it; the first one if there is none. */
+/** The last block whose first key is at most `key`, or else the first block. */
 function blockOf({ first, end }: Run, read: ReadBlock, key: ByteString): number {
   let low = first
   let high = end
@@ -163,7 +173,7 @@ function blockOf({ first, end }: Run, read: ReadBlock, key: ByteString): number 
   return low
 }
 
-/** Of the first change whose key is not below. */
+/** The index of the first change at or after `key`. */
 function indexIn(block: Buffer, key: ByteString): number {
   let low = 0
   let high = countOf(block)

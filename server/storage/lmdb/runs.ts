@@ -1,17 +1,23 @@
-// Runs: what one round changed in a state of many keys, written by itself in blocks that follow one
-// another (block.ts). Putting each change into the tree at once copies a page for nearly each.
-// Newer runs count before older ones, and all of them before the tree, into which they are merged when
-// many changes share a page.
+// Sorted runs, a small log-structured merge tree inside the LMDB file. In a large B-tree, scattered
+// changes each copy a whole page. So a flush of such changes is sorted and appended as a *run* of
+// page-sized blocks instead (block.ts). Reads try the newest run first and the tree last, guided by
+// a hash index in memory (run-index.ts). Once the runs hold enough changes to share tree pages, the
+// writer thread compacts them into the tree in small steps (merge.ts).
+//
+//   memory layer ── flush ──▶ run ── compaction ──▶ merged ── `forget` ──▶ blocks deleted
+//        └───── flush of few or adjacent keys ────▶ tree
+//
+// This file defines the list of a state's runs and its encoding.
 
 import { ByteReader, ByteWriter } from '../../base/bytes.ts'
 
-/** Blocks `first` to before `end`. */
+/** A run occupies the blocks `[first, end)`. */
 export type Run = { readonly first: number; readonly end: number; readonly changes: number }
 
-/** Those of a state, oldest first, and the number of its next block; none is given twice. */
+/** A state's runs, oldest first, and the next block number. Numbers are never reused. */
 export type RunList = { readonly runs: readonly Run[]; readonly next: number }
 
-/** The block may be a view that holds until the next is read. */
+/** The result may be a view that is valid only until the next read. */
 export type ReadBlock = (block: number) => Buffer
 
 export const NO_RUNS: RunList = { runs: [], next: 0 }

@@ -1,6 +1,7 @@
-// A shard that comes or goes changes thousands of neighbours in each round, beside what clients change here and there.
-// Such a stretch shares the tree's pages as well as any merge could, and so passes by the runs. In a run it would be
-// written twice, and its deletions would be in the way of each reader until they are merged.
+// Finds *stretches* in a flush: long sequences of adjacent keys, as written when a shard arrives or
+// is deleted. A stretch fills the tree's pages as well as a compaction would, so it bypasses the
+// runs. In a run it would be written twice, and its deletions would slow every scan until
+// compacted.
 
 import type { ByteString } from '../../base/bytes.ts'
 import { isDeletedAt } from './change.ts'
@@ -9,18 +10,24 @@ import type { PackedChanges } from './piece.ts'
 import { changesOfRuns } from './run-scan.ts'
 import type { ReadBlock, Run } from './runs.ts'
 
-/** Changes that are judged together, by one search in the tree. */
+/** The changes that are classified together, by one search in the tree. */
 const WINDOW = 64
 const STRETCH_CHANGES_MIN = 4 * WINDOW
-/** A stretch is looked for in each run, which costs as much as so many of its changes save. */
+/**
+ * Checking a stretch against one run costs about what bypassing the runs saves on this many
+ * changes.
+ */
 const CHANGES_PER_RUN = 8
 
-/** What the changes come upon. */
+/** The stored state that the changes are written onto. */
 type Below = { readonly tree: Tree; readonly runs: readonly Run[]; readonly read: ReadBlock }
-/** Indexes of changes, to before `end`. */
+/** The changes with the indexes `[start, end)`. */
 type Stretch = { readonly start: number; end: number }
 
-/** No key is in both. Runs count before the tree: a key that any of them has is among the `others`. */
+/**
+ * Partitions the changes. A key that is in any run goes to `others`, because runs override the
+ * tree.
+ */
 export function splitOffStretches(
   changes: PackedChanges,
   below: Below,
@@ -51,14 +58,20 @@ function stretchesOf(changes: PackedChanges, tree: Tree): readonly Stretch[] {
   return stretches
 }
 
-/** The window that begins there fills a gap of the tree, or leaves one. */
+/**
+ * Whether the window at `from` spans no other key of the tree: it inserts into a gap, or deletes
+ * consecutive keys.
+ */
 function areNeighbours({ bytes, keys, places }: PackedChanges, from: number, tree: Tree): boolean {
   const [start = '', end = ''] = [keys[from], keys[from + WINDOW - 1]]
   const areDeleted = places.slice(from, from + WINDOW).every(at => isDeletedAt(bytes, at))
   return [...tree.getKeys({ start, end, offset: areDeleted ? WINDOW : 0, limit: 1 })].length === 0
 }
 
-/** From the first key to the last. Null: they are more than these, and to read them all might take long. */
+/**
+ * The keys that the runs have within the span of `keys`. Null if they outnumber `keys`, which
+ * bounds the scan.
+ */
 function keysOfRunsAmong(
   keys: readonly ByteString[],
   { runs, read }: Below,

@@ -1,19 +1,19 @@
-// A range of a state's tree, a page at a time: a cursor that stayed open in between would hold the file's pages for as
-// long as somebody keeps an iterator that they have no more use for.
+// Scans a range of a state's tree page by page. No LMDB cursor stays open between pages, because an
+// abandoned iterator would then keep LMDB from reusing free pages.
 
 import type { ByteString } from '../../base/bytes.ts'
 import type { StoreRange } from '../../base/store.ts'
 import type { LmdbFile, Tree } from './file.ts'
 
-/** What a held state is read with, whatever is written meanwhile. */
+/** The read transaction of a snapshot. */
 export type Held = { readonly transaction: ReturnType<LmdbFile['root']['useReadTransaction']> }
 
-/** Null: the value was not read. */
+/** The value is null if only keys were read. */
 export type TreeEntry = readonly [key: ByteString, value: Uint8Array | null]
 
-/** A page ends after the entry that reaches this: many who read want no more. */
+/** A page ends with the entry that reaches this size, since many readers stop early. */
 export const PAGE_BYTES = 64 * 1024
-/** Entries of the first page; a scan that goes on reads more at once. */
+/** The entries in the first page. Each further page doubles, up to the maximum. */
 const ENTRIES_MIN = 16
 const ENTRIES_MAX = 1024
 
@@ -21,7 +21,7 @@ export class TreeScan {
   private readonly tree: Tree
   private readonly held: Held | null
   private readonly end: ByteString
-  /** Null: all was read. */
+  /** The next key to read, or null at the end. */
   private start: ByteString | null
   private limit = ENTRIES_MIN
 
@@ -32,7 +32,7 @@ export class TreeScan {
     this.end = to
   }
 
-  /** Empty at the end. A value that comes with its key costs half as much as one that is looked up. */
+  /** Returns no entries at the end. Reading a value with its key costs half of a later lookup. */
   nextPage(hasValues: boolean): readonly TreeEntry[] {
     const { tree, start, end, limit } = this
     const entries: TreeEntry[] = []

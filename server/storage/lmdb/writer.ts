@@ -1,6 +1,6 @@
-// The thread that writes the file of lmdb-store.ts: it takes a round of changes in pieces and commits
-// them in one synced transaction, for which there is room (reserve-space.ts). Meanwhile, in small
-// steps, it clears what is not in use and merges runs into their tree (merge.ts).
+// The thread that writes the store's file. It receives a flush in pieces, reserves space for it
+// (reserve-space.ts), and commits it in one synced transaction. Between flushes it deletes unused
+// data and compacts runs (merge.ts), in small steps.
 
 import { constants, getPriority, setPriority } from 'node:os'
 import { join } from 'node:path'
@@ -29,26 +29,32 @@ import { FileRoom } from './reserve-space.ts'
 import { RunIndex } from './run-index.ts'
 
 type Commit = Extract<WriterMessage, { readonly type: 'commit' }>
-/** What a step of the work between rounds did. */
+/** The outcome of one step of background work. */
 type Did = 'cleared' | 'merged' | 'full'
 type Failed = Extract<WriterReport, { readonly type: 'failed' }>
 
 const FORMAT_KEY = 'format'
 const STATE_KEY = 'state'
-/** Keys deleted by one transaction while clearing: a round may come in between. */
+/** Keys that one clearing transaction deletes. A flush can run between two of them. */
 const CLEAR_KEYS = 2000
-/** … and when the disk has no space for that. */
+/** The same bound when the disk has no space for a full step. */
 const CLEAR_KEYS_FEW = 100
-/** While space is low: what the file keeps behind its last page, and what merging leaves of that to flushes. */
+/**
+ * While space is low: the space reserved after the last page, and the part of it that compaction
+ * leaves to flushes.
+ */
 const TAIL_BYTES = 12 * 1024 * 1024
 const FLUSH_MARGIN_BYTES = 4 * 1024 * 1024
 /** MDB_MAP_FULL: the file has reached its largest size. */
 const MAP_FULL = -30792
-/** Merging rests for so many times as long as it worked: it can wait, and others use the disk. */
+/** Compaction pauses for this multiple of its working time, to leave the disk to others. */
 const REST = 3
-/** … and so long when the disk is full. */
+/** The pause when the disk is full. */
 const FULL_REST_MS = 1_000
-/** A third of another thread's share where cores are short: with less, rounds would pile up. */
+/**
+ * Gives this thread a third of a normal CPU share under contention. With less, flushes would pile
+ * up.
+ */
 const NICER = 5
 
 class Writer {
@@ -56,7 +62,7 @@ class Writer {
   private readonly progress: Int32Array
   private readonly room: FileRoom
   private readonly mergers: readonly [Merger, Merger]
-  /** For each of the two states. */
+  /** The pieces of the next flush, for each of the two states. */
   private readonly gathered = [new Gathered(), new Gathered()] as const
   private clearing: StateNumber | null = null
   private isLowOnSpace = false
@@ -123,7 +129,9 @@ class Writer {
     report({ type: 'ready', state, index: parts }, buffers)
   }
 
-  /** Millions of changes take half a second, in which the main thread has other things to do. */
+  /**
+   * Indexing millions of changes takes half a second, so it runs here and not on the main thread.
+   */
   private indexOf(state: StateNumber): RunIndex {
     const index = new RunIndex()
     const blocks = this.file.runs[state]
@@ -133,7 +141,9 @@ class Writer {
     return index
   }
 
-  /** Without room it stays: a state is cleared before it is filled the next time. */
+  /**
+   * Without disk space the runs stay for now. A state is always cleared again before it is filled.
+   */
   private clear(state: StateNumber): void {
     this.clearing = state
     const dropped = this.mergers[state].drop()
@@ -184,7 +194,10 @@ class Writer {
     return isCleared ? this.write(parts, [durable]) : this.appendOrWrite(parts)
   }
 
-  /** The tree that is not the state. A round that finds no room comes again whole, and is written over its part. */
+  /**
+   * Writes to the spare tree. A flush that runs out of space is retried whole, and overwrites its
+   * earlier portions.
+   */
   private fill(spare: StateNumber, own: Buffer, isCleared: boolean): boolean {
     const merger = this.mergers[spare]
     const dropped = isCleared ? merger.drop() : null
@@ -204,7 +217,7 @@ class Writer {
     return true
   }
 
-  /** All in one transaction; false if there is no room for it. */
+  /** Writes all parts in one transaction. Returns false if there is no space. */
   private write(parts: readonly TreeChanges[], clear: readonly StateNumber[] = []): boolean {
     if (!this.room.has(parts.map(({ changes }) => changes))) return false
     this.file.root.transactionSync(() => {
@@ -239,7 +252,7 @@ class Writer {
     Atomics.notify(this.progress, 0)
   }
 
-  /** Rounds come in between the steps of what can wait. */
+  /** Schedules one step of background work. Flushes can run between steps. */
   private workLater(ms: number): void {
     this.work ??= setTimeout(() => {
       this.work = null
@@ -253,7 +266,7 @@ class Writer {
     }, ms)
   }
 
-  /** Takes away some keys that nobody looks for; null: there are none. */
+  /** Deletes some unused keys. Returns null if there are none. */
   private clearStep(): Did | null {
     for (const { tree, keys } of this.unused()) {
       if (keys.length === 0) continue
@@ -302,7 +315,7 @@ class Writer {
   }
 }
 
-/** The tree that a start would find as the state. */
+/** The tree that a restart would open as the current state. */
 function stateIn(meta: Tree): StateNumber {
   return numberAt(meta, STATE_KEY) === 1 ? 1 : 0
 }
@@ -316,7 +329,10 @@ function putNumber(tree: Tree, key: ByteString, value: number): void {
   tree.putSync(key, Buffer.from(String(value), 'latin1'))
 }
 
-/** A write that the disk refused has done harm (reserve-space.ts); a full map is refused before. */
+/**
+ * Only a full map can be retried, since LMDB detects it before writing. Any other write error is
+ * final.
+ */
 function described(error: unknown): Pick<Failed, 'message' | 'isFull'> {
   const code = error instanceof Error && 'code' in error ? error.code : null
   const message = error instanceof Error ? error.message : String(error)
@@ -327,7 +343,10 @@ function report(message: WriterReport, moved: readonly ArrayBuffer[] = []): void
   parentPort?.postMessage(message, moved)
 }
 
-/** Nobody waits for a round, and all replicas of a group write theirs at once. Only Linux has it for one thread. */
+/**
+ * Lowers this thread's priority: no request waits for a flush, and all replicas of a group flush at
+ * once. Only Linux sets priorities per thread.
+ */
 function yieldToRequests(): void {
   if (process.platform !== 'linux') return
   try {

@@ -1,9 +1,9 @@
-// Checksums of log records. CRC-32 since format 2: Node has it in machine code, which takes a quarter of
-// the time of the fastest CRC-32C in JavaScript. Logs of format 1 have the latter, and are read.
+// Checksums of log records. Format 2 uses CRC-32, which Node computes natively in a quarter of the
+// time of the fastest CRC-32C in JavaScript. CRC-32C remains for reading logs of format 1.
 
 import { crc32 } from 'node:zlib'
 
-/** Of `bytes[from, to)`, unsigned; `seed` is an earlier checksum to go on from. */
+/** The unsigned checksum of `bytes[from, to)`, continuing from the checksum `seed`. */
 export type Checksum = (bytes: Buffer, seed: number, from: number, to: number) => number
 
 /** CRC-32 (ISO 3309). */

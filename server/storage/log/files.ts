@@ -1,5 +1,5 @@
-// The few file operations that the log needs, all inside one folder, so that a test can put a disk
-// in their place that is full, fails, writes short or loses power. Names are plain file names.
+// The file operations that the log needs, all in one folder and by plain file name. Tests
+// substitute a disk that is full, fails, writes short or loses power.
 
 import fs from 'node:fs'
 import path from 'node:path'
@@ -8,15 +8,17 @@ import { promisify } from 'node:util'
 /** A folder of log files. Everything throws, or rejects with, a system error with a `code`. */
 export interface WalFiles {
   list(): readonly string[]
-  /** Opens for reading and writing; `create` demands that the file is not there yet. */
+  /** Opens for reading and writing. `create` fails if the file exists. */
   open(name: string, mode: 'create' | 'existing'): number
   size(fd: number): number
-  /** Fills `buffer` from `position`; fewer bytes than asked for only at the end of the file. */
+  /** Fills `buffer` from `position`. The read is short only at the end of the file. */
   read(fd: number, buffer: Uint8Array, position: number): Promise<number>
-  /** Writes some or all of `buffer`; returns how much. Nothing is durable until a sync. */
+  /**
+   * Writes some or all of `buffer` and returns the byte count. Nothing is durable before a sync.
+   */
   writeNow(fd: number, buffer: Uint8Array, position: number): number
   write(fd: number, buffer: Uint8Array, position: number): Promise<number>
-  /** fdatasync: after an error the state of the file is unknown, it must not be tried again. */
+  /** fdatasync. After an error the file's content is unknown, so the call must not be retried. */
   syncNow(fd: number): void
   sync(fd: number): Promise<void>
   truncate(fd: number, length: number): void
@@ -32,7 +34,7 @@ const write = promisify(fs.write)
 const sync = promisify(fs.fdatasync)
 const syncAll = promisify(fs.fsync)
 
-/** The real thing. */
+/** The implementation on Node's file system. */
 export function nodeWalFiles(folder: string): WalFiles {
   const at = (name: string) => path.join(folder, name)
   return {
@@ -77,7 +79,7 @@ export async function writeFully(
   }
 }
 
-/** The same, blocking. */
+/** The blocking form of `writeFully`. */
 export function writeFullyNow(
   files: WalFiles,
   fd: number,
@@ -91,7 +93,7 @@ export function writeFullyNow(
   }
 }
 
-/** Whether it may work again later: no space, no quota, no free file handle. */
+/** Whether the error is a shortage that may pass: of disk space, quota or file descriptors. */
 export function isOutOfRoom(error: unknown): boolean {
   const code = error instanceof Error && 'code' in error ? error.code : null
   return code === 'ENOSPC' || code === 'EDQUOT' || code === 'EMFILE' || code === 'ENFILE'

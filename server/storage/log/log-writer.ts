@@ -1,7 +1,7 @@
-// The acceptor's memory: a write-ahead log with group commit. Everything appended while a write is
-// under way goes out with the next one, as one disk write and one fdatasync. Nothing is reported
-// durable before the sync returned; a failed sync is never tried again, because the kernel forgets
-// the pages that it could not write (fsyncgate). Formats: segment.ts; recovery: recovery.ts.
+// The acceptor's write-ahead log, with group commit. Records appended while a write is in flight
+// share the next disk write and fdatasync. A record is reported durable only after its sync has
+// returned. A failed sync is never retried, because the kernel discards the pages that it could not
+// write ("fsyncgate"). segment.ts has the format, and recovery.ts reads it back.
 
 import { writeInPlace } from '../in-place.ts'
 import { isOutOfRoom, nodeWalFiles, type WalFiles, writeFully, writeFullyNow } from './files.ts'
@@ -20,24 +20,27 @@ export { readPayloads } from './recovery.ts'
 export { WalDamageError } from './segment.ts'
 
 export type WalOptions = {
-  /** A folder of its own; made by the caller, who also keeps others out of it. */
+  /** The log's own folder. The caller creates and locks it. */
   readonly dir: string
-  /** Size of a preallocated segment, 16 MiB. A larger record gets a larger segment. */
+  /** The size of a preallocated segment; default 16 MiB. A larger record extends its segment. */
   readonly segmentBytes?: number
   /** Segments start at 1 MiB and double as they fill, so that a log which is hardly used stays small. */
   readonly startsSmall?: boolean
-  /** What each new segment begins with, so that the older ones can be let go: promise, formation. */
+  /**
+   * The records that begin each new segment (promise, membership), so that older segments can be
+   * deleted.
+   */
   readonly header: () => readonly Uint8Array[]
   /** All records up to this number are durable. Called from within `flush` when a write blocked. */
   readonly onDurable: (upTo: number) => void
-  /** The log is dead; nothing more becomes durable. The process must stop. Called once. */
+  /** The log has failed and nothing more becomes durable. The process must stop. Called once. */
   readonly onFailure: (error: Error) => void
   /** After each durable write, for metrics. */
   readonly onWrite?: (write: WalWrite) => void
-  /** No room on the disk: comes with each attempt, until one is written. */
+  /** Called after each write that failed for lack of disk space. */
   readonly onFull?: () => void
   readonly files?: WalFiles
-  /** How long to wait for room on a full disk, 1,000 ms. */
+  /** The delay before retrying on a full disk; default 1,000 ms. */
   readonly retryMs?: number
 }
 
@@ -45,23 +48,23 @@ export type WalOptions = {
 export type WalWrite = { readonly ms: number; readonly records: number; readonly bytes: number }
 
 export type WalStats = {
-  /** Files with records, and the bytes of all files, preallocated ones included. */
+  /** Segments that hold records. `bytes` counts all files, including preallocated ones. */
   readonly segments: number
   readonly bytes: number
   /** Records appended and not yet durable. */
   readonly waiting: number
   readonly writes: number
   readonly lastWriteMs: number
-  /** Whether writes block the process at present: the disk is fast. */
+  /** Whether writes currently block the process, because the disk is fast (pace.ts). */
   readonly isBlocking: boolean
-  /** The disk has no room for another segment. Waiting records are kept and tried again. */
+  /** The disk has no space for another segment. Waiting records are kept and retried. */
   readonly isFull: boolean
 }
 
 type Batch = {
   readonly segment: OpenSegment
   readonly bytes: Buffer
-  /** How many of the waiting records are in it. */
+  /** How many of the waiting records the batch includes. */
   readonly count: number
   readonly slotMax: number
   readonly link: Link
@@ -71,16 +74,16 @@ const SEGMENT_BYTES = 16 * 1024 * 1024
 const SMALL_SEGMENT_BYTES = 1024 * 1024
 const RETRY_MS = 1000
 /**
- * So many bytes, if nobody waits for them, are synced beside other work: a leader under such a load has
- * much to do meanwhile. For fewer the thread pool's wake-ups cost more than they save.
+ * A write of at least this size is synced in the background if nothing waits for it, since a leader
+ * under such load has other work. For smaller writes the thread pool costs more than it saves.
  */
 const SYNC_BESIDE_BYTES = 12 * 1024
-/** One write is not larger, unless a single record is: bounds the time of a blocking write. */
+/** Bounds the time of a blocking write. Only a single record may exceed it. */
 const WRITE_BYTES_MAX = 4 * 1024 * 1024
 
 /**
- * Opens the log in `dir`. `recovered`: the payloads of all valid records in order, headers among
- * them. Rejects with WalDamageError, and leaves the files alone, when acknowledged records are gone.
+ * Opens the log in `dir`. `recovered` has the payloads of all valid records in order, including
+ * header records. Rejects with WalDamageError, and changes no file, if durable records are missing.
  */
 export async function openWal(
   options: WalOptions,
@@ -118,7 +121,7 @@ export class Wal {
   private appended = 0
   private durable = 0
   private announced = 0
-  /** Records up to this number are to be written without further asking. */
+  /** Records up to this number have been requested by `flush`. */
   private wanted = 0
   private writing: Promise<void> | null = null
   private isRunning = false
@@ -136,8 +139,8 @@ export class Wal {
   }
 
   /**
-   * Takes a record on and returns its number. `slot`: 0 if it belongs to none. Not copied; `tail` is
-   * more of the payload.
+   * Queues a record and returns its number. `slot` is 0 for a record without one. `tail` continues
+   * the payload. Neither buffer is copied.
    */
   append(payload: Uint8Array, slot: number, tail: Uint8Array | null = null): number {
     this.refuseWhenOver()
@@ -147,9 +150,9 @@ export class Wal {
   }
 
   /**
-   * Starts to make everything appended so far durable. While a write is under way, the next begins
-   * as soon as it ends. A blocking write is over, and `onDurable` was called, when this returns.
-   * `isAwaited` false: a large write need not block.
+   * Starts to make all appended records durable. If a write is in flight, the next one follows it.
+   * A blocking write has finished, and `onDurable` has been called, when this returns. With
+   * `isAwaited` false, a large write is synced in the background.
    */
   flush(isAwaited = true): void {
     if (this.failure !== null || this.isClosed) return
@@ -157,7 +160,7 @@ export class Wal {
     this.run(isAwaited)
   }
 
-  /** Records for slots below this one are not needed any more; whole segments go at once. */
+  /** Allows records of lower slots to be deleted. Only whole segments are. */
   trimBelow(slot: number): void {
     if (this.failure === null) this.pool.trimBelow(slot)
   }
@@ -178,7 +181,7 @@ export class Wal {
     }
   }
 
-  /** Writes what waits, as far as the disk works and has room, and closes the files. */
+  /** Writes the waiting records if the disk allows it, and closes the files. */
   async close(): Promise<void> {
     if (this.isClosed) return
     this.flush()
@@ -191,12 +194,12 @@ export class Wal {
     this.announce()
   }
 
-  /** A segment has become ready. */
+  /** Continues writing once a new segment is ready. */
   resume(): void {
     this.run()
   }
 
-  /** Stops for good. */
+  /** Stops the log permanently. */
   fail(error: Error): void {
     if (this.failure !== null) return
     this.failure = error
@@ -204,7 +207,10 @@ export class Wal {
     this.options.onFailure(error)
   }
 
-  /** Writes until all that is wanted is durable, or it has to wait for the disk or for room. */
+  /**
+   * Writes until all requested records are durable, or until it must wait for the disk or for
+   * space.
+   */
   private run(isAwaited = true): void {
     if (this.isRunning || this.retry !== null) return
     this.isRunning = true
@@ -242,7 +248,10 @@ export class Wal {
     this.onWritten(batch, ms)
   }
 
-  /** `isBeside`: on a fast disk, where the sync alone takes time. */
+  /**
+   * Syncs in the thread pool. With `isBackgroundSync` the disk is fast, so the write itself still
+   * blocks.
+   */
   private async writeLater(batch: Batch, isBeside: boolean): Promise<void> {
     const { files } = this.options
     const { fd, position } = batch.segment
@@ -264,8 +273,8 @@ export class Wal {
   }
 
   /**
-   * No room: nothing has moved on, so the same records are written again, over their own torn bytes.
-   * Anything else is a disk that cannot be trusted.
+   * On a full disk the position has not advanced, so the retry overwrites the torn bytes with the
+   * same records. Any other error means that the disk cannot be trusted.
    */
   private onWriteError(error: unknown): void {
     if (!isOutOfRoom(error)) {
@@ -299,7 +308,10 @@ export class Wal {
     this.options.onDurable(this.durable)
   }
 
-  /** The next disk write: as many waiting records as one segment and one write take, at least one. */
+  /**
+   * Encodes the next disk write: as many waiting records as fit the segment and the size limit, and
+   * at least one.
+   */
   private takeBatch(): Batch | null {
     const segment = this.segmentFor(this.waiting[0])
     if (segment === null) return null
@@ -322,7 +334,7 @@ export class Wal {
     return { segment, bytes: target, count, slotMax, link }
   }
 
-  /** The active segment, or the next when it has no room for this record; null: none is ready. */
+  /** The active segment, or the next one if the record does not fit. Null if none is ready. */
   private segmentFor(first: NewRecord | undefined): OpenSegment | null {
     if (first === undefined) return null
     const { pool } = this
@@ -333,7 +345,9 @@ export class Wal {
     return pool.rotate() ? pool.active : null
   }
 
-  /** One write is under way at a time, so one buffer is enough; a very large one is not kept. */
+  /**
+   * One buffer is enough, since one write is in flight at a time. An oversized buffer is not kept.
+   */
   private reserve(bytes: number): Buffer {
     if (bytes > WRITE_BYTES_MAX) return Buffer.allocUnsafeSlow(bytes)
     if (bytes > this.buffer.length) {
@@ -352,7 +366,7 @@ export class Wal {
   }
 }
 
-/** A code of its own: even ENOSPC, from a sync, is not to be tried again. */
+/** Wraps the error without its code, so that even ENOSPC from a sync is not retried. */
 function syncError(cause: unknown): Error {
   return new Error('the log cannot be made durable', { cause })
 }

@@ -1,26 +1,30 @@
-// Whether a disk write may block the process. On a fast disk a blocking write is 20–30 % quicker
-// than a round trip through the thread pool, at half the CPU; on a slow one it would stop heartbeats
-// and all else. What counts is the mean, not the worst, and with room for what the disk is not to blame
-// for: where many processes share few cores, a write lasts as long as others have their turns, and the
-// thread pool's wake-ups would make those longer yet. Writes in the background take longer for other
-// reasons (a busy event loop), so the disk's return to speed is found out by single blocking ones.
+// Decides whether the next log write blocks the process or uses the thread pool. On a fast disk a
+// blocking write is 20–30 % quicker and takes half the CPU. On a slow disk it would delay
+// heartbeats.
+//
+// The decision uses the mean write time, with a generous limit: on a machine with few cores a write
+// also includes waiting for the CPU, which the thread pool would make worse. Background writes are
+// delayed by a busy event loop and say little about the disk, so occasional blocking writes
+// (probes) detect that it is fast again.
 
-/** Writes block while they take no longer than this on average; a heartbeat comes every 100 ms. */
+/** Writes block while their mean time is at most this. Heartbeats are 100 ms apart. */
 const SLOW_MS = 4
-/** One more write's part in the mean: a single one of 200 ms is enough to go over. */
+/** The weight of each write in the moving mean. A single write of 200 ms exceeds the limit. */
 const WEIGHT = 0.02
-/** A probe that takes less speaks for blocking. */
+/** A probe below this time counts as fast. */
 const FAST_MS = 2
-/** So many fast probes in a row, a few writes apart, and the disk is fast again. */
+/** Consecutive fast probes, a few writes apart, after which writes block again. */
 const FAST_PROBES = 3
 const NEXT_PROBE_WRITES = 4
-/** Writes until a probe, doubled with each slow one: a probe on a slow disk is a stall. */
+/**
+ * Writes between probes. The interval doubles after each slow probe, since that stalls the process.
+ */
 const PROBE_WRITES_MIN = 64
 const PROBE_WRITES_MAX = 4096
 
-/** Decides write by write; `note` must follow each one. */
+/** Read `blocksNext` before each write, and call `note` after it. */
 export class WritePace {
-  /** Whether the disk is taken for fast. */
+  /** Whether the disk is considered fast. */
   isBlocking = true
   private mean = 0
   private fastProbes = 0
@@ -32,7 +36,7 @@ export class WritePace {
     return this.isBlocking || this.writesUntilProbe === 0
   }
 
-  /** How long the write took of which `blocksNext` was asked. */
+  /** Records the duration of the write that followed `blocksNext`. */
   note(ms: number): void {
     if (this.isBlocking) {
       this.mean += WEIGHT * (ms - this.mean)

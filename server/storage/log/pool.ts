@@ -1,7 +1,7 @@
-// The log's segment files: the active one, the one that is ready to follow it, and a spare. Making a
-// file ahead of its use means that a record never waits for a file to grow, and that a sync has
-// only data to write. All of it happens in the background, one step after the other; each rename and
-// removal is durable before the next, so a power cut finds the segments without a gap.
+// Manages the log's segment files: the active one, the one that is ready to follow it, and spares
+// for reuse. Files are preallocated, so that a record never waits for a file to grow and a sync
+// writes only data. The work runs in the background, one step at a time. Each rename and removal is
+// durable before the next, so a power cut leaves no gap in the segment numbers.
 
 import { randomInt } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -14,7 +14,7 @@ export type OpenSegment = {
   readonly number: number
   readonly fd: number
   readonly seed: number
-  /** Preallocated. */
+  /** The preallocated size. */
   readonly bytes: number
   /** Where the next record goes. */
   position: number
@@ -32,36 +32,40 @@ export type PoolOptions = {
   readonly onFailure: (error: Error) => void
 }
 
-/** Zero-filled at once. A busy event loop has its turn between two pieces, and sixty of them took long. */
+/**
+ * Zeros written by one call. Each call waits for a turn of the event loop, so small ones are slow
+ * under load.
+ */
 const FILL_BYTES = 4 * 1024 * 1024
 /**
- * … and while the file is far from needed, with a sync and a rest after each piece. The replicas of a group begin a
- * segment in the same moment: at one go they would all keep their disks from their records for a tenth of a second.
+ * While a file is not needed soon, it is filled in small synced pieces with pauses. The replicas of
+ * a group all start a segment at the same moment, and filling it at once would delay their records
+ * by 100 ms.
  */
 const LEISURE = { bytes: 256 * 1024, restMs: 40 }
-/** Of the active segment: once so much is used, the next one is made in haste. */
+/** Once this share of the active segment is used, the next one is filled at full speed. */
 const HASTE_SHARE = 0.25
 /**
- * Kept beside the ready one; further recycled files are deleted. As many as a round of the store lets go
- * of under large values: filling a new one writes as much again as the log does, and a leader's records
- * waited for that until it stepped down.
+ * Spare files that are kept; further trimmed segments are deleted. One flush of the store frees
+ * about this many under large values. Zero-filling new files instead doubles the log's writes,
+ * which can delay a leader until it steps down.
  */
 const SPARES_MAX = 4
 
 export class SegmentPool {
   active: OpenSegment | null = null
-  /** No room for another segment; tried again every `retryMs`. */
+  /** The disk has no space for another segment. Retried every `retryMs`. */
   isFull = false
   private readonly options: PoolOptions
   private readonly sealed: SealedSegment[]
   private ready: OpenSegment | null = null
-  /** All of the full size. */
+  /** The names of the spare files, each of the full segment size. */
   private spares: string[] = []
-  /** The size of the next file that has to be made. */
+  /** The size of the next new file. */
   private nextBytes: number
   private nextNumber: number
   private trimSlot = 0
-  /** Renamed to be the ready one, but the folder's sync has not returned. */
+  /** The next ready segment, while its rename is not yet durable. */
   private renamed: OpenSegment | null = null
   /** A record waits for the next segment. */
   private isAwaited = false
@@ -78,21 +82,21 @@ export class SegmentPool {
     this.nextNumber = (sealed.at(-1)?.number ?? 0) + 1
   }
 
-  /** Takes over what an earlier run left: segments without records, and spares. */
+  /** Recycles what an earlier run left: empty segments and spares. */
   async adopt(empty: readonly number[]): Promise<void> {
     const { files } = this.options
     for (const name of files.list().filter(name => name.startsWith('spare-'))) {
       if (this.spares.length < SPARES_MAX && this.isWhole(name)) this.spares.push(name)
       else files.remove(name)
     }
-    // Latest first: a power cut in between must not leave a gap.
+    // Newest first, so that a power cut in between leaves no gap.
     for (const number of empty.toReversed()) {
       this.recycle(number)
       await files.syncDirectory()
     }
   }
 
-  /** Makes the ready segment the active one; false when there is none yet (`onReady` will come). */
+  /** Activates the ready segment. Returns false if there is none yet; `onReady` follows then. */
   rotate(): boolean {
     const next = this.ready
     this.isAwaited = next === null
@@ -110,17 +114,17 @@ export class SegmentPool {
     return true
   }
 
-  /** Lets go of the oldest segments whose records are all for slots below `slot`. */
+  /** Recycles the oldest segments whose records all belong to slots below `slot`. */
   trimBelow(slot: number): void {
     if (slot <= this.trimSlot) return
     this.trimSlot = slot
-    // What is let go may be the room that was missing.
+    // Trimming may free the space that a retry is waiting for.
     if (this.retry !== null) clearTimeout(this.retry)
     this.retry = null
     this.work()
   }
 
-  /** Starts what there is to do in the background, unless it is under way. */
+  /** Starts the background work, unless it is running. */
   work(): void {
     if (this.isWorking || this.retry !== null || this.isClosed) return
     this.isWorking = true
@@ -136,12 +140,12 @@ export class SegmentPool {
     }
   }
 
-  /** Resolves when nothing is under way in the background. */
+  /** Resolves when the background work has stopped. */
   async idle(): Promise<void> {
     await this.working
   }
 
-  /** Segments with records, and bytes of the files in use. */
+  /** The number of segments with records, and the bytes of all files. */
   usage(): { readonly segments: number; readonly bytes: number } {
     const open = (this.active?.bytes ?? 0) + (this.ready?.bytes ?? 0)
     const bytes = this.sealed.reduce((sum, segment) => sum + segment.bytes, 0)
@@ -176,8 +180,8 @@ export class SegmentPool {
   }
 
   /**
-   * Only once the active segment holds its first durable write, which begins with the caller's
-   * headers: until then the older segments alone know the promise.
+   * Trimming waits for the active segment's first durable write, which begins with the header
+   * records. Until then only older segments hold the promise.
    */
   private isTrimmable(): boolean {
     const oldest = this.sealed[0]
@@ -246,10 +250,10 @@ export class SegmentPool {
     }
   }
 
-  /** On failure the half-made file is removed: it would keep the last free bytes of the disk. */
+  /** On failure the partial file is removed, since it would occupy the disk's last free bytes. */
   private async makeSpare(name: string, bytes: number): Promise<string> {
     const { files } = this.options
-    // A small one is not kept as a spare, and may be left from an attempt that ran out of space.
+    // An attempt that ran out of space may have left a small file of this name.
     if (files.list().includes(name)) files.remove(name)
     const fd = files.open(name, 'create')
     try {

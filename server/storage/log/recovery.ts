@@ -1,10 +1,10 @@
-// Reads the log back after whatever happened to it. The records of one disk write may reach the
-// disk in any order and in part; those of the write before it are all there, because a write starts
-// only after the sync of the one before has returned. So behind a bad record:
-//   - the next segment goes on exactly where the chain ended: it was cut by an earlier recovery;
-//   - a valid later record of the same disk write, or nothing: a torn tail, never answered for: cut;
-//   - a valid later record of a later disk write: the bad one had been durable. Cutting would forget
-//     promises and votes (Paxos's acceptor amnesia), so it is refused.
+// Reads the log back after a shutdown, crash or power cut. The records of one disk write may reach
+// the disk partly and in any order. All earlier writes are complete, because a write starts only
+// after the previous sync has returned. What follows an invalid record decides its meaning:
+//   - The next segment continues the chain exactly: an earlier recovery truncated the log here.
+//   - Nothing, or only records of the same write: a torn, unacknowledged tail. It is truncated.
+//   - A record of a later write: the invalid record was durable. Truncating would forget
+//     promises and votes, so the log is rejected.
 
 import { isOutOfRoom, type WalFiles } from './files.ts'
 import {
@@ -21,7 +21,7 @@ import {
   type WalRecord,
 } from './segment.ts'
 
-/** A segment that is only read from now on. `slotMax`: the highest slot of its records. */
+/** A segment that takes no more records. `slotMax` is the highest slot among them. */
 export type SealedSegment = {
   readonly number: number
   readonly slotMax: number
@@ -29,20 +29,20 @@ export type SealedSegment = {
 }
 
 export type Recovered = {
-  /** Of all valid records, in order; views on the segments' buffers. */
+  /** The payloads of all valid records in order, as views on the segments' buffers. */
   readonly payloads: readonly Buffer[]
   readonly sealed: readonly SealedSegment[]
-  /** Segments prepared or begun, but without a single record. */
+  /** The numbers of segments that were prepared but hold no record. */
   readonly empty: readonly number[]
   readonly link: Link
 }
 
 const FIRST_LINK: Link = { sequence: 1, previous: 0 }
-/** Read at once. */
+/** The size of one read. */
 const READ_BYTES = 128 * 1024
 const ZEROS = Buffer.alloc(4096)
 
-/** Reads all segments and cuts torn tails. Throws WalDamageError, with nothing changed. */
+/** Reads all segments and truncates torn tails. Throws WalDamageError before changing anything. */
 export async function recover(files: WalFiles): Promise<Recovered> {
   const segments = await loadSegments(files)
   const { walked, link } = examine(segments)
@@ -61,19 +61,19 @@ export async function readPayloads(files: WalFiles): Promise<readonly Buffer[]> 
   return walked.flatMap(({ records }) => records.map(({ payload }) => payload))
 }
 
-/** What a segment's file holds, its header read. */
+/** A segment's content, with its header parsed. */
 export type LoadedSegment = {
   readonly number: number
   readonly checking: Checking
   readonly bytes: Buffer
 }
 
-/** The records of one segment that continue the chain, and the offset behind the last of them. */
+/** The records of one segment that continue the chain, and the offset after the last. */
 export type Walked = { readonly records: readonly WalRecord[]; readonly end: number }
 
 /**
- * The whole chain of records, without input or output: of the first segments, in order, what each
- * contributes, and where the next record would stand. Throws WalDamageError.
+ * Verifies the chain of records without I/O. Returns the records of each non-empty segment, and the
+ * link of the next record. Throws WalDamageError.
  */
 export function examine(segments: readonly LoadedSegment[]): {
   readonly walked: readonly Walked[]
@@ -103,7 +103,7 @@ async function loadSegments(files: WalFiles): Promise<readonly LoadedSegment[]> 
   return segments
 }
 
-/** Of a folder's files, the segments, in order; throws when one is missing between others. */
+/** The sorted segment numbers among these file names. Throws if there is a gap. */
 export function segmentNumbers(names: readonly string[]): readonly number[] {
   const numbers = names
     .map(segmentNumber)
@@ -118,7 +118,7 @@ export function segmentNumbers(names: readonly string[]): readonly number[] {
   return numbers
 }
 
-/** Most of a segment is zeros not written to yet: left untouched, they take no memory. */
+/** Copies only the non-zero pieces: untouched pages of the buffer take no memory. */
 async function load(files: WalFiles, name: string): Promise<Buffer> {
   const fd = files.open(name, 'existing')
   try {
@@ -139,7 +139,9 @@ async function load(files: WalFiles, name: string): Promise<Buffer> {
   }
 }
 
-/** The records that follow `link` from the segment's start (null: whatever comes first). */
+/**
+ * The records that continue `link` from the segment's start. A null link accepts any first record.
+ */
 function walk(segment: LoadedSegment, link: Link | null): Walked {
   const records: WalRecord[] = []
   let expected = link
@@ -164,9 +166,10 @@ function linkBehind(records: readonly WalRecord[]): Link | null {
 }
 
 /**
- * Where older segments are gone, nothing says which record comes first: one of this segment's last,
- * written there by mistake, would even be followed by the next segment. But then earlier ones, which
- * it hides, stand behind it, and so does the record itself.
+ * Detects a misdirected write at the start of the oldest segment. Once older segments are deleted,
+ * no link says which record comes first, so a stray copy of a late record would pass, and the next
+ * segment would even continue it. The hidden records still follow it in the file, with equal or
+ * lower sequence numbers.
  */
 function refuseMisplacedFirst(segment: LoadedSegment | undefined, found: Walked | undefined): void {
   const first = found?.records[0]
@@ -184,7 +187,10 @@ function refuseMisplacedFirst(segment: LoadedSegment | undefined, found: Walked 
   )
 }
 
-/** Throws if record `link.sequence` must have been durable: something written after it is here. */
+/**
+ * Throws if the invalid record `link.sequence` was once durable, as a record of a later write
+ * proves.
+ */
 function refuseLaterRecords(
   segments: readonly LoadedSegment[],
   walked: readonly Walked[],
@@ -208,7 +214,7 @@ function refuseLaterRecords(
 
 type Sequences = { readonly least: number; readonly most: number }
 
-/** Every valid record with one of these numbers behind `from`, whatever stands between. */
+/** Finds every valid record after offset `from` with a wanted sequence number, at any alignment. */
 function* scan(
   { bytes, checking }: LoadedSegment,
   from: number,
@@ -222,9 +228,9 @@ function* scan(
 }
 
 /**
- * Where from `from` on a record may stand: one of the numbers is where a record has its own. A segment in
- * its second use is full of other bytes, and a checksum at each of them would take ten seconds. One in its
- * first use is mostly zeros: no record has the number 0, so blocks of them are passed over.
+ * The next offset at which a wanted sequence number appears in a record's position. This filter
+ * avoids a checksum at every byte of a recycled segment, which would take ten seconds. Blocks of
+ * zeros are skipped, since no record has the sequence number 0.
  */
 function placeOf(bytes: Buffer, from: number, { least, most }: Sequences): number | null {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
@@ -247,13 +253,13 @@ function isZero(bytes: Buffer, from: number): boolean {
   return to <= bytes.length && bytes.compare(ZEROS, 0, ZEROS.length, from, to) === 0
 }
 
-/** More than the segments have room for. */
+/** An upper bound on the number of records in these segments. */
 function recordsMost(segments: readonly LoadedSegment[]): number {
   const bytes = segments.reduce((sum, segment) => sum + segment.bytes.length, 0)
   return Math.ceil(bytes / RECORD_HEADER_BYTES)
 }
 
-/** Cuts everything behind the last record: torn bytes, zeros, and what an earlier use left. */
+/** Truncates the segment after its last record, removing torn, zero and stale bytes. */
 async function seal(
   files: WalFiles,
   segment: LoadedSegment | undefined,
@@ -266,7 +272,7 @@ async function seal(
       files.truncate(fd, found.end)
       await files.sync(fd)
     } catch (error) {
-      // The chain's links make the cut unnecessary for safety; a full disk must not stop a start.
+      // The links make truncation unnecessary for safety, and a full disk must not prevent a start.
       if (!isOutOfRoom(error)) throw error
     } finally {
       files.close(fd)

@@ -1,60 +1,60 @@
-// What a log segment looks like, byte for byte. A segment is a preallocated file: a header, then
-// records, then zeros or what an earlier use of the file left behind. All numbers little-endian.
+// The byte format of a log segment. A segment is a preallocated file: a header, then records, then
+// zeros or stale bytes from the file's previous use. All numbers are little-endian.
 //
 //   header  magic 8 | format 4 | number 8 | seed 4 | crc 4 | 0 4
 //   record  crc 4 | length 4 | previous 4 | batch 4 | sequence 8 | slot 8 | check 4 | payload
 //
-// `check` is the crc of the five fields before it, from its segment's random seed, so what an
-// earlier use left behind never passes, nor what a client put into a value; `crc` goes on from it;
-// `previous` is the crc of the record before it, in whatever segment, so nothing can be swapped,
-// doubled or left out; `batch` says how many records of the same disk write precede it:
-// all before those were durable when it was written (see recovery.ts).
+// `check` covers the five fields before it and starts from the segment's random seed, so neither
+// stale bytes nor a client's value can pass as a record. `crc` continues `check` over the payload.
+// `previous` is the crc of the preceding record, even across segments, so records cannot be
+// reordered, duplicated or dropped unnoticed. `batch` counts the preceding records of the same disk
+// write; all records before that write were already durable (recovery.ts).
 
 import { type Checksum, checksum, oldChecksum } from './checksum.ts'
 
 export const SEGMENT_HEADER_BYTES = 32
 export const RECORD_HEADER_BYTES = 36
-/** Where a record's number stands. */
+/** The offset of the sequence number in a record. */
 export const SEQUENCE_AT = 16
-/** Where a record's `check` stands: it covers the fields from the length on. */
+/** The offset of `check` in a record. It covers the fields from `length` on. */
 const CHECK_AT = 32
 const MAGIC = Buffer.from('SHGLWAL\n', 'latin1')
 const FORMAT = 2
-/** Of the formats that can be read. */
+/** The checksum function of each readable format. */
 const CHECKSUMS = new Map<number, Checksum>([
   [1, oldChecksum],
   [FORMAT, checksum],
 ])
 const HIGH = 2 ** 32
 
-/** The log's files cannot be what this program wrote; nothing was changed. */
+/** The log is damaged or in an unknown format. No file was changed. */
 export class WalDamageError extends Error {
   override readonly name = 'WalDamageError'
 }
 
-/** Where the next record stands: its sequence number and the crc of the one before it. */
+/** What the next record must carry: its sequence number and its predecessor's crc. */
 export type Link = { readonly sequence: number; readonly previous: number }
 
-/** How the records of a segment are checked, as its header says. */
+/** The seed and function that verify a segment's records, from its header. */
 export type Checking = { readonly seed: number; readonly checksum: Checksum }
 
 export type WalRecord = {
   readonly crc: number
   readonly previous: number
   readonly sequence: number
-  /** Sequence of the first record of the disk write that it came with. */
+  /** The sequence number of the first record in the same disk write. */
   readonly batchStart: number
   readonly slot: number
   /** A view on the segment's buffer. */
   readonly payload: Buffer
-  /** Offset behind it. */
+  /** The offset after the record. */
   readonly end: number
 }
 
-/** A record on its way to the disk. */
+/** A record that is not yet written. */
 export type NewRecord = {
   readonly payload: Uint8Array
-  /** The rest of the payload, where it lies elsewhere; null: there is none. */
+  /** The rest of the payload if it is in a second buffer, otherwise null. */
   readonly tail: Uint8Array | null
   readonly slot: number
 }
@@ -106,7 +106,9 @@ export function recordBytes(record: Pick<NewRecord, 'payload'> & Partial<NewReco
   return RECORD_HEADER_BYTES + payload.length + (tail?.length ?? 0)
 }
 
-/** Writes one disk write's records into `target` from its start; returns the link behind them. */
+/**
+ * Encodes the records of one disk write at the start of `target`. Returns the next record's link.
+ */
 export function encodeRecords(
   target: Buffer,
   records: readonly NewRecord[],
@@ -134,7 +136,7 @@ export function encodeRecords(
   return { sequence, previous }
 }
 
-/** The record at `at`, or null when no whole record of this segment's use stands there. */
+/** The record at offset `at`, or null if the bytes there are torn, damaged or stale. */
 export function readRecordAt(
   bytes: Buffer,
   at: number,
