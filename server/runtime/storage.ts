@@ -83,8 +83,8 @@ export async function openStorage(
   const [store, { wal, recovered }] = await Promise.all([
     openLmdbStore(storeDir, {
       onFailure,
-      onRound: round => {
-        metrics.onRound(round)
+      onFlush: flush => {
+        metrics.onRound(flush)
         lines.onRound()
       },
       onFull: () => {

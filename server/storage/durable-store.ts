@@ -13,7 +13,7 @@ import type {
   StoreTransaction,
   StoreValue,
 } from '../base/store.ts'
-import { StoreOwner } from './owner.ts'
+import { DeferredWrites } from './deferred-writes.ts'
 import { assertKey, compactValue } from './tree.ts'
 
 /** All keys and values at one moment. */
@@ -33,7 +33,7 @@ export abstract class DurableStore<State extends StoreState = StoreState> implem
   /** The state that is being filled to replace the current one. */
   protected replacement: State | null = null
   private isInTransaction = false
-  private readonly owner = new StoreOwner()
+  private readonly deferred = new DeferredWrites()
 
   constructor(state: State) {
     this.current = state
@@ -51,7 +51,7 @@ export abstract class DurableStore<State extends StoreState = StoreState> implem
    * Prepares a value for the replacement. By default it is copied out of the large buffer that it
    * arrived in.
    */
-  protected toFill(value: Uint8Array): Uint8Array {
+  protected valueToKeep(value: Uint8Array): Uint8Array {
     return compactValue(value)
   }
   /** Called after entries were put into the replacement. */
@@ -79,15 +79,15 @@ export abstract class DurableStore<State extends StoreState = StoreState> implem
 
   transact(work: (transaction: StoreTransaction) => void): void {
     this.change(work)
-    this.owner.onTransaction()
+    this.deferred.onTransaction()
   }
 
   completeBy(complete: (transaction: StoreTransaction) => void): void {
-    this.owner.take(complete)
+    this.deferred.register(complete)
   }
 
   snapshot(): StoreSnapshot {
-    this.refuseWithin('no snapshot is taken within a transaction')
+    this.assertNoTransaction('no snapshot is taken within a transaction')
     this.complete()
     const { state, release } = this.current.hold()
     let isClosed = false
@@ -115,16 +115,16 @@ export abstract class DurableStore<State extends StoreState = StoreState> implem
         assertOpen()
         for (const [key, value] of entries) {
           assertKey(key)
-          filled.set(key, this.toFill(value))
+          filled.set(key, this.valueToKeep(value))
         }
         this.onFilled(filled)
       },
       commit: () => {
         assertOpen()
-        this.refuseWithin('no replacement within a transaction')
+        this.assertNoTransaction('no replacement within a transaction')
         this.current = filled
         this.replacement = null
-        this.owner.onReplaced()
+        this.deferred.onReplaced()
         this.onReplaced()
       },
       abort: () => {
@@ -135,17 +135,17 @@ export abstract class DurableStore<State extends StoreState = StoreState> implem
     }
   }
 
-  protected refuseWithin(claim: string): void {
+  protected assertNoTransaction(claim: string): void {
     assert(!this.isInTransaction, claim)
   }
 
   /** Has the state machine write the changes that it has deferred (`Store.completeBy`). */
   protected complete(): void {
-    this.owner.ask(work => this.change(work))
+    this.deferred.collect(work => this.change(work))
   }
 
   private change(work: (transaction: StoreTransaction) => void): void {
-    this.refuseWithin('transactions are not nested')
+    this.assertNoTransaction('transactions are not nested')
     const state = this.current
     const undo: (readonly [ByteString, StoreValue | null | undefined])[] = []
     const change = (key: ByteString, value: StoreValue | null) => {

@@ -66,7 +66,7 @@ export class MemoryStore extends DurableStore<TreeState> {
 
   /** Completes synchronously. The promise only satisfies the interface. */
   flush(): Promise<void> {
-    this.refuseWithin('no flush within a transaction')
+    this.assertNoTransaction('no flush within a transaction')
     this.complete()
     this.durable = this.current.clone()
     return Promise.resolve()

@@ -13,9 +13,9 @@ import type { ShardkvRequest } from '../../server/shardkv/kv/operation.ts'
 import { createShardkvMachine } from '../../server/shardkv/machine.ts'
 import type { ShardkvReply } from '../../server/shardkv/wire/reply.ts'
 import { type Config, initialConfig } from '../../server/shardmaster/config.ts'
+import { DeferredWrites } from '../../server/storage/deferred-writes.ts'
 import { Layers } from '../../server/storage/lmdb/layers.ts'
 import { encodeRecords, type Link } from '../../server/storage/log/segment.ts'
-import { StoreOwner } from '../../server/storage/owner.ts'
 import { decodeFrame, encodeFrame } from '../support/network/message-frames.ts'
 import { TinyStore } from '../support/storage/tiny-store.ts'
 
@@ -35,7 +35,7 @@ const LAYER_BYTES = 4 * 1024 * 1024
 /** The layers of the store on disk, without the disk. */
 class LayeredStore extends TinyStore {
   private readonly layers = new Layers(0, null)
-  private readonly owner = new StoreOwner()
+  private readonly owner = new DeferredWrites()
 
   override get(key: string): Uint8Array | undefined {
     return this.layers.get(key)
@@ -49,13 +49,13 @@ class LayeredStore extends TinyStore {
     this.change(work)
     this.owner.onTransaction()
     if (this.layers.active.bytes < LAYER_BYTES) return
-    this.owner.ask(complete => this.change(complete))
+    this.owner.collect(complete => this.change(complete))
     this.layers.freeze()
     this.layers.thaw()
   }
 
   override completeBy(complete: (transaction: StoreTransaction) => void): void {
-    this.owner.take(complete)
+    this.owner.register(complete)
   }
 
   private change(work: (transaction: StoreTransaction) => void): void {

@@ -15,7 +15,7 @@ const VALUE = Buffer.alloc(1_000, 'v')
 const folder = mkdtempSync(join(tmpdir(), 'range-cost-'))
 try {
   const store = await openLmdbStore(folder, {
-    runs: { isAlways: true, most: RUNS + 1 },
+    runs: { isAlways: true, countMax: RUNS + 1 },
     onFailure: error => {
       throw error
     },

@@ -74,14 +74,14 @@ export const LOG_MUTANTS: readonly Mutant[] = [
   {
     name: 'second-record-passes-for-first',
     file: 'server/storage/log/recovery.ts',
-    find: 'most: first.sequence,',
-    replace: 'most: first.sequence - 1,',
+    find: 'max: first.sequence,',
+    replace: 'max: first.sequence - 1,',
     by: { file: DAMAGE, test: 'nor does the second of two' },
   },
   {
     name: 'checksum-at-each-byte',
     file: 'server/storage/log/recovery.ts',
-    find: 'if (sequence >= least && sequence <= most) return at',
+    find: 'if (sequence >= min && sequence <= max) return at',
     replace: 'return at',
     by: { file: DAMAGE, test: 'a file in its second use is not taken' },
   },
@@ -168,8 +168,8 @@ export const LOG_MUTANTS: readonly Mutant[] = [
   {
     name: 'next-file-made-at-one-go',
     file: 'server/storage/log/pool.ts',
-    find: 'HASTE_SHARE = 0.25',
-    replace: 'HASTE_SHARE = 0',
+    find: 'FAST_FILL_SHARE = 0.25',
+    replace: 'FAST_FILL_SHARE = 0',
     by: { file: 'test/server/storage/log/pool.test.ts', test: 'far from needed' },
   },
 ]

@@ -65,8 +65,8 @@ export const REPLACING_MUTANTS: readonly Mutant[] = [
   {
     name: 'snapshot-round-at-one-go',
     file: 'server/storage/lmdb/writer.ts',
-    find: 'portionsOf(packedChanges(own))',
-    replace: '[packedChanges(own)]',
+    find: 'portionsOf(packedChanges(changesOfState))',
+    replace: '[packedChanges(changesOfState)]',
     by: { file: APPEND, test: 'outruns the disk' },
   },
   {

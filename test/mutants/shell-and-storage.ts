@@ -160,7 +160,7 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
   {
     name: 'held-back-into-the-next-state',
     file: 'server/storage/durable-store.ts',
-    find: 'this.owner.onReplaced()',
+    find: 'this.deferred.onReplaced()',
     replace: '',
     by: { file: 'test/server/storage/store.test.ts', test: 'does not get into the next one' },
   },

@@ -10,14 +10,14 @@ export const STORE_MUTANTS: readonly Mutant[] = [
   {
     name: 'full-disk-not-asked',
     file: 'server/storage/lmdb/writer.ts',
-    find: 'if (!this.room.has(parts.map(({ changes }) => changes))) return false',
+    find: 'if (!this.space.reserve(parts.map(({ changes }) => changes))) return false',
     replace: '',
     by: { file: FULL, test: 'any number of pages left' },
   },
   {
     name: 'stretch-waits-for-room',
     file: 'server/storage/lmdb/merge.ts',
-    find: ' || isRoomShort',
+    find: ' || isSpaceShort',
     replace: '',
     by: { file: FULL, test: 'no room to copy its pages' },
   },
@@ -45,8 +45,8 @@ export const STORE_MUTANTS: readonly Mutant[] = [
   {
     name: 'room-for-appended-branches-forgotten',
     file: 'server/storage/lmdb/reserve-space.ts',
-    find: 'return leaves + branches + ownPages',
-    replace: 'return leaves + ownPages',
+    find: 'return leaves + branches + overflowPages',
+    replace: 'return leaves + overflowPages',
     by: { file: APPEND, test: 'room made for appending' },
   },
   {
@@ -83,8 +83,8 @@ export const STORE_MUTANTS: readonly Mutant[] = [
   {
     name: 'order-keeps-the-older-value',
     file: 'server/storage/lmdb/layer.ts',
-    find: '=== entry[0] ? place + 1 : place',
-    replace: '=== entry[0] ? place : place',
+    find: '=== entry[0] ? index + 1 : index',
+    replace: '=== entry[0] ? index : index',
     by: { file: 'test/server/storage/lmdb/layer.test.ts', test: 'an order follows' },
   },
   {
@@ -132,7 +132,7 @@ export const STORE_MUTANTS: readonly Mutant[] = [
   {
     name: 'rounds-of-any-number-of-keys',
     file: 'server/storage/lmdb/lmdb-store.ts',
-    find: ' || size >= roundKeys',
+    find: ' || size >= flushKeys',
     replace: '',
     by: { file: 'test/server/storage/lmdb/lmdb-store.test.ts', test: 'many small changes' },
   },
@@ -170,7 +170,7 @@ export const STORE_MUTANTS: readonly Mutant[] = [
   {
     name: 'written-below-runs-that-are-looked-into',
     file: 'server/storage/lmdb/merge.ts',
-    find: 'if (runs.length > 0 || this.isLookedInto) return false',
+    find: 'if (runs.length > 0 || this.areMergedRunsRead) return false',
     replace: '',
     by: { file: RUNS, test: 'no round goes into the tree below' },
   },
@@ -191,7 +191,7 @@ export const STORE_MUTANTS: readonly Mutant[] = [
   {
     name: 'blocks-deleted-while-looked-into',
     file: 'server/storage/lmdb/merge.ts',
-    find: 'if (this.isLookedInto) return []\n',
+    find: 'if (this.areMergedRunsRead) return []\n',
     replace: '',
     by: { file: RUNS, test: 'what lands while runs are merged stays' },
   },

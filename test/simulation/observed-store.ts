@@ -12,8 +12,8 @@ import {
   type StoreTransaction,
 } from '../../server/base/store.ts'
 import { readApplied } from '../../server/replica/store-meta.ts'
+import { DeferredWrites } from '../../server/storage/deferred-writes.ts'
 import { MemoryStore } from '../../server/storage/memory.ts'
-import { StoreOwner } from '../../server/storage/owner.ts'
 
 const ALL = { from: '', to: '\xff' }
 
@@ -23,7 +23,7 @@ export class ObservedStore implements Store {
   /** While a round is being written: what a crash may still leave in its place. */
   private beforeRound: MemoryStore | null = null
   private contentHash = 0
-  private readonly owner = new StoreOwner()
+  private readonly owner = new DeferredWrites()
 
   /** Sum (mod 2^32) of the hashes of all entries. */
   get hash(): number {
@@ -95,11 +95,11 @@ export class ObservedStore implements Store {
   }
 
   completeBy(complete: (transaction: StoreTransaction) => void): void {
-    this.owner.take(complete)
+    this.owner.register(complete)
   }
 
   private complete(): void {
-    this.owner.ask(work => this.change(work))
+    this.owner.collect(work => this.change(work))
   }
 
   private change(work: (transaction: StoreTransaction) => void): void {

@@ -9,7 +9,7 @@ import type { Tree } from './file.ts'
 const APPEND = { append: true }
 
 /** Whether the changes are all puts, in ascending order, after the tree's last key. */
-export function areBehindAll(tree: Tree, { keys, valueAt }: Changes): boolean {
+export function canAppend(tree: Tree, { keys, valueAt }: Changes): boolean {
   const [start] = keys
   if (start === undefined || [...tree.getKeys({ start, limit: 1 })].length > 0) return false
   return keys.every((key, index) => key > (keys[index - 1] ?? '') && valueAt(index) !== null)

@@ -9,7 +9,7 @@ import type { PackedChanges } from './piece.ts'
 /** A page minus LMDB's header of 24 bytes. */
 const BLOCK_BYTES = 4_072
 const HEAD_BYTES = 4
-const PLACE_BYTES = 8
+const DIRECTORY_ENTRY_BYTES = 8
 
 /**
  * A 32-bit hash. Its low bits select a slot of the run index, so they must depend on the whole key.
@@ -23,33 +23,33 @@ function mixed(hash: number): number {
 }
 
 /** A change that is larger than a page has a block of its own. */
-export function* packBlocks({ bytes, places }: PackedChanges): Generator<Buffer> {
+export function* packBlocks({ bytes, offsets }: PackedChanges): Generator<Buffer> {
   let from = 0
   let length = HEAD_BYTES
-  for (let index = 0; index < places.length; index++) {
-    const place = places[index] ?? 0
-    const more = PLACE_BYTES + endOf(bytes, place) - place
+  for (let index = 0; index < offsets.length; index++) {
+    const offset = offsets[index] ?? 0
+    const more = DIRECTORY_ENTRY_BYTES + endOf(bytes, offset) - offset
     if (length + more > BLOCK_BYTES && index > from) {
-      yield pack(bytes, places.slice(from, index), length)
+      yield pack(bytes, offsets.slice(from, index), length)
       from = index
       length = HEAD_BYTES
     }
     length += more
   }
-  if (from < places.length) yield pack(bytes, places.slice(from), length)
+  if (from < offsets.length) yield pack(bytes, offsets.slice(from), length)
 }
 
-function pack(bytes: Buffer, places: readonly number[], length: number): Buffer {
+function pack(bytes: Buffer, offsets: readonly number[], length: number): Buffer {
   const block = Buffer.allocUnsafe(length)
-  block.writeUInt32LE(places.length, 0)
+  block.writeUInt32LE(offsets.length, 0)
   let head = HEAD_BYTES
-  let at = HEAD_BYTES + PLACE_BYTES * places.length
-  for (const place of places) {
-    const hash = fnv1aBytes(bytes, undefined, keyStart(place), keyEnd(bytes, place))
+  let at = HEAD_BYTES + DIRECTORY_ENTRY_BYTES * offsets.length
+  for (const offset of offsets) {
+    const hash = fnv1aBytes(bytes, undefined, keyStart(offset), keyEnd(bytes, offset))
     block.writeUInt32LE(mixed(hash), head)
     block.writeUInt32LE(at, head + 4)
-    head += PLACE_BYTES
-    at += bytes.copy(block, at, place, endOf(bytes, place))
+    head += DIRECTORY_ENTRY_BYTES
+    at += bytes.copy(block, at, offset, endOf(bytes, offset))
   }
   return block
 }
@@ -62,10 +62,10 @@ export function findInBlock(
   key: ByteString,
   hash: number,
 ): Buffer | null | undefined {
-  const end = HEAD_BYTES + PLACE_BYTES * block.readUInt32LE(0)
-  for (let place = HEAD_BYTES; place < end; place += PLACE_BYTES) {
-    if (block.readUInt32LE(place) !== hash) continue
-    const at = block.readUInt32LE(place + 4)
+  const end = HEAD_BYTES + DIRECTORY_ENTRY_BYTES * block.readUInt32LE(0)
+  for (let offset = HEAD_BYTES; offset < end; offset += DIRECTORY_ENTRY_BYTES) {
+    if (block.readUInt32LE(offset) !== hash) continue
+    const at = block.readUInt32LE(offset + 4)
     if (keyAt(block, at) === key) return valueAt(block, at)
   }
   return undefined
@@ -77,7 +77,7 @@ export function countOf(block: Buffer): number {
 
 /** The key hash of the change at `index`. */
 export function hashAt(block: Buffer, index: number): number {
-  return block.readUInt32LE(HEAD_BYTES + PLACE_BYTES * index)
+  return block.readUInt32LE(HEAD_BYTES + DIRECTORY_ENTRY_BYTES * index)
 }
 
 export function firstKeyOf(block: Buffer): ByteString {
@@ -85,7 +85,7 @@ export function firstKeyOf(block: Buffer): ByteString {
 }
 
 export function keyIn(block: Buffer, index: number): ByteString {
-  return keyAt(block, placeOf(block, index))
+  return keyAt(block, offsetOf(block, index))
 }
 
 /**
@@ -93,7 +93,7 @@ export function keyIn(block: Buffer, index: number): ByteString {
  * 0 if equal.
  */
 export function compareIn(block: Buffer, index: number, other: ByteString): number {
-  const at = placeOf(block, index)
+  const at = offsetOf(block, index)
   const start = keyStart(at)
   const length = keyEnd(block, at) - start
   for (let byte = 0; byte < length && byte < other.length; byte++) {
@@ -105,7 +105,7 @@ export function compareIn(block: Buffer, index: number, other: ByteString): numb
 
 /** A view on the value at `index`, or null for a deletion. */
 export function valueIn(block: Buffer, index: number): Buffer | null {
-  return valueAt(block, placeOf(block, index))
+  return valueAt(block, offsetOf(block, index))
 }
 
 /** Copies a view from LMDB, whose underlying buffer is longer than its `length`. */
@@ -115,6 +115,6 @@ export function copyOf(view: Buffer): Buffer {
   return copy
 }
 
-function placeOf(block: Buffer, index: number): number {
-  return block.readUInt32LE(HEAD_BYTES + PLACE_BYTES * index + 4)
+function offsetOf(block: Buffer, index: number): number {
+  return block.readUInt32LE(HEAD_BYTES + DIRECTORY_ENTRY_BYTES * index + 4)
 }

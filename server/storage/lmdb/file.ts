@@ -31,7 +31,7 @@ export type RunOptions = {
   /** Writes every flush as a run. By default only those for which a run is cheaper. */
   readonly isAlways: boolean
   /** The number of runs that forces a compaction, since a range scan searches each of them. */
-  readonly most: number
+  readonly countMax: number
 }
 
 /** Given to the writer thread when it starts. */
@@ -51,7 +51,7 @@ export type WriterMessage =
    */
   | {
       readonly type: 'commit'
-      readonly round: number
+      readonly flush: number
       readonly clear: readonly StateNumber[]
       readonly state: StateNumber | null
     }
@@ -69,11 +69,11 @@ export type WriterReport =
   /** The file is open. `index` covers the runs of the current state. */
   | { readonly type: 'ready'; readonly state: StateNumber; readonly index: IndexParts }
   | { readonly type: 'refused'; readonly message: string }
-  | { readonly type: 'landed'; readonly round: number; readonly ms: number }
+  | { readonly type: 'committed'; readonly flush: number; readonly ms: number }
   /** `isFull` means that a retry may succeed once the disk has space. */
   | {
       readonly type: 'failed'
-      readonly round: number
+      readonly flush: number
       readonly message: string
       readonly isFull: boolean
     }

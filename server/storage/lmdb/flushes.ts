@@ -17,7 +17,7 @@ import { packPieces } from './piece.ts'
 import type { IndexParts } from './run-index.ts'
 
 /** The changes that become durable together. The layers must not change until the commit. */
-export type Round = {
+export type Flush = {
   readonly parts: readonly { readonly state: StateNumber; readonly layer: Layer }[]
   /** Trees of the file to be emptied first. */
   readonly clear: readonly StateNumber[]
@@ -25,12 +25,12 @@ export type Round = {
   readonly state: StateNumber | null
 }
 
-export type RoundWriterOptions = {
+export type FlushWriterOptions = {
   readonly dir: string
   readonly mapBytes: number
   readonly retryMs: number
   readonly runs: RunOptions
-  readonly onLanded: (round: Round, ms: number) => void
+  readonly onCommitted: (flush: Flush, ms: number) => void
   readonly onFull: () => void
   /** Runs of this state were compacted into its tree. The receiver must call `forget`. */
   readonly onMerged: (state: StateNumber) => void
@@ -41,12 +41,12 @@ export type RoundWriterOptions = {
 /** What the writer thread found in the file. */
 type Opened = { readonly state: StateNumber; readonly index: IndexParts }
 
-type Sending = { readonly round: Round; number: number; pieces: Iterator<WriterMessage> | null }
+type Sending = { readonly flush: Flush; number: number; pieces: Iterator<WriterMessage> | null }
 
-export class RoundWriter {
+export class FlushWriter {
   /** The disk is full, and the flush in flight will be retried. */
   isFull = false
-  private readonly options: RoundWriterOptions
+  private readonly options: FlushWriterOptions
   private readonly worker: Worker
   private readonly progress = new Int32Array(new SharedArrayBuffer(8))
   private sending: Sending | null = null
@@ -54,9 +54,9 @@ export class RoundWriter {
   private retry: NodeJS.Timeout | null = null
   private isOver = false
   /** The pending calls of `head`, oldest first. */
-  private readonly asking: ((head: FileHead) => void)[] = []
+  private readonly headRequests: ((head: FileHead) => void)[] = []
 
-  private constructor(options: RoundWriterOptions) {
+  private constructor(options: FlushWriterOptions) {
     this.options = options
     const { dir, mapBytes, runs } = options
     const workerData: WriterOptions = { dir, mapBytes, runs, progress: this.progress }
@@ -65,9 +65,9 @@ export class RoundWriter {
 
   /** Resolves with the current state's tree and index once the thread has opened the file. */
   static async start(
-    options: RoundWriterOptions,
-  ): Promise<Opened & { readonly writer: RoundWriter }> {
-    const writer = new RoundWriter(options)
+    options: FlushWriterOptions,
+  ): Promise<Opened & { readonly writer: FlushWriter }> {
+    const writer = new FlushWriter(options)
     const { state, index } = await writer.opened().catch(async cause => {
       await writer.worker.terminate()
       throw new Error(`the store ${options.dir} cannot be opened: ${String(cause)}`, { cause })
@@ -82,10 +82,10 @@ export class RoundWriter {
     return this.sending !== null
   }
 
-  send(round: Round): void {
-    assert(this.sending === null, 'one round is under way at a time')
+  send(flush: Flush): void {
+    assert(this.sending === null, 'one flush is in flight at a time')
     if (this.isOver) return
-    this.sending = { round, number: 0, pieces: null }
+    this.sending = { flush, number: 0, pieces: null }
     this.begin(this.sending)
   }
 
@@ -106,7 +106,7 @@ export class RoundWriter {
   /** The meta pages of the last commit. Never settles once the store has failed or is closed. */
   head(): Promise<FileHead> {
     this.post({ type: 'head' })
-    return new Promise(resolve => this.asking.push(resolve))
+    return new Promise(resolve => this.headRequests.push(resolve))
   }
 
   /**
@@ -120,7 +120,7 @@ export class RoundWriter {
     Atomics.wait(this.progress, 0, (sending.number - 1) | 0, ms)
     if (Atomics.load(this.progress, 0) !== (sending.number | 0)) return false
     if (Atomics.load(this.progress, 1) !== 0) return false
-    this.onLanded(sending.number, 0)
+    this.onCommitted(sending.number, 0)
     return true
   }
 
@@ -148,7 +148,7 @@ export class RoundWriter {
   private begin(sending: Sending): void {
     this.rounds += 1
     sending.number = this.rounds
-    sending.pieces = messagesOf(sending.round, this.rounds)
+    sending.pieces = messagesOf(sending.flush, this.rounds)
     this.sendOn(sending)
   }
 
@@ -175,9 +175,9 @@ export class RoundWriter {
   }
 
   private onReport(report: WriterReport): void {
-    if (report.type === 'landed') this.onLanded(report.round, report.ms)
+    if (report.type === 'committed') this.onCommitted(report.flush, report.ms)
     if (report.type === 'merged') this.options.onMerged(report.state)
-    if (report.type === 'head') this.asking.shift()?.(report)
+    if (report.type === 'head') this.headRequests.shift()?.(report)
     if (report.type !== 'failed' || this.sending === null) return
     if (!report.isFull) {
       this.fail(new Error(report.message))
@@ -190,12 +190,12 @@ export class RoundWriter {
   }
 
   /** After `wait`, the thread's own report of the same flush still arrives, and is ignored. */
-  private onLanded(number: number, ms: number): void {
+  private onCommitted(number: number, ms: number): void {
     const { sending } = this
     if (sending === null || sending.number !== number) return
     this.sending = null
     this.isFull = false
-    this.options.onLanded(sending.round, ms)
+    this.options.onCommitted(sending.flush, ms)
   }
 
   private fail(cause: unknown): void {
@@ -229,9 +229,9 @@ function startThread(workerData: WriterOptions): Worker {
   return new Worker(code, { eval: true, workerData, resourceLimits: LIMITS })
 }
 
-function* messagesOf(round: Round, number: number): Generator<WriterMessage, undefined> {
-  for (const { state, layer } of round.parts) {
+function* messagesOf(flush: Flush, number: number): Generator<WriterMessage, undefined> {
+  for (const { state, layer } of flush.parts) {
     for (const bytes of packPieces(layer)) yield { type: 'piece', state, bytes }
   }
-  yield { type: 'commit', round: number, clear: round.clear, state: round.state }
+  yield { type: 'commit', flush: number, clear: flush.clear, state: flush.state }
 }

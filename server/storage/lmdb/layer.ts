@@ -95,7 +95,7 @@ export class Layer {
     this.scans += 1
     if (this.sorted !== null || this.scans > SCANS_MAX) this.sort()
     if (this.sorted !== null) {
-      return this.sorted.slice(placeIn(this.sorted, from), placeIn(this.sorted, to))
+      return this.sorted.slice(lowerBound(this.sorted, from), lowerBound(this.sorted, to))
     }
     const found: LayerEntry[] = []
     for (const key of this.changes.keys()) {
@@ -129,17 +129,17 @@ function overlaid(older: readonly LayerEntry[], newer: readonly LayerEntry[]): L
     for (const entry of older.slice(next, end)) all.push(entry)
   }
   for (const entry of newer) {
-    const place = placeIn(older, entry[0])
-    copyUpTo(place)
+    const index = lowerBound(older, entry[0])
+    copyUpTo(index)
     all.push(entry)
-    next = older[place]?.[0] === entry[0] ? place + 1 : place
+    next = older[index]?.[0] === entry[0] ? index + 1 : index
   }
   copyUpTo(older.length)
   return all
 }
 
 /** The index of the first entry at or after `key`. */
-function placeIn(sorted: readonly LayerEntry[], key: ByteString): number {
+function lowerBound(sorted: readonly LayerEntry[], key: ByteString): number {
   let low = 0
   let high = sorted.length
   while (low < high) {

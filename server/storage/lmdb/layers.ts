@@ -49,9 +49,9 @@ export class Layers implements StoreState {
         for (const layer of layers) {
           // Snapshots exist for range scans, so sorting their layers once pays off.
           const changes = (this.isHeld ? layer.sort() : layer).within(range)
-          if (changes.length > 0) entries = under(changes, entries)
+          if (changes.length > 0) entries = mergeSorted(changes, entries)
         }
-        return present(entries)
+        return withoutDeletions(entries)
       },
     }
   }
@@ -99,7 +99,10 @@ export class Layers implements StoreState {
 }
 
 /** Merges two sorted sequences. For a key in both, the newer entry wins. */
-function* under(newer: readonly LayerEntry[], older: Iterable<LayerEntry>): Generator<LayerEntry> {
+function* mergeSorted(
+  newer: readonly LayerEntry[],
+  older: Iterable<LayerEntry>,
+): Generator<LayerEntry> {
   let next = 0
   let head = newer[0]
   for (const entry of older) {
@@ -109,7 +112,7 @@ function* under(newer: readonly LayerEntry[], older: Iterable<LayerEntry>): Gene
   for (; head !== undefined; head = newer[++next]) yield head
 }
 
-function* present(entries: Iterable<LayerEntry>): Generator<StoreEntry> {
+function* withoutDeletions(entries: Iterable<LayerEntry>): Generator<StoreEntry> {
   for (const entry of entries) if (entry[1] !== null) yield [entry[0], asBytes(entry[1])]
 }
 

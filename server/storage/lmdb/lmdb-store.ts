@@ -18,7 +18,7 @@ import {
   type RunOptions,
   type StateNumber,
 } from './file.ts'
-import { type Round, RoundWriter } from './flushes.ts'
+import { type Flush, FlushWriter } from './flushes.ts'
 import { FileImage } from './image.ts'
 import { Layers } from './layers.ts'
 import { type StoreSpace, spaceOf } from './reserve-space.ts'
@@ -34,15 +34,15 @@ export type LmdbStoreOptions = {
   /** The store has failed and nothing more becomes durable. The process must stop. Called once. */
   readonly onFailure: (error: Error) => void
   /** Called after each flush, for metrics. */
-  readonly onRound?: (round: { readonly ms: number; readonly bytes: number }) => void
+  readonly onFlush?: (flush: { readonly ms: number; readonly bytes: number }) => void
   /** Called after each flush that failed for lack of disk space, for metrics. */
   readonly onFull?: () => void
   /** The file's maximum size, which costs only address space; default 1 TiB. */
   readonly mapBytes?: number
   /** Unflushed bytes that trigger a flush; default 8 MiB. */
-  readonly roundBytes?: number
+  readonly flushBytes?: number
   /** Unflushed keys that trigger a flush; default 16,384. */
-  readonly roundKeys?: number
+  readonly flushKeys?: number
   /** Unflushed bytes at which a transaction blocks until a flush ends; default 32 MiB. */
   readonly layerBytesMax?: number
   /** The delay before retrying on a full disk; default 1,000 ms. */
@@ -57,9 +57,9 @@ const MAP_BYTES = 2 ** 40
 /**
  * A value that is a view on a log entry counts with the entry's whole size, even once overwritten.
  */
-const ROUND_BYTES = 8 * 1024 * 1024
+const FLUSH_BYTES = 8 * 1024 * 1024
 /** Bounds LMDB's dirty pages, which stay in memory until the commit: up to 4 KiB per key. */
-const ROUND_KEYS = 16_384
+const FLUSH_KEYS = 16_384
 /**
  * The log's syncs queue behind a flush on the disk, so large values trigger a flush at one to two
  * times this size. The factor is random, because replicas apply the same writes and would otherwise
@@ -73,7 +73,7 @@ const BULK_BYTES = 1024 * 1024
 const BULK_MS = 250
 const LAYER_BYTES_MAX = 32 * 1024 * 1024
 const RETRY_MS = 1000
-const RUNS: RunOptions = { isAlways: false, most: 128 }
+const RUNS: RunOptions = { isAlways: false, countMax: 128 }
 /**
  * The longest that a transaction blocks on a flush. A slower disk is left to the caller's
  * watchdogs.
@@ -103,11 +103,11 @@ async function openFile(
   store: () => LmdbStore | null,
 ): Promise<OpenFile> {
   const mapBytes = options.mapBytes ?? MAP_BYTES
-  const { writer, state, index } = await RoundWriter.start({
+  const { writer, state, index } = await FlushWriter.start({
     dir,
     mapBytes,
     retryMs: options.retryMs ?? RETRY_MS,
-    onLanded: (round, ms) => store()?.onLanded(round, ms),
+    onCommitted: (flush, ms) => store()?.onCommitted(flush, ms),
     runs: { ...RUNS, ...options.runs },
     onFull: () => store()?.onFull(),
     onMerged: state => store()?.onMerged(state),
@@ -125,7 +125,7 @@ async function closeFile({ writer, file }: Pick<Parts, 'writer' | 'file'>): Prom
 
 type Parts = {
   readonly options: LmdbStoreOptions
-  readonly writer: RoundWriter
+  readonly writer: FlushWriter
   readonly file: LmdbFile
   readonly path: string
 }
@@ -161,7 +161,7 @@ export class LmdbStore extends DurableStore<Layers> {
   }
 
   flush(): Promise<void> {
-    this.refuseWithin('no flush within a transaction')
+    this.assertNoTransaction('no flush within a transaction')
     if (this.failure !== null) return Promise.reject(this.failure)
     this.complete()
     const { active } = this.current
@@ -302,7 +302,7 @@ export class LmdbStore extends DurableStore<Layers> {
     return this.parts.writer.isFull
   }
 
-  onLanded(round: Round, ms: number): void {
+  onCommitted(flush: Flush, ms: number): void {
     // Readers must see the new commit before the flushed layers are dropped.
     const { file, options } = this.parts
     file.root.resetReadTxn()
@@ -316,13 +316,13 @@ export class LmdbStore extends DurableStore<Layers> {
       if (state.base === null) state.base = new LmdbBase(file, state.number)
       else state.base.refresh()
     }
-    if (round.state !== null && writing.includes(this.current)) {
+    if (flush.state !== null && writing.includes(this.current)) {
       this.isSwitchPending = false
-      if (this.replacement === null) this.parts.writer.clear(round.state === 0 ? 1 : 0)
+      if (this.replacement === null) this.parts.writer.clear(flush.state === 0 ? 1 : 0)
     }
-    options.onRound?.({ ms, bytes })
+    options.onFlush?.({ ms, bytes })
     this.resolveWaiters()
-    const isLarge = this.states().some(state => this.isRound(state))
+    const isLarge = this.states().some(state => this.isFlushDue(state))
     if (this.laterWaiters.length > 0 || this.isSwitchPending || isLarge) this.write()
   }
 
@@ -351,7 +351,7 @@ export class LmdbStore extends DurableStore<Layers> {
   }
 
   /** No copy is needed: the values that share a buffer are flushed, and freed, together. */
-  protected override toFill(value: Uint8Array): Uint8Array {
+  protected override valueToKeep(value: Uint8Array): Uint8Array {
     return value
   }
 
@@ -399,17 +399,17 @@ export class LmdbStore extends DurableStore<Layers> {
 
   /** Starts a flush if one is due, and blocks the caller while too many changes are unflushed. */
   private writeIfLarge(state: Layers): void {
-    if (!this.isRound(state)) return
+    if (!this.isFlushDue(state)) return
     this.write()
     const { writer, options } = this.parts
     const bytesMax = options.layerBytesMax ?? LAYER_BYTES_MAX
     while (state.active.bytes >= bytesMax && writer.wait(WAIT_MS));
   }
 
-  private isRound(state: Layers): boolean {
-    const { roundBytes = ROUND_BYTES, roundKeys = ROUND_KEYS } = this.parts.options
+  private isFlushDue(state: Layers): boolean {
+    const { flushBytes = FLUSH_BYTES, flushKeys = FLUSH_KEYS } = this.parts.options
     const { bytes, size, bulkBytes } = state.active
-    if (bytes >= roundBytes || size >= roundKeys) return true
+    if (bytes >= flushBytes || size >= flushKeys) return true
     if (bulkBytes < this.bulkBytes) return false
     return state === this.replacement || performance.now() >= this.bulkAt
   }

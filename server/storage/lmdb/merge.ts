@@ -70,7 +70,7 @@ export class Merger {
   private readonly onMerged: () => void
   private merging: Merging | null = null
   /** The main thread still reads compacted runs, which would hide newer writes to the tree. */
-  private isLookedInto = false
+  private areMergedRunsRead = false
   /** Deletions in gaps, among the runs written by this process since the last compaction began. */
   private keysInGaps = 0
 
@@ -91,14 +91,14 @@ export class Merger {
    * first. `isSpaceShort`: everything goes into the run, where a deletion needs space for its key
    * instead of two pages. That lets a nearly full disk give shards away.
    */
-  placed(changes: PackedChanges, isCleared: boolean, isRoomShort = false): readonly TreeChanges[] {
+  placed(changes: PackedChanges, isCleared: boolean, isSpaceShort = false): readonly TreeChanges[] {
     const { file, state } = this
     const { runs, next } = readRuns(file, state)
     if (this.options.isAlways) return this.asRun(changes, { runs: isCleared ? [] : runs, next })
     const tree = file.states[state]
-    const isForTree = isCleared || (!isRoomShort && this.isForTree(changes, runs))
+    const isForTree = isCleared || (!isSpaceShort && this.isForTree(changes, runs))
     if (isForTree) return [{ tree, changes: unpacked(changes) }]
-    if (this.isLookedInto || isRoomShort) return this.asRun(changes, { runs, next })
+    if (this.areMergedRunsRead || isSpaceShort) return this.asRun(changes, { runs, next })
     const { stretches, others } = splitOffStretches(changes, { tree, runs, read: this.read })
     if (stretches.keys.length === 0) return this.asRun(changes, { runs, next })
     const isAll = others.keys.length === 0 || this.isForTree(others, runs)
@@ -124,7 +124,7 @@ export class Merger {
       (block, index): Change => [blockKey(next + index), block],
     )
     const end = next + blocks.length
-    const run = { first: next, end, changes: changes.places.length }
+    const run = { first: next, end, changes: changes.offsets.length }
     const entry = runsEntry(state, { runs: [...runs, run], next: end })
     return [
       { tree: file.runs[state], changes: listed(blocks) },
@@ -148,14 +148,14 @@ export class Merger {
     const { file, state, read } = this
     const changes: Change[] = []
     const usual = this.isBehind ? LARGE_STEP : STEP
-    const most = isSmall ? SMALL_STEP : usual
+    const limit = isSmall ? SMALL_STEP : usual
     let bytes = 0
     const blocks = { read, marks: merging.marks }
     for (const change of changesOfRuns(merging.runs, blocks, { from: merging.from, to: END })) {
       const [key, value] = change
       changes.push(change)
       bytes += value?.length ?? 0
-      if (changes.length < most.changes && bytes < most.bytes) continue
+      if (changes.length < limit.changes && bytes < limit.bytes) continue
       return {
         parts: [{ tree: file.states[state], changes: listed(changes) }],
         onWritten: () => {
@@ -170,7 +170,7 @@ export class Merger {
       parts: [part, { tree: file.meta, changes: listed([rest]) }],
       onWritten: () => {
         this.merging = null
-        this.isLookedInto = true
+        this.areMergedRunsRead = true
         this.onMerged()
       },
     }
@@ -178,17 +178,17 @@ export class Merger {
 
   /** Whether there are so many runs that compaction must not pause. */
   get isBehind(): boolean {
-    return readRuns(this.file, this.state).runs.length >= 2 * this.options.most
+    return readRuns(this.file, this.state).runs.length >= 2 * this.options.countMax
   }
 
   /** Notes that the main thread has stopped reading the compacted runs. */
   forget(): void {
-    this.isLookedInto = false
+    this.areMergedRunsRead = false
   }
 
   /** The keys of blocks that no reader needs and that can be deleted. */
   leftovers(limit: number): readonly ByteString[] {
-    if (this.isLookedInto) return []
+    if (this.areMergedRunsRead) return []
     const { runs, next } = readRuns(this.file, this.state)
     const end = blockKey(runs[0]?.first ?? next)
     return [...this.file.runs[this.state].getKeys({ start: blockKey(0), end, limit })]
@@ -198,13 +198,13 @@ export class Merger {
     foundBlock(this.file.runs[this.state].getBinaryFast(blockKey(number)))
 
   private begin(): Merging | null {
-    if (this.isLookedInto) return null
+    if (this.areMergedRunsRead) return null
     const { runs } = readRuns(this.file, this.state)
     const changes = runs.reduce((sum, run) => sum + run.changes, 0)
-    const { isAlways, most } = this.options
+    const { isAlways, countMax } = this.options
     const { leafPages } = statsOf(this.file.states[this.state])
     const isWorth = !isAlways && changes >= CHANGES_PER_PAGE * leafPages
-    const isDue = runs.length >= most || isWorth || this.keysInGaps >= GAPS_KEYS_MAX
+    const isDue = runs.length >= countMax || isWorth || this.keysInGaps >= GAPS_KEYS_MAX
     if (!(isDue || this.isEager) || runs.length === 0) return null
     this.keysInGaps = 0
     return { runs, marks: new Map(), from: '\0' }
@@ -212,7 +212,7 @@ export class Merger {
 
   /** Whether the changes are few or close enough together to be written directly into the tree. */
   private isForTree({ keys }: PackedChanges, runs: readonly Run[]): boolean {
-    if (runs.length > 0 || this.isLookedInto) return false
+    if (runs.length > 0 || this.areMergedRunsRead) return false
     if (keys.length < RUN_CHANGES_MIN) return true
     const tree = this.file.states[this.state]
     const { entries, leafPages } = statsOf(tree)
@@ -229,10 +229,10 @@ export class Merger {
   }
 }
 
-function keysInGapsOf({ bytes, places }: PackedChanges): number {
+function keysInGapsOf({ bytes, offsets }: PackedChanges): number {
   let keys = 0
   let inRow = 0
-  for (const at of places) {
+  for (const at of offsets) {
     inRow = isDeletedAt(bytes, at) ? inRow + 1 : 0
     if (inRow >= GAP_KEYS) keys += inRow === GAP_KEYS ? inRow : 1
   }

@@ -9,13 +9,13 @@ import type { Layer } from './layer.ts'
 /** Packing one piece takes about 0.3 ms. */
 const PIECE_BYTES = 128 * 1024
 /** The largest buffer that is kept for reuse; enough for a normal flush. */
-const ROOM_KEPT_BYTES = 16 * 1024 * 1024
+const KEPT_BYTES_MAX = 16 * 1024 * 1024
 
 /** Changes to one state in key order. `offsets` locates each in `bytes` (change.ts). */
 export type PackedChanges = {
   readonly bytes: Buffer
   readonly keys: readonly ByteString[]
-  readonly places: readonly number[]
+  readonly offsets: readonly number[]
 }
 
 /** All changes of a layer, in no order; the layer must not change meanwhile. */
@@ -43,25 +43,25 @@ function emptyPiece(length: number): Buffer<ArrayBuffer> {
  * Concatenates the pieces of a flush in a reused buffer. Kept separately, they would outlive the
  * young generation, and tens of MB would wait for garbage collection.
  */
-export class Gathered {
-  private room = Buffer.alloc(0)
+export class PieceBuffer {
+  private buffer = Buffer.alloc(0)
   private length = 0
 
   add(piece: Uint8Array): void {
     const length = this.length + piece.length
-    if (length > this.room.length) {
+    if (length > this.buffer.length) {
       const larger = Buffer.allocUnsafeSlow(2 * length)
-      this.room.copy(larger, 0, 0, this.length)
-      this.room = larger
+      this.buffer.copy(larger, 0, 0, this.length)
+      this.buffer = larger
     }
-    this.room.set(piece, this.length)
+    this.buffer.set(piece, this.length)
     this.length = length
   }
 
   /** The pieces added since the last call. The view is valid until the next `add`. */
   take(): Buffer {
-    const bytes = this.room.subarray(0, this.length)
-    if (this.room.length > ROOM_KEPT_BYTES) this.room = Buffer.alloc(0)
+    const bytes = this.buffer.subarray(0, this.length)
+    if (this.buffer.length > KEPT_BYTES_MAX) this.buffer = Buffer.alloc(0)
     this.length = 0
     return bytes
   }
@@ -75,19 +75,19 @@ export function packedChanges(bytes: Buffer): PackedChanges {
   }
   found.sort((one, other) => (one.key < other.key ? -1 : 1))
   const keys: ByteString[] = []
-  const places: number[] = []
+  const offsets: number[] = []
   for (const { key, at } of found) {
     keys.push(key)
-    places.push(at)
+    offsets.push(at)
   }
-  return { bytes, keys, places }
+  return { bytes, keys, offsets }
 }
 
-export function unpacked({ bytes, keys, places }: PackedChanges): Changes {
-  const placeOf = (index: number): number => places[index] ?? 0
+export function unpacked({ bytes, keys, offsets }: PackedChanges): Changes {
+  const offsetOf = (index: number): number => offsets[index] ?? 0
   return {
     keys,
-    lengthAt: index => endOf(bytes, placeOf(index)) - keyEnd(bytes, placeOf(index)),
-    valueAt: index => valueAt(bytes, placeOf(index)),
+    lengthAt: index => endOf(bytes, offsetOf(index)) - keyEnd(bytes, offsetOf(index)),
+    valueAt: index => valueAt(bytes, offsetOf(index)),
   }
 }

@@ -15,6 +15,6 @@ export function* portionsOf(changes: PackedChanges): Generator<PackedChanges, un
     for (let bytes = 0; end < last && bytes < PORTION.bytes; end++) {
       bytes += (keys[end]?.length ?? 0) + lengthAt(end)
     }
-    yield { ...changes, keys: keys.slice(start, end), places: changes.places.slice(start, end) }
+    yield { ...changes, keys: keys.slice(start, end), offsets: changes.offsets.slice(start, end) }
   }
 }

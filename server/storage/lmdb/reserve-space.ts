@@ -15,14 +15,14 @@ type Extent = {
   /** The bytes of keys and values that share leaf pages, including LMDB's overhead per entry. */
   readonly sharedBytes: number
   /** The overflow pages of large values. */
-  readonly ownPages: number
+  readonly overflowPages: number
 }
 
 const STATS = {
   entries: 'entryCount',
   branchPages: 'treeBranchPageCount',
   leafPages: 'treeLeafPageCount',
-  ownPages: 'overflowPages',
+  overflowPages: 'overflowPages',
   lastPage: 'lastPageNumber',
   pageBytes: 'pageSize',
 }
@@ -48,34 +48,34 @@ const ZEROS = Buffer.alloc(1024 * 1024)
  */
 const UNSYNCED_BYTES = 3 * 1024 * 1024
 
-function extentOf(round: readonly Changes[], pageBytes: number): Extent {
+function extentOf(flush: readonly Changes[], pageBytes: number): Extent {
   let count = 0
   let sharedBytes = 0
-  let ownPages = 0
-  for (const { keys, lengthAt } of round) {
+  let overflowPages = 0
+  for (const { keys, lengthAt } of flush) {
     count += keys.length
     for (let index = 0; index < keys.length; index++) {
       const length = lengthAt(index)
       const entry = ENTRY_BYTES + (keys[index]?.length ?? 0) + length
       sharedBytes += sharedBytesOf(entry, length, pageBytes)
-      ownPages += ownPagesOf(entry, length, pageBytes)
+      overflowPages += overflowPagesOf(entry, length, pageBytes)
     }
   }
-  return { count, sharedBytes, ownPages }
+  return { count, sharedBytes, overflowPages }
 }
 
 function sharedBytesOf(entry: number, value: number, pageBytes: number): number {
   return entry > SHARED_PAGE_MAX * pageBytes ? entry - value : entry
 }
 
-function ownPagesOf(entry: number, value: number, pageBytes: number): number {
+function overflowPagesOf(entry: number, value: number, pageBytes: number): number {
   return entry > OWN_PAGE_MIN * pageBytes ? Math.ceil((value + ENTRY_BYTES) / pageBytes) : 0
 }
 
 /** The new pages that appending these changes needs (append.ts). */
 function appendedPages({ keys, lengthAt }: Changes, pageBytes: number): number {
   let leaves = 0
-  let ownPages = 0
+  let overflowPages = 0
   let left = 0
   let longest = 0
   for (const [index, key] of keys.entries()) {
@@ -87,17 +87,17 @@ function appendedPages({ keys, lengthAt }: Changes, pageBytes: number): number {
       left = pageBytes - PAGE_HEAD_BYTES
     }
     left -= shared
-    ownPages += ownPagesOf(entry, length, pageBytes)
+    overflowPages += overflowPagesOf(entry, length, pageBytes)
     longest = Math.max(longest, key.length)
   }
   // Each leaf has one key in a branch page, which may be half full. All higher levels together are
   // no larger than that level.
   const branches = Math.ceil((4 * leaves * (ENTRY_BYTES + longest)) / pageBytes)
-  return leaves + branches + ownPages
+  return leaves + branches + overflowPages
 }
 
 /** An open data file that can be extended. */
-export class FileRoom {
+export class FileReserve {
   private readonly file: LmdbFile
   private readonly fd: number
 
@@ -110,14 +110,14 @@ export class FileRoom {
    * Reserves space for these changes as one transaction. Returns false, and reserves nothing, if
    * the disk is full.
    */
-  has(round: readonly Changes[], marginBytes = 0): boolean {
+  reserve(flush: readonly Changes[], marginBytes = 0): boolean {
     const { lastPage, treePages, pageBytes } = pagesOf(this.file)
-    const changes = extentOf(round, pageBytes)
+    const changes = extentOf(flush, pageBytes)
     // A page is copied when an entry in it changes, and may be split in two halves.
     const split = Math.ceil((2 * changes.sharedBytes) / pageBytes)
     const copied = Math.min(2 * changes.count, treePages)
-    const freed = (copied + changes.ownPages + lastPage) / FREED_PER_PAGE
-    const pages = copied + 2 * split + changes.ownPages + Math.ceil(freed) + SPARE_PAGES
+    const freed = (copied + changes.overflowPages + lastPage) / FREED_PER_PAGE
+    const pages = copied + 2 * split + changes.overflowPages + Math.ceil(freed) + SPARE_PAGES
     return this.lengthenTo((lastPage + 1 + pages) * pageBytes + marginBytes)
   }
 
@@ -125,9 +125,9 @@ export class FileRoom {
    * Reserves space for an append, with a tighter estimate: surplus zeros would reach the disk and
    * be written twice.
    */
-  hasBehindAll(changes: Changes): boolean {
-    const { lastPage, treePages, ownPages, pageBytes } = pagesOf(this.file)
-    const free = (lastPage - treePages - ownPages) / FREED_PER_PAGE
+  reserveForAppend(changes: Changes): boolean {
+    const { lastPage, treePages, overflowPages, pageBytes } = pagesOf(this.file)
+    const free = (lastPage - treePages - overflowPages) / FREED_PER_PAGE
     const pages = appendedPages(changes, pageBytes) + DEPTH_MAX + Math.ceil(free) + SPARE_PAGES
     return this.lengthenTo((lastPage + 1 + pages) * pageBytes)
   }
@@ -183,14 +183,14 @@ export class FileRoom {
 export function pagesOf({ root, meta, states, runs }: LmdbFile): {
   readonly lastPage: number
   readonly treePages: number
-  readonly ownPages: number
+  readonly overflowPages: number
   readonly pageBytes: number
 } {
   const stats = [root, meta, ...states, ...runs].map(statsOf)
   const treePages = stats.reduce((sum, tree) => sum + tree.branchPages + tree.leafPages, 0)
-  const ownPages = stats.reduce((sum, tree) => sum + tree.ownPages, 0)
+  const overflowPages = stats.reduce((sum, tree) => sum + tree.overflowPages, 0)
   const { lastPage = 0, pageBytes = 0 } = stats[0] ?? {}
-  return { lastPage, treePages, ownPages, pageBytes }
+  return { lastPage, treePages, overflowPages, pageBytes }
 }
 
 /** Where a store's bytes are. */
@@ -206,14 +206,14 @@ export type StoreSpace = {
 }
 
 export function spaceOf(file: LmdbFile, path: string): Omit<StoreSpace, 'layerBytes'> {
-  const { lastPage, treePages, ownPages, pageBytes } = pagesOf(file)
+  const { lastPage, treePages, overflowPages, pageBytes } = pagesOf(file)
   const fileBytes = (lastPage + 1) * pageBytes
   const runPages = file.runs
     .map(statsOf)
-    .reduce((sum, run) => sum + run.leafPages + run.ownPages, 0)
+    .reduce((sum, run) => sum + run.leafPages + run.overflowPages, 0)
   return {
     fileBytes,
-    usedBytes: (treePages + ownPages) * pageBytes,
+    usedBytes: (treePages + overflowPages) * pageBytes,
     tailBytes: Math.max(0, fs.statSync(path).size - withFreeList(fileBytes)),
     runBytes: runPages * pageBytes,
   }
@@ -231,7 +231,7 @@ export function statsOf(tree: Pick<Tree, 'getStats'>): Record<keyof typeof STATS
     entries: 0,
     branchPages: 0,
     leafPages: 0,
-    ownPages: 0,
+    overflowPages: 0,
     lastPage: 0,
     pageBytes: 0,
   }

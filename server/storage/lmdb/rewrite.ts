@@ -6,7 +6,7 @@ import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promi
 import type { ByteString } from '../../base/bytes.ts'
 import { STORE_KEY_BYTES_MAX } from '../../base/limits.ts'
 import type { LmdbBase } from './base.ts'
-import { type Round, RoundWriter } from './flushes.ts'
+import { type Flush, FlushWriter } from './flushes.ts'
 import { Layer } from './layer.ts'
 
 const END = '\xff'.repeat(STORE_KEY_BYTES_MAX)
@@ -24,7 +24,7 @@ export class Rewrite {
   /** The first key that is not yet copied, or null when all are. */
   private cursor: ByteString | null = '\0'
   private backlog = new Layer()
-  private writer: RoundWriter | null = null
+  private writer: FlushWriter | null = null
   private failure: Error | null = null
   private onSettled = (): void => undefined
 
@@ -45,12 +45,12 @@ export class Rewrite {
     if (this.failure !== null) throw this.failure
   }
 
-  async copy(base: LmdbBase, place: { dir: string; mapBytes: number }): Promise<void> {
-    const { writer } = await RoundWriter.start({
-      ...place,
+  async copy(base: LmdbBase, target: { dir: string; mapBytes: number }): Promise<void> {
+    const { writer } = await FlushWriter.start({
+      ...target,
       retryMs: 1_000,
-      runs: { isAlways: false, most: 1 },
-      onLanded: () => this.onSettled(),
+      runs: { isAlways: false, countMax: 1 },
+      onCommitted: () => this.onSettled(),
       onMerged: () => undefined,
       onFull: () => this.abort('the disk filled up during the copy'),
       onFailure: error => this.abort(String(error.cause)),
@@ -105,12 +105,12 @@ export class Rewrite {
 
   private async write(
     layer: Layer,
-    how: Omit<Round, 'parts'> = { clear: [], state: null },
+    trees: Omit<Flush, 'parts'> = { clear: [], state: null },
   ): Promise<void> {
     this.throwIfAborted()
     await new Promise<void>(resolve => {
       this.onSettled = resolve
-      this.writer?.send({ parts: [{ state: TREE, layer }], ...how })
+      this.writer?.send({ parts: [{ state: TREE, layer }], ...trees })
     })
     this.throwIfAborted()
   }

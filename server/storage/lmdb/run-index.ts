@@ -30,8 +30,8 @@ export type IndexParts = {
 
 const NOTHING: IndexParts = { tables: [], fences: new Map(), heads: new Map(), first: 0, end: 0 }
 
-const PLACES_MIN = 2 ** 12
-const PLACES_MAX = 2 ** 21
+const SLOTS_MIN = 2 ** 12
+const SLOTS_MAX = 2 ** 21
 const GROWTH = 8
 /** Blocks from one fence to the next. */
 const FENCE = 8
@@ -159,9 +159,9 @@ export class RunIndex {
     const [newest] = this.tables
     const known = newest === undefined ? 0 : newest.pairs.length / 2
     if (newest !== undefined && 2 * (newest.size + count) <= known) return newest
-    let places = Math.max(PLACES_MIN, Math.min(PLACES_MAX, GROWTH * known))
-    while (places < 2 * count) places *= 2
-    const table = { first, pairs: new Uint32Array(2 * places), size: 0 }
+    let slots = Math.max(SLOTS_MIN, Math.min(SLOTS_MAX, GROWTH * known))
+    while (slots < 2 * count) slots *= 2
+    const table = { first, pairs: new Uint32Array(2 * slots), size: 0 }
     this.tables.unshift(table)
     return table
   }

@@ -34,10 +34,10 @@ type Mark = {
  * Where the last page began in a run, and how far it read. A list uses only part of a page, so it
  * usually resumes at `begun`. A copy or a sweep uses all of it, and resumes at `reached`.
  */
-type Visit = { readonly begun: Mark; reached: Mark }
+type PageMarks = { readonly begun: Mark; reached: Mark }
 
 /** The positions of one paged range, keyed by each run's first block. */
-export type Marks = Map<number, Visit>
+export type Marks = Map<number, PageMarks>
 
 /**
  * Yields the newest change of each key, in key order. `runs` is oldest first. The blocks must not
@@ -49,26 +49,26 @@ export function* changesOfRuns(
   { from, to }: StoreRange,
 ): Generator<Change> {
   /** Sorted by next key; for equal keys, the newest run first. */
-  const places: Place[] = []
-  const add = (place: Place): void => {
-    const { key } = place
-    if (key !== null && key < to) places.splice(indexFor(places, place, key), 0, place)
+  const cursors: RunCursor[] = []
+  const add = (cursor: RunCursor): void => {
+    const { key } = cursor
+    if (key !== null && key < to) cursors.splice(indexFor(cursors, cursor, key), 0, cursor)
   }
-  for (const [age, run] of runs.entries()) add(new Place(run, age, blocks).goTo(from))
+  for (const [age, run] of runs.entries()) add(new RunCursor(run, age, blocks).seek(from))
   let last: ByteString | null = null
-  for (let place = places.shift(); place !== undefined; place = places.shift()) {
-    const { key } = place
+  for (let cursor = cursors.shift(); cursor !== undefined; cursor = cursors.shift()) {
+    const { key } = cursor
     if (key !== null && key !== last) {
       last = key
-      yield [key, place.value]
+      yield [key, cursor.value]
     }
-    place.goOn()
-    add(place)
+    cursor.advance()
+    add(cursor)
   }
 }
 
 /** A read position in one run. */
-class Place {
+class RunCursor {
   readonly age: number
   /** The key of the next change, or null at the end. */
   key: ByteString | null = null
@@ -77,7 +77,7 @@ class Place {
   private number = 0
   private opened: Buffer | null = null
   private index = 0
-  private visit: Visit | null = null
+  private pageMarks: PageMarks | null = null
 
   constructor(run: Run, age: number, blocks: Blocks) {
     this.run = run
@@ -91,16 +91,16 @@ class Place {
   }
 
   /** Moves to the first change at or after `from`. */
-  goTo(from: ByteString): this {
+  seek(from: ByteString): this {
     const { marks } = this.blocks
     const last = marks?.get(this.run.first) ?? null
-    this.visit = last
+    this.pageMarks = last
     if (last !== null && this.resumeAt(last.begun, from)) return this
     if (last === null || !this.resumeAt(last.reached, from)) this.search(from)
     if (marks === undefined) return this
     const begun = this.markFrom(from)
-    this.visit = { begun, reached: begun }
-    marks.set(this.run.first, this.visit)
+    this.pageMarks = { begun, reached: begun }
+    marks.set(this.run.first, this.pageMarks)
     return this
   }
 
@@ -131,14 +131,14 @@ class Place {
     }
   }
 
-  goOn(): void {
+  advance(): void {
     const passed = this.key
     this.index += 1
-    this.look()
-    if (this.visit !== null) this.visit.reached = this.markFrom(`${passed}\0`)
+    this.readKey()
+    if (this.pageMarks !== null) this.pageMarks.reached = this.markFrom(`${passed}\0`)
   }
 
-  private look(): void {
+  private readKey(): void {
     if (this.index === countOf(this.block)) {
       if (this.number + 1 === this.run.end) {
         this.key = null
@@ -185,12 +185,12 @@ function indexIn(block: Buffer, key: ByteString): number {
   return low
 }
 
-function indexFor(places: readonly Place[], { age }: Place, key: ByteString): number {
+function indexFor(cursors: readonly RunCursor[], { age }: RunCursor, key: ByteString): number {
   let low = 0
-  let high = places.length
+  let high = cursors.length
   while (low < high) {
     const middle = (low + high) >>> 1
-    const other = places[middle]
+    const other = cursors[middle]
     const otherKey = other?.key ?? ''
     const isBefore = otherKey < key || (otherKey === key && (other?.age ?? 0) > age)
     if (isBefore) low = middle + 1

@@ -20,7 +20,7 @@ const STRETCH_CHANGES_MIN = 4 * WINDOW
 const CHANGES_PER_RUN = 8
 
 /** The stored state that the changes are written onto. */
-type Below = { readonly tree: Tree; readonly runs: readonly Run[]; readonly read: ReadBlock }
+type Stored = { readonly tree: Tree; readonly runs: readonly Run[]; readonly read: ReadBlock }
 /** The changes with the indexes `[start, end)`. */
 type Stretch = { readonly start: number; end: number }
 
@@ -30,14 +30,14 @@ type Stretch = { readonly start: number; end: number }
  */
 export function splitOffStretches(
   changes: PackedChanges,
-  below: Below,
+  stored: Stored,
 ): { readonly stretches: PackedChanges; readonly others: PackedChanges } {
-  const least = Math.max(STRETCH_CHANGES_MIN, CHANGES_PER_RUN * below.runs.length)
+  const lengthMin = Math.max(STRETCH_CHANGES_MIN, CHANGES_PER_RUN * stored.runs.length)
   const isInStretch = new Uint8Array(changes.keys.length)
-  for (const { start, end } of stretchesOf(changes, below.tree)) {
-    if (end - start < least) continue
+  for (const { start, end } of stretchesOf(changes, stored.tree)) {
+    if (end - start < lengthMin) continue
     const keys = changes.keys.slice(start, end)
-    const inRuns = keysOfRunsAmong(keys, below)
+    const inRuns = keysOfRunsAmong(keys, stored)
     if (inRuns === null) continue
     for (const [index, key] of keys.entries()) if (!inRuns.has(key)) isInStretch[start + index] = 1
   }
@@ -62,9 +62,9 @@ function stretchesOf(changes: PackedChanges, tree: Tree): readonly Stretch[] {
  * Whether the window at `from` spans no other key of the tree: it inserts into a gap, or deletes
  * consecutive keys.
  */
-function areNeighbours({ bytes, keys, places }: PackedChanges, from: number, tree: Tree): boolean {
+function areNeighbours({ bytes, keys, offsets }: PackedChanges, from: number, tree: Tree): boolean {
   const [start = '', end = ''] = [keys[from], keys[from + WINDOW - 1]]
-  const areDeleted = places.slice(from, from + WINDOW).every(at => isDeletedAt(bytes, at))
+  const areDeleted = offsets.slice(from, from + WINDOW).every(at => isDeletedAt(bytes, at))
   return [...tree.getKeys({ start, end, offset: areDeleted ? WINDOW : 0, limit: 1 })].length === 0
 }
 
@@ -74,7 +74,7 @@ function areNeighbours({ bytes, keys, places }: PackedChanges, from: number, tre
  */
 function keysOfRunsAmong(
   keys: readonly ByteString[],
-  { runs, read }: Below,
+  { runs, read }: Stored,
 ): ReadonlySet<ByteString> | null {
   const found = new Set<ByteString>()
   const range = { from: keys[0] ?? '', to: `${keys.at(-1)}\0` }
@@ -86,6 +86,6 @@ function keysOfRunsAmong(
 
 function chosen(changes: PackedChanges, isChosen: (index: number) => boolean): PackedChanges {
   const keys = changes.keys.filter((_, index) => isChosen(index))
-  const places = changes.places.filter((_, index) => isChosen(index))
-  return { bytes: changes.bytes, keys, places }
+  const offsets = changes.offsets.filter((_, index) => isChosen(index))
+  return { bytes: changes.bytes, keys, offsets }
 }

@@ -37,15 +37,15 @@ export class TreeScan {
     const { tree, start, end, limit } = this
     const entries: TreeEntry[] = []
     if (start === null) return entries
-    const asked = { ...this.held, start, end, limit }
+    const options = { ...this.held, start, end, limit }
     let bytes = 0
     if (hasValues) {
-      for (const { key, value } of tree.getRange(asked)) {
+      for (const { key, value } of tree.getRange(options)) {
         entries.push([key, value])
         bytes += value.length
         if (bytes >= PAGE_BYTES) break
       }
-    } else for (const key of tree.getKeys(asked)) entries.push([key, null])
+    } else for (const key of tree.getKeys(options)) entries.push([key, null])
     const isLast = entries.length < limit && bytes < PAGE_BYTES
     this.start = isLast ? null : `${entries.at(-1)?.[0]}\0`
     this.limit = Math.min(2 * limit, ENTRIES_MAX)

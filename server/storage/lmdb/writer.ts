@@ -6,7 +6,7 @@ import { constants, getPriority, setPriority } from 'node:os'
 import { join } from 'node:path'
 import { parentPort, workerData } from 'node:worker_threads'
 import type { ByteString } from '../../base/bytes.ts'
-import { append, areBehindAll } from './append.ts'
+import { append, canAppend } from './append.ts'
 import { type Change, listed } from './change.ts'
 import {
   blockKey,
@@ -23,14 +23,14 @@ import {
   type WriterReport,
 } from './file.ts'
 import { Merger, type Step, type TreeChanges } from './merge.ts'
-import { Gathered, packedChanges } from './piece.ts'
+import { PieceBuffer, packedChanges } from './piece.ts'
 import { portionsOf } from './portions.ts'
-import { FileRoom } from './reserve-space.ts'
+import { FileReserve } from './reserve-space.ts'
 import { RunIndex } from './run-index.ts'
 
 type Commit = Extract<WriterMessage, { readonly type: 'commit' }>
 /** The outcome of one step of background work. */
-type Did = 'cleared' | 'merged' | 'full'
+type StepOutcome = 'cleared' | 'merged' | 'full'
 type Failed = Extract<WriterReport, { readonly type: 'failed' }>
 
 const FORMAT_KEY = 'format'
@@ -48,22 +48,22 @@ const FLUSH_MARGIN_BYTES = 4 * 1024 * 1024
 /** MDB_MAP_FULL: the file has reached its largest size. */
 const MAP_FULL = -30792
 /** Compaction pauses for this multiple of its working time, to leave the disk to others. */
-const REST = 3
+const PAUSE_FACTOR = 3
 /** The pause when the disk is full. */
-const FULL_REST_MS = 1_000
+const FULL_PAUSE_MS = 1_000
 /**
  * Gives this thread a third of a normal CPU share under contention. With less, flushes would pile
  * up.
  */
-const NICER = 5
+const NICE_INCREMENT = 5
 
 class Writer {
   private readonly file: LmdbFile
   private readonly progress: Int32Array
-  private readonly room: FileRoom
+  private readonly space: FileReserve
   private readonly mergers: readonly [Merger, Merger]
   /** The pieces of the next flush, for each of the two states. */
-  private readonly gathered = [new Gathered(), new Gathered()] as const
+  private readonly pieces = [new PieceBuffer(), new PieceBuffer()] as const
   private clearing: StateNumber | null = null
   private isLowOnSpace = false
   private hasFreedPages = false
@@ -72,7 +72,7 @@ class Writer {
   constructor({ dir, mapBytes, progress, runs }: WriterOptions) {
     this.file = openLmdbFile({ dir, mapBytes })
     this.progress = progress
-    this.room = new FileRoom(this.file, join(dir, DATA_FILE))
+    this.space = new FileReserve(this.file, join(dir, DATA_FILE))
     const merger = (state: StateNumber): Merger => {
       const onMerged = (): void => report({ type: 'merged', state })
       return new Merger({ file: this.file, state, options: runs, onMerged })
@@ -84,7 +84,7 @@ class Writer {
   onMessage(message: WriterMessage): void {
     switch (message.type) {
       case 'piece':
-        this.gathered[message.state].add(message.bytes)
+        this.pieces[message.state].add(message.bytes)
         return
       case 'commit':
         this.commit(message)
@@ -98,10 +98,10 @@ class Writer {
       case 'space':
         this.isLowOnSpace = message.isLow
         for (const merger of this.mergers) merger.isEager = message.isLow
-        if (message.isLow) this.room.setTail(TAIL_BYTES)
+        if (message.isLow) this.space.setTail(TAIL_BYTES)
         break
       case 'head':
-        report({ type: 'head', ...this.room.head() })
+        report({ type: 'head', ...this.space.head() })
         return
       case 'close':
         void this.close()
@@ -152,43 +152,44 @@ class Writer {
 
   private commit(message: Commit): void {
     const start = performance.now()
-    const round = [this.gathered[0].take(), this.gathered[1].take()] as const
+    const flush = [this.pieces[0].take(), this.pieces[1].take()] as const
     if (this.clearing !== null && message.clear.includes(this.clearing)) this.clearing = null
     try {
-      if (!this.put(message, round) && !this.put(message, round, { isRoomShort: true })) {
+      if (!this.put(message, flush) && !this.put(message, flush, { isSpaceShort: true })) {
         this.onFailed(message, { message: 'the disk is full', isFull: true })
         return
       }
     } catch (error) {
-      this.onFailed(message, described(error))
+      this.onFailed(message, describeFailure(error))
       return
     }
     this.settle(0)
-    report({ type: 'landed', round: message.round, ms: performance.now() - start })
+    report({ type: 'committed', flush: message.flush, ms: performance.now() - start })
     this.workLater(0)
   }
 
-  private onFailed({ round }: Commit, how: Pick<Failed, 'message' | 'isFull'>): void {
+  private onFailed({ flush }: Commit, failure: Pick<Failed, 'message' | 'isFull'>): void {
     this.settle(1)
-    report({ type: 'failed', round, ...how })
+    report({ type: 'failed', flush, ...failure })
   }
 
   private put(
     { clear, state }: Commit,
-    round: readonly [Buffer, Buffer],
-    { isRoomShort = false } = {},
+    flush: readonly [Buffer, Buffer],
+    { isSpaceShort = false } = {},
   ): boolean {
     const { meta } = this.file
     const durable = stateIn(meta)
     const spare = durable === 0 ? 1 : 0
-    if (!this.fill(spare, round[spare], clear.includes(spare))) return false
+    if (!this.fill(spare, flush[spare], clear.includes(spare))) return false
     const isCleared = clear.includes(durable)
     const merger = this.mergers[durable]
     const dropped = isCleared ? merger.drop() : null
     const parts = dropped === null ? [] : [dropped]
-    const own = round[durable]
+    const changesOfState = flush[durable]
     // LMDB is filled faster in the order of its pages; sorting here keeps the main thread free.
-    if (own.length > 0) parts.push(...merger.placed(packedChanges(own), isCleared, isRoomShort))
+    if (changesOfState.length > 0)
+      parts.push(...merger.placed(packedChanges(changesOfState), isCleared, isSpaceShort))
     const entry: Change = [STATE_KEY, Buffer.from(String(state), 'latin1')]
     if (state !== null) parts.push({ tree: meta, changes: listed([entry]) })
     return isCleared ? this.write(parts, [durable]) : this.appendOrWrite(parts)
@@ -198,11 +199,11 @@ class Writer {
    * Writes to the spare tree. A flush that runs out of space is retried whole, and overwrites its
    * earlier portions.
    */
-  private fill(spare: StateNumber, own: Buffer, isCleared: boolean): boolean {
+  private fill(spare: StateNumber, changesOfState: Buffer, isCleared: boolean): boolean {
     const merger = this.mergers[spare]
     const dropped = isCleared ? merger.drop() : null
     if (isCleared && !this.write(dropped === null ? [] : [dropped], [spare])) return false
-    for (const portion of portionsOf(packedChanges(own))) {
+    for (const portion of portionsOf(packedChanges(changesOfState))) {
       if (!this.appendOrWrite(merger.filled(portion))) return false
     }
     return true
@@ -211,15 +212,15 @@ class Writer {
   private appendOrWrite(parts: readonly TreeChanges[]): boolean {
     const [first] = parts
     if (first === undefined) return true
-    if (parts.length > 1 || !areBehindAll(first.tree, first.changes)) return this.write(parts)
-    if (!this.room.hasBehindAll(first.changes)) return false
+    if (parts.length > 1 || !canAppend(first.tree, first.changes)) return this.write(parts)
+    if (!this.space.reserveForAppend(first.changes)) return false
     this.file.root.transactionSync(() => append(first.tree, first.changes))
     return true
   }
 
   /** Writes all parts in one transaction. Returns false if there is no space. */
   private write(parts: readonly TreeChanges[], clear: readonly StateNumber[] = []): boolean {
-    if (!this.room.has(parts.map(({ changes }) => changes))) return false
+    if (!this.space.reserve(parts.map(({ changes }) => changes))) return false
     this.file.root.transactionSync(() => {
       for (const state of clear) {
         this.file.states[state].clearSync()
@@ -257,17 +258,18 @@ class Writer {
     this.work ??= setTimeout(() => {
       this.work = null
       const start = performance.now()
-      const did = this.clearStep() ?? this.mergeStep()
-      if (did === null) this.releaseFreedPages()
-      if (did === 'full') this.workLater(FULL_REST_MS)
-      if (did === 'cleared') this.workLater(0)
+      const outcome = this.clearStep() ?? this.mergeStep()
+      if (outcome === null) this.releaseFreedPages()
+      if (outcome === 'full') this.workLater(FULL_PAUSE_MS)
+      if (outcome === 'cleared') this.workLater(0)
       const isUrgent = this.isLowOnSpace || this.mergers.some(merger => merger.isBehind)
-      if (did === 'merged') this.workLater(isUrgent ? 0 : REST * (performance.now() - start))
+      if (outcome === 'merged')
+        this.workLater(isUrgent ? 0 : PAUSE_FACTOR * (performance.now() - start))
     }, ms)
   }
 
   /** Deletes some unused keys. Returns null if there are none. */
-  private clearStep(): Did | null {
+  private clearStep(): StepOutcome | null {
     for (const { tree, keys } of this.unused()) {
       if (keys.length === 0) continue
       const deletions = keys.map((key): Change => [key, null])
@@ -289,7 +291,7 @@ class Writer {
     this.clearing = null
   }
 
-  private mergeStep(): Did | null {
+  private mergeStep(): StepOutcome | null {
     for (const merger of this.mergers) {
       const usual = merger.step()
       if (usual === null) continue
@@ -303,12 +305,12 @@ class Writer {
 
   private fits({ parts }: Step): boolean {
     const changes = parts.map(part => part.changes)
-    return this.room.has(changes, this.isLowOnSpace ? FLUSH_MARGIN_BYTES : 0)
+    return this.space.reserve(changes, this.isLowOnSpace ? FLUSH_MARGIN_BYTES : 0)
   }
 
   private async close(): Promise<void> {
     if (this.work !== null) clearTimeout(this.work)
-    this.room.close()
+    this.space.close()
     await this.file.root.close()
     report({ type: 'closed' })
     parentPort?.close()
@@ -333,7 +335,7 @@ function putNumber(tree: Tree, key: ByteString, value: number): void {
  * Only a full map can be retried, since LMDB detects it before writing. Any other write error is
  * final.
  */
-function described(error: unknown): Pick<Failed, 'message' | 'isFull'> {
+function describeFailure(error: unknown): Pick<Failed, 'message' | 'isFull'> {
   const code = error instanceof Error && 'code' in error ? error.code : null
   const message = error instanceof Error ? error.message : String(error)
   return { message, isFull: code === MAP_FULL }
@@ -350,7 +352,7 @@ function report(message: WriterReport, moved: readonly ArrayBuffer[] = []): void
 function yieldToRequests(): void {
   if (process.platform !== 'linux') return
   try {
-    setPriority(Math.min(getPriority() + NICER, constants.priority.PRIORITY_LOW))
+    setPriority(Math.min(getPriority() + NICE_INCREMENT, constants.priority.PRIORITY_LOW))
   } catch {
     // a sandbox may forbid it, and nothing depends on it
   }

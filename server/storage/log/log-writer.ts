@@ -77,7 +77,7 @@ const RETRY_MS = 1000
  * A write of at least this size is synced in the background if nothing waits for it, since a leader
  * under such load has other work. For smaller writes the thread pool costs more than it saves.
  */
-const SYNC_BESIDE_BYTES = 12 * 1024
+const BACKGROUND_SYNC_BYTES = 12 * 1024
 /** Bounds the time of a blocking write. Only a single record may exceed it. */
 const WRITE_BYTES_MAX = 4 * 1024 * 1024
 
@@ -109,11 +109,11 @@ export async function openWal(
   return { wal, recovered: found.payloads }
 }
 
-type Settled = WalOptions & Required<Pick<WalOptions, 'files' | 'retryMs'>>
+type ResolvedOptions = WalOptions & Required<Pick<WalOptions, 'files' | 'retryMs'>>
 
 /** An open log. Records are numbered 1, 2, 3 … from the opening on; headers are not counted. */
 export class Wal {
-  private readonly options: Settled
+  private readonly options: ResolvedOptions
   private readonly pool: SegmentPool
   private readonly pace = new WritePace()
   private link: Link
@@ -132,7 +132,7 @@ export class Wal {
   private writes = 0
   private lastWriteMs = 0
 
-  constructor(options: Settled, pool: SegmentPool, link: Link) {
+  constructor(options: ResolvedOptions, pool: SegmentPool, link: Link) {
     this.options = options
     this.pool = pool
     this.link = link
@@ -143,7 +143,7 @@ export class Wal {
    * the payload. Neither buffer is copied.
    */
   append(payload: Uint8Array, slot: number, tail: Uint8Array | null = null): number {
-    this.refuseWhenOver()
+    this.assertOpen()
     this.waiting.push({ payload, tail, slot })
     this.appended += 1
     return this.appended
@@ -218,10 +218,10 @@ export class Wal {
       while (this.failure === null && this.durable < this.wanted) {
         const batch = this.takeBatch()
         if (batch === null) break
-        const isLarge = batch.bytes.length >= SYNC_BESIDE_BYTES
-        const isBeside = !isAwaited && isLarge && this.pace.isBlocking
-        if (isBeside || !this.pace.blocksNext) {
-          this.writing = this.writeLater(batch, isBeside)
+        const isLarge = batch.bytes.length >= BACKGROUND_SYNC_BYTES
+        const isBackgroundSync = !isAwaited && isLarge && this.pace.isBlocking
+        if (isBackgroundSync || !this.pace.blocksNext) {
+          this.writing = this.writeLater(batch, isBackgroundSync)
           return
         }
         this.writeNow(batch)
@@ -252,16 +252,16 @@ export class Wal {
    * Syncs in the thread pool. With `isBackgroundSync` the disk is fast, so the write itself still
    * blocks.
    */
-  private async writeLater(batch: Batch, isBeside: boolean): Promise<void> {
+  private async writeLater(batch: Batch, isBackgroundSync: boolean): Promise<void> {
     const { files } = this.options
     const { fd, position } = batch.segment
     const start = performance.now()
     try {
-      if (isBeside) writeFullyNow(files, fd, batch.bytes, position)
+      if (isBackgroundSync) writeFullyNow(files, fd, batch.bytes, position)
       else await writeFully(files, fd, batch.bytes, position)
       await files.sync(fd).catch(error => this.fail(syncError(error)))
       const ms = performance.now() - start
-      if (!isBeside) this.pace.note(ms)
+      if (!isBackgroundSync) this.pace.note(ms)
       if (this.failure === null) this.onWritten(batch, ms)
     } catch (error) {
       this.onWriteError(error)
@@ -317,13 +317,13 @@ export class Wal {
     if (segment === null) return null
     const headers = segment.position === SEGMENT_HEADER_BYTES ? this.options.header() : []
     const records: NewRecord[] = headers.map(payload => ({ payload, tail: null, slot: 0 }))
-    const room = Math.min(segment.bytes - segment.position, WRITE_BYTES_MAX)
+    const bytesMax = Math.min(segment.bytes - segment.position, WRITE_BYTES_MAX)
     let bytes = records.reduce((sum, record) => sum + recordBytes(record), 0)
     let count = 0
     let slotMax = 0
     for (const record of this.waiting) {
       const more = recordBytes(record)
-      if (count > 0 && bytes + more > room) break
+      if (count > 0 && bytes + more > bytesMax) break
       records.push(record)
       bytes += more
       count += 1
@@ -360,7 +360,7 @@ export class Wal {
     return this.failure === null && this.durable < this.wanted && !this.stats().isFull
   }
 
-  private refuseWhenOver(): void {
+  private assertOpen(): void {
     if (this.failure !== null) throw new Error('the log has failed', { cause: this.failure })
     if (this.isClosed) throw new Error('the log is closed')
   }

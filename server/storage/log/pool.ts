@@ -42,9 +42,9 @@ const FILL_BYTES = 4 * 1024 * 1024
  * a group all start a segment at the same moment, and filling it at once would delay their records
  * by 100 ms.
  */
-const LEISURE = { bytes: 256 * 1024, restMs: 40 }
+const SLOW_FILL = { bytes: 256 * 1024, pauseMs: 40 }
 /** Once this share of the active segment is used, the next one is filled at full speed. */
-const HASTE_SHARE = 0.25
+const FAST_FILL_SHARE = 0.25
 /**
  * Spare files that are kept; further trimmed segments are deleted. One flush of the store frees
  * about this many under large values. Zero-filling new files instead doubles the log's writes,
@@ -86,7 +86,7 @@ export class SegmentPool {
   async adopt(empty: readonly number[]): Promise<void> {
     const { files } = this.options
     for (const name of files.list().filter(name => name.startsWith('spare-'))) {
-      if (this.spares.length < SPARES_MAX && this.isWhole(name)) this.spares.push(name)
+      if (this.spares.length < SPARES_MAX && this.hasFullSize(name)) this.spares.push(name)
       else files.remove(name)
     }
     // Newest first, so that a power cut in between leaves no gap.
@@ -128,7 +128,7 @@ export class SegmentPool {
   work(): void {
     if (this.isWorking || this.retry !== null || this.isClosed) return
     this.isWorking = true
-    this.working = this.workOff()
+    this.working = this.runSteps()
   }
 
   async close(): Promise<void> {
@@ -155,7 +155,7 @@ export class SegmentPool {
     }
   }
 
-  private async workOff(): Promise<void> {
+  private async runSteps(): Promise<void> {
     try {
       while (!this.isClosed) {
         if (this.isFolderDirty) await this.syncFolder()
@@ -209,7 +209,7 @@ export class SegmentPool {
 
   private recycle(number: number): void {
     const name = segmentName(number)
-    if (this.spares.length < SPARES_MAX && this.isWhole(name)) {
+    if (this.spares.length < SPARES_MAX && this.hasFullSize(name)) {
       const spare = spareName(number)
       this.options.files.rename(name, spare)
       this.spares.push(spare)
@@ -218,7 +218,7 @@ export class SegmentPool {
     }
   }
 
-  private isWhole(name: string): boolean {
+  private hasFullSize(name: string): boolean {
     const { files } = this.options
     const fd = files.open(name, 'existing')
     try {
@@ -273,20 +273,20 @@ export class SegmentPool {
     const { files } = this.options
     const zeros = Buffer.alloc(Math.min(FILL_BYTES, segmentBytes))
     for (let done = 0; done < segmentBytes; ) {
-      const most = this.hasTime() ? LEISURE.bytes : FILL_BYTES
-      const piece = zeros.subarray(0, Math.min(most, segmentBytes - done))
+      const bytesMax = this.canFillSlowly() ? SLOW_FILL.bytes : FILL_BYTES
+      const piece = zeros.subarray(0, Math.min(bytesMax, segmentBytes - done))
       await writeFully(files, fd, piece, done)
       done += piece.length
-      if (done === segmentBytes || !this.hasTime()) continue
+      if (done === segmentBytes || !this.canFillSlowly()) continue
       await files.sync(fd)
-      await sleep(LEISURE.restMs)
+      await sleep(SLOW_FILL.pauseMs)
     }
   }
 
-  private hasTime(): boolean {
+  private canFillSlowly(): boolean {
     const { active, isAwaited, isClosed, isFull } = this
     if (active === null || isAwaited || isClosed || isFull) return false
-    return active.position < HASTE_SHARE * active.bytes
+    return active.position < FAST_FILL_SHARE * active.bytes
   }
 }
 

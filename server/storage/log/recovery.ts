@@ -85,7 +85,7 @@ export function examine(segments: readonly LoadedSegment[]): {
     const found = walk(segment, link)
     if (found.records.length === 0) break
     walked.push(found)
-    link = linkBehind(found.records)
+    link = linkAfter(found.records)
   }
   if (link === null) throw new WalDamageError(`${at(segments, 0)}: its first record is damaged`)
   refuseMisplacedFirst(segments[0], walked[0])
@@ -160,7 +160,7 @@ function follows(record: WalRecord, link: Link): boolean {
   return record.sequence === link.sequence && record.previous === link.previous
 }
 
-function linkBehind(records: readonly WalRecord[]): Link | null {
+function linkAfter(records: readonly WalRecord[]): Link | null {
   const last = records.at(-1)
   return last === undefined ? null : { sequence: last.sequence + 1, previous: last.crc }
 }
@@ -175,8 +175,8 @@ function refuseMisplacedFirst(segment: LoadedSegment | undefined, found: Walked 
   const first = found?.records[0]
   if (segment === undefined || found === undefined || first === undefined) return
   const upToFirst = {
-    least: Math.max(1, first.sequence - recordsMost([segment])),
-    most: first.sequence,
+    min: Math.max(1, first.sequence - recordsMax([segment])),
+    max: first.sequence,
   }
   const [hidden] = scan(segment, found.end, upToFirst)
   if (hidden === undefined) return
@@ -197,7 +197,7 @@ function refuseLaterRecords(
   link: Link,
 ): void {
   const lastIndex = Math.max(0, walked.length - 1)
-  const later = { least: link.sequence, most: link.sequence + recordsMost(segments) }
+  const later = { min: link.sequence, max: link.sequence + recordsMax(segments) }
   segments.slice(lastIndex).forEach((segment, index) => {
     const from = index === 0 ? walked[lastIndex]?.end : undefined
     for (const record of scan(segment, from ?? SEGMENT_HEADER_BYTES, later)) {
@@ -212,7 +212,7 @@ function refuseLaterRecords(
   })
 }
 
-type Sequences = { readonly least: number; readonly most: number }
+type Sequences = { readonly min: number; readonly max: number }
 
 /** Finds every valid record after offset `from` with a wanted sequence number, at any alignment. */
 function* scan(
@@ -220,10 +220,10 @@ function* scan(
   from: number,
   wanted: Sequences,
 ): Generator<WalRecord> {
-  for (let at = placeOf(bytes, from, wanted); at !== null; ) {
+  for (let at = nextCandidate(bytes, from, wanted); at !== null; ) {
     const record = readRecordAt(bytes, at, checking)
     if (record !== null) yield record
-    at = placeOf(bytes, record?.end ?? at + 1, wanted)
+    at = nextCandidate(bytes, record?.end ?? at + 1, wanted)
   }
 }
 
@@ -232,7 +232,7 @@ function* scan(
  * avoids a checksum at every byte of a recycled segment, which would take ten seconds. Blocks of
  * zeros are skipped, since no record has the sequence number 0.
  */
-function placeOf(bytes: Buffer, from: number, { least, most }: Sequences): number | null {
+function nextCandidate(bytes: Buffer, from: number, { min, max }: Sequences): number | null {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
   const last = view.byteLength - RECORD_HEADER_BYTES
   for (let at = from; at <= last; at++) {
@@ -240,9 +240,9 @@ function placeOf(bytes: Buffer, from: number, { least, most }: Sequences): numbe
       at += ZEROS.length - RECORD_HEADER_BYTES // the next number may begin in this block
       continue
     }
-    const place = at + SEQUENCE_AT
-    const sequence = view.getUint32(place, true) + view.getUint32(place + 4, true) * 2 ** 32
-    if (sequence >= least && sequence <= most) return at
+    const offset = at + SEQUENCE_AT
+    const sequence = view.getUint32(offset, true) + view.getUint32(offset + 4, true) * 2 ** 32
+    if (sequence >= min && sequence <= max) return at
   }
   return null
 }
@@ -254,7 +254,7 @@ function isZero(bytes: Buffer, from: number): boolean {
 }
 
 /** An upper bound on the number of records in these segments. */
-function recordsMost(segments: readonly LoadedSegment[]): number {
+function recordsMax(segments: readonly LoadedSegment[]): number {
   const bytes = segments.reduce((sum, segment) => sum + segment.bytes.length, 0)
   return Math.ceil(bytes / RECORD_HEADER_BYTES)
 }
@@ -278,7 +278,7 @@ async function seal(
       files.close(fd)
     }
   }
-  const slotMax = found.records.reduce((most, record) => Math.max(most, record.slot), 0)
+  const slotMax = found.records.reduce((max, record) => Math.max(max, record.slot), 0)
   return { number: segment.number, slotMax, bytes: found.end }
 }
 

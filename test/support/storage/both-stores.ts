@@ -57,7 +57,7 @@ function kinds(folder: string): readonly Kind[] {
     { name: 'on disk', open: () => openOnDisk(path.join(folder, 'tree'), {}) },
     {
       name: 'on disk, in runs',
-      open: () => openOnDisk(path.join(folder, 'runs'), { runs: { isAlways: true, most: 3 } }),
+      open: () => openOnDisk(path.join(folder, 'runs'), { runs: { isAlways: true, countMax: 3 } }),
     },
   ]
   return known

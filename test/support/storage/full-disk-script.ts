@@ -44,7 +44,7 @@ let refused = 0
 let onFull = () => {}
 const options = {
   retryMs: 5,
-  runs: { isAlways: kind === 'runs', most: 3 },
+  runs: { isAlways: kind === 'runs', countMax: 3 },
   onFailure: (error: Error) => {
     console.log(`failed: ${error.message}, ${String(error.cause)}`)
     process.exit(1)

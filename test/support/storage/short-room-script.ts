@@ -5,7 +5,7 @@ import path from 'node:path'
 import { openLmdbStore } from '../../../server/storage/lmdb/lmdb-store.ts'
 
 const KEYS = Array.from({ length: 6_000 }, (_, index) => `key ${1e6 + index}`)
-const ROUND_KEYS = 200
+const FLUSH_KEYS = 200
 const LEFT_BYTES = 2_000_000
 
 function end(why: unknown): never {
@@ -16,9 +16,9 @@ function end(why: unknown): never {
 const [folder = ''] = process.argv.slice(2)
 const options = { mapBytes: 2 ** 30, onFailure: end, onFull: () => end('refused') }
 const store = await openLmdbStore(path.join(folder, 'store'), options)
-for (let from = 0; from < KEYS.length; from += ROUND_KEYS) {
+for (let from = 0; from < KEYS.length; from += FLUSH_KEYS) {
   store.transact(each => {
-    for (const key of KEYS.slice(from, from + ROUND_KEYS)) each.put(key, Buffer.alloc(1_000))
+    for (const key of KEYS.slice(from, from + FLUSH_KEYS)) each.put(key, Buffer.alloc(1_000))
   })
   await store.flush()
 }

@@ -7,8 +7,8 @@ import { openLmdbStore } from '../../../server/storage/lmdb/lmdb-store.ts'
 const [, , dir = '', kind = 'tree'] = process.argv
 const store = await openLmdbStore(dir, {
   mapBytes: 2 ** 30,
-  roundBytes: 50_000,
-  runs: { isAlways: kind === 'runs', most: 3 },
+  flushBytes: 50_000,
+  runs: { isAlways: kind === 'runs', countMax: 3 },
   onFailure: error => {
     throw error
   },

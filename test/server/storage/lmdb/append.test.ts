@@ -5,11 +5,11 @@ import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { append, areBehindAll } from '../../../../server/storage/lmdb/append.ts'
+import { append, canAppend } from '../../../../server/storage/lmdb/append.ts'
 import { type Change, listed } from '../../../../server/storage/lmdb/change.ts'
 import { type LmdbFile, openLmdbFile } from '../../../../server/storage/lmdb/file.ts'
 import { openLmdbStore } from '../../../../server/storage/lmdb/lmdb-store.ts'
-import { FileRoom, statsOf } from '../../../../server/storage/lmdb/reserve-space.ts'
+import { FileReserve, statsOf } from '../../../../server/storage/lmdb/reserve-space.ts'
 import { Random } from '../../../support/random.ts'
 
 const test = suite('appending to the store')
@@ -39,11 +39,11 @@ function onFile(pageBytes: number, work: (file: LmdbFile, data: string) => void)
 test('only values for ever greater keys are appended, and no other is passed over in silence', () =>
   onFile(4_096, ({ root, states: [tree] }) => {
     const of = (...keys: string[]) => listed(keys.map(key => [key, Buffer.from(key)]))
-    assert.ok(areBehindAll(tree, of('\0', 'm')))
+    assert.ok(canAppend(tree, of('\0', 'm')))
     root.transactionSync(() => append(tree, of('\0', 'm', '\xf0')))
     const rounds = [of('\xf0\0', '\xfe'), of('\xf0'), of('n', '\xfe'), of('\xfe', '\xfd')]
     assert.equal(
-      [...rounds, listed([['\xfe', null]])].map(changes => areBehindAll(tree, changes)),
+      [...rounds, listed([['\xfe', null]])].map(changes => canAppend(tree, changes)),
       [true, false, false, false, false],
     )
     assert.throws(() => root.transactionSync(() => append(tree, of('\xfe', 'n'))), /behind all/)
@@ -62,13 +62,13 @@ function drawRound(random: Random, round: number): readonly Change[] {
 for (const pageBytes of [4_096, 16_384]) {
   test(`the room made for appending is enough (pages of ${pageBytes})`, () =>
     onFile(pageBytes, (file, data) => {
-      const room = new FileRoom(file, data)
+      const room = new FileReserve(file, data)
       const random = new Random(pageBytes, 'appended')
       for (let round = 1; round <= 120; round++) {
         const changes = listed(drawRound(random, round))
         // Without what earlier rounds have left over.
         fs.truncateSync(data, (statsOf(file.root).lastPage + 1) * pageBytes)
-        assert.ok(room.hasBehindAll(changes))
+        assert.ok(room.reserveForAppend(changes))
         const made = fs.statSync(data).size
         file.root.transactionSync(() => append(file.states[0], changes))
         const used = (statsOf(file.root).lastPage + 1) * pageBytes
@@ -123,12 +123,12 @@ test('a snapshot that outruns the disk, and is changed at once, takes hardly mor
 
 test('the zeros for a large round reach the disk a few MB at a time', () =>
   onFile(4_096, (file, data) => {
-    const room = new FileRoom(file, data)
+    const room = new FileReserve(file, data)
     const sizes = [fs.statSync(data).size]
     const { fdatasyncSync } = fs
     fs.fdatasyncSync = fd => void sizes.push(fs.fstatSync(fd).size)
     try {
-      assert.ok(room.has([listed([['key', Buffer.alloc(20e6)]])]))
+      assert.ok(room.reserve([listed([['key', Buffer.alloc(20e6)]])]))
     } finally {
       fs.fdatasyncSync = fdatasyncSync
       room.close()

@@ -12,7 +12,7 @@ import { openLmdbFile } from '../../../../server/storage/lmdb/file.ts'
 import { Layer } from '../../../../server/storage/lmdb/layer.ts'
 import { openLmdbStore } from '../../../../server/storage/lmdb/lmdb-store.ts'
 import { packedChanges, packPieces, unpacked } from '../../../../server/storage/lmdb/piece.ts'
-import { FileRoom } from '../../../../server/storage/lmdb/reserve-space.ts'
+import { FileReserve } from '../../../../server/storage/lmdb/reserve-space.ts'
 import { Random } from '../../../support/random.ts'
 
 const test = suite('store on a full disk')
@@ -46,11 +46,11 @@ function writeRounds(seed: number, pageBytes: number): void {
   const dir = makeFolder()
   const file = openLmdbFile({ dir, mapBytes: 2 ** 32, pageBytes })
   const data = path.join(dir, 'data.mdb')
-  const room = new FileRoom(file, data)
+  const room = new FileReserve(file, data)
   const random = new Random(seed, 'rounds')
   for (let round = 1; round <= 25; round++) {
     const changes = unpacked(packedChanges(Buffer.concat([...packPieces(drawRound(random))])))
-    assert.is(room.has([changes]), true)
+    assert.is(room.reserve([changes]), true)
     const made = fs.statSync(data).size
     file.root.transactionSync(() => {
       for (const [index, key] of changes.keys.entries()) {

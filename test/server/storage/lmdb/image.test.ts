@@ -22,7 +22,7 @@ const PIECE_BYTES = 5_000
 test.after(() => fs.rmSync(folder, { recursive: true }))
 
 function open(name: string, isInRuns: boolean): Promise<LmdbStore> {
-  const runs = isInRuns ? { isAlways: true, most: 3 } : {}
+  const runs = isInRuns ? { isAlways: true, countMax: 3 } : {}
   const onFailure = (error: Error) => assert.unreachable(error.message)
   return openLmdbStore(path.join(folder, name), { mapBytes: 2 ** 30, onFailure, runs })
 }

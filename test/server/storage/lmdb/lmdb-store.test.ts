@@ -50,7 +50,7 @@ function on(
   })
 }
 
-on('a round of any kind takes what the owner holds back', { roundBytes: 10_000 }, async store => {
+on('a round of any kind takes what the owner holds back', { flushBytes: 10_000 }, async store => {
   let held = 0
   store.completeBy(transaction => transaction.put('held', bytes(String(held))))
   store.transact(each => each.put('large', Buffer.alloc(20_000, String(++held))))
@@ -74,7 +74,7 @@ on('what values lie in counts once, however many are replaced', {}, async store 
   assert.ok(store.layerBytes >= 100_000 && store.layerBytes < 101_000, `${store.layerBytes}`)
 })
 
-on('changes go to disk by themselves when there are many', { roundBytes: 10_000 }, async store => {
+on('changes go to disk by themselves when there are many', { flushBytes: 10_000 }, async store => {
   store.transact(each => each.put('small', Buffer.alloc(100)))
   assert.ok(store.layerBytes > 0)
   store.transact(each => each.put('large', Buffer.alloc(20_000)))
@@ -82,7 +82,7 @@ on('changes go to disk by themselves when there are many', { roundBytes: 10_000 
   assert.is(store.get('large')?.length, 20_000)
 })
 
-on('many small changes do so, too, since each may copy a page', { roundKeys: 3 }, async store => {
+on('many small changes do so, too, since each may copy a page', { flushKeys: 3 }, async store => {
   const put = (key: string): void => store.transact(each => each.put(key, Buffer.alloc(10)))
   for (const key of ['a', 'b', 'a', 'b']) put(key)
   assert.ok(store.layerBytes > 0)
@@ -93,7 +93,7 @@ on('many small changes do so, too, since each may copy a page', { roundKeys: 3 }
 
 on(
   'a transaction waits for the disk when too much is in memory',
-  { roundBytes: 100_000, layerBytesMax: 400_000 },
+  { flushBytes: 100_000, layerBytesMax: 400_000 },
   async store => {
     let most = 0
     for (let index = 0; index < 200; index++) {

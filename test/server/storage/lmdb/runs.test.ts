@@ -201,7 +201,7 @@ test('what lands while runs are merged stays, and merged blocks do until nobody 
   const onMerged = (): void => {
     isMerged = true
   }
-  const merger = new Merger({ file, state: 0, options: { isAlways: true, most: 1 }, onMerged })
+  const merger = new Merger({ file, state: 0, options: { isAlways: true, countMax: 1 }, onMerged })
   const round = (value: string): void =>
     writeTo(
       file,
@@ -232,7 +232,7 @@ test('what lands while runs are merged stays, and merged blocks do until nobody 
 
 on(
   'merged runs leave nothing behind but the newest values',
-  { isAlways: true, most: 4 },
+  { isAlways: true, countMax: 4 },
   async rig => {
     const { store, runs } = rig
     const random = new Random(1, 'runs')
@@ -261,31 +261,35 @@ on(
   },
 )
 
-on('a snapshot sees the same while its runs are merged', { isAlways: true, most: 3 }, async rig => {
-  const { store, runs } = rig
-  for (const round of [1, 2]) {
-    put(store, numbered(2_000 / round, `round ${round}`))
-    await store.flush()
-  }
-  const snapshot = store.snapshot()
-  const seen = list(snapshot)
-  for (const round of [3, 4, 5, 6, 7, 8]) {
-    put(store, numbered(2_000, `round ${round}`))
-    await store.flush()
-  }
-  await until(() => runs() < 3, 20_000)
-  await until(() => blocksIn(rig) < 60, 20_000)
-  assert.equal(list(snapshot), seen)
-  assert.is(text(snapshot.get('key 00000999')), 'round 2')
-  assert.is(text(snapshot.get('key 00001000')), 'round 1')
-  snapshot.close()
-  assert.equal(list(store), numbered(2_000, 'round 8'))
-})
+on(
+  'a snapshot sees the same while its runs are merged',
+  { isAlways: true, countMax: 3 },
+  async rig => {
+    const { store, runs } = rig
+    for (const round of [1, 2]) {
+      put(store, numbered(2_000 / round, `round ${round}`))
+      await store.flush()
+    }
+    const snapshot = store.snapshot()
+    const seen = list(snapshot)
+    for (const round of [3, 4, 5, 6, 7, 8]) {
+      put(store, numbered(2_000, `round ${round}`))
+      await store.flush()
+    }
+    await until(() => runs() < 3, 20_000)
+    await until(() => blocksIn(rig) < 60, 20_000)
+    assert.equal(list(snapshot), seen)
+    assert.is(text(snapshot.get('key 00000999')), 'round 2')
+    assert.is(text(snapshot.get('key 00001000')), 'round 1')
+    snapshot.close()
+    assert.equal(list(store), numbered(2_000, 'round 8'))
+  },
+)
 
 test('runs are merged once they delete many keys in a row', () => {
   const dir = fs.mkdtempSync(path.join(os.tmpdir(), 'runs-'))
   const file = openLmdbFile({ dir, mapBytes: MAP_BYTES })
-  const options = { isAlways: true, most: 128 }
+  const options = { isAlways: true, countMax: 128 }
   const merger = new Merger({ file, state: 0, options, onMerged: () => undefined })
   const deletions = packed(numbered(40_000, '').map(([key]) => [key, null]))
   writeTo(file, merger.placed(deletions, false))

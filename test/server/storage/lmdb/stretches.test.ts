@@ -30,9 +30,9 @@ class Rig {
   readonly dir = fs.mkdtempSync(path.join(os.tmpdir(), 'stretches-'))
   private readonly model = new Map<string, string>()
 
-  async open(most: number): Promise<void> {
+  async open(countMax: number): Promise<void> {
     const onFailure = (error: Error) => assert.unreachable(error.message)
-    this.store = await openLmdbStore(this.dir, { mapBytes: 2 ** 30, onFailure, runs: { most } })
+    this.store = await openLmdbStore(this.dir, { mapBytes: 2 ** 30, onFailure, runs: { countMax } })
   }
 
   /** Gives how many more changes are in runs afterwards. */
@@ -59,18 +59,18 @@ class Rig {
   }
 }
 
-/** Shards `a` and `c` are in the tree, and one run lies over them. `most`: so many runs are merged. */
-function on(title: string, work: (rig: Rig) => Promise<void>, most = 128): void {
+/** Shards `a` and `c` are in the tree, and one run lies over them. `countMax`: so many runs are merged. */
+function on(title: string, work: (rig: Rig) => Promise<void>, countMax = 128): void {
   test(title, async () => {
     const rig = new Rig()
-    await rig.open(most)
+    await rig.open(countMax)
     try {
       await rig.round([...stretch('a', 0, KEYS, LONG), ...stretch('c', 0, 4_000, LONG)])
       assert.is(await rig.round(scattered('first')), scattered('').length)
       await work(rig)
       rig.assertWhole()
       await rig.store.close()
-      await rig.open(most)
+      await rig.open(countMax)
       rig.assertWhole()
     } finally {
       await rig.store.close()

@@ -5,12 +5,12 @@ import type { StoreTransaction } from '../base/store.ts'
 
 type Work = (transaction: StoreTransaction) => void
 
-export class StoreOwner {
+export class DeferredWrites {
   private complete: Work = () => {}
   private isComplete = true
 
   /** Registers a new state machine. The deferred writes of the previous one are dropped. */
-  take(complete: Work): void {
+  register(complete: Work): void {
     this.complete = complete
     this.isComplete = true
   }
@@ -26,7 +26,7 @@ export class StoreOwner {
   }
 
   /** Writes the deferred changes in one transaction, if there can be any. */
-  ask(transact: (work: Work) => void): void {
+  collect(transact: (work: Work) => void): void {
     if (this.isComplete) return
     transact(this.complete)
     this.isComplete = true
