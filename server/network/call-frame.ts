@@ -15,9 +15,9 @@ const CALL_REPLY = 6
 const PREFIX = 4
 
 export type CallFrame<Request, Reply> =
-  /** A request passed on, null when only a later release knows it; and what came of it. */
+  /** A forwarded request. It is null if only a later release knows its type. */
   | { readonly type: 'call'; readonly id: number; readonly request: Request | null }
-  /** Null: the request is not known there, and had no effect. */
+  /** A null reply means that the peer does not know the request, which had no effect. */
   | { readonly type: 'callReply'; readonly id: number; readonly reply: Reply | null }
 
 /** A whole frame; null if its request or reply has no binary form. */
@@ -38,7 +38,10 @@ function encode<T>(kind: number, id: number, form: Form<T>, value: T | null): Bu
   return frame
 }
 
-/** Of a frame without its first length. Null: it is of another kind. Throws DecodeError. */
+/**
+ * Decodes a frame without its length prefix. Returns null for a frame of another kind. Throws
+ * DecodeError.
+ */
 export function decodeCallFrame<Request, Reply>(
   form: CallForm<Request, Reply>,
   bytes: Buffer,

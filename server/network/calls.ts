@@ -1,6 +1,6 @@
-// Requests passed to other replicas and not yet answered. Each ends once: with a reply, at its
-// deadline, or when the connection that carried it is gone. Until a request was given to a socket,
-// it certainly had no effect; afterwards nobody knows.
+// Forwarded requests that wait for their reply. Each ends exactly once: with the reply, at its
+// deadline, or when its connection closes. A call that fails before it is written to a socket had
+// no effect; after that its outcome is unknown.
 
 import type { Unreachable } from '../base/backend.ts'
 import type { Sender } from '../base/contract.ts'
@@ -16,12 +16,12 @@ export function wasNotSent(reply: unknown): boolean {
   return isRecord(reply) && reply.type === 'unreachable' && reply.isDefinite === true
 }
 
-/** What carries a call: a connection, or nothing at all when it is for this replica itself. */
+/** The connection that a call was written to, or `self` for a call to the local replica. */
 type Carrier = PeerLink | 'self'
 
 type PendingCall<Reply> = Timed & {
   readonly resolve: (reply: Reply | Unreachable) => void
-  /** The connection that it was given to; null as long as it waits in a queue. */
+  /** Null while the call waits in a queue. */
   carrier: Carrier | null
 }
 
@@ -30,7 +30,10 @@ export class PeerCalls<Reply> {
   private readonly deadlines = new DeadlineList()
   private lastId = 0
 
-  /** `start` is given the call's number and sends it; `onTimeout` is told if no reply came. */
+  /**
+   * Opens a call. `start` receives the call's id and sends it; `onTimeout` runs if no reply arrives
+   * in time.
+   */
   open(timeoutMs: number, start: (id: number) => void, onTimeout: () => void) {
     return new Promise<Reply | Unreachable>(resolve => {
       if (this.pending.size >= PEER_CALLS_MAX) {
@@ -56,7 +59,7 @@ export class PeerCalls<Reply> {
     })
   }
 
-  /** The same for a request that this very process answers. */
+  /** Opens a call that the local replica serves. */
   run<Request>(
     timeoutMs: number,
     request: Request,
@@ -70,7 +73,7 @@ export class PeerCalls<Reply> {
     return this.open(timeoutMs, start, () => {})
   }
 
-  /** Whether anyone still waits for it: what has expired in a queue is not sent any more. */
+  /** Whether the call is still pending. One that has expired in a queue is not sent. */
   isOpen(id: number): boolean {
     return this.pending.has(id)
   }
@@ -80,7 +83,7 @@ export class PeerCalls<Reply> {
     if (call !== undefined) call.carrier = carrier
   }
 
-  /** A late or doubled reply, or one from someone who was not asked, finds no call: dropped. */
+  /** Delivers a reply. One that is late, duplicated or from another connection is dropped. */
   settle(id: number, carrier: Carrier, reply: Reply | Unreachable): void {
     if (this.pending.get(id)?.carrier === carrier) this.take(id)?.resolve(reply)
   }

@@ -1,7 +1,8 @@
-// This side's channel to one peer: dialled when there is something to say, again after a failure
-// with growing pauses. What waits while a dial fails is dropped; Paxos says again what matters.
-// A connection over which nothing seems to come through is replaced by a fresh one as soon as that
-// can be opened: after a cut, TCP would try the old one again later and later.
+// The outgoing channel to one peer. It is dialled when there is something to send, and redialled
+// with exponential backoff. Frames queued during a failed dial are dropped; Paxos resends what
+// matters. A connection that seems to deliver nothing is *suspect*: it is pinged and, without a
+// pong, replaced. Waiting would be slower, since TCP's own backoff keeps growing during a
+// partition.
 
 import type { Address } from '../base/contract.ts'
 import {
@@ -20,13 +21,13 @@ import { type LinkHandlers, type Outgoing, PeerLink, PeerQueue } from './link.ts
 import { admits, OLD_STATUS } from './rollback-detection.ts'
 import type { Shared } from './transport.ts'
 
-/** One peer in the eyes of this process. */
+/** The state of the channel to one peer, for status and metrics. */
 export type PeerState = Address & {
   readonly isConnected: boolean
   readonly queuedFrames: number
   readonly queuedBytes: number
   readonly roundTripMicros: number | null
-  /** Null as long as there is no connection. */
+  /** Null while there is no connection. */
   readonly versions: Versions | null
   readonly incarnation: string | null
 }
@@ -46,16 +47,16 @@ export class PeerChannel {
   private failures = 0
   private dialledAt = 0
   private openedAt = 0
-  /** When the first frame was written since the peer was last heard; null: none was. */
+  /** When the first frame was written since the last contact from the peer; null if none was. */
   private askedAt: number | null = null
   private askedBytes = 0
-  /** Runs while the connection is doubted: then it is replaced. */
+  /** Runs while the connection is suspect, and dials a replacement when it fires. */
   private doubt: NodeJS.Timeout | null = null
   private doubtBeganAt = 0
   private idleSweeps = 0
-  /** Runs after a failed dial: then there may be another. */
+  /** The backoff after a failed dial. */
   private pausing: NodeJS.Timeout | null = null
-  /** Ends the dial under way. */
+  /** Cancels the dial in progress. */
   private giveUp: (() => void) | null = null
 
   constructor(to: DialTarget, shared: Shared, handlers: LinkHandlers) {
@@ -64,7 +65,7 @@ export class PeerChannel {
     this.handlers = handlers
   }
 
-  /** Null where only its URL is known. */
+  /** Null if the peer is known only by its URL. */
   get state(): PeerState | null {
     const { to, link, queue } = this
     if (to.address === null) return null
@@ -80,7 +81,7 @@ export class PeerChannel {
     }
   }
 
-  /** The peer could not be reached a moment ago, and is not being tried now. */
+  /** Whether the channel is backing off after a failed dial. */
   get isPausing(): boolean {
     return this.pausing !== null
   }
@@ -90,7 +91,7 @@ export class PeerChannel {
     this.open()
   }
 
-  /** Sees to it that there is a connection, soon. */
+  /** Dials unless the channel is connected, dialling or backing off. */
   open(): void {
     this.idleSweeps = 0
     if (this.isIdle) this.dial()
@@ -105,19 +106,22 @@ export class PeerChannel {
     this.link.flush()
   }
 
-  /** Since when nothing seems to come through, in ms of `performance.now`; null: nothing tells so. */
+  /** When the connection became suspect, in ms of `performance.now`; null if it is not. */
   get doubtedAt(): number | null {
     return this.isDoubted ? this.doubtBeganAt : null
   }
 
-  /** Something came from the peer, on whatever connection; `now` in ms of `performance.now`. */
+  /** Records a frame from the peer on any connection. `now` is in ms of `performance.now`. */
   onHeard(now: number): void {
     if (this.askedAt === null) return
     if (now - this.askedAt >= PEER_SILENT_MS) this.beginDoubt(now)
     this.forgetAsked()
   }
 
-  /** Called every PEER_PING_MS: closes what was not used for long. False: it is not needed any more. */
+  /**
+   * Called every PEER_PING_MS. Pings, and closes an idle connection. Returns false once the channel
+   * can be discarded.
+   */
   sweep(): boolean {
     this.idleSweeps += 1
     this.link?.probe(!this.isDoubted)
@@ -144,14 +148,14 @@ export class PeerChannel {
     return !isBusy && !this.isClosed
   }
 
-  /** What is sent meanwhile waits for the sign of life, or for the fresh connection. */
+  /** While true, frames stay queued until the pong or the new connection arrives. */
   private get isDoubted(): boolean {
     return this.doubt !== null || this.giveUp !== null
   }
 
   /**
-   * Asks for a sign of life on this very connection. Other frames only tell that it carries what the peer
-   * is given: after a cut each side's TCP tries again at its own time.
+   * Pings the peer on this connection. Frames on other connections prove nothing about this one,
+   * because after a partition each TCP connection resumes at its own time.
    */
   private beginDoubt(now: number): void {
     const { link } = this
@@ -162,7 +166,7 @@ export class PeerChannel {
       this.endDoubt()
       this.flush()
     })
-    // The last round trip may have lain in a cut itself. Two of the quickest are time enough.
+    // The last round trip may itself have spanned a partition, so wait for twice the shortest.
     const { leastRoundTripMicros: least } = link
     this.replaceAfter(Math.max(PEER_DOUBT_MS, (2 * (least ?? 0)) / 1_000))
   }
@@ -204,7 +208,10 @@ export class PeerChannel {
     this.pause(this.dialledAt)
   }
 
-  /** One that answers is not lost, and neither is one that is heard on its own channel. */
+  /**
+   * Reports a failed dial. A peer that rejected the dial, or is connected through its own channel,
+   * is not reported as lost.
+   */
   private tell({ failure, refused }: Extract<Dialled, { type: 'failed' }>): void {
     const { reach, starts, onNote } = this.shared
     const { address, url } = this.to
@@ -213,7 +220,7 @@ export class PeerChannel {
     } else if (failure !== 'twin') onNote({ type: 'refusedByPeer', ...refused, peer: address, url })
   }
 
-  /** False: it is one process too many. */
+  /** Returns false if the peer is a duplicate process or has a rolled-back directory. */
   private onOpen({ peer, socket, head }: Extract<Dialled, { type: 'open' }>): boolean {
     const { shared, handlers, link: old } = this
     if (peer.from.gid === shared.identity.self.gid && !admits(shared.pasts, peer)) {
@@ -255,7 +262,7 @@ export class PeerChannel {
     if (this.giveUp === null) this.pause(this.openedAt)
   }
 
-  /** Dials again after the pause, counted from `since`, if there is something to say by then. */
+  /** Backs off, counted from `since`, then dials again if frames are queued. */
   private pause(since: number): void {
     const whole = Math.min(PEER_RETRY_MAX_MS, PEER_RETRY_MIN_MS * 2 ** this.failures)
     const delay = Math.max(0, since + whole - performance.now())

@@ -1,5 +1,5 @@
-// All channels of this process: those that it dialled, by address or by URL, and those that peers
-// dialled. A peer without a known URL, or that cannot be dialled, is answered on its own channel.
+// All channels of this process, dialled and accepted. A peer that has no known URL, or cannot be
+// dialled, is reached over the connection that it opened.
 
 import type { Duplex } from 'node:stream'
 import type { Address } from '../base/contract.ts'
@@ -17,7 +17,7 @@ import { type PeerFrame, PONG, peerFrameSchema, wireOf } from './messages.ts'
 import type { Presence } from './starts.ts'
 import type { SharedBy } from './transport.ts'
 
-/** Where a frame is to go: an address, with its URL if one is known, or a URL alone. */
+/** The receiver of a frame: an address, a URL, or both. */
 export type Destination = { readonly address: Address | null; readonly url: string | null }
 
 type Way = PeerChannel | PeerLink
@@ -31,7 +31,7 @@ export class PeerChannels<Request, Reply> {
   private readonly handlers: LinkHandlers
   private readonly dialled = new Map<number | string, PeerChannel>()
   private readonly accepted = new Map<number, PeerLink[]>()
-  /** What has something to write in this turn. */
+  /** The routes that have frames to write in this event-loop turn. */
   private readonly dirty = new Set<Way>()
   private readonly sweeper = setInterval(() => this.sweep(), PEER_PING_MS).unref()
   private isTickFlushDue = false
@@ -67,13 +67,13 @@ export class PeerChannels<Request, Reply> {
     }
   }
 
-  /** The frame of a message; null when it is too large to be sent, which is counted. */
+  /** Encodes a frame. Returns null, and counts a failure, if it is too large to send. */
   encode(frame: PeerFrame<Request, Reply>, call: number | null): Outgoing | null {
     const wire = wireOf(frame.type, frame.type === 'call' && this.isLater(frame.request))
     return this.outgoing(encodeFrame(this.schema, frame), frame.type, wire, call)
   }
 
-  /** False when there is no way to that peer. */
+  /** Returns false if there is no route to the peer. */
   send(destination: Destination, item: Outgoing): boolean {
     const way = this.wayTo(destination)
     if (way === null) this.shared.counters.failures.noRoute += 1
@@ -81,7 +81,10 @@ export class PeerChannels<Request, Reply> {
     return way !== null
   }
 
-  /** False when it is not sent: there is no way to that peer, it cannot be reached now, or it is too large. */
+  /**
+   * Returns false if the call was not sent: there is no route, the channel is backing off, or the
+   * request is too large.
+   */
   call(destination: Destination, id: number, request: Request): boolean {
     const way = this.wayTo(destination)
     if (way === null || (way instanceof PeerChannel && way.isPausing)) {
@@ -98,7 +101,7 @@ export class PeerChannels<Request, Reply> {
     this.channelTo(address, url).open()
   }
 
-  /** Writes what was sent in this turn. Happens by itself at its end. */
+  /** Writes the queued frames now. Otherwise they are written at the end of the event-loop turn. */
   flush(): void {
     if (this.dirty.size === 0) return
     const ways = [...this.dirty]
@@ -139,7 +142,7 @@ export class PeerChannels<Request, Reply> {
     for (const link of [...this.accepted.values()].flat()) link.end(END_GRACE_MS)
   }
 
-  /** In binary, if the peer on this connection is known to read that. */
+  /** Uses the binary form if the peer on this connection supports it. */
   private encodeCall(frame: CallFrame<Request, Reply>, link: PeerLink | null): Outgoing | null {
     const { form } = this.shared.calls
     const call = frame.type === 'call' ? frame.id : null
@@ -179,7 +182,7 @@ export class PeerChannels<Request, Reply> {
     if (address === null) return channel
     const doubtedAt = channel === null || channel.link === null ? 0 : channel.doubtedAt
     if (doubtedAt === null) return channel
-    // What comes in on the peer's own connection was not lost: neither will be what goes out on it.
+    // The peer's own connection has delivered frames since, so it is the safer route.
     const own = this.accepted.get(addressKey(address))?.findLast(link => link.isOpen)
     if (own === undefined || own.heardAt < doubtedAt) return channel
     channel?.open()
@@ -227,7 +230,10 @@ export class PeerChannels<Request, Reply> {
     if (item !== null) this.push(link, item)
   }
 
-  /** Calls come from many sockets, one at a time: they wait until all sockets of this turn are read. */
+  /**
+   * Queues a frame. Calls wait for the end of the turn, so that those from many client sockets
+   * share one write.
+   */
   private push(way: Way, item: Outgoing): void {
     way.push(item)
     this.dirty.add(way)

@@ -1,35 +1,38 @@
-// What the transport has done, in plain numbers that are read when metrics are scraped.
+// The transport's counters, as plain numbers that are read when metrics are scraped.
 
 import type { OnSkipped } from './frame.ts'
 import type { Versions } from './identity.ts'
 
-/** Why something did not reach a peer, or did not come from one. */
+/** The reasons why a message was not sent or received. The names are metric labels. */
 const NO_FAILURES = {
-  /** Nobody listens there, or the name or URL is no good. */
+  /** The connection was refused, or the host name or URL is invalid. */
   refused: 0,
-  /** No answer within the deadline. */
+  /** No response within the deadline. */
   timeout: 0,
   /** The connection broke. */
   reset: 0,
   /** Pings on an open connection were not answered. */
   silent: 0,
-  /** The peer answered with an HTTP status that means no. */
+  /** The peer responded with an HTTP error status. */
   status: 0,
-  /** A frame or body that is no message; the connection is closed. */
+  /** A frame or body could not be decoded. The connection is closed. */
   invalid: 0,
-  /** The oldest had to make room: the peer takes too little. */
+  /** The oldest frames were dropped, because the peer reads too slowly. */
   queueFull: 0,
   /** Dropped with the queue of a peer that could not be reached. */
   unreachable: 0,
-  /** Neither a URL nor a connection of its own is known. */
+  /** The peer has neither a known URL nor a connection to this process. */
   noRoute: 0,
   /** Above MESSAGE_BYTES_MAX. */
   tooLarge: 0,
-  /** A connection or POST with a wrong token, cluster, address or incarnation was turned away. */
+  /** A connection or POST was rejected for a wrong token, cluster, address or incarnation. */
   stranger: 0,
-  /** A peer whose release lacks the messages or the rules that hold here was turned away. */
+  /** A peer was rejected because it lacks the required wire version or cluster version. */
   tooOld: 0,
-  /** Two processes with one life of a replica: the later one was turned away, here or by a peer. */
+  /**
+   * Two processes run one incarnation of a replica, and the later one was rejected, here or by a
+   * peer.
+   */
   twin: 0,
 }
 
@@ -44,7 +47,7 @@ export type PeerCounters = {
   readonly sent: Record<string, number>
   readonly received: Record<string, number>
   readonly failures: Record<PeerFailure, number>
-  /** Type of message → how many were left out, in whole or in part, since a later release made them. */
+  /** Message type → how many messages of a later release were skipped, wholly or partly. */
   readonly skipped: Map<string, number>
   sentBytes: number
   receivedBytes: number
@@ -52,7 +55,7 @@ export type PeerCounters = {
   dials: number
 }
 
-/** Why a peer that was turned away with this status is none. */
+/** The failure to count for a peer that was rejected with this HTTP status. */
 export function strangenessOf(status: number): 'tooOld' | 'stranger' {
   return status === 426 ? 'tooOld' : 'stranger'
 }
@@ -79,12 +82,13 @@ export function countReceived(counters: PeerCounters, type: string, bytes: numbe
   counters.receivedBytes += bytes
 }
 
-/** Who speaks this version of the messages or a later one leaves out what it does not know. */
+/** From this wire version on, unknown messages and fields are skipped instead of rejected. */
 const SKIPPING_WIRE = 4
 
 /**
- * Counts what is left out of a peer's message; null: nothing may be. Without `type` it is what the peer
- * calls it: few names are told apart, and short ones.
+ * Returns a callback that counts skipped parts of a peer's messages, or null if decoding must be
+ * strict. Without `type`, the label comes from the peer, so the number and length of labels are
+ * bounded.
  */
 export function skippingOf(
   { skipped }: PeerCounters,

@@ -1,7 +1,7 @@
 // Opens a channel: an HTTP request with `Upgrade: shardglass-peer`, after which the connection
-// carries frames. One deadline covers connecting and the answer; further attempts are begun beside
-// the first, since a cut can begin between any two packets, and the first that is answered counts.
-// The DNS lookup comes before all that, and has its own deadline. So has a TLS handshake.
+// carries frames. One deadline covers connecting and the response. Further attempts start in
+// parallel, since a partition can begin between any two packets, and the first response wins. The
+// DNS lookup and the TLS handshake have deadlines of their own.
 
 import type { ClientRequest, IncomingMessage } from 'node:http'
 import type { Duplex } from 'node:stream'
@@ -23,12 +23,12 @@ import {
 } from './identity.ts'
 import { detailOf, type Refused, tlsRefusal } from './reach.ts'
 
-/** Of an answer that is no channel: a sentence is wanted, not somebody's page. */
+/** Bounds the body of a rejection, which may be a whole page from some other server. */
 const REFUSAL_LENGTH_MAX = 16 * 1024
 export const CHANNEL_PROTOCOL = 'shardglass-peer'
 export const CHANNEL_PATH = '/peer/channel'
 
-/** For `https:` URLs: whom to trust, and this replica's own certificate. */
+/** For `https:` URLs: the trusted CAs, and this replica's own certificate. */
 export type PeerTls = Pick<SecureContextOptions, 'ca' | 'cert' | 'key'>
 
 export type Dialled =
@@ -38,20 +38,22 @@ export type Dialled =
       readonly socket: Duplex
       readonly head: Buffer
     }
-  /** `refused`: what was answered, if anything was. */
+  /** `refused` is the peer's rejection, if it responded. */
   | { readonly type: 'failed'; readonly failure: PeerFailure; readonly refused: Refused | null }
 
 export type DialTarget = {
-  /** Who must answer; null: any replica of the cluster. */
+  /** The replica that must respond, or null for any replica of the cluster. */
   readonly address: Address | null
   /** Base URL. */
   readonly url: string
 }
 
-/** Who dials. */
+/** The identity and TLS settings of the dialling process. */
 type Dialler = { readonly identity: PeerIdentity; readonly tls: PeerTls | null }
 
-/** Calls `done` once. Returns what gives the attempt up; `done` is then not called any more. */
+/**
+ * Calls `done` once. Returns a function that cancels the dial, after which `done` is not called.
+ */
 export function dial(
   { address, url }: DialTarget,
   dialler: Dialler,
@@ -90,7 +92,7 @@ class Dialling {
     this.attempt()
   }
 
-  /** Gives up what is under way, and says nothing any more. */
+  /** Cancels all attempts without calling `done`. */
   end(): void {
     this.isOver = true
     clearTimeout(this.deadline)
@@ -152,7 +154,7 @@ class Dialling {
     this.fail('tooOld', { status: 426, detail })
   }
 
-  /** Its words are waited for until the deadline of the dial. */
+  /** Reads the reason for a rejection, within the dial's deadline. */
   private async onRefused(response: IncomingMessage): Promise<void> {
     const status = response.statusCode ?? 0
     let text = ''
@@ -162,7 +164,7 @@ class Dialling {
         if (text.length > REFUSAL_LENGTH_MAX) break
       }
     } catch {
-      // What came is told.
+      // Report the part of the body that has arrived.
     }
     this.fail(status === TWIN_STATUS ? 'twin' : 'status', { status, detail: detailOf(text) })
   }
@@ -178,7 +180,10 @@ class Dialling {
   }
 }
 
-/** It opens channels, and is another one than was meant, or speaks otherwise. */
+/**
+ * Describes a node that accepted the channel, but is the wrong replica or has another frame
+ * version.
+ */
 function strangerOf({ headers }: IncomingMessage): Refused {
   const { 'shardglass-gid': gid, 'shardglass-replica': replica } = headers
   const cluster = headers['shardglass-cluster']

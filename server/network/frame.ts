@@ -1,8 +1,10 @@
-// Two forms of one message. On a channel it is a frame: u32 length of what follows, u32 length of
-// the header (or 0: see FORMS), the header (JSON, with the length of each byte string in
-// the place of its bytes), the byte strings one after the other. For people and plain POSTs it is JSON
-// with {"base64": …}. Numbers are little endian. What arrives is checked against the schema before
-// anyone sees it. Bytes of fields that a later release adds lie behind all others.
+// The encodings of a message. On a channel it is a frame, with little-endian numbers:
+//
+//   u32 length of the rest | u32 header length (0: see FORMS) | JSON header | byte strings
+//
+// In the header, each byte string is replaced by its length. The byte strings of fields from a
+// later release come last. In a POST, a message is JSON with {"base64": …} for bytes. Every
+// incoming message is checked against its schema.
 
 import { ByteReader, ByteWriter, DecodeError } from '../base/bytes.ts'
 import type { Message } from '../base/contract.ts'
@@ -10,7 +12,7 @@ import { isRecord } from '../base/json.ts'
 import { FRAME_COPIED_BYTES_MAX, MESSAGE_BYTES_MAX } from '../base/limits.ts'
 import { type Reading, type Schema, UnknownError } from '../base/schema.ts'
 
-/** Told the type of a message that was left out, in whole or in part, since a later release made it. */
+/** Called with the type of a later release's message that was skipped, wholly or partly. */
 export type OnSkipped = (type: string) => void
 
 const PREFIX = 4
@@ -24,8 +26,8 @@ export function encodeFrame<T extends { readonly type: string }>(
 }
 
 /**
- * The message in a frame without its first length, as `FrameReader` gives it. What is not known here is
- * refused, or, with `onSkipped`, left out: null when that is all.
+ * Decodes a frame without its length prefix, as `FrameReader` yields it. Unknown parts throw,
+ * unless `onSkipped` is given: then they are skipped, and an unknown message decodes to null.
  */
 export function decodeFrame<T>(
   schema: Schema<T>,
@@ -103,7 +105,10 @@ function read<T>(
   }
 }
 
-/** A small frame's values must not keep the chunk that it came in: see FRAME_COPIED_BYTES_MAX. */
+/**
+ * Copies a small frame's bytes, so that its values do not keep the whole read buffer alive
+ * (FRAME_COPIED_BYTES_MAX).
+ */
 function ownBytes(part: Buffer): Buffer {
   if (part.length === 0 || part.length > FRAME_COPIED_BYTES_MAX) return part
   const copy = Buffer.allocUnsafeSlow(part.length)
@@ -111,12 +116,12 @@ function ownBytes(part: Buffer): Buffer {
   return copy
 }
 
-/** JSON for people: bytes are `{"base64": …}`. */
+/** The readable encoding, with bytes as `{"base64": …}`. */
 export function encodeJson<T>(schema: Schema<T>, value: T): string {
   return JSON.stringify(schema.encode(value, toBase64))
 }
 
-/** From JSON of people, who may also write bytes as a plain text, which stands for its UTF-8. */
+/** Decodes the readable encoding. Bytes may also be given as a string, which is taken as UTF-8. */
 export function decodeJson<T>(
   schema: Schema<T>,
   json: string,
@@ -152,12 +157,13 @@ function parse(json: string): unknown {
 }
 
 /**
- * The four messages of every instance have a form of their own: JSON and the walk through the schema were
- * most of what such a frame cost. Numbers one after the other, as ByteWriter writes them:
+ * The four messages of every Paxos instance have a binary encoding, since JSON and the schema were
+ * most of their cost. The numbers follow each other as ByteWriter writes them:
  *
- *   u32 length of what follows | u32 0 | u8 kind | ballot | the numbers named here | value of an accept
+ *   u32 length of the rest | u32 0 | u8 kind | ballot | the numbers listed here | value of an
+ * accept
  *
- * Read as strictly as by the schema. In the order of their kinds, from 1 on.
+ * Decoding is as strict as the schema. The kinds are numbered from 1, in the order of this list.
  */
 const FORMS = [
   ['accept', ['slot', 'decided', 'confirm', 'sentAt']],
@@ -168,11 +174,11 @@ const FORMS = [
 
 type Compact = Extract<Message, { readonly type: (typeof FORMS)[number][0] }>
 
-/** All fields beside a value take less. */
+/** An upper bound on the size of all fields except the value. */
 const FIELDS_BYTES_MAX = 160
 const INCARNATION = /^[0-9a-f]{0,64}$/
 
-/** A whole frame; null for a message that has no such form. */
+/** A whole frame, or null for a message without a binary encoding. */
 export function encodeCompact(message: { readonly type: string }): Buffer | null {
   const index = FORMS.findIndex(([type]) => type === message.type)
   const form = FORMS[index]
@@ -194,7 +200,10 @@ export function encodeCompact(message: { readonly type: string }): Buffer | null
   return frame
 }
 
-/** Throws DecodeError on all that `encodeCompact` does not write, but for what a later release adds. */
+/**
+ * Throws DecodeError on anything that `encodeCompact` cannot write, except additions of a later
+ * release.
+ */
 function decodeCompact(frame: Buffer, onSkipped: OnSkipped | null): Message | null {
   const reader = new ByteReader(frame)
   reader.u32()
@@ -216,13 +225,16 @@ function decodeCompact(frame: Buffer, onSkipped: OnSkipped | null): Message | nu
   return message as unknown as Compact
 }
 
-/** Cuts a stream of bytes into frames, whatever the chunks that it comes in. */
+/** Splits a byte stream into frames, regardless of its chunk boundaries. */
 export class FrameReader {
-  /** Room for the frame that is not whole yet, or for its length while that is not, and how much has come. */
+  /** The buffer for an incomplete frame or length prefix. `length` bytes of it are filled. */
   private partial: Buffer | null = null
   private length = 0
 
-  /** Calls `onFrame` with each complete frame without its first length. `arrived` is used again for what comes next. */
+  /**
+   * Calls `onFrame` with each complete frame, without its length prefix. The caller may reuse
+   * `arrived` afterwards.
+   */
   push(arrived: Buffer, onFrame: (frame: Buffer) => void): void {
     let at = 0
     while (at < arrived.length) {

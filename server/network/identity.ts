@@ -1,5 +1,6 @@
-// Who speaks: the headers with which a replica opens a channel or sends a POST, and the check of
-// them. Nothing is read from a connection before they hold. A message says who sent it only here.
+// The handshake between replicas: the headers that identify a replica when it opens a channel or
+// sends a POST, and their checks. Nothing is read from a connection before these pass. Messages
+// carry no sender of their own.
 
 import { createHash, timingSafeEqual } from 'node:crypto'
 import type { Address, Sender } from '../base/contract.ts'
@@ -8,44 +9,44 @@ import { integer, object, type Schema, text } from '../base/schema.ts'
 
 export type PeerIdentity = {
   readonly self: Sender
-  /** Of this process: see starts.ts. */
+  /** The start id of this process (starts.ts). */
   readonly start: string
   readonly cluster: string
   readonly peerTokens: PeerTokens
-  /** Starts of its data directory: see rollback-detection.ts. */
+  /** The start count of its data directory (rollback-detection.ts). */
   readonly count: number
-  /** For the own group: vote-history.ts. */
+  /** The vote histories, sent only within the group (vote-history.ts). */
   readonly votes?: () => string | undefined
-  /** Rules that may come to hold here: whoever does not know them is turned away. */
+  /** The cluster version that is in force or about to be. Peers that lack it are rejected. */
   readonly leastRules: () => number
 }
 
 /**
- * The credential of replicas among themselves. One says the first, and accepts each: while it is changed
- * there are two.
+ * The tokens that replicas use among themselves. The first is sent, and all are accepted. There are
+ * two during a rotation.
  */
 export type PeerTokens = () => readonly [string, ...string[]]
 
 /** Headers as node:http gives them: lower-case names. */
 export type PeerHeaders = Readonly<Record<string, string | readonly string[] | undefined>>
 
-/** The versions that somebody knows, the lowest and the highest of them. */
+/** An inclusive range of supported versions. */
 export type Range = { readonly from: number; readonly to: number }
 
-/** What a peer's build knows. */
+/** The versions that a peer supports. */
 export type Versions = {
-  /** The highest version of the messages that both sides know. */
+  /** The highest wire version that both sides support. */
   readonly wire: number
   readonly wires: Range
-  /** Rules by which it can apply commands: see base/rules.ts. */
+  /** Its cluster versions (base/rules.ts). */
   readonly rules: Range
 }
 
-/** Who speaks, of which process. */
+/** What a peer says about itself in the handshake. */
 export type Speaker = {
   readonly from: Sender
   readonly start: string
-  /** Starts of its data directory, 0 where it does not count them. */
+  /** The start count of its data directory, or 0 if it keeps none. */
   readonly count: number
   readonly votes?: string
   readonly versions: Versions
@@ -55,7 +56,7 @@ export type Checked =
   | ({ readonly type: 'sender' } & Speaker)
   | { readonly type: 'refused'; readonly status: number; readonly detail: string }
 
-/** A replica's id, as far as it can be packed into a key. */
+/** The largest replica id that `addressKey` can pack. */
 const REPLICA_MAX = 65_535
 const GID_MAX = 2 ** 31 - 1
 const COUNT_MAX = 2 ** 31 - 1
@@ -68,12 +69,12 @@ export const senderSchema: Schema<Sender> = object<Sender>({
   incarnation: text(64, INCARNATION),
 })
 
-/** Equal for equal addresses. */
+/** A number that identifies an address, for use as a map key. */
 export function addressKey(address: Address): number {
   return address.gid * (REPLICA_MAX + 1) + address.replica
 }
 
-/** `to` lets the receiver notice that a URL leads to another replica than was meant. */
+/** With `to`, the receiver can detect that a URL leads to the wrong replica. */
 export function peerHeaders(identity: PeerIdentity, to: Address | null): Record<string, string> {
   return {
     authorization: `Bearer ${identity.peerTokens()[0]}`,
@@ -82,18 +83,18 @@ export function peerHeaders(identity: PeerIdentity, to: Address | null): Record<
   }
 }
 
-/** Of the frames on channels. Both sides of one must say the same: there is no common older form. */
+/** The version of the framing on channels. It is not negotiated: both sides must have the same. */
 export const FRAMES_VERSION = '3'
 
 export function speaksFrames(headers: PeerHeaders): boolean {
   return headers['shardglass-frames'] === FRAMES_VERSION
 }
 
-/** Of the messages that this build speaks, and of its rules. */
+/** The wire versions that this build supports. */
 const WIRES: Range = { from: 3, to: 5 }
 const NUMBERS = RULES.map(({ number }) => number)
 const OWN_RULES: Range = { from: Math.min(...NUMBERS), to: Math.max(...NUMBERS) }
-/** The first release does not say what it knows. */
+/** The first release sends no version headers. */
 const FIRST = { wires: { from: 3, to: 3 }, rules: { from: 0, to: 0 } }
 const RANGE = /^(\d{1,4})-(\d{1,4})$/
 
@@ -102,7 +103,7 @@ export const VERSION_HEADERS = {
   'shardglass-rules': `${OWN_RULES.from}-${OWN_RULES.to}`,
 }
 
-/** Null: there is no version of the messages that both know. */
+/** Null if the two sides have no wire version in common. */
 export function versionsOf(headers: PeerHeaders): Versions | null {
   const said = headers['shardglass-wire']
   const wires = said === undefined ? FIRST.wires : rangeIn(said)
@@ -117,10 +118,12 @@ function rangeIn(header: PeerHeaders[string]): Range | null {
   return Number(from) <= Number(to) ? { from: Number(from), to: Number(to) } : null
 }
 
-/** The status with which a process is turned away because another has its name and life. */
+/**
+ * The HTTP status that rejects a duplicate: another process has the same address and incarnation.
+ */
 export const TWIN_STATUS = 423
 
-/** What the receiver of a channel says of itself. */
+/** The headers by which this process identifies itself, without the token. */
 export function answererHeaders(
   identity: PeerIdentity,
   to: Address | null,
@@ -140,7 +143,7 @@ export function answererHeaders(
   }
 }
 
-/** Who answered a dial; null when it is not the one that was meant. */
+/** Checks the response to a dial. Returns null if it is not from the intended replica. */
 export function checkAnswerer(
   identity: PeerIdentity,
   headers: PeerHeaders,
@@ -152,7 +155,7 @@ export function checkAnswerer(
   return null
 }
 
-/** Who sends us something, if it may. */
+/** Authenticates and identifies the sender of a channel request or POST. */
 export function checkPeer(identity: PeerIdentity, headers: PeerHeaders): Checked {
   const { self, cluster, peerTokens } = identity
   const isKnown = peerTokens().some(token => isSame(headers.authorization, `Bearer ${token}`))
@@ -217,7 +220,7 @@ function wholeNumber(text: PeerHeaders[string], max: number): number | null {
   return value <= max ? value : null
 }
 
-/** In a time that does not depend on where they differ. */
+/** Compares in constant time. */
 function isSame(given: PeerHeaders[string], expected: string): boolean {
   if (typeof given !== 'string') return false
   return timingSafeEqual(digest(given), digest(expected))

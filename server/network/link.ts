@@ -1,6 +1,6 @@
-// One open connection to a peer, dialled by either side: frames out, in whole turns, and frames in.
-// It never holds more than a window of bytes in the socket; the rest stays in the queue, where the
-// oldest can be dropped while the peer does not read.
+// One open connection to a peer, dialled by either side. At most PEER_WINDOW_BYTES are buffered in
+// the socket. The rest stays in a queue, from which the oldest frames are dropped while the peer
+// does not read. Pings measure the round trip and detect a dead connection.
 
 import { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
@@ -20,22 +20,22 @@ import { FrameReader } from './frame.ts'
 import { PING } from './messages.ts'
 import type { Presence } from './starts.ts'
 
-/** A frame on its way. */
+/** A frame that waits to be written. */
 export type Outgoing = {
   readonly frame: Buffer
   readonly size: number
-  /** Of the message, for counters. */
+  /** The message type, for counters. */
   readonly type: string
-  /** The first version of the messages that has it. */
+  /** The first wire version that has this message. */
   readonly wire: number
-  /** The number of the call in it, if someone here waits for its reply. */
+  /** The id of the call in this frame, if a local caller waits for its reply. */
   readonly call: number | null
-  /** Of a ping: its very answer has come. */
+  /** For a ping: called when its own pong arrives. */
   readonly onPong?: () => void
 }
 
 export type LinkHandlers = {
-  /** False: not worth sending any more. */
+  /** Returns false for a frame that is no longer worth sending. */
   isWanted(item: Outgoing, link: PeerLink): boolean
   onWritten(item: Outgoing, link: PeerLink): void
   /** May throw a DecodeError: the connection is then closed. */
@@ -43,7 +43,7 @@ export type LinkHandlers = {
   onDropped(items: readonly Outgoing[], failure: PeerFailure): void
   /** A ping was answered. */
   onRoundTrip(peer: Sender, micros: number): void
-  /** Called once. Null: closed on purpose, by either side. */
+  /** Called once. `failure` is null if either side closed on purpose. */
   onClosed(link: PeerLink, failure: PeerFailure | null): void
 }
 
@@ -52,26 +52,29 @@ const TCP_PROBE_MS = 10_000
 const JOINED_BYTES_MAX = 32 * 1024
 
 export class PeerLink {
-  /** Who is at the other end, by the handshake. */
+  /** The peer, as identified by the handshake. */
   readonly peer: Sender
   readonly presence: Presence
   readonly queue: PeerQueue<Outgoing>
   isOpen = true
-  /** Of the last answered ping, in µs; null before the first. */
+  /** The round trip of the last ping in µs, or null before the first pong. */
   roundTripMicros: number | null = null
-  /** The quickest of all answered pings, in µs: what the way takes, without what lay in it; null before. */
+  /**
+   * The shortest round trip in µs, which approximates the latency without queueing; null before the
+   * first pong.
+   */
   leastRoundTripMicros: number | null = null
-  /** When the last frame came in, in ms of `performance.now`; 0: none has. */
+  /** When the last frame arrived, in ms of `performance.now`; 0 if none has. */
   heardAt = 0
   /** Pings that were written and not answered yet, oldest first. */
   private readonly asked: { readonly at: number | null; readonly ping: Outgoing }[] = []
-  /** Looks without a frame that came in since. */
+  /** Probes since the last incoming frame. */
   private unanswered = 0
-  /** A ping is in the queue, for the next frame to take along. */
+  /** A ping is queued, to be written together with the next frame. */
   private isPingWaiting = false
   /** Bytes written since the last frame came in. */
   private unansweredBytes = 0
-  /** Something else than pings was written since the last ping. */
+  /** A frame other than a ping or pong was written since the last ping. */
   private isUsed = false
   private readonly socket: Duplex
   private readonly handlers: LinkHandlers
@@ -103,7 +106,7 @@ export class PeerLink {
     socket.on('data', (chunk: Buffer) => this.read(chunk))
   }
 
-  /** Bytes that have come already; for those that came with the handshake. */
+  /** Processes received bytes. Public for those that arrive with the handshake. */
   read(chunk: Buffer): void {
     try {
       this.reader.push(chunk, frame => {
@@ -121,7 +124,7 @@ export class PeerLink {
     this.handlers.onDropped(this.queue.push(item), 'queueFull')
   }
 
-  /** Writes what waits, as one system call where the socket takes it. */
+  /** Writes the queued frames that fit the window, in one system call if possible. */
   flush(): void {
     const { socket, queue } = this
     if (!this.isOpen || queue.length === 0) return
@@ -139,13 +142,13 @@ export class PeerLink {
     writeFrames(socket, frames, bytes)
   }
 
-  /** Asks at once for a sign of life on this very connection. */
+  /** Sends a ping on this connection at once, and calls `onPong` when it is answered. */
   ask(onPong: () => void): void {
     this.push({ ...PING, onPong })
     this.flush()
   }
 
-  /** The oldest ping is answered. */
+  /** A pong answers the oldest pending ping. */
   onPong(): void {
     const answered = this.asked.shift()
     answered?.ping.onPong?.()
@@ -157,12 +160,13 @@ export class PeerLink {
   }
 
   /**
-   * Called every PEER_PING_MS. Counts pings, not time: after a stall of our own the answers come before
-   * the next look. `mayWrite` false: what waits is for another connection.
+   * Called every PEER_PING_MS. Counts probes instead of time, so that a stall of this process is
+   * not blamed on the peer. `mayWrite` is false while the queue is held for a replacement
+   * connection.
    */
   probe(mayWrite: boolean): void {
     if (this.isPingWaiting) {
-      // It found nothing to go along with.
+      // No frame has taken the ping along, so send it alone.
       this.isPingWaiting = false
       if (mayWrite) this.flush()
       return
@@ -172,20 +176,20 @@ export class PeerLink {
     if (!this.isUsed && this.unanswered === 0) return
     this.isUsed = false
     this.unanswered += 1
-    // The first goes along with the link's next frame: alone it would wake its receiver for itself.
+    // The first ping waits for the next frame: alone it would cost the peer an extra wake-up.
     this.isPingWaiting = this.unanswered === 1
     this.push(PING)
     if (!this.isPingWaiting && mayWrite) this.flush()
   }
 
-  /** Writes what waits and closes; at once if the peer does not take it in time. */
+  /** Writes the queued frames and closes, by force after `graceMs`. */
   end(graceMs: number): void {
     if (!this.isOpen) return
     this.flush()
     this.finishSending(graceMs)
   }
 
-  /** Another connection has taken its place: what it was given may still arrive, nothing more. */
+  /** Closes a connection that was replaced. Frames already written may still arrive. */
   retire(graceMs: number): void {
     this.finish('silent')
     this.finishSending(graceMs)
@@ -200,7 +204,7 @@ export class PeerLink {
     this.unansweredBytes += item.size
     if (item.type === 'ping') {
       this.isPingWaiting = false
-      // The answer to one behind another may come with that of the first: it measures nothing.
+      // Only the first pending ping is timed: a later one's pong may arrive with the first.
       this.asked.push({ at: this.asked.length === 0 ? monotonicMicros() : null, ping: item })
     } else if (item.type !== 'pong') this.isUsed = true
     this.handlers.onWritten(item, this)
@@ -219,7 +223,7 @@ export class PeerLink {
   }
 }
 
-/** As one system call. */
+/** Writes the frames in one system call. */
 function writeFrames(socket: Duplex, frames: readonly Buffer[], bytes: number): void {
   const [first] = frames
   if (first === undefined) return
@@ -237,8 +241,8 @@ export type QueueBounds = { readonly bytesMax: number; readonly countMax: number
 const BOUNDS: QueueBounds = { bytesMax: PEER_QUEUE_BYTES_MAX, countMax: PEER_QUEUE_FRAMES_MAX }
 
 /**
- * What waits for one peer: first in, first out, bounded in bytes and count. When it is full the oldest go:
- * Paxos repeats what still matters, and late messages after a long silence help nobody.
+ * The frames for one peer: a FIFO queue, bounded in bytes and count. When it is full, the oldest
+ * are dropped, since Paxos resends what still matters.
  */
 export class PeerQueue<T extends { readonly size: number }> {
   private readonly bounds: QueueBounds
@@ -249,7 +253,7 @@ export class PeerQueue<T extends { readonly size: number }> {
     this.bounds = bounds
   }
 
-  /** Gives what had to make room. The newest always stays. */
+  /** Returns the items that were dropped to make space. The newest always stays. */
   push(item: T): readonly T[] {
     const { bytesMax, countMax } = this.bounds
     this.items.push(item)
@@ -268,7 +272,7 @@ export class PeerQueue<T extends { readonly size: number }> {
     return item
   }
 
-  /** Empties it. */
+  /** Removes and returns all items. */
   clear(): readonly T[] {
     const { items } = this
     this.items = []

@@ -1,5 +1,5 @@
-// All that travels between replicas: messages, as each part declares its own, and what the transport
-// itself says on a channel.
+// The schema of everything that replicas send each other: the messages that each layer declares,
+// and the transport's own frames.
 
 import type { Message } from '../base/contract.ts'
 import {
@@ -24,7 +24,7 @@ import { encodeFrameOf } from './frame.ts'
 import type { Outgoing } from './link.ts'
 import { VOTE_MESSAGES } from './vote-history.ts'
 
-/** The first release does not know them. */
+/** Messages from wire version 4 on, which the first release does not know. */
 const SINCE_4 = {
   ...COMPARE_MESSAGES,
   ...DISK_MESSAGES,
@@ -41,12 +41,14 @@ const MESSAGES = { ...PAXOS_MESSAGES, ...SHARDKV_MESSAGES, ...SINCE_4 }
 
 export const messageSchema: Schema<Message> = messagesOf(MESSAGES)
 
-/** The first version of the messages that has this type; of a call, that of its request. */
+/** The first wire version that has this message type or, for a call, its request. */
 export function wireOf(type: string, isLaterCall = false): number {
   return isLaterCall || Object.hasOwn(SINCE_4, type) ? 4 : 3
 }
 
-/** What may answer a message of this type where it came by POST; nothing for most. */
+/**
+ * The message types that may be returned in the response to a POST of this type. Most have none.
+ */
 export function answersTo(type: Message['type']): readonly string[] {
   return MESSAGES[type].answers
 }
@@ -57,7 +59,7 @@ export type PeerFrame<Request, Reply> =
   | { readonly type: 'ping' }
   | { readonly type: 'pong' }
 
-/** Is anyone there? */
+/** The liveness check of a connection. */
 const SIGNS = { ping: message({}), pong: message({}) }
 
 export function peerFrameSchema<Request, Reply>(

@@ -1,6 +1,6 @@
-// What the transport knows of peers, and tells an operator: which cannot be reached, from failed dials
-// and answered ones, and who was turned away. Counters say how often something fails, this says whom, where,
-// and what they answered. Whoever prints it bounds it.
+// Tracks which peers are reachable, and reports lost, recovered and rejected peers to the operator.
+// Counters say how often something fails; these notes say which peer and why. The logger limits
+// their rate.
 
 import type { Address } from '../base/contract.ts'
 import { isRecord } from '../base/json.ts'
@@ -10,17 +10,20 @@ import type { PeerFailure } from './counters.ts'
 import { addressKey, type PeerHeaders, type Range, type Versions } from './identity.ts'
 
 export type PeerNote =
-  /** Turned away here. `says`: who it says it is, which its token may not have proven. */
+  /**
+   * This process rejected a peer. `says` is the address that the peer claimed, which may be
+   * unauthenticated.
+   */
   | {
       readonly type: 'peerRefused'
       readonly status: number
       readonly detail: string
       readonly says: string
       readonly wanted: string
-      /** Its IP address, where that is known. */
+      /** The peer's IP address, if known. */
       readonly from: string | null
     }
-  /** Whoever listens at `url` is not, or does not want, what is looked for there. */
+  /** The process at `url` is not the expected replica, or rejected this one. */
   | {
       readonly type: 'refusedByPeer'
       readonly status: number
@@ -31,7 +34,7 @@ export type PeerNote =
   | { readonly type: 'peerLost'; readonly peer: Address; readonly failure: PeerFailure }
   | { readonly type: 'peerBack'; readonly peer: Address; readonly afterMs: number }
 
-/** What another process answers to a replica that it does not want. */
+/** The HTTP status and reason with which a peer was rejected. */
 export type Refused = { readonly status: number; readonly detail: string }
 
 /** A failed handshake has a cause to report, but no HTTP status. Null for any other error. */
@@ -39,7 +42,10 @@ export function tlsRefusal(error: Error): Refused | null {
   return error instanceof TlsError ? { status: 0, detail: error.message } : null
 }
 
-/** Of a connection or POST that was turned away, before or after its token was looked at. */
+/**
+ * The note for a rejected connection or POST. The headers are untrusted, so only numbers are taken
+ * from them.
+ */
 export function refusedNote(
   { status, detail }: Refused,
   headers: PeerHeaders,
@@ -56,7 +62,7 @@ function numberIn(header: PeerHeaders[string]): string {
   return /^\d{1,10}$/.exec(String(header))?.[0] ?? '?'
 }
 
-/** Of a problem as nodes answer it; whatever else may listen there says nothing here. */
+/** The `detail` of a node's problem response, or an empty string for any other body. */
 export function detailOf(body: string): string {
   try {
     const value: unknown = JSON.parse(body)
@@ -69,13 +75,13 @@ export function detailOf(body: string): string {
 type Missing = { readonly since: number; isTold: boolean }
 
 /**
- * A peer that was there is lost at once; one that was not met yet may only start later than this process,
- * and is given time.
+ * A known peer is reported as lost at its first failure. A peer that was never reached gets
+ * PEER_START_MS, since it may simply start later.
  */
 export class Reach {
   private readonly tell: (note: PeerNote) => void
   private readonly onRules: (peer: Address, rules: Range) => void
-  /** Who was met → the rules that its build knows. */
+  /** Address key → the cluster versions that the peer supports. */
   private readonly met = new Map<number, Range>()
   private readonly missing = new Map<number, Missing>()
 
@@ -88,7 +94,7 @@ export class Reach {
     return this.met.get(addressKey(peer)) ?? null
   }
 
-  /** A request to it failed. */
+  /** Records a failed request to the peer. */
   onFailed(peer: Address, failure: PeerFailure): void {
     const key = addressKey(peer)
     const missing = this.missing.get(key) ?? { since: performance.now(), isTold: false }
@@ -99,7 +105,7 @@ export class Reach {
     this.tell({ type: 'peerLost', peer, failure })
   }
 
-  /** It says what it knows; it may be another build than before. */
+  /** Records the versions that the peer reports. They change when it is upgraded. */
   onHeard(peer: Address, { rules }: Versions): void {
     const key = addressKey(peer)
     const known = this.met.get(key)
@@ -107,7 +113,7 @@ export class Reach {
     if (known?.from !== rules.from || known.to !== rules.to) this.onRules(peer, rules)
   }
 
-  /** A connection to it is open, or a request was answered. */
+  /** Records an open connection to the peer, or a successful request. */
   onMet(peer: Address, versions: Versions): void {
     this.onHeard(peer, versions)
     const key = addressKey(peer)

@@ -1,23 +1,23 @@
-// How often each data directory was started, as its replica says and others remember. A directory that was put back to
-// an older state, from a copy or with its whole machine, begins with a start that somebody knows: it has forgotten
-// what it promised since, and its vote could undo what was decided. Whoever remembers turns it away, and it learns
-// again as another life.
+// Detects a data directory that was restored from a copy or a machine snapshot. Such a replica has
+// forgotten later promises, so its vote could undo a decision. Each directory counts its starts,
+// and peers remember the latest count. A replica that repeats a count is rejected, and rejoins as a
+// learner with a new incarnation.
 
 import type { Sender } from '../base/contract.ts'
 import type { Speaker } from './identity.ts'
 
-/** A start of one life of a replica; `start`: the id of its process. */
+/** One start of a replica's incarnation. `start` is the random id of that process. */
 export type KnownStart = Pick<Speaker, 'start' | 'count'> & Pick<Sender, 'incarnation'>
 
-/** What a process knows of its own directory's past, and of those of its group. */
+/** The start counts of the local directory and of the other replicas in its group. */
 export type Pasts = {
-  /** Starts of its own directory, this one included; 0: it keeps nothing. */
+  /** The starts of the local directory, including this one; 0 without a disk. */
   readonly count: number
-  /** The newest that it has heard of, by replica id. */
+  /** The latest known start of a replica. */
   recall(replica: number): KnownStart | null
   /** Durable when it returns. */
   remember(replica: number, start: KnownStart): void
-  /** Knows how far the replicas have voted: vote-history.ts. */
+  /** Detects rollbacks by the number of log records (vote-history.ts). */
   readonly witness?: {
     histories(): string
     admits(from: Sender, histories: string | undefined): boolean
@@ -26,13 +26,13 @@ export type Pasts = {
 
 export const NO_PASTS: Pasts = { count: 0, recall: () => null, remember: () => undefined }
 
-/** The status with which a process is turned away because its directory is an old one. */
+/** The HTTP status that rejects a process with a rolled-back directory. */
 export const OLD_STATUS = 410
 export const OLD = { status: OLD_STATUS, detail: 'its data directory was rolled back' } as const
 
-/** Notes the speaker's start, if it is new; false: its directory is older than its own past. */
+/** Records the peer's start if it is new. Returns false if its directory was rolled back. */
 export function admits(pasts: Pasts, { from, start, count, votes }: Speaker): boolean {
-  if (count === 0) return true // of the first release, or without a disk
+  if (count === 0) return true // the first release, or a replica without a disk
   if (pasts.witness?.admits(from, votes) === false) return false
   const known = pasts.recall(from.replica)
   const isSameLife = known?.incarnation === from.incarnation

@@ -1,9 +1,8 @@
-// A data directory that was copied and started twice is one life of a replica in two processes: two
-// voters with one name, which know nothing of each other's promises. The lock on the directory does
-// not reach another copy of it. But each process draws an id when it starts and says it with its name,
-// and whoever is in touch with one of them turns the other away. That there are two is said only when
-// the first has answered a question that was asked after the second was there: what was heard from it
-// before may have lain in a socket while this process stood still, and the second be its restart.
+// Detects duplicates: two processes that run copies of one data directory. They would be two voters
+// with one name, unaware of each other's promises, and the directory lock cannot prevent that. Each
+// process sends a random start id in its handshake, and a peer that is connected to one rejects the
+// other. A duplicate is reported only if the first process answers a ping sent after the second
+// appeared. Earlier frames may have waited in a socket while the first one was restarted.
 
 import { randomBytes } from 'node:crypto'
 import type { Address, Sender } from '../base/contract.ts'
@@ -11,10 +10,10 @@ import { PEER_ASK_MS, PEER_TWIN_MS } from '../base/limits.ts'
 import type { PeerFailure } from './counters.ts'
 import { addressKey, type Speaker, type Versions } from './identity.ts'
 
-/** Of this process. */
+/** The start id of this process. */
 export const OWN_START = randomBytes(8).toString('hex')
 
-/** What can be asked for a sign of life. */
+/** The part of a link that duplicate detection uses. */
 type Connection = { ask(onPong: () => void): void; destroy(failure: PeerFailure): void }
 
 /** A process at the other end of one connection or more. */
@@ -23,11 +22,11 @@ export type Presence = {
   readonly start: string
   readonly versions: Versions
   readonly links: Set<Connection>
-  /** ms of performance.now(): the last frame. */
+  /** When its last frame arrived, in ms of `performance.now`. */
   heardAt: number
-  /** Another process has taken its place: what it says counts no more. */
+  /** Another process has replaced this one, whose frames are ignored from then on. */
   isOusted: boolean
-  /** Who waits to hear whether it is still there. */
+  /** The callbacks of pending liveness checks. */
   readonly askers: Set<(answer: PresenceAnswer) => void>
 }
 
@@ -44,8 +43,8 @@ export class PeerStarts {
   }
 
   /**
-   * For a new connection; null when another process with the same incarnation is connected and was
-   * heard just now. One that is silent may be dead: then the newer one counts.
+   * Registers a new connection. Returns null if another process with the same incarnation was heard
+   * within PEER_TWIN_MS. One that has been silent for longer is presumed dead and replaced.
    */
   enter({ from: sender, start, versions }: Speaker): Presence | null {
     const key = addressKey(sender)
@@ -65,7 +64,7 @@ export class PeerStarts {
     return presence
   }
 
-  /** The same, once it is known whether the other process is still there. */
+  /** Like `enter`, but resolves a conflict by pinging the earlier process. */
   admit(speaker: Speaker, done: (entered: Presence | PresenceAnswer) => void): void {
     const presence = this.enter(speaker)
     if (presence !== null) return done(presence)
@@ -75,13 +74,13 @@ export class PeerStarts {
     })
   }
 
-  /** Something came over one of its connections; false: it must not be listened to. */
+  /** Records a frame from the process. Returns false if the frame must be ignored. */
   onHeard(presence: Presence): boolean {
     presence.heardAt = this.nowMs()
     return !presence.isOusted
   }
 
-  /** One of its connections is closed, or came to nothing. */
+  /** Records a closed connection or, with a null link, a failed handshake. */
   leave(presence: Presence, link: Connection | null): void {
     if (link !== null) presence.links.delete(link)
     if (presence.links.size > 0) return
@@ -99,7 +98,7 @@ export class PeerStarts {
     return this.present.has(addressKey(peer))
   }
 
-  /** Whether the process that came first under this name is still there: then there are two. */
+  /** Pings the earlier process with this address. A pong proves a duplicate, which is reported. */
   askFirst(twin: Sender, done: (answer: PresenceAnswer) => void): void {
     const first = this.present.get(addressKey(twin))
     if (first === undefined) return done('gone')

@@ -1,6 +1,6 @@
-// Carries messages and passed-on requests between replicas, over channels (channels.ts) or as
-// one POST each (post/). Every node accepts both at any time; `mode` says how this one sends.
-// Best effort: what is lost is said again by the core, and nothing here throws to a sender.
+// Carries messages and forwarded requests between replicas, over channels (channels.ts) or as one
+// POST each (post/). Every node accepts both; `mode` selects how it sends. Delivery is best effort:
+// the core resends what is lost, and sending never throws.
 
 import type { IncomingMessage } from 'node:http'
 import type { Duplex } from 'node:stream'
@@ -39,40 +39,40 @@ export type TransportMode = 'channel' | 'post'
 
 export type TransportOptions<Request, Reply> = {
   readonly self: Sender
-  /** The id of this process, where tests have several in one. */
+  /** Overrides the start id, for tests with several transports in one process. */
   readonly start?: string
-  /** Peers of another cluster are turned away. */
+  /** Peers of another cluster are rejected. */
   readonly cluster: string
   readonly peerTokens: PeerTokens
-  /** See PeerIdentity; 0 where it is left out. */
+  /** The cluster version that peers must support (see PeerIdentity); default 0. */
   readonly leastRules?: () => number
   readonly mode: TransportMode
-  /** What this kind of replica is asked: `shardkvCalls` or `shardmasterCalls`. */
+  /** The schema of forwarded requests: `shardkvCalls` or `shardmasterCalls`. */
   readonly calls: CallSchema<Request, Reply>
   readonly tls?: PeerTls | null
-  /** Base URL of a replica, null when unknown. Asked at each send: cheap. */
+  /** A replica's base URL, or null if unknown. Called on every send, so it must be cheap. */
   resolve(address: Address): string | null
   onMessage(from: Sender, message: Message): void
-  /** A request that another replica passes on. `done` may be called late, or never. */
+  /** Serves a request that another replica forwards. `done` may be called late, or never. */
   onCall(request: Request, done: (reply: Reply) => void, from: Sender): void
   /** An answered ping or post, for histograms. */
   onRoundTrip?(peer: Address, micros: number): void
-  /** A peer is there whose build knows these rules; told again when they are others. */
+  /** Reports the cluster versions that a peer supports, at first contact and when they change. */
   onRules?(peer: Address, rules: Range): void
-  /** What an operator should know of peers. May come often, and say the same. */
+  /** Reports a lost, recovered or rejected peer. The same note may repeat often. */
   onNote?(note: PeerNote): void
   /**
-   * A data directory is used by two processes: that of this peer, which was turned away here, or,
-   * with null, this process's own, which a peer turned away.
+   * Reports that two processes use one data directory: this peer's, which was rejected here, or
+   * with null the local one, which a peer rejected.
    */
   onTwin?(peer: Sender | null): void
-  /** What is known of starts: see rollback-detection.ts. */
+  /** The start counts that detect a rollback (rollback-detection.ts). */
   readonly pasts?: Pasts
-  /** A peer remembers more of this process's data directory than that holds: it must not vote. */
+  /** A peer has found the local data directory rolled back. This replica must not vote. */
   onOld?(): void
 }
 
-/** What the parts of a transport stand on. */
+/** The options and state that all parts of a transport share. */
 export type SharedBy<Request, Reply> = Required<TransportOptions<Request, Reply>> & {
   readonly identity: PeerIdentity
   readonly counters: PeerCounters
@@ -80,7 +80,7 @@ export type SharedBy<Request, Reply> = Required<TransportOptions<Request, Reply>
   readonly starts: PeerStarts
 }
 
-/** … where requests do not matter. */
+/** The part of the context that does not depend on the request type. */
 export type Shared = Pick<
   SharedBy<unknown, unknown>,
   'identity' | 'tls' | 'counters' | 'reach' | 'starts' | 'pasts' | 'onNote' | 'onTwin' | 'onOld'
@@ -90,11 +90,11 @@ const OTHER_FRAMES = {
   status: 400,
   detail: `this node supports frames of version ${FRAMES_VERSION}`,
 }
-/** What every release understands by POST. */
+/** The wire version that every release accepts by POST. */
 const POSTED_WIRE = 3
 
 export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
-  /** Live figures; not to be changed. */
+  /** Live counters. Callers must only read them. */
   readonly counters = createPeerCounters()
   private readonly shared: SharedBy<Request, Reply>
   private readonly calls = new PeerCalls<Reply>()
@@ -127,7 +127,7 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
     this.receiver = new PostReceiver(this.shared, this.calls)
   }
 
-  /** Never throws. What is sent in one turn leaves together, at its end or at `flush`. */
+  /** Never throws. The messages of one event-loop turn leave together, at its end or at `flush`. */
   send(to: readonly Address[], message: Message): void {
     if (this.isClosed) return
     const { self, mode, onMessage, resolve } = this.shared
@@ -138,11 +138,11 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
       else if (this.wasTooOld(address)) byChannel.push(this.recheck(address))
       else if (!this.receiver.answer(address, message)) remote.push(address)
     }
-    // What the first release does not know goes by channel, where it is known who speaks.
+    // Newer messages need a channel, whose handshake tells whether the peer supports them.
     const isPosted = mode === 'post' && wireOf(message.type) <= POSTED_WIRE
     for (const address of remote) {
       const url = resolve(address)
-      // Who has no URL may still have a channel open to us.
+      // A peer without a known URL may still have a channel open to this process.
       if (isPosted && url !== null) this.posts.send(address, url, message)
       else byChannel.push({ address, url })
     }
@@ -154,7 +154,10 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
     this.channels.flush()
   }
 
-  /** Connects to them, so that each side knows of the other's start, even where they have nothing to say. */
+  /**
+   * Connects to the peers even without messages to send, so that both sides check each other's
+   * start counts.
+   */
   meet(peers: readonly Address[]): void {
     for (const peer of peers) {
       const url = this.isSelf(peer) ? null : this.shared.resolve(peer)
@@ -218,7 +221,7 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
     if (checked.type === 'refused') return refuse(checked)
     if (!speaksFrames(headers)) return refuse(OTHER_FRAMES)
     const onError = () => socket.destroy()
-    socket.on('error', onError) // it may have to wait
+    socket.on('error', onError) // the socket may fail while admission waits for a pong
     starts.admit(checked, entered => {
       if (entered === 'there')
         return this.refuse(socket, TWIN_STATUS, 'its data directory is in use by two processes')
@@ -243,17 +246,17 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
     return this.receiver.handle(type, headers, body)
   }
 
-  /** The peers with which this side has a channel of its own. */
+  /** The peers to which this process has dialled a channel. */
   peers(): readonly PeerState[] {
     return this.channels.states()
   }
 
-  /** The rules that the peer's build knew when it was last met; null: it never was. */
+  /** The cluster versions that the peer supported at its last contact, or null before the first. */
   rulesOf(peer: Address): Range | null {
     return this.shared.reach.rulesOf(peer)
   }
 
-  /** Sends what waits, then closes all connections; open calls end as unreachable. */
+  /** Sends the queued frames, then closes all connections. Pending calls end as unreachable. */
   close(): void {
     if (this.isClosed) return
     this.isClosed = true
@@ -272,13 +275,13 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
     return { address, url: this.shared.resolve(address) }
   }
 
-  /** When it was last seen, it did not support the cluster version that is required now. */
+  /** Whether the peer, at its last contact, lacked the cluster version that is required now. */
   private wasTooOld(address: Address): boolean {
     const rules = this.rulesOf(address)
     return rules !== null && rules.to < this.shared.leastRules()
   }
 
-  /** Only of its own group is anything remembered: nobody else counts its vote. */
+  /** Only peers of the local group are checked, since no other group counts their votes. */
   private isOld(speaker: Speaker): boolean {
     const { self, pasts } = this.shared
     return speaker.from.gid === self.gid && !admits(pasts, speaker)

@@ -18,9 +18,9 @@ export type VoteHistory = {
   readonly incarnation: string
   /** Oldest first. */
   readonly starts: readonly Start[]
-  /** At least this many were durable before the next start. */
+  /** A lower bound on the durable log records since the latest start. */
   readonly records: number
-  /** Count of the latest start after which it accepted a value or won an election. */
+  /** The count of the latest start after which the replica accepted a value or won an election. */
   readonly votedIn: number
 }
 
@@ -61,7 +61,10 @@ export function latestCount({ starts }: VoteHistory): number {
   return starts.at(-1)?.count ?? 0
 }
 
-/** The first start in `told` that contradicts what is known of that replica. Old news contradicts nothing. */
+/**
+ * The first start in `reported` that contradicts the known history. An outdated report contradicts
+ * nothing.
+ */
 export function rolledBackStart(known: VoteHistory, told: VoteHistory): Start | null {
   if (known.incarnation !== told.incarnation) return null
   const isRolledBack = ({ count, id, records }: Start): boolean =>

@@ -1,6 +1,6 @@
-// Who may use a file or folder, and in which words it is refused. What counts is not one mode but who
-// else gets in: containers and systemd hand out secrets as root's with the rights of the process's
-// group, and folders that everybody may look into.
+// Checks file permissions and explains access errors. The checks ask who else has access instead of
+// demanding one mode, because containers and systemd provide secrets as root-owned files that the
+// process's group can read, in world-readable folders.
 
 import fs from 'node:fs'
 import path from 'node:path'
@@ -8,7 +8,7 @@ import path from 'node:path'
 /** Owner, group and mode of a file, as `stat` gives them. */
 export type Holding = { readonly uid: number; readonly gid: number; readonly mode: number }
 
-/** Who the process is. `groups`: all that it is in. */
+/** The user that the process runs as, and all its groups. */
 export type Account = { readonly uid: number; readonly groups: readonly number[] }
 
 const WRITE = 0o2
@@ -30,7 +30,10 @@ export function isWritableByOthers(folder: Holding, self = ownAccount()): boolea
   return mayOthers(WRITE, folder, self)
 }
 
-/** The group's rights are nobody else's where root gave them to a group of this process. */
+/**
+ * Group permissions are harmless if root owns the file and the group is root's or one of this
+ * process's.
+ */
 function mayOthers(rights: number, { uid, gid, mode }: Holding, self: Account): boolean {
   if ((mode & rights) !== 0) return true
   if ((mode & (rights << 3)) === 0) return false
@@ -42,7 +45,7 @@ export function shownMode({ mode }: Holding): string {
   return (mode & 0o7777).toString(8).padStart(4, '0')
 }
 
-/** `root`, or `user 1000` where the machine has no name for it. */
+/** The owner's name, or `user 1000` if the machine has no name for the id. */
 export function ownerOf(file: string): string {
   return userName(fs.statSync(file).uid)
 }
@@ -53,12 +56,12 @@ function userName(uid: number): string {
     const name = accounts.find(line => line.split(':')[2] === String(uid))?.split(':')[0]
     if (name !== undefined) return name
   } catch {
-    // no such list here: the number has to do
+    // no /etc/passwd: use the numeric id
   }
   return uid === ROOT ? 'root' : `user ${uid}`
 }
 
-/** Why a folder could not be made: the folder or file above it that is to blame, not `ENOENT`. */
+/** Explains why a folder could not be created, by naming the ancestor that is at fault. */
 export function whyNotMade(folder: string, error: unknown): string {
   let above = path.resolve(folder)
   while (!fs.existsSync(above)) above = path.dirname(above)
@@ -66,7 +69,7 @@ export function whyNotMade(folder: string, error: unknown): string {
   return accessProblem(above) ?? (error instanceof Error ? error.message : String(error))
 }
 
-/** Why this process cannot read and write what is there; null when it can. */
+/** Why this process cannot access the file, or null if it can. */
 export function accessProblem(file: string, rights = fs.constants.R_OK | fs.constants.W_OK) {
   try {
     fs.accessSync(file, rights)

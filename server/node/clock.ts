@@ -1,5 +1,5 @@
-// The one clock of a process, and an alarm by it. Decisions stand on the monotonic one, which no one can
-// set; wall time goes into records and pages only.
+// The process's clock, and an alarm based on it. Decisions use monotonic time, which cannot be set.
+// Wall time is used only in records and pages.
 
 import type { Now } from '../base/contract.ts'
 import { HEARTBEAT_MS } from '../base/limits.ts'
@@ -17,15 +17,21 @@ export function monotonicMicros(): number {
 }
 
 const DELAY_MS_MAX = 2 ** 31 - 1
-/** A follower is heard again after a heartbeat: what would wake it before, and need not, is moved. */
+/**
+ * An obsolete timer that is due within this time is postponed, so that it does not wake a follower
+ * between two heartbeats.
+ */
 const STALE_MICROS = 2 * HEARTBEAT_MS * 1000
 const SLACK_MICROS = 50_000
-/** Moving it costs as much as being woken in the middle of other work. */
+/**
+ * Limits how often the timer is postponed, which costs about as much as a wake-up of a busy
+ * process.
+ */
 const MOVED_ONCE_IN_MICROS = 2_000
 
 /**
- * One timer for whatever is due next. It may come early: who is woken looks at the clock. Times are µs of
- * the process's clock, Infinity for never.
+ * One timer for the next deadline. It may fire early, so the callback must check the clock. Times
+ * are in µs of the process's clock, and Infinity means never.
  */
 export class Alarm {
   private readonly onTime: () => void
@@ -37,11 +43,11 @@ export class Alarm {
     this.onTime = onTime
   }
 
-  /** Sees to it that `onTime` is called at `at` at the latest. */
+  /** Ensures that `onTime` is called no later than `at`. */
   set(at: number, now: number): void {
     if (at === Number.POSITIVE_INFINITY) return
     if (at >= this.at) {
-      // Moved on before it wakes the process for nothing, but not by a busy replica's every step.
+      // Postpone the timer to avoid a useless wake-up, but not at every step of a busy replica.
       const isStale = this.at - now < STALE_MICROS && at - this.at > SLACK_MICROS
       if (!isStale || now - this.movedAt < MOVED_ONCE_IN_MICROS) return
       this.movedAt = now

@@ -1,4 +1,4 @@
-// What a host (host.ts) needs of the rest of its process.
+// The dependencies that a host (host.ts) gets from its process.
 
 import type { NodeStatus } from '../base/backend.ts'
 import type { Event, Now, Replica } from '../base/contract.ts'
@@ -10,7 +10,10 @@ import type { Clock } from './clock.ts'
 /** The write-ahead log, as far as the host uses it (log-writer.ts). */
 export type HostLog = {
   append(payload: Uint8Array, slot: Slot, tail: Uint8Array | null): number
-  /** `isAwaited` false: others are ahead, and large records may become durable beside other work. */
+  /**
+   * With `isAwaited` false, no quorum waits for this write, and a large one may be synced in the
+   * background.
+   */
   flush(isAwaited: boolean): void
   trimBelow(slot: Slot): void
   close(): Promise<void> | void
@@ -18,28 +21,28 @@ export type HostLog = {
 
 /** The store's durability; the core itself reads and writes it. */
 export type HostStore = {
-  /** Ends when all that was applied before the call is durable. */
+  /** Resolves when everything applied before the call is durable. */
   flush(): Promise<void> | void
   close?(): Promise<void> | void
 }
 
 export type HostOptions<Request, Reply> = {
   readonly replica: Replica<Request, Reply>
-  /** Null: nothing is kept (`--storage memory`), and everything counts as durable. */
+  /** Null with `--storage memory`, where every record counts as durable at once. */
   readonly log: HostLog | null
   readonly store: HostStore
   readonly transport: Pick<Transport<Request, Reply>, 'send' | 'flush'>
   readonly clock: Clock
-  /** What a request is told that is not even shown to the core: too many wait, … */
+  /** The reply to a request that is rejected because too many are pending. */
   readonly overloaded: Reply
-  /** … or the replica has stopped. */
+  /** The reply to a request after the replica has stopped. */
   notLeader(leader: number | null): Reply
   /** The process's part of `/v1/status`. */
   readonly node: Pick<NodeStatus, 'kind' | 'cluster' | 'version' | 'commit'>
-  /** The last slot in the store. Asked once a step at most. */
+  /** The last slot applied to the store. Called at most once per step. */
   appliedSlot(): Slot
   encodeHead(record: LogRecord): Uint8Array
-  /** What stands behind the head in the log. */
+  /** The bytes that follow the record's head in the log, such as a slot's value. */
   tailOf(record: LogRecord): Uint8Array | null
   /** The slot that a record belongs to, 0 for none. */
   slotOf(record: LogRecord): Slot

@@ -1,8 +1,9 @@
-// The one shell around a replica's core: feeds it inputs and does what it says, in the order that
-// contract.ts promises. All inputs of one turn of the event loop go into one step, so that what
-// arrives together is proposed, written and sent together.
-// A stall of this process needs no detector: `now` is taken right before each step, and a tick goes
-// behind the messages that waited in the sockets, so the core itself sees how late it is.
+// Drives a replica's core: feeds it inputs and performs its outputs in the order that
+// base/contract.ts specifies. All inputs of one event-loop turn go into one step, so that requests
+// which arrive together are proposed, written and sent together.
+//
+// A stall of this process needs no detector. `now` is read just before each step, and the tick
+// follows the messages that waited in the sockets, so the core sees how late it is.
 
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { Backend, NodeStatus } from '../base/backend.ts'
@@ -21,7 +22,7 @@ import type { HostOptions } from './host-options.ts'
 import { Succession } from './succession.ts'
 import { Waiters } from './waiters.ts'
 
-/** What the host has done, in plain numbers that are read when metrics are scraped. */
+/** The host's counters, as plain numbers that are read when metrics are scraped. */
 export type HostCounters = {
   steps: number
   inputs: number
@@ -29,14 +30,17 @@ export type HostCounters = {
   records: number
   recordBytes: number
   storeFlushes: number
-  /** Time spent in the core, in µs, in all. */
+  /** The total time spent in the core, in µs. */
   stepMicros: number
 }
 
-/** `stopping`: the grace of `stop`; `stopped`: no more steps; `failed`: none, and nothing is closed. */
+/**
+ * `stopping` is the grace period of `stop`. No step runs after `stopped` or `failed`, and `failed`
+ * closes nothing.
+ */
 type Life = 'running' | 'stopping' | 'stopped' | 'failed'
 
-/** Starts the replica when it is made: its first step comes in the next turn. */
+/** Starts the replica on construction. The first step runs in the next event-loop turn. */
 export class Host<Request, Reply> implements Backend<Request, Reply> {
   readonly counters: HostCounters = {
     steps: 0,
@@ -51,7 +55,7 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
   private readonly startedAt: number
   private readonly waiters = new Waiters<Reply>()
   private readonly succession = new Succession()
-  /** What all requests are told once it has stopped. */
+  /** The reply to all requests once the replica has stopped. */
   private farewell: Reply | null = null
   private inputs: Input<Request>[] = []
   private life: Life = 'running'
@@ -59,10 +63,10 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
   private isStepping = false
   private isDurableAwaited = true
 
-  /** Records made durable, and how many of them the core knows of. */
+  /** The number of durable records. `announced` is how many of them the core knows about. */
   private durable = 0
   private durableAt = 0
-  /** Records were appended to the log that it was not yet asked to write. */
+  /** Records were appended to the log since its last flush. */
   private isUnwritten = false
   private announced = 0
 
@@ -132,7 +136,7 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
     }
   }
 
-  /** Gives the leadership to another replica, if this one has it; it goes on as a follower. */
+  /** Transfers leadership if this replica leads. It continues as a follower. */
   handOver(to?: number): void {
     if (this.life === 'running') this.feed({ type: 'handOver', to })
   }
@@ -141,13 +145,16 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
     this.feed({ type: 'disk', isFull })
   }
 
-  /** Another replica copies the store's file, or has. Resolves when the core knows: its step is due before. */
+  /**
+   * Reports that another replica is copying the store's file, or has finished. Resolves after the
+   * core's step has seen that.
+   */
   async lend(replica: number, copied?: Copied): Promise<void> {
     this.feed({ type: 'lent', replica, ...(copied && { copied }) })
     await nextTurn()
   }
 
-  /** For the log's `onFailure`, and all else without which the replica cannot go on. */
+  /** Stops the replica after a fatal error, such as a failure of the log. */
   fail(error: unknown): void {
     if (this.life === 'failed') return
     this.life = 'failed'
@@ -157,8 +164,9 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
   }
 
   /**
-   * Gives the leadership away and finishes requests, for up to `graceMs` in all, helps to elect its successor, then
-   * makes store and log durable and closes them. The transport must still run; the caller closes it afterwards.
+   * Shuts down in order: transfers leadership and finishes requests within `graceMs`, takes part in
+   * the successor's election, then flushes and closes the store and the log. The caller closes the
+   * transport afterwards.
    */
   async stop({ graceMs }: { readonly graceMs: number }): Promise<void> {
     if (this.life !== 'running') return
@@ -180,7 +188,10 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
     }
   }
 
-  /** The store may take seconds to close. Clients would stay that long with a node that is merely overloaded. */
+  /**
+   * Redirects clients at once. Closing the store can take seconds, and `overloaded` would keep them
+   * retrying here.
+   */
   private sendAway(): void {
     const { role, leader } = this.status()
     const farewell = this.options.notLeader(role === 'leader' ? null : leader)
@@ -200,7 +211,7 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
     this.schedule()
   }
 
-  /** A step under way looks itself, at its end, whether there is more to do. */
+  /** Schedules a step. A running step checks for more work itself when it ends. */
   private schedule(): void {
     if (this.turn !== null || this.isStepping || this.isOver) return
     this.turn = setImmediate(() => {
@@ -209,7 +220,7 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
     })
   }
 
-  /** Whatever goes wrong in here leaves a state that must not be built upon. */
+  /** Any exception leaves the core in an unknown state, and is fatal. */
   private guarded(work: () => void): void {
     try {
       work()
@@ -219,9 +230,9 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
   }
 
   /**
-   * The leader's next batch leaves before the last one is applied and answered, and its own disk
-   * comes last, since a quorum may well decide without it. Where others wait for the disk and it has
-   * written at once, they are answered in the same turn.
+   * The leader sends its next batch before it applies and answers the previous one. It writes its
+   * own log last, since a quorum may decide without it. If a peer waits for a write that completes
+   * at once, the acknowledgement leaves in the same turn.
    */
   private step(): void {
     const { clock } = this.options
@@ -259,7 +270,10 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
     return output
   }
 
-  /** Durability first: what it allows to be said need not wait. The tick last: see above. */
+  /**
+   * Durability comes first, to release withheld replies. The tick comes last, after messages that
+   * waited during a stall.
+   */
   private takeInputs(now: Now): readonly Input<Request>[] {
     const inputs = this.inputs
     this.inputs = []
@@ -277,7 +291,8 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
     for (const { to, message } of output.sends) transport.send(to, message)
     transport.flush()
     if (output.isAwaited) this.writeLog(true)
-    this.succession.onEvents(output.events) // before those who are refused look at it
+    // first, so that rejected requests can wait for the successor
+    this.succession.onEvents(output.events)
     if (output.replies.length > 0) this.answer(output.replies)
     if (output.events.length > 0) onEvents(output.events, now)
     if (output.trimBelow > 0) log?.trimBelow(output.trimBelow)
@@ -304,7 +319,7 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
       const bytes = head.length + (value?.length ?? 0)
       this.counters.recordBytes += bytes
       this.unflushedLogBytes += bytes
-      // Another replica's whole state: nobody counts on this one before it is durable.
+      // A snapshot was installed. Flush now: the replica does not count until it is durable.
       if (record.type === 'installed') this.flushAt = 0
     }
   }
@@ -314,7 +329,7 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
   }
 
   private arm(now: number): void {
-    // The end of a flush is an input of its own, and the next one follows from that.
+    // No flush alarm is needed during a flush: its completion triggers a step.
     const flushAt = this.flushing === null ? this.flushAt : Number.POSITIVE_INFINITY
     this.alarm.set(Math.min(this.wakeAt, flushAt), now)
   }
@@ -329,7 +344,7 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
     this.arm(now)
   }
 
-  /** Not at each change: a flush costs the disk, and the log holds what is not flushed yet. */
+  /** Flushes the store by age or by log size. The log holds everything that is not flushed yet. */
   private considerFlush(now: number): void {
     if (this.flushing !== null) return
     if (this.flushAt === Number.POSITIVE_INFINITY) {
@@ -343,7 +358,10 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
     this.flushing = this.flushStore(this.options.appliedSlot())
   }
 
-  /** `slot` was read before the flush began: at least so much is durable when it ends. */
+  /**
+   * `slot` was read before the flush began, so the store is durable up to at least that slot
+   * afterwards.
+   */
   private async flushStore(slot: Slot): Promise<void> {
     try {
       await this.options.store.flush()
@@ -356,8 +374,8 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
   }
 
   /**
-   * Looks whether `stop` may go on: the core has seen `handOver`, leads no more, and owes nobody an
-   * answer. Who still waits a while after that waits for something else, such as a new config.
+   * Lets `stop` continue once this replica no longer leads and has no pending requests. Those still
+   * pending after STOP_FINISH_MS are long polls, for example for a new configuration.
    */
   private considerQuiet(): void {
     if (this.onQuiet === null || this.inputs.length > 0) return

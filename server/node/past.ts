@@ -1,5 +1,6 @@
-// `starts.json` in a data directory: how often it was started, and how often those of the other replicas were when
-// this one last met them. Written before the first word to anybody. Older releases leave it alone.
+// `starts.json` in a data directory: its own start count, and the last known counts of its peers
+// (network/rollback-detection.ts). It is written before the first message is sent. Older releases
+// ignore it.
 
 import fs from 'node:fs'
 import path from 'node:path'
@@ -10,7 +11,7 @@ import { writeWhole } from './whole-file.ts'
 const FORMAT = 1
 export const STARTS_FILE = 'starts.json'
 
-/** Counts this start. */
+/** Opens the file and counts this start. */
 export function openPasts(dir: string): Pasts {
   const { count: before, peers } = read(path.join(dir, STARTS_FILE))
   const count = before + 1
@@ -42,7 +43,7 @@ function read(file: string): { readonly count: number; readonly peers: Map<strin
   return { count: value.count, peers }
 }
 
-/** Null: it is not there, or damaged. Then the others remember more than this directory. */
+/** Null if the file is missing or damaged. Peers then treat the directory as rolled back. */
 function parsed(file: string): unknown {
   try {
     return JSON.parse(fs.readFileSync(file, 'utf8'))

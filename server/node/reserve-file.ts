@@ -11,7 +11,7 @@ export function reservedBytes(dir: string): number {
   return fs.statSync(join(dir, FILE), { throwIfNoEntry: false })?.size ?? 0
 }
 
-/** False: it was no larger than that. */
+/** Returns false if the file was already no larger than `toBytes`. */
 export function shrinkReserve(dir: string, toBytes: number): boolean {
   const bytes = Math.max(0, toBytes)
   if (reservedBytes(dir) <= bytes) return false
@@ -19,7 +19,7 @@ export function shrinkReserve(dir: string, toBytes: number): boolean {
   return true
 }
 
-/** With random bytes, because a compressing file system would store no zeros. */
+/** Appends random bytes, because a compressing file system would not store zeros. */
 export function growReserve(dir: string, byBytes: number): Promise<void> {
   return fs.promises.appendFile(join(dir, FILE), randomBytes(byBytes), { mode: 0o600, flush: true })
 }

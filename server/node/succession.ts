@@ -1,11 +1,14 @@
-// A leader that hands over, or has itself elected by new members, knows that another leadership begins within a few
-// syncs. Requests wait for that here. Sent away, they would ask replicas that know no more, with ever longer pauses.
+// Holds requests during a planned change of leader. After a leadership transfer or a membership
+// change, the next leader is known within a few syncs. Requests that were rejected meanwhile would
+// try replicas that know no more, with growing backoff.
 
 import type { Event } from '../base/contract.ts'
 import { SUCCESSION_MS } from '../base/limits.ts'
 
 export class Succession {
-  /** Ends when the next leader is known, or is late. Null: none is expected. */
+  /**
+   * Resolves when the next leader is known, or after SUCCESSION_MS. Null if no change is expected.
+   */
   awaited: Promise<void> | null = null
   private end: (() => void) | null = null
 
@@ -13,7 +16,8 @@ export class Succession {
     for (const event of events) {
       if (event.type === 'leaderChanged') this.end?.()
       if (event.type !== 'steppedDown') continue
-      // For any other reason this replica may be cut off or sick, and others are the better ones to ask.
+      // After any other reason this replica may be partitioned or unhealthy, so clients should try
+      // another.
       if (event.reason === 'handedOver' || event.reason === 'members') this.begin()
     }
   }

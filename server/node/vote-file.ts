@@ -11,7 +11,9 @@ export const VOTES_FILE = 'votes'
 /** Enough for the histories of the largest group. */
 const FILE_BYTES = 12 * 1024
 
-/** The first line is a checksum of the second; what follows is left over. */
+/**
+ * The first line is a checksum of the second. Anything after that is left over from earlier writes.
+ */
 export class VoteFile {
   private readonly fd: number
   private isAllocated = false
@@ -20,7 +22,7 @@ export class VoteFile {
     this.fd = fs.openSync(join(dir, VOTES_FILE), fs.constants.O_RDWR | fs.constants.O_CREAT, 0o600)
   }
 
-  /** Once, before the first write. */
+  /** Call once, before the first write. */
   read(): string | undefined {
     const [checksum, text = ''] = fs.readFileSync(this.fd, 'latin1').split('\n')
     return checksum === String(fnv1a(text)) ? text : undefined

@@ -1,16 +1,16 @@
-// Who waits for the reply to which request. Not a Map: one that lives long and whose entries come and
-// go is rehashed all the time, and V8 links each table to the next; once one is in the old
-// generation, all later ones and what they held (sockets, requests, answers) get there too. That was
-// a third of a replica's garbage collection.
+// The callbacks of pending requests, by request id. This is an array instead of a Map: V8 keeps
+// rehashing a long-lived Map with high turnover and links each old table to the next, which
+// promotes their contents to the old generation. That costs a third of a replica's garbage
+// collection.
 
-/** Ids are a place in the table and how often it was used before … */
+/** An id combines an index into the table with the number of times that the index was used. */
 const PLACES = 2 ** 17
-/** … which begins anew here: V8 makes an object of each larger number. */
+/** Ids wrap around here, because V8 allocates larger numbers on the heap. */
 const IDS_END = 2 ** 31
 
 export class Waiters<Reply> {
   private readonly waiting: (((reply: Reply) => void) | null)[] = []
-  /** Place → the id under which it is used now, or was used last. */
+  /** Index → its current or most recent id. */
   private readonly ids: number[] = []
   private readonly free: number[] = []
   private count = 0
@@ -19,7 +19,9 @@ export class Waiters<Reply> {
     return this.count
   }
 
-  /** Returns the request's id, from 1 on: another than the last 16,000 of its place. */
+  /**
+   * Returns the request's id, which is positive and differs from the last 16,000 ids of its index.
+   */
   add(done: (reply: Reply) => void): number {
     const place = this.free.pop() ?? this.waiting.length
     const next = (this.ids[place] ?? place + 1 - PLACES) + PLACES
@@ -30,7 +32,7 @@ export class Waiters<Reply> {
     return id
   }
 
-  /** Who waited under the id, once; undefined for any other id. */
+  /** Removes and returns the callback, or undefined if the id is not pending. */
   take(id: number): ((reply: Reply) => void) | undefined {
     const place = (id - 1) % PLACES
     const done = this.waiting[place]

@@ -1,11 +1,11 @@
-// A small file that is there whole or not at all, and durable when it is.
+// Writes a small file atomically and durably.
 
 import fs from 'node:fs'
 import path from 'node:path'
 import { isOutOfRoom } from '../storage/log/files.ts'
 import { reservedBytes, shrinkReserve } from './reserve-file.ts'
 
-/** Of the reserve file, so that a node starts on a full disk. */
+/** Taken from the reserve file per attempt, so that a node can start on a full disk. */
 const RELEASED_BYTES = 64 * 1024
 
 export function writeWhole(dir: string, name: string, text: string): void {
@@ -19,7 +19,7 @@ export function writeWhole(dir: string, name: string, text: string): void {
   }
 }
 
-/** Written beside, made durable, renamed. */
+/** Writes a temporary file, syncs it, renames it and syncs the folder. */
 function replaceFile(dir: string, name: string, text: string): void {
   const file = path.join(dir, name)
   const aside = fs.openSync(`${file}.new`, 'w', 0o600)

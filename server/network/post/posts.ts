@@ -1,6 +1,6 @@
-// Sends messages and passed-on requests as single HTTP requests, `POST {url}/peer/{type}` with JSON, and
-// takes the answers out of the responses. Slower than a channel, and such that each request and each
-// reply can be lost or watched by itself, or sent by a person.
+// Sends each message or forwarded request as its own `POST {url}/peer/{type}` with JSON, and takes
+// replies from the responses. This is slower than a channel, but each request and reply can be
+// observed, dropped, or sent by hand.
 
 import type { Unreachable } from '../../base/backend.ts'
 import { DecodeError } from '../../base/bytes.ts'
@@ -23,10 +23,10 @@ import { detailOf, tlsRefusal } from '../reach.ts'
 import { OLD_STATUS } from '../rollback-detection.ts'
 import type { SharedBy } from '../transport.ts'
 
-/** The longest body: bytes in base64, and room for the rest. */
+/** The largest message in base64, plus a margin for its other fields. */
 export const POST_BODY_BYTES_MAX = Math.ceil((MESSAGE_BYTES_MAX * 4) / 3) + 64 * 1024
 
-/** The answer in a POST's response, and who gives it. */
+/** The reply in a POST's response, with its sender. */
 export type PostedAnswer = { readonly from: Sender; readonly message: Message }
 
 export const postedAnswerSchema: Schema<PostedAnswer> = object<PostedAnswer>({
@@ -37,23 +37,23 @@ export const postedAnswerSchema: Schema<PostedAnswer> = object<PostedAnswer>({
 /** A message that waits for its POST. */
 type WaitingPost = { readonly type: string; readonly body: string; readonly size: number }
 
-/** The posts to one peer: a bounded number under way, the rest in a bounded queue. */
+/** The POSTs to one peer: a bounded number in flight, and the rest in a bounded queue. */
 type Lane = { readonly queue: PeerQueue<WaitingPost>; underWay: number; url: string }
 
-/** Where a POST goes; the address is null where only its URL is known. */
+/** The target of a POST. The address is null if only the URL is known. */
 type Receiver = { readonly address: Address | null; readonly url: string }
 type Answered = Extract<Answer, { readonly type: 'answer' }>
 
 export class PeerPosts<Request, Reply> {
   private readonly shared: SharedBy<Request, Reply>
   private readonly connections: Connections
-  /** Receiver → what waits for it. */
+  /** Address key → the POSTs to that peer. */
   private readonly lanes = new Map<number, Lane>()
   private isClosed = false
 
   constructor(shared: SharedBy<Request, Reply>) {
     this.shared = shared
-    // Calls are not counted among the posts that may be under way.
+    // Calls do not count against PEER_POSTS_MAX, so they need connections of their own.
     this.connections = new Connections({ perNode: 2 * PEER_POSTS_MAX, tls: shared.tls })
   }
 
@@ -103,7 +103,7 @@ export class PeerPosts<Request, Reply> {
     }
   }
 
-  /** One message from start to end. Never rejects. */
+  /** Posts one message and handles its response. Never rejects. */
   private async run(to: Address, url: string, { type, body, size }: WaitingPost): Promise<void> {
     const startedAt = monotonicMicros()
     countSent(this.shared.counters, type, size)
@@ -114,7 +114,7 @@ export class PeerPosts<Request, Reply> {
     else if (answer.status === 200) this.onAnswer(to, answer, monotonicMicros() - startedAt)
   }
 
-  /** Counts and tells what went wrong. Never rejects. */
+  /** Makes the HTTP request, and counts and reports its failure. Never rejects. */
   private async post(
     { address, url }: Receiver,
     type: string,
@@ -156,7 +156,7 @@ export class PeerPosts<Request, Reply> {
       return
     }
     countReceived(counters, answer.message.type, answered.body.length)
-    // A poll is answered when there is news.
+    // A configuration poll is held until there is news, so its time is not a round trip.
     if (answer.message.type !== 'configs') onRoundTrip(to, micros)
     onMessage(answer.from, answer.message)
   }
@@ -174,7 +174,7 @@ export class PeerPosts<Request, Reply> {
   }
 }
 
-/** Whoever answers so has not run the request. */
+/** A 4xx response means that the request was not run. */
 function isRefusal(status: number): boolean {
   return status >= 400 && status < 500
 }

@@ -1,6 +1,5 @@
-// Takes in messages and passed-on requests that come as POSTs, and answers them. What the core says to
-// the sender of a message goes into the POST's response, if it is of a type that can answer and comes in
-// time. Otherwise the response is empty.
+// Receives messages and forwarded requests that arrive as POSTs. If the core sends a matching reply
+// to the sender in time, that reply becomes the POST's response. Otherwise the response is empty.
 
 import { STATUS_CODES } from 'node:http'
 import type { Unreachable } from '../../base/backend.ts'
@@ -52,7 +51,7 @@ export class PostReceiver<Request, Reply> {
     this.calls = calls
   }
 
-  /** Whether the message is the answer to an open POST of that replica; it then goes there. */
+  /** Returns true if the message was sent as the response to an open POST from that replica. */
   answer(to: Address, message: Message): boolean {
     return this.exchanges.answer(to, message)
   }
@@ -72,7 +71,7 @@ export class PostReceiver<Request, Reply> {
       counters.failures.tooLarge += 1
       return refusal(413, `at most ${POST_BODY_BYTES_MAX} bytes`)
     }
-    // A person who posts in a peer's name says of no process that it is there.
+    // A POST made by hand has no start id, and does not prove that the peer is alive.
     if (checked.start !== '') reach.onHeard(checked.from, checked.versions)
     const text = Buffer.from(body.buffer, body.byteOffset, body.byteLength).toString('utf8')
     try {
@@ -132,7 +131,7 @@ function json(body: string): PostAnswer {
   return { status: 200, headers, body }
 }
 
-/** The caller's own deadline, if it names a shorter one. */
+/** The timeout that the caller requests, within a bound, or else the default. */
 function timeoutOf(header: PeerHeaders[string]): number {
   const asked = typeof header === 'string' && /^[0-9]{1,6}$/.test(header) ? Number(header) : null
   return asked === null ? REQUEST_TIMEOUT_MS : Math.min(asked, 6 * REQUEST_TIMEOUT_MS)
@@ -144,12 +143,12 @@ type Exchange = {
   readonly settle: (answer: Message | null) => void
 }
 
-/** POSTs that wait for what the core says to their sender. */
+/** The open POSTs that wait for the core's reply to their sender. */
 export class PeerExchanges {
   /** Oldest first. */
   private readonly open = new Set<Exchange>()
 
-  /** Resolves to the answer, or to null where none is due or none came in time. */
+  /** Resolves to the reply, or to null if the type has none or it did not come in time. */
   async wait(from: Address, type: Message['type']): Promise<Message | null> {
     const replyTypes = answersTo(type)
     if (replyTypes.length === 0) return null
@@ -166,13 +165,13 @@ export class PeerExchanges {
     })
   }
 
-  /** Whether a POST of that replica was waiting for this message; it has then been sent. */
+  /** Returns true if an open POST from that replica took this message as its response. */
   answer(to: Address, message: Message): boolean {
     if (this.open.size === 0) return false
     const key = addressKey(to)
     let newest: Exchange | null = null
     for (const exchange of this.open) {
-      // Of older polls the sender may have given up waiting for the answer.
+      // Prefer the newest, since the sender may have given up on older polls.
       if (exchange.from === key && exchange.replyTypes.includes(message.type)) newest = exchange
     }
     newest?.settle(message)
