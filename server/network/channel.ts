@@ -18,8 +18,8 @@ import {
 import { type Dialled, type DialTarget, dial } from './dial.ts'
 import type { Versions } from './identity.ts'
 import { type LinkHandlers, type Outgoing, PeerLink, PeerQueue } from './link.ts'
-import { admits, OLD_STATUS } from './rollback-detection.ts'
-import type { Shared } from './transport.ts'
+import { admits, ROLLED_BACK_STATUS } from './rollback-detection.ts'
+import type { LinkContext } from './transport.ts'
 
 /** The state of the channel to one peer, for status and metrics. */
 export type PeerState = Address & {
@@ -41,27 +41,27 @@ export class PeerChannel {
   readonly queue = new PeerQueue<Outgoing>()
   /** The open connection, if there is one. */
   link: PeerLink | null = null
-  private readonly shared: Shared
+  private readonly context: LinkContext
   private readonly handlers: LinkHandlers
   private isClosed = false
   private failures = 0
   private dialledAt = 0
   private openedAt = 0
   /** When the first frame was written since the last contact from the peer; null if none was. */
-  private askedAt: number | null = null
-  private askedBytes = 0
+  private unansweredSince: number | null = null
+  private unansweredBytes = 0
   /** Runs while the connection is suspect, and dials a replacement when it fires. */
-  private doubt: NodeJS.Timeout | null = null
-  private doubtBeganAt = 0
+  private suspicion: NodeJS.Timeout | null = null
+  private suspectedAt = 0
   private idleSweeps = 0
   /** The backoff after a failed dial. */
-  private pausing: NodeJS.Timeout | null = null
+  private backoff: NodeJS.Timeout | null = null
   /** Cancels the dial in progress. */
-  private giveUp: (() => void) | null = null
+  private cancelDial: (() => void) | null = null
 
-  constructor(to: DialTarget, shared: Shared, handlers: LinkHandlers) {
+  constructor(to: DialTarget, context: LinkContext, handlers: LinkHandlers) {
     this.to = to
-    this.shared = shared
+    this.context = context
     this.handlers = handlers
   }
 
@@ -82,8 +82,8 @@ export class PeerChannel {
   }
 
   /** Whether the channel is backing off after a failed dial. */
-  get isPausing(): boolean {
-    return this.pausing !== null
+  get isBackingOff(): boolean {
+    return this.backoff !== null
   }
 
   push(item: Outgoing): void {
@@ -98,24 +98,24 @@ export class PeerChannel {
   }
 
   flush(): void {
-    if (this.link === null || this.queue.length === 0 || this.isDoubted) return
-    this.askedBytes += this.queue.bytes
+    if (this.link === null || this.queue.length === 0 || this.isSuspect) return
+    this.unansweredBytes += this.queue.bytes
     const now = performance.now()
-    this.askedAt ??= now
-    if (now - this.askedAt >= PEER_SILENT_MS) this.beginDoubt(now)
+    this.unansweredSince ??= now
+    if (now - this.unansweredSince >= PEER_SILENT_MS) this.beginSuspicion(now)
     this.link.flush()
   }
 
   /** When the connection became suspect, in ms of `performance.now`; null if it is not. */
-  get doubtedAt(): number | null {
-    return this.isDoubted ? this.doubtBeganAt : null
+  get suspectSince(): number | null {
+    return this.isSuspect ? this.suspectedAt : null
   }
 
   /** Records a frame from the peer on any connection. `now` is in ms of `performance.now`. */
   onHeard(now: number): void {
-    if (this.askedAt === null) return
-    if (now - this.askedAt >= PEER_SILENT_MS) this.beginDoubt(now)
-    this.forgetAsked()
+    if (this.unansweredSince === null) return
+    if (now - this.unansweredSince >= PEER_SILENT_MS) this.beginSuspicion(now)
+    this.resetUnanswered()
   }
 
   /**
@@ -124,7 +124,7 @@ export class PeerChannel {
    */
   sweep(): boolean {
     this.idleSweeps += 1
-    this.link?.probe(!this.isDoubted)
+    this.link?.probe(!this.isSuspect)
     if (this.idleSweeps <= IDLE_SWEEPS) return true
     this.link?.destroy(null)
     return !this.isIdle
@@ -132,113 +132,113 @@ export class PeerChannel {
 
   close(graceMs: number): void {
     this.isClosed = true
-    if (this.pausing !== null) clearTimeout(this.pausing)
-    this.endDoubt()
+    if (this.backoff !== null) clearTimeout(this.backoff)
+    this.endSuspicion()
     this.link?.end(graceMs)
     this.handlers.onDropped(this.queue.clear(), 'unreachable')
   }
 
-  private forgetAsked(): void {
-    this.askedAt = null
-    this.askedBytes = 0
+  private resetUnanswered(): void {
+    this.unansweredSince = null
+    this.unansweredBytes = 0
   }
 
   private get isIdle(): boolean {
-    const isBusy = this.link !== null || this.giveUp !== null || this.pausing !== null
+    const isBusy = this.link !== null || this.cancelDial !== null || this.backoff !== null
     return !isBusy && !this.isClosed
   }
 
   /** While true, frames stay queued until the pong or the new connection arrives. */
-  private get isDoubted(): boolean {
-    return this.doubt !== null || this.giveUp !== null
+  private get isSuspect(): boolean {
+    return this.suspicion !== null || this.cancelDial !== null
   }
 
   /**
    * Pings the peer on this connection. Frames on other connections prove nothing about this one,
    * because after a partition each TCP connection resumes at its own time.
    */
-  private beginDoubt(now: number): void {
+  private beginSuspicion(now: number): void {
     const { link } = this
-    if (link === null || this.isDoubted || this.askedBytes > PEER_DOUBT_BYTES) return
-    this.doubtBeganAt = now
-    link.ask(() => {
+    if (link === null || this.isSuspect || this.unansweredBytes > PEER_DOUBT_BYTES) return
+    this.suspectedAt = now
+    link.ping(() => {
       if (link !== this.link) return
-      this.endDoubt()
+      this.endSuspicion()
       this.flush()
     })
     // The last round trip may itself have spanned a partition, so wait for twice the shortest.
-    const { leastRoundTripMicros: least } = link
-    this.replaceAfter(Math.max(PEER_DOUBT_MS, (2 * (least ?? 0)) / 1_000))
+    const { roundTripMicrosMin: shortest } = link
+    this.replaceAfter(Math.max(PEER_DOUBT_MS, (2 * (shortest ?? 0)) / 1_000))
   }
 
   private replaceAfter(ms: number): void {
-    this.doubt = setTimeout(() => {
-      this.doubt = null
+    this.suspicion = setTimeout(() => {
+      this.suspicion = null
       this.dial()
     }, ms)
   }
 
-  private endDoubt(): void {
-    if (this.doubt !== null) clearTimeout(this.doubt)
-    this.doubt = null
-    this.giveUp?.()
-    this.giveUp = null
+  private endSuspicion(): void {
+    if (this.suspicion !== null) clearTimeout(this.suspicion)
+    this.suspicion = null
+    this.cancelDial?.()
+    this.cancelDial = null
   }
 
   private dial(): void {
     this.dialledAt = performance.now()
-    this.shared.counters.dials += 1
-    this.giveUp = dial(this.to, this.shared, dialled => this.onDialled(dialled))
+    this.context.counters.dials += 1
+    this.cancelDial = dial(this.to, this.context, dialled => this.onDialled(dialled))
   }
 
   private onDialled(dialled: Dialled): void {
-    const { shared } = this
-    this.giveUp = null
+    const { context } = this
+    this.cancelDial = null
     if (dialled.type === 'open') {
       if (this.onOpen(dialled)) return
-      shared.starts.askFirst(dialled.peer.from, () => {})
+      context.starts.checkEarlier(dialled.peer.from, () => {})
     } else {
-      shared.counters.failures[dialled.failure] += 1
-      if (dialled.failure === 'twin') shared.onTwin(null)
-      if (dialled.refused?.status === OLD_STATUS) shared.onOld()
+      context.counters.failures[dialled.failure] += 1
+      if (dialled.failure === 'twin') context.onDuplicate(null)
+      if (dialled.refused?.status === ROLLED_BACK_STATUS) context.onRolledBack()
     }
     if (this.link !== null) return this.replaceAfter(PEER_DOUBT_MS)
-    if (dialled.type === 'failed') this.tell(dialled)
+    if (dialled.type === 'failed') this.reportFailure(dialled)
     this.handlers.onDropped(this.queue.clear(), 'unreachable')
-    this.pause(this.dialledAt)
+    this.backOff(this.dialledAt)
   }
 
   /**
    * Reports a failed dial. A peer that rejected the dial, or is connected through its own channel,
    * is not reported as lost.
    */
-  private tell({ failure, refused }: Extract<Dialled, { type: 'failed' }>): void {
-    const { reach, starts, onNote } = this.shared
+  private reportFailure({ failure, refused }: Extract<Dialled, { type: 'failed' }>): void {
+    const { reachability, starts, onNote } = this.context
     const { address, url } = this.to
     if (refused === null) {
-      if (address !== null && !starts.isThere(address)) reach.onFailed(address, failure)
+      if (address !== null && !starts.isConnected(address)) reachability.onFailed(address, failure)
     } else if (failure !== 'twin') onNote({ type: 'refusedByPeer', ...refused, peer: address, url })
   }
 
   /** Returns false if the peer is a duplicate process or has a rolled-back directory. */
   private onOpen({ peer, socket, head }: Extract<Dialled, { type: 'open' }>): boolean {
-    const { shared, handlers, link: old } = this
-    if (peer.from.gid === shared.identity.self.gid && !admits(shared.pasts, peer)) {
+    const { context, handlers, link: old } = this
+    if (peer.from.gid === context.identity.self.gid && !admits(context.startCounts, peer)) {
       socket.destroy()
       return false
     }
-    const presence = shared.starts.enter(peer)
+    const presence = context.starts.enter(peer)
     if (presence === null) {
       socket.destroy()
       return false
     }
-    shared.reach.onMet(peer.from, peer.versions)
+    context.reachability.onMet(peer.from, peer.versions)
     this.openedAt = performance.now()
-    this.forgetAsked()
+    this.resetUnanswered()
     const link = new PeerLink(presence, socket, this.queue, {
       ...handlers,
       onFrame: (frame, from) => {
-        if (from === this.link) this.forgetAsked()
+        if (from === this.link) this.resetUnanswered()
         handlers.onFrame(frame, from)
       },
       onClosed: (closed, failure) => {
@@ -255,20 +255,20 @@ export class PeerChannel {
 
   private onClosed(): void {
     this.link = null
-    if (this.doubt !== null) clearTimeout(this.doubt)
-    this.doubt = null
+    if (this.suspicion !== null) clearTimeout(this.suspicion)
+    this.suspicion = null
     if (this.isClosed) return
     if (performance.now() - this.openedAt >= SETTLED_MS) this.failures = 0
-    if (this.giveUp === null) this.pause(this.openedAt)
+    if (this.cancelDial === null) this.backOff(this.openedAt)
   }
 
   /** Backs off, counted from `since`, then dials again if frames are queued. */
-  private pause(since: number): void {
-    const whole = Math.min(PEER_RETRY_MAX_MS, PEER_RETRY_MIN_MS * 2 ** this.failures)
-    const delay = Math.max(0, since + whole - performance.now())
+  private backOff(since: number): void {
+    const backoffMs = Math.min(PEER_RETRY_MAX_MS, PEER_RETRY_MIN_MS * 2 ** this.failures)
+    const delay = Math.max(0, since + backoffMs - performance.now())
     this.failures += 1
-    this.pausing = setTimeout(() => {
-      this.pausing = null
+    this.backoff = setTimeout(() => {
+      this.backoff = null
       if (this.queue.length > 0) this.dial()
     }, delay)
   }

@@ -15,34 +15,34 @@ import { addressKey } from './identity.ts'
 import { type LinkHandlers, type Outgoing, PeerLink, PeerQueue } from './link.ts'
 import { type PeerFrame, PONG, peerFrameSchema, wireOf } from './messages.ts'
 import type { Presence } from './starts.ts'
-import type { SharedBy } from './transport.ts'
+import type { TransportContext } from './transport.ts'
 
 /** The receiver of a frame: an address, a URL, or both. */
 export type Destination = { readonly address: Address | null; readonly url: string | null }
 
-type Way = PeerChannel | PeerLink
+type Route = PeerChannel | PeerLink
 
 const END_GRACE_MS = 250
 
 export class PeerChannels<Request, Reply> {
-  private readonly shared: SharedBy<Request, Reply>
+  private readonly context: TransportContext<Request, Reply>
   private readonly calls: PeerCalls<Reply>
   private readonly schema: Schema<PeerFrame<Request, Reply>>
   private readonly handlers: LinkHandlers
   private readonly dialled = new Map<number | string, PeerChannel>()
   private readonly accepted = new Map<number, PeerLink[]>()
   /** The routes that have frames to write in this event-loop turn. */
-  private readonly dirty = new Set<Way>()
+  private readonly dirty = new Set<Route>()
   private readonly sweeper = setInterval(() => this.sweep(), PEER_PING_MS).unref()
   private isTickFlushDue = false
   private isTurnFlushDue = false
   private isClosed = false
 
-  constructor(shared: SharedBy<Request, Reply>, calls: PeerCalls<Reply>) {
-    const { counters, starts } = shared
-    this.shared = shared
+  constructor(context: TransportContext<Request, Reply>, calls: PeerCalls<Reply>) {
+    const { counters, starts } = context
+    this.context = context
     this.calls = calls
-    this.schema = peerFrameSchema(shared.calls)
+    this.schema = peerFrameSchema(context.calls)
     this.handlers = {
       isWanted({ wire, call }, { presence }) {
         const isKnown = presence.versions.wire >= wire
@@ -58,7 +58,7 @@ export class PeerChannels<Request, Reply> {
         counters.failures[failure] += items.length
         for (const item of items) if (item.call !== null) calls.fail(item.call)
       },
-      onRoundTrip: (peer, micros) => shared.onRoundTrip(peer, micros),
+      onRoundTrip: (peer, micros) => context.onRoundTrip(peer, micros),
       onClosed(link, failure) {
         if (failure !== null) counters.failures[failure] += 1
         starts.leave(link.presence, link)
@@ -75,10 +75,10 @@ export class PeerChannels<Request, Reply> {
 
   /** Returns false if there is no route to the peer. */
   send(destination: Destination, item: Outgoing): boolean {
-    const way = this.wayTo(destination)
-    if (way === null) this.shared.counters.failures.noRoute += 1
-    else this.push(way, item)
-    return way !== null
+    const route = this.routeTo(destination)
+    if (route === null) this.context.counters.failures.noRoute += 1
+    else this.push(route, item)
+    return route !== null
   }
 
   /**
@@ -86,14 +86,14 @@ export class PeerChannels<Request, Reply> {
    * request is too large.
    */
   call(destination: Destination, id: number, request: Request): boolean {
-    const way = this.wayTo(destination)
-    if (way === null || (way instanceof PeerChannel && way.isPausing)) {
-      this.shared.counters.failures[way === null ? 'noRoute' : 'unreachable'] += 1
+    const route = this.routeTo(destination)
+    if (route === null || (route instanceof PeerChannel && route.isBackingOff)) {
+      this.context.counters.failures[route === null ? 'noRoute' : 'unreachable'] += 1
       return false
     }
-    const link = way instanceof PeerChannel ? way.link : way
+    const link = route instanceof PeerChannel ? route.link : route
     const item = this.encodeCall({ type: 'call', id, request }, link)
-    if (item !== null) this.push(way, item)
+    if (item !== null) this.push(route, item)
     return item !== null
   }
 
@@ -104,16 +104,16 @@ export class PeerChannels<Request, Reply> {
   /** Writes the queued frames now. Otherwise they are written at the end of the event-loop turn. */
   flush(): void {
     if (this.dirty.size === 0) return
-    const ways = [...this.dirty]
+    const routes = [...this.dirty]
     this.dirty.clear()
-    for (const way of ways) way.flush()
+    for (const route of routes) route.flush()
   }
 
   /** A peer has opened a channel to us. */
   accept(presence: Presence, socket: Duplex, head: Buffer): void {
     const { handlers, accepted } = this
     const key = addressKey(presence.sender)
-    this.shared.reach.onMet(presence.sender, presence.versions)
+    this.context.reachability.onMet(presence.sender, presence.versions)
     const link = new PeerLink(presence, socket, new PeerQueue(), {
       ...handlers,
       onClosed(closed, failure) {
@@ -144,7 +144,7 @@ export class PeerChannels<Request, Reply> {
 
   /** Uses the binary form if the peer on this connection supports it. */
   private encodeCall(frame: CallFrame<Request, Reply>, link: PeerLink | null): Outgoing | null {
-    const { form } = this.shared.calls
+    const { form } = this.context.calls
     const call = frame.type === 'call' ? frame.id : null
     const isRead = link !== null && link.presence.versions.wire >= CALL_FRAMES_WIRE
     const binary = isRead && form !== undefined ? encodeCallFrame(form, frame) : null
@@ -159,32 +159,32 @@ export class PeerChannels<Request, Reply> {
     call: number | null,
   ): Outgoing | null {
     if (frame.length <= MESSAGE_BYTES_MAX) return { frame, size: frame.length, type, wire, call }
-    this.shared.counters.failures.tooLarge += 1
+    this.context.counters.failures.tooLarge += 1
     return null
   }
 
   private decode(bytes: Buffer, link: PeerLink): PeerFrame<Request, Reply> | null {
-    const { calls, counters } = this.shared
+    const { calls, counters } = this.context
     const onSkipped = skippingOf(counters, link.presence.versions)
     const call = calls.form && decodeCallFrame(calls.form, bytes, onSkipped)
     return call ?? decodeFrame(this.schema, bytes, onSkipped)
   }
 
   private isLater(request: Request | null): boolean {
-    const { since4 = [], forWire3 } = this.shared.calls
+    const { since4 = [], forWire3 } = this.context.calls
     if (request !== null && forWire3?.(request)) return true
     return isRecord(request) && since4.includes(String(request.type))
   }
 
-  private wayTo({ address, url }: Destination): Way | null {
+  private routeTo({ address, url }: Destination): Route | null {
     if (this.isClosed) return null
     const channel = url === null ? null : this.channelTo(address, url)
     if (address === null) return channel
-    const doubtedAt = channel === null || channel.link === null ? 0 : channel.doubtedAt
-    if (doubtedAt === null) return channel
+    const suspectSince = channel === null || channel.link === null ? 0 : channel.suspectSince
+    if (suspectSince === null) return channel
     // The peer's own connection has delivered frames since, so it is the safer route.
     const own = this.accepted.get(addressKey(address))?.findLast(link => link.isOpen)
-    if (own === undefined || own.heardAt < doubtedAt) return channel
+    if (own === undefined || own.heardAt < suspectSince) return channel
     channel?.open()
     return own
   }
@@ -194,13 +194,13 @@ export class PeerChannels<Request, Reply> {
     const known = this.dialled.get(key)
     if (known !== undefined && known.to.url === url) return known
     known?.close(END_GRACE_MS)
-    const channel = new PeerChannel({ address, url }, this.shared, this.handlers)
+    const channel = new PeerChannel({ address, url }, this.context, this.handlers)
     this.dialled.set(key, channel)
     return channel
   }
 
   private onFrame(bytes: Buffer, link: PeerLink): void {
-    const { starts, counters, onMessage, onCall } = this.shared
+    const { starts, counters, onMessage, onCall } = this.context
     const { calls } = this
     if (!starts.onHeard(link.presence)) return link.destroy('twin')
     const frame = this.decode(bytes, link)
@@ -234,9 +234,9 @@ export class PeerChannels<Request, Reply> {
    * Queues a frame. Calls wait for the end of the turn, so that those from many client sockets
    * share one write.
    */
-  private push(way: Way, item: Outgoing): void {
-    way.push(item)
-    this.dirty.add(way)
+  private push(route: Route, item: Outgoing): void {
+    route.push(item)
+    this.dirty.add(route)
     if (item.call === null) {
       if (!this.isTickFlushDue) process.nextTick(this.onTickEnd)
       this.isTickFlushDue = true

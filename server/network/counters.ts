@@ -56,7 +56,7 @@ export type PeerCounters = {
 }
 
 /** The failure to count for a peer that was rejected with this HTTP status. */
-export function strangenessOf(status: number): 'tooOld' | 'stranger' {
+export function failureOfStatus(status: number): 'tooOld' | 'stranger' {
   return status === 426 ? 'tooOld' : 'stranger'
 }
 
@@ -96,10 +96,10 @@ export function skippingOf(
   type?: string,
 ): OnSkipped | null {
   if (peer === null || peer.wire < SKIPPING_WIRE) return null
-  return said => {
-    const named = type ?? said
-    const isTold = skipped.has(named) || (skipped.size < SKIPPED_TYPES_MAX && TYPE.test(named))
-    const name = isTold ? named : OTHER
+  return sentType => {
+    const named = type ?? sentType
+    const hasOwnLabel = skipped.has(named) || (skipped.size < SKIPPED_TYPES_MAX && TYPE.test(named))
+    const name = hasOwnLabel ? named : OTHER
     skipped.set(name, (skipped.get(name) ?? 0) + 1)
   }
 }

@@ -13,15 +13,15 @@ import { needsLookup } from '../client/host-lookup.ts'
 import { explainTls } from '../client/tls-error.ts'
 import type { PeerFailure } from './counters.ts'
 import {
-  checkAnswerer,
+  checkResponder,
+  DUPLICATE_STATUS,
+  type PeerHello,
   type PeerIdentity,
   peerHeaders,
-  type Speaker,
   speaksFrames,
-  TWIN_STATUS,
   versionsOf,
 } from './identity.ts'
-import { detailOf, type Refused, tlsRefusal } from './reach.ts'
+import { detailOf, type Refused, tlsRefusal } from './reachability.ts'
 
 /** Bounds the body of a rejection, which may be a whole page from some other server. */
 const REFUSAL_LENGTH_MAX = 16 * 1024
@@ -34,7 +34,7 @@ export type PeerTls = Pick<SecureContextOptions, 'ca' | 'cert' | 'key'>
 export type Dialled =
   | {
       readonly type: 'open'
-      readonly peer: Speaker
+      readonly peer: PeerHello
       readonly socket: Duplex
       readonly head: Buffer
     }
@@ -59,36 +59,36 @@ export function dial(
   dialler: Dialler,
   done: (dialled: Dialled) => void,
 ): () => void {
-  const place = URL.canParse(url + CHANNEL_PATH) ? new URL(url + CHANNEL_PATH) : null
-  if (place === null || !/^https?:$/.test(place.protocol)) {
+  const endpoint = URL.canParse(url + CHANNEL_PATH) ? new URL(url + CHANNEL_PATH) : null
+  if (endpoint === null || !/^https?:$/.test(endpoint.protocol)) {
     const timer = setImmediate(() => done({ type: 'failed', failure: 'refused', refused: null }))
     return () => clearImmediate(timer)
   }
-  const dialling = new Dialling(address, place, dialler, done)
+  const dialling = new Dialling(address, endpoint, dialler, done)
   return () => dialling.end()
 }
 
 class Dialling {
   private readonly target: Address | null
-  private readonly place: URL
+  private readonly endpoint: URL
   private readonly dialler: Dialler
   private readonly done: (dialled: Dialled) => void
   private readonly attempts = new Set<ClientRequest>()
   private deadline: NodeJS.Timeout | undefined
-  private again: NodeJS.Timeout | undefined
+  private retryTimer: NodeJS.Timeout | undefined
   private isOver = false
 
   constructor(
     target: Address | null,
-    place: URL,
+    endpoint: URL,
     dialler: Dialler,
     done: (dialled: Dialled) => void,
   ) {
     this.target = target
-    this.place = place
+    this.endpoint = endpoint
     this.dialler = dialler
     this.done = done
-    if (!needsLookup(place)) this.startTimers()
+    if (!needsLookup(endpoint)) this.startTimers()
     this.attempt()
   }
 
@@ -96,7 +96,7 @@ class Dialling {
   end(): void {
     this.isOver = true
     clearTimeout(this.deadline)
-    clearInterval(this.again)
+    clearInterval(this.retryTimer)
     for (const request of this.attempts) request.destroy()
     this.attempts.clear()
   }
@@ -104,26 +104,29 @@ class Dialling {
   private startTimers(): void {
     if (this.isOver) return
     this.deadline ??= setTimeout(() => this.fail('timeout'), PEER_CONNECT_MS)
-    this.again ??= setInterval(() => this.attempt(), PEER_CONNECT_AGAIN_MS)
+    this.retryTimer ??= setInterval(() => this.attempt(), PEER_CONNECT_AGAIN_MS)
   }
 
   /** The peer's machine has responded, and further attempts would only add to its load. */
   private awaitHandshake(): void {
     if (this.isOver) return
-    clearInterval(this.again)
+    clearInterval(this.retryTimer)
     clearTimeout(this.deadline)
     this.deadline = setTimeout(() => this.fail('timeout'), HANDSHAKE_TIMEOUT_MS)
   }
 
   private attempt(): void {
-    const { target, place, attempts } = this
+    const { target, endpoint, attempts } = this
     const { identity, tls } = this.dialler
     const headers = {
       ...peerHeaders(identity, target),
       connection: 'Upgrade',
       upgrade: CHANNEL_PROTOCOL,
     }
-    const request = requestFor(place)(place, { agent: createAgent(place, {}, tls), headers })
+    const request = requestFor(endpoint)(endpoint, {
+      agent: createAgent(endpoint, {}, tls),
+      headers,
+    })
     attempts.add(request)
     request.on('socket', socket => {
       socket.once('lookup', () => this.startTimers())
@@ -131,12 +134,12 @@ class Dialling {
     })
     request.on('upgrade', (response, socket, head) => {
       attempts.delete(request)
-      const answerer = speaksFrames(response.headers)
-        ? checkAnswerer(identity, response.headers, target)
+      const responder = speaksFrames(response.headers)
+        ? checkResponder(identity, response.headers, target)
         : null
-      if (this.isOver || answerer === null) socket.destroy()
-      if (answerer === null) return this.reject(response)
-      this.finish({ type: 'open', peer: answerer, socket, head })
+      if (this.isOver || responder === null) socket.destroy()
+      if (responder === null) return this.reject(response)
+      this.finish({ type: 'open', peer: responder, socket, head })
     })
     request.on('response', response => void this.onRefused(response))
     request.on('error', error => this.fail('refused', tlsRefusal(explainTls(error))))
@@ -148,7 +151,7 @@ class Dialling {
     const supported = versionsOf(response.headers)?.rules.to
     const needed = this.dialler.identity.leastRules()
     if (supported === undefined || supported >= needed) {
-      return this.fail('stranger', strangerOf(response))
+      return this.fail('stranger', describeMismatch(response))
     }
     const detail = `the peer supports cluster version ${supported}, but ${needed} is required: upgrade it`
     this.fail('tooOld', { status: 426, detail })
@@ -166,7 +169,7 @@ class Dialling {
     } catch {
       // Report the part of the body that has arrived.
     }
-    this.fail(status === TWIN_STATUS ? 'twin' : 'status', { status, detail: detailOf(text) })
+    this.fail(status === DUPLICATE_STATUS ? 'twin' : 'status', { status, detail: detailOf(text) })
   }
 
   private fail(failure: PeerFailure, refused: Refused | null = null): void {
@@ -184,7 +187,7 @@ class Dialling {
  * Describes a node that accepted the channel, but is the wrong replica or has another frame
  * version.
  */
-function strangerOf({ headers }: IncomingMessage): Refused {
+function describeMismatch({ headers }: IncomingMessage): Refused {
   const { 'shardglass-gid': gid, 'shardglass-replica': replica } = headers
   const cluster = headers['shardglass-cluster']
   const frames = headers['shardglass-frames']

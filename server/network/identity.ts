@@ -43,7 +43,7 @@ export type Versions = {
 }
 
 /** What a peer says about itself in the handshake. */
-export type Speaker = {
+export type PeerHello = {
   readonly from: Sender
   readonly start: string
   /** The start count of its data directory, or 0 if it keeps none. */
@@ -53,7 +53,7 @@ export type Speaker = {
 }
 
 export type Checked =
-  | ({ readonly type: 'sender' } & Speaker)
+  | ({ readonly type: 'sender' } & PeerHello)
   | { readonly type: 'refused'; readonly status: number; readonly detail: string }
 
 /** The largest replica id that `addressKey` can pack. */
@@ -78,7 +78,7 @@ export function addressKey(address: Address): number {
 export function peerHeaders(identity: PeerIdentity, to: Address | null): Record<string, string> {
   return {
     authorization: `Bearer ${identity.peerTokens()[0]}`,
-    ...answererHeaders(identity, to),
+    ...ownHeaders(identity, to),
     ...(to === null ? {} : { 'shardglass-to': `${to.gid}/${to.replica}` }),
   }
 }
@@ -105,8 +105,8 @@ export const VERSION_HEADERS = {
 
 /** Null if the two sides have no wire version in common. */
 export function versionsOf(headers: PeerHeaders): Versions | null {
-  const said = headers['shardglass-wire']
-  const wires = said === undefined ? FIRST.wires : rangeIn(said)
+  const header = headers['shardglass-wire']
+  const wires = header === undefined ? FIRST.wires : rangeIn(header)
   const rules = rangeIn(headers['shardglass-rules']) ?? FIRST.rules
   if (wires === null) return null
   const wire = Math.min(WIRES.to, wires.to)
@@ -121,13 +121,10 @@ function rangeIn(header: PeerHeaders[string]): Range | null {
 /**
  * The HTTP status that rejects a duplicate: another process has the same address and incarnation.
  */
-export const TWIN_STATUS = 423
+export const DUPLICATE_STATUS = 423
 
 /** The headers by which this process identifies itself, without the token. */
-export function answererHeaders(
-  identity: PeerIdentity,
-  to: Address | null,
-): Record<string, string> {
+export function ownHeaders(identity: PeerIdentity, to: Address | null): Record<string, string> {
   const { self, start, cluster, count } = identity
   const votes = to === null || to.gid === self.gid ? identity.votes?.() : undefined
   return {
@@ -144,11 +141,11 @@ export function answererHeaders(
 }
 
 /** Checks the response to a dial. Returns null if it is not from the intended replica. */
-export function checkAnswerer(
+export function checkResponder(
   identity: PeerIdentity,
   headers: PeerHeaders,
   target: Address | null,
-): Speaker | null {
+): PeerHello | null {
   const sender = senderOf(identity, headers)
   if (sender.type === 'refused' || headers['shardglass-cluster'] !== identity.cluster) return null
   if (target === null || addressKey(target) === addressKey(sender.from)) return sender

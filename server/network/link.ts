@@ -63,11 +63,11 @@ export class PeerLink {
    * The shortest round trip in µs, which approximates the latency without queueing; null before the
    * first pong.
    */
-  leastRoundTripMicros: number | null = null
+  roundTripMicrosMin: number | null = null
   /** When the last frame arrived, in ms of `performance.now`; 0 if none has. */
   heardAt = 0
   /** Pings that were written and not answered yet, oldest first. */
-  private readonly asked: { readonly at: number | null; readonly ping: Outgoing }[] = []
+  private readonly pendingPings: { readonly at: number | null; readonly ping: Outgoing }[] = []
   /** Probes since the last incoming frame. */
   private unanswered = 0
   /** A ping is queued, to be written together with the next frame. */
@@ -129,9 +129,9 @@ export class PeerLink {
     const { socket, queue } = this
     if (!this.isOpen || queue.length === 0) return
     const frames: Buffer[] = []
-    const room = PEER_WINDOW_BYTES - socket.writableLength
+    const bytesMax = PEER_WINDOW_BYTES - socket.writableLength
     let bytes = 0
-    while (bytes < room) {
+    while (bytes < bytesMax) {
       const item = queue.shift()
       if (item === undefined) break
       if (!this.handlers.isWanted(item, this)) continue
@@ -143,19 +143,19 @@ export class PeerLink {
   }
 
   /** Sends a ping on this connection at once, and calls `onPong` when it is answered. */
-  ask(onPong: () => void): void {
+  ping(onPong: () => void): void {
     this.push({ ...PING, onPong })
     this.flush()
   }
 
   /** A pong answers the oldest pending ping. */
   onPong(): void {
-    const answered = this.asked.shift()
+    const answered = this.pendingPings.shift()
     answered?.ping.onPong?.()
     if (answered === undefined || answered.at === null) return
     const micros = monotonicMicros() - answered.at
     this.roundTripMicros = micros
-    this.leastRoundTripMicros = Math.min(this.leastRoundTripMicros ?? micros, micros)
+    this.roundTripMicrosMin = Math.min(this.roundTripMicrosMin ?? micros, micros)
     this.handlers.onRoundTrip(this.peer, micros)
   }
 
@@ -171,8 +171,8 @@ export class PeerLink {
       if (mayWrite) this.flush()
       return
     }
-    const patience = PEER_PINGS_MAX + this.unansweredBytes / PEER_PATIENCE_BYTES
-    if (this.unanswered >= patience) return this.destroy('silent')
+    const probesMax = PEER_PINGS_MAX + this.unansweredBytes / PEER_PATIENCE_BYTES
+    if (this.unanswered >= probesMax) return this.destroy('silent')
     if (!this.isUsed && this.unanswered === 0) return
     this.isUsed = false
     this.unanswered += 1
@@ -205,7 +205,10 @@ export class PeerLink {
     if (item.type === 'ping') {
       this.isPingWaiting = false
       // Only the first pending ping is timed: a later one's pong may arrive with the first.
-      this.asked.push({ at: this.asked.length === 0 ? monotonicMicros() : null, ping: item })
+      this.pendingPings.push({
+        at: this.pendingPings.length === 0 ? monotonicMicros() : null,
+        ping: item,
+      })
     } else if (item.type !== 'pong') this.isUsed = true
     this.handlers.onWritten(item, this)
   }

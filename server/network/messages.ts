@@ -60,24 +60,24 @@ export type PeerFrame<Request, Reply> =
   | { readonly type: 'pong' }
 
 /** The liveness check of a connection. */
-const SIGNS = { ping: message({}), pong: message({}) }
+const PING_MESSAGES = { ping: message({}), pong: message({}) }
 
 export function peerFrameSchema<Request, Reply>(
   calls: CallSchema<Request, Reply>,
 ): Schema<PeerFrame<Request, Reply>> {
   const schema: Schema<unknown> = messagesOf({
     ...MESSAGES,
-    ...SIGNS,
+    ...PING_MESSAGES,
     call: message({ id: uint, request: ifKnown(calls.request as Schema<unknown>) }),
     callReply: message({ id: uint, reply: nullable(calls.reply as Schema<unknown>) }),
   })
   return schema as Schema<PeerFrame<Request, Reply>>
 }
 
-export const PING = signOf('ping')
-export const PONG = signOf('pong')
+export const PING = frameOf('ping')
+export const PONG = frameOf('pong')
 
-function signOf(type: keyof typeof SIGNS): Outgoing {
-  const frame = encodeFrameOf(messagesOf(SIGNS), { type })
+function frameOf(type: keyof typeof PING_MESSAGES): Outgoing {
+  const frame = encodeFrameOf(messagesOf(PING_MESSAGES), { type })
   return { frame, size: frame.length, type, wire: wireOf(type), call: null }
 }

@@ -4,13 +4,13 @@
 // learner with a new incarnation.
 
 import type { Sender } from '../base/contract.ts'
-import type { Speaker } from './identity.ts'
+import type { PeerHello } from './identity.ts'
 
 /** One start of a replica's incarnation. `start` is the random id of that process. */
-export type KnownStart = Pick<Speaker, 'start' | 'count'> & Pick<Sender, 'incarnation'>
+export type KnownStart = Pick<PeerHello, 'start' | 'count'> & Pick<Sender, 'incarnation'>
 
 /** The start counts of the local directory and of the other replicas in its group. */
-export type Pasts = {
+export type StartCounts = {
   /** The starts of the local directory, including this one; 0 without a disk. */
   readonly count: number
   /** The latest known start of a replica. */
@@ -24,20 +24,30 @@ export type Pasts = {
   }
 }
 
-export const NO_PASTS: Pasts = { count: 0, recall: () => null, remember: () => undefined }
+export const NO_START_COUNTS: StartCounts = {
+  count: 0,
+  recall: () => null,
+  remember: () => undefined,
+}
 
 /** The HTTP status that rejects a process with a rolled-back directory. */
-export const OLD_STATUS = 410
-export const OLD = { status: OLD_STATUS, detail: 'its data directory was rolled back' } as const
+export const ROLLED_BACK_STATUS = 410
+export const ROLLED_BACK = {
+  status: ROLLED_BACK_STATUS,
+  detail: 'its data directory was rolled back',
+} as const
 
 /** Records the peer's start if it is new. Returns false if its directory was rolled back. */
-export function admits(pasts: Pasts, { from, start, count, votes }: Speaker): boolean {
+export function admits(
+  startCounts: StartCounts,
+  { from, start, count, votes }: PeerHello,
+): boolean {
   if (count === 0) return true // the first release, or a replica without a disk
-  if (pasts.witness?.admits(from, votes) === false) return false
-  const known = pasts.recall(from.replica)
-  const isSameLife = known?.incarnation === from.incarnation
-  if (isSameLife && known.start === start) return true
-  if (isSameLife && count <= known.count) return false
-  pasts.remember(from.replica, { incarnation: from.incarnation, start, count })
+  if (startCounts.witness?.admits(from, votes) === false) return false
+  const known = startCounts.recall(from.replica)
+  const isSameIncarnation = known?.incarnation === from.incarnation
+  if (isSameIncarnation && known.start === start) return true
+  if (isSameIncarnation && count <= known.count) return false
+  startCounts.remember(from.replica, { incarnation: from.incarnation, start, count })
   return true
 }

@@ -8,13 +8,13 @@ import { randomBytes } from 'node:crypto'
 import type { Address, Sender } from '../base/contract.ts'
 import { PEER_ASK_MS, PEER_TWIN_MS } from '../base/limits.ts'
 import type { PeerFailure } from './counters.ts'
-import { addressKey, type Speaker, type Versions } from './identity.ts'
+import { addressKey, type PeerHello, type Versions } from './identity.ts'
 
 /** The start id of this process. */
 export const OWN_START = randomBytes(8).toString('hex')
 
 /** The part of a link that duplicate detection uses. */
-type Connection = { ask(onPong: () => void): void; destroy(failure: PeerFailure): void }
+type Connection = { ping(onPong: () => void): void; destroy(failure: PeerFailure): void }
 
 /** A process at the other end of one connection or more. */
 export type Presence = {
@@ -25,20 +25,20 @@ export type Presence = {
   /** When its last frame arrived, in ms of `performance.now`. */
   heardAt: number
   /** Another process has replaced this one, whose frames are ignored from then on. */
-  isOusted: boolean
+  isReplaced: boolean
   /** The callbacks of pending liveness checks. */
-  readonly askers: Set<(answer: PresenceAnswer) => void>
+  readonly pendingChecks: Set<(answer: PresenceAnswer) => void>
 }
 
 export type PresenceAnswer = 'there' | 'gone' | 'silent'
 
 export class PeerStarts {
   private readonly present = new Map<number, Presence>()
-  private readonly onTwin: (peer: Sender) => void
+  private readonly onDuplicate: (peer: Sender) => void
   private readonly nowMs: () => number
 
-  constructor(onTwin: (peer: Sender) => void, nowMs = () => performance.now()) {
-    this.onTwin = onTwin
+  constructor(onDuplicate: (peer: Sender) => void, nowMs = () => performance.now()) {
+    this.onDuplicate = onDuplicate
     this.nowMs = nowMs
   }
 
@@ -46,7 +46,7 @@ export class PeerStarts {
    * Registers a new connection. Returns null if another process with the same incarnation was heard
    * within PEER_TWIN_MS. One that has been silent for longer is presumed dead and replaced.
    */
-  enter({ from: sender, start, versions }: Speaker): Presence | null {
+  enter({ from: sender, start, versions }: PeerHello): Presence | null {
     const key = addressKey(sender)
     const known = this.present.get(key)
     const heardAt = this.nowMs()
@@ -57,19 +57,22 @@ export class PeerStarts {
       }
       if (heardAt - known.heardAt < PEER_TWIN_MS) return null
     }
-    if (known !== undefined) known.isOusted = true
-    const [links, askers] = [new Set<Connection>(), new Set<(answer: PresenceAnswer) => void>()]
-    const presence = { sender, start, versions, links, heardAt, isOusted: false, askers }
+    if (known !== undefined) known.isReplaced = true
+    const [links, pendingChecks] = [
+      new Set<Connection>(),
+      new Set<(answer: PresenceAnswer) => void>(),
+    ]
+    const presence = { sender, start, versions, links, heardAt, isReplaced: false, pendingChecks }
     this.present.set(key, presence)
     return presence
   }
 
   /** Like `enter`, but resolves a conflict by pinging the earlier process. */
-  admit(speaker: Speaker, done: (entered: Presence | PresenceAnswer) => void): void {
-    const presence = this.enter(speaker)
+  admit(hello: PeerHello, done: (entered: Presence | PresenceAnswer) => void): void {
+    const presence = this.enter(hello)
     if (presence !== null) return done(presence)
-    this.askFirst(speaker.from, answer => {
-      if (answer === 'gone') this.admit(speaker, done)
+    this.checkEarlier(hello.from, answer => {
+      if (answer === 'gone') this.admit(hello, done)
       else done(answer)
     })
   }
@@ -77,7 +80,7 @@ export class PeerStarts {
   /** Records a frame from the process. Returns false if the frame must be ignored. */
   onHeard(presence: Presence): boolean {
     presence.heardAt = this.nowMs()
-    return !presence.isOusted
+    return !presence.isReplaced
   }
 
   /** Records a closed connection or, with a null link, a failed handshake. */
@@ -86,7 +89,7 @@ export class PeerStarts {
     if (presence.links.size > 0) return
     const key = addressKey(presence.sender)
     if (this.present.get(key) === presence) this.present.delete(key)
-    for (const settle of presence.askers) settle('gone')
+    for (const settle of presence.pendingChecks) settle('gone')
   }
 
   /** Closes all connections with this peer, whichever side opened them. */
@@ -94,22 +97,22 @@ export class PeerStarts {
     for (const link of this.present.get(addressKey(peer))?.links ?? []) link.destroy(failure)
   }
 
-  isThere(peer: Address): boolean {
+  isConnected(peer: Address): boolean {
     return this.present.has(addressKey(peer))
   }
 
   /** Pings the earlier process with this address. A pong proves a duplicate, which is reported. */
-  askFirst(twin: Sender, done: (answer: PresenceAnswer) => void): void {
-    const first = this.present.get(addressKey(twin))
+  checkEarlier(duplicate: Sender, done: (answer: PresenceAnswer) => void): void {
+    const first = this.present.get(addressKey(duplicate))
     if (first === undefined) return done('gone')
     const settle = (answer: PresenceAnswer): void => {
       clearTimeout(timer)
-      if (!first.askers.delete(settle)) return
-      if (answer === 'there') this.onTwin(twin)
+      if (!first.pendingChecks.delete(settle)) return
+      if (answer === 'there') this.onDuplicate(duplicate)
       done(answer)
     }
     const timer = setTimeout(settle, PEER_ASK_MS, 'silent')
-    first.askers.add(settle)
-    for (const link of first.links) link.ask(() => settle('there'))
+    first.pendingChecks.add(settle)
+    for (const link of first.links) link.ping(() => settle('there'))
   }
 }

@@ -10,30 +10,30 @@ import type { CallSchema } from '../base/schema.ts'
 import { PeerCalls, WITHOUT_EFFECT, wasNotSent } from './calls.ts'
 import type { PeerState } from './channel.ts'
 import { type Destination, PeerChannels } from './channels.ts'
-import { createPeerCounters, type PeerCounters, strangenessOf } from './counters.ts'
+import { createPeerCounters, failureOfStatus, type PeerCounters } from './counters.ts'
 import { CHANNEL_PATH, CHANNEL_PROTOCOL, type PeerTls } from './dial.ts'
 import {
-  answererHeaders,
   checkPeer,
+  DUPLICATE_STATUS,
   FRAMES_VERSION,
+  ownHeaders,
   type PeerHeaders,
+  type PeerHello,
   type PeerIdentity,
   type PeerTokens,
   type Range,
-  type Speaker,
   speaksFrames,
-  TWIN_STATUS,
 } from './identity.ts'
 import { wireOf } from './messages.ts'
 import { PeerPosts } from './post/posts.ts'
 import { type PostAnswer, PostReceiver, refusal } from './post/receiver.ts'
-import { type PeerNote, Reach, type Refused, refusedNote } from './reach.ts'
-import { admits, NO_PASTS, OLD, type Pasts } from './rollback-detection.ts'
+import { type PeerNote, Reachability, type Refused, refusedNote } from './reachability.ts'
+import { admits, NO_START_COUNTS, ROLLED_BACK, type StartCounts } from './rollback-detection.ts'
 import { OWN_START, PeerStarts } from './starts.ts'
 
 export type { PeerTokens } from './identity.ts'
-export { type PeerNote, refusedNote } from './reach.ts'
-export { type KnownStart, NO_PASTS, type Pasts } from './rollback-detection.ts'
+export { type PeerNote, refusedNote } from './reachability.ts'
+export { type KnownStart, NO_START_COUNTS, type StartCounts } from './rollback-detection.ts'
 
 export type TransportMode = 'channel' | 'post'
 
@@ -65,25 +65,33 @@ export type TransportOptions<Request, Reply> = {
    * Reports that two processes use one data directory: this peer's, which was rejected here, or
    * with null the local one, which a peer rejected.
    */
-  onTwin?(peer: Sender | null): void
+  onDuplicate?(peer: Sender | null): void
   /** The start counts that detect a rollback (rollback-detection.ts). */
-  readonly pasts?: Pasts
+  readonly startCounts?: StartCounts
   /** A peer has found the local data directory rolled back. This replica must not vote. */
-  onOld?(): void
+  onRolledBack?(): void
 }
 
 /** The options and state that all parts of a transport share. */
-export type SharedBy<Request, Reply> = Required<TransportOptions<Request, Reply>> & {
+export type TransportContext<Request, Reply> = Required<TransportOptions<Request, Reply>> & {
   readonly identity: PeerIdentity
   readonly counters: PeerCounters
-  readonly reach: Reach
+  readonly reachability: Reachability
   readonly starts: PeerStarts
 }
 
 /** The part of the context that does not depend on the request type. */
-export type Shared = Pick<
-  SharedBy<unknown, unknown>,
-  'identity' | 'tls' | 'counters' | 'reach' | 'starts' | 'pasts' | 'onNote' | 'onTwin' | 'onOld'
+export type LinkContext = Pick<
+  TransportContext<unknown, unknown>,
+  | 'identity'
+  | 'tls'
+  | 'counters'
+  | 'reachability'
+  | 'starts'
+  | 'startCounts'
+  | 'onNote'
+  | 'onDuplicate'
+  | 'onRolledBack'
 >
 
 const OTHER_FRAMES = {
@@ -96,7 +104,7 @@ const POSTED_WIRE = 3
 export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
   /** Live counters. Callers must only read them. */
   readonly counters = createPeerCounters()
-  private readonly shared: SharedBy<Request, Reply>
+  private readonly context: TransportContext<Request, Reply>
   private readonly calls = new PeerCalls<Reply>()
   private readonly channels: PeerChannels<Request, Reply>
   private readonly posts: PeerPosts<Request, Reply>
@@ -106,31 +114,41 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
   constructor(options: TransportOptions<Request, Reply>) {
     const { counters } = this
     const ignored = () => {}
-    const { start = OWN_START, leastRules = () => 0, tls = null, pasts = NO_PASTS } = options
-    const { onNote = ignored, onRules = ignored, onTwin = ignored, onRoundTrip = ignored } = options
-    const { onOld = ignored } = options
+    const {
+      start = OWN_START,
+      leastRules = () => 0,
+      tls = null,
+      startCounts = NO_START_COUNTS,
+    } = options
+    const {
+      onNote = ignored,
+      onRules = ignored,
+      onDuplicate = ignored,
+      onRoundTrip = ignored,
+    } = options
+    const { onRolledBack = ignored } = options
     const { self, cluster, peerTokens } = options
-    const votes = () => pasts.witness?.histories()
+    const votes = () => startCounts.witness?.histories()
     const starts = new PeerStarts(peer => {
       counters.failures.twin += 1
-      onTwin(peer)
+      onDuplicate(peer)
     })
-    this.shared = {
+    this.context = {
       ...options,
-      ...{ start, leastRules, tls, onNote, onRules, onTwin, onRoundTrip, counters, starts },
-      ...{ pasts, onOld },
-      identity: { self, start, cluster, peerTokens, leastRules, count: pasts.count, votes },
-      reach: new Reach(onNote, onRules),
+      ...{ start, leastRules, tls, onNote, onRules, onDuplicate, onRoundTrip, counters, starts },
+      ...{ startCounts, onRolledBack },
+      identity: { self, start, cluster, peerTokens, leastRules, count: startCounts.count, votes },
+      reachability: new Reachability(onNote, onRules),
     }
-    this.channels = new PeerChannels(this.shared, this.calls)
-    this.posts = new PeerPosts(this.shared)
-    this.receiver = new PostReceiver(this.shared, this.calls)
+    this.channels = new PeerChannels(this.context, this.calls)
+    this.posts = new PeerPosts(this.context)
+    this.receiver = new PostReceiver(this.context, this.calls)
   }
 
   /** Never throws. The messages of one event-loop turn leave together, at its end or at `flush`. */
   send(to: readonly Address[], message: Message): void {
     if (this.isClosed) return
-    const { self, mode, onMessage, resolve } = this.shared
+    const { self, mode, onMessage, resolve } = this.context
     const remote: Address[] = []
     const byChannel: Destination[] = []
     for (const address of to) {
@@ -160,7 +178,7 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
    */
   meet(peers: readonly Address[]): void {
     for (const peer of peers) {
-      const url = this.isSelf(peer) ? null : this.shared.resolve(peer)
+      const url = this.isSelf(peer) ? null : this.context.resolve(peer)
       if (url !== null) this.channels.open(peer, url)
     }
   }
@@ -170,7 +188,7 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
     request: Request,
     timeoutMs: number,
   ): Promise<Reply | Unreachable> {
-    const { leastRules, calls, mode } = this.shared
+    const { leastRules, calls, mode } = this.context
     // A stopping node forwards requests that its own replica has not checked.
     const refusal = calls.refusalAt?.(leastRules(), request) ?? null
     if (refusal !== null) return Promise.resolve(refusal)
@@ -193,7 +211,7 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
   ): Promise<Reply | Unreachable> {
     if (this.isClosed) return Promise.resolve(WITHOUT_EFFECT)
     const { calls, channels, counters, posts } = this
-    const { self, mode, onCall, resolve } = this.shared
+    const { self, mode, onCall, resolve } = this.context
     const address = 'url' in target ? null : target
     if (address !== null && this.isSelf(address)) return calls.run(timeoutMs, request, self, onCall)
     const url = 'url' in target ? target.url : resolve(target)
@@ -209,7 +227,7 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
   /** `Upgrade: shardglass-peer` on `/peer/channel`. Takes the socket over, or refuses and ends it. */
   handleUpgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void {
     const { headers, url } = request
-    const { identity, starts, onNote } = this.shared
+    const { identity, starts, onNote } = this.context
     const isChannel = url === CHANNEL_PATH && headers.upgrade?.toLowerCase() === CHANNEL_PROTOCOL
     if (!isChannel) return this.refuse(socket, 404, 'no such channel')
     if (this.isClosed) return this.refuse(socket, 503, 'stopping')
@@ -224,18 +242,22 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
     socket.on('error', onError) // the socket may fail while admission waits for a pong
     starts.admit(checked, entered => {
       if (entered === 'there')
-        return this.refuse(socket, TWIN_STATUS, 'its data directory is in use by two processes')
+        return this.refuse(
+          socket,
+          DUPLICATE_STATUS,
+          'its data directory is in use by two processes',
+        )
       if (typeof entered === 'string')
         return this.refuse(socket, 503, 'its previous process may still be running')
-      if (this.isOld(checked)) {
+      if (this.isRolledBack(checked)) {
         starts.leave(entered, null)
-        return refuse(OLD)
+        return refuse(ROLLED_BACK)
       }
       if (socket.destroyed || this.isClosed) {
         starts.leave(entered, null)
         return void socket.destroy()
       }
-      socket.write(switchingProtocols(answererHeaders(identity, checked.from)))
+      socket.write(switchingProtocols(ownHeaders(identity, checked.from)))
       this.channels.accept(entered, socket, head)
       socket.off('error', onError)
     })
@@ -253,7 +275,7 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
 
   /** The cluster versions that the peer supported at its last contact, or null before the first. */
   rulesOf(peer: Address): Range | null {
-    return this.shared.reach.rulesOf(peer)
+    return this.context.reachability.rulesOf(peer)
   }
 
   /** Sends the queued frames, then closes all connections. Pending calls end as unreachable. */
@@ -271,29 +293,29 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
    * a connection that still looks open. So the message waits for a new handshake, which decides.
    */
   private recheck(address: Address): Destination {
-    this.shared.starts.disconnect(address, 'tooOld')
-    return { address, url: this.shared.resolve(address) }
+    this.context.starts.disconnect(address, 'tooOld')
+    return { address, url: this.context.resolve(address) }
   }
 
   /** Whether the peer, at its last contact, lacked the cluster version that is required now. */
   private wasTooOld(address: Address): boolean {
     const rules = this.rulesOf(address)
-    return rules !== null && rules.to < this.shared.leastRules()
+    return rules !== null && rules.to < this.context.leastRules()
   }
 
   /** Only peers of the local group are checked, since no other group counts their votes. */
-  private isOld(speaker: Speaker): boolean {
-    const { self, pasts } = this.shared
-    return speaker.from.gid === self.gid && !admits(pasts, speaker)
+  private isRolledBack(hello: PeerHello): boolean {
+    const { self, startCounts } = this.context
+    return hello.from.gid === self.gid && !admits(startCounts, hello)
   }
 
   private isSelf(address: Address): boolean {
-    const { gid, replica } = this.shared.self
+    const { gid, replica } = this.context.self
     return address.gid === gid && address.replica === replica
   }
 
   private refuse(socket: Duplex, status: number, detail: string): void {
-    if (status !== TWIN_STATUS) this.counters.failures[strangenessOf(status)] += 1
+    if (status !== DUPLICATE_STATUS) this.counters.failures[failureOfStatus(status)] += 1
     const { headers, body } = refusal(status, detail)
     const length = Buffer.byteLength(body)
     const head = `HTTP/1.1 ${status} Refused\r\nConnection: close\r\nContent-Length: ${length}\r\n`

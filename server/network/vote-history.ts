@@ -65,11 +65,11 @@ export function latestCount({ starts }: VoteHistory): number {
  * The first start in `reported` that contradicts the known history. An outdated report contradicts
  * nothing.
  */
-export function rolledBackStart(known: VoteHistory, told: VoteHistory): Start | null {
-  if (known.incarnation !== told.incarnation) return null
+export function rolledBackStart(known: VoteHistory, reported: VoteHistory): Start | null {
+  if (known.incarnation !== reported.incarnation) return null
   const isRolledBack = ({ count, id, records }: Start): boolean =>
     count > latestCount(known)
       ? records < known.records
       : known.starts.some(start => start.count === count && start.id !== id)
-  return told.starts.find(isRolledBack) ?? null
+  return reported.starts.find(isRolledBack) ?? null
 }

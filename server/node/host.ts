@@ -38,7 +38,7 @@ export type HostCounters = {
  * `stopping` is the grace period of `stop`. No step runs after `stopped` or `failed`, and `failed`
  * closes nothing.
  */
-type Life = 'running' | 'stopping' | 'stopped' | 'failed'
+type Lifecycle = 'running' | 'stopping' | 'stopped' | 'failed'
 
 /** Starts the replica on construction. The first step runs in the next event-loop turn. */
 export class Host<Request, Reply> implements Backend<Request, Reply> {
@@ -56,9 +56,9 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
   private readonly waiters = new Waiters<Reply>()
   private readonly succession = new Succession()
   /** The reply to all requests once the replica has stopped. */
-  private farewell: Reply | null = null
+  private stoppedReply: Reply | null = null
   private inputs: Input<Request>[] = []
-  private life: Life = 'running'
+  private lifecycle: Lifecycle = 'running'
   private turn: NodeJS.Immediate | null = null
   private isStepping = false
   private isDurableAwaited = true
@@ -98,8 +98,8 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
   }
 
   submit(request: Request, done: (reply: Reply) => void): void {
-    if (this.life === 'stopped' || this.waiters.size >= WAITERS_MAX) {
-      queueMicrotask(() => done(this.farewell ?? this.options.overloaded))
+    if (this.lifecycle === 'stopped' || this.waiters.size >= WAITERS_MAX) {
+      queueMicrotask(() => done(this.stoppedReply ?? this.options.overloaded))
       return
     }
     this.counters.requests += 1
@@ -107,7 +107,7 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
   }
 
   redirect(request: Request): Reply | null {
-    if (this.life !== 'running') return null
+    if (this.lifecycle !== 'running') return null
     return this.options.replica.redirect?.(request) ?? null
   }
 
@@ -138,7 +138,7 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
 
   /** Transfers leadership if this replica leads. It continues as a follower. */
   handOver(to?: number): void {
-    if (this.life === 'running') this.feed({ type: 'handOver', to })
+    if (this.lifecycle === 'running') this.feed({ type: 'handOver', to })
   }
 
   setDiskFull(isFull: boolean): void {
@@ -156,8 +156,8 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
 
   /** Stops the replica after a fatal error, such as a failure of the log. */
   fail(error: unknown): void {
-    if (this.life === 'failed') return
-    this.life = 'failed'
+    if (this.lifecycle === 'failed') return
+    this.lifecycle = 'failed'
     this.halt()
     this.onQuiet?.()
     this.options.onFatal(error)
@@ -169,14 +169,14 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
    * transport afterwards.
    */
   async stop({ graceMs }: { readonly graceMs: number }): Promise<void> {
-    if (this.life !== 'running') return
-    this.life = 'stopping'
+    if (this.lifecycle !== 'running') return
+    this.lifecycle = 'stopping'
     this.feed({ type: 'handOver' })
     await this.quiet(graceMs)
     await this.nextLeader
     if (this.isOver) return
-    this.life = 'stopped'
-    this.sendAway()
+    this.lifecycle = 'stopped'
+    this.redirectClients()
     this.halt()
     try {
       await this.flushing
@@ -192,17 +192,17 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
    * Redirects clients at once. Closing the store can take seconds, and `overloaded` would keep them
    * retrying here.
    */
-  private sendAway(): void {
+  private redirectClients(): void {
     const { role, leader } = this.status()
-    const farewell = this.options.notLeader(role === 'leader' ? null : leader)
-    this.farewell = farewell
+    const stoppedReply = this.options.notLeader(role === 'leader' ? null : leader)
+    this.stoppedReply = stoppedReply
     for (const input of this.inputs) {
-      if (input.type === 'request') this.waiters.take(input.id)?.(farewell)
+      if (input.type === 'request') this.waiters.take(input.id)?.(stoppedReply)
     }
   }
 
   private get isOver(): boolean {
-    return this.life === 'failed' || this.life === 'stopped'
+    return this.lifecycle === 'failed' || this.lifecycle === 'stopped'
   }
 
   private feed(input: Input<Request>): void {
@@ -247,8 +247,8 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
     this.isStepping = false
     if (this.isOver) return
     const isDurableDue = this.isDurableAwaited && this.hasNewlyDurable
-    const isGoingOn = output.hasMore || output.isGathering
-    if (isGoingOn || this.inputs.length > 0 || isDurableDue) this.schedule()
+    const shouldContinue = output.hasMore || output.isGathering
+    if (shouldContinue || this.inputs.length > 0 || isDurableDue) this.schedule()
     this.considerFlush(now.micros)
     this.arm(now.micros)
     this.considerQuiet()

@@ -6,7 +6,7 @@ import { randomBytes } from 'node:crypto'
 import fs from 'node:fs'
 import path from 'node:path'
 import { isRecord } from '../base/json.ts'
-import type { Pasts } from '../network/transport.ts'
+import type { StartCounts } from '../network/transport.ts'
 import { syncDirectory } from '../storage/log/files.ts'
 import {
   accessProblem,
@@ -17,7 +17,7 @@ import {
   whyNotMade,
 } from './access.ts'
 import { lockFolder } from './identity-lock.ts'
-import { openPasts, STARTS_FILE } from './past.ts'
+import { openStartCounts, STARTS_FILE } from './start-counts.ts'
 import { VOTES_FILE } from './vote-file.ts'
 import { writeWhole } from './whole-file.ts'
 
@@ -44,7 +44,7 @@ export type DataDirectory = {
   /** Folders for the log and the store; they are there. */
   readonly logDir: string
   readonly storeDir: string
-  readonly pasts: Pasts
+  readonly startCounts: StartCounts
   /** Lets go of the lock; log and store must be closed by then. */
   release(): Promise<void>
 }
@@ -79,8 +79,8 @@ export async function openDataDirectory(options: DataDirectoryOptions): Promise<
       if ((fs.statSync(folder).mode & 0o007) !== 0) fs.chmodSync(folder, 0o700)
     }
     await syncDirectory(dir)
-    const pasts = openPasts(dir)
-    return { identity, isNew: found === null, logDir, storeDir, pasts, release }
+    const startCounts = openStartCounts(dir)
+    return { identity, isNew: found === null, logDir, storeDir, startCounts, release }
   } catch (error) {
     await release()
     throw error

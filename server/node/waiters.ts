@@ -4,7 +4,7 @@
 // collection.
 
 /** An id combines an index into the table with the number of times that the index was used. */
-const PLACES = 2 ** 17
+const INDEXES = 2 ** 17
 /** Ids wrap around here, because V8 allocates larger numbers on the heap. */
 const IDS_END = 2 ** 31
 
@@ -23,22 +23,22 @@ export class Waiters<Reply> {
    * Returns the request's id, which is positive and differs from the last 16,000 ids of its index.
    */
   add(done: (reply: Reply) => void): number {
-    const place = this.free.pop() ?? this.waiting.length
-    const next = (this.ids[place] ?? place + 1 - PLACES) + PLACES
-    const id = next < IDS_END ? next : place + 1
-    this.waiting[place] = done
-    this.ids[place] = id
+    const index = this.free.pop() ?? this.waiting.length
+    const next = (this.ids[index] ?? index + 1 - INDEXES) + INDEXES
+    const id = next < IDS_END ? next : index + 1
+    this.waiting[index] = done
+    this.ids[index] = id
     this.count += 1
     return id
   }
 
   /** Removes and returns the callback, or undefined if the id is not pending. */
   take(id: number): ((reply: Reply) => void) | undefined {
-    const place = (id - 1) % PLACES
-    const done = this.waiting[place]
-    if (done === undefined || done === null || this.ids[place] !== id) return undefined
-    this.waiting[place] = null
-    this.free.push(place)
+    const index = (id - 1) % INDEXES
+    const done = this.waiting[index]
+    if (done === undefined || done === null || this.ids[index] !== id) return undefined
+    this.waiting[index] = null
+    this.free.push(index)
     this.count -= 1
     return done
   }

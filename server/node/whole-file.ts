@@ -22,12 +22,12 @@ export function writeWhole(dir: string, name: string, text: string): void {
 /** Writes a temporary file, syncs it, renames it and syncs the folder. */
 function replaceFile(dir: string, name: string, text: string): void {
   const file = path.join(dir, name)
-  const aside = fs.openSync(`${file}.new`, 'w', 0o600)
+  const temporary = fs.openSync(`${file}.new`, 'w', 0o600)
   try {
-    fs.writeFileSync(aside, text)
-    fs.fsyncSync(aside)
+    fs.writeFileSync(temporary, text)
+    fs.fsyncSync(temporary)
   } finally {
-    fs.closeSync(aside)
+    fs.closeSync(temporary)
   }
   fs.renameSync(`${file}.new`, file)
   const folder = fs.openSync(dir, 'r')

@@ -136,12 +136,12 @@ export class HostedReplica<Request, Reply> {
   private createDisk(): ReplicaDisk | null {
     const { gid, options } = this.parts
     const { data: dir, replica, diskReserve: reserveMib } = options
-    const { onDisk: store, wal, incarnation, pasts } = this.storage
+    const { onDisk: store, wal, incarnation, startCounts } = this.storage
     if (store === null || wal === null || dir === undefined) return null
     return new ReplicaDisk({
       ...{ dir, store, wal, reserveMib, log: this.process.life.log },
       self: { replica, incarnation },
-      count: pasts.count,
+      count: startCounts.count,
       status: () => this.host.status(),
       onChange: isFull => this.host.setDiskFull(isFull),
       send: (ids, message) => {
@@ -166,7 +166,7 @@ export class HostedReplica<Request, Reply> {
   private createTransport(): Transport<Request, Reply | GroupReply> {
     const { gid, options, calls } = this.parts
     const { peerTokens, peerLines, telemetry } = this.process
-    const { incarnation, pasts } = this.storage
+    const { incarnation, startCounts } = this.storage
     return new Transport<Request, Reply | GroupReply>({
       ...peerLines,
       self: { gid, replica: options.replica, incarnation },
@@ -175,7 +175,8 @@ export class HostedReplica<Request, Reply> {
       leastRules: () => this.core.marked,
       mode: options.peerTransport,
       calls,
-      pasts: this.disk === null ? pasts : { ...pasts, witness: this.disk.witness },
+      startCounts:
+        this.disk === null ? startCounts : { ...startCounts, witness: this.disk.witness },
       resolve: address => this.resolve(address),
       onMessage: (from, message) => {
         if (!this.disk?.intercepts(from, message)) this.host.deliver(from, message)
@@ -183,7 +184,7 @@ export class HostedReplica<Request, Reply> {
       onCall: (request, done) => this.host.submit(request, done),
       onRoundTrip: (_, micros) => telemetry.onRoundTrip(micros),
       // A rolled-back directory has forgotten promises, so its vote could undo a decision.
-      onOld: () => this.quarantine('its data directory was rolled back'),
+      onRolledBack: () => this.quarantine('its data directory was rolled back'),
     })
   }
 

@@ -3,7 +3,7 @@
 
 import { randomBytes } from 'node:crypto'
 import { dirname } from 'node:path'
-import { NO_PASTS, type Pasts } from '../network/transport.ts'
+import { NO_START_COUNTS, type StartCounts } from '../network/transport.ts'
 import { type DataDirectory, openDataDirectory } from '../node/identity.ts'
 import { decodeRecord, type LogRecord } from '../paxos/record.ts'
 import type { DurableStore } from '../storage/durable-store.ts'
@@ -27,7 +27,7 @@ export type Storage = {
   readonly records: readonly LogRecord[]
   /** The state is wrong: the next start is without it. */
   setStateAside(): void
-  readonly pasts: Pasts
+  readonly startCounts: StartCounts
   /** The rest of its group is given up: see recovery.ts. */
   readonly isAlone: boolean
   /** The directory is an old one: the next start is with an empty one. */
@@ -74,7 +74,7 @@ export async function openStorage(
   { header, onDurable, onFailure, metrics, lines }: StorageOptions,
 ): Promise<Storage> {
   if (directory === null) return inMemory()
-  const { identity, logDir, storeDir, pasts } = directory
+  const { identity, logDir, storeDir, startCounts } = directory
   const dir = dirname(storeDir)
   metrics.folder = dir
   metrics.quarantinedAt = watchQuarantine(storeDir)
@@ -107,7 +107,7 @@ export async function openStorage(
     }),
   ])
   return {
-    ...{ incarnation: identity.incarnation, store, onDisk: store, wal, pasts },
+    ...{ incarnation: identity.incarnation, store, onDisk: store, wal, startCounts },
     records: recovered.map(decodeRecord),
     isAlone: isToGoOnAlone(dir),
     setStateAside: () => setAside(storeDir),
@@ -121,7 +121,7 @@ function inMemory(): Storage {
   const nothing = (): void => undefined
   return {
     ...{ incarnation: randomBytes(8).toString('hex'), store: new MemoryStore(), wal: null },
-    ...{ onDisk: null, records: [], pasts: NO_PASTS, isAlone: false },
+    ...{ onDisk: null, records: [], startCounts: NO_START_COUNTS, isAlone: false },
     ...{ setStateAside: nothing, setLifeAside: nothing, release: nothing },
   }
 }

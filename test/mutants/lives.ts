@@ -56,7 +56,7 @@ export const LIFE_MUTANTS: readonly Mutant[] = [
   {
     name: 'old-copy-votes',
     file: 'server/network/rollback-detection.ts',
-    find: 'if (isSameLife && count <= known.count) return false',
+    find: 'if (isSameIncarnation && count <= known.count) return false',
     replace: '',
     by: {
       file: 'test/server/network/rollback-detection.test.ts',
@@ -66,7 +66,7 @@ export const LIFE_MUTANTS: readonly Mutant[] = [
   {
     name: 'old-copy-by-its-own-word',
     file: 'server/network/channel.ts',
-    find: 'if (dialled.refused?.status === OLD_STATUS) shared.onOld()',
+    find: 'if (dialled.refused?.status === ROLLED_BACK_STATUS) context.onRolledBack()',
     replace: '',
     by: {
       file: 'test/server/network/rollback-detection.test.ts',

@@ -37,7 +37,7 @@ export const REPLACING_MUTANTS: readonly Mutant[] = [
   {
     name: 'stopped-node-says-overloaded',
     file: 'server/node/host.ts',
-    find: 'this.farewell ?? ',
+    find: 'this.stoppedReply ?? ',
     replace: '',
     by: { file: SUCCESSION, test: 'names its successor' },
   },
@@ -51,7 +51,7 @@ export const REPLACING_MUTANTS: readonly Mutant[] = [
   {
     name: 'last-requests-left-unanswered',
     file: 'server/node/host.ts',
-    find: 'this.waiters.take(input.id)?.(farewell)',
+    find: 'this.waiters.take(input.id)?.(stoppedReply)',
     replace: 'continue',
     by: { file: SUCCESSION, test: 'names its successor' },
   },

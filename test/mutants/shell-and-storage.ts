@@ -24,7 +24,7 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
   {
     name: 'former-process-listened-to',
     file: 'server/network/starts.ts',
-    find: 'if (known !== undefined) known.isOusted = true',
+    find: 'if (known !== undefined) known.isReplaced = true',
     replace: '',
     by: { file: 'test/server/network/starts.test.ts', test: 'heard last keeps its place' },
   },
@@ -59,7 +59,7 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
   {
     name: 'waiter-id-used-twice',
     file: 'server/node/waiters.ts',
-    find: ' || this.ids[place] !== id',
+    find: ' || this.ids[index] !== id',
     replace: '',
     by: { file: 'test/server/node/waiters.test.ts', test: 'given back once' },
   },
@@ -116,7 +116,7 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
   {
     name: 'broken-core-goes-on',
     file: 'server/node/host.ts',
-    find: "this.life = 'failed'\n    this.halt()",
+    find: "this.lifecycle = 'failed'\n    this.halt()",
     replace: '',
     by: { file: HOST, test: 'a log that fails while it is flushed' },
   },

@@ -56,7 +56,7 @@ export const WIRE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'rules-of-the-former-build-kept',
-    file: 'server/network/reach.ts',
+    file: 'server/network/reachability.ts',
     find: 'this.met.set(key, rules)',
     replace: 'if (known === undefined) this.met.set(key, rules)',
     by: { file: WIRE, test: 'which rules its build has' },
@@ -64,7 +64,7 @@ export const WIRE_MUTANTS: readonly Mutant[] = [
   {
     name: 'rules-in-answers-to-posts-ignored',
     file: 'server/network/post/posts.ts',
-    find: 'if (versions !== null) reach.onMet(address, versions)',
+    find: 'if (versions !== null) reachability.onMet(address, versions)',
     replace: '',
     by: { file: WIRE, test: 'learns the rules of who answers' },
   },

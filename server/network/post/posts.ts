@@ -19,9 +19,9 @@ import { decodeJson, encodeJson } from '../frame.ts'
 import { addressKey, peerHeaders, senderSchema, versionsOf } from '../identity.ts'
 import { PeerQueue } from '../link.ts'
 import { messageSchema } from '../messages.ts'
-import { detailOf, tlsRefusal } from '../reach.ts'
-import { OLD_STATUS } from '../rollback-detection.ts'
-import type { SharedBy } from '../transport.ts'
+import { detailOf, tlsRefusal } from '../reachability.ts'
+import { ROLLED_BACK_STATUS } from '../rollback-detection.ts'
+import type { TransportContext } from '../transport.ts'
 
 /** The largest message in base64, plus a margin for its other fields. */
 export const POST_BODY_BYTES_MAX = Math.ceil((MESSAGE_BYTES_MAX * 4) / 3) + 64 * 1024
@@ -38,27 +38,27 @@ export const postedAnswerSchema: Schema<PostedAnswer> = object<PostedAnswer>({
 type WaitingPost = { readonly type: string; readonly body: string; readonly size: number }
 
 /** The POSTs to one peer: a bounded number in flight, and the rest in a bounded queue. */
-type Lane = { readonly queue: PeerQueue<WaitingPost>; underWay: number; url: string }
+type PeerBacklog = { readonly queue: PeerQueue<WaitingPost>; inFlight: number; url: string }
 
 /** The target of a POST. The address is null if only the URL is known. */
 type Receiver = { readonly address: Address | null; readonly url: string }
 type Answered = Extract<Answer, { readonly type: 'answer' }>
 
 export class PeerPosts<Request, Reply> {
-  private readonly shared: SharedBy<Request, Reply>
+  private readonly context: TransportContext<Request, Reply>
   private readonly connections: Connections
   /** Address key → the POSTs to that peer. */
-  private readonly lanes = new Map<number, Lane>()
+  private readonly byPeer = new Map<number, PeerBacklog>()
   private isClosed = false
 
-  constructor(shared: SharedBy<Request, Reply>) {
-    this.shared = shared
+  constructor(context: TransportContext<Request, Reply>) {
+    this.context = context
     // Calls do not count against PEER_POSTS_MAX, so they need connections of their own.
-    this.connections = new Connections({ perNode: 2 * PEER_POSTS_MAX, tls: shared.tls })
+    this.connections = new Connections({ perNode: 2 * PEER_POSTS_MAX, tls: context.tls })
   }
 
   send(address: Address, url: string, message: Message): void {
-    const { failures } = this.shared.counters
+    const { failures } = this.context.counters
     const body = encodeJson(messageSchema, message)
     const item = { type: message.type, body, size: body.length }
     if (item.size > MESSAGE_BYTES_MAX) {
@@ -66,15 +66,19 @@ export class PeerPosts<Request, Reply> {
       return
     }
     const key = addressKey(address)
-    const lane = this.lanes.get(key) ?? { queue: new PeerQueue<WaitingPost>(), underWay: 0, url }
-    lane.url = url // queued messages follow a peer that has moved
-    this.lanes.set(key, lane)
-    failures.queueFull += lane.queue.push(item).length
-    this.runNext(lane, address)
+    const pending = this.byPeer.get(key) ?? {
+      queue: new PeerQueue<WaitingPost>(),
+      inFlight: 0,
+      url,
+    }
+    pending.url = url // queued messages follow a peer that has moved
+    this.byPeer.set(key, pending)
+    failures.queueFull += pending.queue.push(item).length
+    this.runNext(pending, address)
   }
 
   async call(to: Receiver, request: Request, timeoutMs: number): Promise<Reply | Unreachable> {
-    const { counters, calls: schema } = this.shared
+    const { counters, calls: schema } = this.context
     const body = encodeJson(schema.request, request)
     countSent(counters, 'call', body.length)
     const answer = await this.post(to, 'request', body, timeoutMs)
@@ -87,18 +91,18 @@ export class PeerPosts<Request, Reply> {
 
   close(): void {
     this.isClosed = true
-    for (const { queue } of this.lanes.values()) queue.clear()
+    for (const { queue } of this.byPeer.values()) queue.clear()
     void this.connections.close()
   }
 
-  private runNext(lane: Lane, to: Address): void {
-    while (lane.underWay < PEER_POSTS_MAX) {
-      const item = lane.queue.shift()
+  private runNext(pending: PeerBacklog, to: Address): void {
+    while (pending.inFlight < PEER_POSTS_MAX) {
+      const item = pending.queue.shift()
       if (item === undefined) return
-      lane.underWay += 1
-      void this.run(to, lane.url, item).finally(() => {
-        lane.underWay -= 1
-        this.runNext(lane, to)
+      pending.inFlight += 1
+      void this.run(to, pending.url, item).finally(() => {
+        pending.inFlight -= 1
+        this.runNext(pending, to)
       })
     }
   }
@@ -106,11 +110,11 @@ export class PeerPosts<Request, Reply> {
   /** Posts one message and handles its response. Never rejects. */
   private async run(to: Address, url: string, { type, body, size }: WaitingPost): Promise<void> {
     const startedAt = monotonicMicros()
-    countSent(this.shared.counters, type, size)
+    countSent(this.context.counters, type, size)
     const timeoutMs = type === 'configPoll' ? CONFIG_POLL_TIMEOUT_MS : PEER_CONNECT_MS
     const answer = await this.post({ address: to, url }, type, body, timeoutMs)
     if (this.isClosed) return
-    if (answer.type === 'failed') this.shared.reach.onFailed(to, failureOf(answer))
+    if (answer.type === 'failed') this.context.reachability.onFailed(to, failureOf(answer))
     else if (answer.status === 200) this.onAnswer(to, answer, monotonicMicros() - startedAt)
   }
 
@@ -121,7 +125,7 @@ export class PeerPosts<Request, Reply> {
     body: string,
     timeoutMs: number,
   ): Promise<Answer> {
-    const { identity, counters, reach, onNote } = this.shared
+    const { identity, counters, reachability, onNote } = this.context
     const headers = {
       ...peerHeaders(identity, address),
       'content-type': 'application/json',
@@ -139,16 +143,16 @@ export class PeerPosts<Request, Reply> {
       const refused = { status: answer.status, detail: detailOf(answer.body.toString()) }
       counters.failures.status += 1
       onNote({ type: 'refusedByPeer', ...refused, peer: address, url })
-      if (refused.status === OLD_STATUS) this.shared.onOld()
+      if (refused.status === ROLLED_BACK_STATUS) this.context.onRolledBack()
     } else if (address !== null) {
       const versions = versionsOf(answer.headers)
-      if (versions !== null) reach.onMet(address, versions)
+      if (versions !== null) reachability.onMet(address, versions)
     }
     return answer
   }
 
   private onAnswer(to: Address, answered: Answered, micros: number): void {
-    const { counters, onMessage, onRoundTrip } = this.shared
+    const { counters, onMessage, onRoundTrip } = this.context
     const answer = this.decode(postedAnswerSchema, answered, 'answer')
     if (answer === null) return
     if (addressKey(answer.from) !== addressKey(to)) {
@@ -162,7 +166,7 @@ export class PeerPosts<Request, Reply> {
   }
 
   private decode<T>(schema: Schema<T>, { headers, body }: Answered, type: string): T | null {
-    const { counters } = this.shared
+    const { counters } = this.context
     const onSkipped = skippingOf(counters, versionsOf(headers), type)
     try {
       return decodeJson(schema, body.toString('utf8'), onSkipped)

@@ -7,19 +7,19 @@ import { DecodeError } from '../../base/bytes.ts'
 import type { Address, Message } from '../../base/contract.ts'
 import { CONFIG_POLL_MS, PEER_POST_ANSWER_MS, REQUEST_TIMEOUT_MS } from '../../base/limits.ts'
 import type { PeerCalls } from '../calls.ts'
-import { countReceived, countSent, skippingOf, strangenessOf } from '../counters.ts'
+import { countReceived, countSent, failureOfStatus, skippingOf } from '../counters.ts'
 import { decodeJson, encodeJson } from '../frame.ts'
 import {
   addressKey,
   checkPeer,
   type PeerHeaders,
-  type Speaker,
+  type PeerHello,
   VERSION_HEADERS,
 } from '../identity.ts'
 import { answersTo, messageSchema } from '../messages.ts'
-import { refusedNote } from '../reach.ts'
-import { admits, OLD } from '../rollback-detection.ts'
-import type { SharedBy } from '../transport.ts'
+import { refusedNote } from '../reachability.ts'
+import { admits, ROLLED_BACK } from '../rollback-detection.ts'
+import type { TransportContext } from '../transport.ts'
 import { POST_BODY_BYTES_MAX, postedAnswerSchema } from './posts.ts'
 
 export type PostAnswer = {
@@ -41,13 +41,13 @@ export function refusal(status: number, detail: string): PostAnswer {
 }
 
 export class PostReceiver<Request, Reply> {
-  private readonly shared: SharedBy<Request, Reply>
+  private readonly context: TransportContext<Request, Reply>
   private readonly calls: PeerCalls<Reply>
   private readonly exchanges = new PeerExchanges()
   private isClosed = false
 
-  constructor(shared: SharedBy<Request, Reply>, calls: PeerCalls<Reply>) {
-    this.shared = shared
+  constructor(context: TransportContext<Request, Reply>, calls: PeerCalls<Reply>) {
+    this.context = context
     this.calls = calls
   }
 
@@ -57,22 +57,23 @@ export class PostReceiver<Request, Reply> {
   }
 
   async handle(type: string, headers: PeerHeaders, body: Uint8Array): Promise<PostAnswer> {
-    const { identity, counters, reach, onNote } = this.shared
+    const { identity, counters, reachability, onNote } = this.context
     const checked = checkPeer(identity, headers)
     if (checked.type === 'refused') {
       onNote(refusedNote(checked, headers, null))
-      counters.failures[strangenessOf(checked.status)] += 1
+      counters.failures[failureOfStatus(checked.status)] += 1
       return refusal(checked.status, checked.detail)
     }
-    const isKin = checked.from.gid === identity.self.gid
-    if (isKin && !admits(this.shared.pasts, checked)) return refusal(OLD.status, OLD.detail)
+    const isSameGroup = checked.from.gid === identity.self.gid
+    if (isSameGroup && !admits(this.context.startCounts, checked))
+      return refusal(ROLLED_BACK.status, ROLLED_BACK.detail)
     if (this.isClosed) return refusal(503, 'stopping')
     if (body.length > POST_BODY_BYTES_MAX) {
       counters.failures.tooLarge += 1
       return refusal(413, `at most ${POST_BODY_BYTES_MAX} bytes`)
     }
     // A POST made by hand has no start id, and does not prove that the peer is alive.
-    if (checked.start !== '') reach.onHeard(checked.from, checked.versions)
+    if (checked.start !== '') reachability.onHeard(checked.from, checked.versions)
     const text = Buffer.from(body.buffer, body.byteOffset, body.byteLength).toString('utf8')
     try {
       if (type === 'request') return await this.onRequest(checked, headers, text)
@@ -89,14 +90,14 @@ export class PostReceiver<Request, Reply> {
     this.exchanges.close()
   }
 
-  private async onPosted(speaker: Speaker, type: string, text: string): Promise<PostAnswer> {
-    const { identity, counters, onMessage } = this.shared
-    const message = decodeJson(messageSchema, text, skippingOf(counters, speaker.versions, type))
+  private async onPosted(hello: PeerHello, type: string, text: string): Promise<PostAnswer> {
+    const { identity, counters, onMessage } = this.context
+    const message = decodeJson(messageSchema, text, skippingOf(counters, hello.versions, type))
     if (message === null) return NO_CONTENT
     if (message.type !== type) throw new DecodeError(`a ${message.type} posted as ${type}`)
     countReceived(counters, type, text.length)
-    const answered = this.exchanges.wait(speaker.from, message.type)
-    onMessage(speaker.from, message)
+    const answered = this.exchanges.wait(hello.from, message.type)
+    onMessage(hello.from, message)
     const answer = await answered
     if (answer === null) return NO_CONTENT
     const body = encodeJson(postedAnswerSchema, { from: identity.self, message: answer })
@@ -105,16 +106,16 @@ export class PostReceiver<Request, Reply> {
   }
 
   private async onRequest(
-    speaker: Speaker,
+    hello: PeerHello,
     headers: PeerHeaders,
     text: string,
   ): Promise<PostAnswer> {
-    const { calls: schema, counters, onCall } = this.shared
-    const request = decodeJson(schema.request, text, skippingOf(counters, speaker.versions, 'call'))
+    const { calls: schema, counters, onCall } = this.context
+    const request = decodeJson(schema.request, text, skippingOf(counters, hello.versions, 'call'))
     if (request === null) return refusal(400, 'this request needs a newer release')
     countReceived(counters, 'call', text.length)
     const timeoutMs = timeoutOf(headers['shardglass-timeout'])
-    const reply = await this.calls.run(timeoutMs, request, speaker.from, onCall)
+    const reply = await this.calls.run(timeoutMs, request, hello.from, onCall)
     if (isUnreachable(reply)) return refusal(504, `no reply in ${timeoutMs} ms`)
     const body = encodeJson(schema.reply, reply)
     countSent(counters, 'callReply', body.length)
@@ -133,8 +134,9 @@ function json(body: string): PostAnswer {
 
 /** The timeout that the caller requests, within a bound, or else the default. */
 function timeoutOf(header: PeerHeaders[string]): number {
-  const asked = typeof header === 'string' && /^[0-9]{1,6}$/.test(header) ? Number(header) : null
-  return asked === null ? REQUEST_TIMEOUT_MS : Math.min(asked, 6 * REQUEST_TIMEOUT_MS)
+  const requested =
+    typeof header === 'string' && /^[0-9]{1,6}$/.test(header) ? Number(header) : null
+  return requested === null ? REQUEST_TIMEOUT_MS : Math.min(requested, 6 * REQUEST_TIMEOUT_MS)
 }
 
 type Exchange = {

@@ -13,8 +13,8 @@ type Of<Type extends PeerNote['type']> = Extract<PeerNote, { type: Type }>
 
 export type PeerLines = {
   readonly onNote: (note: PeerNote) => void
-  /** For `onTwin` of the transport. */
-  readonly onTwin: (peer: Sender | null) => void
+  /** For `onDuplicate` of the transport. */
+  readonly onDuplicate: (peer: Sender | null) => void
 }
 
 export function peerLines(log: Log, rarely = new Rarely()): PeerLines {
@@ -27,7 +27,7 @@ export function peerLines(log: Log, rarely = new Rarely()): PeerLines {
       const key = keyOf(note)
       if (line !== null && (key === null || rarely.admits(key))) say(note.type, line)
     },
-    onTwin: peer => {
+    onDuplicate: peer => {
       if (rarely.admits(`twin ${peer?.gid}/${peer?.replica}`)) say('twin', twinLine(peer))
     },
   }

@@ -6,18 +6,22 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { admits, type KnownStart, type Pasts } from '../../../server/network/rollback-detection.ts'
-import { openPasts } from '../../../server/node/past.ts'
+import {
+  admits,
+  type KnownStart,
+  type StartCounts,
+} from '../../../server/network/rollback-detection.ts'
+import { openStartCounts } from '../../../server/node/start-counts.ts'
 import { until } from '../../support/cluster/cluster.ts'
 import { introduce, type PeerNode, startPeer } from '../../support/network/peer-node.ts'
 
-const test = suite('pasts of data directories')
+const test = suite('start counts of data directories')
 const nodes: PeerNode[] = []
 test.after(async () => {
   await Promise.all(nodes.map(node => node.close()))
 })
 
-function pasts(count: number): Pasts {
+function startCounts(count: number): StartCounts {
   const known = new Map<number, KnownStart>()
   return {
     count,
@@ -28,7 +32,7 @@ function pasts(count: number): Pasts {
 
 test('a start that somebody knows already is that of an old copy', () => {
   const versions = { wire: 3, wires: { from: 3, to: 3 }, rules: { from: 0, to: 0 } }
-  const own = pasts(1)
+  const own = startCounts(1)
   const says = (start: string, count: number, incarnation = 'a') =>
     admits(own, { from: { gid: 1, replica: 2, incarnation }, start, count, versions })
   assert.ok(says('first', 4))
@@ -42,12 +46,12 @@ test('a start that somebody knows already is that of an old copy', () => {
 
 test('it is turned away, and hears why', async () => {
   let isTold = false
-  const start = async (replica: number, id: string, count: number, known = pasts(count)) => {
+  const start = async (replica: number, id: string, count: number, known = startCounts(count)) => {
     const node = await startPeer({
       replica,
       start: id,
-      pasts: known,
-      onOld: () => {
+      startCounts: known,
+      onRolledBack: () => {
         isTold = true
       },
     })
@@ -70,11 +74,11 @@ test('it is turned away, and hears why', async () => {
 })
 
 test('a directory counts its starts, and remembers others', () => {
-  const dir = mkdtempSync(join(tmpdir(), 'pasts-'))
+  const dir = mkdtempSync(join(tmpdir(), 'starts-'))
   const known = { incarnation: 'a', start: 'b', count: 3 }
-  const first = openPasts(dir)
+  const first = openStartCounts(dir)
   first.remember(2, known)
-  const second = openPasts(dir)
+  const second = openStartCounts(dir)
   assert.equal([first.count, second.count, second.recall(2)], [1, 2, known])
   rmSync(dir, { recursive: true })
 })

@@ -6,7 +6,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Message, Sender } from '../../../server/base/contract.ts'
 import { PEER_ASK_MS, PEER_TWIN_MS } from '../../../server/base/limits.ts'
-import type { Speaker } from '../../../server/network/identity.ts'
+import type { PeerHello } from '../../../server/network/identity.ts'
 import { PeerStarts, type Presence } from '../../../server/network/starts.ts'
 import {
   introduce,
@@ -42,7 +42,7 @@ const beat = (decided: number): Message => ({
 const decidedOf = (node: PeerNode) =>
   node.received.map(({ message }) => ('decided' in message ? message.decided : null))
 
-function speaker(from: Sender, start: string): Speaker {
+function speaker(from: Sender, start: string): PeerHello {
   const first = { from: 0, to: 0 }
   return { from, start, count: 0, versions: { wire: 3, wires: first, rules: first } }
 }
@@ -50,7 +50,7 @@ function speaker(from: Sender, start: string): Speaker {
 /** It has entered, by one more connection. */
 function present(presence: Presence | null): Presence {
   if (presence === null) throw new Error('turned away')
-  presence.links.add({ ask: () => {} })
+  presence.links.add({ ping: () => {} })
   return presence
 }
 
@@ -102,12 +102,16 @@ test('another life of the replica, and other replicas, are others', () => {
 test('the copy that starts later is turned away, and both are told who it is', async () => {
   const told: (Sender | null)[] = []
   const saidOfItself: (Sender | null)[] = []
-  const a = await start({ replica: 0, onTwin: peer => told.push(peer) })
+  const a = await start({ replica: 0, onDuplicate: peer => told.push(peer) })
   const b = await start({ replica: 1, start: 'b1' })
   introduce(a, b)
   b.transport.send([a.self], beat(1))
   await until(() => a.received.length === 1, 'the first process')
-  const copy = await start({ replica: 1, start: 'b2', onTwin: peer => saidOfItself.push(peer) })
+  const copy = await start({
+    replica: 1,
+    start: 'b2',
+    onDuplicate: peer => saidOfItself.push(peer),
+  })
   introduce(a, copy)
   copy.transport.send([a.self], beat(2))
   await until(() => saidOfItself.length > 0, 'a refusal')
@@ -134,13 +138,13 @@ test('a restart is no copy: it is let in when the former process is gone', async
 
 test('who stood still meanwhile takes a restart for a restart', async () => {
   const told: (Sender | null)[] = []
-  const onTwin = (peer: Sender | null) => told.push(peer)
-  const a = await start({ replica: 0, onTwin })
+  const onDuplicate = (peer: Sender | null) => told.push(peer)
+  const a = await start({ replica: 0, onDuplicate })
   // Its last words are read only now, right before its next process comes: it cannot answer any more.
   const dead = await dialRaw(a)
   dead.write(rawFrame('{"type":"ping"}'))
   await until(() => a.transport.counters.received.ping === 1, 'the last words')
-  const again = await start({ replica: 4, incarnation: 'ee', start: 'b2', onTwin })
+  const again = await start({ replica: 4, incarnation: 'ee', start: 'b2', onDuplicate })
   introduce(a, again)
   again.transport.send([a.self], beat(1))
   a.transport.send([again.self], beat(2))
@@ -157,7 +161,7 @@ test('who stood still meanwhile takes a restart for a restart', async () => {
 
 test('whoever hears the former life of a peer does not take itself for a copy', async () => {
   const told: (Sender | null)[] = []
-  const a = await start({ replica: 0, onTwin: peer => told.push(peer) })
+  const a = await start({ replica: 0, onDuplicate: peer => told.push(peer) })
   const former = await start({ replica: 1 })
   a.urls.set('1/1', former.url)
   a.transport.send([former.self], beat(1))
@@ -171,7 +175,7 @@ test('whoever hears the former life of a peer does not take itself for a copy', 
 
 test('a copy at the address of the first is not spoken to while that one is there', async () => {
   const told: (Sender | null)[] = []
-  const a = await start({ replica: 0, onTwin: peer => told.push(peer) })
+  const a = await start({ replica: 0, onDuplicate: peer => told.push(peer) })
   const b = await start({ replica: 1, start: 'b1' })
   introduce(a, b)
   const copy = await start({ replica: 1, start: 'b2' })

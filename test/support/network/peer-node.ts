@@ -5,8 +5,8 @@ import type { AddressInfo, Socket } from 'node:net'
 import type { Address, Message, Sender } from '../../../server/base/contract.ts'
 import type { Range } from '../../../server/network/identity.ts'
 import {
-  type Pasts,
   type PeerNote,
+  type StartCounts,
   Transport,
   type TransportMode,
 } from '../../../server/network/transport.ts'
@@ -43,10 +43,10 @@ export type PeerNodeOptions = {
   readonly start?: string
   readonly leastRules?: () => number
   readonly onRules?: (peer: Address, rules: Range) => void
-  readonly onTwin?: (peer: Sender | null) => void
+  readonly onDuplicate?: (peer: Sender | null) => void
   readonly onNote?: (note: PeerNote) => void
-  readonly pasts?: Pasts
-  readonly onOld?: () => void
+  readonly startCounts?: StartCounts
+  readonly onRolledBack?: () => void
 }
 
 export async function startPeer(options: PeerNodeOptions): Promise<PeerNode> {

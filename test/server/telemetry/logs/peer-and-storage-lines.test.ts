@@ -23,12 +23,12 @@ const refused = (status: number, says: string, from: string): PeerNote => {
 }
 
 test('a node that does not fit is named once in ten minutes, each kind by itself', () => {
-  const { onNote, onTwin } = peerLines(log, new Rarely(() => now))
+  const { onNote, onDuplicate } = peerLines(log, new Rarely(() => now))
   for (now = 0; now < 20 * 60_000; now += 1_000) {
     onNote(refused(421, '1/2', '10.0.0.2'))
     onNote(refused(403, '1/2', '10.0.0.2'))
     onNote({ type: 'refusedByPeer', status: 421, detail: 'x', peer: null, url: 'http://a' })
-    onTwin(null)
+    onDuplicate(null)
   }
   assert.is(lines.length, 8)
   assert.is(new Set(lines).size, 4)

@@ -72,21 +72,21 @@ export function detailOf(body: string): string {
   }
 }
 
-type Missing = { readonly since: number; isTold: boolean }
+type Missing = { readonly since: number; isReported: boolean }
 
 /**
  * A known peer is reported as lost at its first failure. A peer that was never reached gets
  * PEER_START_MS, since it may simply start later.
  */
-export class Reach {
-  private readonly tell: (note: PeerNote) => void
+export class Reachability {
+  private readonly report: (note: PeerNote) => void
   private readonly onRules: (peer: Address, rules: Range) => void
   /** Address key → the cluster versions that the peer supports. */
   private readonly met = new Map<number, Range>()
   private readonly missing = new Map<number, Missing>()
 
-  constructor(tell: (note: PeerNote) => void, onRules: (peer: Address, rules: Range) => void) {
-    this.tell = tell
+  constructor(report: (note: PeerNote) => void, onRules: (peer: Address, rules: Range) => void) {
+    this.report = report
     this.onRules = onRules
   }
 
@@ -97,12 +97,12 @@ export class Reach {
   /** Records a failed request to the peer. */
   onFailed(peer: Address, failure: PeerFailure): void {
     const key = addressKey(peer)
-    const missing = this.missing.get(key) ?? { since: performance.now(), isTold: false }
+    const missing = this.missing.get(key) ?? { since: performance.now(), isReported: false }
     this.missing.set(key, missing)
-    if (missing.isTold) return
+    if (missing.isReported) return
     if (!this.met.has(key) && performance.now() - missing.since < PEER_START_MS) return
-    missing.isTold = true
-    this.tell({ type: 'peerLost', peer, failure })
+    missing.isReported = true
+    this.report({ type: 'peerLost', peer, failure })
   }
 
   /** Records the versions that the peer reports. They change when it is upgraded. */
@@ -119,9 +119,9 @@ export class Reach {
     const key = addressKey(peer)
     const missing = this.missing.get(key)
     this.missing.delete(key)
-    if (missing === undefined || !missing.isTold) return
+    if (missing === undefined || !missing.isReported) return
     const { gid, replica } = peer
     const afterMs = Math.round(performance.now() - missing.since)
-    this.tell({ type: 'peerBack', peer: { gid, replica }, afterMs })
+    this.report({ type: 'peerBack', peer: { gid, replica }, afterMs })
   }
 }

@@ -5,14 +5,14 @@
 import fs from 'node:fs'
 import path from 'node:path'
 import { isRecord } from '../base/json.ts'
-import type { KnownStart, Pasts } from '../network/transport.ts'
+import type { KnownStart, StartCounts } from '../network/transport.ts'
 import { writeWhole } from './whole-file.ts'
 
 const FORMAT = 1
 export const STARTS_FILE = 'starts.json'
 
 /** Opens the file and counts this start. */
-export function openPasts(dir: string): Pasts {
+export function openStartCounts(dir: string): StartCounts {
   const { count: before, peers } = read(path.join(dir, STARTS_FILE))
   const count = before + 1
   const save = () => {
