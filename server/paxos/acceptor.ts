@@ -1,6 +1,7 @@
-// The acceptor (§2.2): promises not to accept lower ballots, and accepts values. Nothing that it
-// answers leaves before the record behind it is durable: a restarted acceptor must not have forgotten
-// what it said. An accept raises the promise too, or an older accept could follow it.
+// The Paxos acceptor (§2.2 of Paxos Made Simple): promises not to accept lower ballots, and accepts
+// values. A promise or an acceptance is sent only after its record is durable, because a restarted
+// acceptor must still honour it. Accepting also raises the promise; otherwise an accept of an older
+// ballot could overwrite the value.
 
 import { assert } from '../base/assert.ts'
 import type { Sender } from '../base/contract.ts'
@@ -14,7 +15,7 @@ import { awaitCandidate, claim, loseElection, type PeerState, refuse } from './s
 type Prepare = Extract<PaxosMessage, { type: 'prepare' }>
 type Accept = Extract<PaxosMessage, { type: 'accept' }>
 
-/** Phase 1b. A repeated ballot is promised again: the first reply may be lost. */
+/** Phase 1b. A repeated ballot is promised again, since the first reply may have been lost. */
 export function onPrepare(state: PeerState, from: Sender, message: Prepare): void {
   const { log } = state
   const about = { phase: 'prepare', ballot: message.ballot, slot: 0 } as const
@@ -41,7 +42,7 @@ export function onPrepare(state: PeerState, from: Sender, message: Prepare): voi
   claim(state, from.replica, { type: 'message', message: promise })
 }
 
-/** Makes a higher promise part of the next durable write; gives up what a lower ballot began. */
+/** Records a higher promise, and ends any leadership or candidacy that the promise supersedes. */
 export function raisePromise(state: PeerState, ballot: Ballot): void {
   const order = compareBallots(ballot, state.promised)
   assert(order >= 0, 'a promise never falls')
@@ -56,7 +57,7 @@ function setPromised(state: PeerState, ballot: Ballot): void {
   if (state.leadership !== null && compareBallots(ballot, state.leadership.ballot) > 0) {
     stepDown(state, 'ballot')
   }
-  // Also where it asks about a higher ballot: it would outdo the one that it has just promised to.
+  // Also end a pre-vote for a higher ballot, which would depose the candidate just promised to.
   if (state.candidate !== null && compareBallots(ballot, state.candidate.ballot) !== 0) {
     loseElection(state, 'ballot')
   }
@@ -85,17 +86,20 @@ export function onAccept(state: PeerState, from: Sender, message: Accept): void 
   })
 }
 
-/** What is accepted behind a gap stays in memory until that is closed: by a snapshot, this may take hours. */
+/**
+ * Entries accepted after a gap stay in memory until the gap closes, which can take hours with a
+ * snapshot. This limits how many pile up.
+ */
 function isTooFarAhead({ log, catchUp, settings }: PeerState, slot: Slot): boolean {
   if (slot > log.decided + settings.retainedSlots) return true
   return catchUp.snapshot !== null && log.bytes >= settings.snapshotLogBytes
 }
 
 /**
- * The slot was decided with another value, under a higher ballot that was promised elsewhere: this
- * replica only learned the outcome. Who proposes there still is a leader of the past. Where the slot
- * is forgotten this is not seen, and does no harm: a quorum promised the higher ballot, so those who
- * did not are too few to decide anything under a lower one.
+ * Whether the accept proposes another value for a slot that is already decided here. Its sender is
+ * a deposed leader: the slot was decided under a higher ballot, which this replica never promised.
+ * A conflict in a trimmed slot goes unnoticed, but is harmless: a quorum promised the higher
+ * ballot, so the remaining acceptors are too few to decide under a lower one.
  */
 function isOvertaken(state: PeerState, { slot, ballot, value }: Accept): boolean {
   if (slot > state.log.decided) return false
@@ -106,8 +110,8 @@ function isOvertaken(state: PeerState, { slot, ballot, value }: Accept): boolean
 }
 
 /**
- * The slot is decided here: it holds, or held, the same value. Only the promise is new, and recorded: a
- * quorum's disks have the value already.
+ * Accepts a slot that is already decided here with the same value. Only the promise is recorded,
+ * because the value is durable on a quorum.
  */
 function acceptDecided(state: PeerState, message: Accept): void {
   raisePromise(state, message.ballot)

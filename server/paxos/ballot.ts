@@ -1,7 +1,7 @@
-// Ballots: totally ordered, durable before use, never issued twice. The incarnation keeps a replica
-// whose disk was emptied from issuing a ballot again that its former life used under the same id.
+// Ballots are totally ordered, durable before use, and never issued twice. The incarnation keeps a
+// replica whose disk was emptied from reusing a ballot that it issued before under the same id.
 
-/** Round first, then replica, then incarnation (one life of a data directory, as hex digits). */
+/** Ordered by round, then replica, then incarnation (the data directory's id, in hex digits). */
 export type Ballot = {
   readonly round: number
   readonly replica: number
@@ -19,7 +19,7 @@ export function compareBallots(a: Ballot, b: Ballot): number {
   return a.incarnation < b.incarnation ? -1 : 1
 }
 
-/** `round.replica`, as people read it in pages and traces. */
+/** Formats a ballot as `round.replica`, for pages and traces. */
 export function formatBallot(ballot: Ballot): string {
   return `${ballot.round}.${ballot.replica}`
 }

@@ -1,6 +1,6 @@
-// What stands in one slot: a batch of commands with the wall time at which its leader cut it, new rules,
-// by which all that follows is applied, or new members. An empty value is a noop. The bytes are made once and serve
-// the log and all followers; the leader keeps them for LOG_RETAINED_SLOTS.
+// Encodes the value of a slot. A value is a batch of commands with the leader's timestamp, a new
+// cluster version for all later slots, a membership change, or empty (a noop). A value is encoded
+// once; the same bytes go to the log and to all followers.
 
 import { ByteReader, ByteWriter, DecodeError } from '../base/bytes.ts'
 import type { Address } from '../base/contract.ts'
@@ -9,10 +9,13 @@ import type { Member } from './message.ts'
 
 export type Batch = { readonly wallMs: number; readonly commands: readonly Uint8Array[] }
 
-/** `without`: replicas, of any group, that were given up: nobody waits for them to know the rules. */
+/**
+ * A new cluster version (`rules`). `without` lists the replicas, of any group, that the operator
+ * has given up on: the upgrade does not wait for them.
+ */
 export type NewRules = { readonly rules: number; readonly without: readonly Address[] }
 
-/** Who votes from some slots later on; `number` counts the changes of a group, from 1. */
+/** A membership change. `number` counts the group's changes, from 1. */
 export type NewMembers = {
   readonly number: number
   readonly before: readonly Member[]
@@ -32,8 +35,9 @@ export function encodeBatch(batch: Batch): Uint8Array {
 }
 
 /**
- * For reading the commands where they lie: `reader.enter()` and `reader.leave()` around each of `count`,
- * `reader.end()` after the last. New rules have none.
+ * Opens a value for reading its commands without copying. Call `reader.enter()` and
+ * `reader.leave()` around each of the `count` commands, and `reader.end()` after the last. A value
+ * that is not a batch has no commands.
  */
 export function openBatch(value: Uint8Array): {
   readonly wallMs: number
@@ -52,7 +56,7 @@ export function encodeNewMembers(members: NewMembers): Uint8Array {
   return new ByteWriter().u8(MEMBERS).json(members).done()
 }
 
-/** Null: the value is none. */
+/** Returns null if the value is not a membership change. */
 export function newMembersIn(value: Uint8Array): NewMembers | null {
   if (value[0] !== MEMBERS) return null
   const reader = new ByteReader(value)
@@ -85,7 +89,7 @@ export function encodeNewRules({ rules, without }: NewRules): Uint8Array {
   return writeNewRules(new ByteWriter().u8(RULES), { rules, without }).done()
 }
 
-/** Null: the value is none. */
+/** Returns null if the value is not a change of the cluster version. */
 export function newRulesIn(value: Uint8Array): NewRules | null {
   if (value[0] !== RULES) return null
   const reader = new ByteReader(value)
@@ -95,7 +99,7 @@ export function newRulesIn(value: Uint8Array): NewRules | null {
   return found
 }
 
-/** The number of the rules that begin with this value; 0 for all others. */
+/** The cluster version that the value introduces; 0 for every other kind of value. */
 export function rulesIn(value: Uint8Array): number {
   return value[0] === RULES ? (newRulesIn(value)?.rules ?? 0) : 0
 }

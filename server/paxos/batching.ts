@@ -1,17 +1,18 @@
-// Clients that are answered together ask again together. What costs the same for one as for dozens waits
-// until nearly all of them are there: for as long as each turn of the event loop brings more, and never
-// for a time.
+// Estimates how large a batch can become. Clients that get their responses together send their next
+// requests together, and a slot or a read confirmation costs about the same for dozens of requests
+// as for one. So a batch counts as complete when it nearly reaches the recent peak of concurrent
+// requests. Until then the caller waits while each event-loop turn adds more; there is no timer.
 
-/** So many of them do not wait for the rest. */
+/** A batch is complete at this fraction of the recent peak. */
 const NEARLY_ALL = 0.9
-/** Each time they leave, the memory of how many there were fades by this part. */
+/** The peak shrinks by this fraction with each batch, so that it follows a falling load. */
 const FADING = 0.03
 
 export class Company {
-  /** The most that were there at once lately. */
+  /** The highest recent number of concurrent requests. */
   private most = 0
 
-  /** `count`: how many are there now, `waiting` of them to leave together. */
+  /** `waiting` counts the requests in the batch; `count` also includes those in flight. */
   isComplete(waiting: number, count: number): boolean {
     this.most = Math.max(this.most, count)
     return waiting >= NEARLY_ALL * this.most

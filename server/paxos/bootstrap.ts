@@ -1,8 +1,10 @@
-// A group forms once, when all of its configured replicas have met: the one with the lowest id writes
-// down everybody's incarnation, and only those lives vote from then on. A replica that comes back
-// with an emptied disk has another incarnation: it learns, and has no vote, for it may have forgotten
-// what it promised. (Amnesia of one acceptor is enough to decide a slot twice.) Its group takes it back by a
-// change of members.
+// Bootstraps a group, and handles the `hello` message, which also serves as a follower's ping.
+//
+// A group is bootstrapped once, after all its configured replicas have exchanged hellos. The
+// replica with the lowest id records everyone's incarnation, and only those incarnations vote. A
+// replica that returns with an emptied disk has a new incarnation and may have forgotten its
+// promises; one such acceptor is enough to decide a slot twice. So it joins as a learner, without a
+// vote, until a membership change promotes it (promotion.ts).
 
 import type { Sender } from '../base/contract.ts'
 import { isOutdated } from './forced-recovery.ts'
@@ -18,14 +20,14 @@ export function tickForming(state: PeerState): void {
 }
 
 /**
- * A follower calls its leader now and then, unasked. Where an answer comes back the way that its
- * question went, a leader may hear everyone's answers and yet be out of everyone's reach.
+ * Pings the leader periodically. Replies use the connection of their request, so replies alone do
+ * not prove to a leader that others can still connect to it.
  */
 export function callLeader(state: PeerState): void {
   if (state.now >= state.nextHelloAt) call(state)
 }
 
-/** The same, a little early, right after an answer to the leader: both sides wake up once for both. */
+/** Pings slightly early, together with a heartbeat reply, so that both sides wake only once. */
 export function callAlong(state: PeerState): void {
   if (state.now >= state.nextHelloAt - state.settings.heartbeat) call(state)
 }
@@ -36,7 +38,7 @@ function call(state: PeerState): void {
   state.effects.send(state.leader.replica, { type: 'hello', formation: state.formation })
 }
 
-/** Whether it has a leader other than itself, which counts on its vote. */
+/** Only a voting follower that knows its leader sends pings. */
 export function isCalling(state: PeerState): boolean {
   return state.role === 'follower' && state.leader !== null
 }
@@ -46,7 +48,7 @@ export function onHello(
   from: Sender,
   message: Extract<PaxosMessage, { type: 'hello' | 'helloReply' }>,
 ): void {
-  // The call of a follower to its leader needs no answer, unless it lacks news of the members.
+  // A ping needs no reply, unless its sender's membership is out of date.
   const isBehind = numberOf(message.formation) < numberOf(state.formation)
   const isCall = message.formation !== null && state.formation !== null && !isBehind
   if (message.type === 'hello' && !isCall) {
@@ -61,7 +63,7 @@ export function onHello(
   tryToForm(state)
 }
 
-/** The lowest replica forms the group, when it has heard of every other one's life. */
+/** The replica with the lowest id bootstraps the group once it knows every incarnation. */
 function tryToForm(state: PeerState): void {
   if (state.self.replica !== Math.min(...state.peers)) return
   const members = [state.self]
@@ -78,7 +80,7 @@ function tryToForm(state: PeerState): void {
   state.effects.broadcast(state.others, { type: 'helloReply', formation })
 }
 
-/** Durable before anything that this replica says as a voter: records keep their order. */
+/** Records are written in order, so the membership is durable before this replica's first vote. */
 function adopt(state: PeerState, formation: Formation): void {
   state.formation = formation
   state.formed = formation

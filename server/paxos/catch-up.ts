@@ -1,6 +1,7 @@
-// Catching up: a replica that knows of decided slots which it does not hold asks for them, one
-// request at a time; where the other's log begins later, for a snapshot of its store. A request that
-// is not answered goes to another replica. Nothing here waits for anyone: nobody is held up by it.
+// Catch-up: a replica that knows of decided slots that it lacks fetches them from a peer, one
+// request at a time. If the peer has already trimmed those slots, the replica fetches a snapshot
+// instead (snapshot.ts). A request that times out goes to another peer. The rest of the group never
+// waits for a replica that is catching up.
 
 import type { Sender } from '../base/contract.ts'
 import { learnValue } from './learner.ts'
@@ -15,19 +16,20 @@ import {
 import { noteDecided, otherThan, type PeerState } from './state.ts'
 
 export type CatchUp = {
-  /** The highest slot that anyone said to be decided, and who said it. */
+  /** The highest slot that any peer has reported as decided. */
   known: Slot
+  /** The peer to fetch from: initially the one that reported `knownDecided`. */
   source: number
-  /** Who gave the last snapshot, as long as it helps: others may have forgotten the log behind that. */
+  /** The source of the last snapshot. It retains the log after that snapshot; others may not. */
   keeper: number | null
-  /** Since when there is a gap, µs; null when there is none. */
+  /** When this replica fell behind, µs; null while it is caught up. */
   behindSince: number | null
-  /** The request under way: for slots from here on. */
+  /** The fetch in flight: its first slot, when it was sent, and to which peer. */
   fetch: { readonly from: Slot; readonly at: number; readonly source: number } | null
-  /** For how long its answer is awaited, µs. */
+  /** The timeout of the fetch in flight, µs. */
   patience: number
   snapshot: SnapshotTarget | null
-  /** When somebody was last asked without a reason, µs. */
+  /** When the last probe was sent, µs: see `probeIfLeaderless`. */
   wonderedAt: number
 }
 
@@ -36,7 +38,7 @@ export function noCatchUp(): CatchUp {
   return { known: 0, source: 0, patience: 0, ...nothing, wonderedAt: Number.NEGATIVE_INFINITY }
 }
 
-/** Asks when a gap has lasted, and asks another when there was no answer. */
+/** Fetches once a gap has lasted for `fetchDelay`, and retries a fetch that has timed out. */
 export function tickCatchUp(state: PeerState): void {
   const { catchUp, settings } = state
   if (state.log.decided >= catchUp.known) {
@@ -48,9 +50,9 @@ export function tickCatchUp(state: PeerState): void {
   if (catchUp.fetch !== null) {
     if (state.now - catchUp.fetch.at < catchUp.patience) return
     if (catchUp.patience >= settings.fetchTimeout) catchUp.keeper = null
-    // A lost message is likelier than a slow one, at first.
+    // Back off from a short timeout: at first, a lost message is likelier than a slow one.
     catchUp.patience = Math.min(2 * catchUp.patience, settings.fetchTimeout)
-    // Who has told of decisions meanwhile is there, and has them: a better guess than chance.
+    // Pick a random peer, unless another one has reported decisions meanwhile and so is alive.
     if (catchUp.source === catchUp.fetch.source) catchUp.source = otherThan(state, catchUp.source)
   }
   catchUp.behindSince ??= state.now
@@ -59,8 +61,8 @@ export function tickCatchUp(state: PeerState): void {
 }
 
 /**
- * Who has no vote elects nobody, and where nobody leads it is told nothing: not even that it has got a vote, and is
- * the one that all others wait for. So it asks now and then.
+ * Lets a learner without a leader poll its peers for decided slots. The learner may have been
+ * promoted without knowing it, and the next election may need its vote.
  */
 function wonder(state: PeerState): void {
   const { catchUp, now, log } = state
@@ -145,8 +147,8 @@ export function onEntries(
   catchUp.fetch = null
   if (log.decided >= catchUp.known) return
   if (message.first > log.decided + 1) return beginSnapshot(state, from.replica)
-  // The next part at once. A peer that is no further than this one has forgotten, in a restart, what
-  // it once said: another is asked, after a while, or the two would go round as fast as they can.
+  // After progress, fetch the next chunk at once. Without progress, the peer has restarted and lost
+  // decisions that it reported earlier. Try another peer after a delay, to avoid a busy loop.
   if (log.decided > before) return sendFetch(state)
   catchUp.keeper = null
   catchUp.source = otherThan(state, from.replica)

@@ -1,6 +1,6 @@
-// The two forms in which a snapshot's entries travel. Every release knows a list of them. Packed into one stretch of
-// bytes they cost a third less on both sides: no JSON, and a checksum that takes four bytes at a time.
-// For each: length of the key, the key, length of the value, the value.
+// The two encodings of a snapshot chunk. Every release understands a list of entries. The packed
+// encoding costs a third less on both sides, because it avoids JSON and checksums four bytes at a
+// time. A packed entry is: key length, key, value length, value.
 
 import { ByteReader, ByteWriter, DecodeError, fnv1a, fnv1aBytes } from '../base/bytes.ts'
 import { STORE_KEY_BYTES_MAX } from '../base/limits.ts'
@@ -11,7 +11,7 @@ type Chunk = Extract<PaxosMessage, { type: 'snapshotChunk' }>
 export type ChunkContent = Pick<Chunk, 'entries' | 'packed' | 'checksum'>
 
 const SEED = 0x811c9dc5
-/** Both lengths of an entry take no more. */
+/** Upper bound on the size of an entry's two length prefixes. */
 const LENGTHS_BYTES = 8
 
 export function contentOf(entries: readonly StoreEntry[], isPacked: boolean): ChunkContent {
@@ -24,7 +24,7 @@ export function contentOf(entries: readonly StoreEntry[], isPacked: boolean): Ch
   return { entries: [], packed, checksum: sumOfWords(packed) }
 }
 
-/** Null: it was damaged on its way. */
+/** Returns null if the chunk was corrupted in transit. */
 export function entriesIn({
   entries,
   packed,
@@ -56,7 +56,10 @@ function sumOfList(entries: readonly StoreEntry[]): number {
   return hash
 }
 
-/** A product carries a changed bit upwards alone: without the rotation, two in the highest place would cancel out. */
+/**
+ * Hashes 32-bit words. Multiplication spreads a flipped bit only upwards, so without the rotation
+ * two flips of the top bit would cancel out.
+ */
 function sumOfWords(bytes: Uint8Array): number {
   const words = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
   const end = bytes.length - (bytes.length % 4)

@@ -1,11 +1,28 @@
-// Becoming leader: a pre-vote that changes nothing (a cut-off replica must not disturb a working
-// leader), then phase 1 once for all later slots. Every value that a quorum's promises carry is
-// proposed again under the new ballot before anything new: a value of an older ballot is not safe
-// until a quorum accepted it under one ballot. Holes are filled with noops.
+// Leader election. A follower that misses its leader first runs a pre-vote, which changes no
+// durable state, so a partitioned replica cannot disturb a working leader. It then runs Paxos phase
+// 1 once for all undecided slots.
 //
-// Phase 1 waits for two disks in a row, which may take longer than any timeout, and each new ballot would give
-// them more to write. So whoever is still writing a promise neither stands nor supports another candidate, and
-// promises count however late they come.
+//   follower
+//      | election timeout
+//      v
+//   preVote <--------------------+
+//      | a quorum would promise  |
+//      v                         |
+//   persisting                   | election timeout
+//      | own promise is durable  |
+//      v                         |
+//   prepare ---------------------+
+//      | a quorum has promised
+//      v
+//   leader
+//
+// A candidate becomes a follower again when it hears from a leader or promises another ballot. The
+// winner first re-proposes the values reported in the promises and fills gaps with noops: a value
+// is decided only when a quorum has accepted it under a single ballot.
+//
+// Phase 1 waits for two disk writes in a row, which can outlast any timeout, and each new ballot
+// adds more writes. So a replica that is still writing a promise neither campaigns nor grants
+// pre-votes, and late promises still count (`previousAttempt`).
 
 import { assert } from '../base/assert.ts'
 import type { Sender } from '../base/contract.ts'
@@ -28,21 +45,21 @@ import {
 } from './state.ts'
 
 export type Candidate = {
-  /** Durable, and fixed, from the phase after the pre-vote on. */
+  /** May rise during the pre-vote; fixed afterwards, and durable before prepares are sent. */
   ballot: Ballot
-  /** The first slot that it does not know to be decided. */
+  /** The first slot that the candidate does not know to be decided. */
   readonly from: Slot
   readonly startedAt: number
   phase: 'preVote' | 'persisting' | 'prepare'
   readonly preVotes: Set<number>
-  /** Its last attempt that came as far as prepares, and had no quorum in time. */
+  /** The last attempt that sent prepares and timed out. A late promise resumes that attempt. */
   earlier: Candidate | null
-  /** By replica, with the life that gave it. */
+  /** The promises received, by replica id, each with its sender's incarnation. */
   readonly promises: Map<number, Promise1b & { readonly incarnation: string }>
-  /** When the prepares left (0: not yet), and when which promise came. */
+  /** When the prepares were sent, µs; 0 until then. */
   preparedAt: number
   readonly timings: PromiseTiming[]
-  /** When it last asked those who have not answered, and how often in this phase. */
+  /** When this phase's requests were last sent, µs. */
   askedAt: number
   asked: number
 }
@@ -51,7 +68,7 @@ type PreVote = Extract<PaxosMessage, { type: 'preVote' }>
 type PreVoteReply = Extract<PaxosMessage, { type: 'preVoteReply' }>
 type Promise1b = Extract<PaxosMessage, { type: 'promise' }>
 
-/** The leader is missed: asks whether a ballot above all seen so far would be promised. */
+/** On an election timeout: asks whether peers would promise a ballot above all seen so far. */
 export function startPreVote(state: PeerState): void {
   delayElection(state)
   if (isPromising(state)) return
@@ -67,7 +84,10 @@ export function startPreVote(state: PeerState): void {
   if (quorumOf(state) === 1) startPrepare(state, candidate)
 }
 
-/** The members have changed, and their leader is well: nobody needs to be asked whether it is missed. */
+/**
+ * Re-elects a healthy leader under a higher ballot, as after a membership change. No pre-vote is
+ * needed, because there is no other leader to disturb.
+ */
 export function standAgain(state: PeerState): void {
   if (state.role === 'stranger') return
   delayElection(state)
@@ -94,7 +114,7 @@ function stand(state: PeerState, earlier: Candidate | null): Candidate {
   return candidate
 }
 
-/** A lost question or answer must not cost an election timeout: who was silent is asked again. */
+/** Resends to peers that have not responded, so a lost message does not cost a whole timeout. */
 export function askAgain(state: PeerState, candidate: Candidate): void {
   const { ballot, from, phase } = candidate
   if (phase === 'persisting' || state.now < askAgainAt(state, candidate)) return
@@ -107,7 +127,7 @@ export function askAgain(state: PeerState, candidate: Candidate): void {
   }
 }
 
-/** µs; ever more rarely within one election. */
+/** When the next retry is due, µs. The interval grows with each retry. */
 export function askAgainAt(state: PeerState, { askedAt, asked }: Candidate): number {
   const { electionAsk, resend } = state.settings
   return askedAt + Math.min(resend, electionAsk * (1 + asked / 4))
@@ -126,7 +146,7 @@ export function onPreVote(state: PeerState, from: Sender, message: PreVote): voi
   const { log, settings } = state
   const { min } = patience(state)
   const isLeaderless = state.leadership === null && state.now - state.leaderHeardAt >= min
-  // Two candidates that outdo each other for ever elect nobody.
+  // Give a candidate that was just promised time to win, or two could preempt each other forever.
   const awaitsAnother =
     state.now - state.promisedAt < min && state.promised.replica !== from.replica
   const isPromised = awaitsAnother || isPromising(state)
@@ -134,7 +154,7 @@ export function onPreVote(state: PeerState, from: Sender, message: PreVote): voi
     message.decided + 1 >= log.first && log.decided - message.decided < settings.candidateLag
   const isHigher = compareBallots(message.ballot, state.promised) > 0
   noteDecided(state, from.replica, message.decided)
-  // One that lags must catch up first; whoever misses the leader too, and knows more, stands itself.
+  // A lagging candidate must catch up first. If the leader is missing here too, campaign instead.
   if (isLeaderless && !isFresh && state.candidate === null) state.electionAt = state.now
   state.effects.send(from.replica, {
     type: 'preVoteReply',
@@ -146,8 +166,8 @@ export function onPreVote(state: PeerState, from: Sender, message: PreVote): voi
 }
 
 /**
- * This replica has no vote. It may have got one in what it lacks, and the candidate may lack how the one that this
- * replica had ended: without a leader, nobody else tells them.
+ * Handles a pre-vote on a learner, which never grants it but exchanges decided watermarks. Either
+ * side may have missed a membership change, and without a leader nothing else would reveal that.
  */
 export function onPreVoteWithout(state: PeerState, from: Sender, message: PreVote): void {
   const { decided } = state.log
@@ -177,22 +197,26 @@ export function onPreVoteReply(state: PeerState, from: Sender, message: PreVoteR
 }
 
 /**
- * Whether others reach this replica. One that is answered and never called would win, step down as
- * unreachable, and let the next of its kind win: whoever is well must get the chance. Others' own
- * pre-votes are calls, so this holds nobody up for longer than an election.
+ * Whether a peer has recently sent this replica a request. A replica that receives only replies
+ * would win and then step down as unreachable, and several of them could keep a healthy replica
+ * from ever winning. Peers' pre-votes count as requests, so this check delays a reachable candidate
+ * by one election at most.
  */
 function isCalled(state: PeerState): boolean {
   return state.now - state.calledAt <= 2 * state.settings.electionMax
 }
 
-/** Someone promised as much: only a higher ballot can win. Nothing was promised for this one yet. */
+/** A peer has promised this ballot or a higher one: repeat the pre-vote with a higher ballot. */
 function outdo(state: PeerState, candidate: Candidate): void {
   candidate.ballot = nextBallot(state)
   candidate.askedAt = state.now
   askPreVotes(state, candidate)
 }
 
-/** Promises its own ballot; the prepares leave when that is durable, so no restart reuses it. */
+/**
+ * Promises the candidate's own ballot. Prepares wait until that promise is durable, so that a
+ * restart cannot reuse the ballot.
+ */
 function startPrepare(state: PeerState, candidate: Candidate): void {
   if (compareBallots(candidate.ballot, state.promised) <= 0) return abandon(state, 'ballot')
   candidate.phase = 'persisting'
@@ -203,7 +227,7 @@ function startPrepare(state: PeerState, candidate: Candidate): void {
   awaitCandidate(state)
 }
 
-/** Called when more records are durable. */
+/** Sends the prepares once the candidate's own promise is durable. */
 export function onPromiseDurable(state: PeerState): void {
   const { candidate } = state
   if (candidate === null || candidate.phase !== 'persisting') return
@@ -247,7 +271,7 @@ function addPromise(
   candidate.promises.set(replica, { ...promise, incarnation })
   if (!hasQuorum(state, candidate)) return
   learnFromPromises(state, candidate)
-  // What it has learned may have changed who votes: then others have to promise, too.
+  // The learned slots may have changed the membership, so check the quorum again.
   if (state.candidate === candidate && hasQuorum(state, candidate)) win(state, candidate)
 }
 
@@ -259,7 +283,7 @@ function hasQuorum(state: PeerState, { promises }: Candidate): boolean {
   return given.length >= quorumOf(state)
 }
 
-/** Proposes again what may have been decided, with noops between. */
+/** Becomes leader and re-proposes every value that may have been decided, with noops in gaps. */
 function win(state: PeerState, candidate: Candidate): void {
   state.candidate = null
   state.promisedAt = Number.NEGATIVE_INFINITY
@@ -277,7 +301,7 @@ function win(state: PeerState, candidate: Candidate): void {
   proposeInherited(state, leadership)
 }
 
-/** What a voter knows to be decided is taken as it is. */
+/** Adopts the values that a promising voter already knows to be decided. */
 function learnFromPromises(state: PeerState, candidate: Candidate): void {
   for (const promise of candidate.promises.values()) {
     for (const entry of promise.accepted) {
@@ -287,7 +311,7 @@ function learnFromPromises(state: PeerState, candidate: Candidate): void {
   }
 }
 
-/** Phase 2a (§2.2): of what the quorum accepted in a slot, the value of the highest ballot. */
+/** Phase 2a (§2.2): for each slot, picks the value accepted under the highest ballot. */
 function highestAccepted(
   state: PeerState,
   candidate: Candidate,
@@ -313,7 +337,7 @@ export function onPrepareReject(
 ): void {
   const { candidate } = state
   if (candidate === null || compareBallots(message.ballot, candidate.ballot) !== 0) return
-  // Others may still make a quorum; only a higher promise makes this ballot useless.
+  // Other voters may still form a quorum; only a higher promise dooms this ballot.
   if (message.reason === 'ballot') abandon(state, message.reason)
 }
 

@@ -1,21 +1,21 @@
-// What the Paxos side of a replica tells about itself. Times are µs of this replica's clock; an event
-// without a time of its own happened in the step that told it.
+// The events that a Paxos peer emits for metrics, traces and logs. Times are in µs on this
+// replica's clock. An event without a timestamp happened in the step that emitted it.
 
 import type { Ballot } from './ballot.ts'
 import type { Formation, Member, Slot } from './message.ts'
 
-/** How a value came to be proposed in its slot. */
+/** The source of a proposed value: this leader, an earlier leader, or a noop that fills a slot. */
 export type Origin = 'own' | 'inherited' | 'noop'
 
 export type AcceptorTiming = {
   readonly replica: number
-  /** When it was asked; those whose vote is not needed are asked later (thrifty.ts). */
+  /** When the accept was sent. Spare followers get it later than the others (thrifty.ts). */
   readonly askedAt: number
-  /** When its answer came back (for the leader itself: when its own record was durable). */
+  /** When the reply arrived; for the leader itself, when its own record became durable. */
   readonly at: number
   /** From receipt to the durable record, on the acceptor's clock. */
   readonly durableMicros: number
-  /** From receipt until the answer left, on the acceptor's clock. */
+  /** From receipt until the reply was sent, on the acceptor's clock. */
   readonly answeredMicros: number
 }
 
@@ -23,46 +23,46 @@ export type AcceptorTiming = {
 export type PromiseTiming = {
   readonly replica: number
   readonly at: number
-  /** Entries that it had accepted and the candidate did not know to be decided. */
+  /** How many accepted entries the promise reported. */
   readonly accepted: number
 }
 
 export type Resend = { readonly to: number; readonly at: number }
 
-/** `unreachable`: its messages get out, and nobody's get in. */
+/** `unreachable`: the leader can reach its followers, but they cannot connect to it. */
 export type StepDownReason =
   | 'ballot'
   | 'noQuorum'
   | 'unreachable'
   | 'slowDisk'
   | 'handedOver'
-  /** Others vote from now on: it has itself elected by them. */
+  /** The membership has changed, and the leader seeks re-election by the new voters. */
   | 'members'
 
-/** `leader`: another one was heard. */
+/** `leader`: the candidate heard from a live leader. */
 export type ElectionLoss = 'ballot' | 'lease' | 'behind' | 'timeout' | 'leader'
 
 export type Refusal = 'ballot' | 'lease' | 'behind'
 export type VotePhase = 'prepare' | 'accept' | 'heartbeat'
 
-/** What a leader knows of a slot that it proposed in. */
+/** The leader's record of one proposal. */
 export type ProposalFacts = {
   readonly slot: Slot
   readonly ballot: Ballot
   readonly origin: Origin
   readonly commands: number
   readonly bytes: number
-  /** When the oldest command in the batch came in; 0 when there is none. */
+  /** When the oldest command of the batch was queued; 0 if there is no command. */
   readonly queuedAt: number
   readonly proposedAt: number
-  /** In the order in which they answered; who answers later is told by `acceptedLate`. */
+  /** In order of arrival. Replies after the decision are reported by `acceptedLate`. */
   readonly acceptors: readonly AcceptorTiming[]
-  /** The first few, oldest first (RESENDS_TOLD_MAX). */
+  /** The first few retransmissions, oldest first. */
   readonly resends: readonly Resend[]
 }
 
 export type PaxosEvent =
-  /** The replica was made, from what its disk holds. */
+  /** The replica has started and restored its state from disk. */
   | {
       readonly type: 'recovered'
       readonly formation: Formation | null
@@ -71,33 +71,34 @@ export type PaxosEvent =
       readonly decided: Slot
       readonly entries: number
     }
-  /** For the first time in this life it has a leader and everything that is decided. */
+  /** For the first time since its start, the replica has a leader and is caught up. */
   | { readonly type: 'ready' }
+  /** The group was bootstrapped. In all events, `formation` is the membership. */
   | { readonly type: 'formed'; readonly formation: Formation }
-  /** The group goes on by another log than this replica's: see forced-recovery.ts. */
+  /** A forced recovery has superseded this replica's log: see forced-recovery.ts. */
   | { readonly type: 'outdated' }
-  /** Others vote from this slot on, as far as this replica is. */
+  /** This replica's log has reached `slot`, from which a new membership is in effect. */
   | {
       readonly type: 'membersChanged'
       readonly slot: Slot
       readonly formation: Formation
       readonly before: readonly Member[]
-      /** When the leader that this replica was proposed it; null: it did not lead then. */
+      /** When this replica proposed the change; null if it was not the leader. */
       readonly proposedAt: number | null
     }
-  /** `heardAt`: when it was heard last; −Infinity when it said that it leaves. */
+  /** The leader has timed out. `heardAt` is the last contact with it. */
   | { readonly type: 'suspected'; readonly leader: Ballot; readonly heardAt: number }
-  /** A quorum would promise: its own promise is being made durable. */
+  /** The pre-vote succeeded, and the candidate is persisting its own promise. */
   | { readonly type: 'electionStarted'; readonly ballot: Ballot; readonly startedAt: number }
   | {
       readonly type: 'electionWon'
       readonly ballot: Ballot
       readonly inherited: number
       readonly noops: number
-      /** The first slot of its own; what it proposes below is what it inherited, and gaps. */
+      /** The first slot after the inherited values and the gaps between them. */
       readonly barrier: Slot
       readonly startedAt: number
-      /** When the prepares left. */
+      /** When the prepares were sent. */
       readonly preparedAt: number
       readonly promises: readonly PromiseTiming[]
     }
@@ -106,31 +107,31 @@ export type PaxosEvent =
       readonly ballot: Ballot
       readonly reason: ElectionLoss
       readonly startedAt: number
-      /** 0: it never came to that. */
+      /** When the prepares were sent; 0 if they never were. */
       readonly preparedAt: number
       readonly promises: readonly PromiseTiming[]
     }
   | { readonly type: 'leaderChanged'; readonly leader: number | null; readonly ballot: Ballot }
   | { readonly type: 'steppedDown'; readonly ballot: Ballot; readonly reason: StepDownReason }
   /**
-   * On the leader, once per slot that it proposed: the whole instance. `isLearned`: no quorum's
-   * answers came, another replica said that the slot is decided, with this very value.
+   * Emitted by the leader once for each slot that it proposed. `isLearned`: the leader saw no
+   * quorum, but another replica reported the slot as decided with the same value.
    */
   | (ProposalFacts & {
       readonly type: 'slotDecided'
       readonly decidedAt: number
       readonly isLearned: boolean
     })
-  /** It ceased to lead with the slot open: what is decided there, the next leader tells. */
+  /** The leader stepped down with the slot undecided; the next leader reports the outcome. */
   | (ProposalFacts & { readonly type: 'slotAbandoned'; readonly reason: StepDownReason })
-  /** On the leader: an acceptor answered when the slot was decided already. May come twice. */
+  /** On the leader: an acceptor replied after the slot was decided. May be emitted twice. */
   | {
       readonly type: 'acceptedLate'
       readonly slot: Slot
       readonly ballot: Ballot
       readonly timing: AcceptorTiming
     }
-  /** On an acceptor: its answer to an accept left. */
+  /** On an acceptor: the reply to an accept was sent. */
   | {
       readonly type: 'acceptAnswered'
       readonly slot: Slot
@@ -141,7 +142,7 @@ export type PaxosEvent =
     }
   /** Slots from…to were applied to the state machine in one step. */
   | { readonly type: 'applied'; readonly from: Slot; readonly to: Slot }
-  /** On the asker. `slot` is that of the accept, 0 otherwise. */
+  /** On the sender of a rejected request. `slot` is 0 unless the request was an accept. */
   | {
       readonly type: 'rejected'
       readonly phase: VotePhase
@@ -151,7 +152,7 @@ export type PaxosEvent =
       readonly promised: Ballot
       readonly reason: Refusal
     }
-  /** On the acceptor. */
+  /** On the acceptor that rejected a request. */
   | {
       readonly type: 'refused'
       readonly phase: VotePhase
@@ -162,7 +163,7 @@ export type PaxosEvent =
       readonly reason: Refusal
     }
   | { readonly type: 'resent'; readonly slot: Slot; readonly to: number }
-  /** Slots from…to came from another replica, in answer to one question. */
+  /** Slots from…to were fetched from another replica. */
   | {
       readonly type: 'caughtUp'
       readonly from: Slot
@@ -170,19 +171,19 @@ export type PaxosEvent =
       readonly source: 'log' | 'snapshot'
       readonly replica: number
       readonly bytes: number
-      /** Since when it was behind. */
+      /** When this replica fell behind. */
       readonly behindSince: number
-      /** All that is known to be decided is here. */
+      /** Whether this replica now has every slot that it knows to be decided. */
       readonly isLevel: boolean
     }
-  /** The last part of a snapshot left. */
+  /** The last chunk of a snapshot was sent. */
   | {
       readonly type: 'snapshotSent'
       readonly slot: Slot
       readonly to: number
       readonly startedAt: number
       readonly chunks: number
-      /** Not of a store that was copied as a file. */
+      /** Absent if the store was copied as a file. */
       readonly keys?: number
       readonly bytes: number
     }
@@ -192,7 +193,7 @@ export type PaxosEvent =
       readonly replica: number
       readonly startedAt: number
       readonly chunks: number
-      /** Not of a store that was copied as a file. */
+      /** Absent if the store was copied as a file. */
       readonly keys?: number
       readonly bytes: number
     }

@@ -1,7 +1,8 @@
-// The majority of a group's disks is lost for good, and its operator has one replica go on with what it has. That one
-// begins as another life, so nobody who comes back counts it among the former members, nor they it. All that it
-// accepted may have been decided, and is taken for that, up to a gap; what it never had is lost. The name of the log changes with
-// it: whoever goes by the former one hears of the new one, and learns again.
+// Forced recovery: a group has lost a majority of its disks for good, and the operator restarts one
+// survivor as the only voter. The survivor takes a new incarnation, so it never forms a quorum with
+// former members that return. It decides the entries that it had accepted, up to the first gap
+// (undecided-tail.ts); entries that it never received are lost. The log gets a new id, from which a
+// returning replica sees that its own log is outdated and must be replaced.
 
 import { encodeBatch, encodeNewMembers } from './batch.ts'
 import { learnValue } from './learner.ts'
@@ -12,19 +13,22 @@ import { NOOP } from './proposer.ts'
 import type { PeerState } from './state.ts'
 import { decideTail, type TailFilter } from './undecided-tail.ts'
 
-/** From the shardmasters, who have decided the recovery. */
+/** Issued by the shardmasters when they approve a recovery. */
 export type RecoveryTicket = {
-  /** The log's new name. */
+  /** The log's new id. */
   readonly formation: string
-  /** Runs before the undecided commands, in whose slots the lost majority may have run others. */
+  /**
+   * A command that runs before the undecided ones, whose slots the lost majority may have decided
+   * differently.
+   */
   readonly prelude: Uint8Array
-  /** Tells the state machine, before it serves anything. */
+  /** A command that announces the recovery to the state machine before it serves requests. */
   readonly command: Uint8Array
   /** The cluster version that a release must support to read these commands. */
   readonly rules: number
 }
 
-/** At its start, with the log as it found it. */
+/** Makes this replica the only voter. Runs at startup, on the log as restored from disk. */
 export function goOnAlone(
   state: PeerState,
   ticket: RecoveryTicket | null,
@@ -48,22 +52,28 @@ export function goOnAlone(
 
 const MARK = '+'
 
-/** `NAME+1.LIFE`, then `NAME+2.LIFE`: two that go on alone from the same log are told apart. */
+/**
+ * Returns `ROOT+1.INCARNATION`, then `ROOT+2.INCARNATION`, and so on. The incarnation distinguishes
+ * two survivors that recover from the same log.
+ */
 function renamed(id: string, incarnation: string): string {
   return `${id.split(MARK)[0]}${MARK}${timesOf(id) + 1}.${incarnation.slice(0, 8)}`
 }
 
-/** The name that configuration `config` gives the log. It also follows recoveries that this replica has missed. */
+/**
+ * The log id that configuration `config` assigns to a recovery. Using the configuration number also
+ * orders the id after recoveries that the survivor has missed.
+ */
 export function successorOf(id: string, config: number, replica: number): string {
   return `${rootOf(id)}${MARK}${Math.max(config, timesOf(id) + 1)}.${replica}`
 }
 
-/** The log's name before any recovery. */
+/** The log's id before any recovery. */
 export function rootOf(id: string): string {
   return id.split(MARK)[0] ?? id
 }
 
-/** Grows with each recovery. */
+/** A number that grows with each recovery; 0 before the first. */
 function timesOf(id: string): number {
   return Number.parseInt(id.split(MARK)[1] ?? '0', 10)
 }
@@ -72,12 +82,12 @@ export function wasRecovered(id: string): boolean {
   return timesOf(id) > 0
 }
 
-/** Whether the log called `one` goes on, without its majority, as `other`. */
+/** Whether the log with id `one` was superseded by `other` in a forced recovery. */
 export function isFormerOf(one: string, other: string): boolean {
   return one.split(MARK)[0] === other.split(MARK)[0] && timesOf(one) < timesOf(other)
 }
 
-/** Another replica goes by a log that has taken the place of this one's. */
+/** Whether a peer's membership belongs to a log that has superseded this replica's. */
 export function isOutdated({ formed }: PeerState, formation: Formation | null): boolean {
   return formed !== null && formation !== null && isFormerOf(formed.id, formation.id)
 }

@@ -1,4 +1,5 @@
-// A leader that is about to stop, or is to be no member any more, lets another one take its place at once.
+// Leadership transfer: a leader that is about to stop or be removed lets another replica take over
+// without waiting for an election timeout.
 
 import type { Sender } from '../base/contract.ts'
 import { type Ballot, compareBallots } from './ballot.ts'
@@ -6,8 +7,9 @@ import { stepDown } from './leadership.ts'
 import type { PeerState } from './state.ts'
 
 /**
- * Gives the leadership and its lease up to the others; `to`, or else the nearest id above, asks for it first. A message of
- * its own: a flag on its `prepare` would let a late one break the lease of a later leader.
+ * Gives up the leadership and its lease. Replica `to` campaigns first, by default the one with the
+ * next higher id. The transfer has its own message because a flag on `prepare` would let a delayed
+ * prepare break the lease of a later leader.
  */
 export function handOver(state: PeerState, to?: number): void {
   const { leadership, others, effects } = state

@@ -1,6 +1,6 @@
-// What a leader does as time passes: heartbeats, resending, telling decisions, and stepping down when
-// it gets no quorum of answers (a cut-off leader must not look alive), when no quorum can reach it
-// (requests that are passed on to it would be lost for ever), or when its own disk is sick.
+// Heartbeats, on both sides, and the leader's periodic work: resending, announcing decisions, and
+// checking its own health. A leader steps down if no quorum responds (it may be partitioned), if no
+// quorum can connect to it (forwarded requests would be lost), or if its disk is too slow.
 
 import type { Sender } from '../base/contract.ts'
 import { OWN_DISK_SLOWER, OWN_DISK_TIMEOUTS_MAX } from '../base/limits.ts'
@@ -24,15 +24,15 @@ export function onHeartbeat(state: PeerState, from: Sender, message: Heartbeat):
   }
   heardLeader(state, message.ballot)
   learnWatermark(state, from, message.ballot, message.decided)
-  // Confirms no more than that no higher ballot was promised here: nothing needs to be durable. One without
-  // a vote says so, too: it shows how far it is.
+  // The reply only confirms that no higher ballot was promised, so it waits for no disk write.
+  // Learners reply too, to report their progress.
   const isKept = state.role !== 'stranger' || state.flushed >= state.installed
   state.effects.send(from.replica, {
     type: 'heartbeatReply',
     ballot: message.ballot,
     confirm: message.confirm,
     sentAt: message.sentAt,
-    // It is to be counted on: what a power cut would take from it does not count yet.
+    // Promotion relies on this slot, so a learner's snapshot counts only once it is flushed.
     decided: isKept ? state.log.decided : state.flushed,
     applied: state.applied,
   })
@@ -59,7 +59,7 @@ function heartbeat(state: PeerState, { ballot, confirm }: Leadership): PaxosMess
   return { type: 'heartbeat', ballot, decided: state.log.decided, confirm, sentAt: state.now }
 }
 
-/** Asks a quorum for the newest confirmation of reads. */
+/** Sends a heartbeat to a quorum, to confirm the leadership for the newest round of reads. */
 export function askToConfirm(state: PeerState, leadership: Leadership): void {
   const voters = votersOf(state, leadership)
   if (voters === null) return sendHeartbeat(state, leadership)
@@ -67,7 +67,7 @@ export function askToConfirm(state: PeerState, leadership: Leadership): void {
   state.effects.broadcast(voters, heartbeat(state, leadership))
 }
 
-/** All that is due now. */
+/** Runs the leader's work that is due. */
 export function tickLeader(state: PeerState, leadership: Leadership): void {
   const { settings } = state
   if (!isQuorumAt(state, leadership, 'heardAt', state.now - settings.electionMax)) {
@@ -84,7 +84,10 @@ export function tickLeader(state: PeerState, leadership: Leadership): void {
   if (isBeatDue || isNoticeDue(state, leadership)) sendHeartbeat(state, leadership)
 }
 
-/** Much slower than a follower's, or standing still. Where all are slow, another leader would be no better. */
+/**
+ * Whether the leader's disk is stalled or much slower than a follower's. If all disks are slow,
+ * another leader would do no better.
+ */
 function isDiskSick({ now, settings }: PeerState, { ownVotes }: Leadership): boolean {
   const oldest = ownVotes[0]
   if (oldest === undefined) return false
@@ -92,7 +95,7 @@ function isDiskSick({ now, settings }: PeerState, { ownVotes }: Leadership): boo
   return now - oldest.at > Math.min(allowed, OWN_DISK_TIMEOUTS_MAX * settings.ownDisk)
 }
 
-/** Followers that are used to hear it often miss it soon. */
+/** A busy leader sends heartbeats more often, so that followers detect its failure sooner. */
 function beatAt({ settings }: PeerState, leadership: Leadership): number {
   const { lastBroadcastAt, proposedAt } = leadership
   const isBusy = lastBroadcastAt - proposedAt < settings.busy
@@ -113,7 +116,7 @@ export function leaderWakeAt(state: PeerState, leadership: Leadership): number {
   return Math.min(at, resendWakeAt(leadership), spreadWakeAt(state, leadership))
 }
 
-/** Whether a quorum, this replica included, has come so far: to a time, or a confirmation of reads. */
+/** Whether a quorum, counting the leader, has reached `least` in the given follower field. */
 export function isQuorumAt(
   state: PeerState,
   leadership: Leadership,
@@ -125,7 +128,10 @@ export function isQuorumAt(
   return missing <= 0
 }
 
-/** Until when followers' votes are kept for this leader: counted from when it sent, not heard. */
+/**
+ * When the leader's lease ends, µs. The lease counts from when the acknowledged messages were sent,
+ * so it ends before the followers' timers, which start on receipt.
+ */
 export function leaseUntil(state: PeerState, leadership: Leadership): number {
   const acked = [...leadership.followers.values()].map(f => f.ackedSentAt)
   const least = [state.now, ...acked.sort((a, b) => b - a)][quorumOf(state) - 1]

@@ -1,5 +1,5 @@
-// What a leader knows while it leads: its slots in flight, how far each follower is, and what it may
-// still open. Leading ends in one place (stepDown), whatever the reason.
+// The state that exists only while a replica leads: its slots in flight, each follower's progress,
+// and the limits on new proposals. Every leadership ends in `stepDown`.
 
 import type { Ballot } from './ballot.ts'
 import type { AcceptorTiming, Origin, ProposalFacts, Resend, StepDownReason } from './event.ts'
@@ -11,32 +11,33 @@ import type { SlotMap } from './slot-map.ts'
 import { delayElection, isMember, type PeerState } from './state.ts'
 import type { Spread } from './thrifty.ts'
 
-/** A value in its slot, proposed and not yet known to be decided in order. */
+/** A proposal, kept until its slot and all earlier slots are decided. */
 export type InFlight = {
   readonly value: Uint8Array
   readonly origin: Origin
-  /** Requests that wait for its commands, in the order of the commands; null for none. */
+  /** For each command, the id of the request that waits for its result, or null. */
   readonly waiters: readonly (number | null)[]
   readonly queuedAt: number
   readonly proposedAt: number
   sentAt: number
-  /** Who accepted it: a member stands here once. */
+  /** The ids of the voters that accepted the value, without duplicates. */
   readonly votes: number[]
   readonly timings: AcceptorTiming[]
   resends: readonly Resend[]
+  /** When a quorum had accepted, µs; 0 until then. */
   decidedAt: number
 }
 
 export type Proposal = Pick<InFlight, 'value' | 'origin' | 'waiters' | 'queuedAt'>
 
 export type Follower = {
-  /** When its last answer to this ballot came. */
+  /** When the follower's last reply under this ballot arrived, µs. */
   heardAt: number
-  /** When it last called unasked: answers alone come through to a leader that is cut off, too. */
+  /** When the follower last pinged, µs. Unlike a reply, a ping proves the leader reachable. */
   calledAt: number
-  /** When the newest message that it answered was sent, by this leader's clock. */
+  /** When the newest message that the follower acknowledged was sent, on the leader's clock. */
   ackedSentAt: number
-  /** The newest read confirmation that it answered. */
+  /** The newest round of reads that the follower has confirmed. */
   confirmed: number
   applied: Slot
   decided: Slot
@@ -47,16 +48,16 @@ type OwnVote = {
   readonly slot: Slot
   readonly bytes: number
   readonly at: number
-  /** When the first follower had it on its disk; Infinity: none has. */
+  /** When the first follower reported the slot durable, µs; Infinity until then. */
   othersAt: number
 }
 
-/** One without a vote, which gets it when it has caught up (promotion.ts). */
+/** A non-voting replica, which is promoted once it has caught up (promotion.ts). */
 export type Learner = {
   readonly incarnation: string
-  /** What a former life of it may have voted for ends here. */
+  /** The last slot in which an earlier incarnation of the learner may have voted. */
   readonly mustReach: Slot
-  /** Since when it is level; Infinity: it is not. */
+  /** Since when the learner has stayed caught up, µs; Infinity while it lags. */
   levelSince: number
   heardAt: number
 }
@@ -64,39 +65,40 @@ export type Learner = {
 export type Leadership = {
   readonly ballot: Ballot
   readonly since: number
-  /** By whom it was elected. */
+  /** The membership that elected this leader. */
   readonly formation: Formation | null
-  /** What earlier leaders left open, and was not proposed again yet. */
+  /** Undecided values of earlier leaders that have not been re-proposed yet. */
   readonly inherited: Map<Slot, AcceptedEntry>
   readonly learners: Map<number, Learner>
-  /** Since when it waits for a sign of life from those who are to be the next members. */
+  /** When the leader began to wait for responses from the next membership, µs. */
   rollCallAt: number
   readonly inFlight: SlotMap<InFlight>
   inFlightBytes: number
   nextSlot: Slot
-  /** The first slot of its own: reads wait until it is applied. */
+  /** The first slot after the inherited ones. Reads wait until it is applied. */
   barrier: Slot
   readonly followers: Map<number, Follower>
-  /** Own records not yet durable, oldest first. */
+  /** The leader's own accept records that are not durable yet, oldest first. */
   readonly ownVotes: OwnVote[]
-  /** Of the values in them. */
+  /** The total size of the values in `ownVotes`. */
   ownBytes: number
   lastBroadcastAt: number
-  /** When it last proposed something. */
+  /** When the last value was proposed, µs. */
   proposedAt: number
-  /** The highest watermark that was told to everyone. */
+  /** The highest decided watermark that was sent to followers. */
   toldDecided: Slot
+  /** When the oldest decision that is still unannounced was made, µs. */
   decidedSince: number
-  /** The newest read confirmation asked for. */
+  /** The number of the newest round of read confirmation. */
   confirm: number
-  /** Of accepts. */
+  /** The smoothed time from sending an accept to receiving its reply. */
   readonly answerTime: AnswerTime
-  /** No accept is sent again before this time; nothing is due by then while any is in flight. */
+  /** No accept is resent before this time, µs. */
   resendAt: number
   readonly spread: Spread
 }
 
-/** Whether one more slot may be opened. */
+/** Whether the leader may propose in one more slot. */
 export function hasRoom(state: PeerState, leadership: Leadership): boolean {
   const { settings } = state
   const { inFlight, inFlightBytes, nextSlot, barrier } = leadership
@@ -106,8 +108,8 @@ export function hasRoom(state: PeerState, leadership: Leadership): boolean {
 }
 
 /**
- * A quorum of others may be quicker than the own disk. What it has yet to write must not grow until it
- * seems to stand still.
+ * Followers can form a quorum without the leader's disk. This bounds the leader's unwritten
+ * backlog, which would otherwise grow until the disk looked stalled.
  */
 export function isDiskBehind(settings: Settings, { ownBytes }: Leadership): boolean {
   return ownBytes >= settings.pipelineBytes
@@ -130,7 +132,7 @@ export function acceptMessage(
   }
 }
 
-/** What any answer to this ballot tells: it is alive, and how far it is. */
+/** Updates a follower's liveness and progress from any reply under this ballot. */
 export function noteAnswer(
   state: PeerState,
   follower: Follower,
@@ -142,7 +144,7 @@ export function noteAnswer(
   follower.applied = Math.max(follower.applied, message.applied)
 }
 
-/** `decidedAt` 0: it was learned just now. */
+/** Emits `slotDecided`. If `decidedAt` is 0, the decision was just learned from a peer. */
 export function tellDecided(
   state: PeerState,
   ballot: Ballot,
@@ -164,7 +166,7 @@ function factsOf(ballot: Ballot, slot: Slot, inFlight: InFlight): ProposalFacts 
   return { slot, ballot, origin, ...size, queuedAt, proposedAt, acceptors, resends }
 }
 
-/** What becomes of an open proposal is not seen here, unless it only waited for an earlier slot. */
+/** Reports a proposal at step-down: as decided if it had a quorum, otherwise as abandoned. */
 function tellLeft(
   state: PeerState,
   ballot: Ballot,
@@ -176,7 +178,10 @@ function tellLeft(
   state.effects.event({ type: 'slotAbandoned', ...factsOf(ballot, slot, inFlight), reason })
 }
 
-/** Ceases to lead. What was proposed may be decided yet, by the next leader: waiters are lost. */
+/**
+ * Ends the leadership. The next leader may still decide the proposals in flight, so the requests
+ * that wait for them have an unknown outcome.
+ */
 export function stepDown(state: PeerState, reason: StepDownReason): void {
   const { leadership } = state
   if (leadership === null) return
@@ -185,11 +190,11 @@ export function stepDown(state: PeerState, reason: StepDownReason): void {
     tellLeft(state, leadership.ballot, slot, inFlight, reason)
   }
   state.leadership = null
-  // The slot that it decided or learned last may have ended its own vote.
+  // The last decided slot may have removed this replica from the membership.
   state.role = isMember(state, state.self) ? 'follower' : 'stranger'
   state.leader = null
   state.effects.event({ type: 'steppedDown', ballot: leadership.ballot, reason })
   delayElection(state)
-  // A sick disk or a lost network is no place to lead from again at once.
+  // Let another replica campaign first: this one may have a bad disk or network.
   if (reason !== 'ballot') state.electionAt += state.settings.electionMax
 }

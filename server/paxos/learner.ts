@@ -1,6 +1,7 @@
-// The learner (§2.3): which slots are decided. Leaders tell a watermark; a slot up to it is decided
-// here only if its value was accepted under that leader's own ballot, for a leader proposes one value
-// per slot. An older entry may be another value: those slots are fetched (catch-up.ts).
+// Learning which slots are decided (§2.3 of Paxos Made Simple), on every replica. The leader
+// announces a watermark. A slot up to that watermark is decided here only if its entry was accepted
+// under the same leader's ballot, since a leader proposes one value per slot. An older entry may
+// hold a different value, so such slots are fetched (catch-up.ts).
 
 import { assert } from '../base/assert.ts'
 import type { Sender } from '../base/contract.ts'
@@ -12,7 +13,7 @@ import type { Slot } from './message.ts'
 import { onLearned } from './proposer.ts'
 import { delayElection, loseElection, noteDecided, type PeerState } from './state.ts'
 
-/** A leader with this ballot is alive. Called only for ballots that are not below the promise. */
+/** Notes that the leader with this ballot is alive. The ballot must not be below the promise. */
 export function heardLeader(state: PeerState, ballot: Ballot): void {
   if (state.leadership !== null && compareBallots(ballot, state.leadership.ballot) > 0) {
     stepDown(state, 'ballot')
@@ -30,13 +31,13 @@ export function heardLeader(state: PeerState, ballot: Ballot): void {
   delayElection(state)
 }
 
-/** A longer silence was no lateness: it was gone. */
+/** Whether the leader's message came late. A gap of a whole election timeout is an outage. */
 function isLate({ now, leaderHeardAt, settings }: PeerState): boolean {
   const gap = now - leaderHeardAt
   return gap > settings.steadyGap && gap < settings.electionMin
 }
 
-/** All slots up to `decided` are decided, says the leader with this ballot. */
+/** Handles a leader's announcement that all slots up to `decided` are decided. */
 export function learnWatermark(
   state: PeerState,
   from: Sender,
@@ -52,7 +53,7 @@ export function learnWatermark(
   noteDecided(state, from.replica, decided)
 }
 
-/** The next slot's decided value, learned from another replica. */
+/** Decides the next slot with a value that is known to be decided. */
 export function learnValue(state: PeerState, slot: Slot, value: Uint8Array): void {
   const { log } = state
   assert(slot === log.decided + 1, 'values are learned in order')

@@ -1,5 +1,5 @@
-// One replica's log: what it accepted or learned, slot by slot, and how far everything is decided.
-// Slots up to `decided` are final; those below `first` were applied long ago and are forgotten.
+// A replica's in-memory log: the entries that it accepted or learned, by slot. Slots up to
+// `decided` are final. Slots below `first` have been applied and trimmed.
 
 import { assert } from '../base/assert.ts'
 import type { Ballot } from './ballot.ts'
@@ -8,13 +8,13 @@ import { SlotMap } from './slot-map.ts'
 
 export type LogEntry = { readonly ballot: Ballot; readonly value: Uint8Array }
 
-/** Bookkeeping of one entry, about. */
+/** The approximate memory that an entry takes in addition to its value. */
 const ENTRY_OVERHEAD_BYTES = 100
 
 export class Log {
-  /** The lowest slot that is still held. */
+  /** The lowest slot that has not been trimmed. */
   first: Slot = 1
-  /** Every slot up to here is decided, and its value was or is held here. */
+  /** Every slot up to this one is decided. */
   decided: Slot = 0
   /** The highest slot with an entry, or `decided`. */
   highest: Slot = 0
@@ -38,14 +38,14 @@ export class Log {
     if (slot > this.highest) this.highest = slot
   }
 
-  /** The next slot is decided, with the entry held in it. */
+  /** Marks the next slot as decided with the entry that it holds. */
   decideNext(): void {
     const entry = this.entries.get(this.decided + 1)
     assert(entry !== undefined, 'a decided slot is held', this.decided + 1)
     this.decided += 1
   }
 
-  /** All that is held from `from` on, in order of slots; not all of it is decided. */
+  /** All entries from slot `from` on, decided or not, in slot order. */
   acceptedFrom(from: Slot): AcceptedEntry[] {
     const accepted: AcceptedEntry[] = []
     for (let slot = Math.max(from, this.first); slot <= this.highest; slot++) {
@@ -55,7 +55,7 @@ export class Log {
     return accepted
   }
 
-  /** Decided entries from `from` (≥ first) on, at least one if there is one, at most about `bytesMax`. */
+  /** Decided entries from slot `from` (≥ `first`) on, until their size reaches `bytesMax`. */
   decidedFrom(from: Slot, bytesMax: number): DecidedEntry[] {
     const decided: DecidedEntry[] = []
     let bytes = 0
@@ -69,8 +69,8 @@ export class Log {
   }
 
   /**
-   * Forgets the oldest slots, none behind `upTo`, when there are more than these, or more bytes: at once a
-   * sixteenth of what may stay, since each time is told to the shell and to whoever watches.
+   * Trims the oldest slots, none above `upTo`, when the log exceeds either limit. Trims to a
+   * sixteenth below the limits, so that trimming and its event stay infrequent.
    */
   keepWithin(most: { readonly slots: number; readonly bytes: number; readonly upTo: Slot }): void {
     if (this.decided - this.first < most.slots && this.bytes <= most.bytes) return
@@ -85,13 +85,13 @@ export class Log {
     if (below > this.first) this.trimBelow(below)
   }
 
-  /** Forgets decided slots below `slot`. */
+  /** Drops the decided slots below `slot`. */
   trimBelow(slot: Slot): void {
     assert(slot <= this.decided + 1, 'only decided slots are forgotten')
     for (; this.first < slot; this.first++) this.remove(this.first)
   }
 
-  /** Continues after `slot`, which a snapshot holds; later accepted entries stay. */
+  /** Skips to a snapshot taken at `slot`. Accepted entries above that slot stay. */
   resetTo(slot: Slot): void {
     assert(slot > this.decided, 'a snapshot goes forward')
     for (const [held] of this.entries) if (held <= slot) this.remove(held)

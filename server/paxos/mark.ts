@@ -1,6 +1,8 @@
-// A group changes the rules by which it applies its log (base/rules.ts) with a value of the log itself.
-// Builds that do not know the new rules must never start on what follows from it. So each replica first
-// marks its log with the highest rules that may come: older builds refuse a record of this kind.
+// The version marker: a log record that keeps older releases from starting on newer data.
+//
+// A group changes its cluster version (base/rules.ts) through a value in its log. Before a replica
+// stores such a value, it writes a marker with that version, and a release that does not support
+// the version refuses to start on the log.
 
 import type { ByteString } from '../base/bytes.ts'
 import { ByteReader } from '../base/bytes.ts'
@@ -9,10 +11,13 @@ import { rulesIn } from './batch.ts'
 import type { LogRecord } from './record.ts'
 import type { PeerState } from './state.ts'
 
-/** `record`: its number, as `durable` reports it; 0 for one that was there at the start. */
+/**
+ * `rules` is the marked cluster version. `record` is the marker's record number, for comparison
+ * with `durable`; 0 if the marker was read at startup.
+ */
 export type Mark = { readonly rules: number; readonly record: number }
 
-/** Where a store has the number of the rules that its next slot is applied by; 0 where there is none. */
+/** The store key of the cluster version that applies to the next slot. Absent at version 0. */
 export const RULES_KEY: ByteString = '!rules'
 
 export function mark(state: PeerState, rules: number): void {
@@ -20,12 +25,12 @@ export function mark(state: PeerState, rules: number): void {
   state.mark = { rules, record: state.effects.record({ type: 'marked', rules }) }
 }
 
-/** Durably so. */
+/** Whether a marker for version `least` or higher is durable. */
 export function isMarked({ mark: { rules, record }, durable }: PeerState, least: number): boolean {
   return rules >= least && record <= durable
 }
 
-/** Records a value of a slot; one that changes the rules comes behind the mark. Returns its number. */
+/** Records a slot's value, after a marker if it raises the version. Returns the record number. */
 export function recordValue(
   state: PeerState,
   record: Extract<LogRecord, { value: Uint8Array }>,
@@ -34,13 +39,13 @@ export function recordValue(
   return state.effects.record(record)
 }
 
-/** Of the store that these are a part of; 0 where it is another part that says so. */
+/** The cluster version in a snapshot chunk; 0 if the chunk does not contain `RULES_KEY`. */
 export function rulesAmong(entries: readonly StoreEntry[]): number {
   const found = entries.find(([key]) => key === RULES_KEY)
   return found === undefined ? 0 : new ByteReader(found[1]).uint()
 }
 
-/** Whether a part of another store may be taken: not before the mark for its rules is durable. */
+/** Writes the marker that a snapshot chunk needs, and returns whether that marker is durable. */
 export function mayTake(state: PeerState, entries: readonly StoreEntry[]): boolean {
   const rules = rulesAmong(entries)
   mark(state, rules)

@@ -1,7 +1,10 @@
-// Who votes, slot by slot. A group's members change by a value of its log: decided in one slot, it holds from
-// `membersWindow` slots later on, and nobody proposes further than that above what is decided. So whoever
-// proposes in a slot knows its members. A leader leads as long as they stay the same; then it has itself elected
-// by the new ones (election.ts). One change at a time: another one has no effect.
+// Tracks which replicas vote in which slot.
+//
+// A membership change is a value in the log. Decided in slot s, it takes effect in slot s +
+// `membersWindow`. No leader proposes more than `membersWindow` slots beyond the decided watermark,
+// so a proposer always knows the voters of its slot. When a change takes effect, the leader seeks
+// re-election by the new voters (election.ts). A change that is decided while another is pending
+// has no effect. promotion.ts chooses the changes.
 
 import type { ByteString } from '../base/bytes.ts'
 import { ByteReader, ByteWriter } from '../base/bytes.ts'
@@ -11,10 +14,10 @@ import { type NewMembers, newMembersIn, readNewMembers } from './batch.ts'
 import type { Formation, Member, Slot } from './message.ts'
 import { delayElection, isIn, loseElection, type PeerState } from './state.ts'
 
-/** The last change that is decided. `from`: the first slot in which they vote. */
+/** A decided membership change. `from` is the first slot in which the new members vote. */
 export type MembersChange = NewMembers & { readonly from: Slot }
 
-/** Where a store has the last change that it has applied. */
+/** The store key of the last applied membership change. */
 const MEMBERS_KEY: ByteString = '!members'
 
 export function readChange(store: StoreReader): MembersChange | null {
@@ -25,7 +28,10 @@ export function readChange(store: StoreReader): MembersChange | null {
   return { ...readNewMembers(reader), from }
 }
 
-/** Applies the value of a slot; false: it is not about members. Depends on the log alone, as the store does. */
+/**
+ * Applies a membership change to the store; returns false for any other value. The result depends
+ * on the log alone.
+ */
 export function applyMembers(
   transaction: StoreTransaction,
   slot: Slot,
@@ -40,7 +46,7 @@ export function applyMembers(
   return true
 }
 
-/** Null: the value changes nothing. */
+/** The change that a decided value makes; null if it is no change or is out of turn. */
 function changeBy(
   last: MembersChange | null,
   slot: Slot,
@@ -53,7 +59,7 @@ function changeBy(
   return { ...next, from: slot + window }
 }
 
-/** The next slot is decided, with the entry held in it. */
+/** Marks the next slot as decided with the entry that it holds, and updates the membership. */
 export function decideNext(state: PeerState): void {
   state.log.decideNext()
   const slot = state.log.decided
@@ -61,11 +67,11 @@ export function decideNext(state: PeerState): void {
   if (value === undefined) return
   const { formation } = state
   follow(state, slot, value)
-  // Those who voted until here may be gone soon: nobody else could find out again that it is decided.
+  // Persist the decision: the outgoing voters may soon be gone, and only they could confirm it.
   if (state.formation !== formation) state.effects.record({ type: 'learn', slot, value })
 }
 
-/** A decided value, in its turn. */
+/** Updates the membership for a decided value. Must be called in slot order. */
 function follow(state: PeerState, slot: Slot, value: Uint8Array): void {
   const next = changeBy(state.change, slot, value, state.settings.membersWindow)
   if (next !== null) {
@@ -75,7 +81,7 @@ function follow(state: PeerState, slot: Slot, value: Uint8Array): void {
   settleMembers(state)
 }
 
-/** As the store and the log have it at a start: nothing of that is news. */
+/** Restores the membership from the store and the log at startup, without emitting events. */
 export function recallMembers(state: PeerState): void {
   const { log, applied, effects } = state
   state.change = readChange(state.store)
@@ -88,14 +94,16 @@ export function recallMembers(state: PeerState): void {
   effects.events = []
 }
 
-/** Who is to vote, as the group's configuration says; the leader brings it about (promotion.ts). */
+/**
+ * Sets the voters that the configuration asks for. The leader works towards them (promotion.ts).
+ */
 export function wantReplicas(state: PeerState, wanted: readonly number[] | null): void {
   if (wanted === state.wanted || wanted?.join() === state.wanted?.join()) return
   state.wanted = wanted
   meet(state)
 }
 
-/** Whom this replica speaks with. */
+/** Recomputes which replicas this one exchanges messages with, and which are to be removed. */
 export function meet(state: PeerState): void {
   const { self, founders, wanted, formation } = state
   const voters = (formation?.members ?? []).map(({ replica }) => replica)
@@ -105,7 +113,7 @@ export function meet(state: PeerState): void {
   state.leaving = wanted === null ? [] : voters.filter(replica => !wanted.includes(replica))
 }
 
-/** Goes by the members of the first undecided slot. */
+/** Switches to the membership of the first undecided slot, and adjusts this replica's role. */
 export function settleMembers(state: PeerState): void {
   const { change, formed, log } = state
   if (change === null || formed === null) return
@@ -130,17 +138,17 @@ export function settleMembers(state: PeerState): void {
   state.role = 'stranger'
 }
 
-/** The first slot whose members are others than those of the first undecided one; Infinity: none is known. */
+/** The slot in which a pending membership change takes effect; Infinity if none is pending. */
 export function changesAt({ change, log }: PeerState): Slot {
   return change !== null && change.from > log.decided + 1 ? change.from : Number.POSITIVE_INFINITY
 }
 
-/** Whether its members are known, and those by whom a leader of the first undecided slot was elected. */
+/** Whether the slot's voters are known to be the current ones, so the leader may propose in it. */
 export function isWithinMembers(state: PeerState, slot: Slot): boolean {
   return slot <= state.log.decided + state.settings.membersWindow && slot < changesAt(state)
 }
 
-/** Whether it is, was or will be a member, as far as is known here: it tells the truth of this group's log. */
+/** Whether the sender is a known past, present or future member, whose log can be trusted. */
 export function isKin(state: PeerState, from: Pick<Sender, 'replica' | 'incarnation'>): boolean {
   const { formation, formed, change, told } = state
   const has = (members: readonly Member[] | undefined) =>
@@ -151,7 +159,7 @@ export function isKin(state: PeerState, from: Pick<Sender, 'replica' | 'incarnat
   return all.some(members => has(members) === true)
 }
 
-/** Another replica goes by these, and is ahead: who is among them is believed. */
+/** Remembers a newer membership reported by a peer, so that catch-up trusts its members. */
 export function noteTold(state: PeerState, formation: Formation | null): void {
   const { formed, told } = state
   if (formation === null || formation.id !== formed?.id) return
@@ -159,7 +167,7 @@ export function noteTold(state: PeerState, formation: Formation | null): void {
     state.told = formation
 }
 
-/** Of the changes behind it. */
+/** How many membership changes led to this membership. */
 export function numberOf(formation: Formation | null): number {
   return formation?.number ?? 0
 }

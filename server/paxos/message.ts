@@ -1,7 +1,7 @@
-// Everything that replicas of one group say to each other. A message is declared here and nowhere else:
-// its type, what is checked when it arrives, and what may answer it follow from its line. Messages are
-// plain data; values are bytes. Each reply repeats what it answers (ballot, slot, …), so a late or
-// doubled one is known as such. § refers to Lamport, Paxos Made Simple.
+// The Paxos messages between the replicas of a group. Each declaration yields the message's type,
+// its validation on arrival, and the replies that it allows. A reply repeats the ballot or slot of
+// its request, so that late and duplicate replies can be recognized. § refers to Lamport, Paxos
+// Made Simple.
 
 import type { ByteString } from '../base/bytes.ts'
 import type { Message, Slot } from '../base/contract.ts'
@@ -32,12 +32,13 @@ import type { Ballot } from './ballot.ts'
 
 export type { Slot }
 
-/** One life of one replica, as the group's log knows it. */
+/** One incarnation of a replica. */
 export type Member = { readonly replica: number; readonly incarnation: string }
 
 /**
- * A group's voters; `id` names the first meeting of the first of them. `number`: of changes since then
- * (members.ts); missing: none.
+ * A group's voters; called `formation` in messages, records and events. `id` identifies the group's
+ * log, and changes only in a forced recovery. `number` counts the membership changes since
+ * bootstrap (members.ts), and is absent before the first.
  */
 export type Formation = {
   readonly id: string
@@ -54,7 +55,7 @@ export type AcceptedEntry = {
 
 export type DecidedEntry = { readonly slot: Slot; readonly value: Uint8Array }
 
-/** Slot 0 asks for any snapshot; otherwise for the rest, after `cursor`, of the one at `slot`. */
+/** Slot 0 requests any snapshot. Otherwise: the keys after `cursor` in the snapshot at `slot`. */
 type SnapshotFetch = {
   readonly slot: Slot
   readonly cursor: ByteString
@@ -63,23 +64,23 @@ type SnapshotFetch = {
 
 type SnapshotChunk = {
   readonly slot: Slot
-  /** The cursor it answers. */
+  /** The cursor of the request that this chunk answers. */
   readonly after: ByteString
   readonly entries: readonly StoreEntry[]
   readonly isLast: boolean
-  /** Of keys and values: damage on the way is not installed. */
+  /** Covers keys and values, so that a corrupted chunk is never installed. */
   readonly checksum: number
-  /** In the place of `entries`: chunk.ts. */
+  /** Replaces `entries` if the request set `takesPacked`: see chunk.ts. */
   readonly packed?: Uint8Array
 }
 
-/** Entries without a value are a few dozen bytes: no list can be longer than this. */
+/** Every entry takes more than 16 bytes, so no message can hold more than this many. */
 const ENTRIES_MAX = MESSAGE_BYTES_MAX / 16
 const SLOTS_MAX = LOG_RETAINED_SLOTS + BATCH_OPS_MAX
 const MEMBERS_MAX = 100
 
 const slot = uint
-/** One life of a data directory. Empty in the ballot that is below all others. */
+/** Identifies a data directory since its creation. Empty in `ZERO_BALLOT`. */
 const incarnation = text(64, /^[0-9a-f]*$/)
 const ballot = object<Ballot>({ round: uint, replica: uint, incarnation })
 const member = object<Member>({ replica: uint, incarnation })
@@ -94,11 +95,11 @@ export const storeKey = byteString(STORE_KEY_BYTES_MAX)
 export const storeEntries = list<StoreEntry>(pair(storeKey, bytes), ENTRIES_MAX)
 
 export const PAXOS_MESSAGES = {
-  // Forming the group: incarnations are exchanged before anyone votes.
+  // Bootstrap: replicas exchange incarnations before anyone votes. Later, `hello` is a ping.
   hello: message({ formation: nullable(formation) }, ['helloReply']),
   helloReply: message({ formation: nullable(formation) }),
 
-  // Would you promise this ballot? Changes nothing; keeps a cut-off replica from disturbing a leader.
+  // Asks whether the receiver would promise this ballot. Changes no durable state.
   preVote: message({ ballot, decided: slot }, ['preVoteReply']),
   preVoteReply: message({ ballot, isGranted: flag, promised: ballot, decided: slot }),
 
@@ -108,7 +109,7 @@ export const PAXOS_MESSAGES = {
     ballot,
     from: slot,
     accepted: list(accepted, SLOTS_MAX),
-    /** Of the entries, those up to here are known to be decided. */
+    /** The entries in `accepted` up to this slot are known to be decided. */
     decided: slot,
   }),
 
@@ -119,9 +120,9 @@ export const PAXOS_MESSAGES = {
       slot,
       value: bytes,
       decided: slot,
-      /** The newest read confirmation asked for, 0 for none. */
+      /** The newest round of read confirmation; 0 for none. */
       confirm: uint,
-      /** The leader's clock at sending, µs, returned as it came: leases count from the sending. */
+      /** The leader's clock at sending, µs. The reply echoes it, since leases count from then. */
       sentAt: uint,
     },
     ['accepted', 'reject'],
@@ -132,22 +133,22 @@ export const PAXOS_MESSAGES = {
     confirm: uint,
     sentAt: uint,
     applied: slot,
-    /** From receipt to durable record, and until this left, µs of the acceptor's clock. */
+    /** µs from receipt until the record was durable, and until this reply was sent. */
     durableMicros: uint,
     answeredMicros: uint,
   }),
 
-  // The leader lives; up to `decided` all is decided.
+  // The leader is alive, and all slots up to `decided` are decided.
   heartbeat: message({ ballot, decided: slot, confirm: uint, sentAt: uint }, [
     'heartbeatReply',
     'reject',
   ]),
   heartbeatReply: message({ ballot, confirm: uint, sentAt: uint, decided: slot, applied: slot }),
 
-  // A higher ballot was promised, a lease still holds, or the asker lags behind this one's log.
+  // A higher ballot was promised, a lease still holds, or the candidate's log is too far behind.
   reject: message({
     phase: oneOf('prepare', 'accept', 'heartbeat'),
-    /** Of the accept; 0 otherwise. */
+    /** The slot of a rejected accept; 0 otherwise. */
     slot,
     ballot,
     promised: ballot,
@@ -158,12 +159,12 @@ export const PAXOS_MESSAGES = {
   // The leader gives up its lease and its leadership, and asks the receivers to take over at once.
   handOver: message<{ ballot: Ballot; to?: number }>({ ballot, to: optional(uint) }),
 
-  // Catch-up of decided slots, then of a snapshot of the store.
+  // Catch-up: decided slots from the log, or else a snapshot of the store.
   fetch: message({ from: slot }, ['entries']),
   entries: message({
     from: slot,
     entries: list(decidedEntry, SLOTS_MAX),
-    /** The lowest slot that the sender can still give; above `from`, a snapshot is needed. */
+    /** The sender's lowest untrimmed slot. If it is above `from`, a snapshot is needed. */
     first: slot,
     decided: slot,
   }),

@@ -1,4 +1,4 @@
-// How the Paxos side of a replica stands, for `/v1/status`.
+// The Paxos peer's part of `/v1/status`, including whether the replica is ready.
 
 import type { Now, ReplicaStatus } from '../base/contract.ts'
 import { formatBallot } from './ballot.ts'
@@ -44,19 +44,20 @@ function silentMicros({ leaderHeardAt }: PeerState, now: Now): number | null {
   return leaderHeardAt === Number.NEGATIVE_INFINITY ? null : now.micros - leaderHeardAt
 }
 
-/** The id of the replica that leads, as far as is known; null: nobody does. */
+/** The id of the current leader; null if none is known. */
 export function leaderOf({ role, leader, now, leaderHeardAt, settings }: PeerState): number | null {
-  // Who has no vote elects no other one, and may be out of the group: it must not name the last one for ever.
+  // A learner holds no elections and may have been removed, so it forgets a silent leader.
   const isForgotten = role === 'stranger' && now - leaderHeardAt > 2 * settings.electionMax
   return isForgotten ? null : (leader?.replica ?? null)
 }
 
 /**
- * Called in each step: notes until when the replica is known to serve. It is ready for one election's
- * time from then on: a change of leaders or a slot that is on its way is no outage. That time ends by
- * the clock of the last step, not of whoever asks: after a stall of its own process the leader is not
- * silent, its heartbeats wait to be read. `isLeading`: it leads, and what earlier leaders may have
- * decided is applied here. True the first time that it is ready.
+ * Called in each step to record when the replica was last able to serve. Returns true the first
+ * time that it is. `isLeading`: the replica leads and has applied all inherited slots.
+ *
+ * The replica stays ready for one election timeout, so a change of leader or a slot in flight is no
+ * outage. That timeout is measured against the clock of the last step, not of the status request:
+ * after a stall of this process, the leader's heartbeats may still be waiting to be read.
  */
 export function noteReady(peer: PeerState, isLeading: boolean): boolean {
   const { now, readyAt, leadership, leaderHeardAt, settings } = peer
@@ -65,7 +66,7 @@ export function noteReady(peer: PeerState, isLeading: boolean): boolean {
   return readyAt === Number.NEGATIVE_INFINITY
 }
 
-/** It is led, it votes, and all that it knows to be decided is applied. */
+/** Whether this replica is a voter, has a leader, and has applied all known decisions. */
 function hasAll(peer: PeerState, isLeading: boolean): boolean {
   const { log, leadership, role, applied, catchUp, leader } = peer
   const isCurrent = log.decided >= catchUp.known && applied >= log.decided
@@ -73,7 +74,7 @@ function hasAll(peer: PeerState, isLeading: boolean): boolean {
   return isLed && isCurrent && role !== 'stranger' && role !== 'forming'
 }
 
-/** When as many followers as a leader needs had been heard last, µs. */
+/** The latest time by which the leader had heard from a quorum, µs. */
 function quorumHeardAt(peer: PeerState, { followers }: Leadership): number {
   const heard = [...followers.values()].map(({ heardAt }) => heardAt).sort((a, b) => b - a)
   return [peer.now, ...heard][quorumOf(peer) - 1] ?? peer.now

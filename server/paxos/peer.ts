@@ -1,6 +1,6 @@
-// The Paxos side of one replica: puts each message to the role it is for, and says when it wants to
-// be woken. Who may vote is checked here, once: only members of the formation, in the life that the
-// formation names, and leaders only under their own ballots.
+// The Paxos peer of one replica: creates its state, dispatches messages to the roles, and drives
+// their timers. Senders are screened here: a vote must come from a known member in its recorded
+// incarnation, and a leader or candidate may send only under its own ballot.
 
 import { unreachable } from '../base/assert.ts'
 import type { CopiedFrom, Sender } from '../base/contract.ts'
@@ -62,16 +62,17 @@ export type PeerOptions = {
   readonly settings: Settings
   readonly random: () => number
   readonly store: Store
-  /** What the log holds, oldest first, and the slot that the store has applied. */
+  /** The records of the write-ahead log, oldest first. */
   readonly records: readonly LogRecord[]
+  /** The last slot that the store has applied. */
   readonly applied: Slot
   readonly nowMicros: number
-  /** Its group's majority is lost for good: see forced-recovery.ts. */
+  /** Start as the only voter, because the majority is lost for good: see forced-recovery.ts. */
   readonly isAlone?: boolean
-  /** With `isAlone`, for a shardkv group from cluster version 3 on. */
+  /** Accompanies a forced recovery of a shardkv group, from cluster version 3 on. */
   readonly recovery?: RecoveryTicket | null
   readonly machine?: TailFilter
-  /** The store was copied from another replica just now. */
+  /** Set if the store was just copied from another replica as a file. */
   readonly copied?: CopiedFrom | null
 }
 
@@ -99,7 +100,7 @@ export function createPeer(options: PeerOptions): PeerState {
     promised,
     mark: { rules: marked, record: 0 },
     calledAt: nowMicros,
-    // A vote kept for a lease before the restart is still kept.
+    // The replica may have granted a lease just before it restarted, and must honour it.
     leaseHeldUntil: promised.round === 0 ? 0 : nowMicros + settings.leaseHold,
     highestRound: promised.round,
     electionAt: 0,
@@ -119,7 +120,7 @@ export function createPeer(options: PeerOptions): PeerState {
   return state
 }
 
-/** Of a replica that has heard and done nothing yet. */
+/** The initial values of the fields that depend on neither the options nor the disk. */
 function unbegun() {
   return {
     fresh: new Map<number, string>(),
@@ -146,7 +147,7 @@ function unbegun() {
   }
 }
 
-/** What a replica says unasked: whoever gets one can be reached. All else is an answer. */
+/** The messages that are not replies. Receiving one proves that this replica is reachable. */
 const QUESTIONS: ReadonlySet<PaxosMessage['type']> = new Set<PaxosMessage['type']>([
   'hello',
   'preVote',
@@ -158,7 +159,7 @@ const QUESTIONS: ReadonlySet<PaxosMessage['type']> = new Set<PaxosMessage['type'
   'snapshotFetch',
 ])
 
-/** Handles one message; true when the store was replaced by a snapshot. */
+/** Handles one message. Returns true if a snapshot replaced the store. */
 export function onPaxosMessage(state: PeerState, from: Sender, message: PaxosMessage): boolean {
   if (QUESTIONS.has(message.type) && isMember(state, from)) state.calledAt = state.now
   switch (message.type) {
@@ -193,7 +194,7 @@ type Vote = Exclude<
   { type: 'hello' | 'helloReply' | 'fetch' | 'entries' | 'snapshotFetch' | 'snapshotChunk' }
 >
 
-/** Perhaps a member of whom this replica has not heard yet. */
+/** The sender may be a member that this replica does not know yet: ask for its membership. */
 function onStranger(state: PeerState, from: Sender, message: Vote): void {
   const { formed, formation, now } = state
   if (formed === null || now < state.nextGreetingAt || !QUESTIONS.has(message.type)) return
@@ -201,7 +202,9 @@ function onStranger(state: PeerState, from: Sender, message: Vote): void {
   state.effects.send(from.replica, { type: 'hello', formation })
 }
 
-/** Messages between members. A replica that is none takes in what leaders say, and says nothing. */
+/**
+ * Handles a consensus message from a known member. A learner follows the leader, but never votes.
+ */
 function onVote(state: PeerState, from: Sender, message: Vote): void {
   if ('ballot' in message && isLeadersOwn(message) && !isOwn(from, message.ballot)) return
   if (message.type === 'accept') return onAccept(state, from, message)
@@ -232,7 +235,7 @@ function onVote(state: PeerState, from: Sender, message: Vote): void {
   }
 }
 
-/** Sent by the owner of the ballot alone. */
+/** Whether only the ballot's owner may send this message. */
 function isLeadersOwn({ type }: Vote): boolean {
   return LEADERS_OWN.has(type)
 }
@@ -260,13 +263,13 @@ function onReject(
   state.highestRound = Math.max(state.highestRound, promised.round)
   noteDecided(state, from.replica, message.decided)
   if (phase === 'prepare') return onPrepareReject(state, message)
-  // Someone promised a higher ballot, and will refuse this one for ever: begin again above it.
+  // The peer has promised a higher ballot and will always reject this one, so step down.
   const { leadership } = state
   if (leadership !== null && compareBallots(leadership.ballot, ballot) === 0)
     stepDown(state, 'ballot')
 }
 
-/** Records up to `upTo` are durable since `at`: what was claimed on them may be said. */
+/** Records up to `upTo` became durable at time `at`: resumes whatever waited for them. */
 export function onDurable(state: PeerState, upTo: number, at: number): void {
   noteDurable(state, upTo, at)
   tellDurable(state)
@@ -274,7 +277,7 @@ export function onDurable(state: PeerState, upTo: number, at: number): void {
   onOwnRecordsDurable(state)
 }
 
-/** Whether anything follows from more records being durable. */
+/** Whether anything is waiting for more records to become durable. */
 export function isDurableAwaited(state: PeerState): boolean {
   const { claims, leadership, mark, durable } = state
   if (claims.length > 0 || isPromising(state)) return true
@@ -283,7 +286,7 @@ export function isDurableAwaited(state: PeerState): boolean {
   return isOwnVoteAwaited(state, leadership) || isDiskBehind(state.settings, leadership)
 }
 
-/** Says what was held back for a record that is durable by now. */
+/** Sends the withheld replies whose records are now durable. */
 function tellDurable(state: PeerState): void {
   let done = 0
   for (const { after, to, build } of state.claims) {
@@ -305,7 +308,7 @@ function tellAccepted(
 ): void {
   const { ballot, slot, confirm, sentAt, receivedAt } = build
   const { applied, now, effects } = state
-  // What was durable before it came, such as a repeated accept's record, took no time.
+  // A repeated accept's record may have been durable before the accept arrived.
   const durableMicros = Math.max(0, state.durableAt - receivedAt)
   const answeredMicros = now - receivedAt
   const took = { durableMicros, answeredMicros }
@@ -313,15 +316,15 @@ function tellAccepted(
   effects.event({ type: 'acceptAnswered', slot, ballot, receivedAt, ...took })
 }
 
-/** Others vote from the next slot on: the leader is theirs when they have promised. */
+/** A new membership has taken effect: the leader needs promises from the new voters. */
 function renew(state: PeerState): void {
   stepDown(state, 'members')
   standAgain(state)
 }
 
-/** All that is due by now. */
+/** Runs the peer's work that is due. */
 export function tickPeer(state: PeerState): void {
-  // A repeated accept or prepare writes nothing new: no write would ever end to let its answer go.
+  // A repeated accept or prepare writes no record, so no `durable` input would release its reply.
   tellDurable(state)
   if (state.role === 'forming') return tickForming(state)
   if (state.leadership !== null && state.leadership.formation !== state.formation) renew(state)
@@ -349,7 +352,7 @@ export function peerWakeAt(state: PeerState): number {
   return at
 }
 
-/** Records with which a new segment of the log begins, so that older ones can go. */
+/** The records that begin each new log segment, so that older segments can be deleted. */
 export function durableState({ promised, formed, mark }: PeerState): readonly LogRecord[] {
   const records: LogRecord[] = formed === null ? [] : [{ type: 'formed', formation: formed }]
   if (promised.round > 0) records.push({ type: 'promise', ballot: promised })
@@ -357,7 +360,10 @@ export function durableState({ promised, formed, mark }: PeerState): readonly Lo
   return records
 }
 
-/** Forgets what every live use is done with; a dead replica is given a snapshot instead. */
+/**
+ * Trims applied slots to the retention limits, which are higher while a peer needs the log after a
+ * snapshot. A replica that falls further behind gets a snapshot.
+ */
 export function trimLog(state: PeerState): void {
   const { log, settings, applied, flushed, trimmedBelow, effects } = state
   const upTo = neededAfter(state) ?? applied
@@ -375,7 +381,10 @@ export function trimLog(state: PeerState): void {
   effects.event({ type: 'trimmed', below })
 }
 
-/** Whether applying can wait until others have what they wait for. Not for ever: see the bound. */
+/**
+ * Whether to postpone applying, so that the records and messages that others wait for go out first.
+ * `APPLY_BEHIND_SLOTS` keeps applying from being starved.
+ */
 export function speaksFirst({ log, applied, effects }: PeerState): boolean {
   const behind = log.decided - applied
   if (behind === 0 || behind > APPLY_BEHIND_SLOTS) return false

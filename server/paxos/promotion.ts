@@ -1,6 +1,16 @@
-// How a leader changes who votes. A replica that lost its disk, or is new, learns without a vote, and answers
-// heartbeats. When it has had all that is decided for a while, it becomes a member: in the place of its former
-// life, if that is silent; in the place of one that is to go; or as one more. Changes follow one another.
+// How the leader promotes learners and removes voters, one membership change at a time.
+//
+// A replica that is new or has lost its disk starts as a learner: it follows the log without
+// voting, and reports its progress in heartbeat replies.
+//
+//   lagging learner <----> caught-up learner ----> change proposed ----> voter
+//                                       stays caught up      decided, and `membersWindow`
+//                                       long enough          slots have passed
+//
+// A promoted learner replaces its own earlier incarnation once that is unresponsive, replaces a
+// voter that is pending removal, or joins as an additional voter. The leader proposes a change only
+// after a quorum of the new membership has responded. It never removes itself, but transfers the
+// leadership instead. members.ts puts a decided change into effect.
 
 import type { Sender } from '../base/contract.ts'
 import type { Rules } from '../base/rules.ts'
@@ -15,7 +25,7 @@ import type { Member, PaxosMessage } from './message.ts'
 import { NOOP, proposeAt } from './proposer.ts'
 import { isMember, type PeerState } from './state.ts'
 
-/** So few slots behind the leader, a replica is as good as level. */
+/** A learner within this many slots of the leader counts as caught up. */
 const LEVEL_SLOTS = 32
 
 export function onLearnerHeard(
@@ -36,8 +46,9 @@ export function onLearnerHeard(
 }
 
 /**
- * It has promised more than this leader's ballot, in an election that was lost, and would never hear it: the same
- * leader goes on with a higher one. Not where others may lead by now: the members refuse such a leader themselves.
+ * The learner promised a higher ballot in a failed election and would reject this leader forever,
+ * so the leader seeks re-election with a higher ballot. It does so only within its lease: after
+ * that, another replica may be leading.
  */
 export function onLearnerRefused(
   state: PeerState,
@@ -54,7 +65,7 @@ export function onLearnerRefused(
   standAgain(state)
 }
 
-/** Does what a leader has to, by rules that know changes of members. */
+/** On the leader: proposes the next membership change, if the cluster version allows changes. */
 export function tickMembers(state: PeerState, { changesMembers }: Rules): void {
   const { change, formation, leadership, leaving } = state
   if (leadership === null || !changesMembers) return
@@ -76,7 +87,7 @@ function isChanging({ inFlight, inherited }: Leadership): boolean {
   return false
 }
 
-/** One more, one less or another one, so that the next leader is elected by replicas that are well; or the same. */
+/** The membership after adding, removing or replacing one voter; `before` if no change is due. */
 function nextMembers(
   state: PeerState,
   leadership: Leadership,
@@ -95,7 +106,7 @@ function nextMembers(
   return leaver === undefined ? before : staying
 }
 
-/** One that is well stays until the one is there that is to come. */
+/** Picks a voter to remove. A healthy voter stays until its replacement has caught up. */
 function leaverOf(
   state: PeerState,
   leadership: Leadership,
@@ -110,7 +121,10 @@ function leaverOf(
   })
 }
 
-/** Whether it speaks for a member whose former life is gone: that one has been silent for as long as it takes. */
+/**
+ * Whether the sender is a learner whose earlier incarnation has been silent long enough to be
+ * replaced.
+ */
 export function isHeir(
   { now, settings, leadership }: PeerState,
   { replica, incarnation }: Sender,
@@ -120,7 +134,10 @@ export function isHeir(
   return isLearner && now - silentSince >= settings.formerSilence
 }
 
-/** Its vote is one that nobody casts, so the group can only gain: it need not prove for longer than an election that it keeps up. */
+/**
+ * The learner that is ready to replace its own earlier incarnation, or null. That incarnation no
+ * longer votes, so the group can only gain: staying caught up for one election timeout is enough.
+ */
 function successorOf(
   state: PeerState,
   { learners, followers }: Leadership,
@@ -150,7 +167,7 @@ function newcomerOf(
   return null
 }
 
-/** It has been level for so many µs, and is there. */
+/** Whether the learner is responsive and has stayed caught up for `micros`. */
 function isLevel(
   { now, settings }: PeerState,
   { levelSince, heardAt }: Learner,
@@ -159,7 +176,10 @@ function isLevel(
   return now - levelSince >= micros && now - heardAt <= settings.electionMax
 }
 
-/** Whether a quorum of these has answered since the change is due: who was heard a moment before may be dead. */
+/**
+ * Whether a quorum of `members` has responded since the change became due. An earlier response is
+ * not enough: its sender may have died since.
+ */
 function haveAnswered(
   state: PeerState,
   leadership: Leadership,
@@ -178,7 +198,7 @@ function haveAnswered(
   return present.length * 2 > members.length
 }
 
-/** Whether a quorum of these was heard lately: the others could not go on without the one that leaves. */
+/** Whether a quorum of `members` is responsive, so that the group can go on without this leader. */
 function areWell(state: PeerState, leadership: Leadership, members: readonly Member[]): boolean {
   const well = members.filter(({ replica }) => {
     return replica === state.self.replica || isHeard(state, leadership, replica)
@@ -186,7 +206,7 @@ function areWell(state: PeerState, leadership: Leadership, members: readonly Mem
   return well.length * 2 > members.length
 }
 
-/** A new leader takes all for well until it misses them. */
+/** A new leader counts every follower as responsive for the first election timeout. */
 function isHeard(
   { now, settings }: PeerState,
   { followers, since }: Leadership,
@@ -196,7 +216,7 @@ function isHeard(
   return now - heardAt <= settings.electionMax
 }
 
-/** All others are as they should be: another leader has this one go. */
+/** If only the leader remains to be removed, transfers the leadership to a voter that can do it. */
 function goIfLast(state: PeerState, leadership: Leadership, members: readonly Member[]): void {
   const { self, leaving, now, settings } = state
   if (leaving.length !== 1 || leaving[0] !== self.replica) return
@@ -205,7 +225,7 @@ function goIfLast(state: PeerState, leadership: Leadership, members: readonly Me
   if (isSettled && areWell(state, leadership, staying)) handOver(state)
 }
 
-/** The new members hold when all slots before are decided. */
+/** Proposes noops up to the slot in which the pending change takes effect. */
 function fillUp(state: PeerState, leadership: Leadership): void {
   while (hasRoom(state, leadership)) proposeAt(state, leadership.nextSlot, NOOP)
 }

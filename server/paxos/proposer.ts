@@ -1,6 +1,6 @@
-// The leader's side of phase 2 (§2.2): one ballot, a window of slots, one value per slot and ballot.
-// A slot is decided when a quorum of members accepted it under this ballot, this replica among them
-// only once its own record is durable.
+// The leader's side of Paxos phase 2 (§2.2): proposes one value per slot under its ballot, with a
+// window of slots in flight. A slot is decided when a quorum of voters has accepted it under that
+// ballot. The leader's own vote counts only once its record is durable.
 
 import { assert } from '../base/assert.ts'
 import type { Sender } from '../base/contract.ts'
@@ -24,7 +24,7 @@ import { newSpread, spreadAccept } from './thrifty.ts'
 
 type Accepted = Extract<PaxosMessage, { type: 'accepted' }>
 
-/** Nearly all proposals share it. */
+/** Shared by all proposals until their first resend, to save an allocation. */
 const NO_RESENDS: readonly Resend[] = []
 
 export function beginLeadership(state: PeerState, ballot: Ballot): Leadership {
@@ -71,7 +71,7 @@ export function beginLeadership(state: PeerState, ballot: Ballot): Leadership {
   return leadership
 }
 
-/** Phase 2a: records the value and sends it to all, both at once; neither waits for the other. */
+/** Phase 2a: records the value and, without waiting for the disk, sends accepts (thrifty.ts). */
 export function proposeAt(state: PeerState, slot: Slot, proposal: Proposal): void {
   const { leadership, log } = state
   assert(leadership !== null, 'only a leader proposes')
@@ -116,8 +116,8 @@ export function proposeAt(state: PeerState, slot: Slot, proposal: Proposal): voi
 }
 
 /**
- * What earlier leaders may have decided, noops between, and behind it one of its own. As far as the members are
- * known: the rest follows as slots are decided.
+ * Re-proposes the values that earlier leaders may have decided, with noops in the gaps and in the
+ * barrier slot. Stops at the end of the membership window, and continues as slots are decided.
  */
 export function proposeInherited(state: PeerState, leadership: Leadership): void {
   const { inherited, barrier } = leadership
@@ -129,7 +129,7 @@ export function proposeInherited(state: PeerState, leadership: Leadership): void
   }
 }
 
-/** Nothing of its own, for a slot that must be decided. */
+/** An empty value, for a slot that must be decided but has no commands. */
 export const NOOP: Proposal = {
   value: new Uint8Array(0),
   origin: 'noop',
@@ -137,7 +137,7 @@ export const NOOP: Proposal = {
   queuedAt: 0,
 }
 
-/** Whether its own vote would decide a slot: without the followers' it only adds to theirs. */
+/** Whether the leader's own vote would complete a quorum for some slot. */
 export function isOwnVoteAwaited(state: PeerState, leadership: Leadership): boolean {
   const quorum = quorumOf(state)
   for (const { slot } of leadership.ownVotes) {
@@ -147,7 +147,7 @@ export function isOwnVoteAwaited(state: PeerState, leadership: Leadership): bool
   return false
 }
 
-/** The leader's own votes, for all its records that are durable by now. */
+/** Counts the leader's own vote for each of its accept records that is now durable. */
 export function onOwnRecordsDurable(state: PeerState): void {
   const { leadership } = state
   if (leadership === null) return
@@ -156,7 +156,7 @@ export function onOwnRecordsDurable(state: PeerState): void {
     if (own.record > state.durable) break
     done += 1
     leadership.ownBytes -= own.bytes
-    // Told later than it was so, where nothing followed from it.
+    // Use `durableAt`, not `now`: durability is reported late when nothing waits for it.
     const durableMicros = Math.max(0, state.durableAt - own.at)
     vote(state, leadership, own.slot, {
       replica: state.self.replica,
@@ -186,14 +186,17 @@ export function onAccepted(state: PeerState, from: Sender, message: Accepted): v
   })
 }
 
-/** A follower has written a slot that the leader's own disk may still lack. Slots are proposed one after the other. */
+/**
+ * Notes when a follower first wrote a slot that the leader's disk still lacks. `ownVotes` holds
+ * consecutive slots, so it can be indexed by offset.
+ */
 function noteQuicker({ ownVotes }: Leadership, slot: Slot, now: number): void {
   const first = ownVotes[0]
   const own = first === undefined || slot < first.slot ? undefined : ownVotes[slot - first.slot]
   if (own !== undefined) own.othersAt = Math.min(own.othersAt, now)
 }
 
-/** A set of members, so that a doubled answer counts once. */
+/** Counts an acceptance, once per voter, and decides the slot when a quorum is reached. */
 function vote(state: PeerState, leadership: Leadership, slot: Slot, timing: AcceptorTiming): void {
   const inFlight = leadership.inFlight.get(slot)
   if (inFlight === undefined) {
@@ -208,7 +211,7 @@ function vote(state: PeerState, leadership: Leadership, slot: Slot, timing: Acce
   decideInOrder(state, leadership)
 }
 
-/** A later slot may be decided first: the watermark stops before the first that is not. */
+/** Advances the decided watermark. Slots can reach their quorums out of order. */
 function decideInOrder(state: PeerState, leadership: Leadership): void {
   const { log } = state
   for (;;) {
@@ -225,8 +228,8 @@ function decideInOrder(state: PeerState, leadership: Leadership): void {
 }
 
 /**
- * The leader was told by another replica that the slot is decided. Its own proposal there is done
- * with; a value that it did not propose was decided under a higher ballot: it leads no more.
+ * Settles the leader's proposal for a slot that a peer reported as decided. If the value differs, a
+ * higher ballot decided it, and the leader steps down.
  */
 export function onLearned(state: PeerState, slot: Slot, value: Uint8Array): void {
   const { leadership } = state

@@ -1,8 +1,8 @@
-// Linearizable reads without a log entry (read index). A read waits until a quorum has confirmed,
-// after the read came in, that it promised no higher ballot; then everything decided before is
-// applied here, and nothing newer was decided elsewhere. One confirmation serves all reads that
-// were waiting when it left, and costs as much as several of them: so it waits for company. With leases
-// a quorum's kept votes stand for the confirmation.
+// Linearizable reads without a log entry (read index). A read waits until a quorum confirms, after
+// the read arrived, that it has promised no higher ballot. No other leader can then have decided
+// anything, so the local store is current. One confirmation round serves all reads that were
+// waiting when it began, so reads are batched (batching.ts). With lease reads, a valid lease
+// replaces the round.
 
 import { Company } from './batching.ts'
 import { askToConfirm, isQuorumAt, leaseUntil } from './leader-duties.ts'
@@ -13,24 +13,24 @@ export type WaitingRead<Reply> = {
   readonly id: number
   readonly request: unknown
   readonly at: number
-  /** How many keys it reads. */
+  /** How many keys the request reads. */
   readonly count: number
-  /** Null: it was not read yet. */
+  /** The reply, if `readAhead` has prepared it. */
   reply: Reply | null
 }
 
 export type Reads<Reply> = {
-  /** Came in since the last confirmation left. */
+  /** The reads that arrived since the last confirmation round began. */
   waiting: WaitingRead<Reply>[]
-  /** Wait for confirmation number `round`. */
+  /** The reads that wait for confirmation round `round`. */
   confirming: WaitingRead<Reply>[]
   round: number
-  /** Those can be read meanwhile. */
+  /** Whether `readAhead` has yet to prepare the replies for `confirming`. */
   isUnread: boolean
   readonly company: Company
-  /** How many were waiting when that was last looked at. */
+  /** The length of `waiting` at the last check, to detect whether it is still growing. */
   seen: number
-  /** The next confirmation waits for those who are about to ask. */
+  /** Whether the next round is delayed because more reads are expected. */
   isGathering: boolean
 }
 
@@ -40,7 +40,7 @@ export function noReads<Reply>(): Reads<Reply> {
   return { ...none, company, seen: 0, isGathering: false }
 }
 
-/** Reads that may be answered from the store as it is now. Call it when all decided is applied. */
+/** Returns the reads that the store may answer now. All decided slots must have been applied. */
 export function readsReady<Reply>(
   state: PeerState,
   leadership: Leadership,
@@ -63,7 +63,7 @@ export function readsReady<Reply>(
   return ready
 }
 
-/** `answered`: how many are answered now, and ask again soon. */
+/** Whether to delay the next round. The clients of the `answered` reads will soon send more. */
 function awaitsMore({ settings }: PeerState, reads: Reads<unknown>, answered: number): boolean {
   const { company, seen } = reads
   const { length } = reads.waiting
@@ -117,7 +117,7 @@ function countOf(reads: readonly WaitingRead<unknown>[]): number {
   return reads.reduce((sum, { count }) => sum + count, 0)
 }
 
-/** While others are asked to confirm: the state is one that may be answered from already. */
+/** Prepares the replies while their confirmation is in flight. They are sent only after it. */
 export function readAhead<Reply>(reads: Reads<Reply>, read: (request: unknown) => Reply): void {
   if (!reads.isUnread) return
   reads.isUnread = false

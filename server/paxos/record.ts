@@ -1,6 +1,5 @@
-// What an acceptor makes durable before it answers, byte for byte as in the log. Recovery is the
-// fold of these records: the highest promise, per slot the entry with the highest ballot, and the
-// highest decided watermark.
+// The records of the write-ahead log, and their encoding. An acceptor makes a record durable before
+// it replies. recovery.ts rebuilds the acceptor's state from them.
 
 import { ByteReader, ByteWriter, DecodeError } from '../base/bytes.ts'
 import { isRecord } from '../base/json.ts'
@@ -9,6 +8,7 @@ import { readMembers } from './batch.ts'
 import type { Formation, Slot } from './message.ts'
 
 export type LogRecord =
+  /** The membership at bootstrap, or after a forced recovery. */
   | { readonly type: 'formed'; readonly formation: Formation }
   | { readonly type: 'promise'; readonly ballot: Ballot }
   /** Accepted under `ballot`; `decided` is the acceptor's own watermark at that time. */
@@ -19,14 +19,14 @@ export type LogRecord =
       readonly value: Uint8Array
       readonly decided: Slot
     }
-  /** Learned as decided by catching up, without having accepted it. */
+  /** A value that is known to be decided, usually from catch-up. */
   | { readonly type: 'learn'; readonly slot: Slot; readonly value: Uint8Array }
   /**
-   * A snapshot as of this slot replaced the store. Entries recorded before it, above the watermark
-   * of that time, were never learned to be decided here: some hold values that lost.
+   * A snapshot taken at this slot replaced the store. Earlier entries between the watermark and
+   * this slot may hold values that were never decided.
    */
   | { readonly type: 'installed'; readonly slot: Slot }
-  /** The group may go by these rules: no build that does not know them starts here any more. */
+  /** The version marker: only releases that support cluster version `rules` may start here. */
   | { readonly type: 'marked'; readonly rules: number }
 
 const FORMED = 1
@@ -36,7 +36,7 @@ const LEARN = 4
 const INSTALLED = 5
 const MARKED = 6
 
-/** The slot that a record belongs to, 0 for those that belong to none. */
+/** The slot that a record belongs to; 0 if it has none. */
 export function slotOf(record: LogRecord): Slot {
   return 'slot' in record ? record.slot : 0
 }
@@ -47,7 +47,9 @@ export function encodeRecord(record: LogRecord): Uint8Array {
   return value === null ? head : Buffer.concat([head, value])
 }
 
-/** The record without its value, which stands last: so the log copies large values only once. */
+/**
+ * Encodes the record without its trailing value, so that the log copies a large value only once.
+ */
 export function encodeHead(record: LogRecord): Uint8Array {
   switch (record.type) {
     case 'formed':
@@ -67,7 +69,7 @@ export function encodeHead(record: LogRecord): Uint8Array {
   }
 }
 
-/** What follows the record's head; null: nothing. */
+/** The value that follows the record's head; null if the record has none. */
 export function tailOf(record: LogRecord): Uint8Array | null {
   return record.type === 'accept' || record.type === 'learn' ? record.value : null
 }

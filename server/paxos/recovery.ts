@@ -1,7 +1,7 @@
-// From the records of a log back to an acceptor's state: the highest promise, in each slot the last
-// entry recorded, and the watermark as far as the entries reach without a gap from the store.
-// Records are in order: a watermark speaks for all entries recorded before it, and a crash keeps a
-// first part of the records, so it never keeps a watermark without them.
+// Rebuilds an acceptor's state from its log records at startup: the highest promise, the last entry
+// of each slot, and the decided watermark, as far as the entries continue the store without a gap.
+// A watermark covers the entries recorded before it. A crash preserves a prefix of the records, so
+// a watermark never survives without those entries.
 
 import { type Ballot, compareBallots, ZERO_BALLOT } from './ballot.ts'
 import { Log } from './log.ts'
@@ -11,7 +11,7 @@ import type { LogRecord } from './record.ts'
 export type Recovered = {
   readonly formation: Formation | null
   readonly promised: Ballot
-  /** See mark.ts. */
+  /** The cluster version of the version marker (version-marker.ts). */
   readonly marked: number
   readonly log: Log
 }
@@ -19,13 +19,13 @@ export type Recovered = {
 type Entry = {
   readonly ballot: Ballot
   readonly value: Uint8Array
-  /** Its slot is decided, but nobody said whether with this value: a snapshot told only the state. */
+  /** The slot is decided, but perhaps with another value, as when a snapshot skipped over it. */
   isDoubtful: boolean
 }
 
 type Entries = ReadonlyMap<Slot, Entry>
 
-/** `applied`: the slot up to which the store has applied; it is decided. */
+/** `applied` is the last slot that the store has applied, and is therefore decided. */
 export function recover(records: readonly LogRecord[], applied: Slot): Recovered {
   let formation: Formation | null = null
   let promised = ZERO_BALLOT
@@ -39,7 +39,7 @@ export function recover(records: readonly LogRecord[], applied: Slot): Recovered
     }
     if (record.type === 'accept') {
       const { slot, ballot, value } = record
-      // Only open slots are accepted: below the watermark, it was one that a restart had lost.
+      // Only undecided slots are accepted, so a restart had lost the decision of a slot this low.
       entries.set(slot, { ballot, value, isDoubtful: slot <= watermark })
       watermark = Math.max(watermark, record.decided)
     }
@@ -53,14 +53,14 @@ export function recover(records: readonly LogRecord[], applied: Slot): Recovered
   return { formation, promised, marked, log: rebuild(entries, applied, watermark) }
 }
 
-/** They stay as what this acceptor accepted, which it must not forget; they are not decided. */
+/** Doubtful entries stay, since an acceptor must remember them, but do not count as decided. */
 function doubt(entries: Entries, from: Slot, to: Slot): void {
   for (const [slot, entry] of entries) if (slot >= from && slot <= to) entry.isDoubtful = true
 }
 
 /**
- * Of what the store has applied, only what the log itself says to be decided is kept for others: the
- * store may be durable further than the log, which then still holds an older value.
+ * Builds the in-memory log. An applied slot is kept for peers to fetch only if the records show it
+ * as decided: the store may be durable further than the log, which then holds an older value.
  */
 function rebuild(entries: Entries, applied: Slot, watermark: Slot): Log {
   const isDecided = (slot: Slot) => {

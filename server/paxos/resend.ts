@@ -1,19 +1,19 @@
-// Accepts that may be lost are sent again: after the time in which followers of late answered, so
-// that a network which loses one message in seven, or is whole for a tenth of a second only, still
-// decides; and no faster than a bound of bytes, so that a slow network is not made slower.
+// Retransmits unanswered accepts. The timeout follows the measured round-trip time, so slots are
+// still decided on a network that drops many messages or is up only briefly. Each round is limited
+// in bytes, so that retransmission does not congest a slow network further.
 
 import { RESEND_ROUND_BYTES, RESENDS_TOLD_MAX } from '../base/limits.ts'
 import { acceptMessage, type Leadership } from './leadership.ts'
 import type { PeerState } from './state.ts'
 
-/** How long answers take, µs, smoothed as in RFC 6298 (TCP's retransmission timer). */
+/** The round-trip time of accepts, µs, smoothed as in RFC 6298 (TCP's retransmission timer). */
 export type AnswerTime = { mean: number; deviation: number; isKnown: boolean }
 
 export function unknownAnswerTime(): AnswerTime {
   return { mean: 0, deviation: 0, isKnown: false }
 }
 
-/** `micros`: from the sending of the very message that was answered, durability included. */
+/** Adds a sample: the µs from sending an accept to its reply, including the follower's write. */
 export function noteAnswerTime(time: AnswerTime, micros: number): void {
   if (!time.isKnown) {
     time.isKnown = true
@@ -25,17 +25,17 @@ export function noteAnswerTime(time: AnswerTime, micros: number): void {
   time.mean += (micros - time.mean) / 8
 }
 
-/** How long nearly every answer takes, µs; within bounds. */
+/** The time within which nearly every reply arrives, µs, clamped to `min`…`max`. */
 export function usualMost({ mean, deviation }: AnswerTime, least: number, most: number): number {
   return Math.min(most, Math.max(least, Math.ceil(mean + 4 * deviation)))
 }
 
-/** From then on silence means loss, µs after sending. */
+/** After how many µs without a reply an accept is presumed lost. */
 function patience({ settings }: PeerState, { answerTime }: Leadership): number {
   return usualMost(answerTime, settings.resendMin, settings.resend)
 }
 
-/** Sends the oldest open slots again to those who have not answered. */
+/** Resends the oldest undecided slots to the followers that have not accepted them. */
 export function resend(state: PeerState, leadership: Leadership): void {
   if (leadership.inFlight.size === 0 || state.now < leadership.resendAt) return
   const wait = patience(state, leadership)
@@ -67,7 +67,7 @@ export function resend(state: PeerState, leadership: Leadership): void {
     : oldest + wait
 }
 
-/** The first slot in flight was sent just now: until it can be due nobody has to look. */
+/** Restarts the resend timer when a proposal enters an empty pipeline. */
 export function delayResend(state: PeerState, leadership: Leadership): void {
   leadership.resendAt = Math.max(leadership.resendAt, state.now + patience(state, leadership))
 }

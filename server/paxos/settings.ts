@@ -1,86 +1,96 @@
-// The protocol's times and bounds as one value, so that a simulation can draw others: µs, slots, bytes.
+// The protocol's timeouts and limits in one object, so that tests and the simulation can vary them.
+// Times are in µs. base/limits.ts gives the reasons for the defaults.
 
 import * as limits from '../base/limits.ts'
 
 export type Settings = {
   readonly heartbeat: number
-  /** Interval of heartbeats during `busy` after a proposal. */
+  /** The heartbeat interval for the period `busy` after a proposal. */
   readonly heartbeatBusy: number
   readonly busy: number
+  /** The range of the random election timeout. */
   readonly electionMin: number
   readonly electionMax: number
-  /** Timeouts for a leader that had no silence above `steadyGap` during the last `steady`. */
+  /** A shorter range, for a leader with no gap above `steadyGap` in the last `steady` µs. */
   readonly electionSoonMin: number
   readonly electionSoonMax: number
   readonly steadyGap: number
   readonly steady: number
-  /** A follower gives no vote to others for this time after it heard a leader. */
+  /** After hearing from its leader, a follower promises no other candidate for this long. */
   readonly leaseHold: number
-  /** The part of `leaseHold` that a leader uses: clocks may drift. */
+  /** How much of `leaseHold` the leader relies on, allowing for clock drift. */
   readonly leaseUse: number
-  /** An accept without an answer is sent again: after as long as answers take, within these. */
+  /** The range of the timeout after which an accept is resent. */
   readonly resendMin: number
   readonly resend: number
-  /** Followers whose vote is not needed are told of new slots after so long, or so many bytes. */
+  /** Accepts for spare followers are held back for this long, or up to this many bytes. */
   readonly spareHold: number
   readonly spareBytes: number
-  /** Those whose vote is needed are late after this: everybody is asked, … */
+  /** The range of the timeout after which a thrifty leader falls back to all followers. */
   readonly votersPatienceMin: number
   readonly votersPatience: number
-  /** … and for so long at once, up to the second when they are late again and again. */
+  /** The range of how long that fallback lasts; it doubles while timeouts recur. */
   readonly askAllMin: number
   readonly askAll: number
-  /** Interval at which a candidate asks silent replicas again. */
+  /** The initial interval at which a candidate resends to peers that have not responded. */
   readonly electionAsk: number
+  /** The leader steps down if its own write takes this much longer than expected. */
   readonly ownDisk: number
-  /** The leader tells a decision after this time if no other message has carried it. */
+  /** The leader announces a decision after this long if no other message has carried it. */
   readonly decideNotice: number
+  /** A gap in the log must last this long before it is fetched, since accepts can be reordered. */
   readonly fetchDelay: number
-  /** A request for decided slots is repeated after the first of these, then doubled up to the second. */
+  /** The range of a fetch's timeout, which doubles with each retry. */
   readonly fetchTimeoutMin: number
   readonly fetchTimeout: number
   readonly fetchBytes: number
+  /** A candidate that lags by this many slots gets no promise. */
   readonly candidateLag: number
+  /** The interval between hellos during bootstrap. */
   readonly hello: number
-  /** Between two calls of a follower to its leader, unasked. */
+  /** The interval at which a follower pings its leader. */
   readonly leaderCall: number
-  /** A leader that no quorum called for this time steps down: others cannot reach it. */
+  /** A leader that no quorum has pinged for this long steps down as unreachable. */
   readonly leaderUncalled: number
   readonly batchOps: number
   readonly batchBytes: number
-  /** Where followers usually answer within this time, a batch waits for the slot before; 0: for nothing. */
+  /**
+   * A batch waits for the previous slot if the round trip is at most this. 0: batches never wait.
+   */
   readonly gather: number
-  /** A batch of so many bytes waits for nobody. */
+  /** A batch of this many bytes does not wait for more commands. */
   readonly gatherBytes: number
-  /** A confirmation of so many reads waits for no more. */
+  /** This many reads do not wait for more before their confirmation round. */
   readonly gatherReads: number
   readonly pipelineSlots: number
   readonly pipelineBytes: number
   readonly queueOps: number
   readonly queueBytes: number
+  /** The most reads that may wait for the next confirmation round. */
   readonly reads: number
   readonly retainedSlots: number
   readonly retainedBytes: number
-  /** The same behind a snapshot that is being fetched. */
+  /** The retention limits while a peer needs the log after a snapshot. */
   readonly snapshotLogSlots: number
   readonly snapshotLogBytes: number
   readonly snapshotChunkBytes: number
+  /** A snapshot that no peer has used for this long is closed. */
   readonly snapshotIdle: number
   /**
-   * Between two comparisons of a part of the state: under writes, without, once all of it was compared, and
-   * while it then stays as it is.
+   * The intervals between state comparisons (replica/compare.ts): under writes, without writes,
+   * after a full pass, and after a full pass during which nothing was written.
    */
   readonly compare: number
   readonly compareQuiet: number
   readonly compareRest: number
   readonly compareIdle: number
-  /** Between two questions which rules the members know. */
+  /** The interval at which the leader polls the cluster versions that its members support. */
   readonly rulesAsk: number
-  /** Slots from a change of members to the first in which it holds: part of the log's format. */
+  /** The slots between a membership change and its taking effect. Part of the log's format. */
   readonly membersWindow: number
-  /** For so long a new member must have been level before it gets a vote, … */
+  /** How long a learner must stay caught up before it is promoted. */
   readonly learnerLevel: number
-  /** … and a former life silent before it loses its own. */
+  /** How long a voter must be silent before a new incarnation of it takes over its vote. */
   readonly formerSilence: number
   readonly readPath: 'quorum' | 'lease'
 }

@@ -1,17 +1,17 @@
-// Values by slot, where slots come one after the other and go in about the same order. Not a Map:
-// in one that lives long, entries that come and go make V8 keep what they held much longer than it is
-// needed (see host/waiters.ts); and here order costs nothing.
+// A map from slots to values, for slots that are added and removed roughly in order. It is backed
+// by an array: a long-lived Map with constant turnover makes V8 retain deleted values for much
+// longer (see node/waiters.ts), and an array iterates in slot order for free.
 
 import type { Slot } from './message.ts'
 
-/** So many places before the first value are given up at once. */
+/** The array is compacted only once it begins with at least this many unused elements. */
 const PLACES_LEFT = 1024
 
 export class SlotMap<Value> {
   private values: (Value | undefined)[] = []
-  /** The slot of the first place. */
+  /** The slot at index 0. */
   private base: Slot = 0
-  /** No place before this one is in use. */
+  /** All indexes below this one are unused. */
   private first = 0
   private count = 0
 
@@ -45,7 +45,7 @@ export class SlotMap<Value> {
     if (place === this.first) this.advance()
   }
 
-  /** In the order of slots. A value may be deleted while it is looked at. */
+  /** Iterates in slot order. Entries may be deleted during the iteration. */
   *[Symbol.iterator](): Generator<readonly [Slot, Value]> {
     for (let slot = this.base + this.first; slot < this.base + this.values.length; slot++) {
       const value = this.get(slot)

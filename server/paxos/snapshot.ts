@@ -1,8 +1,10 @@
-// A snapshot: the whole store of another replica as of one applied slot, in chunks, while that one
-// goes on. The receiver fills a replacement of its own store, puts it in place in one step, and
-// continues with the log behind it. A transfer resumes after its cursor as long as the source still
-// holds the view; otherwise it begins anew with a newer one. The source keeps its log from the view's slot on
-// until the receiver has that too: else a large store under steady writes would be sent again and again.
+// Snapshot transfer, on both sides. The source opens a view of its store at one applied slot and
+// sends it in chunks while it keeps running. The receiver fills a replacement store, swaps it in
+// atomically, and then fetches the log after that slot.
+//
+// An interrupted transfer resumes at its cursor if the source still holds the view, and otherwise
+// restarts with a newer one. The source retains its log from the view's slot until the receiver has
+// fetched it; otherwise a large store under steady writes would be sent again and again.
 
 import type { ByteString } from '../base/bytes.ts'
 import type { Copied, CopiedFrom, Sender } from '../base/contract.ts'
@@ -15,34 +17,36 @@ import type { PaxosMessage, Slot } from './message.ts'
 import type { PeerState } from './state.ts'
 import { noteDecided, otherThan } from './state.ts'
 
-/** The view that is being read from; one at a time, shared by all that ask. */
+/** The view that this replica serves. There is at most one, shared by all receivers. */
 export type SnapshotSource = {
   readonly slot: Slot
   readonly view: StoreSnapshot
   usedAt: number
-  /** replica → what it was sent of it. */
+  /** The transfer to each receiver, by replica id. */
   readonly sent: Map<number, Sent>
 }
 
 type Sent = Progress & {
   readonly startedAt: number
-  /** The last key that it was sent, and what follows: looking for the place anew costs as much as some chunks. */
+  /** The last key sent. The iterator stays open, because a seek costs as much as several chunks. */
   cursor: ByteString
   readonly rest: Iterator<StoreEntry>
   next: IteratorResult<StoreEntry>
   last: Chunk | null
 }
 
-/** How much has gone over, repeated parts included. */
+/** How much has been transferred, including repeated chunks. */
 type Progress = { chunks: number; keys: number; bytes: number }
 
-/** What is being received. Slot 0: no chunk came yet. */
+/** The snapshot that this replica is receiving. `slot` is 0 until the first chunk arrives. */
 export type SnapshotTarget = {
   readonly source: number
   slot: Slot
   cursor: ByteString
   replacement: StoreReplacement | null
-  /** Its store has rules that the first release does not know: that one refuses a fetch with a field more. */
+  /**
+   * The source is past cluster version 0, so not the first release, which rejects `takesPacked`.
+   */
   isSourceLater: boolean
   askedAt: number
   tries: number
@@ -52,9 +56,9 @@ export type SnapshotTarget = {
 
 type Chunk = Extract<PaxosMessage, { type: 'snapshotChunk' }>
 
-/** All keys: none begins with the byte 0xff. */
+/** An upper bound for all keys: none begins with the byte 0xff. */
 const ALL_KEYS_END = '\xff'
-/** Two seconds without an answer: the source is gone, and another one holds a newer view anyway. */
+/** After this many unanswered requests (two seconds), the receiver tries another source. */
 const TRIES_MAX = 4
 
 export function onSnapshotFetch(
@@ -69,8 +73,8 @@ export function onSnapshotFetch(
   const after = message.slot === slot ? message.cursor : ''
   const { replica } = from
   const known = source.sent.get(replica)
-  // Asked again while it was being read, where that took long: reading it once more would take as long.
-  // Not a packed one to who has begun anew, perhaps as another release.
+  // A slow read makes the receiver retry, so resend the cached chunk instead of reading it again. A
+  // receiver that has restarted, perhaps as an older release, may not accept a packed chunk.
   const isPacked = message.takesPacked === true
   if (known?.last?.after === after && (isPacked || known.last.packed === undefined)) {
     return state.effects.send(replica, known.last)
@@ -87,7 +91,7 @@ export function onSnapshotFetch(
   state.effects.event({ type: 'snapshotSent', slot, to: replica, chunks, keys, bytes, startedAt })
 }
 
-/** A chunk that is asked for again, or by somebody new, is looked for. */
+/** Returns the replica's transfer positioned just past the key `after`, seeking if necessary. */
 function sentUpTo(
   source: SnapshotSource,
   replica: number,
@@ -109,18 +113,23 @@ function count(progress: Progress, entries: readonly StoreEntry[]): void {
   for (const [key, value] of entries) progress.bytes += key.length + value.length
 }
 
-/** The slot of the view that is held, as long as all of the log behind it is; else null. */
+/** The slot of the open view; null if there is none, or if the log after it was trimmed. */
 export function neededAfter({ snapshotSource: held, log }: PeerState): Slot | null {
   return held !== null && held.slot + 1 >= log.first ? held.slot : null
 }
 
-/** The replica fetches the log, and will ask for more of it: if it had the view, that is still in use. */
+/**
+ * Keeps the view, and so the log after it, while one of its receivers is still fetching that log.
+ */
 export function onLogFetched(state: PeerState, replica: number): void {
   const held = state.snapshotSource
   if (held?.sent.has(replica) === true && neededAfter(state) !== null) held.usedAt = state.now
 }
 
-/** The replica takes the store as a file, which the shell gives it: the view only stands for the log that is kept. */
+/**
+ * A replica is copying the store as a file (runtime/store-copy/). The view is opened only so that
+ * the log is retained, as for a snapshot.
+ */
 export function onLent(state: PeerState, replica: number, copied?: Copied): void {
   const source = viewFor(state, 0)
   if (source === null) return
@@ -130,14 +139,14 @@ export function onLent(state: PeerState, replica: number, copied?: Copied): void
   state.effects.event({ type: 'snapshotSent', slot: source.slot, to: replica, ...copied })
 }
 
-/** It starts on such a file. */
+/** Called when this replica starts on a store file copied from a peer. */
 export function onCopied(state: PeerState, { from, decided, ...copied }: CopiedFrom): void {
   noteDecided(state, from, decided)
   state.catchUp.keeper = from
   state.effects.event({ type: 'snapshotInstalled', slot: state.applied, replica: from, ...copied })
 }
 
-/** The view asked for; a new one when that is gone, or when its slot's log is gone already. */
+/** Returns the requested view, or opens a new one if that view or the log after it is gone. */
 function viewFor(state: PeerState, slot: Slot): SnapshotSource | null {
   const held = state.snapshotSource
   const isUseful = neededAfter(state) !== null
@@ -153,7 +162,7 @@ function viewFor(state: PeerState, slot: Slot): SnapshotSource | null {
   return state.snapshotSource
 }
 
-/** So many bytes, or one entry more. */
+/** Reads entries until their size reaches `bytesMax`. */
 function readEntries(sent: Sent, bytesMax: number): readonly StoreEntry[] {
   const entries: StoreEntry[] = []
   let bytes = 0
@@ -167,7 +176,7 @@ function readEntries(sent: Sent, bytesMax: number): readonly StoreEntry[] {
   return entries
 }
 
-/** Lets a view go that nobody has read from for a while. */
+/** Closes the view if no receiver has used it for `snapshotIdle`. */
 export function closeIdleSnapshot(state: PeerState): void {
   const held = state.snapshotSource
   if (held === null || state.now - held.usedAt < state.settings.snapshotIdle) return
@@ -190,7 +199,7 @@ export function beginSnapshot(state: PeerState, source: number): void {
   requestSnapshot(state, state.catchUp.snapshot)
 }
 
-/** Asks for the next chunk, again after a time without answer, in the end from another replica. */
+/** Requests the next chunk after a timeout, and gives up on the source after `TRIES_MAX` tries. */
 export function requestSnapshot(state: PeerState, target: SnapshotTarget): void {
   if (state.now - target.askedAt < state.settings.fetchTimeout) return
   target.tries += 1
@@ -209,7 +218,10 @@ function ask(state: PeerState, target: SnapshotTarget): void {
   state.effects.send(target.source, isSourceLater ? { ...fetch, takesPacked: true } : fetch)
 }
 
-/** Gives up whatever is asked for. A snapshot that stayed would hold its files, and bound what is accepted, for ever. */
+/**
+ * Abandons the fetch or snapshot in progress. A leftover snapshot would keep its files and limit
+ * accepts forever (`isTooFarAhead` in acceptor.ts).
+ */
 export function endFetching({ catchUp }: PeerState): void {
   catchUp.snapshot?.replacement?.abort()
   catchUp.keeper = null
@@ -217,18 +229,18 @@ export function endFetching({ catchUp }: PeerState): void {
   catchUp.fetch = null
 }
 
-/** Returns whether the store was replaced: the state machine must then load anew. */
+/** Returns true if the store was replaced, in which case the state machine must reload. */
 export function onSnapshotChunk(state: PeerState, from: Sender, chunk: Chunk): boolean {
   const target = state.catchUp.snapshot
   if (target === null || from.replica !== target.source) return false
   const entries = entriesIn(chunk)
   if (entries === null) return false
   if (state.log.decided >= chunk.slot) {
-    // The log has got there on its own: no step back.
+    // The log has overtaken the snapshot, so installing it would be a step back.
     endFetching(state)
     return false
   }
-  if (!mayTake(state, entries)) return false // it is asked for again
+  if (!mayTake(state, entries)) return false // the chunk is requested again
   if (chunk.slot !== target.slot) {
     if (chunk.after !== '' || chunk.slot < target.slot) return false
     target.replacement?.abort()
@@ -248,7 +260,7 @@ export function onSnapshotChunk(state: PeerState, from: Sender, chunk: Chunk): b
 function install(state: PeerState, target: SnapshotTarget): boolean {
   const from = state.log.decided + 1
   const behindSince = state.catchUp.behindSince ?? target.startedAt
-  // What is open here was decided elsewhere, perhaps otherwise.
+  // Any slots in flight here were decided elsewhere, perhaps with other values.
   stepDown(state, 'ballot')
   loseDecided(state)
   target.replacement?.commit()
@@ -278,7 +290,7 @@ function tellInstalled(
   state.effects.event({ type: 'caughtUp', ...before, ...part })
 }
 
-/** What was decided here and not applied yet is skipped: its replies are in nobody's hands now. */
+/** The snapshot skips decided slots that were not applied here, so their results are unknown. */
 function loseDecided(state: PeerState): void {
   for (const [slot, waiters] of state.decidedWaiters) {
     state.lostWaiters.push(...waiters)

@@ -1,6 +1,6 @@
-// The state of one replica's Paxos side, shared by the roles (acceptor, election, proposer, learner,
-// reads, catch-up), and the effects that a step collects. Everything here is changed by one input at
-// a time; nothing here knows what the values in the log mean.
+// The state of a Paxos peer, shared by its roles (acceptor, election, proposer, learner, reads,
+// catch-up), and the effects that a step collects. Inputs change the state one at a time. Times are
+// in µs on the monotonic clock.
 
 import type { Address, Event, Message, Send, Sender } from '../base/contract.ts'
 import type { Store } from '../base/store.ts'
@@ -18,12 +18,16 @@ import type { Settings } from './settings.ts'
 import type { SlotMap } from './slot-map.ts'
 import type { SnapshotSource } from './snapshot.ts'
 
+/**
+ * `forming` is a replica before bootstrap, and `stranger` is a learner: a replica without a vote.
+ * Both names are released, in `/v1/status`.
+ */
 export type Role = 'forming' | 'stranger' | 'follower' | 'candidate' | 'leader'
 
-/** Something said to another replica as soon as the record with this number is durable. */
+/** A reply that is sent to replica `to` once record number `after` is durable. */
 export type Claim = { readonly after: number; readonly to: number; readonly build: ClaimBuild }
 
-/** What the claim says; an accepted tells how long it took to become durable. */
+/** An `accepted` is built only when it is sent, because it reports how long the write took. */
 export type ClaimBuild =
   | { readonly type: 'message'; readonly message: Message }
   | {
@@ -40,58 +44,59 @@ export type PeerState = {
   readonly self: Member
   /** Ids of the replicas that the group was started with. */
   readonly founders: readonly number[]
-  /** … that are to vote, as its configuration says; null: it does not say. */
+  /** Ids of the voters that the configuration asks for; null if it does not specify them. */
   wanted: readonly number[] | null
-  /** Members that are not to vote any more. */
+  /** Ids of the current voters that are not in `desiredVoters`. */
   leaving: readonly number[]
-  /** Ids of all that vote or are to, this one included. */
+  /** Ids of all current and desired voters, and of this replica. */
   peers: readonly number[]
+  /** `peers` without this replica. */
   others: readonly number[]
   readonly settings: Settings
-  /** 0 ≤ random() < 1, seeded by the shell. */
+  /** Returns a number in [0, 1). Seeded by the host. */
   readonly random: () => number
   readonly store: Store
   readonly log: Log
   readonly effects: Effects
-  /** Monotonic clock of this step, µs. */
+  /** The time of the current step. */
   now: number
   role: Role
-  /** Who votes in the first undecided slot. */
+  /** The voters of the first undecided slot; null before bootstrap. */
   formation: Formation | null
-  /** As it was when this replica first met the others. */
+  /** The membership that this replica first joined, or that a forced recovery created. */
   formed: Formation | null
-  /** The last change of members that is decided. */
+  /** The last decided membership change. */
   change: MembersChange | null
-  /** When this replica proposed it; null: another one did, or it led no more when it was decided. */
+  /** When this replica proposed `change`; null unless it was leading when `change` was decided. */
   changeProposedAt: number | null
-  /** Newer members that others have told of. */
+  /** The newest membership that a peer has reported, if newer than the one known then. */
   told: Formation | null
-  /** When an unknown replica may be asked again who it is. */
+  /** The earliest time at which another unknown sender is asked for its membership. */
   nextGreetingAt: number
-  /** Incarnations of unformed peers, while forming. */
+  /** During bootstrap: the incarnations of the peers that have sent a hello, by replica id. */
   readonly fresh: Map<number, string>
   nextHelloAt: number
   promised: Ballot
   mark: Mark
-  /** Time of the last promise to a candidate, perhaps this replica, that has not won yet, µs. */
+  /** When this replica last promised a candidate, possibly itself; −Infinity once one has won. */
   promisedAt: number
-  /** Number of the record that this promise waits for. */
+  /** The number of the record that makes that promise durable. */
   promiseRecord: number
-  /** At that promise: time when the silent leader had been heard last, µs. */
+  /** The value of `leaderContactAt` at the time of that promise. */
   missedSince: number
-  /** Ballot of the leader that was heard last; null: there is none, or it gave up. */
+  /** The ballot of the last leader heard from; null if there was none, or it stepped down. */
   leader: Ballot | null
   leaderHeardAt: number
   /**
-   * Time of the last late heartbeat, µs. A leader that was late lately gets a longer timeout. Infinity
-   * until a first leader was heard: elections take long then.
+   * When a leader's message last came late, which lengthens the election timeout for a while.
+   * Infinity until the first leader is known, so the first election also uses the long timeout.
    */
   lateAt: number
-  /** Time when another member last sent a message that answers nothing, µs. Starts with the process. */
+  /** When a member last sent this replica a request; initially the process's start time. */
   calledAt: number
-  /** Until when it is known to have served; −Infinity before it did: see peer-status.ts. */
+  /** When the replica was last able to serve; −Infinity until it first is (peer-status.ts). */
   readyAt: number
-  /** No vote for others before this time: a leader may be reading on its lease. */
+  /** No other candidate gets a promise before this time: the leader may be reading on its lease. */
   leaseHeldUntil: number
   highestRound: number
   electionAt: number
@@ -100,37 +105,37 @@ export type PeerState = {
   catchUp: CatchUp
   snapshotSource: SnapshotSource | null
   applied: Slot
-  /** The store is durable up to here. */
+  /** The last slot that is durable in the store. */
   flushed: Slot
-  /** Of the last snapshot that this process has put in the store's place; 0: none. */
+  /** The slot of the last snapshot that this process installed; 0 if none. */
   installed: Slot
-  /** Nobody needs the records of slots below any more. */
+  /** The write-ahead log may drop the records of slots below this one. */
   trimmedBelow: Slot
-  /** Number of the last durable record, and when it became so. */
+  /** The number of the last durable record, and when it became durable. */
   durable: number
   durableAt: number
   readonly claims: Claim[]
-  /** Of decided slots: requests to be answered when they are applied, in the order of commands. */
+  /** For each decided slot that is not applied yet: the waiting requests, in command order. */
   readonly decidedWaiters: SlotMap<readonly (number | null)[]>
-  /** Requests whose outcome this replica will not see: it lost the leadership. */
+  /** Requests whose outcome is unknown here, because of a step-down or a snapshot. */
   lostWaiters: (number | null)[]
 }
 
-/** What a step has collected so far. Records are numbered from 1 over the life of the peer. */
+/** The output that a step has collected so far. Records are numbered from 1 since startup. */
 export class Effects {
   records: LogRecord[] = []
   sends: Send[] = []
   events: Event[] = []
   recordCount = 0
   private readonly gid: number
-  /** Of the replicas that were sent something: the same objects each time. */
+  /** Address objects by replica id, cached to avoid an allocation for each message. */
   private readonly addresses: Address[] = []
 
   constructor(gid: number) {
     this.gid = gid
   }
 
-  /** The number under which `durable` will report it. */
+  /** Queues a record, and returns the number by which the `durable` input will report it. */
   record(record: LogRecord): number {
     this.records.push(record)
     this.recordCount += 1
@@ -159,13 +164,13 @@ export class Effects {
   }
 }
 
-/** More than half of the members; 0 members have no quorum. */
+/** The size of a majority of the voters; Infinity before bootstrap. */
 export function quorumOf(state: PeerState): number {
   const members = state.formation?.members.length ?? 0
   return members === 0 ? Number.POSITIVE_INFINITY : Math.floor(members / 2) + 1
 }
 
-/** Whether the sender is a voter of this group, in the life that the group knows. */
+/** Whether the sender is a current voter, in the incarnation that the membership records. */
 export function isMember(
   state: PeerState,
   sender: Pick<Sender, 'replica' | 'incarnation'>,
@@ -176,7 +181,7 @@ export function isMember(
   return false
 }
 
-/** Whether this very life of the replica is a member. */
+/** Whether this incarnation of the replica is in the membership. */
 export function isIn(formation: Formation, state: Pick<PeerState, 'self'>): boolean {
   return formation.members.some(
     member =>
@@ -206,7 +211,10 @@ export function loseElection(state: PeerState, reason: ElectionLoss): void {
   if (state.role === 'candidate') state.role = 'follower'
 }
 
-/** A candidate, perhaps this replica, has this promise: it gets one election timeout to win, once that is written. */
+/**
+ * Gives the candidate just promised to, possibly this replica, one election timeout to win. The
+ * timeout restarts when the promise is durable.
+ */
 export function awaitCandidate(state: PeerState): void {
   state.promisedAt = state.now
   state.promiseRecord = state.effects.recordCount
@@ -214,12 +222,12 @@ export function awaitCandidate(state: PeerState): void {
   delayElection(state)
 }
 
-/** Its last promise to a candidate is not durable yet. */
+/** Whether the last promise to a candidate is still being written. */
 export function isPromising({ durable, promiseRecord }: PeerState): boolean {
   return durable < promiseRecord
 }
 
-/** Records up to `upTo` are durable since `at`. */
+/** Notes that the records up to `upTo` became durable at time `at`. */
 export function noteDurable(state: PeerState, upTo: number, at: number): void {
   const wasPromising = isPromising(state)
   state.durable = Math.max(state.durable, upTo)
@@ -230,12 +238,17 @@ export function noteDurable(state: PeerState, upTo: number, at: number): void {
   delayElection(state)
 }
 
-/** A replaced leader still sends. If it was silent only for a short time, it was late and not gone. */
+/**
+ * A deposed leader is still sending. If its silence was short, it was only late, so use the long
+ * election timeout for a while.
+ */
 export function noteOutdone(state: PeerState): void {
   if (state.now - state.missedSince < state.settings.electionMin) state.lateAt = state.now
 }
 
-/** How long a follower waits for a silent leader, µs. A leader that was never late lately gets less. */
+/**
+ * The range of the election timeout, µs. It is shorter if the leader has not been late recently.
+ */
 export function patience(state: PeerState): { readonly min: number; readonly max: number } {
   const { settings } = state
   const isSteady = state.now - state.lateAt >= settings.steady
@@ -244,20 +257,20 @@ export function patience(state: PeerState): { readonly min: number; readonly max
     : { min: settings.electionMin, max: settings.electionMax }
 }
 
-/** A fresh random wait of one election timeout. */
+/** Restarts the election timer with a random timeout. */
 export function delayElection(state: PeerState): void {
   const { min, max } = patience(state)
   state.electionAt = state.now + min + Math.floor(state.random() * (max - min))
 }
 
-/** Says why not, with what the asker needs to do better: the promise, and how far decisions are. */
+/** Rejects a request, and reports this replica's promise and decided watermark to the sender. */
 export function refuse(
   state: PeerState,
   to: Sender,
   refused: {
     readonly phase: VotePhase
     readonly ballot: Ballot
-    /** Of an accept; 0 otherwise. */
+    /** The slot of a rejected accept; 0 otherwise. */
     readonly slot: Slot
     readonly reason: Refusal
   },
@@ -265,7 +278,7 @@ export function refuse(
   const { promised } = state
   if (refused.phase !== 'prepare') noteOutdone(state)
   state.effects.event({ type: 'refused', ...refused, to: to.replica, promised })
-  // One without a vote is asked for none, but a leader that it cannot hear has to know (promotion.ts).
+  // A learner rejects only heartbeats, so that the leader can raise its ballot (promotion.ts).
   if (state.role === 'stranger' && refused.phase !== 'heartbeat') return
   state.effects.send(to.replica, {
     type: 'reject',
@@ -275,7 +288,7 @@ export function refuse(
   })
 }
 
-/** Someone knows that all slots up to `decided` are decided. */
+/** Notes that peer `source` knows all slots up to `decided` to be decided. */
 export function noteDecided(state: PeerState, source: number, decided: Slot): void {
   const { catchUp } = state
   if (decided >= catchUp.known) {
@@ -286,7 +299,7 @@ export function noteDecided(state: PeerState, source: number, decided: Slot): vo
   else catchUp.behindSince ??= state.now
 }
 
-/** Another replica of the group, by chance. */
+/** Picks a random peer, other than `replica` if there is a choice. */
 export function otherThan(state: PeerState, replica: number): number {
   const others = state.others.filter(other => other !== replica)
   const choice = others.length > 0 ? others : state.others

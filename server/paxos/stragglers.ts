@@ -1,11 +1,13 @@
-// A quorum sets the log's pace, and does not wait for the others. One of these that falls behind by more than the log
-// keeps needs a whole snapshot, and until then its group survives a failure less. So work that can wait asks for them.
+// Detects followers that are falling far behind. A quorum sets the pace of the log and waits for no
+// one else. A follower that lags by more than the retained log needs a full snapshot, and until
+// then the group tolerates one failure fewer. So background work slows down while there is a
+// straggler.
 
 import { STRAGGLER_SILENT_MS } from '../base/limits.ts'
 import type { Slot } from './message.ts'
 import type { PeerState } from './state.ts'
 
-/** It leads, and a follower that is not given up for dead lacks more than half of what a log keeps. */
+/** Whether this replica leads, and a live follower lags by more than half the retained log. */
 export function hasStraggler(state: PeerState): boolean {
   for (const { applied, heardAt } of state.leadership?.followers.values() ?? []) {
     if (state.now - heardAt < STRAGGLER_SILENT_MS * 1_000 && isFarBehind(state, applied))

@@ -1,9 +1,15 @@
-// Whom a leader asks at once. A quorum is enough, so when accepts follow each other closely they go to as
-// many followers as are needed beside the leader, and the spare ones are told in groups ("thrifty":
-// Moraru, Andersen, Kaminsky, There Is More Consensus in Egalitarian Parliaments, 2013). To wake up for
-// one slot, write and answer it costs a follower several times what one slot among many does, and where
-// processors are few it is in the way of those that are waited for. When these are late, everybody is
-// asked.
+// Thrifty sending (Moraru, Andersen, Kaminsky: There Is More Consensus in Egalitarian Parliaments,
+// 2013). When accepts follow each other closely, the leader sends them at once to just enough
+// followers for a quorum, the "voters" of this file. The remaining, "spare" followers get them in
+// batches. A follower spends several times less per slot on a batch, which leaves more CPU for the
+// voters on a shared machine.
+//
+//                     `sendToAllUntil` passes
+//   send to all  ------------------------------->  thrifty
+//   (new leader) <-------------------------------
+//                   the voters miss their timeout
+//
+// An accept that follows a pause always goes to all followers.
 
 import { acceptMessage, type Leadership } from './leadership.ts'
 import type { Slot } from './message.ts'
@@ -11,22 +17,22 @@ import { usualMost } from './resend.ts'
 import { type PeerState, quorumOf } from './state.ts'
 
 export type Spread = {
-  /** Asked at once; empty: to be chosen. */
+  /** The followers that get accepts at once; empty until they are chosen again. */
   voters: readonly number[]
-  /** The first slot that the spare followers were not told, 0 for none. */
+  /** The first slot that is held back from the spare followers; 0 for none. */
   heldFrom: Slot
   heldBytes: number
-  /** When everybody was last told of all slots, µs. */
+  /** When all followers had last been sent every slot, µs. */
   toldAt: number
-  /** When voters were asked to confirm reads that still wait for it; Infinity: none do. */
+  /** When the pending read confirmation was sent to the voters, µs; Infinity if there is none. */
   confirmSince: number
-  /** Until then everybody is asked at once; Infinity where nobody is spare. */
+  /** Until this time accepts go to all followers, µs; Infinity if no follower is spare. */
   allUntil: number
-  /** For how long that was when voters were late the last time, µs. */
+  /** The length of the last fallback to all followers, µs. */
   allFor: number
 }
 
-/** A new leader does not know yet who answers. */
+/** A new leader starts by sending to all, since it does not know yet which followers respond. */
 export function newSpread(state: PeerState): Spread {
   const followers = (state.formation?.members.length ?? 0) - 1
   const hasSpare = quorumOf(state) - 1 < followers
@@ -49,7 +55,7 @@ export function spreadAccept(
 ): void {
   const { spread } = leadership
   const message = acceptMessage(state, leadership, slot, value)
-  // Nothing is held then: `tickSpread` comes first in every step.
+  // After a pause nothing is held back, because `tickThrifty` runs first in every step.
   const isPause = state.now >= spread.toldAt + state.settings.spareHold
   const voters = isPause ? null : votersOf(state, leadership)
   if (voters === null) {
@@ -61,7 +67,7 @@ export function spreadAccept(
   spread.heldBytes += value.length
 }
 
-/** Null: everybody is asked. */
+/** The most recently heard followers that complete a quorum; null while sending to all. */
 export function votersOf(state: PeerState, leadership: Leadership): readonly number[] | null {
   const { spread, followers } = leadership
   if (state.now < spread.allUntil) return null
@@ -73,24 +79,27 @@ export function votersOf(state: PeerState, leadership: Leadership): readonly num
   return spread.voters
 }
 
-/** Sends what was held back: before anything else that tells everybody how far decisions are. */
+/**
+ * Sends the held-back accepts. Call this before broadcasting a decided watermark, or the spare
+ * followers would see a gap.
+ */
 export function tellSpare(state: PeerState, leadership: Leadership): void {
   const { spread } = leadership
   const { voters, heldFrom } = spread
   spread.toldAt = state.now
-  spread.voters = [] // chosen anew, by who was heard last
+  spread.voters = [] // chosen again on next use
   if (heldFrom === 0) return
   spread.heldFrom = 0
   spread.heldBytes = 0
   const spare = state.others.filter(replica => !voters.includes(replica))
   for (let slot = heldFrom; slot < leadership.nextSlot; slot++) {
     const entry = state.log.get(slot)
-    if (entry === undefined) continue // forgotten by now: they ask for it
+    if (entry === undefined) continue // already trimmed: the follower will catch up
     state.effects.broadcast(spare, acceptMessage(state, leadership, slot, entry.value))
   }
 }
 
-/** All that is due now. Returns whether everybody is to be asked, since voters are late. */
+/** Runs the work that is due. Returns true if the voters timed out and all followers are needed. */
 export function tickSpread(state: PeerState, leadership: Leadership): boolean {
   const { now, settings } = state
   const { spread } = leadership
@@ -104,8 +113,8 @@ export function tickSpread(state: PeerState, leadership: Leadership): boolean {
 }
 
 /**
- * Where processors are short, somebody is late for a moment many times in a second, and to ask everybody
- * makes it worse. Who stays late is late again as soon as it is asked alone.
+ * Falls back to all followers, briefly at first: on a busy machine voters are often late for a
+ * moment, and sending to all adds load. The period doubles if the timeout recurs soon.
  */
 function askAll({ now, settings }: PeerState, spread: Spread): void {
   const isAgain = now < spread.allUntil + 2 * spread.allFor
@@ -113,14 +122,14 @@ function askAll({ now, settings }: PeerState, spread: Spread): void {
   spread.allUntil = now + spread.allFor
 }
 
-/** When `tickSpread` has something to do next, µs. */
+/** When `tickThrifty` has something to do next, µs. */
 export function spreadWakeAt(state: PeerState, leadership: Leadership): number {
   const { heldFrom, toldAt } = leadership.spread
   const late = lateAt(state, leadership)
   return heldFrom === 0 ? late : Math.min(late, toldAt + state.settings.spareHold)
 }
 
-/** When voters that have not answered by then are late. */
+/** When the oldest undecided accept or pending read confirmation times out, µs. */
 function lateAt({ settings }: PeerState, { spread, inFlight, answerTime }: Leadership): number {
   if (spread.allUntil === Number.POSITIVE_INFINITY) return spread.allUntil
   let since = spread.confirmSince

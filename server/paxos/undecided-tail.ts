@@ -1,4 +1,5 @@
-// What a forced recovery makes of the entries that the survivor has accepted and does not know to be decided.
+// In a forced recovery, decides the survivor's undecided tail: the entries that it has accepted but
+// does not know to be decided.
 
 import type { Machine } from '../base/machine.ts'
 import { compareBallots } from './ballot.ts'
@@ -11,22 +12,22 @@ import type { PeerState } from './state.ts'
 
 export type TailFilter = Pick<Machine<never, never>, 'omitsUndecided'>
 
-/** Decides all slots of the log. `prelude`: a command that runs before the first undecided one. */
+/** Decides all slots of the log. The command `prelude` runs before the first undecided command. */
 export function decideTail(state: PeerState, prelude: Uint8Array | null, filter: TailFilter): void {
   const { log, effects, promised: ballot } = state
   const { decided, highest } = log
   const last = lastUsable(log)
-  // Erased first: after a crash, a gap that is filled already would make them look usable.
+  // Erase unusable entries first: after a crash, a gap already filled would make them look usable.
   for (let slot = highest; slot > last; slot--) {
     if (log.get(slot)?.value.length) {
       effects.record({ type: 'accept', slot, ballot, value: NOOP.value, decided })
     }
   }
-  // What the only voter has accepted is decided.
+  // If this replica was the only voter, everything that it accepted was decided.
   const isCertain = state.formation?.members.length === 1 && state.role !== 'stranger'
   const isKept = (command: Uint8Array): boolean =>
     isCertain || !filter.omitsUndecided?.(command, state.mark.rules)
-  // A slot of its own would shift slot numbers, which commands refer to.
+  // The prelude joins the first batch: an extra slot would shift slot numbers that commands cite.
   const first = prelude === null ? [] : [prelude]
   for (let slot = decided + 1; slot <= highest; slot++) {
     const value = (slot <= last ? log.get(slot)?.value : undefined) ?? NOOP.value
@@ -39,8 +40,8 @@ export function decideTail(state: PeerState, prelude: Uint8Array | null, filter:
 }
 
 /**
- * Entries after a gap build on commands that are missing here. So may those of a later leader, who can have
- * replaced the entries before them.
+ * The last slot before a gap or a rise in ballot. Entries after a gap build on commands that are
+ * missing here. So may the entries of a later leader, which can have replaced the earlier ones.
  */
 function lastUsable(log: Log): Slot {
   let previous = log.get(log.decided + 1)
@@ -52,7 +53,7 @@ function lastUsable(log: Log): Slot {
   }
 }
 
-/** A value without commands stays as it is. */
+/** Rewrites the commands of a batch. A value without commands is returned unchanged. */
 function edited(
   value: Uint8Array,
   edit: (commands: readonly Uint8Array[]) => readonly Uint8Array[],

@@ -51,8 +51,8 @@ export const SPREAD_MUTANTS: readonly Mutant[] = [
   {
     name: 'late-voter-asked-by-the-next-read',
     file: 'server/paxos/thrifty.ts',
-    find: 'spread.voters = [] // chosen anew',
-    replace: '// chosen anew',
+    find: 'spread.voters = [] // chosen again',
+    replace: '// chosen again',
     by: { file: SPREAD, test: 'who is late with reads' },
   },
   {
