@@ -3,7 +3,7 @@
 // recovered from the other, or if a chain of shared configurations connects them.
 
 import * as z from 'zod'
-import { rootOf } from '../../server/paxos/forced-recovery.ts'
+import { rootLogId } from '../../server/paxos/forced-recovery.ts'
 import { LOGS_MAX } from './coverage.ts'
 import type { EvidenceOf } from './evidence.ts'
 import { RecentMap } from './recent-map.ts'
@@ -117,5 +117,5 @@ export class Configurations {
 }
 
 function rootName({ gid, log }: Log): string {
-  return `${gid}/${rootOf(log)}`
+  return `${gid}/${rootLogId(log)}`
 }

@@ -2,7 +2,7 @@
 // A pure function of what the nodes have reported.
 
 import type { ConfigView } from '../../server/client/config-decode.ts'
-import { isFormerOf } from '../../server/paxos/forced-recovery.ts'
+import { isSupersededBy } from '../../server/paxos/forced-recovery.ts'
 import { standingOf } from '../shardctl/standing.ts'
 import type { NodeView } from './cluster-view.ts'
 import type { NodeStatus } from './node-status.ts'
@@ -94,8 +94,8 @@ function candidatesIn(gid: number, views: readonly NodeView[]): readonly Candida
     ]
   })
   return candidates.sort(({ survivor: one }, { survivor: other }) => {
-    if (isFormerOf(one.formation, other.formation)) return 1
-    return isFormerOf(other.formation, one.formation) ? -1 : other.accepted - one.accepted
+    if (isSupersededBy(one.formation, other.formation)) return 1
+    return isSupersededBy(other.formation, one.formation) ? -1 : other.accepted - one.accepted
   })
 }
 

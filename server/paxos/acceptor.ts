@@ -7,10 +7,10 @@ import { assert } from '../base/assert.ts'
 import type { Sender } from '../base/contract.ts'
 import { type Ballot, compareBallots } from './ballot.ts'
 import { stepDown } from './leadership.ts'
-import { heardLeader, learnWatermark } from './learner.ts'
+import { learnWatermark, noteLeaderContact } from './learner.ts'
 import { recordValue } from './mark.ts'
 import type { PaxosMessage, Slot } from './message.ts'
-import { awaitCandidate, claim, loseElection, type PeerState, refuse } from './state.ts'
+import { awaitCandidate, loseElection, type PeerState, reject, sendWhenDurable } from './state.ts'
 
 type Prepare = Extract<PaxosMessage, { type: 'prepare' }>
 type Accept = Extract<PaxosMessage, { type: 'accept' }>
@@ -18,17 +18,17 @@ type Accept = Extract<PaxosMessage, { type: 'accept' }>
 /** Phase 1b. A repeated ballot is promised again, since the first reply may have been lost. */
 export function onPrepare(state: PeerState, from: Sender, message: Prepare): void {
   const { log } = state
-  const about = { phase: 'prepare', ballot: message.ballot, slot: 0 } as const
+  const request = { phase: 'prepare', ballot: message.ballot, slot: 0 } as const
   if (compareBallots(message.ballot, state.promised) < 0) {
-    return refuse(state, from, { ...about, reason: 'ballot' })
+    return reject(state, from, { ...request, reason: 'ballot' })
   }
   const isOwnLeader = state.leader?.replica === from.replica
   if (state.now < state.leaseHeldUntil && !isOwnLeader) {
-    return refuse(state, from, { ...about, reason: 'lease' })
+    return reject(state, from, { ...request, reason: 'lease' })
   }
-  const isForgotten = message.from < log.first
-  if (isForgotten || log.decided - message.from >= state.settings.candidateLag) {
-    return refuse(state, from, { ...about, reason: 'behind' })
+  const isTrimmed = message.from < log.first
+  if (isTrimmed || log.decided - message.from >= state.settings.candidateLag) {
+    return reject(state, from, { ...request, reason: 'behind' })
   }
   raisePromise(state, message.ballot)
   awaitCandidate(state)
@@ -39,7 +39,7 @@ export function onPrepare(state: PeerState, from: Sender, message: Prepare): voi
     accepted: log.acceptedFrom(message.from),
     decided: log.decided,
   }
-  claim(state, from.replica, { type: 'message', message: promise })
+  sendWhenDurable(state, from.replica, { type: 'message', message: promise })
 }
 
 /** Records a higher promise, and ends any leadership or candidacy that the promise supersedes. */
@@ -67,16 +67,16 @@ function setPromised(state: PeerState, ballot: Ballot): void {
 export function onAccept(state: PeerState, from: Sender, message: Accept): void {
   const { log } = state
   const { ballot, slot, value } = message
-  if (compareBallots(ballot, state.promised) < 0 || isOvertaken(state, message)) {
-    return refuse(state, from, { phase: 'accept', ballot, slot, reason: 'ballot' })
+  if (compareBallots(ballot, state.promised) < 0 || conflictsWithDecided(state, message)) {
+    return reject(state, from, { phase: 'accept', ballot, slot, reason: 'ballot' })
   }
-  heardLeader(state, ballot)
+  noteLeaderContact(state, ballot)
   if (isTooFarAhead(state, slot)) return learnWatermark(state, from, ballot, message.decided)
   if (slot <= log.decided) acceptDecided(state, message)
-  else acceptOpen(state, ballot, slot, value)
+  else acceptUndecided(state, ballot, slot, value)
   learnWatermark(state, from, ballot, message.decided)
   if (state.role === 'stranger') return
-  claim(state, from.replica, {
+  sendWhenDurable(state, from.replica, {
     type: 'accepted',
     ballot,
     slot,
@@ -101,11 +101,11 @@ function isTooFarAhead({ log, catchUp, settings }: PeerState, slot: Slot): boole
  * A conflict in a trimmed slot goes unnoticed, but is harmless: a quorum promised the higher
  * ballot, so the remaining acceptors are too few to decide under a lower one.
  */
-function isOvertaken(state: PeerState, { slot, ballot, value }: Accept): boolean {
+function conflictsWithDecided(state: PeerState, { slot, ballot, value }: Accept): boolean {
   if (slot > state.log.decided) return false
-  const held = state.log.get(slot)
-  if (held === undefined || Buffer.compare(held.value, value) === 0) return false
-  assert(compareBallots(held.ballot, ballot) !== 0, 'a slot is decided once', slot)
+  const existing = state.log.get(slot)
+  if (existing === undefined || Buffer.compare(existing.value, value) === 0) return false
+  assert(compareBallots(existing.ballot, ballot) !== 0, 'a slot is decided once', slot)
   return true
 }
 
@@ -117,11 +117,11 @@ function acceptDecided(state: PeerState, message: Accept): void {
   raisePromise(state, message.ballot)
 }
 
-function acceptOpen(state: PeerState, ballot: Ballot, slot: number, value: Uint8Array): void {
+function acceptUndecided(state: PeerState, ballot: Ballot, slot: number, value: Uint8Array): void {
   const { log } = state
-  const held = log.get(slot)
-  if (held !== undefined && compareBallots(held.ballot, ballot) === 0) {
-    assert(Buffer.compare(held.value, value) === 0, 'one value per slot and ballot', slot)
+  const existing = log.get(slot)
+  if (existing !== undefined && compareBallots(existing.ballot, ballot) === 0) {
+    assert(Buffer.compare(existing.value, value) === 0, 'one value per slot and ballot', slot)
     return
   }
   if (compareBallots(ballot, state.promised) > 0) setPromised(state, ballot)

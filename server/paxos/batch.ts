@@ -13,7 +13,7 @@ export type Batch = { readonly wallMs: number; readonly commands: readonly Uint8
  * A new cluster version (`rules`). `without` lists the replicas, of any group, that the operator
  * has given up on: the upgrade does not wait for them.
  */
-export type NewRules = { readonly rules: number; readonly without: readonly Address[] }
+export type VersionChange = { readonly rules: number; readonly without: readonly Address[] }
 
 /** A membership change. `number` counts the group's changes, from 1. */
 export type NewMembers = {
@@ -85,32 +85,35 @@ export function readMembers(value: unknown): readonly Member[] {
   })
 }
 
-export function encodeNewRules({ rules, without }: NewRules): Uint8Array {
-  return writeNewRules(new ByteWriter().u8(RULES), { rules, without }).done()
+export function encodeVersionChange({ rules, without }: VersionChange): Uint8Array {
+  return writeVersionChange(new ByteWriter().u8(RULES), { rules, without }).done()
 }
 
 /** Returns null if the value is not a change of the cluster version. */
-export function newRulesIn(value: Uint8Array): NewRules | null {
+export function versionChangeIn(value: Uint8Array): VersionChange | null {
   if (value[0] !== RULES) return null
   const reader = new ByteReader(value)
   reader.u8()
-  const found = readNewRules(reader)
+  const found = readVersionChange(reader)
   reader.end()
   return found
 }
 
 /** The cluster version that the value introduces; 0 for every other kind of value. */
-export function rulesIn(value: Uint8Array): number {
-  return value[0] === RULES ? (newRulesIn(value)?.rules ?? 0) : 0
+export function versionIn(value: Uint8Array): number {
+  return value[0] === RULES ? (versionChangeIn(value)?.rules ?? 0) : 0
 }
 
-export function writeNewRules(writer: ByteWriter, { rules, without }: NewRules): ByteWriter {
+export function writeVersionChange(
+  writer: ByteWriter,
+  { rules, without }: VersionChange,
+): ByteWriter {
   writer.uint(rules).uint(without.length)
   for (const { gid, replica } of without) writer.uint(gid).uint(replica)
   return writer
 }
 
-export function readNewRules(reader: ByteReader): NewRules {
+export function readVersionChange(reader: ByteReader): VersionChange {
   const rules = reader.uint()
   const without: Address[] = []
   for (let left = reader.uint(); left > 0; left--) {

@@ -4,21 +4,21 @@
 // requests. Until then the caller waits while each event-loop turn adds more; there is no timer.
 
 /** A batch is complete at this fraction of the recent peak. */
-const NEARLY_ALL = 0.9
+const COMPLETE_FRACTION = 0.9
 /** The peak shrinks by this fraction with each batch, so that it follows a falling load. */
-const FADING = 0.03
+const PEAK_DECAY = 0.03
 
-export class Company {
+export class BatchSizeEstimate {
   /** The highest recent number of concurrent requests. */
-  private most = 0
+  private recentPeak = 0
 
   /** `waiting` counts the requests in the batch; `count` also includes those in flight. */
   isComplete(waiting: number, count: number): boolean {
-    this.most = Math.max(this.most, count)
-    return waiting >= NEARLY_ALL * this.most
+    this.recentPeak = Math.max(this.recentPeak, count)
+    return waiting >= COMPLETE_FRACTION * this.recentPeak
   }
 
-  leave(): void {
-    this.most -= FADING * this.most
+  noteBatchSent(): void {
+    this.recentPeak -= PEAK_DECAY * this.recentPeak
   }
 }

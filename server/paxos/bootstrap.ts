@@ -8,38 +8,38 @@
 
 import type { Sender } from '../base/contract.ts'
 import { isOutdated } from './forced-recovery.ts'
-import { meet, noteTold, numberOf } from './members.ts'
-import type { Formation, PaxosMessage } from './message.ts'
-import { delayElection, isIn, isMember, type PeerState } from './state.ts'
+import { changeCountOf, noteReportedMembership, updatePeers } from './members.ts'
+import type { Membership, PaxosMessage } from './message.ts'
+import { delayElection, includesSelf, isMember, type PeerState } from './state.ts'
 
-export function tickForming(state: PeerState): void {
-  if (state.formation !== null || state.now < state.nextHelloAt) return
+export function tickBootstrap(state: PeerState): void {
+  if (state.membership !== null || state.now < state.nextHelloAt) return
   state.nextHelloAt = state.now + state.settings.hello
   state.effects.broadcast(state.others, { type: 'hello', formation: null })
-  tryToForm(state)
+  tryBootstrap(state)
 }
 
 /**
  * Pings the leader periodically. Replies use the connection of their request, so replies alone do
  * not prove to a leader that others can still connect to it.
  */
-export function callLeader(state: PeerState): void {
-  if (state.now >= state.nextHelloAt) call(state)
+export function pingLeader(state: PeerState): void {
+  if (state.now >= state.nextHelloAt) sendPing(state)
 }
 
 /** Pings slightly early, together with a heartbeat reply, so that both sides wake only once. */
-export function callAlong(state: PeerState): void {
-  if (state.now >= state.nextHelloAt - state.settings.heartbeat) call(state)
+export function pingLeaderEarly(state: PeerState): void {
+  if (state.now >= state.nextHelloAt - state.settings.heartbeat) sendPing(state)
 }
 
-function call(state: PeerState): void {
-  if (!isCalling(state) || state.leader === null) return
-  state.nextHelloAt = state.now + state.settings.leaderCall
-  state.effects.send(state.leader.replica, { type: 'hello', formation: state.formation })
+function sendPing(state: PeerState): void {
+  if (!shouldPingLeader(state) || state.leader === null) return
+  state.nextHelloAt = state.now + state.settings.leaderPing
+  state.effects.send(state.leader.replica, { type: 'hello', formation: state.membership })
 }
 
 /** Only a voting follower that knows its leader sends pings. */
-export function isCalling(state: PeerState): boolean {
+export function shouldPingLeader(state: PeerState): boolean {
   return state.role === 'follower' && state.leader !== null
 }
 
@@ -49,44 +49,44 @@ export function onHello(
   message: Extract<PaxosMessage, { type: 'hello' | 'helloReply' }>,
 ): void {
   // A ping needs no reply, unless its sender's membership is out of date.
-  const isBehind = numberOf(message.formation) < numberOf(state.formation)
-  const isCall = message.formation !== null && state.formation !== null && !isBehind
-  if (message.type === 'hello' && !isCall) {
-    state.effects.send(from.replica, { type: 'helloReply', formation: state.formation })
+  const isBehind = changeCountOf(message.formation) < changeCountOf(state.membership)
+  const isPing = message.formation !== null && state.membership !== null && !isBehind
+  if (message.type === 'hello' && !isPing) {
+    state.effects.send(from.replica, { type: 'helloReply', formation: state.membership })
   }
   if (isOutdated(state, message.formation)) return state.effects.event({ type: 'outdated' })
   const follower = state.leadership?.followers.get(from.replica)
-  if (follower !== undefined && isMember(state, from)) follower.calledAt = state.now
-  if (state.formation !== null) return noteTold(state, message.formation)
-  if (message.formation !== null) return adopt(state, message.formation)
-  state.fresh.set(from.replica, from.incarnation)
-  tryToForm(state)
+  if (follower !== undefined && isMember(state, from)) follower.lastPingAt = state.now
+  if (state.membership !== null) return noteReportedMembership(state, message.formation)
+  if (message.formation !== null) return adoptMembership(state, message.formation)
+  state.bootstrapIncarnations.set(from.replica, from.incarnation)
+  tryBootstrap(state)
 }
 
 /** The replica with the lowest id bootstraps the group once it knows every incarnation. */
-function tryToForm(state: PeerState): void {
+function tryBootstrap(state: PeerState): void {
   if (state.self.replica !== Math.min(...state.peers)) return
   const members = [state.self]
   for (const replica of state.others) {
-    const incarnation = state.fresh.get(replica)
+    const incarnation = state.bootstrapIncarnations.get(replica)
     if (incarnation === undefined) return
     members.push({ replica, incarnation })
   }
   members.sort((a, b) => a.replica - b.replica)
   const id = members.map(member => member.incarnation.slice(0, 8)).join('-')
-  const formation: Formation = { id, members }
-  adopt(state, formation)
+  const membership: Membership = { id, members }
+  adoptMembership(state, membership)
   state.electionAt = state.now
-  state.effects.broadcast(state.others, { type: 'helloReply', formation })
+  state.effects.broadcast(state.others, { type: 'helloReply', formation: membership })
 }
 
 /** Records are written in order, so the membership is durable before this replica's first vote. */
-function adopt(state: PeerState, formation: Formation): void {
-  state.formation = formation
-  state.formed = formation
-  state.effects.record({ type: 'formed', formation })
-  state.role = isIn(formation, state) ? 'follower' : 'stranger'
-  meet(state)
+function adoptMembership(state: PeerState, membership: Membership): void {
+  state.membership = membership
+  state.initialMembership = membership
+  state.effects.record({ type: 'formed', formation: membership })
+  state.role = includesSelf(membership, state) ? 'follower' : 'stranger'
+  updatePeers(state)
   delayElection(state)
-  state.effects.event({ type: 'formed', formation })
+  state.effects.event({ type: 'formed', formation: membership })
 }

@@ -13,47 +13,48 @@ import {
   requestSnapshot,
   type SnapshotTarget,
 } from './snapshot.ts'
-import { noteDecided, otherThan, type PeerState } from './state.ts'
+import { noteDecided, type PeerState, randomPeerExcept } from './state.ts'
 
 export type CatchUp = {
   /** The highest slot that any peer has reported as decided. */
-  known: Slot
+  knownDecided: Slot
   /** The peer to fetch from: initially the one that reported `knownDecided`. */
   source: number
   /** The source of the last snapshot. It retains the log after that snapshot; others may not. */
-  keeper: number | null
+  preferredSource: number | null
   /** When this replica fell behind, µs; null while it is caught up. */
   behindSince: number | null
   /** The fetch in flight: its first slot, when it was sent, and to which peer. */
   fetch: { readonly from: Slot; readonly at: number; readonly source: number } | null
   /** The timeout of the fetch in flight, µs. */
-  patience: number
+  timeout: number
   snapshot: SnapshotTarget | null
   /** When the last probe was sent, µs: see `probeIfLeaderless`. */
-  wonderedAt: number
+  probedAt: number
 }
 
-export function noCatchUp(): CatchUp {
-  const nothing = { keeper: null, behindSince: null, fetch: null, snapshot: null }
-  return { known: 0, source: 0, patience: 0, ...nothing, wonderedAt: Number.NEGATIVE_INFINITY }
+export function newCatchUp(): CatchUp {
+  const idle = { preferredSource: null, behindSince: null, fetch: null, snapshot: null }
+  return { knownDecided: 0, source: 0, timeout: 0, ...idle, probedAt: Number.NEGATIVE_INFINITY }
 }
 
 /** Fetches once a gap has lasted for `fetchDelay`, and retries a fetch that has timed out. */
 export function tickCatchUp(state: PeerState): void {
   const { catchUp, settings } = state
-  if (state.log.decided >= catchUp.known) {
+  if (state.log.decided >= catchUp.knownDecided) {
     catchUp.behindSince = null
     endFetching(state)
-    return wonder(state)
+    return probeIfLeaderless(state)
   }
   if (catchUp.snapshot !== null) return requestSnapshot(state, catchUp.snapshot)
   if (catchUp.fetch !== null) {
-    if (state.now - catchUp.fetch.at < catchUp.patience) return
-    if (catchUp.patience >= settings.fetchTimeout) catchUp.keeper = null
+    if (state.now - catchUp.fetch.at < catchUp.timeout) return
+    if (catchUp.timeout >= settings.fetchTimeout) catchUp.preferredSource = null
     // Back off from a short timeout: at first, a lost message is likelier than a slow one.
-    catchUp.patience = Math.min(2 * catchUp.patience, settings.fetchTimeout)
+    catchUp.timeout = Math.min(2 * catchUp.timeout, settings.fetchTimeout)
     // Pick a random peer, unless another one has reported decisions meanwhile and so is alive.
-    if (catchUp.source === catchUp.fetch.source) catchUp.source = otherThan(state, catchUp.source)
+    if (catchUp.source === catchUp.fetch.source)
+      catchUp.source = randomPeerExcept(state, catchUp.source)
   }
   catchUp.behindSince ??= state.now
   if (state.now - catchUp.behindSince < settings.fetchDelay) return
@@ -64,34 +65,35 @@ export function tickCatchUp(state: PeerState): void {
  * Lets a learner without a leader poll its peers for decided slots. The learner may have been
  * promoted without knowing it, and the next election may need its vote.
  */
-function wonder(state: PeerState): void {
+function probeIfLeaderless(state: PeerState): void {
   const { catchUp, now, log } = state
-  if (now < wondersAt(state)) return
-  catchUp.wonderedAt = now
-  catchUp.source = otherThan(state, catchUp.source)
+  if (now < nextProbeAt(state)) return
+  catchUp.probedAt = now
+  catchUp.source = randomPeerExcept(state, catchUp.source)
   state.effects.send(catchUp.source, { type: 'fetch', from: log.decided + 1 })
 }
 
-function wondersAt({ role, others, catchUp, leaderHeardAt, settings }: PeerState): number {
+function nextProbeAt({ role, others, catchUp, leaderContactAt, settings }: PeerState): number {
   if (role !== 'stranger' || others.length === 0) return Number.POSITIVE_INFINITY
-  return Math.max(catchUp.wonderedAt, leaderHeardAt) + 2 * settings.electionMax
+  return Math.max(catchUp.probedAt, leaderContactAt) + 2 * settings.electionMax
 }
 
 /** When `tickCatchUp` has something to do next, µs. */
 export function catchUpWakeAt(state: PeerState): number {
   const { catchUp, settings } = state
-  if (state.log.decided >= catchUp.known) return wondersAt(state)
-  if (catchUp.snapshot !== null) return catchUp.snapshot.askedAt + settings.fetchTimeout
-  if (catchUp.fetch !== null) return catchUp.fetch.at + catchUp.patience
+  if (state.log.decided >= catchUp.knownDecided) return nextProbeAt(state)
+  if (catchUp.snapshot !== null) return catchUp.snapshot.requestedAt + settings.fetchTimeout
+  if (catchUp.fetch !== null) return catchUp.fetch.at + catchUp.timeout
   return (catchUp.behindSince ?? state.now) + settings.fetchDelay
 }
 
 function sendFetch(state: PeerState): void {
   const { catchUp } = state
-  if (catchUp.source === state.self.replica) catchUp.source = otherThan(state, catchUp.source)
-  catchUp.source = catchUp.keeper ?? catchUp.source
+  if (catchUp.source === state.self.replica)
+    catchUp.source = randomPeerExcept(state, catchUp.source)
+  catchUp.source = catchUp.preferredSource ?? catchUp.source
   const from = state.log.decided + 1
-  if (catchUp.fetch === null) catchUp.patience = state.settings.fetchTimeoutMin
+  if (catchUp.fetch === null) catchUp.timeout = state.settings.fetchTimeoutMin
   catchUp.fetch = { from, at: state.now, source: catchUp.source }
   state.effects.send(catchUp.source, { type: 'fetch', from })
 }
@@ -132,7 +134,7 @@ export function onEntries(
   }
   if (log.decided > before) {
     const slots = { from: before + 1, to: log.decided, bytes }
-    const isLevel = log.decided >= catchUp.known
+    const isLevel = log.decided >= catchUp.knownDecided
     const { replica } = from
     state.effects.event({
       type: 'caughtUp',
@@ -145,12 +147,12 @@ export function onEntries(
   }
   if (catchUp.fetch?.source !== from.replica || catchUp.fetch.from !== message.from) return
   catchUp.fetch = null
-  if (log.decided >= catchUp.known) return
+  if (log.decided >= catchUp.knownDecided) return
   if (message.first > log.decided + 1) return beginSnapshot(state, from.replica)
   // After progress, fetch the next chunk at once. Without progress, the peer has restarted and lost
   // decisions that it reported earlier. Try another peer after a delay, to avoid a busy loop.
   if (log.decided > before) return sendFetch(state)
-  catchUp.keeper = null
-  catchUp.source = otherThan(state, from.replica)
+  catchUp.preferredSource = null
+  catchUp.source = randomPeerExcept(state, from.replica)
   catchUp.behindSince = state.now
 }

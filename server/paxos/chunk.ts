@@ -14,33 +14,33 @@ const SEED = 0x811c9dc5
 /** Upper bound on the size of an entry's two length prefixes. */
 const LENGTHS_BYTES = 8
 
-export function contentOf(entries: readonly StoreEntry[], isPacked: boolean): ChunkContent {
-  if (!isPacked) return { entries, checksum: sumOfList(entries) }
-  let room = LENGTHS_BYTES
-  for (const [key, value] of entries) room += LENGTHS_BYTES + key.length + value.length
-  const writer = new ByteWriter(room)
+export function encodeChunk(entries: readonly StoreEntry[], isPacked: boolean): ChunkContent {
+  if (!isPacked) return { entries, checksum: listChecksum(entries) }
+  let capacity = LENGTHS_BYTES
+  for (const [key, value] of entries) capacity += LENGTHS_BYTES + key.length + value.length
+  const writer = new ByteWriter(capacity)
   for (const [key, value] of entries) writer.byteString(key).bytes(value)
   const packed = writer.done()
-  return { entries: [], packed, checksum: sumOfWords(packed) }
+  return { entries: [], packed, checksum: packedChecksum(packed) }
 }
 
 /** Returns null if the chunk was corrupted in transit. */
-export function entriesIn({
+export function decodeChunk({
   entries,
   packed,
   checksum,
 }: ChunkContent): readonly StoreEntry[] | null {
-  if (packed === undefined) return sumOfList(entries) === checksum ? entries : null
-  if (sumOfWords(packed) !== checksum) return null
+  if (packed === undefined) return listChecksum(entries) === checksum ? entries : null
+  if (packedChecksum(packed) !== checksum) return null
   try {
-    return unpacked(new ByteReader(packed))
+    return unpack(new ByteReader(packed))
   } catch (error) {
     if (error instanceof DecodeError) return null
     throw error
   }
 }
 
-function unpacked(reader: ByteReader): readonly StoreEntry[] {
+function unpack(reader: ByteReader): readonly StoreEntry[] {
   const entries: StoreEntry[] = []
   while (reader.remaining > 0) {
     const key = reader.byteString()
@@ -50,7 +50,7 @@ function unpacked(reader: ByteReader): readonly StoreEntry[] {
   return entries
 }
 
-function sumOfList(entries: readonly StoreEntry[]): number {
+function listChecksum(entries: readonly StoreEntry[]): number {
   let hash = SEED
   for (const [key, value] of entries) hash = fnv1aBytes(value, fnv1a(key, hash))
   return hash
@@ -60,7 +60,7 @@ function sumOfList(entries: readonly StoreEntry[]): number {
  * Hashes 32-bit words. Multiplication spreads a flipped bit only upwards, so without the rotation
  * two flips of the top bit would cancel out.
  */
-function sumOfWords(bytes: Uint8Array): number {
+function packedChecksum(bytes: Uint8Array): number {
   const words = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
   const end = bytes.length - (bytes.length % 4)
   let hash = SEED | 0

@@ -35,12 +35,12 @@ import { beginLeadership, proposeInherited } from './proposer.ts'
 import {
   awaitCandidate,
   delayElection,
+  electionTimeout,
   isMember,
-  isPromising,
+  isWritingPromise,
   loseElection,
   noteDecided,
   type PeerState,
-  patience,
   quorumOf,
 } from './state.ts'
 
@@ -53,15 +53,15 @@ export type Candidate = {
   phase: 'preVote' | 'persisting' | 'prepare'
   readonly preVotes: Set<number>
   /** The last attempt that sent prepares and timed out. A late promise resumes that attempt. */
-  earlier: Candidate | null
+  previousAttempt: Candidate | null
   /** The promises received, by replica id, each with its sender's incarnation. */
   readonly promises: Map<number, Promise1b & { readonly incarnation: string }>
   /** When the prepares were sent, µs; 0 until then. */
   preparedAt: number
   readonly timings: PromiseTiming[]
   /** When this phase's requests were last sent, µs. */
-  askedAt: number
-  asked: number
+  sentAt: number
+  retries: number
 }
 
 type PreVote = Extract<PaxosMessage, { type: 'preVote' }>
@@ -71,14 +71,17 @@ type Promise1b = Extract<PaxosMessage, { type: 'promise' }>
 /** On an election timeout: asks whether peers would promise a ballot above all seen so far. */
 export function startPreVote(state: PeerState): void {
   delayElection(state)
-  if (isPromising(state)) return
+  if (isWritingPromise(state)) return
   if (state.leader !== null && state.candidate === null) {
-    const { leader, leaderHeardAt: heardAt } = state
+    const { leader, leaderContactAt: heardAt } = state
     state.effects.event({ type: 'suspected', leader, heardAt })
   }
   const last = state.candidate
   loseElection(state, 'timeout')
-  const candidate = stand(state, last?.phase === 'prepare' ? last : (last?.earlier ?? null))
+  const candidate = becomeCandidate(
+    state,
+    last?.phase === 'prepare' ? last : (last?.previousAttempt ?? null),
+  )
   const { ballot } = candidate
   state.effects.broadcast(state.others, { type: 'preVote', ballot, decided: state.log.decided })
   if (quorumOf(state) === 1) startPrepare(state, candidate)
@@ -88,13 +91,13 @@ export function startPreVote(state: PeerState): void {
  * Re-elects a healthy leader under a higher ballot, as after a membership change. No pre-vote is
  * needed, because there is no other leader to disturb.
  */
-export function standAgain(state: PeerState): void {
+export function seekReelection(state: PeerState): void {
   if (state.role === 'stranger') return
   delayElection(state)
-  startPrepare(state, stand(state, null))
+  startPrepare(state, becomeCandidate(state, null))
 }
 
-function stand(state: PeerState, earlier: Candidate | null): Candidate {
+function becomeCandidate(state: PeerState, previousAttempt: Candidate | null): Candidate {
   assert(isMember(state, state.self), 'only a member stands: it counts its own vote')
   const candidate: Candidate = {
     ballot: nextBallot(state),
@@ -102,12 +105,12 @@ function stand(state: PeerState, earlier: Candidate | null): Candidate {
     startedAt: state.now,
     phase: 'preVote',
     preVotes: new Set([state.self.replica]),
-    earlier,
+    previousAttempt,
     promises: new Map(),
     preparedAt: 0,
     timings: [],
-    askedAt: state.now,
-    asked: 0,
+    sentAt: state.now,
+    retries: 0,
   }
   state.role = 'candidate'
   state.candidate = candidate
@@ -115,51 +118,51 @@ function stand(state: PeerState, earlier: Candidate | null): Candidate {
 }
 
 /** Resends to peers that have not responded, so a lost message does not cost a whole timeout. */
-export function askAgain(state: PeerState, candidate: Candidate): void {
+export function retryRequests(state: PeerState, candidate: Candidate): void {
   const { ballot, from, phase } = candidate
-  if (phase === 'persisting' || state.now < askAgainAt(state, candidate)) return
-  candidate.asked += 1
-  candidate.askedAt = state.now
-  if (phase === 'preVote') askPreVotes(state, candidate)
+  if (phase === 'persisting' || state.now < nextRetryAt(state, candidate)) return
+  candidate.retries += 1
+  candidate.sentAt = state.now
+  if (phase === 'preVote') requestPreVotes(state, candidate)
   else {
-    const silent = state.others.filter(replica => !candidate.promises.has(replica))
-    state.effects.broadcast(silent, { type: 'prepare', ballot, from })
+    const unresponsive = state.others.filter(replica => !candidate.promises.has(replica))
+    state.effects.broadcast(unresponsive, { type: 'prepare', ballot, from })
   }
 }
 
 /** When the next retry is due, µs. The interval grows with each retry. */
-export function askAgainAt(state: PeerState, { askedAt, asked }: Candidate): number {
-  const { electionAsk, resend } = state.settings
-  return askedAt + Math.min(resend, electionAsk * (1 + asked / 4))
+export function nextRetryAt(state: PeerState, { sentAt, retries }: Candidate): number {
+  const { electionRetry, resend } = state.settings
+  return sentAt + Math.min(resend, electionRetry * (1 + retries / 4))
 }
 
 function nextBallot(state: PeerState): Ballot {
   return { round: Math.max(state.highestRound, state.promised.round) + 1, ...state.self }
 }
 
-function askPreVotes(state: PeerState, { ballot, preVotes }: Candidate): void {
-  const silent = state.others.filter(replica => !preVotes.has(replica))
-  state.effects.broadcast(silent, { type: 'preVote', ballot, decided: state.log.decided })
+function requestPreVotes(state: PeerState, { ballot, preVotes }: Candidate): void {
+  const unresponsive = state.others.filter(replica => !preVotes.has(replica))
+  state.effects.broadcast(unresponsive, { type: 'preVote', ballot, decided: state.log.decided })
 }
 
 export function onPreVote(state: PeerState, from: Sender, message: PreVote): void {
   const { log, settings } = state
-  const { min } = patience(state)
-  const isLeaderless = state.leadership === null && state.now - state.leaderHeardAt >= min
+  const { min } = electionTimeout(state)
+  const isLeaderless = state.leadership === null && state.now - state.leaderContactAt >= min
   // Give a candidate that was just promised time to win, or two could preempt each other forever.
   const awaitsAnother =
     state.now - state.promisedAt < min && state.promised.replica !== from.replica
-  const isPromised = awaitsAnother || isPromising(state)
-  const isFresh =
+  const isPromised = awaitsAnother || isWritingPromise(state)
+  const isUpToDate =
     message.decided + 1 >= log.first && log.decided - message.decided < settings.candidateLag
   const isHigher = compareBallots(message.ballot, state.promised) > 0
   noteDecided(state, from.replica, message.decided)
   // A lagging candidate must catch up first. If the leader is missing here too, campaign instead.
-  if (isLeaderless && !isFresh && state.candidate === null) state.electionAt = state.now
+  if (isLeaderless && !isUpToDate && state.candidate === null) state.electionAt = state.now
   state.effects.send(from.replica, {
     type: 'preVoteReply',
     ballot: message.ballot,
-    isGranted: isLeaderless && !isPromised && isFresh && isHigher,
+    isGranted: isLeaderless && !isPromised && isUpToDate && isHigher,
     promised: state.promised,
     decided: log.decided,
   })
@@ -169,7 +172,7 @@ export function onPreVote(state: PeerState, from: Sender, message: PreVote): voi
  * Handles a pre-vote on a learner, which never grants it but exchanges decided watermarks. Either
  * side may have missed a membership change, and without a leader nothing else would reveal that.
  */
-export function onPreVoteWithout(state: PeerState, from: Sender, message: PreVote): void {
+export function onPreVoteAsLearner(state: PeerState, from: Sender, message: PreVote): void {
   const { decided } = state.log
   noteDecided(state, from.replica, message.decided)
   if (message.decided >= decided) return
@@ -189,11 +192,12 @@ export function onPreVoteReply(state: PeerState, from: Sender, message: PreVoteR
   noteDecided(state, from.replica, message.decided)
   const { candidate } = state
   if (candidate === null || candidate.phase !== 'preVote') return
-  if (compareBallots(message.promised, candidate.ballot) >= 0) return outdo(state, candidate)
+  if (compareBallots(message.promised, candidate.ballot) >= 0) return raiseBallot(state, candidate)
   if (!message.isGranted || compareBallots(message.ballot, candidate.ballot) !== 0) return
   if (!isMember(state, from)) return
   candidate.preVotes.add(from.replica)
-  if (candidate.preVotes.size >= quorumOf(state) && isCalled(state)) startPrepare(state, candidate)
+  if (candidate.preVotes.size >= quorumOf(state) && isReachable(state))
+    startPrepare(state, candidate)
 }
 
 /**
@@ -202,15 +206,15 @@ export function onPreVoteReply(state: PeerState, from: Sender, message: PreVoteR
  * from ever winning. Peers' pre-votes count as requests, so this check delays a reachable candidate
  * by one election at most.
  */
-function isCalled(state: PeerState): boolean {
-  return state.now - state.calledAt <= 2 * state.settings.electionMax
+function isReachable(state: PeerState): boolean {
+  return state.now - state.lastRequestAt <= 2 * state.settings.electionMax
 }
 
 /** A peer has promised this ballot or a higher one: repeat the pre-vote with a higher ballot. */
-function outdo(state: PeerState, candidate: Candidate): void {
+function raiseBallot(state: PeerState, candidate: Candidate): void {
   candidate.ballot = nextBallot(state)
-  candidate.askedAt = state.now
-  askPreVotes(state, candidate)
+  candidate.sentAt = state.now
+  requestPreVotes(state, candidate)
 }
 
 /**
@@ -220,7 +224,7 @@ function outdo(state: PeerState, candidate: Candidate): void {
 function startPrepare(state: PeerState, candidate: Candidate): void {
   if (compareBallots(candidate.ballot, state.promised) <= 0) return abandon(state, 'ballot')
   candidate.phase = 'persisting'
-  candidate.earlier = null
+  candidate.previousAttempt = null
   const { ballot, startedAt } = candidate
   state.effects.event({ type: 'electionStarted', ballot, startedAt })
   raisePromise(state, ballot)
@@ -231,11 +235,11 @@ function startPrepare(state: PeerState, candidate: Candidate): void {
 export function onPromiseDurable(state: PeerState): void {
   const { candidate } = state
   if (candidate === null || candidate.phase !== 'persisting') return
-  if (isPromising(state)) return
+  if (isWritingPromise(state)) return
   candidate.phase = 'prepare'
   candidate.preparedAt = state.now
-  candidate.askedAt = state.now
-  candidate.asked = 0
+  candidate.sentAt = state.now
+  candidate.retries = 0
   const { ballot, from } = candidate
   state.effects.broadcast(state.others, { type: 'prepare', ballot, from })
   const accepted = state.log.acceptedFrom(from)
@@ -250,7 +254,7 @@ export function onPromiseDurable(state: PeerState): void {
 }
 
 export function onPromise(state: PeerState, from: Sender, message: Promise1b): void {
-  const candidate = state.candidate?.earlier ?? state.candidate
+  const candidate = state.candidate?.previousAttempt ?? state.candidate
   if (candidate === null || candidate.phase !== 'prepare') return
   if (compareBallots(message.ballot, candidate.ballot) !== 0) return
   if (message.from !== candidate.from) return
@@ -276,11 +280,11 @@ function addPromise(
 }
 
 function hasQuorum(state: PeerState, { promises }: Candidate): boolean {
-  const { members } = state.formation ?? { members: [] }
-  const given = members.filter(({ replica, incarnation }) => {
+  const { members } = state.membership ?? { members: [] }
+  const promised = members.filter(({ replica, incarnation }) => {
     return promises.get(replica)?.incarnation === incarnation
   })
-  return given.length >= quorumOf(state)
+  return promised.length >= quorumOf(state)
 }
 
 /** Becomes leader and re-proposes every value that may have been decided, with noops in gaps. */
@@ -295,8 +299,8 @@ function win(state: PeerState, candidate: Candidate): void {
   const inherited = highest.size
   const noops = Math.max(0, last - decided) - inherited
   const barrier = Math.max(last, decided) + 1
-  const taken = { inherited, noops, barrier }
-  state.effects.event({ type: 'electionWon', ballot, startedAt, preparedAt, promises, ...taken })
+  const counts = { inherited, noops, barrier }
+  state.effects.event({ type: 'electionWon', ballot, startedAt, preparedAt, promises, ...counts })
   leadership.barrier = barrier
   proposeInherited(state, leadership)
 }

@@ -2,7 +2,7 @@
 // replica's clock. An event without a timestamp happened in the step that emitted it.
 
 import type { Ballot } from './ballot.ts'
-import type { Formation, Member, Slot } from './message.ts'
+import type { Member, Membership, Slot } from './message.ts'
 
 /** The source of a proposed value: this leader, an earlier leader, or a noop that fills a slot. */
 export type Origin = 'own' | 'inherited' | 'noop'
@@ -42,11 +42,11 @@ export type StepDownReason =
 /** `leader`: the candidate heard from a live leader. */
 export type ElectionLoss = 'ballot' | 'lease' | 'behind' | 'timeout' | 'leader'
 
-export type Refusal = 'ballot' | 'lease' | 'behind'
+export type RejectReason = 'ballot' | 'lease' | 'behind'
 export type VotePhase = 'prepare' | 'accept' | 'heartbeat'
 
 /** The leader's record of one proposal. */
-export type ProposalFacts = {
+export type ProposalStats = {
   readonly slot: Slot
   readonly ballot: Ballot
   readonly origin: Origin
@@ -65,7 +65,7 @@ export type PaxosEvent =
   /** The replica has started and restored its state from disk. */
   | {
       readonly type: 'recovered'
-      readonly formation: Formation | null
+      readonly formation: Membership | null
       readonly promised: Ballot
       readonly applied: Slot
       readonly decided: Slot
@@ -74,14 +74,14 @@ export type PaxosEvent =
   /** For the first time since its start, the replica has a leader and is caught up. */
   | { readonly type: 'ready' }
   /** The group was bootstrapped. In all events, `formation` is the membership. */
-  | { readonly type: 'formed'; readonly formation: Formation }
+  | { readonly type: 'formed'; readonly formation: Membership }
   /** A forced recovery has superseded this replica's log: see forced-recovery.ts. */
   | { readonly type: 'outdated' }
   /** This replica's log has reached `slot`, from which a new membership is in effect. */
   | {
       readonly type: 'membersChanged'
       readonly slot: Slot
-      readonly formation: Formation
+      readonly formation: Membership
       readonly before: readonly Member[]
       /** When this replica proposed the change; null if it was not the leader. */
       readonly proposedAt: number | null
@@ -117,13 +117,13 @@ export type PaxosEvent =
    * Emitted by the leader once for each slot that it proposed. `isLearned`: the leader saw no
    * quorum, but another replica reported the slot as decided with the same value.
    */
-  | (ProposalFacts & {
+  | (ProposalStats & {
       readonly type: 'slotDecided'
       readonly decidedAt: number
       readonly isLearned: boolean
     })
   /** The leader stepped down with the slot undecided; the next leader reports the outcome. */
-  | (ProposalFacts & { readonly type: 'slotAbandoned'; readonly reason: StepDownReason })
+  | (ProposalStats & { readonly type: 'slotAbandoned'; readonly reason: StepDownReason })
   /** On the leader: an acceptor replied after the slot was decided. May be emitted twice. */
   | {
       readonly type: 'acceptedLate'
@@ -150,7 +150,7 @@ export type PaxosEvent =
       readonly by: number
       readonly ballot: Ballot
       readonly promised: Ballot
-      readonly reason: Refusal
+      readonly reason: RejectReason
     }
   /** On the acceptor that rejected a request. */
   | {
@@ -160,7 +160,7 @@ export type PaxosEvent =
       readonly to: number
       readonly ballot: Ballot
       readonly promised: Ballot
-      readonly reason: Refusal
+      readonly reason: RejectReason
     }
   | { readonly type: 'resent'; readonly slot: Slot; readonly to: number }
   /** Slots from…to were fetched from another replica. */

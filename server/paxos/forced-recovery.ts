@@ -6,9 +6,9 @@
 
 import { encodeBatch, encodeNewMembers } from './batch.ts'
 import { learnValue } from './learner.ts'
-import { mark } from './mark.ts'
-import { changesAt } from './members.ts'
-import type { Formation } from './message.ts'
+import { writeMarker } from './mark.ts'
+import { pendingChangeSlot } from './members.ts'
+import type { Membership } from './message.ts'
 import { NOOP } from './proposer.ts'
 import type { PeerState } from './state.ts'
 import { decideTail, type TailFilter } from './undecided-tail.ts'
@@ -29,65 +29,74 @@ export type RecoveryTicket = {
 }
 
 /** Makes this replica the only voter. Runs at startup, on the log as restored from disk. */
-export function goOnAlone(
+export function forceRecovery(
   state: PeerState,
   ticket: RecoveryTicket | null,
   filter: TailFilter,
 ): void {
-  const { log, formed, self } = state
-  if (formed === null) return
-  if (ticket !== null) mark(state, ticket.rules)
-  const id = ticket?.formation ?? renamed(formed.id, self.incarnation)
-  state.formed = { id, members: [self] }
-  state.effects.record({ type: 'formed', formation: state.formed })
+  const { log, initialMembership, self } = state
+  if (initialMembership === null) return
+  if (ticket !== null) writeMarker(state, ticket.rules)
+  const id = ticket?.formation ?? nextLogId(initialMembership.id, self.incarnation)
+  state.initialMembership = { id, members: [self] }
+  state.effects.record({ type: 'formed', formation: state.initialMembership })
   const learnNext = (value = NOOP.value) => learnValue(state, log.decided + 1, value)
   decideTail(state, ticket?.prelude ?? null, filter)
-  while (changesAt(state) !== Number.POSITIVE_INFINITY) learnNext()
+  while (pendingChangeSlot(state) !== Number.POSITIVE_INFINITY) learnNext()
   const number = (state.change?.number ?? 0) + 1
   learnNext(encodeNewMembers({ number, before: [self], members: [self] }))
-  while (changesAt(state) !== Number.POSITIVE_INFINITY) learnNext()
+  while (pendingChangeSlot(state) !== Number.POSITIVE_INFINITY) learnNext()
   if (ticket !== null) learnNext(encodeBatch({ wallMs: 0, commands: [ticket.command] }))
   state.electionAt = state.now
 }
 
-const MARK = '+'
+const SEPARATOR = '+'
 
 /**
  * Returns `ROOT+1.INCARNATION`, then `ROOT+2.INCARNATION`, and so on. The incarnation distinguishes
  * two survivors that recover from the same log.
  */
-function renamed(id: string, incarnation: string): string {
-  return `${id.split(MARK)[0]}${MARK}${timesOf(id) + 1}.${incarnation.slice(0, 8)}`
+function nextLogId(id: string, incarnation: string): string {
+  return `${id.split(SEPARATOR)[0]}${SEPARATOR}${generationOf(id) + 1}.${incarnation.slice(0, 8)}`
 }
 
 /**
  * The log id that configuration `config` assigns to a recovery. Using the configuration number also
  * orders the id after recoveries that the survivor has missed.
  */
-export function successorOf(id: string, config: number, replica: number): string {
-  return `${rootOf(id)}${MARK}${Math.max(config, timesOf(id) + 1)}.${replica}`
+export function recoveredLogId(id: string, config: number, replica: number): string {
+  return `${rootLogId(id)}${SEPARATOR}${Math.max(config, generationOf(id) + 1)}.${replica}`
 }
 
 /** The log's id before any recovery. */
-export function rootOf(id: string): string {
-  return id.split(MARK)[0] ?? id
+export function rootLogId(id: string): string {
+  return id.split(SEPARATOR)[0] ?? id
 }
 
 /** A number that grows with each recovery; 0 before the first. */
-function timesOf(id: string): number {
-  return Number.parseInt(id.split(MARK)[1] ?? '0', 10)
+function generationOf(id: string): number {
+  return Number.parseInt(id.split(SEPARATOR)[1] ?? '0', 10)
 }
 
 export function wasRecovered(id: string): boolean {
-  return timesOf(id) > 0
+  return generationOf(id) > 0
 }
 
 /** Whether the log with id `one` was superseded by `other` in a forced recovery. */
-export function isFormerOf(one: string, other: string): boolean {
-  return one.split(MARK)[0] === other.split(MARK)[0] && timesOf(one) < timesOf(other)
+export function isSupersededBy(one: string, other: string): boolean {
+  return (
+    one.split(SEPARATOR)[0] === other.split(SEPARATOR)[0] && generationOf(one) < generationOf(other)
+  )
 }
 
 /** Whether a peer's membership belongs to a log that has superseded this replica's. */
-export function isOutdated({ formed }: PeerState, formation: Formation | null): boolean {
-  return formed !== null && formation !== null && isFormerOf(formed.id, formation.id)
+export function isOutdated(
+  { initialMembership }: PeerState,
+  membership: Membership | null,
+): boolean {
+  return (
+    initialMembership !== null &&
+    membership !== null &&
+    isSupersededBy(initialMembership.id, membership.id)
+  )
 }

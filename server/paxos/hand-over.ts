@@ -30,7 +30,7 @@ export function onHandOver(
   const { leader, now, peers, self, settings } = state
   if (leader === null || compareBallots(leader, ballot) !== 0) return
   state.leader = null
-  state.leaderHeardAt = Number.NEGATIVE_INFINITY
+  state.leaderContactAt = Number.NEGATIVE_INFINITY
   state.promisedAt = Number.NEGATIVE_INFINITY
   state.leaseHeldUntil = now
   const { length } = peers

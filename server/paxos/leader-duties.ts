@@ -5,14 +5,14 @@
 import type { Sender } from '../base/contract.ts'
 import { OWN_DISK_SLOWER, OWN_DISK_TIMEOUTS_MAX } from '../base/limits.ts'
 import { compareBallots } from './ballot.ts'
-import { callAlong } from './bootstrap.ts'
-import { type Leadership, noteAnswer, stepDown } from './leadership.ts'
-import { heardLeader, learnWatermark } from './learner.ts'
+import { pingLeaderEarly } from './bootstrap.ts'
+import { type Leadership, noteReply, stepDown } from './leadership.ts'
+import { learnWatermark, noteLeaderContact } from './learner.ts'
 import type { PaxosMessage } from './message.ts'
 import { proposeInherited } from './proposer.ts'
 import { resend, resendWakeAt } from './resend.ts'
-import { isMember, type PeerState, quorumOf, refuse } from './state.ts'
-import { spreadWakeAt, tellSpare, tickSpread, votersOf } from './thrifty.ts'
+import { isMember, type PeerState, quorumOf, reject } from './state.ts'
+import { activeFollowers, sendHeldAccepts, thriftyWakeAt, tickThrifty } from './thrifty.ts'
 
 type Heartbeat = Extract<PaxosMessage, { type: 'heartbeat' }>
 type HeartbeatReply = Extract<PaxosMessage, { type: 'heartbeatReply' }>
@@ -20,23 +20,23 @@ type HeartbeatReply = Extract<PaxosMessage, { type: 'heartbeatReply' }>
 export function onHeartbeat(state: PeerState, from: Sender, message: Heartbeat): void {
   if (compareBallots(message.ballot, state.promised) < 0) {
     const { ballot } = message
-    return refuse(state, from, { phase: 'heartbeat', ballot, slot: 0, reason: 'ballot' })
+    return reject(state, from, { phase: 'heartbeat', ballot, slot: 0, reason: 'ballot' })
   }
-  heardLeader(state, message.ballot)
+  noteLeaderContact(state, message.ballot)
   learnWatermark(state, from, message.ballot, message.decided)
   // The reply only confirms that no higher ballot was promised, so it waits for no disk write.
   // Learners reply too, to report their progress.
-  const isKept = state.role !== 'stranger' || state.flushed >= state.installed
+  const isFlushed = state.role !== 'stranger' || state.flushed >= state.installed
   state.effects.send(from.replica, {
     type: 'heartbeatReply',
     ballot: message.ballot,
     confirm: message.confirm,
     sentAt: message.sentAt,
     // Promotion relies on this slot, so a learner's snapshot counts only once it is flushed.
-    decided: isKept ? state.log.decided : state.flushed,
+    decided: isFlushed ? state.log.decided : state.flushed,
     applied: state.applied,
   })
-  callAlong(state)
+  pingLeaderEarly(state)
 }
 
 export function onHeartbeatReply(state: PeerState, from: Sender, message: HeartbeatReply): void {
@@ -44,14 +44,14 @@ export function onHeartbeatReply(state: PeerState, from: Sender, message: Heartb
   if (leadership === null || compareBallots(message.ballot, leadership.ballot) !== 0) return
   const follower = leadership.followers.get(from.replica)
   if (follower === undefined || !isMember(state, from)) return
-  noteAnswer(state, follower, message)
+  noteReply(state, follower, message)
   follower.decided = Math.max(follower.decided, message.decided)
 }
 
 export function sendHeartbeat(state: PeerState, leadership: Leadership): void {
-  tellSpare(state, leadership)
+  sendHeldAccepts(state, leadership)
   leadership.lastBroadcastAt = state.now
-  leadership.toldDecided = state.log.decided
+  leadership.announcedDecided = state.log.decided
   state.effects.broadcast(state.others, heartbeat(state, leadership))
 }
 
@@ -60,67 +60,67 @@ function heartbeat(state: PeerState, { ballot, confirm }: Leadership): PaxosMess
 }
 
 /** Sends a heartbeat to a quorum, to confirm the leadership for the newest round of reads. */
-export function askToConfirm(state: PeerState, leadership: Leadership): void {
-  const voters = votersOf(state, leadership)
-  if (voters === null) return sendHeartbeat(state, leadership)
-  leadership.spread.confirmSince = state.now
-  state.effects.broadcast(voters, heartbeat(state, leadership))
+export function requestReadConfirmation(state: PeerState, leadership: Leadership): void {
+  const active = activeFollowers(state, leadership)
+  if (active === null) return sendHeartbeat(state, leadership)
+  leadership.thrifty.confirmSince = state.now
+  state.effects.broadcast(active, heartbeat(state, leadership))
 }
 
 /** Runs the leader's work that is due. */
 export function tickLeader(state: PeerState, leadership: Leadership): void {
   const { settings } = state
-  if (!isQuorumAt(state, leadership, 'heardAt', state.now - settings.electionMax)) {
+  if (!isQuorumAt(state, leadership, 'lastContactAt', state.now - settings.electionMax)) {
     return stepDown(state, 'noQuorum')
   }
-  if (!isQuorumAt(state, leadership, 'calledAt', state.now - settings.leaderUncalled)) {
+  if (!isQuorumAt(state, leadership, 'lastPingAt', state.now - settings.leaderPingTimeout)) {
     return stepDown(state, 'unreachable')
   }
-  if (isDiskSick(state, leadership)) return stepDown(state, 'slowDisk')
+  if (isDiskTooSlow(state, leadership)) return stepDown(state, 'slowDisk')
   proposeInherited(state, leadership)
-  if (tickSpread(state, leadership)) sendHeartbeat(state, leadership)
+  if (tickThrifty(state, leadership)) sendHeartbeat(state, leadership)
   resend(state, leadership)
-  const isBeatDue = state.now >= beatAt(state, leadership)
-  if (isBeatDue || isNoticeDue(state, leadership)) sendHeartbeat(state, leadership)
+  const isHeartbeatDue = state.now >= nextHeartbeatAt(state, leadership)
+  if (isHeartbeatDue || isNoticeDue(state, leadership)) sendHeartbeat(state, leadership)
 }
 
 /**
  * Whether the leader's disk is stalled or much slower than a follower's. If all disks are slow,
  * another leader would do no better.
  */
-function isDiskSick({ now, settings }: PeerState, { ownVotes }: Leadership): boolean {
+function isDiskTooSlow({ now, settings }: PeerState, { ownVotes }: Leadership): boolean {
   const oldest = ownVotes[0]
   if (oldest === undefined) return false
-  const allowed = settings.ownDisk + OWN_DISK_SLOWER * (oldest.othersAt - oldest.at)
+  const allowed = settings.ownDisk + OWN_DISK_SLOWER * (oldest.followerDurableAt - oldest.at)
   return now - oldest.at > Math.min(allowed, OWN_DISK_TIMEOUTS_MAX * settings.ownDisk)
 }
 
 /** A busy leader sends heartbeats more often, so that followers detect its failure sooner. */
-function beatAt({ settings }: PeerState, leadership: Leadership): number {
+function nextHeartbeatAt({ settings }: PeerState, leadership: Leadership): number {
   const { lastBroadcastAt, proposedAt } = leadership
   const isBusy = lastBroadcastAt - proposedAt < settings.busy
   return lastBroadcastAt + (isBusy ? settings.heartbeatBusy : settings.heartbeat)
 }
 
 function isNoticeDue(state: PeerState, leadership: Leadership): boolean {
-  const isUntold = leadership.toldDecided < state.log.decided
-  return isUntold && state.now - leadership.decidedSince >= state.settings.decideNotice
+  const isUnannounced = leadership.announcedDecided < state.log.decided
+  return isUnannounced && state.now - leadership.unannouncedSince >= state.settings.decideNotice
 }
 
 /** When `tickLeader` has something to do next, µs. */
 export function leaderWakeAt(state: PeerState, leadership: Leadership): number {
-  let at = beatAt(state, leadership)
-  if (leadership.toldDecided < state.log.decided) {
-    at = Math.min(at, leadership.decidedSince + state.settings.decideNotice)
+  let at = nextHeartbeatAt(state, leadership)
+  if (leadership.announcedDecided < state.log.decided) {
+    at = Math.min(at, leadership.unannouncedSince + state.settings.decideNotice)
   }
-  return Math.min(at, resendWakeAt(leadership), spreadWakeAt(state, leadership))
+  return Math.min(at, resendWakeAt(leadership), thriftyWakeAt(state, leadership))
 }
 
 /** Whether a quorum, counting the leader, has reached `least` in the given follower field. */
 export function isQuorumAt(
   state: PeerState,
   leadership: Leadership,
-  name: 'heardAt' | 'calledAt' | 'confirmed',
+  name: 'lastContactAt' | 'lastPingAt' | 'confirmed',
   least: number,
 ): boolean {
   let missing = quorumOf(state) - 1

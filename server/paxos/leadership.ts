@@ -2,14 +2,14 @@
 // and the limits on new proposals. Every leadership ends in `stepDown`.
 
 import type { Ballot } from './ballot.ts'
-import type { AcceptorTiming, Origin, ProposalFacts, Resend, StepDownReason } from './event.ts'
-import { isWithinMembers } from './members.ts'
-import type { AcceptedEntry, Formation, PaxosMessage, Slot } from './message.ts'
-import type { AnswerTime } from './resend.ts'
+import type { AcceptorTiming, Origin, ProposalStats, Resend, StepDownReason } from './event.ts'
+import { isInMembershipWindow } from './members.ts'
+import type { AcceptedEntry, Membership, PaxosMessage, Slot } from './message.ts'
+import type { RoundTrip } from './resend.ts'
 import type { Settings } from './settings.ts'
 import type { SlotMap } from './slot-map.ts'
 import { delayElection, isMember, type PeerState } from './state.ts'
-import type { Spread } from './thrifty.ts'
+import type { Thrifty } from './thrifty.ts'
 
 /** A proposal, kept until its slot and all earlier slots are decided. */
 export type InFlight = {
@@ -32,9 +32,9 @@ export type Proposal = Pick<InFlight, 'value' | 'origin' | 'waiters' | 'queuedAt
 
 export type Follower = {
   /** When the follower's last reply under this ballot arrived, µs. */
-  heardAt: number
+  lastContactAt: number
   /** When the follower last pinged, µs. Unlike a reply, a ping proves the leader reachable. */
-  calledAt: number
+  lastPingAt: number
   /** When the newest message that the follower acknowledged was sent, on the leader's clock. */
   ackedSentAt: number
   /** The newest round of reads that the follower has confirmed. */
@@ -49,7 +49,7 @@ type OwnVote = {
   readonly bytes: number
   readonly at: number
   /** When the first follower reported the slot durable, µs; Infinity until then. */
-  othersAt: number
+  followerDurableAt: number
 }
 
 /** A non-voting replica, which is promoted once it has caught up (promotion.ts). */
@@ -58,20 +58,20 @@ export type Learner = {
   /** The last slot in which an earlier incarnation of the learner may have voted. */
   readonly mustReach: Slot
   /** Since when the learner has stayed caught up, µs; Infinity while it lags. */
-  levelSince: number
-  heardAt: number
+  caughtUpSince: number
+  lastContactAt: number
 }
 
 export type Leadership = {
   readonly ballot: Ballot
   readonly since: number
   /** The membership that elected this leader. */
-  readonly formation: Formation | null
+  readonly membership: Membership | null
   /** Undecided values of earlier leaders that have not been re-proposed yet. */
   readonly inherited: Map<Slot, AcceptedEntry>
   readonly learners: Map<number, Learner>
   /** When the leader began to wait for responses from the next membership, µs. */
-  rollCallAt: number
+  livenessCheckAt: number
   readonly inFlight: SlotMap<InFlight>
   inFlightBytes: number
   nextSlot: Slot
@@ -86,23 +86,23 @@ export type Leadership = {
   /** When the last value was proposed, µs. */
   proposedAt: number
   /** The highest decided watermark that was sent to followers. */
-  toldDecided: Slot
+  announcedDecided: Slot
   /** When the oldest decision that is still unannounced was made, µs. */
-  decidedSince: number
+  unannouncedSince: number
   /** The number of the newest round of read confirmation. */
   confirm: number
   /** The smoothed time from sending an accept to receiving its reply. */
-  readonly answerTime: AnswerTime
+  readonly roundTrip: RoundTrip
   /** No accept is resent before this time, µs. */
   resendAt: number
-  readonly spread: Spread
+  readonly thrifty: Thrifty
 }
 
 /** Whether the leader may propose in one more slot. */
-export function hasRoom(state: PeerState, leadership: Leadership): boolean {
+export function canPropose(state: PeerState, leadership: Leadership): boolean {
   const { settings } = state
   const { inFlight, inFlightBytes, nextSlot, barrier } = leadership
-  if (nextSlot <= barrier || !isWithinMembers(state, nextSlot)) return false
+  if (nextSlot <= barrier || !isInMembershipWindow(state, nextSlot)) return false
   const isFull = inFlight.size >= settings.pipelineSlots || inFlightBytes >= settings.pipelineBytes
   return !isFull && !isDiskBehind(settings, leadership)
 }
@@ -133,19 +133,19 @@ export function acceptMessage(
 }
 
 /** Updates a follower's liveness and progress from any reply under this ballot. */
-export function noteAnswer(
+export function noteReply(
   state: PeerState,
   follower: Follower,
   message: { sentAt: number; confirm: number; applied: Slot },
 ): void {
-  follower.heardAt = state.now
+  follower.lastContactAt = state.now
   follower.ackedSentAt = Math.max(follower.ackedSentAt, message.sentAt)
   follower.confirmed = Math.max(follower.confirmed, message.confirm)
   follower.applied = Math.max(follower.applied, message.applied)
 }
 
 /** Emits `slotDecided`. If `decidedAt` is 0, the decision was just learned from a peer. */
-export function tellDecided(
+export function emitDecided(
   state: PeerState,
   ballot: Ballot,
   slot: Slot,
@@ -154,28 +154,28 @@ export function tellDecided(
   const isLearned = inFlight.decidedAt === 0
   state.effects.event({
     type: 'slotDecided',
-    ...factsOf(ballot, slot, inFlight),
+    ...statsOf(ballot, slot, inFlight),
     decidedAt: isLearned ? state.now : inFlight.decidedAt,
     isLearned,
   })
 }
 
-function factsOf(ballot: Ballot, slot: Slot, inFlight: InFlight): ProposalFacts {
+function statsOf(ballot: Ballot, slot: Slot, inFlight: InFlight): ProposalStats {
   const { origin, queuedAt, proposedAt, timings: acceptors, resends } = inFlight
   const size = { commands: inFlight.waiters.length, bytes: inFlight.value.length }
   return { slot, ballot, origin, ...size, queuedAt, proposedAt, acceptors, resends }
 }
 
 /** Reports a proposal at step-down: as decided if it had a quorum, otherwise as abandoned. */
-function tellLeft(
+function emitAtStepDown(
   state: PeerState,
   ballot: Ballot,
   slot: Slot,
   inFlight: InFlight,
   reason: StepDownReason,
 ): void {
-  if (inFlight.decidedAt !== 0) return tellDecided(state, ballot, slot, inFlight)
-  state.effects.event({ type: 'slotAbandoned', ...factsOf(ballot, slot, inFlight), reason })
+  if (inFlight.decidedAt !== 0) return emitDecided(state, ballot, slot, inFlight)
+  state.effects.event({ type: 'slotAbandoned', ...statsOf(ballot, slot, inFlight), reason })
 }
 
 /**
@@ -187,7 +187,7 @@ export function stepDown(state: PeerState, reason: StepDownReason): void {
   if (leadership === null) return
   for (const [slot, inFlight] of leadership.inFlight) {
     state.lostWaiters.push(...inFlight.waiters)
-    tellLeft(state, leadership.ballot, slot, inFlight, reason)
+    emitAtStepDown(state, leadership.ballot, slot, inFlight, reason)
   }
   state.leadership = null
   // The last decided slot may have removed this replica from the membership.

@@ -14,7 +14,7 @@ import { onLearned } from './proposer.ts'
 import { delayElection, loseElection, noteDecided, type PeerState } from './state.ts'
 
 /** Notes that the leader with this ballot is alive. The ballot must not be below the promise. */
-export function heardLeader(state: PeerState, ballot: Ballot): void {
+export function noteLeaderContact(state: PeerState, ballot: Ballot): void {
   if (state.leadership !== null && compareBallots(ballot, state.leadership.ballot) > 0) {
     stepDown(state, 'ballot')
   }
@@ -23,7 +23,7 @@ export function heardLeader(state: PeerState, ballot: Ballot): void {
     state.effects.event({ type: 'leaderChanged', leader: ballot.replica, ballot })
   } else if (isLate(state)) state.lateAt = state.now
   state.lateAt = Math.min(state.lateAt, state.now)
-  state.leaderHeardAt = state.now
+  state.leaderContactAt = state.now
   state.promisedAt = Number.NEGATIVE_INFINITY
   state.leaseHeldUntil = state.now + state.settings.leaseHold
   state.highestRound = Math.max(state.highestRound, ballot.round)
@@ -32,8 +32,8 @@ export function heardLeader(state: PeerState, ballot: Ballot): void {
 }
 
 /** Whether the leader's message came late. A gap of a whole election timeout is an outage. */
-function isLate({ now, leaderHeardAt, settings }: PeerState): boolean {
-  const gap = now - leaderHeardAt
+function isLate({ now, leaderContactAt, settings }: PeerState): boolean {
+  const gap = now - leaderContactAt
   return gap > settings.steadyGap && gap < settings.electionMin
 }
 
@@ -46,8 +46,8 @@ export function learnWatermark(
 ): void {
   const { log } = state
   while (log.decided < decided) {
-    const held = log.get(log.decided + 1)
-    if (held === undefined || compareBallots(held.ballot, ballot) !== 0) break
+    const existing = log.get(log.decided + 1)
+    if (existing === undefined || compareBallots(existing.ballot, ballot) !== 0) break
     decideNext(state)
   }
   noteDecided(state, from.replica, decided)
@@ -57,8 +57,8 @@ export function learnWatermark(
 export function learnValue(state: PeerState, slot: Slot, value: Uint8Array): void {
   const { log } = state
   assert(slot === log.decided + 1, 'values are learned in order')
-  const held = log.get(slot)
-  if (held === undefined || Buffer.compare(held.value, value) !== 0) {
+  const existing = log.get(slot)
+  if (existing === undefined || Buffer.compare(existing.value, value) !== 0) {
     log.put(slot, { ballot: ZERO_BALLOT, value })
     recordValue(state, { type: 'learn', slot, value })
   }

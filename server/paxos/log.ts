@@ -72,13 +72,17 @@ export class Log {
    * Trims the oldest slots, none above `upTo`, when the log exceeds either limit. Trims to a
    * sixteenth below the limits, so that trimming and its event stay infrequent.
    */
-  keepWithin(most: { readonly slots: number; readonly bytes: number; readonly upTo: Slot }): void {
-    if (this.decided - this.first < most.slots && this.bytes <= most.bytes) return
-    const slots = most.slots - Math.floor(most.slots / 16)
-    const bytesLeft = most.bytes - Math.floor(most.bytes / 16)
+  keepWithin(limits: {
+    readonly slots: number
+    readonly bytes: number
+    readonly upTo: Slot
+  }): void {
+    if (this.decided - this.first < limits.slots && this.bytes <= limits.bytes) return
+    const slots = limits.slots - Math.floor(limits.slots / 16)
+    const bytesLeft = limits.bytes - Math.floor(limits.bytes / 16)
     let below = this.first
     let { bytes } = this
-    while (below <= most.upTo && (this.decided - below >= slots || bytes > bytesLeft)) {
+    while (below <= limits.upTo && (this.decided - below >= slots || bytes > bytesLeft)) {
       bytes -= (this.entries.get(below)?.value.length ?? 0) + ENTRY_OVERHEAD_BYTES
       below += 1
     }

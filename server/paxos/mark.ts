@@ -7,7 +7,7 @@
 import type { ByteString } from '../base/bytes.ts'
 import { ByteReader } from '../base/bytes.ts'
 import type { StoreEntry } from '../base/store.ts'
-import { rulesIn } from './batch.ts'
+import { versionIn } from './batch.ts'
 import type { LogRecord } from './record.ts'
 import type { PeerState } from './state.ts'
 
@@ -15,18 +15,21 @@ import type { PeerState } from './state.ts'
  * `rules` is the marked cluster version. `record` is the marker's record number, for comparison
  * with `durable`; 0 if the marker was read at startup.
  */
-export type Mark = { readonly rules: number; readonly record: number }
+export type VersionMarker = { readonly rules: number; readonly record: number }
 
 /** The store key of the cluster version that applies to the next slot. Absent at version 0. */
 export const RULES_KEY: ByteString = '!rules'
 
-export function mark(state: PeerState, rules: number): void {
-  if (rules <= state.mark.rules) return
-  state.mark = { rules, record: state.effects.record({ type: 'marked', rules }) }
+export function writeMarker(state: PeerState, rules: number): void {
+  if (rules <= state.marker.rules) return
+  state.marker = { rules, record: state.effects.record({ type: 'marked', rules }) }
 }
 
 /** Whether a marker for version `least` or higher is durable. */
-export function isMarked({ mark: { rules, record }, durable }: PeerState, least: number): boolean {
+export function isMarkerDurable(
+  { marker: { rules, record }, durable }: PeerState,
+  least: number,
+): boolean {
   return rules >= least && record <= durable
 }
 
@@ -35,19 +38,19 @@ export function recordValue(
   state: PeerState,
   record: Extract<LogRecord, { value: Uint8Array }>,
 ): number {
-  mark(state, rulesIn(record.value))
+  writeMarker(state, versionIn(record.value))
   return state.effects.record(record)
 }
 
 /** The cluster version in a snapshot chunk; 0 if the chunk does not contain `RULES_KEY`. */
-export function rulesAmong(entries: readonly StoreEntry[]): number {
+export function versionInChunk(entries: readonly StoreEntry[]): number {
   const found = entries.find(([key]) => key === RULES_KEY)
   return found === undefined ? 0 : new ByteReader(found[1]).uint()
 }
 
 /** Writes the marker that a snapshot chunk needs, and returns whether that marker is durable. */
-export function mayTake(state: PeerState, entries: readonly StoreEntry[]): boolean {
-  const rules = rulesAmong(entries)
-  mark(state, rules)
-  return isMarked(state, rules)
+export function ensureMarkerFor(state: PeerState, entries: readonly StoreEntry[]): boolean {
+  const rules = versionInChunk(entries)
+  writeMarker(state, rules)
+  return isMarkerDurable(state, rules)
 }

@@ -11,8 +11,8 @@ import { ByteReader, ByteWriter } from '../base/bytes.ts'
 import type { Sender } from '../base/contract.ts'
 import type { StoreReader, StoreTransaction } from '../base/store.ts'
 import { type NewMembers, newMembersIn, readNewMembers } from './batch.ts'
-import type { Formation, Member, Slot } from './message.ts'
-import { delayElection, isIn, loseElection, type PeerState } from './state.ts'
+import type { Member, Membership, Slot } from './message.ts'
+import { delayElection, includesSelf, loseElection, type PeerState } from './state.ts'
 
 /** A decided membership change. `from` is the first slot in which the new members vote. */
 export type MembersChange = NewMembers & { readonly from: Slot }
@@ -39,7 +39,7 @@ export function applyMembers(
   window: number,
 ): boolean {
   if (newMembersIn(value) === null) return false
-  const next = changeBy(readChange(transaction), slot, value, window)
+  const next = changeFrom(readChange(transaction), slot, value, window)
   if (next === null) return true
   const { from, ...members } = next
   transaction.put(MEMBERS_KEY, new ByteWriter().uint(from).json(members).done())
@@ -47,7 +47,7 @@ export function applyMembers(
 }
 
 /** The change that a decided value makes; null if it is no change or is out of turn. */
-function changeBy(
+function changeFrom(
   last: MembersChange | null,
   slot: Slot,
   value: Uint8Array,
@@ -65,31 +65,31 @@ export function decideNext(state: PeerState): void {
   const slot = state.log.decided
   const value = state.log.get(slot)?.value
   if (value === undefined) return
-  const { formation } = state
-  follow(state, slot, value)
+  const { membership } = state
+  trackDecided(state, slot, value)
   // Persist the decision: the outgoing voters may soon be gone, and only they could confirm it.
-  if (state.formation !== formation) state.effects.record({ type: 'learn', slot, value })
+  if (state.membership !== membership) state.effects.record({ type: 'learn', slot, value })
 }
 
 /** Updates the membership for a decided value. Must be called in slot order. */
-function follow(state: PeerState, slot: Slot, value: Uint8Array): void {
-  const next = changeBy(state.change, slot, value, state.settings.membersWindow)
+function trackDecided(state: PeerState, slot: Slot, value: Uint8Array): void {
+  const next = changeFrom(state.change, slot, value, state.settings.membersWindow)
   if (next !== null) {
     state.change = next
     state.changeProposedAt = state.leadership?.inFlight.get(slot)?.proposedAt ?? null
   }
-  settleMembers(state)
+  updateMembership(state)
 }
 
 /** Restores the membership from the store and the log at startup, without emitting events. */
-export function recallMembers(state: PeerState): void {
+export function restoreMembership(state: PeerState): void {
   const { log, applied, effects } = state
   state.change = readChange(state.store)
-  meet(state)
-  settleMembers(state)
+  updatePeers(state)
+  updateMembership(state)
   for (let slot = applied + 1; slot <= log.decided; slot++) {
     const value = log.get(slot)?.value
-    if (value !== undefined) follow(state, slot, value)
+    if (value !== undefined) trackDecided(state, slot, value)
   }
   effects.events = []
 }
@@ -97,38 +97,47 @@ export function recallMembers(state: PeerState): void {
 /**
  * Sets the voters that the configuration asks for. The leader works towards them (promotion.ts).
  */
-export function wantReplicas(state: PeerState, wanted: readonly number[] | null): void {
-  if (wanted === state.wanted || wanted?.join() === state.wanted?.join()) return
-  state.wanted = wanted
-  meet(state)
+export function setDesiredVoters(state: PeerState, desiredVoters: readonly number[] | null): void {
+  if (
+    desiredVoters === state.desiredVoters ||
+    desiredVoters?.join() === state.desiredVoters?.join()
+  )
+    return
+  state.desiredVoters = desiredVoters
+  updatePeers(state)
 }
 
 /** Recomputes which replicas this one exchanges messages with, and which are to be removed. */
-export function meet(state: PeerState): void {
-  const { self, founders, wanted, formation } = state
-  const voters = (formation?.members ?? []).map(({ replica }) => replica)
-  const all = new Set([self.replica, ...(wanted ?? founders), ...voters])
+export function updatePeers(state: PeerState): void {
+  const { self, initialReplicas, desiredVoters, membership } = state
+  const voters = (membership?.members ?? []).map(({ replica }) => replica)
+  const all = new Set([self.replica, ...(desiredVoters ?? initialReplicas), ...voters])
   state.peers = [...all].sort((one, other) => one - other)
   state.others = state.peers.filter(replica => replica !== self.replica)
-  state.leaving = wanted === null ? [] : voters.filter(replica => !wanted.includes(replica))
+  state.pendingRemoval =
+    desiredVoters === null ? [] : voters.filter(replica => !desiredVoters.includes(replica))
 }
 
 /** Switches to the membership of the first undecided slot, and adjusts this replica's role. */
-export function settleMembers(state: PeerState): void {
-  const { change, formed, log } = state
-  if (change === null || formed === null) return
-  const isHeld = log.decided + 1 >= change.from
-  const number = isHeld ? change.number : change.number - 1
-  if (numberOf(state.formation) === number) return
-  const formation = { id: formed.id, members: isHeld ? change.members : change.before, number }
-  const before = state.formation?.members ?? []
-  const proposedAt = isHeld ? state.changeProposedAt : null
-  state.formation = formation
-  meet(state)
+export function updateMembership(state: PeerState): void {
+  const { change, initialMembership, log } = state
+  if (change === null || initialMembership === null) return
+  const isInEffect = log.decided + 1 >= change.from
+  const number = isInEffect ? change.number : change.number - 1
+  if (changeCountOf(state.membership) === number) return
+  const membership = {
+    id: initialMembership.id,
+    members: isInEffect ? change.members : change.before,
+    number,
+  }
+  const before = state.membership?.members ?? []
+  const proposedAt = isInEffect ? state.changeProposedAt : null
+  state.membership = membership
+  updatePeers(state)
   const slot = log.decided + 1
-  state.effects.event({ type: 'membersChanged', slot, formation, before, proposedAt })
+  state.effects.event({ type: 'membersChanged', slot, formation: membership, before, proposedAt })
   if (state.leadership !== null || state.role === 'forming') return
-  const isVoter = isIn(formation, state)
+  const isVoter = includesSelf(membership, state)
   if (isVoter && state.role === 'stranger') {
     state.role = 'follower'
     delayElection(state)
@@ -139,35 +148,46 @@ export function settleMembers(state: PeerState): void {
 }
 
 /** The slot in which a pending membership change takes effect; Infinity if none is pending. */
-export function changesAt({ change, log }: PeerState): Slot {
+export function pendingChangeSlot({ change, log }: PeerState): Slot {
   return change !== null && change.from > log.decided + 1 ? change.from : Number.POSITIVE_INFINITY
 }
 
 /** Whether the slot's voters are known to be the current ones, so the leader may propose in it. */
-export function isWithinMembers(state: PeerState, slot: Slot): boolean {
-  return slot <= state.log.decided + state.settings.membersWindow && slot < changesAt(state)
+export function isInMembershipWindow(state: PeerState, slot: Slot): boolean {
+  return slot <= state.log.decided + state.settings.membersWindow && slot < pendingChangeSlot(state)
 }
 
 /** Whether the sender is a known past, present or future member, whose log can be trusted. */
-export function isKin(state: PeerState, from: Pick<Sender, 'replica' | 'incarnation'>): boolean {
-  const { formation, formed, change, told } = state
+export function isKnownMember(
+  state: PeerState,
+  from: Pick<Sender, 'replica' | 'incarnation'>,
+): boolean {
+  const { membership, initialMembership, change, reportedMembership } = state
   const has = (members: readonly Member[] | undefined) =>
     members?.some(one => one.replica === from.replica && one.incarnation === from.incarnation)
-  if (has(formation?.members)) return true
-  if (change === null && told === null) return false
-  const all = [formed?.members, change?.before, change?.members, told?.members]
+  if (has(membership?.members)) return true
+  if (change === null && reportedMembership === null) return false
+  const all = [
+    initialMembership?.members,
+    change?.before,
+    change?.members,
+    reportedMembership?.members,
+  ]
   return all.some(members => has(members) === true)
 }
 
 /** Remembers a newer membership reported by a peer, so that catch-up trusts its members. */
-export function noteTold(state: PeerState, formation: Formation | null): void {
-  const { formed, told } = state
-  if (formation === null || formation.id !== formed?.id) return
-  if (numberOf(formation) > Math.max(numberOf(told), numberOf(state.formation)))
-    state.told = formation
+export function noteReportedMembership(state: PeerState, membership: Membership | null): void {
+  const { initialMembership, reportedMembership } = state
+  if (membership === null || membership.id !== initialMembership?.id) return
+  if (
+    changeCountOf(membership) >
+    Math.max(changeCountOf(reportedMembership), changeCountOf(state.membership))
+  )
+    state.reportedMembership = membership
 }
 
 /** How many membership changes led to this membership. */
-export function numberOf(formation: Formation | null): number {
-  return formation?.number ?? 0
+export function changeCountOf(membership: Membership | null): number {
+  return membership?.number ?? 0
 }

@@ -40,7 +40,7 @@ export type Member = { readonly replica: number; readonly incarnation: string }
  * log, and changes only in a forced recovery. `number` counts the membership changes since
  * bootstrap (members.ts), and is absent before the first.
  */
-export type Formation = {
+export type Membership = {
   readonly id: string
   readonly members: readonly Member[]
   readonly number?: number
@@ -84,7 +84,7 @@ const slot = uint
 const incarnation = text(64, /^[0-9a-f]*$/)
 const ballot = object<Ballot>({ round: uint, replica: uint, incarnation })
 const member = object<Member>({ replica: uint, incarnation })
-const formation = object<Formation>({
+const formation = object<Membership>({
   id: text(200),
   members: list(member, MEMBERS_MAX),
   number: optional(uint),

@@ -9,7 +9,7 @@ export function peerStatus(
   peer: PeerState,
   now: Now,
 ): Omit<ReplicaStatus, 'machine' | 'rules' | 'waiting'> {
-  const { log, leadership, self, role, formation } = peer
+  const { log, leadership, self, role, membership } = peer
   const { snapshot } = peer.catchUp
   return {
     gid: peer.gid,
@@ -19,17 +19,17 @@ export function peerStatus(
     leader: leadership !== null ? self.replica : leaderOf(peer),
     leaderSilentMicros: leadership !== null ? 0 : silentMicros(peer, now),
     ballot: formatBallot(leadership?.ballot ?? peer.promised),
-    formation: formation?.id ?? null,
+    formation: membership?.id ?? null,
     slots: {
       first: log.first,
       decided: log.decided,
       applied: peer.applied,
       durable: peer.flushed,
     },
-    members: (formation?.members ?? []).map(({ replica, incarnation }) => {
+    members: (membership?.members ?? []).map(({ replica, incarnation }) => {
       const follower = leadership?.followers.get(replica)
       const lagSlots = follower === undefined ? null : Math.max(0, log.decided - follower.applied)
-      const silentMicros = follower === undefined ? null : now.micros - follower.heardAt
+      const silentMicros = follower === undefined ? null : now.micros - follower.lastContactAt
       return { replica, incarnation, lagSlots, silentMicros }
     }),
     isReady: peer.now - peer.readyAt <= peer.settings.electionMax,
@@ -40,14 +40,20 @@ export function peerStatus(
   }
 }
 
-function silentMicros({ leaderHeardAt }: PeerState, now: Now): number | null {
-  return leaderHeardAt === Number.NEGATIVE_INFINITY ? null : now.micros - leaderHeardAt
+function silentMicros({ leaderContactAt }: PeerState, now: Now): number | null {
+  return leaderContactAt === Number.NEGATIVE_INFINITY ? null : now.micros - leaderContactAt
 }
 
 /** The id of the current leader; null if none is known. */
-export function leaderOf({ role, leader, now, leaderHeardAt, settings }: PeerState): number | null {
+export function leaderOf({
+  role,
+  leader,
+  now,
+  leaderContactAt,
+  settings,
+}: PeerState): number | null {
   // A learner holds no elections and may have been removed, so it forgets a silent leader.
-  const isForgotten = role === 'stranger' && now - leaderHeardAt > 2 * settings.electionMax
+  const isForgotten = role === 'stranger' && now - leaderContactAt > 2 * settings.electionMax
   return isForgotten ? null : (leader?.replica ?? null)
 }
 
@@ -60,22 +66,24 @@ export function leaderOf({ role, leader, now, leaderHeardAt, settings }: PeerSta
  * after a stall of this process, the leader's heartbeats may still be waiting to be read.
  */
 export function noteReady(peer: PeerState, isLeading: boolean): boolean {
-  const { now, readyAt, leadership, leaderHeardAt, settings } = peer
-  if (now - readyAt < settings.heartbeatBusy || !hasAll(peer, isLeading)) return false
-  peer.readyAt = leadership === null ? leaderHeardAt : quorumHeardAt(peer, leadership)
+  const { now, readyAt, leadership, leaderContactAt, settings } = peer
+  if (now - readyAt < settings.heartbeatBusy || !canServe(peer, isLeading)) return false
+  peer.readyAt = leadership === null ? leaderContactAt : quorumContactAt(peer, leadership)
   return readyAt === Number.NEGATIVE_INFINITY
 }
 
 /** Whether this replica is a voter, has a leader, and has applied all known decisions. */
-function hasAll(peer: PeerState, isLeading: boolean): boolean {
+function canServe(peer: PeerState, isLeading: boolean): boolean {
   const { log, leadership, role, applied, catchUp, leader } = peer
-  const isCurrent = log.decided >= catchUp.known && applied >= log.decided
-  const isLed = leadership !== null ? isLeading : leader !== null
-  return isLed && isCurrent && role !== 'stranger' && role !== 'forming'
+  const isCurrent = log.decided >= catchUp.knownDecided && applied >= log.decided
+  const hasLeader = leadership !== null ? isLeading : leader !== null
+  return hasLeader && isCurrent && role !== 'stranger' && role !== 'forming'
 }
 
 /** The latest time by which the leader had heard from a quorum, µs. */
-function quorumHeardAt(peer: PeerState, { followers }: Leadership): number {
-  const heard = [...followers.values()].map(({ heardAt }) => heardAt).sort((a, b) => b - a)
-  return [peer.now, ...heard][quorumOf(peer) - 1] ?? peer.now
+function quorumContactAt(peer: PeerState, { followers }: Leadership): number {
+  const contacts = [...followers.values()]
+    .map(({ lastContactAt }) => lastContactAt)
+    .sort((a, b) => b - a)
+  return [peer.now, ...contacts][quorumOf(peer) - 1] ?? peer.now
 }

@@ -8,27 +8,27 @@ import { APPLY_BEHIND_SLOTS } from '../base/limits.ts'
 import type { Store } from '../base/store.ts'
 import { onAccept, onPrepare } from './acceptor.ts'
 import { type Ballot, compareBallots } from './ballot.ts'
-import { callLeader, isCalling, onHello, tickForming } from './bootstrap.ts'
-import { catchUpWakeAt, noCatchUp, onEntries, onFetch, tickCatchUp } from './catch-up.ts'
+import { onHello, pingLeader, shouldPingLeader, tickBootstrap } from './bootstrap.ts'
+import { catchUpWakeAt, newCatchUp, onEntries, onFetch, tickCatchUp } from './catch-up.ts'
 import {
-  askAgain,
-  askAgainAt,
+  nextRetryAt,
   onPrepareReject,
   onPreVote,
+  onPreVoteAsLearner,
   onPreVoteReply,
-  onPreVoteWithout,
   onPromise,
   onPromiseDurable,
-  standAgain,
+  retryRequests,
+  seekReelection,
   startPreVote,
 } from './election.ts'
-import { goOnAlone, type RecoveryTicket } from './forced-recovery.ts'
+import { forceRecovery, type RecoveryTicket } from './forced-recovery.ts'
 import { onHandOver } from './hand-over.ts'
 import { leaderWakeAt, onHeartbeat, onHeartbeatReply, tickLeader } from './leader-duties.ts'
 import { isDiskBehind, stepDown } from './leadership.ts'
-import { isKin, recallMembers } from './members.ts'
+import { isKnownMember, restoreMembership } from './members.ts'
 import type { Member, PaxosMessage, Slot } from './message.ts'
-import { onLearnerHeard, onLearnerRefused } from './promotion.ts'
+import { onLearnerProgress, onLearnerReject } from './promotion.ts'
 import { isOwnVoteAwaited, onAccepted, onOwnRecordsDurable } from './proposer.ts'
 import type { LogRecord } from './record.ts'
 import { recover } from './recovery.ts'
@@ -36,21 +36,21 @@ import type { Settings } from './settings.ts'
 import { SlotMap } from './slot-map.ts'
 import {
   closeIdleSnapshot,
-  neededAfter,
-  onCopied,
   onSnapshotChunk,
   onSnapshotFetch,
+  onStoreCopyInstalled,
+  retainedSnapshotSlot,
 } from './snapshot.ts'
 import {
-  type ClaimBuild,
   delayElection,
   Effects,
-  isIn,
+  includesSelf,
   isMember,
-  isPromising,
+  isWritingPromise,
   noteDecided,
   noteDurable,
   type PeerState,
+  type ReplyContent,
 } from './state.ts'
 import type { TailFilter } from './undecided-tail.ts'
 
@@ -68,7 +68,7 @@ export type PeerOptions = {
   readonly applied: Slot
   readonly nowMicros: number
   /** Start as the only voter, because the majority is lost for good: see forced-recovery.ts. */
-  readonly isAlone?: boolean
+  readonly isForcedRecovery?: boolean
   /** Accompanies a forced recovery of a shardkv group, from cluster version 3 on. */
   readonly recovery?: RecoveryTicket | null
   readonly machine?: TailFilter
@@ -78,12 +78,12 @@ export type PeerOptions = {
 
 export function createPeer(options: PeerOptions): PeerState {
   const { gid, self, peers, settings, random, store, applied, nowMicros } = options
-  const { formation, promised, marked, log } = recover(options.records, applied)
+  const { membership, promised, marked, log } = recover(options.records, applied)
   const state: PeerState = {
-    ...unbegun(),
+    ...initialFields(),
     gid,
     self,
-    founders: peers,
+    initialReplicas: peers,
     peers,
     others: peers.filter(replica => replica !== self.replica),
     settings,
@@ -93,13 +93,13 @@ export function createPeer(options: PeerOptions): PeerState {
     effects: new Effects(gid),
     now: nowMicros,
     role: 'forming',
-    formation,
-    formed: formation,
+    membership,
+    initialMembership: membership,
     nextGreetingAt: nowMicros,
     nextHelloAt: nowMicros,
     promised,
-    mark: { rules: marked, record: 0 },
-    calledAt: nowMicros,
+    marker: { rules: marked, record: 0 },
+    lastRequestAt: nowMicros,
     // The replica may have granted a lease just before it restarted, and must honour it.
     leaseHeldUntil: promised.round === 0 ? 0 : nowMicros + settings.leaseHold,
     highestRound: promised.round,
@@ -110,37 +110,38 @@ export function createPeer(options: PeerOptions): PeerState {
     durable: 0,
     durableAt: nowMicros,
   }
-  if (formation !== null) state.role = isIn(formation, state) ? 'follower' : 'stranger'
-  recallMembers(state)
+  if (membership !== null) state.role = includesSelf(membership, state) ? 'follower' : 'stranger'
+  restoreMembership(state)
   delayElection(state)
-  if (options.isAlone === true) goOnAlone(state, options.recovery ?? null, options.machine ?? {})
+  if (options.isForcedRecovery === true)
+    forceRecovery(state, options.recovery ?? null, options.machine ?? {})
   const found = { promised, applied, decided: log.decided, entries: log.size }
-  state.effects.event({ type: 'recovered', formation: state.formation, ...found })
-  if (options.copied) onCopied(state, options.copied)
+  state.effects.event({ type: 'recovered', formation: state.membership, ...found })
+  if (options.copied) onStoreCopyInstalled(state, options.copied)
   return state
 }
 
 /** The initial values of the fields that depend on neither the options nor the disk. */
-function unbegun() {
+function initialFields() {
   return {
-    fresh: new Map<number, string>(),
+    bootstrapIncarnations: new Map<number, string>(),
     change: null,
     changeProposedAt: null,
-    told: null,
-    wanted: null,
-    leaving: [],
+    reportedMembership: null,
+    desiredVoters: null,
+    pendingRemoval: [],
     promisedAt: Number.NEGATIVE_INFINITY,
     promiseRecord: 0,
-    missedSince: Number.NEGATIVE_INFINITY,
+    leaderContactAtPromise: Number.NEGATIVE_INFINITY,
     leader: null,
-    leaderHeardAt: Number.NEGATIVE_INFINITY,
+    leaderContactAt: Number.NEGATIVE_INFINITY,
     lateAt: Number.POSITIVE_INFINITY,
     readyAt: Number.NEGATIVE_INFINITY,
     candidate: null,
     leadership: null,
-    catchUp: noCatchUp(),
+    catchUp: newCatchUp(),
     snapshotSource: null,
-    claims: [],
+    withheldReplies: [],
     trimmedBelow: 0,
     decidedWaiters: new SlotMap<readonly (number | null)[]>(),
     lostWaiters: [],
@@ -148,7 +149,7 @@ function unbegun() {
 }
 
 /** The messages that are not replies. Receiving one proves that this replica is reachable. */
-const QUESTIONS: ReadonlySet<PaxosMessage['type']> = new Set<PaxosMessage['type']>([
+const REQUEST_TYPES: ReadonlySet<PaxosMessage['type']> = new Set<PaxosMessage['type']>([
   'hello',
   'preVote',
   'prepare',
@@ -161,7 +162,7 @@ const QUESTIONS: ReadonlySet<PaxosMessage['type']> = new Set<PaxosMessage['type'
 
 /** Handles one message. Returns true if a snapshot replaced the store. */
 export function onPaxosMessage(state: PeerState, from: Sender, message: PaxosMessage): boolean {
-  if (QUESTIONS.has(message.type) && isMember(state, from)) state.calledAt = state.now
+  if (REQUEST_TYPES.has(message.type) && isMember(state, from)) state.lastRequestAt = state.now
   switch (message.type) {
     case 'hello':
     case 'helloReply':
@@ -171,46 +172,47 @@ export function onPaxosMessage(state: PeerState, from: Sender, message: PaxosMes
       onFetch(state, from, message)
       return false
     case 'entries':
-      if (isKin(state, from)) onEntries(state, from, message)
+      if (isKnownMember(state, from)) onEntries(state, from, message)
       return false
     case 'snapshotFetch':
       onSnapshotFetch(state, from, message)
       return false
     case 'snapshotChunk':
-      return isKin(state, from) && onSnapshotChunk(state, from, message)
+      return isKnownMember(state, from) && onSnapshotChunk(state, from, message)
     default:
-      if (isMember(state, from)) onVote(state, from, message)
-      else if (message.type === 'heartbeatReply') onLearnerHeard(state, from, message)
+      if (isMember(state, from)) onConsensusMessage(state, from, message)
+      else if (message.type === 'heartbeatReply') onLearnerProgress(state, from, message)
       else if (message.type === 'reject' && message.phase === 'heartbeat')
-        onLearnerRefused(state, from, message)
-      else if (isKin(state, from)) onVote(state, from, message)
-      else onStranger(state, from, message)
+        onLearnerReject(state, from, message)
+      else if (isKnownMember(state, from)) onConsensusMessage(state, from, message)
+      else onUnknownSender(state, from, message)
       return false
   }
 }
 
-type Vote = Exclude<
+type ConsensusMessage = Exclude<
   PaxosMessage,
   { type: 'hello' | 'helloReply' | 'fetch' | 'entries' | 'snapshotFetch' | 'snapshotChunk' }
 >
 
 /** The sender may be a member that this replica does not know yet: ask for its membership. */
-function onStranger(state: PeerState, from: Sender, message: Vote): void {
-  const { formed, formation, now } = state
-  if (formed === null || now < state.nextGreetingAt || !QUESTIONS.has(message.type)) return
+function onUnknownSender(state: PeerState, from: Sender, message: ConsensusMessage): void {
+  const { initialMembership, membership, now } = state
+  if (initialMembership === null || now < state.nextGreetingAt || !REQUEST_TYPES.has(message.type))
+    return
   state.nextGreetingAt = now + state.settings.hello
-  state.effects.send(from.replica, { type: 'hello', formation })
+  state.effects.send(from.replica, { type: 'hello', formation: membership })
 }
 
 /**
  * Handles a consensus message from a known member. A learner follows the leader, but never votes.
  */
-function onVote(state: PeerState, from: Sender, message: Vote): void {
-  if ('ballot' in message && isLeadersOwn(message) && !isOwn(from, message.ballot)) return
+function onConsensusMessage(state: PeerState, from: Sender, message: ConsensusMessage): void {
+  if ('ballot' in message && isOwnerOnly(message) && !isOwn(from, message.ballot)) return
   if (message.type === 'accept') return onAccept(state, from, message)
   if (message.type === 'heartbeat') return onHeartbeat(state, from, message)
   if (state.role === 'stranger' || state.role === 'forming') {
-    if (message.type === 'preVote') onPreVoteWithout(state, from, message)
+    if (message.type === 'preVote') onPreVoteAsLearner(state, from, message)
     return
   }
   switch (message.type) {
@@ -236,11 +238,11 @@ function onVote(state: PeerState, from: Sender, message: Vote): void {
 }
 
 /** Whether only the ballot's owner may send this message. */
-function isLeadersOwn({ type }: Vote): boolean {
-  return LEADERS_OWN.has(type)
+function isOwnerOnly({ type }: ConsensusMessage): boolean {
+  return OWNER_ONLY_TYPES.has(type)
 }
 
-const LEADERS_OWN: ReadonlySet<Vote['type']> = new Set<Vote['type']>([
+const OWNER_ONLY_TYPES: ReadonlySet<ConsensusMessage['type']> = new Set<ConsensusMessage['type']>([
   'accept',
   'heartbeat',
   'prepare',
@@ -272,41 +274,41 @@ function onReject(
 /** Records up to `upTo` became durable at time `at`: resumes whatever waited for them. */
 export function onDurable(state: PeerState, upTo: number, at: number): void {
   noteDurable(state, upTo, at)
-  tellDurable(state)
+  sendWithheldReplies(state)
   onPromiseDurable(state)
   onOwnRecordsDurable(state)
 }
 
 /** Whether anything is waiting for more records to become durable. */
 export function isDurableAwaited(state: PeerState): boolean {
-  const { claims, leadership, mark, durable } = state
-  if (claims.length > 0 || isPromising(state)) return true
-  if (mark.record > durable) return true
+  const { withheldReplies, leadership, marker, durable } = state
+  if (withheldReplies.length > 0 || isWritingPromise(state)) return true
+  if (marker.record > durable) return true
   if (leadership === null) return false
   return isOwnVoteAwaited(state, leadership) || isDiskBehind(state.settings, leadership)
 }
 
 /** Sends the withheld replies whose records are now durable. */
-function tellDurable(state: PeerState): void {
+function sendWithheldReplies(state: PeerState): void {
   let done = 0
-  for (const { after, to, build } of state.claims) {
+  for (const { after, to, content } of state.withheldReplies) {
     if (after > state.durable) break
     done += 1
-    if (build.type === 'message') {
-      state.effects.send(to, build.message)
+    if (content.type === 'message') {
+      state.effects.send(to, content.message)
       continue
     }
-    tellAccepted(state, to, build)
+    sendAccepted(state, to, content)
   }
-  if (done > 0) state.claims.splice(0, done)
+  if (done > 0) state.withheldReplies.splice(0, done)
 }
 
-function tellAccepted(
+function sendAccepted(
   state: PeerState,
   to: number,
-  build: Extract<ClaimBuild, { type: 'accepted' }>,
+  content: Extract<ReplyContent, { type: 'accepted' }>,
 ): void {
-  const { ballot, slot, confirm, sentAt, receivedAt } = build
+  const { ballot, slot, confirm, sentAt, receivedAt } = content
   const { applied, now, effects } = state
   // A repeated accept's record may have been durable before the accept arrived.
   const durableMicros = Math.max(0, state.durableAt - receivedAt)
@@ -317,21 +319,22 @@ function tellAccepted(
 }
 
 /** A new membership has taken effect: the leader needs promises from the new voters. */
-function renew(state: PeerState): void {
+function reelectAfterChange(state: PeerState): void {
   stepDown(state, 'members')
-  standAgain(state)
+  seekReelection(state)
 }
 
 /** Runs the peer's work that is due. */
 export function tickPeer(state: PeerState): void {
   // A repeated accept or prepare writes no record, so no `durable` input would release its reply.
-  tellDurable(state)
-  if (state.role === 'forming') return tickForming(state)
-  if (state.leadership !== null && state.leadership.formation !== state.formation) renew(state)
+  sendWithheldReplies(state)
+  if (state.role === 'forming') return tickBootstrap(state)
+  if (state.leadership !== null && state.leadership.membership !== state.membership)
+    reelectAfterChange(state)
   if (state.leadership !== null) tickLeader(state, state.leadership)
   else if (state.role !== 'stranger' && state.now >= state.electionAt) startPreVote(state)
-  else if (state.candidate !== null) askAgain(state, state.candidate)
-  callLeader(state)
+  else if (state.candidate !== null) retryRequests(state, state.candidate)
+  pingLeader(state)
   tickCatchUp(state)
   closeIdleSnapshot(state)
 }
@@ -342,9 +345,9 @@ export function peerWakeAt(state: PeerState): number {
   let at = catchUpWakeAt(state)
   if (state.leadership !== null) at = Math.min(at, leaderWakeAt(state, state.leadership))
   else if (state.role !== 'stranger') at = Math.min(at, state.electionAt)
-  if (isCalling(state)) at = Math.min(at, state.nextHelloAt)
+  if (shouldPingLeader(state)) at = Math.min(at, state.nextHelloAt)
   if (state.candidate !== null && state.candidate.phase !== 'persisting') {
-    at = Math.min(at, askAgainAt(state, state.candidate))
+    at = Math.min(at, nextRetryAt(state, state.candidate))
   }
   if (state.snapshotSource !== null) {
     at = Math.min(at, state.snapshotSource.usedAt + state.settings.snapshotIdle)
@@ -353,10 +356,15 @@ export function peerWakeAt(state: PeerState): number {
 }
 
 /** The records that begin each new log segment, so that older segments can be deleted. */
-export function durableState({ promised, formed, mark }: PeerState): readonly LogRecord[] {
-  const records: LogRecord[] = formed === null ? [] : [{ type: 'formed', formation: formed }]
+export function durableState({
+  promised,
+  initialMembership,
+  marker,
+}: PeerState): readonly LogRecord[] {
+  const records: LogRecord[] =
+    initialMembership === null ? [] : [{ type: 'formed', formation: initialMembership }]
   if (promised.round > 0) records.push({ type: 'promise', ballot: promised })
-  if (mark.rules > 0) records.push({ type: 'marked', rules: mark.rules })
+  if (marker.rules > 0) records.push({ type: 'marked', rules: marker.rules })
   return records
 }
 
@@ -366,7 +374,7 @@ export function durableState({ promised, formed, mark }: PeerState): readonly Lo
  */
 export function trimLog(state: PeerState): void {
   const { log, settings, applied, flushed, trimmedBelow, effects } = state
-  const upTo = neededAfter(state) ?? applied
+  const upTo = retainedSnapshotSlot(state) ?? applied
   log.keepWithin({ slots: settings.retainedSlots, bytes: settings.retainedBytes, upTo })
   if (upTo < applied) {
     log.keepWithin({
@@ -385,7 +393,7 @@ export function trimLog(state: PeerState): void {
  * Whether to postpone applying, so that the records and messages that others wait for go out first.
  * `APPLY_BEHIND_SLOTS` keeps applying from being starved.
  */
-export function speaksFirst({ log, applied, effects }: PeerState): boolean {
+export function shouldSendBeforeApplying({ log, applied, effects }: PeerState): boolean {
   const behind = log.decided - applied
   if (behind === 0 || behind > APPLY_BEHIND_SLOTS) return false
   return effects.records.length > 0 || effects.sends.length > 0

@@ -7,20 +7,20 @@ import type { Sender } from '../base/contract.ts'
 import { type Ballot, compareBallots } from './ballot.ts'
 import type { AcceptorTiming, Resend } from './event.ts'
 import {
+  emitDecided,
   type Follower,
   type Leadership,
-  noteAnswer,
+  noteReply,
   type Proposal,
   stepDown,
-  tellDecided,
 } from './leadership.ts'
 import { recordValue } from './mark.ts'
-import { decideNext, isWithinMembers } from './members.ts'
+import { decideNext, isInMembershipWindow } from './members.ts'
 import type { PaxosMessage, Slot } from './message.ts'
-import { delayResend, noteAnswerTime, unknownAnswerTime } from './resend.ts'
+import { delayResend, noteRoundTrip, unknownRoundTrip } from './resend.ts'
 import { SlotMap } from './slot-map.ts'
 import { isMember, type PeerState, quorumOf } from './state.ts'
-import { newSpread, spreadAccept } from './thrifty.ts'
+import { newThrifty, sendAccept } from './thrifty.ts'
 
 type Accepted = Extract<PaxosMessage, { type: 'accepted' }>
 
@@ -29,11 +29,11 @@ const NO_RESENDS: readonly Resend[] = []
 
 export function beginLeadership(state: PeerState, ballot: Ballot): Leadership {
   const followers = new Map<number, Follower>()
-  for (const { replica } of state.formation?.members ?? []) {
+  for (const { replica } of state.membership?.members ?? []) {
     if (replica === state.self.replica) continue
     followers.set(replica, {
-      heardAt: state.now,
-      calledAt: state.now,
+      lastContactAt: state.now,
+      lastPingAt: state.now,
       ackedSentAt: Number.NEGATIVE_INFINITY,
       confirmed: 0,
       applied: 0,
@@ -50,21 +50,21 @@ export function beginLeadership(state: PeerState, ballot: Ballot): Leadership {
     nextSlot: state.log.decided + 1,
     barrier: Number.POSITIVE_INFINITY,
     since: state.now,
-    formation: state.formation,
+    membership: state.membership,
     inherited: new Map(),
     learners: new Map(),
-    rollCallAt: Number.NEGATIVE_INFINITY,
+    livenessCheckAt: Number.NEGATIVE_INFINITY,
     followers,
     ownVotes: [],
     ownBytes: 0,
     lastBroadcastAt: state.now,
     proposedAt: state.now,
-    toldDecided: 0,
-    decidedSince: state.now,
+    announcedDecided: 0,
+    unannouncedSince: state.now,
     confirm: 0,
-    answerTime: unknownAnswerTime(),
+    roundTrip: unknownRoundTrip(),
     resendAt: 0,
-    spread: newSpread(state),
+    thrifty: newThrifty(state),
   }
   state.leadership = leadership
   state.effects.event({ type: 'leaderChanged', leader: state.self.replica, ballot })
@@ -106,13 +106,13 @@ export function proposeAt(state: PeerState, slot: Slot, proposal: Proposal): voi
     slot,
     bytes,
     at: state.now,
-    othersAt: Number.POSITIVE_INFINITY,
+    followerDurableAt: Number.POSITIVE_INFINITY,
   })
   leadership.ownBytes += bytes
-  spreadAccept(state, leadership, slot, proposal.value)
+  sendAccept(state, leadership, slot, proposal.value)
   leadership.lastBroadcastAt = state.now
   leadership.proposedAt = state.now
-  leadership.toldDecided = log.decided
+  leadership.announcedDecided = log.decided
 }
 
 /**
@@ -121,7 +121,7 @@ export function proposeAt(state: PeerState, slot: Slot, proposal: Proposal): voi
  */
 export function proposeInherited(state: PeerState, leadership: Leadership): void {
   const { inherited, barrier } = leadership
-  while (leadership.nextSlot <= barrier && isWithinMembers(state, leadership.nextSlot)) {
+  while (leadership.nextSlot <= barrier && isInMembershipWindow(state, leadership.nextSlot)) {
     const value = inherited.get(leadership.nextSlot)?.value
     inherited.delete(leadership.nextSlot)
     const origin = value === undefined ? 'noop' : 'inherited'
@@ -174,9 +174,9 @@ export function onAccepted(state: PeerState, from: Sender, message: Accepted): v
   if (leadership === null || compareBallots(message.ballot, leadership.ballot) !== 0) return
   const follower = leadership.followers.get(from.replica)
   if (follower === undefined || !isMember(state, from)) return
-  noteAnswer(state, follower, message)
-  noteAnswerTime(leadership.answerTime, state.now - message.sentAt)
-  noteQuicker(leadership, message.slot, state.now)
+  noteReply(state, follower, message)
+  noteRoundTrip(leadership.roundTrip, state.now - message.sentAt)
+  noteFollowerDurable(leadership, message.slot, state.now)
   vote(state, leadership, message.slot, {
     replica: from.replica,
     askedAt: message.sentAt,
@@ -190,10 +190,10 @@ export function onAccepted(state: PeerState, from: Sender, message: Accepted): v
  * Notes when a follower first wrote a slot that the leader's disk still lacks. `ownVotes` holds
  * consecutive slots, so it can be indexed by offset.
  */
-function noteQuicker({ ownVotes }: Leadership, slot: Slot, now: number): void {
+function noteFollowerDurable({ ownVotes }: Leadership, slot: Slot, now: number): void {
   const first = ownVotes[0]
   const own = first === undefined || slot < first.slot ? undefined : ownVotes[slot - first.slot]
-  if (own !== undefined) own.othersAt = Math.min(own.othersAt, now)
+  if (own !== undefined) own.followerDurableAt = Math.min(own.followerDurableAt, now)
 }
 
 /** Counts an acceptance, once per voter, and decides the slot when a quorum is reached. */
@@ -218,12 +218,12 @@ function decideInOrder(state: PeerState, leadership: Leadership): void {
     const slot = log.decided + 1
     const inFlight = leadership.inFlight.get(slot)
     if (inFlight === undefined || inFlight.decidedAt === 0) return
-    if (leadership.toldDecided === log.decided) leadership.decidedSince = state.now
+    if (leadership.announcedDecided === log.decided) leadership.unannouncedSince = state.now
     decideNext(state)
     leadership.inFlight.delete(slot)
     leadership.inFlightBytes -= inFlight.value.length
     if (inFlight.waiters.length > 0) state.decidedWaiters.set(slot, inFlight.waiters)
-    tellDecided(state, leadership.ballot, slot, inFlight)
+    emitDecided(state, leadership.ballot, slot, inFlight)
   }
 }
 
@@ -240,6 +240,6 @@ export function onLearned(state: PeerState, slot: Slot, value: Uint8Array): void
   leadership.inFlight.delete(slot)
   leadership.inFlightBytes -= inFlight.value.length
   if (inFlight.waiters.length > 0) state.decidedWaiters.set(slot, inFlight.waiters)
-  tellDecided(state, leadership.ballot, slot, inFlight)
+  emitDecided(state, leadership.ballot, slot, inFlight)
   decideInOrder(state, leadership)
 }

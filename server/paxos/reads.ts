@@ -4,8 +4,8 @@
 // waiting when it began, so reads are batched (batching.ts). With lease reads, a valid lease
 // replaces the round.
 
-import { Company } from './batching.ts'
-import { askToConfirm, isQuorumAt, leaseUntil } from './leader-duties.ts'
+import { BatchSizeEstimate } from './batching.ts'
+import { isQuorumAt, leaseUntil, requestReadConfirmation } from './leader-duties.ts'
 import type { Leadership } from './leadership.ts'
 import type { PeerState } from './state.ts'
 
@@ -26,18 +26,18 @@ export type Reads<Reply> = {
   confirming: WaitingRead<Reply>[]
   round: number
   /** Whether `readAhead` has yet to prepare the replies for `confirming`. */
-  isUnread: boolean
-  readonly company: Company
+  needsReadAhead: boolean
+  readonly batchSize: BatchSizeEstimate
   /** The length of `waiting` at the last check, to detect whether it is still growing. */
-  seen: number
+  lastLength: number
   /** Whether the next round is delayed because more reads are expected. */
   isGathering: boolean
 }
 
-export function noReads<Reply>(): Reads<Reply> {
-  const company = new Company()
-  const none = { waiting: [], confirming: [], round: 0, isUnread: false }
-  return { ...none, company, seen: 0, isGathering: false }
+export function newReads<Reply>(): Reads<Reply> {
+  const batchSize = new BatchSizeEstimate()
+  const none = { waiting: [], confirming: [], round: 0, needsReadAhead: false }
+  return { ...none, batchSize, lastLength: 0, isGathering: false }
 }
 
 /** Returns the reads that the store may answer now. All decided slots must have been applied. */
@@ -65,11 +65,12 @@ export function readsReady<Reply>(
 
 /** Whether to delay the next round. The clients of the `answered` reads will soon send more. */
 function awaitsMore({ settings }: PeerState, reads: Reads<unknown>, answered: number): boolean {
-  const { company, seen } = reads
+  const { batchSize, lastLength } = reads
   const { length } = reads.waiting
-  reads.seen = length
-  if (company.isComplete(length, length + answered) || length >= settings.gatherReads) return false
-  return answered > 0 || length > seen
+  reads.lastLength = length
+  if (batchSize.isComplete(length, length + answered) || length >= settings.batchWaitReads)
+    return false
+  return answered > 0 || length > lastLength
 }
 
 function takeConfirmed<Reply>(
@@ -79,22 +80,22 @@ function takeConfirmed<Reply>(
 ): WaitingRead<Reply>[] {
   if (reads.confirming.length === 0) return []
   if (!isQuorumAt(state, leadership, 'confirmed', reads.round)) return []
-  leadership.spread.confirmSince = Number.POSITIVE_INFINITY
+  leadership.thrifty.confirmSince = Number.POSITIVE_INFINITY
   const ready = release(state, reads.confirming, 'quorum')
   reads.confirming = []
-  reads.isUnread = false
+  reads.needsReadAhead = false
   return ready
 }
 
 function startRound<Reply>(state: PeerState, leadership: Leadership, reads: Reads<Reply>): void {
   leadership.confirm += 1
   reads.round = leadership.confirm
-  reads.company.leave()
-  reads.seen = 0
+  reads.batchSize.noteBatchSent()
+  reads.lastLength = 0
   reads.confirming = reads.waiting
   reads.waiting = []
-  reads.isUnread = true
-  askToConfirm(state, leadership)
+  reads.needsReadAhead = true
+  requestReadConfirmation(state, leadership)
 }
 
 function isLeased(state: PeerState, leadership: Leadership): boolean {
@@ -119,7 +120,7 @@ function countOf(reads: readonly WaitingRead<unknown>[]): number {
 
 /** Prepares the replies while their confirmation is in flight. They are sent only after it. */
 export function readAhead<Reply>(reads: Reads<Reply>, read: (request: unknown) => Reply): void {
-  if (!reads.isUnread) return
-  reads.isUnread = false
+  if (!reads.needsReadAhead) return
+  reads.needsReadAhead = false
   for (const each of reads.confirming) each.reply = read(each.request)
 }

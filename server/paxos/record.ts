@@ -5,11 +5,11 @@ import { ByteReader, ByteWriter, DecodeError } from '../base/bytes.ts'
 import { isRecord } from '../base/json.ts'
 import type { Ballot } from './ballot.ts'
 import { readMembers } from './batch.ts'
-import type { Formation, Slot } from './message.ts'
+import type { Membership, Slot } from './message.ts'
 
 export type LogRecord =
   /** The membership at bootstrap, or after a forced recovery. */
-  | { readonly type: 'formed'; readonly formation: Formation }
+  | { readonly type: 'formed'; readonly formation: Membership }
   | { readonly type: 'promise'; readonly ballot: Ballot }
   /** Accepted under `ballot`; `decided` is the acceptor's own watermark at that time. */
   | {
@@ -84,7 +84,7 @@ export function decodeRecord(bytes: Uint8Array): LogRecord {
 
 function readRecord(reader: ByteReader): LogRecord {
   const kind = reader.u8()
-  if (kind === FORMED) return { type: 'formed', formation: readFormation(reader.json()) }
+  if (kind === FORMED) return { type: 'formed', formation: readMembership(reader.json()) }
   if (kind === PROMISE) return { type: 'promise', ballot: readBallot(reader) }
   if (kind === ACCEPT) {
     const slot = reader.uint()
@@ -106,7 +106,7 @@ function readBallot(reader: ByteReader): Ballot {
   return { round: reader.uint(), replica: reader.uint(), incarnation: reader.byteString() }
 }
 
-function readFormation(value: unknown): Formation {
+function readMembership(value: unknown): Membership {
   if (!isRecord(value) || typeof value.id !== 'string') throw new DecodeError('formation')
   const { id, members, number } = value
   const formation = { id, members: readMembers(members) }

@@ -5,11 +5,11 @@
 
 import { type Ballot, compareBallots, ZERO_BALLOT } from './ballot.ts'
 import { Log } from './log.ts'
-import type { Formation, Slot } from './message.ts'
+import type { Membership, Slot } from './message.ts'
 import type { LogRecord } from './record.ts'
 
 export type Recovered = {
-  readonly formation: Formation | null
+  readonly membership: Membership | null
   readonly promised: Ballot
   /** The cluster version of the version marker (version-marker.ts). */
   readonly marked: number
@@ -27,13 +27,13 @@ type Entries = ReadonlyMap<Slot, Entry>
 
 /** `applied` is the last slot that the store has applied, and is therefore decided. */
 export function recover(records: readonly LogRecord[], applied: Slot): Recovered {
-  let formation: Formation | null = null
+  let membership: Membership | null = null
   let promised = ZERO_BALLOT
   let watermark = 0
   let marked = 0
   const entries = new Map<Slot, Entry>()
   for (const record of records) {
-    if (record.type === 'formed') formation = record.formation
+    if (record.type === 'formed') membership = record.formation
     if (record.type === 'promise' || record.type === 'accept') {
       if (compareBallots(record.ballot, promised) > 0) promised = record.ballot
     }
@@ -48,13 +48,13 @@ export function recover(records: readonly LogRecord[], applied: Slot): Recovered
       watermark = Math.max(watermark, record.slot)
     }
     if (record.type === 'marked') marked = Math.max(marked, record.rules)
-    if (record.type === 'installed') doubt(entries, watermark + 1, record.slot)
+    if (record.type === 'installed') markDoubtful(entries, watermark + 1, record.slot)
   }
-  return { formation, promised, marked, log: rebuild(entries, applied, watermark) }
+  return { membership, promised, marked, log: rebuild(entries, applied, watermark) }
 }
 
 /** Doubtful entries stay, since an acceptor must remember them, but do not count as decided. */
-function doubt(entries: Entries, from: Slot, to: Slot): void {
+function markDoubtful(entries: Entries, from: Slot, to: Slot): void {
   for (const [slot, entry] of entries) if (slot >= from && slot <= to) entry.isDoubtful = true
 }
 

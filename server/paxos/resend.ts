@@ -7,14 +7,14 @@ import { acceptMessage, type Leadership } from './leadership.ts'
 import type { PeerState } from './state.ts'
 
 /** The round-trip time of accepts, µs, smoothed as in RFC 6298 (TCP's retransmission timer). */
-export type AnswerTime = { mean: number; deviation: number; isKnown: boolean }
+export type RoundTrip = { mean: number; deviation: number; isKnown: boolean }
 
-export function unknownAnswerTime(): AnswerTime {
+export function unknownRoundTrip(): RoundTrip {
   return { mean: 0, deviation: 0, isKnown: false }
 }
 
 /** Adds a sample: the µs from sending an accept to its reply, including the follower's write. */
-export function noteAnswerTime(time: AnswerTime, micros: number): void {
+export function noteRoundTrip(time: RoundTrip, micros: number): void {
   if (!time.isKnown) {
     time.isKnown = true
     time.mean = micros
@@ -26,19 +26,19 @@ export function noteAnswerTime(time: AnswerTime, micros: number): void {
 }
 
 /** The time within which nearly every reply arrives, µs, clamped to `min`…`max`. */
-export function usualMost({ mean, deviation }: AnswerTime, least: number, most: number): number {
-  return Math.min(most, Math.max(least, Math.ceil(mean + 4 * deviation)))
+export function replyTimeout({ mean, deviation }: RoundTrip, min: number, max: number): number {
+  return Math.min(max, Math.max(min, Math.ceil(mean + 4 * deviation)))
 }
 
 /** After how many µs without a reply an accept is presumed lost. */
-function patience({ settings }: PeerState, { answerTime }: Leadership): number {
-  return usualMost(answerTime, settings.resendMin, settings.resend)
+function resendTimeout({ settings }: PeerState, { roundTrip }: Leadership): number {
+  return replyTimeout(roundTrip, settings.resendMin, settings.resend)
 }
 
 /** Resends the oldest undecided slots to the followers that have not accepted them. */
 export function resend(state: PeerState, leadership: Leadership): void {
   if (leadership.inFlight.size === 0 || state.now < leadership.resendAt) return
-  const wait = patience(state, leadership)
+  const wait = resendTimeout(state, leadership)
   let bytes = 0
   let isSent = false
   let oldest = state.now
@@ -69,7 +69,7 @@ export function resend(state: PeerState, leadership: Leadership): void {
 
 /** Restarts the resend timer when a proposal enters an empty pipeline. */
 export function delayResend(state: PeerState, leadership: Leadership): void {
-  leadership.resendAt = Math.max(leadership.resendAt, state.now + patience(state, leadership))
+  leadership.resendAt = Math.max(leadership.resendAt, state.now + resendTimeout(state, leadership))
 }
 
 /** When `resend` has something to do next, µs. */

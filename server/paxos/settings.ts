@@ -12,8 +12,8 @@ export type Settings = {
   readonly electionMin: number
   readonly electionMax: number
   /** A shorter range, for a leader with no gap above `steadyGap` in the last `steady` µs. */
-  readonly electionSoonMin: number
-  readonly electionSoonMax: number
+  readonly electionFastMin: number
+  readonly electionFastMax: number
   readonly steadyGap: number
   readonly steady: number
   /** After hearing from its leader, a follower promises no other candidate for this long. */
@@ -27,13 +27,13 @@ export type Settings = {
   readonly spareHold: number
   readonly spareBytes: number
   /** The range of the timeout after which a thrifty leader falls back to all followers. */
-  readonly votersPatienceMin: number
-  readonly votersPatience: number
+  readonly thriftyTimeoutMin: number
+  readonly thriftyTimeout: number
   /** The range of how long that fallback lasts; it doubles while timeouts recur. */
-  readonly askAllMin: number
-  readonly askAll: number
+  readonly sendToAllMin: number
+  readonly sendToAll: number
   /** The initial interval at which a candidate resends to peers that have not responded. */
-  readonly electionAsk: number
+  readonly electionRetry: number
   /** The leader steps down if its own write takes this much longer than expected. */
   readonly ownDisk: number
   /** The leader announces a decision after this long if no other message has carried it. */
@@ -49,19 +49,19 @@ export type Settings = {
   /** The interval between hellos during bootstrap. */
   readonly hello: number
   /** The interval at which a follower pings its leader. */
-  readonly leaderCall: number
+  readonly leaderPing: number
   /** A leader that no quorum has pinged for this long steps down as unreachable. */
-  readonly leaderUncalled: number
+  readonly leaderPingTimeout: number
   readonly batchOps: number
   readonly batchBytes: number
   /**
    * A batch waits for the previous slot if the round trip is at most this. 0: batches never wait.
    */
-  readonly gather: number
+  readonly batchWaitRoundTrip: number
   /** A batch of this many bytes does not wait for more commands. */
-  readonly gatherBytes: number
+  readonly batchWaitBytes: number
   /** This many reads do not wait for more before their confirmation round. */
-  readonly gatherReads: number
+  readonly batchWaitReads: number
   readonly pipelineSlots: number
   readonly pipelineBytes: number
   readonly queueOps: number
@@ -82,16 +82,16 @@ export type Settings = {
    */
   readonly compare: number
   readonly compareQuiet: number
-  readonly compareRest: number
+  readonly comparePause: number
   readonly compareIdle: number
   /** The interval at which the leader polls the cluster versions that its members support. */
-  readonly rulesAsk: number
+  readonly versionPoll: number
   /** The slots between a membership change and its taking effect. Part of the log's format. */
   readonly membersWindow: number
   /** How long a learner must stay caught up before it is promoted. */
-  readonly learnerLevel: number
+  readonly promoteAfter: number
   /** How long a voter must be silent before a new incarnation of it takes over its vote. */
-  readonly formerSilence: number
+  readonly replaceAfter: number
   readonly readPath: 'quorum' | 'lease'
 }
 
@@ -103,8 +103,8 @@ export const DEFAULT_SETTINGS: Settings = {
   busy: limits.BUSY_MS * MS,
   electionMin: limits.ELECTION_TIMEOUT_MIN_MS * MS,
   electionMax: limits.ELECTION_TIMEOUT_MAX_MS * MS,
-  electionSoonMin: limits.ELECTION_SOON_MIN_MS * MS,
-  electionSoonMax: limits.ELECTION_SOON_MAX_MS * MS,
+  electionFastMin: limits.ELECTION_SOON_MIN_MS * MS,
+  electionFastMax: limits.ELECTION_SOON_MAX_MS * MS,
   steadyGap: limits.STEADY_GAP_MS * MS,
   steady: limits.STEADY_MS * MS,
   leaseHold: limits.LEASE_MS * MS,
@@ -113,11 +113,11 @@ export const DEFAULT_SETTINGS: Settings = {
   resend: limits.RESEND_MS * MS,
   spareHold: limits.SPARE_HOLD_MS * MS,
   spareBytes: limits.SPARE_BYTES,
-  votersPatienceMin: limits.VOTERS_PATIENCE_MIN_MS * MS,
-  votersPatience: limits.VOTERS_PATIENCE_MS * MS,
-  askAllMin: limits.ASK_ALL_MIN_MS * MS,
-  askAll: limits.ASK_ALL_MS * MS,
-  electionAsk: limits.ELECTION_ASK_MS * MS,
+  thriftyTimeoutMin: limits.VOTERS_PATIENCE_MIN_MS * MS,
+  thriftyTimeout: limits.VOTERS_PATIENCE_MS * MS,
+  sendToAllMin: limits.ASK_ALL_MIN_MS * MS,
+  sendToAll: limits.ASK_ALL_MS * MS,
+  electionRetry: limits.ELECTION_ASK_MS * MS,
   ownDisk: limits.OWN_DISK_TIMEOUT_MS * MS,
   decideNotice: 5 * MS,
   fetchDelay: limits.FETCH_DELAY_MS * MS,
@@ -126,13 +126,13 @@ export const DEFAULT_SETTINGS: Settings = {
   fetchBytes: limits.FETCH_BYTES_MAX,
   candidateLag: limits.CANDIDATE_LAG_SLOTS_MAX,
   hello: limits.HELLO_MS * MS,
-  leaderCall: limits.LEADER_CALL_MS * MS,
-  leaderUncalled: limits.LEADER_UNCALLED_MS * MS,
+  leaderPing: limits.LEADER_CALL_MS * MS,
+  leaderPingTimeout: limits.LEADER_UNCALLED_MS * MS,
   batchOps: limits.BATCH_OPS_MAX,
   batchBytes: limits.BATCH_BYTES_MAX,
-  gather: limits.GATHER_MS * MS,
-  gatherBytes: limits.GATHER_BYTES,
-  gatherReads: limits.GATHER_READS,
+  batchWaitRoundTrip: limits.GATHER_MS * MS,
+  batchWaitBytes: limits.GATHER_BYTES,
+  batchWaitReads: limits.GATHER_READS,
   pipelineSlots: limits.PIPELINE_SLOTS_MAX,
   pipelineBytes: limits.PIPELINE_BYTES_MAX,
   queueOps: limits.QUEUE_OPS_MAX,
@@ -146,11 +146,11 @@ export const DEFAULT_SETTINGS: Settings = {
   snapshotIdle: limits.SNAPSHOT_IDLE_MS * MS,
   compare: limits.COMPARE_MS * MS,
   compareQuiet: limits.COMPARE_QUIET_MS * MS,
-  compareRest: limits.COMPARE_REST_MS * MS,
+  comparePause: limits.COMPARE_REST_MS * MS,
   compareIdle: limits.COMPARE_IDLE_MS * MS,
-  rulesAsk: limits.RULES_ASK_MS * MS,
+  versionPoll: limits.RULES_ASK_MS * MS,
   membersWindow: limits.MEMBERS_WINDOW_SLOTS,
-  learnerLevel: limits.LEARNER_LEVEL_MS * MS,
-  formerSilence: limits.FORMER_SILENCE_MS * MS,
+  promoteAfter: limits.LEARNER_LEVEL_MS * MS,
+  replaceAfter: limits.FORMER_SILENCE_MS * MS,
   readPath: 'quorum',
 }

@@ -5,7 +5,7 @@
 import type { Slot } from './message.ts'
 
 /** The array is compacted only once it begins with at least this many unused elements. */
-const PLACES_LEFT = 1024
+const COMPACT_MIN = 1024
 
 export class SlotMap<Value> {
   private values: (Value | undefined)[] = []
@@ -30,19 +30,19 @@ export class SlotMap<Value> {
   set(slot: Slot, value: Value): void {
     if (this.count === 0) this.restart(slot)
     if (slot < this.base) this.growDown(slot)
-    const place = slot - this.base
-    while (this.values.length < place) this.values.push(undefined)
-    if (this.values[place] === undefined) this.count += 1
-    this.values[place] = value
-    this.first = Math.min(this.first, place)
+    const index = slot - this.base
+    while (this.values.length < index) this.values.push(undefined)
+    if (this.values[index] === undefined) this.count += 1
+    this.values[index] = value
+    this.first = Math.min(this.first, index)
   }
 
   delete(slot: Slot): void {
     if (this.get(slot) === undefined) return
-    const place = slot - this.base
-    this.values[place] = undefined
+    const index = slot - this.base
+    this.values[index] = undefined
     this.count -= 1
-    if (place === this.first) this.advance()
+    if (index === this.first) this.advance()
   }
 
   /** Iterates in slot order. Entries may be deleted during the iteration. */
@@ -68,7 +68,7 @@ export class SlotMap<Value> {
 
   private advance(): void {
     while (this.first < this.values.length && this.values[this.first] === undefined) this.first += 1
-    if (this.first < PLACES_LEFT || this.first * 2 < this.values.length) return
+    if (this.first < COMPACT_MIN || this.first * 2 < this.values.length) return
     this.values = this.values.slice(this.first)
     this.base += this.first
     this.first = 0

@@ -9,13 +9,13 @@
 import type { ByteString } from '../base/bytes.ts'
 import type { Copied, CopiedFrom, Sender } from '../base/contract.ts'
 import type { StoreEntry, StoreReplacement, StoreSnapshot } from '../base/store.ts'
-import { contentOf, entriesIn } from './chunk.ts'
+import { decodeChunk, encodeChunk } from './chunk.ts'
 import { stepDown } from './leadership.ts'
-import { mayTake, rulesAmong } from './mark.ts'
-import { readChange, settleMembers } from './members.ts'
+import { ensureMarkerFor, versionInChunk } from './mark.ts'
+import { readChange, updateMembership } from './members.ts'
 import type { PaxosMessage, Slot } from './message.ts'
 import type { PeerState } from './state.ts'
-import { noteDecided, otherThan } from './state.ts'
+import { noteDecided, randomPeerExcept } from './state.ts'
 
 /** The view that this replica serves. There is at most one, shared by all receivers. */
 export type SnapshotSource = {
@@ -23,14 +23,14 @@ export type SnapshotSource = {
   readonly view: StoreSnapshot
   usedAt: number
   /** The transfer to each receiver, by replica id. */
-  readonly sent: Map<number, Sent>
+  readonly transfers: Map<number, Transfer>
 }
 
-type Sent = Progress & {
+type Transfer = Progress & {
   readonly startedAt: number
   /** The last key sent. The iterator stays open, because a seek costs as much as several chunks. */
   cursor: ByteString
-  readonly rest: Iterator<StoreEntry>
+  readonly iterator: Iterator<StoreEntry>
   next: IteratorResult<StoreEntry>
   last: Chunk | null
 }
@@ -47,8 +47,8 @@ export type SnapshotTarget = {
   /**
    * The source is past cluster version 0, so not the first release, which rejects `takesPacked`.
    */
-  isSourceLater: boolean
-  askedAt: number
+  canSourcePack: boolean
+  requestedAt: number
   tries: number
   readonly startedAt: number
   readonly received: Progress
@@ -72,39 +72,39 @@ export function onSnapshotFetch(
   const { slot } = source
   const after = message.slot === slot ? message.cursor : ''
   const { replica } = from
-  const known = source.sent.get(replica)
+  const known = source.transfers.get(replica)
   // A slow read makes the receiver retry, so resend the cached chunk instead of reading it again. A
   // receiver that has restarted, perhaps as an older release, may not accept a packed chunk.
   const isPacked = message.takesPacked === true
   if (known?.last?.after === after && (isPacked || known.last.packed === undefined)) {
     return state.effects.send(replica, known.last)
   }
-  const sent = sentUpTo(source, replica, { after, now: state.now })
-  const entries = readEntries(sent, state.settings.snapshotChunkBytes)
-  const isLast = sent.next.done === true
-  const content = contentOf(entries, isPacked)
-  sent.last = { type: 'snapshotChunk', slot, after, isLast, ...content }
-  state.effects.send(replica, sent.last)
-  count(sent, entries)
+  const transfer = transferAt(source, replica, { after, now: state.now })
+  const entries = readEntries(transfer, state.settings.snapshotChunkBytes)
+  const isLast = transfer.next.done === true
+  const content = encodeChunk(entries, isPacked)
+  transfer.last = { type: 'snapshotChunk', slot, after, isLast, ...content }
+  state.effects.send(replica, transfer.last)
+  count(transfer, entries)
   if (!isLast) return
-  const { chunks, keys, bytes, startedAt } = sent
+  const { chunks, keys, bytes, startedAt } = transfer
   state.effects.event({ type: 'snapshotSent', slot, to: replica, chunks, keys, bytes, startedAt })
 }
 
 /** Returns the replica's transfer positioned just past the key `after`, seeking if necessary. */
-function sentUpTo(
+function transferAt(
   source: SnapshotSource,
   replica: number,
   { after, now }: { readonly after: ByteString; readonly now: number },
-): Sent {
-  const known = after === '' ? undefined : source.sent.get(replica)
+): Transfer {
+  const known = after === '' ? undefined : source.transfers.get(replica)
   if (known !== undefined && known.cursor === after) return known
   const from = after === '' ? '' : `${after}\0`
-  const rest = source.view.range({ from, to: ALL_KEYS_END })[Symbol.iterator]()
-  const begun = known ?? { chunks: 0, keys: 0, bytes: 0, startedAt: now }
-  const sent = { ...begun, cursor: after, rest, next: rest.next(), last: null }
-  source.sent.set(replica, sent)
-  return sent
+  const iterator = source.view.range({ from, to: ALL_KEYS_END })[Symbol.iterator]()
+  const progress = known ?? { chunks: 0, keys: 0, bytes: 0, startedAt: now }
+  const transfer = { ...progress, cursor: after, iterator, next: iterator.next(), last: null }
+  source.transfers.set(replica, transfer)
+  return transfer
 }
 
 function count(progress: Progress, entries: readonly StoreEntry[]): void {
@@ -114,73 +114,77 @@ function count(progress: Progress, entries: readonly StoreEntry[]): void {
 }
 
 /** The slot of the open view; null if there is none, or if the log after it was trimmed. */
-export function neededAfter({ snapshotSource: held, log }: PeerState): Slot | null {
-  return held !== null && held.slot + 1 >= log.first ? held.slot : null
+export function retainedSnapshotSlot({ snapshotSource: current, log }: PeerState): Slot | null {
+  return current !== null && current.slot + 1 >= log.first ? current.slot : null
 }
 
 /**
  * Keeps the view, and so the log after it, while one of its receivers is still fetching that log.
  */
 export function onLogFetched(state: PeerState, replica: number): void {
-  const held = state.snapshotSource
-  if (held?.sent.has(replica) === true && neededAfter(state) !== null) held.usedAt = state.now
+  const current = state.snapshotSource
+  if (current?.transfers.has(replica) === true && retainedSnapshotSlot(state) !== null)
+    current.usedAt = state.now
 }
 
 /**
  * A replica is copying the store as a file (runtime/store-copy/). The view is opened only so that
  * the log is retained, as for a snapshot.
  */
-export function onLent(state: PeerState, replica: number, copied?: Copied): void {
+export function onStoreCopyServed(state: PeerState, replica: number, copied?: Copied): void {
   const source = viewFor(state, 0)
   if (source === null) return
   source.usedAt = state.now
-  if (!source.sent.has(replica)) sentUpTo(source, replica, { after: '', now: state.now })
+  if (!source.transfers.has(replica)) transferAt(source, replica, { after: '', now: state.now })
   if (copied === undefined) return
   state.effects.event({ type: 'snapshotSent', slot: source.slot, to: replica, ...copied })
 }
 
 /** Called when this replica starts on a store file copied from a peer. */
-export function onCopied(state: PeerState, { from, decided, ...copied }: CopiedFrom): void {
+export function onStoreCopyInstalled(
+  state: PeerState,
+  { from, decided, ...copied }: CopiedFrom,
+): void {
   noteDecided(state, from, decided)
-  state.catchUp.keeper = from
+  state.catchUp.preferredSource = from
   state.effects.event({ type: 'snapshotInstalled', slot: state.applied, replica: from, ...copied })
 }
 
 /** Returns the requested view, or opens a new one if that view or the log after it is gone. */
 function viewFor(state: PeerState, slot: Slot): SnapshotSource | null {
-  const held = state.snapshotSource
-  const isUseful = neededAfter(state) !== null
-  if (held !== null && (held.slot === slot || (slot === 0 && isUseful))) return held
+  const current = state.snapshotSource
+  const isUseful = retainedSnapshotSlot(state) !== null
+  if (current !== null && (current.slot === slot || (slot === 0 && isUseful))) return current
   if (state.applied === 0) return null
-  held?.view.close()
+  current?.view.close()
   state.snapshotSource = {
     slot: state.applied,
     view: state.store.snapshot(),
     usedAt: state.now,
-    sent: new Map(),
+    transfers: new Map(),
   }
   return state.snapshotSource
 }
 
 /** Reads entries until their size reaches `bytesMax`. */
-function readEntries(sent: Sent, bytesMax: number): readonly StoreEntry[] {
+function readEntries(transfer: Transfer, bytesMax: number): readonly StoreEntry[] {
   const entries: StoreEntry[] = []
   let bytes = 0
-  while (sent.next.done !== true && bytes < bytesMax) {
-    const [key, value] = sent.next.value
+  while (transfer.next.done !== true && bytes < bytesMax) {
+    const [key, value] = transfer.next.value
     entries.push([key, value])
     bytes += key.length + value.length
-    sent.cursor = key
-    sent.next = sent.rest.next()
+    transfer.cursor = key
+    transfer.next = transfer.iterator.next()
   }
   return entries
 }
 
 /** Closes the view if no receiver has used it for `snapshotIdle`. */
 export function closeIdleSnapshot(state: PeerState): void {
-  const held = state.snapshotSource
-  if (held === null || state.now - held.usedAt < state.settings.snapshotIdle) return
-  held.view.close()
+  const current = state.snapshotSource
+  if (current === null || state.now - current.usedAt < state.settings.snapshotIdle) return
+  current.view.close()
   state.snapshotSource = null
 }
 
@@ -190,8 +194,8 @@ export function beginSnapshot(state: PeerState, source: number): void {
     slot: 0,
     cursor: '',
     replacement: null,
-    isSourceLater: false,
-    askedAt: Number.NEGATIVE_INFINITY,
+    canSourcePack: false,
+    requestedAt: Number.NEGATIVE_INFINITY,
     tries: 0,
     startedAt: state.now,
     received: { chunks: 0, keys: 0, bytes: 0 },
@@ -201,21 +205,21 @@ export function beginSnapshot(state: PeerState, source: number): void {
 
 /** Requests the next chunk after a timeout, and gives up on the source after `TRIES_MAX` tries. */
 export function requestSnapshot(state: PeerState, target: SnapshotTarget): void {
-  if (state.now - target.askedAt < state.settings.fetchTimeout) return
+  if (state.now - target.requestedAt < state.settings.fetchTimeout) return
   target.tries += 1
   if (target.tries > TRIES_MAX) {
     endFetching(state)
-    state.catchUp.source = otherThan(state, target.source)
+    state.catchUp.source = randomPeerExcept(state, target.source)
     return
   }
-  ask(state, target)
+  sendSnapshotFetch(state, target)
 }
 
-function ask(state: PeerState, target: SnapshotTarget): void {
-  target.askedAt = state.now
-  const { slot, cursor, isSourceLater } = target
+function sendSnapshotFetch(state: PeerState, target: SnapshotTarget): void {
+  target.requestedAt = state.now
+  const { slot, cursor, canSourcePack } = target
   const fetch = { type: 'snapshotFetch', slot, cursor } as const
-  state.effects.send(target.source, isSourceLater ? { ...fetch, takesPacked: true } : fetch)
+  state.effects.send(target.source, canSourcePack ? { ...fetch, takesPacked: true } : fetch)
 }
 
 /**
@@ -224,7 +228,7 @@ function ask(state: PeerState, target: SnapshotTarget): void {
  */
 export function endFetching({ catchUp }: PeerState): void {
   catchUp.snapshot?.replacement?.abort()
-  catchUp.keeper = null
+  catchUp.preferredSource = null
   catchUp.snapshot = null
   catchUp.fetch = null
 }
@@ -233,14 +237,14 @@ export function endFetching({ catchUp }: PeerState): void {
 export function onSnapshotChunk(state: PeerState, from: Sender, chunk: Chunk): boolean {
   const target = state.catchUp.snapshot
   if (target === null || from.replica !== target.source) return false
-  const entries = entriesIn(chunk)
+  const entries = decodeChunk(chunk)
   if (entries === null) return false
   if (state.log.decided >= chunk.slot) {
     // The log has overtaken the snapshot, so installing it would be a step back.
     endFetching(state)
     return false
   }
-  if (!mayTake(state, entries)) return false // the chunk is requested again
+  if (!ensureMarkerFor(state, entries)) return false // the chunk is requested again
   if (chunk.slot !== target.slot) {
     if (chunk.after !== '' || chunk.slot < target.slot) return false
     target.replacement?.abort()
@@ -251,9 +255,9 @@ export function onSnapshotChunk(state: PeerState, from: Sender, chunk: Chunk): b
   count(target.received, entries)
   target.cursor = entries.at(-1)?.[0] ?? target.cursor
   target.tries = 0
-  target.isSourceLater ||= rulesAmong(entries) > 0
+  target.canSourcePack ||= versionInChunk(entries) > 0
   if (chunk.isLast) return install(state, target)
-  ask(state, target)
+  sendSnapshotFetch(state, target)
   return false
 }
 
@@ -262,36 +266,36 @@ function install(state: PeerState, target: SnapshotTarget): boolean {
   const behindSince = state.catchUp.behindSince ?? target.startedAt
   // Any slots in flight here were decided elsewhere, perhaps with other values.
   stepDown(state, 'ballot')
-  loseDecided(state)
+  abandonDecidedWaiters(state)
   target.replacement?.commit()
   state.catchUp.snapshot = null
   state.catchUp.fetch = null
-  state.catchUp.keeper = target.source
+  state.catchUp.preferredSource = target.source
   state.log.resetTo(target.slot)
   state.effects.record({ type: 'installed', slot: target.slot })
   state.applied = target.slot
   state.installed = target.slot
   state.change = readChange(state.store) ?? state.change
-  settleMembers(state)
-  tellInstalled(state, target, { from, behindSince })
+  updateMembership(state)
+  emitInstalled(state, target, { from, behindSince })
   return true
 }
 
-function tellInstalled(
+function emitInstalled(
   state: PeerState,
   target: SnapshotTarget,
   before: { readonly from: Slot; readonly behindSince: number },
 ): void {
   const { slot, source: replica, startedAt, received } = target
   const { bytes } = received
-  const isLevel = slot >= state.catchUp.known
+  const isLevel = slot >= state.catchUp.knownDecided
   const part = { source: 'snapshot', to: slot, replica, bytes, isLevel } as const
   state.effects.event({ type: 'snapshotInstalled', slot, replica, startedAt, ...received })
   state.effects.event({ type: 'caughtUp', ...before, ...part })
 }
 
 /** The snapshot skips decided slots that were not applied here, so their results are unknown. */
-function loseDecided(state: PeerState): void {
+function abandonDecidedWaiters(state: PeerState): void {
   for (const [slot, waiters] of state.decidedWaiters) {
     state.lostWaiters.push(...waiters)
     state.decidedWaiters.delete(slot)

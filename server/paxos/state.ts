@@ -7,12 +7,12 @@ import type { Store } from '../base/store.ts'
 import type { Ballot } from './ballot.ts'
 import type { CatchUp } from './catch-up.ts'
 import type { Candidate } from './election.ts'
-import type { ElectionLoss, Refusal, VotePhase } from './event.ts'
+import type { ElectionLoss, RejectReason, VotePhase } from './event.ts'
 import type { Leadership } from './leadership.ts'
 import type { Log } from './log.ts'
-import type { Mark } from './mark.ts'
+import type { VersionMarker } from './mark.ts'
 import type { MembersChange } from './members.ts'
-import type { Formation, Member, Slot } from './message.ts'
+import type { Member, Membership, Slot } from './message.ts'
 import type { LogRecord } from './record.ts'
 import type { Settings } from './settings.ts'
 import type { SlotMap } from './slot-map.ts'
@@ -25,10 +25,14 @@ import type { SnapshotSource } from './snapshot.ts'
 export type Role = 'forming' | 'stranger' | 'follower' | 'candidate' | 'leader'
 
 /** A reply that is sent to replica `to` once record number `after` is durable. */
-export type Claim = { readonly after: number; readonly to: number; readonly build: ClaimBuild }
+export type WithheldReply = {
+  readonly after: number
+  readonly to: number
+  readonly content: ReplyContent
+}
 
 /** An `accepted` is built only when it is sent, because it reports how long the write took. */
-export type ClaimBuild =
+export type ReplyContent =
   | { readonly type: 'message'; readonly message: Message }
   | {
       readonly type: 'accepted'
@@ -43,11 +47,11 @@ export type PeerState = {
   readonly gid: number
   readonly self: Member
   /** Ids of the replicas that the group was started with. */
-  readonly founders: readonly number[]
+  readonly initialReplicas: readonly number[]
   /** Ids of the voters that the configuration asks for; null if it does not specify them. */
-  wanted: readonly number[] | null
+  desiredVoters: readonly number[] | null
   /** Ids of the current voters that are not in `desiredVoters`. */
-  leaving: readonly number[]
+  pendingRemoval: readonly number[]
   /** Ids of all current and desired voters, and of this replica. */
   peers: readonly number[]
   /** `peers` without this replica. */
@@ -62,38 +66,38 @@ export type PeerState = {
   now: number
   role: Role
   /** The voters of the first undecided slot; null before bootstrap. */
-  formation: Formation | null
+  membership: Membership | null
   /** The membership that this replica first joined, or that a forced recovery created. */
-  formed: Formation | null
+  initialMembership: Membership | null
   /** The last decided membership change. */
   change: MembersChange | null
   /** When this replica proposed `change`; null unless it was leading when `change` was decided. */
   changeProposedAt: number | null
   /** The newest membership that a peer has reported, if newer than the one known then. */
-  told: Formation | null
+  reportedMembership: Membership | null
   /** The earliest time at which another unknown sender is asked for its membership. */
   nextGreetingAt: number
   /** During bootstrap: the incarnations of the peers that have sent a hello, by replica id. */
-  readonly fresh: Map<number, string>
+  readonly bootstrapIncarnations: Map<number, string>
   nextHelloAt: number
   promised: Ballot
-  mark: Mark
+  marker: VersionMarker
   /** When this replica last promised a candidate, possibly itself; −Infinity once one has won. */
   promisedAt: number
   /** The number of the record that makes that promise durable. */
   promiseRecord: number
   /** The value of `leaderContactAt` at the time of that promise. */
-  missedSince: number
+  leaderContactAtPromise: number
   /** The ballot of the last leader heard from; null if there was none, or it stepped down. */
   leader: Ballot | null
-  leaderHeardAt: number
+  leaderContactAt: number
   /**
    * When a leader's message last came late, which lengthens the election timeout for a while.
    * Infinity until the first leader is known, so the first election also uses the long timeout.
    */
   lateAt: number
   /** When a member last sent this replica a request; initially the process's start time. */
-  calledAt: number
+  lastRequestAt: number
   /** When the replica was last able to serve; −Infinity until it first is (peer-status.ts). */
   readyAt: number
   /** No other candidate gets a promise before this time: the leader may be reading on its lease. */
@@ -114,7 +118,7 @@ export type PeerState = {
   /** The number of the last durable record, and when it became durable. */
   durable: number
   durableAt: number
-  readonly claims: Claim[]
+  readonly withheldReplies: WithheldReply[]
   /** For each decided slot that is not applied yet: the waiting requests, in command order. */
   readonly decidedWaiters: SlotMap<readonly (number | null)[]>
   /** Requests whose outcome is unknown here, because of a step-down or a snapshot. */
@@ -166,7 +170,7 @@ export class Effects {
 
 /** The size of a majority of the voters; Infinity before bootstrap. */
 export function quorumOf(state: PeerState): number {
-  const members = state.formation?.members.length ?? 0
+  const members = state.membership?.members.length ?? 0
   return members === 0 ? Number.POSITIVE_INFINITY : Math.floor(members / 2) + 1
 }
 
@@ -175,23 +179,23 @@ export function isMember(
   state: PeerState,
   sender: Pick<Sender, 'replica' | 'incarnation'>,
 ): boolean {
-  for (const member of state.formation?.members ?? []) {
+  for (const member of state.membership?.members ?? []) {
     if (member.replica === sender.replica) return member.incarnation === sender.incarnation
   }
   return false
 }
 
 /** Whether this incarnation of the replica is in the membership. */
-export function isIn(formation: Formation, state: Pick<PeerState, 'self'>): boolean {
-  return formation.members.some(
+export function includesSelf(membership: Membership, state: Pick<PeerState, 'self'>): boolean {
+  return membership.members.some(
     member =>
       member.replica === state.self.replica && member.incarnation === state.self.incarnation,
   )
 }
 
 /** Holds back a message until everything recorded so far is durable. */
-export function claim(state: PeerState, to: number, build: ClaimBuild): void {
-  state.claims.push({ after: state.effects.recordCount, to, build })
+export function sendWhenDurable(state: PeerState, to: number, content: ReplyContent): void {
+  state.withheldReplies.push({ after: state.effects.recordCount, to, content })
 }
 
 /** The candidate gives up and becomes a follower. */
@@ -218,22 +222,22 @@ export function loseElection(state: PeerState, reason: ElectionLoss): void {
 export function awaitCandidate(state: PeerState): void {
   state.promisedAt = state.now
   state.promiseRecord = state.effects.recordCount
-  state.missedSince = state.leaderHeardAt
+  state.leaderContactAtPromise = state.leaderContactAt
   delayElection(state)
 }
 
 /** Whether the last promise to a candidate is still being written. */
-export function isPromising({ durable, promiseRecord }: PeerState): boolean {
+export function isWritingPromise({ durable, promiseRecord }: PeerState): boolean {
   return durable < promiseRecord
 }
 
 /** Notes that the records up to `upTo` became durable at time `at`. */
 export function noteDurable(state: PeerState, upTo: number, at: number): void {
-  const wasPromising = isPromising(state)
+  const wasWritingPromise = isWritingPromise(state)
   state.durable = Math.max(state.durable, upTo)
   state.durableAt = at
   const isAwaited = state.promisedAt !== Number.NEGATIVE_INFINITY
-  if (!isAwaited || !wasPromising || isPromising(state)) return
+  if (!isAwaited || !wasWritingPromise || isWritingPromise(state)) return
   state.promisedAt = state.now
   delayElection(state)
 }
@@ -242,29 +246,30 @@ export function noteDurable(state: PeerState, upTo: number, at: number): void {
  * A deposed leader is still sending. If its silence was short, it was only late, so use the long
  * election timeout for a while.
  */
-export function noteOutdone(state: PeerState): void {
-  if (state.now - state.missedSince < state.settings.electionMin) state.lateAt = state.now
+export function noteDeposedLeader(state: PeerState): void {
+  if (state.now - state.leaderContactAtPromise < state.settings.electionMin)
+    state.lateAt = state.now
 }
 
 /**
  * The range of the election timeout, µs. It is shorter if the leader has not been late recently.
  */
-export function patience(state: PeerState): { readonly min: number; readonly max: number } {
+export function electionTimeout(state: PeerState): { readonly min: number; readonly max: number } {
   const { settings } = state
   const isSteady = state.now - state.lateAt >= settings.steady
   return isSteady
-    ? { min: settings.electionSoonMin, max: settings.electionSoonMax }
+    ? { min: settings.electionFastMin, max: settings.electionFastMax }
     : { min: settings.electionMin, max: settings.electionMax }
 }
 
 /** Restarts the election timer with a random timeout. */
 export function delayElection(state: PeerState): void {
-  const { min, max } = patience(state)
+  const { min, max } = electionTimeout(state)
   state.electionAt = state.now + min + Math.floor(state.random() * (max - min))
 }
 
 /** Rejects a request, and reports this replica's promise and decided watermark to the sender. */
-export function refuse(
+export function reject(
   state: PeerState,
   to: Sender,
   refused: {
@@ -272,11 +277,11 @@ export function refuse(
     readonly ballot: Ballot
     /** The slot of a rejected accept; 0 otherwise. */
     readonly slot: Slot
-    readonly reason: Refusal
+    readonly reason: RejectReason
   },
 ): void {
   const { promised } = state
-  if (refused.phase !== 'prepare') noteOutdone(state)
+  if (refused.phase !== 'prepare') noteDeposedLeader(state)
   state.effects.event({ type: 'refused', ...refused, to: to.replica, promised })
   // A learner rejects only heartbeats, so that the leader can raise its ballot (promotion.ts).
   if (state.role === 'stranger' && refused.phase !== 'heartbeat') return
@@ -291,16 +296,16 @@ export function refuse(
 /** Notes that peer `source` knows all slots up to `decided` to be decided. */
 export function noteDecided(state: PeerState, source: number, decided: Slot): void {
   const { catchUp } = state
-  if (decided >= catchUp.known) {
-    catchUp.known = decided
+  if (decided >= catchUp.knownDecided) {
+    catchUp.knownDecided = decided
     catchUp.source = source
   }
-  if (state.log.decided >= catchUp.known) catchUp.behindSince = null
+  if (state.log.decided >= catchUp.knownDecided) catchUp.behindSince = null
   else catchUp.behindSince ??= state.now
 }
 
 /** Picks a random peer, other than `replica` if there is a choice. */
-export function otherThan(state: PeerState, replica: number): number {
+export function randomPeerExcept(state: PeerState, replica: number): number {
   const others = state.others.filter(other => other !== replica)
   const choice = others.length > 0 ? others : state.others
   return choice[Math.floor(state.random() * choice.length)] ?? replica

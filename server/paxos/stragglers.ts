@@ -9,8 +9,8 @@ import type { PeerState } from './state.ts'
 
 /** Whether this replica leads, and a live follower lags by more than half the retained log. */
 export function hasStraggler(state: PeerState): boolean {
-  for (const { applied, heardAt } of state.leadership?.followers.values() ?? []) {
-    if (state.now - heardAt < STRAGGLER_SILENT_MS * 1_000 && isFarBehind(state, applied))
+  for (const { applied, lastContactAt } of state.leadership?.followers.values() ?? []) {
+    if (state.now - lastContactAt < STRAGGLER_SILENT_MS * 1_000 && isFarBehind(state, applied))
       return true
   }
   return false

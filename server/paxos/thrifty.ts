@@ -1,97 +1,100 @@
 // Thrifty sending (Moraru, Andersen, Kaminsky: There Is More Consensus in Egalitarian Parliaments,
 // 2013). When accepts follow each other closely, the leader sends them at once to just enough
-// followers for a quorum, the "voters" of this file. The remaining, "spare" followers get them in
-// batches. A follower spends several times less per slot on a batch, which leaves more CPU for the
-// voters on a shared machine.
+// followers for a quorum, the active ones. The spare followers get them later, in batches. A
+// follower spends several times less per slot on a batch, which on a shared machine also leaves
+// more CPU for the active followers.
 //
 //                     `sendToAllUntil` passes
 //   send to all  ------------------------------->  thrifty
 //   (new leader) <-------------------------------
-//                   the voters miss their timeout
+//                   an active follower times out
 //
 // An accept that follows a pause always goes to all followers.
 
 import { acceptMessage, type Leadership } from './leadership.ts'
 import type { Slot } from './message.ts'
-import { usualMost } from './resend.ts'
+import { replyTimeout } from './resend.ts'
 import { type PeerState, quorumOf } from './state.ts'
 
-export type Spread = {
+export type Thrifty = {
   /** The followers that get accepts at once; empty until they are chosen again. */
-  voters: readonly number[]
+  active: readonly number[]
   /** The first slot that is held back from the spare followers; 0 for none. */
   heldFrom: Slot
   heldBytes: number
   /** When all followers had last been sent every slot, µs. */
-  toldAt: number
-  /** When the pending read confirmation was sent to the voters, µs; Infinity if there is none. */
+  sentToAllAt: number
+  /** When the pending read confirmation was sent, µs; Infinity if there is none. */
   confirmSince: number
   /** Until this time accepts go to all followers, µs; Infinity if no follower is spare. */
-  allUntil: number
+  sendToAllUntil: number
   /** The length of the last fallback to all followers, µs. */
-  allFor: number
+  sendToAllFor: number
 }
 
 /** A new leader starts by sending to all, since it does not know yet which followers respond. */
-export function newSpread(state: PeerState): Spread {
-  const followers = (state.formation?.members.length ?? 0) - 1
+export function newThrifty(state: PeerState): Thrifty {
+  const followers = (state.membership?.members.length ?? 0) - 1
   const hasSpare = quorumOf(state) - 1 < followers
   return {
-    voters: [],
+    active: [],
     heldFrom: 0,
     heldBytes: 0,
-    toldAt: state.now,
+    sentToAllAt: state.now,
     confirmSince: Number.POSITIVE_INFINITY,
-    allUntil: hasSpare ? state.now + state.settings.askAll : Number.POSITIVE_INFINITY,
-    allFor: 0,
+    sendToAllUntil: hasSpare ? state.now + state.settings.sendToAll : Number.POSITIVE_INFINITY,
+    sendToAllFor: 0,
   }
 }
 
-export function spreadAccept(
+export function sendAccept(
   state: PeerState,
   leadership: Leadership,
   slot: Slot,
   value: Uint8Array,
 ): void {
-  const { spread } = leadership
+  const { thrifty } = leadership
   const message = acceptMessage(state, leadership, slot, value)
   // After a pause nothing is held back, because `tickThrifty` runs first in every step.
-  const isPause = state.now >= spread.toldAt + state.settings.spareHold
-  const voters = isPause ? null : votersOf(state, leadership)
-  if (voters === null) {
-    spread.toldAt = state.now
+  const isPause = state.now >= thrifty.sentToAllAt + state.settings.spareHold
+  const active = isPause ? null : activeFollowers(state, leadership)
+  if (active === null) {
+    thrifty.sentToAllAt = state.now
     return state.effects.broadcast(state.others, message)
   }
-  state.effects.broadcast(voters, message)
-  if (spread.heldFrom === 0) spread.heldFrom = slot
-  spread.heldBytes += value.length
+  state.effects.broadcast(active, message)
+  if (thrifty.heldFrom === 0) thrifty.heldFrom = slot
+  thrifty.heldBytes += value.length
 }
 
 /** The most recently heard followers that complete a quorum; null while sending to all. */
-export function votersOf(state: PeerState, leadership: Leadership): readonly number[] | null {
-  const { spread, followers } = leadership
-  if (state.now < spread.allUntil) return null
-  if (spread.voters.length > 0) return spread.voters
-  spread.voters = [...followers]
-    .sort(([, one], [, other]) => other.heardAt - one.heardAt)
+export function activeFollowers(
+  state: PeerState,
+  leadership: Leadership,
+): readonly number[] | null {
+  const { thrifty, followers } = leadership
+  if (state.now < thrifty.sendToAllUntil) return null
+  if (thrifty.active.length > 0) return thrifty.active
+  thrifty.active = [...followers]
+    .sort(([, one], [, other]) => other.lastContactAt - one.lastContactAt)
     .slice(0, quorumOf(state) - 1)
     .map(([replica]) => replica)
-  return spread.voters
+  return thrifty.active
 }
 
 /**
  * Sends the held-back accepts. Call this before broadcasting a decided watermark, or the spare
  * followers would see a gap.
  */
-export function tellSpare(state: PeerState, leadership: Leadership): void {
-  const { spread } = leadership
-  const { voters, heldFrom } = spread
-  spread.toldAt = state.now
-  spread.voters = [] // chosen again on next use
+export function sendHeldAccepts(state: PeerState, leadership: Leadership): void {
+  const { thrifty } = leadership
+  const { active, heldFrom } = thrifty
+  thrifty.sentToAllAt = state.now
+  thrifty.active = [] // chosen again on next use
   if (heldFrom === 0) return
-  spread.heldFrom = 0
-  spread.heldBytes = 0
-  const spare = state.others.filter(replica => !voters.includes(replica))
+  thrifty.heldFrom = 0
+  thrifty.heldBytes = 0
+  const spare = state.others.filter(replica => !active.includes(replica))
   for (let slot = heldFrom; slot < leadership.nextSlot; slot++) {
     const entry = state.log.get(slot)
     if (entry === undefined) continue // already trimmed: the follower will catch up
@@ -99,45 +102,51 @@ export function tellSpare(state: PeerState, leadership: Leadership): void {
   }
 }
 
-/** Runs the work that is due. Returns true if the voters timed out and all followers are needed. */
-export function tickSpread(state: PeerState, leadership: Leadership): boolean {
+/** Runs the work that is due. Returns true if a timeout caused a fallback to all followers. */
+export function tickThrifty(state: PeerState, leadership: Leadership): boolean {
   const { now, settings } = state
-  const { spread } = leadership
-  if (now >= lateAt(state, leadership)) {
-    askAll(state, spread)
+  const { thrifty } = leadership
+  if (now >= replyDeadline(state, leadership)) {
+    fallBackToAll(state, thrifty)
     return true
   }
-  const isDue = now >= spread.toldAt + settings.spareHold || spread.heldBytes > settings.spareBytes
-  if (spread.heldFrom !== 0 && isDue) tellSpare(state, leadership)
+  const isDue =
+    now >= thrifty.sentToAllAt + settings.spareHold || thrifty.heldBytes > settings.spareBytes
+  if (thrifty.heldFrom !== 0 && isDue) sendHeldAccepts(state, leadership)
   return false
 }
 
 /**
- * Falls back to all followers, briefly at first: on a busy machine voters are often late for a
+ * Falls back to all followers, briefly at first: on a busy machine replies are often late for a
  * moment, and sending to all adds load. The period doubles if the timeout recurs soon.
  */
-function askAll({ now, settings }: PeerState, spread: Spread): void {
-  const isAgain = now < spread.allUntil + 2 * spread.allFor
-  spread.allFor = isAgain ? Math.min(2 * spread.allFor, settings.askAll) : settings.askAllMin
-  spread.allUntil = now + spread.allFor
+function fallBackToAll({ now, settings }: PeerState, thrifty: Thrifty): void {
+  const isAgain = now < thrifty.sendToAllUntil + 2 * thrifty.sendToAllFor
+  thrifty.sendToAllFor = isAgain
+    ? Math.min(2 * thrifty.sendToAllFor, settings.sendToAll)
+    : settings.sendToAllMin
+  thrifty.sendToAllUntil = now + thrifty.sendToAllFor
 }
 
 /** When `tickThrifty` has something to do next, µs. */
-export function spreadWakeAt(state: PeerState, leadership: Leadership): number {
-  const { heldFrom, toldAt } = leadership.spread
-  const late = lateAt(state, leadership)
-  return heldFrom === 0 ? late : Math.min(late, toldAt + state.settings.spareHold)
+export function thriftyWakeAt(state: PeerState, leadership: Leadership): number {
+  const { heldFrom, sentToAllAt } = leadership.thrifty
+  const deadline = replyDeadline(state, leadership)
+  return heldFrom === 0 ? deadline : Math.min(deadline, sentToAllAt + state.settings.spareHold)
 }
 
 /** When the oldest undecided accept or pending read confirmation times out, µs. */
-function lateAt({ settings }: PeerState, { spread, inFlight, answerTime }: Leadership): number {
-  if (spread.allUntil === Number.POSITIVE_INFINITY) return spread.allUntil
-  let since = spread.confirmSince
+function replyDeadline(
+  { settings }: PeerState,
+  { thrifty, inFlight, roundTrip }: Leadership,
+): number {
+  if (thrifty.sendToAllUntil === Number.POSITIVE_INFINITY) return thrifty.sendToAllUntil
+  let since = thrifty.confirmSince
   for (const [, { decidedAt, proposedAt }] of inFlight) {
     if (decidedAt !== 0) continue
     since = Math.min(since, proposedAt)
     break
   }
-  const patience = usualMost(answerTime, settings.votersPatienceMin, settings.votersPatience)
-  return Math.max(since + patience, spread.allUntil)
+  const timeout = replyTimeout(roundTrip, settings.thriftyTimeoutMin, settings.thriftyTimeout)
+  return Math.max(since + timeout, thrifty.sendToAllUntil)
 }

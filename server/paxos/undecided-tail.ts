@@ -24,9 +24,9 @@ export function decideTail(state: PeerState, prelude: Uint8Array | null, filter:
     }
   }
   // If this replica was the only voter, everything that it accepted was decided.
-  const isCertain = state.formation?.members.length === 1 && state.role !== 'stranger'
+  const isCertain = state.membership?.members.length === 1 && state.role !== 'stranger'
   const isKept = (command: Uint8Array): boolean =>
-    isCertain || !filter.omitsUndecided?.(command, state.mark.rules)
+    isCertain || !filter.omitsUndecided?.(command, state.marker.rules)
   // The prelude joins the first batch: an extra slot would shift slot numbers that commands cite.
   const first = prelude === null ? [] : [prelude]
   for (let slot = decided + 1; slot <= highest; slot++) {
@@ -34,7 +34,7 @@ export function decideTail(state: PeerState, prelude: Uint8Array | null, filter:
     learnValue(
       state,
       slot,
-      edited(value, commands => [...first.splice(0), ...commands.filter(isKept)]),
+      editCommands(value, commands => [...first.splice(0), ...commands.filter(isKept)]),
     )
   }
 }
@@ -54,7 +54,7 @@ function lastUsable(log: Log): Slot {
 }
 
 /** Rewrites the commands of a batch. A value without commands is returned unchanged. */
-function edited(
+function editCommands(
   value: Uint8Array,
   edit: (commands: readonly Uint8Array[]) => readonly Uint8Array[],
 ): Uint8Array {

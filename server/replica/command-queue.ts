@@ -4,7 +4,7 @@
 // about to ask: while clients of a slot under way are not answered yet, and after that for as long as
 // each turn of the event loop brings more (paxos/batching.ts).
 
-import { Company } from '../paxos/batching.ts'
+import { BatchSizeEstimate } from '../paxos/batching.ts'
 import type { Settings } from '../paxos/settings.ts'
 
 export type Queued = {
@@ -17,7 +17,7 @@ export class CommandQueue {
   private commands: Queued[] = []
   private bytes = 0
   /** Of all that are under way, here and in slots. */
-  private readonly company = new Company()
+  private readonly batchSize = new BatchSizeEstimate()
 
   get length(): number {
     return this.commands.length
@@ -33,9 +33,9 @@ export class CommandQueue {
   }
 
   /** `underWay`: commands in slots that are not decided. */
-  isComplete(underWay: number, { gatherBytes }: Settings): boolean {
-    const isNearlyAll = this.company.isComplete(this.length, this.length + underWay)
-    return isNearlyAll || this.bytes >= gatherBytes
+  isComplete(underWay: number, { batchWaitBytes }: Settings): boolean {
+    const isNearlyAll = this.batchSize.isComplete(this.length, this.length + underWay)
+    return isNearlyAll || this.bytes >= batchWaitBytes
   }
 
   /** At least one command, then as many as fit. */
@@ -48,7 +48,7 @@ export class CommandQueue {
       count += 1
     }
     this.bytes -= bytes
-    this.company.leave()
+    this.batchSize.noteBatchSent()
     return this.commands.splice(0, count)
   }
 

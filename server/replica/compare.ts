@@ -61,7 +61,7 @@ export class Comparison {
     }
     const slot = leadership.nextSlot - 1
     const isIdle = this.isAllCompared && slot === this.passAt.slot
-    const rest = Math.max(settings.compare, settings.compareRest)
+    const rest = Math.max(settings.compare, settings.comparePause)
     if (now < this.nextAt && (isIdle || this.nextAt - now <= rest)) return
     this.conclude()
     const pause = slot === this.slot ? settings.compareQuiet : settings.compare
@@ -118,7 +118,7 @@ export class Comparison {
     const { round, peer } = this
     if (round === null || !isSame(answer, round)) return
     round.sums.set(replica, answer.sum)
-    if (round.sums.size === peer.formation?.members.length) this.conclude()
+    if (round.sums.size === peer.membership?.members.length) this.conclude()
   }
 
   private conclude(): void {

@@ -39,13 +39,13 @@ export function contextOf<Reply>(
       return leaderOf(peer)
     },
     get leaderSilentMicros() {
-      return peer.leadership === null ? peer.now - peer.leaderHeardAt : 0
+      return peer.leadership === null ? peer.now - peer.leaderContactAt : 0
     },
     get hasStraggler() {
       return hasStraggler(peer)
     },
     get answerMicros() {
-      return peer.leadership?.answerTime.mean ?? 0
+      return peer.leadership?.roundTrip.mean ?? 0
     },
     get space() {
       return gate.space
@@ -54,7 +54,7 @@ export function contextOf<Reply>(
       return peer.store
     },
     get life() {
-      return peer.formed?.id ?? null
+      return peer.initialMembership?.id ?? null
     },
   }
 }

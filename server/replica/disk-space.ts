@@ -74,14 +74,14 @@ export class DiskSpace {
   }
 
   private isGroupFull({ followers }: Leadership): boolean {
-    const { formation, self, now } = this.peer
-    const voters = formation?.members ?? []
+    const { membership, self, now } = this.peer
+    const voters = membership?.members ?? []
     const withSpace = voters.filter(({ replica }) => !this.fullUntil.has(replica))
     if (withSpace.length === voters.length) return false
     const reachable = withSpace.filter(({ replica }) => {
-      const heardAt = replica === self.replica ? now : followers.get(replica)?.heardAt
+      const lastContactAt = replica === self.replica ? now : followers.get(replica)?.lastContactAt
       // Sooner than a report expires, or a full replica that stops would count as one with space.
-      return heardAt !== undefined && now - heardAt < EXPIRY_MICROS / 2
+      return lastContactAt !== undefined && now - lastContactAt < EXPIRY_MICROS / 2
     })
     return reachable.length < quorumOf(this.peer)
   }

@@ -10,21 +10,21 @@ import type { MemberRules, RulesView } from '../base/machine.ts'
 import type { Rules } from '../base/rules.ts'
 import type { StoreReader, StoreTransaction } from '../base/store.ts'
 import {
-  encodeNewRules,
-  type NewRules,
-  newRulesIn,
-  readNewRules,
-  writeNewRules,
+  encodeVersionChange,
+  readVersionChange,
+  type VersionChange,
+  versionChangeIn,
+  writeVersionChange,
 } from '../paxos/batch.ts'
-import { hasRoom, type Leadership } from '../paxos/leadership.ts'
-import { isMarked, mark, RULES_KEY } from '../paxos/mark.ts'
+import { canPropose, type Leadership } from '../paxos/leadership.ts'
+import { isMarkerDurable, RULES_KEY, writeMarker } from '../paxos/mark.ts'
 import { applyMembers } from '../paxos/members.ts'
-import { isHeir, tickMembers } from '../paxos/promotion.ts'
+import { isReplacementIncarnation, tickMembers } from '../paxos/promotion.ts'
 import { proposeAt } from '../paxos/proposer.ts'
-import { claim, isMember, type PeerState } from '../paxos/state.ts'
+import { isMember, type PeerState, sendWhenDurable } from '../paxos/state.ts'
 import type { RulesMessage } from './message.ts'
 
-const NONE: NewRules = { rules: 0, without: [] }
+const NONE: VersionChange = { rules: 0, without: [] }
 /** Who does not answer so many questions is not counted on any more. */
 const SILENT_ROUNDS = 3
 
@@ -45,12 +45,12 @@ export class GroupRules implements RulesView {
   constructor(peer: PeerState, known: readonly Rules[]) {
     this.peer = peer
     this.known = known
-    this.refuseUnknown(peer.mark.rules, 'this log')
+    this.refuseUnknown(peer.marker.rules, 'this log')
   }
 
   load(store: StoreReader): void {
     const value = store.get(RULES_KEY)
-    this.now = value === undefined ? NONE : readNewRules(new ByteReader(value))
+    this.now = value === undefined ? NONE : readVersionChange(new ByteReader(value))
     this.refuseUnknown(this.now.rules, 'this store')
   }
 
@@ -76,7 +76,7 @@ export class GroupRules implements RulesView {
     return this.now.without
   }
 
-  change(wanted: NewRules): void {
+  change(wanted: VersionChange): void {
     const isPossible = this.peer.leadership !== null && wanted.rules <= this.newest
     if (!isPossible || !isNews(this.wanted, wanted)) return
     this.wanted = merged(this.wanted, wanted)
@@ -86,9 +86,9 @@ export class GroupRules implements RulesView {
   }
 
   members(): readonly MemberRules[] {
-    const { formation, self, now, settings, mark: own } = this.peer
-    const since = now - SILENT_ROUNDS * settings.rulesAsk
-    return (formation?.members ?? []).map(({ replica }) => {
+    const { membership, self, now, settings, marker: own } = this.peer
+    const since = now - SILENT_ROUNDS * settings.versionPoll
+    return (membership?.members ?? []).map(({ replica }) => {
       if (replica === self.replica) return { replica, knows: this.newest, marked: own.rules }
       const told = this.told.get(replica)
       if (told === undefined) return { replica, knows: null, marked: 0 }
@@ -116,13 +116,14 @@ export class GroupRules implements RulesView {
     const isKnown = this.isWanting && this.isEach(({ knows, marked }) => (knows ?? marked) >= rules)
     if (now >= this.wakeAt() || isKnown !== this.isMarking) {
       this.isMarking = isKnown
-      this.askAt = now + (this.isWanting ? settings.fetchTimeout : settings.rulesAsk)
+      this.askAt = now + (this.isWanting ? settings.fetchTimeout : settings.versionPoll)
       effects.broadcast(others, { type: 'rules', mark: isKnown ? rules : 0 })
     }
     if (!isKnown || this.isProposed) return
-    mark(this.peer, rules)
-    const isReady = isMarked(this.peer, rules) && this.isEach(({ marked }) => marked >= rules)
-    if (isReady && hasRoom(this.peer, leadership)) this.propose(leadership)
+    writeMarker(this.peer, rules)
+    const isReady =
+      isMarkerDurable(this.peer, rules) && this.isEach(({ marked }) => marked >= rules)
+    if (isReady && canPropose(this.peer, leadership)) this.propose(leadership)
   }
 
   /** What an earlier leader began, as this one's own mark shows, is brought to its end. */
@@ -132,7 +133,7 @@ export class GroupRules implements RulesView {
     this.isProposed = false
     this.isMarking = false
     this.askAt = 0
-    this.wanted = leadership === null ? NONE : { rules: this.peer.mark.rules, without: [] }
+    this.wanted = leadership === null ? NONE : { rules: this.peer.marker.rules, without: [] }
   }
 
   /** Of those that were not given up. */
@@ -144,7 +145,7 @@ export class GroupRules implements RulesView {
 
   private propose({ nextSlot }: Leadership): void {
     this.isProposed = true
-    const value = encodeNewRules(merged(this.now, this.wanted))
+    const value = encodeVersionChange(merged(this.now, this.wanted))
     proposeAt(this.peer, nextSlot, { value, origin: 'own', waiters: [], queuedAt: this.peer.now })
   }
 
@@ -152,20 +153,20 @@ export class GroupRules implements RulesView {
     const { peer, newest } = this
     if (message.type === 'rulesTold') {
       // A disk that was lost before the rules changed is replaced only by the newer ones.
-      if (!isMember(peer, from) && !isHeir(peer, from)) return
+      if (!isMember(peer, from) && !isReplacementIncarnation(peer, from)) return
       const { knows, marked } = message
       this.told.set(from.replica, { replica: from.replica, knows, marked, at: peer.now })
       return
     }
     if (!isMember(peer, from)) return
-    if (message.mark <= newest) mark(peer, message.mark)
-    const answer = { type: 'rulesTold', knows: newest, marked: peer.mark.rules } as const
-    claim(peer, from.replica, { type: 'message', message: answer })
+    if (message.mark <= newest) writeMarker(peer, message.mark)
+    const answer = { type: 'rulesTold', knows: newest, marked: peer.marker.rules } as const
+    sendWhenDurable(peer, from.replica, { type: 'message', message: answer })
   }
 
   /** False: the value is for the state machine. */
   apply(slot: Slot, value: Uint8Array, transaction: StoreTransaction): boolean {
-    const next = newRulesIn(value)
+    const next = versionChangeIn(value)
     if (next === null) {
       return applyMembers(transaction, slot, value, this.peer.settings.membersWindow)
     }
@@ -174,11 +175,11 @@ export class GroupRules implements RulesView {
   }
 
   /** All behind `slot` is applied by the new rules, also what was proposed before they were. */
-  private takeUp(slot: Slot, next: NewRules, transaction: StoreTransaction): void {
+  private takeUp(slot: Slot, next: VersionChange, transaction: StoreTransaction): void {
     this.refuseUnknown(next.rules, `slot ${slot}`)
     const { rules } = this.now
     this.now = merged(this.now, next)
-    transaction.put(RULES_KEY, writeNewRules(new ByteWriter(), this.now).done())
+    transaction.put(RULES_KEY, writeVersionChange(new ByteWriter(), this.now).done())
     const isLeader = this.peer.leadership !== null
     if (next.rules > rules) {
       this.peer.effects.event({ type: 'rulesChanged', slot, rules: next.rules, isLeader })
@@ -187,17 +188,17 @@ export class GroupRules implements RulesView {
 }
 
 /** Rules never go back. Who was given up is not waited for until the next ones come. */
-function merged(one: NewRules, other: NewRules): NewRules {
+function merged(one: VersionChange, other: VersionChange): VersionChange {
   if (one.rules !== other.rules) return one.rules > other.rules ? one : other
   const more = other.without.filter(address => !isIn(one, address))
   return { rules: one.rules, without: [...one.without, ...more] }
 }
 
-function isNews(one: NewRules, other: NewRules): boolean {
+function isNews(one: VersionChange, other: VersionChange): boolean {
   if (one.rules !== other.rules) return other.rules > one.rules
   return other.without.some(address => !isIn(one, address))
 }
 
-function isIn({ without }: NewRules, { gid, replica }: Address): boolean {
+function isIn({ without }: VersionChange, { gid, replica }: Address): boolean {
   return without.some(one => one.gid === gid && one.replica === replica)
 }

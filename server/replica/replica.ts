@@ -20,8 +20,8 @@ import { RULES, type Rules } from '../base/rules.ts'
 import type { StoreTransaction } from '../base/store.ts'
 import { encodeBatch, openBatch } from '../paxos/batch.ts'
 import { handOver } from '../paxos/hand-over.ts'
-import { hasRoom, type Leadership } from '../paxos/leadership.ts'
-import { wantReplicas } from '../paxos/members.ts'
+import { canPropose, type Leadership } from '../paxos/leadership.ts'
+import { setDesiredVoters } from '../paxos/members.ts'
 import { isPaxosMessage, type Slot } from '../paxos/message.ts'
 import {
   createPeer,
@@ -31,15 +31,15 @@ import {
   onPaxosMessage,
   type PeerOptions,
   peerWakeAt,
-  speaksFirst,
+  shouldSendBeforeApplying,
   tickPeer,
   trimLog,
 } from '../paxos/peer.ts'
 import { leaderOf, noteReady, peerStatus } from '../paxos/peer-status.ts'
 import { proposeAt } from '../paxos/proposer.ts'
-import { noReads, type Reads, readAhead, readsReady } from '../paxos/reads.ts'
+import { newReads, type Reads, readAhead, readsReady } from '../paxos/reads.ts'
 import type { LogRecord } from '../paxos/record.ts'
-import { onLent } from '../paxos/snapshot.ts'
+import { onStoreCopyServed } from '../paxos/snapshot.ts'
 import type { PeerState } from '../paxos/state.ts'
 import { attest } from './attestation.ts'
 import { CommandQueue } from './command-queue.ts'
@@ -72,7 +72,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
   /** The turn brought commands, so the next may, too. */
   private isGrowing = false
   private isGathering = false
-  private reads: Reads<Reply> = noReads()
+  private reads: Reads<Reply> = newReads()
   private replies: { id: number; reply: Reply | GroupReply }[] = []
   private sends: Send[] = []
   private now: Now
@@ -100,7 +100,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
     const { peer, machine } = this
     this.rules.load(peer.store)
     machine.load(peer.store)
-    wantReplicas(peer, machine.replicas?.() ?? null)
+    setDesiredVoters(peer, machine.replicas?.() ?? null)
   }
 
   step(now: Now, inputs: readonly Input<Request>[]): Output<Reply | GroupReply> {
@@ -113,7 +113,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
     this.dropLost()
     this.proposeQueued()
     this.disks.tick(this.queue.length)
-    if (inputs.length > 0 && speaksFirst(this.peer)) return this.takeOutput(true)
+    if (inputs.length > 0 && shouldSendBeforeApplying(this.peer)) return this.takeOutput(true)
     this.settle()
     if (now.micros >= this.machine.wakeAt()) {
       this.machine.onTick(this.context)
@@ -121,7 +121,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
     }
     trimLog(this.peer)
     if (noteReady(this.peer, this.leading !== null)) this.peer.effects.event({ type: 'ready' })
-    return this.takeOutput(this.reads.isUnread)
+    return this.takeOutput(this.reads.needsReadAhead)
   }
 
   /** The last slot in the store, without asking the store: a read of LMDB costs a turn to let go of. */
@@ -149,7 +149,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
       case 'handOver':
         return handOver(this.peer, input.to)
       case 'lent':
-        return onLent(this.peer, input.replica, input.copied)
+        return onStoreCopyServed(this.peer, input.replica, input.copied)
       case 'tick':
         return
     }
@@ -198,7 +198,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
     }
     for (const { id } of waiting) this.replies.push({ id, reply })
     for (const { id } of this.reads.confirming) this.replies.push({ id, reply })
-    this.reads = noReads()
+    this.reads = newReads()
   }
 
   /** Cuts what waits into batches, as long as the window of open slots has room. */
@@ -207,7 +207,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
     const { leadership, settings } = peer
     this.isGathering = false
     if (leadership === null || this.queue.length === 0 || this.awaitsMore(leadership)) return
-    while (this.queue.length > 0 && hasRoom(peer, leadership)) {
+    while (this.queue.length > 0 && canPropose(peer, leadership)) {
       const batch = this.queue.cut(settings)
       const value = encodeBatch({
         wallMs: this.now.wallMs,
@@ -223,13 +223,14 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
   }
 
   /** Whether more commands are about to come for the next batch: see command-queue.ts. */
-  private awaitsMore({ inFlight, answerTime }: Leadership): boolean {
+  private awaitsMore({ inFlight, roundTrip }: Leadership): boolean {
     const { settings, applied, log } = this.peer
-    if (settings.gather === 0) return false
+    if (settings.batchWaitRoundTrip === 0) return false
     let underWay = 0
     for (const [, slot] of inFlight) if (slot.decidedAt === 0) underWay += slot.waiters.length
     if (this.queue.isComplete(underWay, settings)) return false
-    if (underWay > 0 && answerTime.isKnown && answerTime.mean <= settings.gather) return true
+    if (underWay > 0 && roundTrip.isKnown && roundTrip.mean <= settings.batchWaitRoundTrip)
+      return true
     const isAnswering = applied < log.decided || this.replies.length > 0
     this.isGathering = isAnswering || this.isGrowing
     return this.isGathering
@@ -251,7 +252,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
     })
     peer.effects.event({ type: 'applied', from, to: peer.applied })
     this.machine.onApplied(this.context)
-    wantReplicas(peer, this.machine.replicas?.() ?? null)
+    setDesiredVoters(peer, this.machine.replicas?.() ?? null)
   }
 
   /** What many transactions change goes into the store when somebody wants the whole of it. */
@@ -323,7 +324,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
       events: effects.events,
       trimBelow: this.peer.trimmedBelow,
       wakeAt: this.wakeAt(),
-      isAwaited: effects.records.length > 0 && this.peer.claims.length > 0,
+      isAwaited: effects.records.length > 0 && this.peer.withheldReplies.length > 0,
       isDurableAwaited: isDurableAwaited(this.peer),
       hasMore,
       isGathering: this.isGathering || this.reads.isGathering,
@@ -367,7 +368,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
   }
 
   get marked(): number {
-    return this.peer.mark.rules
+    return this.peer.marker.rules
   }
 
   durableState(): readonly LogRecord[] {

@@ -72,7 +72,7 @@ export class HostedReplica<Request, Reply> {
       random: Math.random,
       recovery: isAlone && options.data !== undefined ? storedTicket(options.data) : null,
       nowMicros: systemClock.now().micros,
-      ...{ store, records, machine, isAlone, copied },
+      ...{ store, records, machine, isForcedRecovery: isAlone, copied },
     })
     this.core = core
     this.disk = this.createDisk()

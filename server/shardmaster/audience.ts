@@ -5,7 +5,7 @@
 import type { Address, Message } from '../base/contract.ts'
 import { CONFIG_POLLS_MAX, WATCHES_MAX } from '../base/limits.ts'
 import type { MachineContext } from '../base/machine.ts'
-import { isFormerOf } from '../paxos/forced-recovery.ts'
+import { isSupersededBy } from '../paxos/forced-recovery.ts'
 import type { EmptyStarts } from './empty-start.ts'
 import type { ConfigHistory } from './history.ts'
 import { readLife } from './incarnations.ts'
@@ -73,7 +73,7 @@ export class Audience {
     if (life === undefined) return
     const latest = this.history.latestNum
     const isSuperseded =
-      context.rules.current.recovers && isFormerOf(life, readLife(context.store, who.gid).id)
+      context.rules.current.recovers && isSupersededBy(life, readLife(context.store, who.gid).id)
     const why = { data: 'other', ...(isSuperseded && { isSuperseded }) } as const
     context.send([who], { type: 'configs', after, configs: [], latest, ...why })
   }

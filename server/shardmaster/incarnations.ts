@@ -10,7 +10,7 @@ import type { Message } from '../base/contract.ts'
 import { GROUP_SILENT_MS } from '../base/limits.ts'
 import type { MachineContext } from '../base/machine.ts'
 import type { StoreReader, StoreTransaction } from '../base/store.ts'
-import { isFormerOf } from '../paxos/forced-recovery.ts'
+import { isSupersededBy } from '../paxos/forced-recovery.ts'
 import { isPresent } from './change.ts'
 import { type Command, encodeCommand } from './command.ts'
 import type { Config } from './config.ts'
@@ -61,7 +61,7 @@ export function isOther(
     return false
   }
   // One went on without the others; as long as these are heard, it was a mistake.
-  const isSurvivor = isFormerOf(before, life) && !callers.has(gid, micros)
+  const isSurvivor = isSupersededBy(before, life) && !callers.has(gid, micros)
   const mayBegin = isNew && !context.rules.current.recovers
   if (context.isLeader && (before === '' || mayBegin || isSurvivor)) {
     context.propose(encodeCommand({ type: 'meet', gid, before, life }), null)

@@ -3,7 +3,7 @@
 
 import { GROUP_SILENT_MS } from '../base/limits.ts'
 import type { MachineContext } from '../base/machine.ts'
-import { isFormerOf, rootOf } from '../paxos/forced-recovery.ts'
+import { isSupersededBy, rootLogId } from '../paxos/forced-recovery.ts'
 import type { Config } from './config.ts'
 import { readLife, UNKNOWN_LIFE } from './incarnations.ts'
 import type { AnyChange, ShardmasterReply } from './operation.ts'
@@ -29,7 +29,7 @@ export class RecoveryGuard {
   onPoll(gid: number, poll: { life?: string; after: number }, { now, store }: Context): void {
     const { id } = readLife(store, gid)
     const { life = poll.after < 0 ? '' : id } = poll
-    if (id === '' || id === life || isFormerOf(id, life)) this.heard.set(gid, now.micros)
+    if (id === '' || id === life || isSupersededBy(id, life)) this.heard.set(gid, now.micros)
   }
 
   /** Why the change must not be proposed now; null if it may be. */
@@ -47,7 +47,8 @@ export class RecoveryGuard {
     if (!context.rules.current.recovers) return NEEDS_VERSION_3
     if (change.op !== 'recover' || change.replica === null) return null
     const { id } = readLife(context.store, change.gid)
-    if (id === '' || id === UNKNOWN_LIFE || rootOf(id) === rootOf(change.formation)) return null
+    if (id === '' || id === UNKNOWN_LIFE || rootLogId(id) === rootLogId(change.formation))
+      return null
     return `replica ${change.gid}/${change.replica} does not have the data that its group is known by`
   }
 

@@ -1,7 +1,7 @@
 // The operator's decisions after a group has lost data. Each makes a configuration with a new epoch and moves no
 // shard; the groups act on it (shardkv/recovery/).
 
-import { successorOf } from '../paxos/forced-recovery.ts'
+import { recoveredLogId } from '../paxos/forced-recovery.ts'
 import type { ChangeFacts, ChangeResult, Refusal } from './change.ts'
 import { type Config, placesOf } from './config.ts'
 import { nextEpoch } from './epoch.ts'
@@ -46,7 +46,7 @@ export function applyRecovery(
   if (!places[replica]) {
     return conflict(`replica ${gid}/${replica} was removed: give it an address again first`)
   }
-  const formation = successorOf(change.formation, num, replica)
+  const formation = recoveredLogId(change.formation, num, replica)
   // With its addresses on record, the survivor promotes the replicas that come back empty.
   const addresses = { ...latest.addresses, [gid]: places }
   const cause = { ...change, formation, actor, reason }

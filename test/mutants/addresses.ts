@@ -107,14 +107,14 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
   {
     name: 'lost-disk-holds-up-newer-rules',
     file: 'server/replica/group-rules.ts',
-    find: 'if (!isMember(peer, from) && !isHeir(peer, from)) return',
+    find: 'if (!isMember(peer, from) && !isReplacementIncarnation(peer, from)) return',
     replace: 'if (!isMember(peer, from)) return',
     by: ruled('a member that lost its disk'),
   },
   {
     name: 'lost-disk-speaks-for-a-living-member',
     file: 'server/paxos/promotion.ts',
-    find: 'return isLearner && now - silentSince >= settings.formerSilence',
+    find: 'return isLearner && now - silentSince >= settings.replaceAfter',
     replace: 'return isLearner && now >= silentSince',
     by: ruled('a member that lost its disk'),
   },

@@ -17,7 +17,7 @@ export const BULK_MUTANTS: readonly Mutant[] = [
   {
     name: 'packed-chunk-damaged-on-the-way',
     file: CHUNK,
-    find: 'if (sumOfWords(packed) !== checksum) return null',
+    find: 'if (packedChecksum(packed) !== checksum) return null',
     replace: '',
     by: chunks('with one changed bit'),
   },
@@ -31,7 +31,7 @@ export const BULK_MUTANTS: readonly Mutant[] = [
   {
     name: 'first-release-asked-for-packed-chunks',
     file: SNAPSHOT,
-    find: 'rulesAmong(entries) > 0',
+    find: 'versionInChunk(entries) > 0',
     replace: 'true',
     by: chunks('may be the first release'),
   },
@@ -45,7 +45,7 @@ export const BULK_MUTANTS: readonly Mutant[] = [
   {
     name: 'vote-taken-from-a-slow-member',
     file: 'server/paxos/promotion.ts',
-    find: 'const isDue = state.now - silentSince >= state.settings.formerSilence',
+    find: 'const isDue = state.now - silentSince >= state.settings.replaceAfter',
     replace: 'const isDue = true',
     by: { file: 'test/server/paxos/members.test.ts', test: 'may only be slow' },
   },
@@ -87,7 +87,7 @@ export const BULK_MUTANTS: readonly Mutant[] = [
   {
     name: 'dead-follower-slows-moves-for-ever',
     file: STRAGGLERS,
-    find: 'state.now - heardAt < STRAGGLER_SILENT_MS * 1_000',
+    find: 'state.now - lastContactAt < STRAGGLER_SILENT_MS * 1_000',
     replace: 'true',
     by: straggles('stays silent'),
   },
@@ -102,7 +102,7 @@ export const BULK_MUTANTS: readonly Mutant[] = [
     name: 'a-snapshot-outlives-its-gap',
     file: 'server/paxos/catch-up.ts',
     find: '    endFetching(state)\n',
-    replace: '    catchUp.fetch = catchUp.keeper = null\n',
+    replace: '    catchUp.fetch = catchUp.preferredSource = null\n',
     by: { file: 'test/server/paxos/snapshot-log.test.ts', test: 'gives its snapshot up' },
   },
   {

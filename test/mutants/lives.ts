@@ -83,8 +83,8 @@ export const LIFE_MUTANTS: readonly Mutant[] = [
   {
     name: 'alone-under-the-former-name',
     file: 'server/paxos/forced-recovery.ts',
-    find: 'const id = ticket?.formation ?? renamed(formed.id, self.incarnation)',
-    replace: 'const { id } = formed',
+    find: 'const id = ticket?.formation ?? nextLogId(initialMembership.id, self.incarnation)',
+    replace: 'const { id } = initialMembership',
     by: alone('who comes back with the former log'),
   },
 ]

@@ -21,8 +21,8 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   {
     name: 'members-and-the-same-leader',
     file: 'server/paxos/peer.ts',
-    find: 'state.leadership.formation !== state.formation',
-    replace: 'state.leadership.formation === null',
+    find: 'state.leadership.membership !== state.membership',
+    replace: 'state.leadership.membership === null',
     by: byChance,
   },
   {
@@ -42,8 +42,8 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   {
     name: 'members-proposed-beyond-the-window',
     file: MEMBERS,
-    find: 'return slot <= state.log.decided + state.settings.membersWindow && slot < changesAt(state)',
-    replace: 'return slot < changesAt(state)',
+    find: 'return slot <= state.log.decided + state.settings.membersWindow && slot < pendingChangeSlot(state)',
+    replace: 'return slot < pendingChangeSlot(state)',
     by: directly('nobody proposes further'),
   },
   {
@@ -56,7 +56,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   {
     name: 'members-before-they-caught-up',
     file: TAKING_IN,
-    find: 'decided >= learner.mustReach && log.decided - decided <= LEVEL_SLOTS',
+    find: 'decided >= learner.mustReach && log.decided - decided <= CAUGHT_UP_SLOTS',
     replace: 'decided >= 0 && learner.mustReach >= 0',
     by: directly('it gets no vote before it has all'),
   },
@@ -77,7 +77,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   {
     name: 'members-known-in-memory-alone',
     file: MEMBERS,
-    find: "if (state.formation !== formation) state.effects.record({ type: 'learn', slot, value })",
+    find: "if (state.membership !== membership) state.effects.record({ type: 'learn', slot, value })",
     replace: '',
     by: directly('who stays alone does so for good'),
   },
@@ -112,28 +112,28 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   {
     name: 'members-removed-where-others-are-silent',
     file: TAKING_IN,
-    find: '!haveAnswered(state, leadership, members) || ',
+    find: '!hasQuorumResponded(state, leadership, members) || ',
     replace: '',
     by: directly('nobody is removed where the others'),
   },
   {
     name: 'members-well-by-a-new-leader',
     file: TAKING_IN,
-    find: 'at !== undefined && at > rollCallAt',
-    replace: 'isHeard(state, leadership, replica)',
+    find: 'at !== undefined && at > livenessCheckAt',
+    replace: 'isResponsive(state, leadership, replica)',
     by: directly('a new leader takes nobody for well'),
   },
   {
     name: 'members-gone-before-the-next-is-there',
     file: TAKING_IN,
-    find: 'const mayGo = isReplaced || wanted?.every(votes) === true',
-    replace: 'const mayGo = isReplaced || wanted !== null',
+    find: 'const mayRemove = isReplaced || desiredVoters?.every(votes) === true',
+    replace: 'const mayRemove = isReplaced || desiredVoters !== null',
     by: directly('a new replica takes the place'),
   },
   {
     name: 'members-led-for-ever-by-one-that-is-to-go',
     file: TAKING_IN,
-    find: 'if (isSettled && areWell(state, leadership, staying)) handOver(state)',
+    find: 'if (isSettled && hasResponsiveQuorum(state, leadership, staying)) handOver(state)',
     replace: '',
     by: directly('a leader that is to go hands over'),
   },
@@ -147,7 +147,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   {
     name: 'members-that-never-ask',
     file: 'server/paxos/catch-up.ts',
-    find: 'return wonder(state)',
+    find: 'return probeIfLeaderless(state)',
     replace: 'return',
     by: directly('who was removed comes back only when'),
   },
@@ -189,22 +189,22 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   {
     name: 'removal-counts-on-the-dead',
     file: 'server/paxos/promotion.ts',
-    find: 'at > rollCallAt',
+    find: 'at > livenessCheckAt',
     replace: 'at >= now - settings.electionMax',
     by: { file: 'test/server/paxos/members.test.ts', test: 'died a moment before' },
   },
   {
     name: 'newcomer-votes-at-first-sight',
     file: 'server/paxos/promotion.ts',
-    find: 'isLevel(state, learner, state.settings.learnerLevel)',
-    replace: 'isLevel(state, learner, 0)',
+    find: 'hasStayedCaughtUp(state, learner, state.settings.promoteAfter)',
+    replace: 'hasStayedCaughtUp(state, learner, 0)',
     by: { file: 'test/server/paxos/members.test.ts', test: 'wanted as one more' },
   },
   {
     name: 'newcomer-waits-like-a-successor',
     file: 'server/paxos/promotion.ts',
-    find: 'isLevel(state, learner, state.settings.learnerLevel)',
-    replace: 'isLevel(state, learner, state.settings.formerSilence)',
+    find: 'hasStayedCaughtUp(state, learner, state.settings.promoteAfter)',
+    replace: 'hasStayedCaughtUp(state, learner, state.settings.replaceAfter)',
     by: { file: 'test/server/paxos/members.test.ts', test: 'wanted as one more' },
   },
   {

@@ -60,14 +60,14 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
   {
     name: 'lower-ballot-accepted',
     file: 'server/paxos/acceptor.ts',
-    find: "return refuse(state, from, { phase: 'accept', ballot, slot, reason: 'ballot' })",
+    find: "return reject(state, from, { phase: 'accept', ballot, slot, reason: 'ballot' })",
     replace: '',
     by: { file: 'test/server/paxos/acceptor.test.ts', test: 'P3' },
   },
   {
     name: 'lower-ballot-promised',
     file: 'server/paxos/acceptor.ts',
-    find: "return refuse(state, from, { ...about, reason: 'ballot' })",
+    find: "return reject(state, from, { ...request, reason: 'ballot' })",
     replace: 'state.promised = message.ballot',
     by: { file: PITFALLS, test: 'P3' },
   },
@@ -95,7 +95,7 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
   {
     name: 'prepare-before-durable',
     file: 'server/paxos/election.ts',
-    find: "'persisting') return\n  if (isPromising(state)) return",
+    find: "'persisting') return\n  if (isWritingPromise(state)) return",
     replace: "'persisting') return",
     by: { file: PITFALLS, test: 'P4' },
   },
@@ -151,15 +151,15 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
   {
     name: 'decided-past-a-gap',
     file: 'server/paxos/proposer.ts',
-    find: 'inFlight === undefined || inFlight.decidedAt === 0) return\n    if (leadership.told',
-    replace: 'inFlight === undefined) return\n    if (leadership.told',
+    find: 'inFlight === undefined || inFlight.decidedAt === 0) return\n    if (leadership.announced',
+    replace: 'inFlight === undefined) return\n    if (leadership.announced',
     by: { file: PITFALLS, test: 'P7' },
   },
   {
     name: 'watermark-over-another-value',
     file: 'server/paxos/learner.ts',
-    find: 'held === undefined || compareBallots(held.ballot, ballot) !== 0) break',
-    replace: 'held === undefined) break',
+    find: 'existing === undefined || compareBallots(existing.ballot, ballot) !== 0) break',
+    replace: 'existing === undefined) break',
     by: { file: PITFALLS, test: 'P13' },
   },
   {
@@ -186,8 +186,8 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
   {
     name: 'pre-vote-disturbs',
     file: 'server/paxos/election.ts',
-    find: 'isGranted: isLeaderless && !isPromised && isFresh && isHigher',
-    replace: 'isGranted: !isPromised && isFresh && isHigher',
+    find: 'isGranted: isLeaderless && !isPromised && isUpToDate && isHigher',
+    replace: 'isGranted: !isPromised && isUpToDate && isHigher',
     by: { file: NETWORK, test: 'P12' },
   },
   {
@@ -235,7 +235,7 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
   {
     name: 'promise-without-forgotten-slots',
     file: 'server/paxos/acceptor.ts',
-    find: "return refuse(state, from, { ...about, reason: 'behind' })",
+    find: "return reject(state, from, { ...request, reason: 'behind' })",
     replace: '',
     by: { file: 'test/server/replica/durability.test.ts', test: 'P9' },
   },
@@ -284,7 +284,7 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
   {
     name: 'late-leaders-next-replaced-soon',
     file: 'server/paxos/state.ts',
-    find: "  if (refused.phase !== 'prepare') noteOutdone(state)\n",
+    find: "  if (refused.phase !== 'prepare') noteDeposedLeader(state)\n",
     replace: '',
     by: { file: PATIENCE, test: 'the next of one that was only late' },
   },
@@ -312,14 +312,14 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
   {
     name: 'steady-leader-kept-long',
     file: 'server/paxos/state.ts',
-    find: '{ min: settings.electionSoonMin, max: settings.electionSoonMax }',
+    find: '{ min: settings.electionFastMin, max: settings.electionFastMax }',
     replace: '{ min: settings.electionMin, max: settings.electionMax }',
     by: { file: PATIENCE, test: 'is replaced soon' },
   },
   {
     name: 'ready-without-a-leader',
     file: 'server/paxos/peer-status.ts',
-    find: 'peer.readyAt = leadership === null ? leaderHeardAt : quorumHeardAt(peer, leadership)',
+    find: 'peer.readyAt = leadership === null ? leaderContactAt : quorumContactAt(peer, leadership)',
     replace: 'peer.readyAt = now',
     by: { file: 'test/server/paxos/readiness.test.ts', test: 'gone is not ready' },
   },

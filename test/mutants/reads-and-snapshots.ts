@@ -38,8 +38,8 @@ export const READ_MUTANTS: readonly Mutant[] = [
   {
     name: 'read-only-when-confirmed',
     file: 'server/paxos/reads.ts',
-    find: 'reads.isUnread = true',
-    replace: 'reads.isUnread = false',
+    find: 'reads.needsReadAhead = true',
+    replace: 'reads.needsReadAhead = false',
     by: { file: 'test/server/paxos/reads.test.ts', test: 'a read is done' },
   },
   {
@@ -94,7 +94,7 @@ export const READ_MUTANTS: readonly Mutant[] = [
   {
     name: 'snapshot-damaged-on-the-way',
     file: 'server/paxos/chunk.ts',
-    find: 'sumOfList(entries) === checksum ? entries : null',
+    find: 'listChecksum(entries) === checksum ? entries : null',
     replace: 'entries',
     by: { file: STORAGE, test: 'S11' },
   },
@@ -136,7 +136,7 @@ export const READ_MUTANTS: readonly Mutant[] = [
   {
     name: 'snapshot-doubts-nothing',
     file: 'server/paxos/recovery.ts',
-    find: "if (record.type === 'installed') doubt(entries, watermark + 1, record.slot)",
+    find: "if (record.type === 'installed') markDoubtful(entries, watermark + 1, record.slot)",
     replace: '',
     by: { file: 'test/server/paxos/recovery.test.ts', test: 'under a snapshot' },
   },
@@ -164,7 +164,7 @@ export const READ_MUTANTS: readonly Mutant[] = [
   {
     name: 'requests-under-a-snapshot-forgotten',
     file: 'server/paxos/snapshot.ts',
-    find: 'loseDecided(state)\n',
+    find: 'abandonDecidedWaiters(state)\n',
     replace: '\n',
     by: { file: STORAGE, test: 'S10: whose request' },
   },
@@ -178,7 +178,7 @@ export const READ_MUTANTS: readonly Mutant[] = [
   {
     name: 'asked-in-a-circle',
     file: 'server/paxos/catch-up.ts',
-    find: 'catchUp.source = otherThan(state, from.replica)\n',
+    find: 'catchUp.source = randomPeerExcept(state, from.replica)\n',
     replace: '\n',
     by: { file: 'test/server/paxos/catch-up.test.ts', test: 'not asked in a circle' },
   },
@@ -255,7 +255,7 @@ export const READ_MUTANTS: readonly Mutant[] = [
   {
     name: 'snapshot-log-forgotten',
     file: 'server/paxos/peer.ts',
-    find: 'neededAfter(state) ?? applied',
+    find: 'retainedSnapshotSlot(state) ?? applied',
     replace: 'applied',
     by: { file: 'test/server/paxos/snapshot-log.test.ts', test: 'one snapshot is enough' },
   },
@@ -276,22 +276,22 @@ export const READ_MUTANTS: readonly Mutant[] = [
   {
     name: 'snapshot-log-asked-of-leader',
     file: 'server/paxos/snapshot.ts',
-    find: 'state.catchUp.keeper = target.source',
+    find: 'state.catchUp.preferredSource = target.source',
     replace: '',
     by: { file: 'test/server/paxos/snapshot-log.test.ts', test: 'another one leads' },
   },
   {
     name: 'snapshot-log-asked-of-the-dead',
     file: 'server/paxos/catch-up.ts',
-    find: 'if (catchUp.patience >= settings.fetchTimeout) catchUp.keeper = null',
+    find: 'if (catchUp.timeout >= settings.fetchTimeout) catchUp.preferredSource = null',
     replace: '',
     by: { file: 'test/server/paxos/snapshot-log.test.ts', test: 'is not waited for' },
   },
   {
     name: 'catch-up-by-chance-alone',
     file: 'server/paxos/catch-up.ts',
-    find: 'if (catchUp.source === catchUp.fetch.source) catchUp.source = otherThan(state, catchUp.source)',
-    replace: 'catchUp.source = otherThan(state, catchUp.fetch.source)',
+    find: 'if (catchUp.source === catchUp.fetch.source)\n      catchUp.source = randomPeerExcept(state, catchUp.source)',
+    replace: 'catchUp.source = randomPeerExcept(state, catchUp.fetch.source)',
     by: { file: 'test/server/paxos/catch-up.test.ts', test: 'the one that told of decisions' },
   },
 ]

@@ -123,7 +123,7 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
   {
     name: 'own-disk-told-to-nobody',
     file: 'server/paxos/peer.ts',
-    find: 'if (claims.length > 0 || isPromising(state)) return true',
+    find: 'if (withheldReplies.length > 0 || isWritingPromise(state)) return true',
     replace: '',
     by: {
       file: 'test/server/paxos/own-disk.test.ts',

@@ -37,8 +37,8 @@ export const STORE_COPY_MUTANTS: readonly Mutant[] = [
   {
     name: 'log-behind-a-copy-is-let-go',
     file: SNAPSHOT,
-    find: 'source.usedAt = state.now\n  if (!source.sent',
-    replace: 'if (!source.sent',
+    find: 'source.usedAt = state.now\n  if (!source.transfer',
+    replace: 'if (!source.transfer',
     by: lent('the log is kept'),
   },
   {

@@ -55,14 +55,14 @@ export const TRACE_MUTANTS: readonly Mutant[] = [
   {
     name: 'learned-slot-untold',
     file: 'server/paxos/proposer.ts',
-    find: '  tellDecided(state, leadership.ballot, slot, inFlight)\n  decideInOrder',
+    find: '  emitDecided(state, leadership.ballot, slot, inFlight)\n  decideInOrder',
     replace: '  decideInOrder',
     by: { file: TOLD, test: 'learns from another replica' },
   },
   {
     name: 'abandoned-slot-untold',
     file: 'server/paxos/leadership.ts',
-    find: '    tellLeft(state, leadership.ballot, slot, inFlight, reason)',
+    find: '    emitAtStepDown(state, leadership.ballot, slot, inFlight, reason)',
     replace: '    void slot',
     by: { file: TOLD, test: 'a deposed leader' },
   },

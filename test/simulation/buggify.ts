@@ -18,15 +18,15 @@ export function drawSettings(seed: number): Settings {
   const times = DEFAULT_SETTINGS
   const scale = draw('times', [1, 1, 1, 0.5, 0.2])
   const scaled = (value: number) => Math.floor(value * scale)
-  const learnerLevel = draw('learnerLevel', [0, 100_000, 1_000_000])
+  const promoteAfter = draw('learnerLevel', [0, 100_000, 1_000_000])
   return {
     ...times,
     heartbeat: scaled(times.heartbeat),
     heartbeatBusy: scaled(times.heartbeatBusy),
     electionMin: scaled(times.electionMin),
     electionMax: scaled(times.electionMax),
-    electionSoonMin: scaled(times.electionSoonMin),
-    electionSoonMax: scaled(times.electionSoonMax),
+    electionFastMin: scaled(times.electionFastMin),
+    electionFastMax: scaled(times.electionFastMax),
     steadyGap: scaled(times.steadyGap),
     steady: draw('steady', [times.steady, 0, Number.POSITIVE_INFINITY]),
     leaseHold: scaled(times.leaseHold),
@@ -35,16 +35,16 @@ export function drawSettings(seed: number): Settings {
     decideNotice: draw('decideNotice', [times.decideNotice, 0, 40_000]),
     spareHold: draw('spareHold', [times.spareHold, times.spareHold, 200_000]),
     spareBytes: draw('spareBytes', [times.spareBytes, 10]),
-    votersPatienceMin: draw('votersPatienceMin', [times.votersPatienceMin, 500]),
-    votersPatience: draw('votersPatience', [times.votersPatience, 1_000, 60_000]),
-    askAllMin: draw('askAllMin', [times.askAllMin, times.askAllMin, 1_000, 100_000]),
-    askAll: draw('askAll', [times.askAll, 5_000, 1_000_000]),
+    thriftyTimeoutMin: draw('votersPatienceMin', [times.thriftyTimeoutMin, 500]),
+    thriftyTimeout: draw('votersPatience', [times.thriftyTimeout, 1_000, 60_000]),
+    sendToAllMin: draw('askAllMin', [times.sendToAllMin, times.sendToAllMin, 1_000, 100_000]),
+    sendToAll: draw('askAll', [times.sendToAll, 5_000, 1_000_000]),
     fetchDelay: draw('fetchDelay', [times.fetchDelay, 1_000]),
     fetchTimeout: draw('fetchTimeout', [times.fetchTimeout, 100_000]),
     batchOps: draw('batchOps', [1, 2, times.batchOps]),
     batchBytes: draw('batchBytes', [100, times.batchBytes, times.batchBytes]),
-    gather: draw('gather', [times.gather, 0, 1_000_000]),
-    gatherReads: draw('gatherReads', [times.gatherReads, 0, 1_000]),
+    batchWaitRoundTrip: draw('gather', [times.batchWaitRoundTrip, 0, 1_000_000]),
+    batchWaitReads: draw('gatherReads', [times.batchWaitReads, 0, 1_000]),
     pipelineSlots: draw('pipelineSlots', [1, 3, times.pipelineSlots]),
     queueOps: draw('queueOps', [3, times.queueOps, times.queueOps]),
     reads: draw('reads', [2, times.reads, times.reads]),
@@ -52,11 +52,11 @@ export function drawSettings(seed: number): Settings {
     candidateLag: draw('candidateLag', [8, times.candidateLag]),
     compare: draw('compare', [times.compare, 10_000]),
     compareQuiet: draw('compareQuiet', [times.compareQuiet, 10_000]),
-    compareRest: 0,
-    rulesAsk: draw('rulesAsk', [200_000, 1_000_000]),
+    comparePause: 0,
+    versionPoll: draw('rulesAsk', [200_000, 1_000_000]),
     membersWindow: draw('membersWindow', [2, 8, times.membersWindow]),
-    learnerLevel,
-    formerSilence: learnerLevel,
+    promoteAfter,
+    replaceAfter: promoteAfter,
     readPath: draw<Settings['readPath']>('readPath', ['quorum', 'quorum', 'lease']),
   }
 }

@@ -24,7 +24,7 @@ export function lighten(options: RunOptions): RunOptions {
     isSingle: false,
     isLeased: settings.readPath === 'lease',
   })
-  const { retainedSlots, batchOps, pipelineSlots, learnerLevel, formerSilence, readPath } = settings
+  const { retainedSlots, batchOps, pipelineSlots, promoteAfter, replaceAfter, readPath } = settings
   return {
     ...options,
     isLight: true,
@@ -41,10 +41,10 @@ export function lighten(options: RunOptions): RunOptions {
     isFrozenMessages: false,
     settings: {
       ...DEFAULT_SETTINGS,
-      ...{ retainedSlots, batchOps, pipelineSlots, learnerLevel, formerSilence, readPath },
+      ...{ retainedSlots, batchOps, pipelineSlots, promoteAfter, replaceAfter, readPath },
       compareQuiet: DEFAULT_SETTINGS.compare,
       membersWindow: Math.min(settings.membersWindow, 8),
-      rulesAsk: 200_000,
+      versionPoll: 200_000,
     },
     upgradesFrom: null,
     faults: faults.filter(() => random.chance(FAULTS_KEPT)),

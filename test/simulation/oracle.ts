@@ -10,7 +10,7 @@ import {
   formatBallot,
   ZERO_BALLOT,
 } from '../../server/paxos/ballot.ts'
-import type { Formation } from '../../server/paxos/message.ts'
+import type { Membership } from '../../server/paxos/message.ts'
 import type { LogRecord } from '../../server/paxos/record.ts'
 import type { Settings } from '../../server/paxos/settings.ts'
 import type { AnyNode, Watcher } from './node.ts'
@@ -249,7 +249,7 @@ export class Oracle implements Watcher {
     group.takenOver = Math.max(group.takenOver, slots)
   }
 
-  private checkFormation(node: AnyNode, { id, members }: Formation): void {
+  private checkFormation(node: AnyNode, { id, members }: Membership): void {
     const group = this.group(node.address.gid)
     if (group.formation === null) group.voters.begin(members)
     group.formation ??= id

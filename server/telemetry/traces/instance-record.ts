@@ -2,7 +2,7 @@
 // when it is exported or asked for. Times are µs of the core's clock until then.
 
 import { formatBallot } from '../../paxos/ballot.ts'
-import type { AcceptorTiming, PromiseTiming, ProposalFacts } from '../../paxos/event.ts'
+import type { AcceptorTiming, PromiseTiming, ProposalStats } from '../../paxos/event.ts'
 import { ATTR, EVENT, instanceIds, type LogName, SPAN, type TraceIds } from '../otlp/span-model.ts'
 import {
   type Attributes,
@@ -37,7 +37,7 @@ const SLOW_MICROS = 50_000
 
 export class InstanceRecord implements SpanSource {
   readonly name = SPAN.instance
-  readonly facts: ProposalFacts
+  readonly facts: ProposalStats
   readonly group: GroupFacts
   readonly phase1: Phase1 | null
   readonly abandoned: Abandoned | null
@@ -53,7 +53,7 @@ export class InstanceRecord implements SpanSource {
   private knownIds: TraceIds | null = null
 
   constructor(options: {
-    readonly facts: ProposalFacts
+    readonly facts: ProposalStats
     readonly group: GroupFacts
     readonly phase1: Phase1 | null
     readonly abandoned: Abandoned | null

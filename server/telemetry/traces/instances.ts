@@ -3,7 +3,7 @@
 // a node whose archive is away. Slots come in order, so a ring finds them without a map.
 
 import { compareBallots } from '../../paxos/ballot.ts'
-import type { AcceptorTiming, PaxosEvent, ProposalFacts } from '../../paxos/event.ts'
+import type { AcceptorTiming, PaxosEvent, ProposalStats } from '../../paxos/event.ts'
 import type { Member } from '../../paxos/message.ts'
 import { ATTR, EVENT } from '../otlp/span-model.ts'
 import type { Acceptances } from './acceptances.ts'
@@ -120,7 +120,7 @@ export class Instances {
   }
 
   private add(
-    facts: ProposalFacts,
+    facts: ProposalStats,
     outcome: {
       readonly decidedAt: number
       readonly isLearned: boolean
@@ -162,7 +162,7 @@ export class Instances {
   }
 
   /** Only what was proposed in its election went through phase 1 for itself. */
-  private phase1Of({ slot, ballot, origin }: ProposalFacts): Phase1 | null {
+  private phase1Of({ slot, ballot, origin }: ProposalStats): Phase1 | null {
     const { won } = this
     if (origin === 'own' || won === null || slot >= won.barrier) return null
     return compareBallots(won.ballot, ballot) === 0 ? won : null

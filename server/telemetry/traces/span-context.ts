@@ -3,7 +3,7 @@
 import { monotonicMicros } from '../../node/clock.ts'
 import type { Ballot } from '../../paxos/ballot.ts'
 import type { PaxosEvent } from '../../paxos/event.ts'
-import type { Formation, Member } from '../../paxos/message.ts'
+import type { Member, Membership } from '../../paxos/message.ts'
 import type { LogName } from '../otlp/span-model.ts'
 import type { Spans } from './span.ts'
 import { WallTime } from './wall-time.ts'
@@ -53,7 +53,7 @@ export class SpanContext {
     this.log = { cluster: this.cluster, gid: this.gid, formation: '' }
   }
 
-  formed({ id, members }: Formation): void {
+  formed({ id, members }: Membership): void {
     const { cluster, gid } = this
     this.log = { cluster, gid, formation: id }
     this.voters = { slot: 0, before: members, members }

@@ -60,7 +60,7 @@ function startCluster(seed: number, audit: SimulatedAudit) {
     for (const node of lost) node.crash()
     cut.add(gid)
     survivor.incarnation = newIncarnation(random)
-    survivor.beforeStart = () => ({ isAlone: true, recovery: null })
+    survivor.beforeStart = () => ({ isForcedRecovery: true, recovery: null })
     survivor.start()
     wait()
   }

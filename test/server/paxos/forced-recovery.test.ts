@@ -3,7 +3,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { RULES } from '../../../server/base/rules.ts'
-import { isFormerOf } from '../../../server/paxos/forced-recovery.ts'
+import { isSupersededBy } from '../../../server/paxos/forced-recovery.ts'
 import { DirectedGroup, ofType } from '../../support/core/directed-group.ts'
 
 const test = suite('going on alone')
@@ -11,7 +11,7 @@ const CHANGING = RULES.map(row => ({ ...row, changesMembers: true }))
 
 /** Replica 2 is behind by one command, which it has accepted, when the others are lost. */
 function bereft(): DirectedGroup {
-  const quick = { electionMax: 900_000, learnerLevel: 0, formerSilence: 0 }
+  const quick = { electionMax: 900_000, promoteAfter: 0, replaceAfter: 0 }
   const group = new DirectedGroup(3, quick, CHANGING)
   group.pass(3_000)
   const leader = group.lives.findIndex((_, replica) => group.status(replica).role === 'leader')
@@ -72,11 +72,11 @@ test('who comes back with the former log hears of it, and neither side counts th
 })
 
 test('of two that went on alone from one log, neither is the former of the other', () => {
-  assert.ok(isFormerOf('a-b', 'a-b+1.cc'))
-  assert.ok(isFormerOf('a-b+1.cc', 'a-b+2.dd'))
-  assert.not.ok(isFormerOf('a-b+1.cc', 'a-b+1.dd'))
-  assert.not.ok(isFormerOf('a-b+1.cc', 'a-b'))
-  assert.not.ok(isFormerOf('a-b', 'x-y+1.cc'))
+  assert.ok(isSupersededBy('a-b', 'a-b+1.cc'))
+  assert.ok(isSupersededBy('a-b+1.cc', 'a-b+2.dd'))
+  assert.not.ok(isSupersededBy('a-b+1.cc', 'a-b+1.dd'))
+  assert.not.ok(isSupersededBy('a-b+1.cc', 'a-b'))
+  assert.not.ok(isSupersededBy('a-b', 'x-y+1.cc'))
 })
 
 test.run()

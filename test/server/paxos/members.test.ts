@@ -18,9 +18,9 @@ import { TinyStore } from '../../support/storage/tiny-store.ts'
 const test = suite('members of a group')
 const CHANGING = RULES.map(row => ({ ...row, changesMembers: true }))
 
-const QUICK = { electionMax: 900_000, learnerLevel: 0, formerSilence: 0 }
-const { learnerLevel, formerSilence } = DEFAULT_SETTINGS
-const USUAL_WAITS = { learnerLevel, formerSilence }
+const QUICK = { electionMax: 900_000, promoteAfter: 0, replaceAfter: 0 }
+const { promoteAfter, replaceAfter } = DEFAULT_SETTINGS
+const USUAL_WAITS = { promoteAfter, replaceAfter }
 
 function led(settings: Partial<Settings> = {}): DirectedGroup {
   const group = new DirectedGroup(3, { ...QUICK, ...settings }, CHANGING)

@@ -33,7 +33,7 @@ test('P10: five that ask at once over 200 ms agree on a leader within ten electi
 
 test('P11: a leader without a quorum of answers steps down within an election timeout', () => {
   const never = Number.POSITIVE_INFINITY
-  const group = new DirectedGroup(3, { electionMax: ELECTION_MAX, leaderUncalled: never })
+  const group = new DirectedGroup(3, { electionMax: ELECTION_MAX, leaderPingTimeout: never })
   group.campaign(0)
   group.settle()
   assert.is(group.status(0).role, 'leader')

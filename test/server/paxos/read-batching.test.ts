@@ -10,7 +10,7 @@ const test = suite('company of reads')
 let nextId = 1000
 
 function ledGroup(): DirectedGroup {
-  const group = new DirectedGroup(3, { gatherReads: GATHER_READS })
+  const group = new DirectedGroup(3, { batchWaitReads: GATHER_READS })
   group.campaign(0)
   group.settle()
   return group

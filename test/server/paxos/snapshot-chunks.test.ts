@@ -4,7 +4,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { STORE_KEY_BYTES_MAX } from '../../../server/base/limits.ts'
 import type { StoreEntry } from '../../../server/base/store.ts'
-import { contentOf, entriesIn } from '../../../server/paxos/chunk.ts'
+import { decodeChunk, encodeChunk } from '../../../server/paxos/chunk.ts'
 import {
   DirectedGroup,
   type OnWire,
@@ -72,19 +72,19 @@ test('any keys and values come out of a packed chunk as they went in', () => {
   const key = fc.uint8Array({ maxLength: 200 }).map(bytes => Buffer.from(bytes).toString('latin1'))
   const value = fc.uint8Array({ maxLength: 300 }).map(bytes => Buffer.from(bytes))
   const isSame = (entries: readonly StoreEntry[]): void =>
-    assert.equal(entriesIn(contentOf(entries, true)), entries)
+    assert.equal(decodeChunk(encodeChunk(entries, true)), entries)
   fc.assert(fc.property(fc.array(fc.tuple(key, value)), isSame))
 })
 
 test('a packed chunk with one changed bit, or the same one in two words, is not taken', () => {
-  const whole = contentOf([['key', Buffer.from('a value that ends within a word.!')]], true)
+  const whole = encodeChunk([['key', Buffer.from('a value that ends within a word.!')]], true)
   const bytes = Buffer.from(whole.packed ?? [])
   assert.is.not(bytes.length % 4, 0)
   const isTaken = (...bits: readonly number[]): boolean => {
     const packed = Buffer.from(bytes)
     for (const bit of bits)
       packed.writeUInt8(packed.readUInt8(bit >> 3) ^ (1 << (bit & 7)), bit >> 3)
-    return entriesIn({ ...whole, packed }) !== null
+    return decodeChunk({ ...whole, packed }) !== null
   }
   assert.ok(isTaken())
   for (let bit = 0; bit < 8 * bytes.length; bit++) {
@@ -95,7 +95,7 @@ test('a packed chunk with one changed bit, or the same one in two words, is not 
 
 test('a packed chunk with a key that no store takes is not taken', () => {
   const entries = [['k'.repeat(STORE_KEY_BYTES_MAX + 1), Buffer.alloc(0)]] as const
-  assert.is(entriesIn(contentOf(entries, true)), null)
+  assert.is(decodeChunk(encodeChunk(entries, true)), null)
 })
 
 test.run()

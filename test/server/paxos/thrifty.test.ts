@@ -20,7 +20,7 @@ const receivers = (items: readonly OnWire[]) => [...new Set(items.map(({ to }) =
 
 /** Replica 0 leads, knows who answers, and has just told everybody of a slot. */
 function led(replicas = 3): DirectedGroup {
-  const group = new DirectedGroup(replicas, { askAll: DEFAULT_SETTINGS.askAll })
+  const group = new DirectedGroup(replicas, { sendToAll: DEFAULT_SETTINGS.sendToAll })
   group.campaign(0)
   group.settle()
   group.pass(ASK_ALL_MS + 10)

@@ -33,7 +33,7 @@ function recover(records, recovery = null) {
       records: [FORMED, ...records],
       machine,
       recovery,
-      isAlone: true,
+      isForcedRecovery: true,
     },
   })
   return { written: core.step({ micros: 0, wallMs: 0 }, []).records, log: machine.log }

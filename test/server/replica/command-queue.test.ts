@@ -13,7 +13,7 @@ let nextId = 1000
 
 /** Its leader has had answers, which took so long. */
 function ledGroup(answerMicros = 0): DirectedGroup {
-  const group = new DirectedGroup(3, { gather: GATHER })
+  const group = new DirectedGroup(3, { batchWaitRoundTrip: GATHER })
   group.campaign(0)
   group.settle()
   for (let count = 0; count < 20; count++) {
@@ -101,7 +101,7 @@ test('nobody waits for a slot where slots take long', () => {
 })
 
 test('nor where nobody knows yet how long they take', () => {
-  const group = new DirectedGroup(3, { gather: GATHER })
+  const group = new DirectedGroup(3, { batchWaitRoundTrip: GATHER })
   elect(group, 0, [1])
   ask(group, 'a')
   ask(group, 'b')

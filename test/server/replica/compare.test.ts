@@ -47,8 +47,8 @@ test('replicas that applied the same hold the same, under writes and without', (
 })
 
 test('they rest when all was compared, also under writes', () => {
-  const comparisons = (compareRest: number): number => {
-    const writing = group(3, { compareRest })
+  const comparisons = (comparePause: number): number => {
+    const writing = group(3, { comparePause })
     const before = told(writing, 'statesCompared').length
     for (let count = 0; count < 100; count++) {
       writing.request(0, `${count}`)
@@ -62,7 +62,7 @@ test('they rest when all was compared, also under writes', () => {
 })
 
 test('they do not rest before each turn had its comparison', () => {
-  const many = group(3, { compareRest: 1_000_000 })
+  const many = group(3, { comparePause: 1_000_000 })
   for (const { machine } of many.lives) machine.turns = 20
   many.pass(5_000)
   const before = told(many, 'statesCompared').length

@@ -76,7 +76,7 @@ test('a member that is away is waited for, unless it was given up', () => {
 })
 
 test('a member that lost its disk does not hold newer rules up, once its former life is surely gone', () => {
-  const made = group({ formerSilence: 2_000_000 })
+  const made = group({ replaceAfter: 2_000_000 })
   made.restart(2, true)
   made.request(0, 'rules')
   made.pass(1_000)

@@ -61,7 +61,7 @@ test('empty shardmasters refuse changes, and are rebuilt with the placement and 
 
 test('history, queries and watches skip the gap, also after a restart', () => {
   const cluster = VirtualCluster.filled()
-  cluster.start(0, { isAlone: true })
+  cluster.start(0, { isForcedRecovery: true })
   rebuild(cluster)
   for (const gid of [0, 1, 2, 3]) cluster.start(gid)
   cluster.move(0, 2)
@@ -80,7 +80,7 @@ test('a survivor that missed a change does not reuse its number, even if no grou
   const stale = cluster.copyOf(0)
   cluster.isCut = from => from === 0
   assert.is(cluster.move(0, 2).config.num, 3)
-  cluster.startOn(0, stale, { isAlone: true })
+  cluster.startOn(0, stale, { isForcedRecovery: true })
   cluster.isCut = NO_CUT
   assert.is(cluster.move(3, 1).config.num, 2001, 'it rebuilds itself when all groups report')
   cluster.assertHealthy()
@@ -193,7 +193,7 @@ test('a rolled-back shardmaster that has reused a number is detected, and tells 
 
 test('at cluster version 2 a survivor that lacks nothing continues, and the upgrade rebuilds nothing', () => {
   const cluster = VirtualCluster.filled({ rules: RULES.slice(0, 3) })
-  cluster.start(0, { isAlone: true })
+  cluster.start(0, { isForcedRecovery: true })
   assert.is(cluster.move(0, 2).config.num, 3)
   cluster.rules = RULES
   for (const gid of [0, 1, 2, 3]) cluster.start(gid)
@@ -206,7 +206,7 @@ test('at cluster version 2 a survivor that is behind changes nothing', () => {
   const stale = cluster.copyOf(0)
   cluster.move(0, 2)
   cluster.settle()
-  cluster.startOn(0, stale, { isAlone: true })
+  cluster.startOn(0, stale, { isForcedRecovery: true })
   assert.is(cluster.move(3, 1).type, 'refused')
   assert.match(rebuild(cluster).detail, /needs cluster version 3/)
 })
@@ -217,7 +217,7 @@ test('a survivor that missed the upgrade takes the cluster version from the grou
   finishUpgrade(cluster)
   cluster.move(0, 2)
   cluster.settle()
-  cluster.startOn(0, stale, { isAlone: true })
+  cluster.startOn(0, stale, { isForcedRecovery: true })
   assert.is(rebuild(cluster).config.num, 2000)
   cluster.assertHealthy()
 })

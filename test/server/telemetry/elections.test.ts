@@ -27,7 +27,7 @@ test('one ballot may lose and then win, and each attempt has a span of its own',
 })
 
 test('a change of members is one span, of the leader that proposed it', () => {
-  const quick = { electionMax: 900_000, learnerLevel: 0, formerSilence: 0 }
+  const quick = { electionMax: 900_000, promoteAfter: 0, replaceAfter: 0 }
   const group = new DirectedGroup(3, quick, [{ ...RULES[0], changesMembers: true }])
   const collectors = [0, 1, 2].map(replica => new SpanCollector(1, replica))
   group.onTold = (replica, events, micros) => collectors[replica]?.tell(events, micros)

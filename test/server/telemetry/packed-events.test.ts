@@ -4,7 +4,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { archivedSpan } from '../../../ops/archive/lines.ts'
 import { ProtobufDecoder } from '../../../ops/archive/otlp-protobuf.ts'
-import type { ProposalFacts } from '../../../server/paxos/event.ts'
+import type { ProposalStats } from '../../../server/paxos/event.ts'
 import { ATTR } from '../../../server/telemetry/otlp/span-model.ts'
 import { archivedForm } from '../../../server/telemetry/traces/archived-form.ts'
 import {
@@ -29,12 +29,12 @@ function timing(replica: number, at: number, askedAt = 200) {
   return { replica, askedAt, at, durableMicros: 300, answeredMicros: 20_000 }
 }
 
-const FACTS: ProposalFacts = {
+const FACTS: ProposalStats = {
   ...{ slot: 7, ballot: BALLOT, origin: 'own', commands: 2, bytes: 100 },
   ...{ queuedAt: 100, proposedAt: 200, acceptors: [timing(2, 800), timing(0, 900)], resends: [] },
 }
 
-function record(more: Partial<ProposalFacts>, appliedAt = 1_000): InstanceRecord {
+function record(more: Partial<ProposalStats>, appliedAt = 1_000): InstanceRecord {
   const ends = { decidedAt: 900, isLearned: false, toldAt: 1_000, phase1: null, abandoned: null }
   const made = new InstanceRecord({ facts: { ...FACTS, ...more }, group: GROUP, ...ends })
   made.appliedAt = appliedAt

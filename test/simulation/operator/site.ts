@@ -129,7 +129,7 @@ export class Site {
   restartAlone(node: AnyNode, recovery: RecoveryTicket | null): void {
     node.beforeStart = () => {
       node.incarnation = newIncarnation(this.random)
-      return { isAlone: true, recovery }
+      return { isForcedRecovery: true, recovery }
     }
     this.restart(node)
   }

@@ -142,12 +142,12 @@ export class DirectedGroup {
     const directed = {
       electionMax: 20_000_000,
       steady: never,
-      askAll: never,
-      gather: 0,
-      gatherReads: 0,
+      sendToAll: never,
+      batchWaitRoundTrip: 0,
+      batchWaitReads: 0,
       compare: never,
       compareQuiet: 50_000,
-      compareRest: 0,
+      comparePause: 0,
       compareIdle: never,
     }
     this.settings = { ...DEFAULT_SETTINGS, ...directed, ...settings }
@@ -166,7 +166,7 @@ export class DirectedGroup {
     incarnation: string,
     records: LogRecord[],
     store: TinyStore,
-    how: { readonly isAlone?: boolean; readonly copied?: CopiedFrom } = {},
+    how: { readonly isForcedRecovery?: boolean; readonly copied?: CopiedFrom } = {},
   ): Life {
     const machine = new AppendMachine(() => this.wanted)
     const micros = (this.lives[replica]?.micros ?? 0) + 1_000_000
@@ -201,7 +201,7 @@ export class DirectedGroup {
     const { incarnation, records, durable } = this.life(replica)
     const kept = records.slice(0, durable)
     this.lives[replica] = this.start(replica, `${incarnation}b`, kept, new TinyStore(), {
-      isAlone: true,
+      isForcedRecovery: true,
     })
   }
 

@@ -13,7 +13,7 @@ import type {
   Sender,
 } from '../../../server/base/contract.ts'
 import type { GroupReply, MachineContext } from '../../../server/base/machine.ts'
-import { writeNewRules } from '../../../server/paxos/batch.ts'
+import { writeVersionChange } from '../../../server/paxos/batch.ts'
 import { RULES_KEY } from '../../../server/paxos/mark.ts'
 import type { LogRecord } from '../../../server/paxos/record.ts'
 import { DEFAULT_SETTINGS, type Settings } from '../../../server/paxos/settings.ts'
@@ -69,7 +69,7 @@ const INCARNATION = 'one'
 
 function storeAt(rules: number): MemoryStore {
   const store = new MemoryStore()
-  const value = writeNewRules(new ByteWriter(), { rules, without: [] }).done()
+  const value = writeVersionChange(new ByteWriter(), { rules, without: [] }).done()
   if (rules > 0) store.transact(transaction => transaction.put(RULES_KEY, value))
   void store.flush()
   return store
@@ -103,7 +103,7 @@ export class DirectedShards {
     rulesOf: (gid: number) => number = () => 0,
   ) {
     // A step is the test's to make: no command waits for another one.
-    const directed = { ownDisk: Number.POSITIVE_INFINITY, gather: 0, gatherReads: 0 }
+    const directed = { ownDisk: Number.POSITIVE_INFINITY, batchWaitRoundTrip: 0, batchWaitReads: 0 }
     this.settings = { ...DEFAULT_SETTINGS, ...directed, ...settings }
     for (let gid = 1; gid <= groups; gid++) {
       const members = [{ replica: 0, incarnation: INCARNATION }]

@@ -55,7 +55,7 @@ export class RecoveringShards extends DirectedShards {
     })
     const machine = new ShardkvMachine({ gid, shardmasters: 3 })
     const core = createReplica({
-      ...{ gid, store, machine, recovery, isAlone: true, records: [...records] },
+      ...{ gid, store, machine, recovery, isForcedRecovery: true, records: [...records] },
       ...{ self: { replica: 0, incarnation: 'one' }, peers: [0], settings: this.settings },
       ...{ random: () => 0.5, nowMicros: this.micros },
     })

@@ -56,7 +56,7 @@ export class UnluckyGroup {
       snapshotChunkBytes: random.pick([1, 1e6]),
       readPath: random.pick(['quorum', 'lease']),
     }
-    const changing = { membersWindow: random.pick([1, 2, 4]), learnerLevel: 0, formerSilence: 0 }
+    const changing = { membersWindow: random.pick([1, 2, 4]), promoteAfter: 0, replaceAfter: 0 }
     this.group = isChanging
       ? new DirectedGroup(this.count, { ...settings, ...changing }, CHANGING)
       : new DirectedGroup(this.count, settings)

@@ -43,11 +43,11 @@ export class VirtualCluster {
     return cluster
   }
 
-  /** Also restarts. `isAlone`: by forced recovery. Other options are the group's. */
-  start(gid: number, { isAlone = false, ...options } = {}): void {
+  /** Also restarts. `isForcedRecovery`: by forced recovery. Other options are the group's. */
+  start(gid: number, { isForcedRecovery = false, ...options } = {}): void {
     const fresh = (++this.serial).toString(16).padStart(8, '0')
     const directory = this.directories.get(gid) ?? { incarnation: fresh, records: [] }
-    if (isAlone) directory.incarnation = fresh
+    if (isForcedRecovery) directory.incarnation = fresh
     this.directories.set(gid, directory)
     const settings = { ...DEFAULT_SHARDKV_SETTINGS, wholeShardBytes: this.wholeShardBytes }
     const machine =
@@ -55,7 +55,14 @@ export class VirtualCluster {
         ? createShardmasterMachine({ shardCount: KEYS.length, partitioner: 'first-byte' })
         : createShardkvMachine({ gid, shardmasters: 1, settings, ...options })
     const core = createReplica({
-      ...{ gid, machine, isAlone, rules: this.rules, peers: [0], settings: DEFAULT_SETTINGS },
+      ...{
+        gid,
+        machine,
+        isForcedRecovery,
+        rules: this.rules,
+        peers: [0],
+        settings: DEFAULT_SETTINGS,
+      },
       self: { replica: 0, incarnation: directory.incarnation },
       random: () => 0.5,
       store: new MemoryStore(),

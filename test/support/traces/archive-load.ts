@@ -1,6 +1,6 @@
 // Batches of instances as a group's leader sends them, made by the nodes' own encoder.
 
-import type { AcceptorTiming, ProposalFacts } from '../../../server/paxos/event.ts'
+import type { AcceptorTiming, ProposalStats } from '../../../server/paxos/event.ts'
 import { InstanceRecord } from '../../../server/telemetry/traces/instance-record.ts'
 import { resourceAttributes, SCOPE } from '../../../server/telemetry/traces/resource.ts'
 import { SpanEncoder } from '../../../server/telemetry/traces/span-encoder.ts'
@@ -55,7 +55,7 @@ export class LeadersBatches {
     })
     const size = { commands: 1 + (spread % 64), bytes: 300 + 200 * spread }
     const times = { queuedAt: at, proposedAt: at + 50, acceptors, resends: [] }
-    const facts: ProposalFacts = { slot, ballot, origin: 'own', ...size, ...times }
+    const facts: ProposalStats = { slot, ballot, origin: 'own', ...size, ...times }
     const decidedAt = at + 600 + spread
     const ends = { phase1: null, abandoned: null, decidedAt, isLearned: false, toldAt: decidedAt }
     const record = new InstanceRecord({ facts, group, ...ends })
