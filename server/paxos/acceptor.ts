@@ -8,9 +8,9 @@ import type { Sender } from '../base/contract.ts'
 import { type Ballot, compareBallots } from './ballot.ts'
 import { stepDown } from './leadership.ts'
 import { learnWatermark, noteLeaderContact } from './learner.ts'
-import { recordValue } from './mark.ts'
 import type { PaxosMessage, Slot } from './message.ts'
 import { awaitCandidate, loseElection, type PeerState, reject, sendWhenDurable } from './state.ts'
+import { recordValue } from './version-marker.ts'
 
 type Prepare = Extract<PaxosMessage, { type: 'prepare' }>
 type Accept = Extract<PaxosMessage, { type: 'accept' }>

@@ -6,12 +6,12 @@
 
 import { encodeBatch, encodeNewMembers } from './batch.ts'
 import { learnValue } from './learner.ts'
-import { writeMarker } from './mark.ts'
 import { pendingChangeSlot } from './members.ts'
 import type { Membership } from './message.ts'
 import { NOOP } from './proposer.ts'
 import type { PeerState } from './state.ts'
 import { decideTail, type TailFilter } from './undecided-tail.ts'
+import { writeMarker } from './version-marker.ts'
 
 /** Issued by the shardmasters when they approve a recovery. */
 export type RecoveryTicket = {

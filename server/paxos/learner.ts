@@ -7,11 +7,11 @@ import { assert } from '../base/assert.ts'
 import type { Sender } from '../base/contract.ts'
 import { type Ballot, compareBallots, ZERO_BALLOT } from './ballot.ts'
 import { stepDown } from './leadership.ts'
-import { recordValue } from './mark.ts'
 import { decideNext } from './members.ts'
 import type { Slot } from './message.ts'
 import { onLearned } from './proposer.ts'
 import { delayElection, loseElection, noteDecided, type PeerState } from './state.ts'
+import { recordValue } from './version-marker.ts'
 
 /** Notes that the leader with this ballot is alive. The ballot must not be below the promise. */
 export function noteLeaderContact(state: PeerState, ballot: Ballot): void {

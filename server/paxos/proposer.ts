@@ -14,13 +14,13 @@ import {
   type Proposal,
   stepDown,
 } from './leadership.ts'
-import { recordValue } from './mark.ts'
 import { decideNext, isInMembershipWindow } from './members.ts'
 import type { PaxosMessage, Slot } from './message.ts'
 import { delayResend, noteRoundTrip, unknownRoundTrip } from './resend.ts'
 import { SlotMap } from './slot-map.ts'
 import { isMember, type PeerState, quorumOf } from './state.ts'
 import { newThrifty, sendAccept } from './thrifty.ts'
+import { recordValue } from './version-marker.ts'
 
 type Accepted = Extract<PaxosMessage, { type: 'accepted' }>
 

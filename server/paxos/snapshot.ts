@@ -11,11 +11,11 @@ import type { Copied, CopiedFrom, Sender } from '../base/contract.ts'
 import type { StoreEntry, StoreReplacement, StoreSnapshot } from '../base/store.ts'
 import { decodeChunk, encodeChunk } from './chunk.ts'
 import { stepDown } from './leadership.ts'
-import { ensureMarkerFor, versionInChunk } from './mark.ts'
 import { readChange, updateMembership } from './members.ts'
 import type { PaxosMessage, Slot } from './message.ts'
 import type { PeerState } from './state.ts'
 import { noteDecided, randomPeerExcept } from './state.ts'
+import { ensureMarkerFor, versionInChunk } from './version-marker.ts'
 
 /** The view that this replica serves. There is at most one, shared by all receivers. */
 export type SnapshotSource = {

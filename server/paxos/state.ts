@@ -10,13 +10,13 @@ import type { Candidate } from './election.ts'
 import type { ElectionLoss, RejectReason, VotePhase } from './event.ts'
 import type { Leadership } from './leadership.ts'
 import type { Log } from './log.ts'
-import type { VersionMarker } from './mark.ts'
 import type { MembersChange } from './members.ts'
 import type { Member, Membership, Slot } from './message.ts'
 import type { LogRecord } from './record.ts'
 import type { Settings } from './settings.ts'
 import type { SlotMap } from './slot-map.ts'
 import type { SnapshotSource } from './snapshot.ts'
+import type { VersionMarker } from './version-marker.ts'
 
 /**
  * `forming` is a replica before bootstrap, and `stranger` is a learner: a replica without a vote.

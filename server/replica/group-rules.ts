@@ -1,5 +1,5 @@
 // The rules that a group goes by. The leader changes them by a value in the log, once every member has
-// marked its log (paxos/mark.ts): so nobody meets rules that it does not know, and no older build starts
+// marked its log (paxos/version-marker.ts): so nobody meets rules that it does not know, and no older build starts
 // again where they hold. Members that the operator has given up are not waited for. What the log says of the
 // group itself, new rules and new members, is applied here.
 
@@ -17,11 +17,11 @@ import {
   writeVersionChange,
 } from '../paxos/batch.ts'
 import { canPropose, type Leadership } from '../paxos/leadership.ts'
-import { isMarkerDurable, RULES_KEY, writeMarker } from '../paxos/mark.ts'
 import { applyMembers } from '../paxos/members.ts'
 import { isReplacementIncarnation, tickMembers } from '../paxos/promotion.ts'
 import { proposeAt } from '../paxos/proposer.ts'
 import { isMember, type PeerState, sendWhenDurable } from '../paxos/state.ts'
+import { isMarkerDurable, RULES_KEY, writeMarker } from '../paxos/version-marker.ts'
 import type { RulesMessage } from './message.ts'
 
 const NONE: VersionChange = { rules: 0, without: [] }

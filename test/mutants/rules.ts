@@ -3,7 +3,7 @@
 import type { Mutant } from './mutant.ts'
 
 const GROUP = 'server/replica/group-rules.ts'
-const MARK = 'server/paxos/mark.ts'
+const MARK = 'server/paxos/version-marker.ts'
 const UPGRADE = 'server/shardmaster/upgrade.ts'
 
 const inGroup = (test: string) => ({ file: 'test/server/replica/group-rules.test.ts', test })

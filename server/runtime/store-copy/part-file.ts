@@ -51,7 +51,7 @@ export class PartFile {
     this.bytes += piece.length
   }
 
-  /** The records first: a release that does not know the rules of the store is kept out by them (paxos/mark.ts). */
+  /** The records first: a release that does not know the rules of the store is kept out by them (paxos/version-marker.ts). */
   async install(records: readonly Uint8Array[]): Promise<void> {
     const { logDir, storeDir } = this.folders
     await this.file.close()
