@@ -1,21 +1,21 @@
-// Broken invariants. A replica that finds one stops its process: to limp on with a state that
-// cannot be right would spread it to the others.
+// Assertions. A replica that breaks an invariant stops its process, so that a wrong state cannot
+// spread to the others.
 
-/** Something that the protocol rules out has happened. Never caught below the process's edge. */
+/** Something that the protocol rules out has happened. Caught only to stop the process. */
 export class InvariantError extends Error {
   override readonly name = 'InvariantError'
 }
 
 /**
- * States what holds here; `claim` is the sentence that would then be false, and `subject` the number that
- * it is about. A text with the number in it would be made at each call.
+ * Asserts the invariant that `claim` states. `subject` is a number for the message; it is passed
+ * separately so that no string is built on success.
  */
 export function assert(condition: boolean, claim: string, subject?: number): asserts condition {
   if (condition) return
   throw new InvariantError(`does not hold: ${claim}${subject === undefined ? '' : ` (${subject})`}`)
 }
 
-/** Ends a switch over a closed union: a new variant that nobody handles does not compile. */
+/** Ends a switch over a closed union, so that an unhandled variant does not compile. */
 export function unreachable(value: never): never {
   throw new InvariantError(`unreachable variant: ${JSON.stringify(value)}`)
 }

@@ -1,26 +1,26 @@
-// What the HTTP side needs of the replica that runs in its process, and of the others. The host
-// implements it; tests and the routes know only this.
+// The interfaces through which the HTTP layer reaches the local replica (node/host.ts) and its
+// peers (network/transport.ts).
 
 import type { Address, ReplicaStatus } from './contract.ts'
 
-/** Takes requests for this process's own replica. */
+/** Accepts requests for the local replica. */
 export interface Backend<Request, Reply> {
   /**
-   * Calls `done` exactly once, or never when the process stops. A waiter with a deadline sets its
-   * own timer and ignores what comes later: the outcome is then unknown.
+   * Calls `done` exactly once, or never if the process stops. A caller with a deadline sets its own
+   * timer and ignores a later reply; the outcome is then unknown.
    */
   submit(request: Request, done: (reply: Reply) => void): void
   /**
-   * The refusal that names another replica or group, without a step of the replica. Null: submit it.
-   * Only a hint: the replica that runs the request checks everything again.
+   * A redirect to another replica or group, found without running a step, or null to submit the
+   * request here. It is only a hint: the replica that runs the request checks again.
    */
   redirect?(request: Request): Reply | null
-  /** Ends soon, when the replica knows who leads after it. Null: it expects nobody. */
+  /** Resolves when a planned change of leader has finished. Null if none is in progress. */
   readonly nextLeader?: Promise<void> | null
   status(): NodeStatus
 }
 
-/** `/v1/status`: the replica's, and what the process and its state machine add. */
+/** The body of `/v1/status`: the replica's status, plus fields of its process. */
 export type NodeStatus = ReplicaStatus & {
   readonly kind: 'shardmaster' | 'shardkv'
   readonly cluster: string
@@ -28,7 +28,7 @@ export type NodeStatus = ReplicaStatus & {
   readonly commit: string
   readonly uptimeSeconds: number
   readonly storage: 'disk' | 'memory'
-  /** How this node is connected to others; what exactly is the transport's. */
+  /** The transport's connections to peers (`PeerState` in network/channel.ts). */
   readonly peers?: readonly Address[]
   /** Absent with storage in memory. */
   readonly disk?: DiskStatus
@@ -52,7 +52,9 @@ export type DefragStatus = { readonly beforeBytes: number } & (
   | { readonly state: 'failed'; readonly error: string }
 )
 
-/** Sends one request to another replica, which runs it itself or refuses; it never passes it on. */
+/**
+ * Forwards one request to another replica, which runs or rejects it, but never forwards it again.
+ */
 export interface PeerCaller<Request, Reply> {
   /** Resolves to `{ type: 'unreachable', isDefinite }` where no reply came in time. */
   call(

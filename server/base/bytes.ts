@@ -1,6 +1,6 @@
-// Bytes in and out of records, commands and store values: one growing writer, one checking reader.
-// Byte strings are JavaScript strings of the characters 0–255, one per byte: cheap map keys which
-// compare in byte order. `Buffer` is used as a plain byte type; nothing here does I/O.
+// The binary encoding of records, commands and store values: a growing writer and a checking
+// reader. A byte string is a JavaScript string with one character (0–255) per byte, which makes a
+// cheap map key that compares in byte order. Nothing here does I/O.
 
 import { assert } from './assert.ts'
 
@@ -14,20 +14,20 @@ export class DecodeError extends Error {
 
 const LIMIT = 2 ** 53
 
-/** How many bytes `ByteWriter.uint` takes for it. */
+/** The number of bytes that `ByteWriter.uint` writes for the value. */
 export function uintLength(value: number): number {
   let length = 1
   for (let rest = value; rest >= 128; rest = Math.floor(rest / 128)) length += 1
   return length
 }
 
-/** Writers that are done leave their room to the next one: most of what is written is short. */
+/** A scratch buffer that a finished writer leaves to the next one, since most outputs are short. */
 let spare: Buffer | null = null
 const SPARE_BYTES = 4096
-/** Up to so many bytes are written sooner here than by a call of Node's own code. */
+/** Up to this many bytes, a loop is faster than a call into Node's native code. */
 const SHORT = 48
 
-/** There must be room. Returns the place behind it. */
+/** Returns the offset after the string. The target must be large enough. */
 export function writeByteString(target: Buffer, at: number, value: ByteString): number {
   const { length } = value
   if (length > SHORT) target.write(value, at, 'latin1')
@@ -35,10 +35,10 @@ export function writeByteString(target: Buffer, at: number, value: ByteString): 
   return at + length
 }
 
-/** Some bytes among others. */
+/** The bytes `[start, end)` of a buffer. */
 type Stretch = { readonly source: Uint8Array; readonly start: number; readonly end: number }
 
-/** There must be room. */
+/** Copies the slice to offset `at`. The target must be large enough. */
 export function writeStretch(
   target: Uint8Array,
   at: number,
@@ -52,7 +52,7 @@ export class ByteWriter {
   private buffer: Buffer
   private length = 0
 
-  /** `capacity`: room for so many bytes is made at once. */
+  /** `capacity` is the initial size of the buffer. */
   constructor(capacity = 0) {
     this.buffer = capacity > SPARE_BYTES ? Buffer.allocUnsafe(capacity) : takeSpare()
   }
@@ -71,7 +71,7 @@ export class ByteWriter {
 
   /** A whole number from 0 to 2^53 − 1, in one to eight bytes of seven bits, low bits first. */
   uint(value: number): this {
-    // What cannot be read again must not get into a log.
+    // A number that cannot be decoded must never reach a log.
     assert(value >= 0 && value < LIMIT, 'written numbers are from 0 to 2^53 − 1', value)
     this.reserve(8)
     let rest = value
@@ -122,8 +122,8 @@ export class ByteWriter {
   }
 
   /**
-   * The same, for what is kept for long. Short buffers share 8 KiB, and one of them that is kept
-   * holds all that: ten times the memory where the others come and go.
+   * Like `done`, for long-lived results. Node cuts small buffers from shared slabs of 8 KiB, and
+   * one retained buffer would keep its whole slab alive.
    */
   doneForLong(): Buffer {
     return this.finish(Buffer.allocUnsafeSlow)
@@ -214,7 +214,7 @@ export class ByteReader {
     return value
   }
 
-  /** Where the next bytes of this length begin in `source`, for who needs no view on them yet. */
+  /** Skips `length` bytes and returns their offset in `source`, without creating a view. */
   skip(length: number): number {
     this.need(length)
     const start = this.at
@@ -222,19 +222,19 @@ export class ByteReader {
     return start
   }
 
-  /** All that is left. */
+  /** All remaining bytes. */
   rest(): Buffer {
     return this.raw(this.remaining)
   }
 
-  /** Goes into the next bytes with a length before them: to the reader there is no more than they. */
+  /** Limits the reader to the next length-prefixed field, until `leave`. */
   enter(): void {
     const length = this.uint()
     this.need(length)
     this.stop = this.at + length
   }
 
-  /** Back out of them; all must have been read. */
+  /** Lifts the limit of `enter`. The field must have been read completely. */
   leave(): void {
     this.end()
     this.stop = this.source.length
@@ -244,7 +244,9 @@ export class ByteReader {
     return this.characters(this.uint())
   }
 
-  /** The same. One that equals `before` is not made anew: to compare costs less, and its hash is known. */
+  /**
+   * Like `byteString`, but returns `before` if it is equal, which saves an allocation and a hash.
+   */
   byteStringLike(before: ByteString): ByteString {
     const length = this.uint()
     if (length !== before.length) return this.characters(length)
@@ -285,12 +287,12 @@ export class ByteReader {
   }
 }
 
-/** The text whose UTF-8 these are. */
+/** Decodes a byte string as UTF-8. */
 export function textOf(bytes: ByteString): string {
   return Buffer.from(bytes, 'latin1').toString('utf8')
 }
 
-/** FNV-1a 32 over bytes given as characters 0–255 (the course's hash), unsigned. */
+/** The unsigned 32-bit FNV-1a hash of a byte string. It also assigns keys to shards. */
 export function fnv1a(text: ByteString, seed = 0x811c9dc5): number {
   let hash = seed
   for (let index = 0; index < text.length; index++) {
@@ -306,7 +308,7 @@ export function fnv1aBytes(
   start = 0,
   end = bytes.length,
 ): number {
-  let hash = seed | 0 // signed as all later ones, or V8's loop is half as slow again
+  let hash = seed | 0 // signed like all later values, or V8's loop is 50 % slower
   for (let index = start; index < end; index++) {
     hash = Math.imul(hash ^ (bytes[index] ?? 0), 0x01000193)
   }

@@ -1,28 +1,30 @@
-// What a replica's core is to the world: one call that takes inputs and returns what is to be done.
-// No clock, chance, timer or I/O in it; the shell (node/host.ts) or the simulation does all that.
+// The contract between a replica's pure core and its host (node/host.ts, or the simulation). The
+// core has one call, `step`, which takes inputs and returns effects. The host supplies time and
+// does all I/O, and performs an Output in this order:
 //
-// The order of an Output, and what the shell owes for it:
-//   records  are appended to the log in this order, as one unit; `durable` comes back as an input.
-//   sends    may leave at once. What claims something (a promise, an accepted) is put here by the
-//            core only after it was told that the record behind it is durable.
-//   replies  answer this replica's own waiters; each request id is answered exactly once.
-//   events   say what happened, for metrics and traces; nothing depends on them.
-// The store has been changed by the time a step returns; it is told to be durable by `flushed`.
+//   records  are appended to the log in order. A `durable` input reports them synced.
+//   sends    may leave at once. The core withholds promises and acceptances until their
+//            record is durable.
+//   replies  answer local requests, each request id exactly once.
+//   events   feed metrics, traces and logs. The protocol never depends on them.
+//
+// A step has already changed the store when it returns. A `flushed` input reports the store
+// durable.
 
 /**
- * What replicas say to each other, and what they tell about themselves. This floor knows none of it: each
- * part adds its own unions where it declares them (`declare module`), under a name that it chooses.
+ * The registries of messages, events and log records. Each layer adds its own union with `declare
+ * module`, so that `base` imports none of them.
  */
-// biome-ignore lint/suspicious/noEmptyInterface: the parts fill it.
+// biome-ignore lint/suspicious/noEmptyInterface: the layers extend it.
 export interface Messages {}
-// biome-ignore lint/suspicious/noEmptyInterface: the parts fill it.
+// biome-ignore lint/suspicious/noEmptyInterface: the layers extend it.
 export interface Events {}
-// biome-ignore lint/suspicious/noEmptyInterface: what agrees on the log fills it.
+// biome-ignore lint/suspicious/noEmptyInterface: Paxos extends it.
 export interface Records {}
 
 export type Message = Messages[keyof Messages]
 export type Event = Events[keyof Events]
-/** What is kept in the write-ahead log. */
+/** A record of the write-ahead log. */
 export type AnyRecord = Records[keyof Records]
 
 /** A position in a group's log, from 1. */
@@ -31,34 +33,37 @@ export type Slot = number
 /** A replica anywhere in the cluster. Group 0 is the shardmaster group. */
 export type Address = { readonly gid: number; readonly replica: number }
 
-/** Who sent a message: its address and its life (see Ballot). */
+/** The sender of a message: its address and the incarnation of its data directory. */
 export type Sender = Address & { readonly incarnation: string }
 
-/** Monotonic time in whole µs for all decisions; wall time in whole ms since 1970 for the record. */
+/** Monotonic time in whole µs, for all decisions; wall time in whole ms since 1970, for records. */
 export type Now = { readonly micros: number; readonly wallMs: number }
 
 export type Input<Request> =
   | { readonly type: 'message'; readonly from: Sender; readonly message: Message }
   | { readonly type: 'request'; readonly id: number; readonly request: Request }
   /**
-   * All records up to number `upTo` (counted from 1 since this core was made) are durable, since
-   * `at` if that is known, µs.
+   * All records up to number `upTo`, counted from 1 since this core started, are durable. `at` is
+   * when, in µs.
    */
   | { readonly type: 'durable'; readonly upTo: number; readonly at?: number }
-  /** The store is durable up to this slot: the log may be cut behind it. */
+  /** The store is durable up to this slot, so the log may be trimmed up to it. */
   | { readonly type: 'flushed'; readonly slot: Slot }
   /** The disk is down to its reserve, or has space again. A new core assumes that it has space. */
   | { readonly type: 'disk'; readonly isFull: boolean }
   /** Time has passed; comes at `wakeAt` at the latest. */
   | { readonly type: 'tick' }
-  /** The process is about to stop: give the leadership away. */
+  /** Transfer leadership, to the replica `to` if given. */
   | { readonly type: 'handOver'; readonly to?: number | undefined }
-  /** That replica copies the store's file, or has: the log from here on is kept, as behind a snapshot. */
+  /**
+   * A replica is copying the store's file, or has finished (`copied`). The log is retained for it,
+   * as for a snapshot.
+   */
   | { readonly type: 'lent'; readonly replica: number; readonly copied?: Copied }
 
-/** How a store's file went from one replica to another; `startedAt` in µs. */
+/** Statistics of a copy of a store's file between replicas; `startedAt` is in µs. */
 export type Copied = { readonly startedAt: number; readonly chunks: number; readonly bytes: number }
-/** `decided`: how far the log went there in the end. */
+/** A copy as its receiver saw it. `decided` is the donor's last decided slot at its end. */
 export type CopiedFrom = Copied & { readonly from: number; readonly decided: Slot }
 
 export type Send = { readonly to: readonly Address[]; readonly message: Message }
@@ -72,27 +77,38 @@ export type Output<Reply> = {
   readonly trimBelow: Slot
   /** A `tick` is wanted at this time of the monotonic clock, in µs. */
   readonly wakeAt: number
-  /** Others wait for these records: they are written before anything else is done. */
+  /** A peer waits for these records, so they are written before anything else. */
   readonly isAwaited: boolean
-  /** Something follows from the next `durable`; otherwise it may come along with another input. */
+  /**
+   * The core waits for the next `durable` input. If false, it can ride along with another input.
+   */
   readonly isDurableAwaited: boolean
-  /** Decided slots were left for the next step, which is to come (without inputs, if there are
-   * none) when this has been performed: what others wait for leaves before one's own applying. */
+  /**
+   * Decided slots remain unapplied, so that messages could leave first. Another step must follow,
+   * even without inputs.
+   */
   readonly hasMore: boolean
-  /** Commands wait for others that are about to come: a step is to follow in the next turn of the event
-   * loop, with what that brings, or with nothing. */
+  /**
+   * A batch is waiting for more commands. A step must follow in the next event-loop turn, even
+   * without inputs.
+   */
   readonly isGathering: boolean
 }
 
-/** A replica's core, of either kind. */
+/** The core of a shardkv or shardmaster replica. */
 export interface Replica<Request, Reply> {
   step(now: Now, inputs: readonly Input<Request>[]): Output<Reply>
-  /** Between steps: where the request belongs, if not here. See `Backend.redirect`. */
+  /** Between steps: a redirect if the request belongs elsewhere. See `Backend.redirect`. */
   redirect?(request: Request): Reply | null
   status(now: Now): ReplicaStatus
-  /** The rules that may come to hold here: who does not know them must not be spoken with any more. */
+  /**
+   * The cluster version that the log requires of every release. Peers that lack it are rejected.
+   */
   readonly marked: number
-  /** Records with which a new log segment begins, so that older ones can go: promise, formation. */
+  /**
+   * The records that begin a new log segment (promise, membership), so that older segments can be
+   * deleted.
+   */
   durableState(): readonly AnyRecord[]
   /** Base URL of a replica of another group, as far as its state machine knows it. */
   urlOf(address: Address): string | null
@@ -103,15 +119,21 @@ export type ReplicaStatus = {
   readonly gid: number
   readonly replica: number
   readonly incarnation: string
-  /** `stranger`: its incarnation is not among the group's members; it learns, and does not vote. */
+  /**
+   * `forming`: the group is bootstrapping. `stranger`: a learner, which is not a member and does
+   * not vote.
+   */
   readonly role: 'forming' | 'stranger' | 'follower' | 'candidate' | 'leader'
   readonly leader: number | null
-  /** µs since a leader was last heard, 0 on the leader itself; null: none was, or it left. */
+  /**
+   * µs since the last contact from a leader; 0 on the leader, and null if there was none or it
+   * stepped down.
+   */
   readonly leaderSilentMicros: number | null
   readonly ballot: string
-  /** Names the group's log, and so its instances' traces; null before the replicas first met. */
+  /** The id of the group's log, which its traces carry. Null until the group has bootstrapped. */
   readonly formation: string | null
-  /** By which the next slot is applied, and the newest that this release knows: base/rules.ts. */
+  /** The cluster version of the next slot, and the newest that this release supports (rules.ts). */
   readonly rules: { readonly current: number; readonly newest: number }
   readonly slots: {
     readonly first: Slot
@@ -126,12 +148,14 @@ export type ReplicaStatus = {
     readonly lagSlots: number | null
     readonly silentMicros: number | null
   }[]
-  /** It was led, and had all that is decided, within the last election's time. */
+  /** Within the last election timeout, the replica had a leader and was caught up. */
   readonly isReady: boolean
   readonly log: { readonly entries: number; readonly bytes: number; readonly inFlight: number }
-  /** While it fetches the whole state of another replica: what has come of that, and of how much if known. */
+  /**
+   * The progress of an incoming snapshot: its sender, the bytes received, and its size if known.
+   */
   readonly snapshot?: { readonly from: number; readonly bytes: number; readonly total?: number }
-  /** What waits on the leader: commands for a slot, reads for a confirmation. */
+  /** On the leader: commands that wait for a slot, and reads that wait for a confirmation. */
   readonly waiting: { readonly commands: number; readonly reads: number }
   /** Set on a leader that refuses writes because too many of its group's disks are full. */
   readonly isGroupFull?: boolean

@@ -1,6 +1,6 @@
-// What freshly parsed JSON is, before anybody has looked at its fields.
+// A type guard for parsed JSON.
 
-/** An object with names: no array, not null. */
+/** Whether the value is an object, and neither an array nor null. */
 export function isRecord(value: unknown): value is Record<string, unknown> {
   return typeof value === 'object' && value !== null && !Array.isArray(value)
 }

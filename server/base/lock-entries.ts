@@ -8,7 +8,10 @@ const ID_LENGTH = 21
 const ID = /^[\w-]+$/
 const SLASH = 0x2f
 
-/** Ends a lock name that had to be shortened, whose hash cannot be computed from the entry's key. */
+/**
+ * The suffix of a shortened lock name. It carries the hash of the full name, which the entry's key
+ * no longer yields.
+ */
 export function hashSuffix(hash: number): string {
   return hash.toString(16).padStart(8, '0')
 }

@@ -1,6 +1,6 @@
-// What stands on top of a group's log: a deterministic state machine. It changes its state only in
-// `apply`, which every replica calls with the same commands in the same order; all else only reads,
-// asks for proposals, and sends messages. server/replica/replica.ts joins it to a Paxos peer.
+// The interface of the deterministic state machine on top of a group's log. The replicated state
+// changes only in `apply`, which every replica calls with the same commands in the same order. The
+// other methods read, propose and send messages. replica/replica.ts connects a machine to Paxos.
 
 import type { ByteReader } from './bytes.ts'
 import type { Address, Event, Message, Messages, Now, Sender, Slot } from './contract.ts'
@@ -13,37 +13,43 @@ import type { Store, StoreReader, StoreTransaction } from './store.ts'
 export type GroupReply =
   /** Definite: nothing was proposed here. `leader` is a replica id, null when unknown. */
   | { readonly type: 'notLeader'; readonly leader: number | null }
-  /** Definite: too much is waiting here. */
+  /** Definite: too many requests are queued here. */
   | { readonly type: 'overloaded' }
   /** Indefinite: proposed, and the leadership was lost before it was seen applied. */
   | { readonly type: 'unknown' }
 
-/** Whether a proposal or a read was taken on. */
+/** Whether a proposal or a read was accepted into its queue. */
 export type Taken = 'taken' | 'notLeader' | 'overloaded'
 
-/** Of a group's disks. `draining`: full, but writes that were admitted earlier are not all applied yet. */
+/**
+ * The state of a group's disks. `draining` means full, with earlier admitted writes still
+ * unapplied.
+ */
 export type Space = 'free' | 'draining' | 'full'
 
-/** What a member of the group said of rules: base/rules.ts. */
+/** The cluster versions that a member of the group has reported (rules.ts). */
 export type MemberRules = {
   readonly replica: number
-  /** The newest that it knows; null: it is silent, or of the first release. */
+  /** The newest version that it supports; null if it is silent or runs the first release. */
   readonly knows: number | null
-  /** No build starts on its log that does not know these. */
+  /** The version that its log requires: an older release refuses to start on it. */
   readonly marked: number
 }
 
-/** Which rules a group goes by, and how it comes to newer ones: replica/group-rules.ts. */
+/** A group's cluster version, and the means to raise it (replica/group-rules.ts). */
 export interface RulesView {
-  /** Of the next slot. */
+  /** The version that applies to the next slot. */
   readonly current: Rules
-  /** The number of the newest that this build knows. */
+  /** The newest version that this release supports. */
   readonly newest: number
-  /** Replicas, of any group, that were given up: newer rules do not wait for them. */
+  /**
+   * Replicas of any group that the operator has excluded, so that an upgrade does not wait for
+   * them.
+   */
   readonly without: readonly Address[]
-  /** As the leader knows them. */
+  /** The members' versions, as the leader knows them. */
   members(): readonly MemberRules[]
-  /** Takes up these as soon as all members can. Another leader goes on with what is begun. */
+  /** Moves to this version once all members support it. A later leader continues the change. */
   change(wanted: { readonly rules: number; readonly without: readonly Address[] }): void
 }
 
@@ -55,36 +61,45 @@ export interface MachineContext<Reply> {
   readonly leader: number | null
   /** µs since a leader was last heard, 0 on the leader. */
   readonly leaderSilentMicros: number
-  /** It leads, and a follower is so far behind that it may soon need a snapshot. */
+  /** True on a leader with a follower so far behind that it may soon need a snapshot. */
   readonly hasStraggler: boolean
-  /** For how long followers have of late taken to accept a slot, µs; 0: it does not lead, or none has yet. */
+  /**
+   * The recent time that followers take to accept a slot, in µs; 0 on a follower, or before the
+   * first.
+   */
   readonly answerMicros: number
   /** Always `free` on a follower. It is not replicated: `apply` must not depend on it. */
   readonly space: Space
   readonly store: Store
   readonly rules: RulesView
-  /** Of the group's data: another one once all its disks were emptied. Null while it forms. */
+  /**
+   * The group's incarnation, which changes if all its disks are emptied. Null while the group
+   * bootstraps.
+   */
   readonly life: string | null
   /**
-   * Puts a command into the log's queue (leader only). With a waiter, a request's id, the reply
-   * that `apply` returns here answers it; if it is never seen applied here: `unknown`.
-   * `isUrgent`: it is proposed even during a pause.
+   * Queues a command for the log, on the leader only. `waiter` is the id of a request, which gets
+   * the reply that `apply` returns, or `unknown` if leadership is lost first. An urgent command is
+   * proposed even during a pause.
    */
   propose(command: Uint8Array, waiter: number | null, isUrgent?: boolean): Taken
   /** During a pause, new commands wait, in order. The machine must end it in `onLeadership`. */
   pauseProposals(isPaused: boolean): void
   /**
-   * Answers with what `read(request)` of the machine says, once a quorum confirmed this leader after
-   * this call. `count`: how many keys it reads, if not one.
+   * Replies with the machine's `read(request)` once a quorum has confirmed this leader after this
+   * call. `count` is the number of keys read; default 1.
    */
   read(id: number, request: unknown, count?: number): Taken
-  /** Answers a request of this replica's own clients; each id once. */
+  /** Replies to a local request, once per id. */
   reply(id: number, reply: Reply | GroupReply): void
   send(to: readonly Address[], message: Message): void
   event(event: Event): void
 }
 
-/** Where in the log a command stands, the wall time that its leader logged with it, and what it goes by. */
+/**
+ * The context of a command: its slot, the wall time that its leader logged, and its cluster
+ * version.
+ */
 export type Applied = { readonly slot: Slot; readonly wallMs: number; readonly rules: Rules }
 
 /** Handled by the transport, Paxos or the replica. A machine's `onMessage` must name every other. */
@@ -94,18 +109,21 @@ export type LowerLayerMessage = Messages[Extract<
 >]
 
 export interface Machine<Request, Reply> {
-  /** Loads what it holds in memory from the store: at the start, and after a snapshot came in. */
+  /** Loads the in-memory state from the store, at startup and after a snapshot is installed. */
   load(store: StoreReader): void
   onRequest(id: number, request: Request, context: MachineContext<Reply>): void
-  /** The refusal with which `onRequest` would send the request elsewhere; null: ask it. Changes nothing. */
+  /**
+   * The redirect that `onRequest` would reply with, or null if the request must be submitted.
+   * Changes nothing.
+   */
   redirect?(request: Request, context: MachineContext<Reply>): Reply | null
-  /** The state includes all that was decided before the read was asked for. */
+  /** Runs a confirmed read. The state includes everything decided before the read arrived. */
   read(request: unknown, context: MachineContext<Reply>): Reply
   /** A confirmed read is about to get `reply`. True: the machine responds itself instead, now or later. */
   defersRead?(id: number, request: unknown, reply: Reply, context: MachineContext<Reply>): boolean
   /**
-   * Runs one decided command, which is all that the reader has. Must depend on nothing but the command, `applied` and the state.
-   * Returns what to answer to its waiter, if it has one here.
+   * Applies one decided command, which `command` is limited to. The result must depend only on the
+   * command, `applied` and the state. Returns the reply for the command's waiter, if there is one.
    */
   apply(
     command: ByteReader,
@@ -115,23 +133,32 @@ export interface Machine<Request, Reply> {
   ): Reply | null
   /** Whether a forced recovery omits this command if it is not known to be decided. `version`: of the cluster. */
   omitsUndecided?(command: Uint8Array, version: number): boolean
-  /** The state is wanted as a whole: what `apply` changed in memory alone goes in. */
+  /**
+   * Writes the changes that `apply` has kept in memory, before the whole store is scanned or
+   * flushed.
+   */
   finish?(transaction: StoreTransaction): void
   /**
-   * A part of the state, as a number; the same on all replicas that have applied the same slots,
-   * however these were cut into transactions.
+   * The checksum of one chunk of the state. It is equal on all replicas that have applied the same
+   * slots, however those were grouped into transactions.
    */
   partOf(transaction: StoreTransaction, asked: PartAsked): Part
-  /** After the transaction of `apply`s ended: time to send what follows from them. */
+  /** Called after a transaction of `apply` calls, to send the messages that follow from them. */
   onApplied(context: MachineContext<Reply>): void
-  /** A message that is not Paxos's own. */
+  /** Handles a message that is not part of Paxos. */
   onMessage(from: Sender, message: Message, context: MachineContext<Reply>): void
-  /** This replica became its group's leader and has applied all earlier slots, or ceased to be. */
+  /**
+   * Called when this replica has become leader and applied all earlier slots, and when it stops
+   * leading.
+   */
   onLeadership(context: MachineContext<Reply>): void
   onTick(context: MachineContext<Reply>): void
-  /** When it wants `onTick`, µs of the monotonic clock; Infinity for not at all. */
+  /** The time of the next `onTick`, in µs of the monotonic clock; Infinity for never. */
   wakeAt(): number
-  /** Ids of the replicas that are to vote; null or left out: nobody has said so, and members stay as they are. */
+  /**
+   * The ids of the replicas that should vote. With null, or without this method, the membership
+   * stays as it is.
+   */
   replicas?(): readonly number[] | null
   /** Base URL of a replica of another group, as far as known; null otherwise. */
   urlOf(address: Address): string | null

@@ -1,6 +1,6 @@
 // What a leader can attest about its group, for the audit. Reading it changes nothing.
 
-/** The state machine's part. */
+/** The shards that a group serves, and the configuration by which it does. */
 export type Ownership = {
   readonly config: number
   readonly digest: string

@@ -1,23 +1,28 @@
-// A part of what a replica holds, as a number that is the same on all replicas that have applied the same
-// slots: by it they find out that one of them holds something else (replica/compare.ts).
+// The checksum of one chunk of a replica's state. It is equal on all replicas that have applied the
+// same slots, so a difference reveals divergence (replica/compare.ts).
 
 import { type ByteString, fnv1a, fnv1aBytes } from './bytes.ts'
 import type { StoreEntry } from './store.ts'
 
-/** `after`: the last key of the part before it, '' at the beginning. `turn`: counts the parts. */
+/**
+ * Selects a chunk. `after` is the last key of the previous one, or '' at the start; `turn` counts
+ * the chunks.
+ */
 export type PartAsked = { readonly after: ByteString; readonly turn: number }
 
 /**
- * `next`: the last key that is in it; '' when no more entries follow. `turns`: parts in a row that hold, together,
- * what is in no order; default 1.
+ * `sum` is the checksum, and `next` the chunk's last key, or '' at the end. `turns` is the number
+ * of consecutive chunks that together cover the unordered part of the state; default 1.
  */
 export type Part = { readonly sum: number; readonly next: ByteString; readonly turns?: number }
 
-/** Two milliseconds' work; one large value may come on top. */
+/** About 2 ms of work. The last value may exceed it. */
 const BYTES = 128 * 1024
 const ENTRIES = 1000
 
-/** Of the first entries, as many as make a part. `seed`: what else is in it. */
+/**
+ * The checksum of the leading entries, up to the size of a chunk. `seed` covers any other state.
+ */
 export function partOf(entries: Iterable<StoreEntry>, seed = 0): Part {
   let sum = seed
   let bytes = 0

@@ -1,42 +1,47 @@
-// What decides, beside the log, what a command does to the state and which bytes it leaves. Replicas of
-// one group may run different releases, and must come to the same state all the same: so each set of
-// these has a number, and a row that was released never changes, whatever becomes of limits.ts. A new
-// release adds a row; a group goes by one of them at a time.
+// The cluster versions, called *rules* in the code. A version fixes everything besides the log that
+// decides how a command is applied and stored. Replicas on different releases must reach the same
+// state, so a released row never changes, even if limits.ts does. Each release adds a row, and a
+// group uses one row at a time.
 
 export type Rules = {
   readonly number: number
-  /** Replies that a session keeps, and their bytes; the newest always is. */
+  /** The replies that a session keeps, in count and bytes. The newest is always kept. */
   readonly session: SessionBounds
-  /** A session without a request for so long gives up its replies, ms of the log's time. */
+  /** A session that is idle this long drops its replies, in ms of log time. */
   readonly sessionIdleMs: number
-  /** A retired session is remembered for so long after its last request. */
+  /** A retired session is remembered this long after its last request. */
   readonly sessionForgetMs: number
-  /** Sessions that one command looks at. */
+  /** Sessions that one expiry command examines. */
   readonly sessionExpiryStep: number
-  /** Keys deleted by one step after a release. */
+  /** Keys that one step deletes after a shard is released. */
   readonly sweepKeys: number
   /** A shard of more keys counts a sample of them. */
   readonly exactKeys: number
   readonly gidMax: number
   readonly groupsMax: number
   readonly groupServersMax: number
-  /** A session keeps why a change was refused in words: better ones would be another state. */
+  /**
+   * Sessions store the text of a rejected change, so that text is replicated state and must not
+   * change.
+   */
   readonly keepsRefusalWords: boolean
-  /** Who gives a shard away serves it while it is copied, and not only until the configuration. */
+  /**
+   * The source of a handoff keeps serving the shard during the copy, instead of freezing it first.
+   */
   readonly servesWhileCopied: boolean
   /** Several shards move in one configuration, may be pinned, and a gid that has left may join again. */
   readonly movesMany: boolean
-  /** Shardmasters know a group by its data, and not by its gid alone. */
+  /** The shardmasters identify a group by its incarnation as well as its gid. */
   readonly knowsLives: boolean
   /** Replicas may move to other addresses. */
   readonly changesAddresses: boolean
   /** Members of a group may change. */
   readonly changesMembers: boolean
-  /** A group sums up what came of its writes. */
+  /** A group keeps a checksum of the outcomes of its writes. */
   readonly sumsOutcomes: boolean
-  /** Keys may live for a time, and numbers may be added to. */
+  /** Keys can have a TTL, and `add` and transactions exist. */
   readonly keysExpire: boolean
-  /** Keys that one command deletes since their time is over. */
+  /** Expired keys that one command deletes. */
   readonly expiredKeys: number
   /** An add can set a TTL, a put can keep one, and a transaction can return the results of its writes. */
   readonly extendsWrites: boolean

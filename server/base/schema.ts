@@ -1,33 +1,32 @@
-// Checks what arrives from a peer, field by field, against the type that it must have, and finds the
-// byte strings in it. A schema is built from these parts; the two forms of a message (frames for
-// channels, JSON for people) differ only in where the bytes go. What does not fit is a DecodeError.
-// A later release may say more than this one knows: from who may be one, that is left out.
+// Schemas that validate messages from peers and locate the byte strings in them. The two encodings
+// of a message, frames and readable JSON, differ only in where those bytes go. Invalid input throws
+// a DecodeError. Unknown fields from a later release are skipped, unless decoding is strict.
 
 import { type ByteReader, type ByteString, type ByteWriter, DecodeError } from './bytes.ts'
 import { isRecord } from './json.ts'
 
-/** Takes bytes out of a message; gives what stands for them in the JSON. */
+/** Extracts bytes from a message, and returns their placeholder in the JSON. */
 export type BytesOut = (bytes: Uint8Array) => unknown
-/** How one message is read. */
+/** The options and state of decoding one message. */
 export type Reading = {
-  /** The bytes for which something stands in the JSON. */
+  /** Resolves a placeholder in the JSON to its bytes. */
   readonly bytes: (placeholder: unknown) => Uint8Array
-  /** Fields that are not known here are refused, not left out. */
+  /** Rejects unknown fields instead of skipping them. */
   readonly isStrict: boolean
-  /** Fields that were left out. */
+  /** Counts the unknown parts that were skipped. */
   further: number
 }
 
-/** A type, kind or word that is not known here: what a later release means, or nonsense. */
+/** An unknown type, kind or enum value, which may come from a later release. */
 export class UnknownError extends DecodeError {}
 
 export type Schema<T> = {
-  /** No bytes inside: the value is its own JSON. */
+  /** True if the value has no bytes inside, and so is its own JSON. */
   readonly isPlain: boolean
   readonly isOptional?: true
   /** The JSON of a value; its bytes go to `out` in the order of the schema. */
   encode(value: T, out: BytesOut): unknown
-  /** The value in freshly parsed JSON, which it may reuse and change. */
+  /** Validates freshly parsed JSON, which may be modified and returned as the value. */
   decode(raw: unknown, from: Reading): T
 }
 
@@ -85,7 +84,7 @@ export function oneOf<T extends string>(...values: readonly T[]): Schema<T> {
   })
 }
 
-/** Bytes of any length that the message has room for. */
+/** Bytes, limited only by the size of the message. */
 export const bytes: Schema<Uint8Array> = {
   isPlain: false,
   encode: (value, out) => out(value),
@@ -100,7 +99,10 @@ export function nullable<T>(inner: Schema<T>): Schema<T | null> {
   }
 }
 
-/** Null for what a later release means, so that the fields beside it can still be read. */
+/**
+ * Decodes an unknown value from a later release as null, so that the other fields can still be
+ * read.
+ */
 export function ifKnown<T>(inner: Schema<T>): Schema<T | null> {
   return {
     isPlain: inner.isPlain,
@@ -162,12 +164,12 @@ export function mapping<T>(pattern: RegExp, inner: Schema<T>): Schema<Readonly<R
   })
 }
 
-/** These fields. */
+/** An object with these fields. */
 export function object<T extends object>(fields: Fields<T>): Schema<T> {
   return shape(fields, 0)
 }
 
-/** Told apart by the field `tag`. */
+/** A union that is discriminated by the field `tag`. */
 export function union<T extends Record<K, string>, K extends Tag>(
   tag: K,
   variants: VariantsOf<T, K>,
@@ -233,7 +235,7 @@ function shape<T extends object>(fields: Fields<T>, tags: number): Schema<T> {
   }
 }
 
-/** All but the known fields; a union puts its tag back. */
+/** Deletes unknown fields. That includes the tag, which a union restores. */
 function leaveOut(json: Record<string, unknown>, known: object, from: Reading): void {
   if (from.isStrict) throw new DecodeError('unknown field')
   from.further += 1
@@ -255,13 +257,13 @@ function asObject(raw: unknown): Record<string, unknown> {
   throw new DecodeError('not an object')
 }
 
-/** Requests that one replica passes to another, and their replies: each kind of replica has its own. */
+/** The schema of forwarded requests and their replies. Each kind of replica has its own. */
 export type CallSchema<Request, Reply> = {
   readonly request: Schema<Request>
   readonly reply: Schema<Reply>
-  /** A cheaper form of the frequent ones, on channels. */
+  /** A cheaper binary encoding of the frequent ones, for channels. */
   readonly form?: CallForm<Request, Reply>
-  /** Types of requests that the first release does not know: it is not asked them. */
+  /** Request types from wire version 4 on, which are never sent to the first release. */
   readonly since4?: readonly string[]
   /** The request without optional fields that the first release would reject; null if it has none. */
   readonly forWire3?: (request: Request) => Request | null
@@ -274,16 +276,18 @@ export type CallForm<Request, Reply> = {
   readonly reply: Form<Reply>
 }
 
-/** A binary form of some values of a type. */
+/** A binary encoding of some values of a type. */
 export type Form<T> = {
   has(value: T): boolean
-  /** Only of a value that it has. */
+  /** Call only if `has(value)` is true. */
   write(writer: ByteWriter, value: T): void
   /** Throws DecodeError on what the schema would refuse. */
   read(reader: ByteReader): T
 }
 
-/** One type of message: its fields, and the types that may answer it where it came by POST. */
+/**
+ * One type of message: its fields, and the types that may be returned in the response to its POST.
+ */
 export type Declared<T extends object> = {
   readonly fields: Schema<T>
   readonly answers: readonly string[]
@@ -296,14 +300,14 @@ export function message<T extends object>(
   return { fields: variant<Readonly<T>>(fields), answers }
 }
 
-/** The union of the messages in a table of them: type → what it is. */
+/** The union of the messages that a table declares, by type. */
 export type MessageOf<Table> = {
   readonly [Type in keyof Table]: Table[Type] extends Declared<infer Fields>
     ? { readonly type: Type } & Fields
     : never
 }[keyof Table]
 
-/** Checks every message of a table. */
+/** The schema that accepts every message of a table. */
 export function messagesOf<Table extends Readonly<Record<string, Declared<object>>>>(
   table: Table,
 ): Schema<MessageOf<Table>> {

@@ -1,18 +1,18 @@
-// What the state machines keep their state in: an ordered map of byte strings to bytes, with atomic
-// transactions and consistent snapshots. Everything is synchronous and deterministic, so a replica
-// on a memory store under virtual time takes the same steps as one on disk.
-// Implementations: storage/memory.ts, storage/lmdb/lmdb-store.ts.
+// The interface of the store that holds a state machine's state: an ordered map of byte strings to
+// bytes, with atomic transactions and consistent snapshots. It is synchronous and deterministic, so
+// a simulated replica takes the same steps as one on disk. storage/memory.ts and
+// storage/lmdb/lmdb-store.ts implement it.
 
 import type { ByteString } from './bytes.ts'
 
 /**
- * A value that lies within other bytes and is put together when somebody wants it by itself: most are
- * replaced before that. It never changes.
+ * An immutable value that refers to a larger buffer, and is assembled only when it is read or
+ * flushed. Most values are overwritten before that.
  */
 export interface StoreParts {
-  /** Of the value. */
+  /** The length of the assembled value. */
   readonly length: number
-  /** What it lies in, and so keeps in memory. */
+  /** The buffer that the value refers to, and so keeps in memory. */
   readonly source: Uint8Array
   writeTo(target: Buffer, at: number): void
 }
@@ -26,20 +26,20 @@ export function asBytes(value: StoreValue): Uint8Array {
   return bytes
 }
 
-/** A key with its value. Values are not changed after they are put or got. */
+/** A key with its value. Callers must not modify a value after putting or getting it. */
 export type StoreEntry = readonly [key: ByteString, value: Uint8Array]
 
 /** A range of keys: from (inclusive) to (exclusive). */
 export type StoreRange = {
   readonly from: ByteString
   readonly to: ByteString
-  /** Nobody looks at the values: a store may give empty ones. */
+  /** Only keys are needed, so the store may return empty values. */
   readonly isForKeys?: boolean
 }
 
 export interface StoreReader {
   get(key: ByteString): Uint8Array | undefined
-  /** Entries in byte order. Stop iterating whenever enough were seen. */
+  /** Entries in byte order. The iteration may be abandoned at any point. */
   range(range: StoreRange): Iterable<StoreEntry>
 }
 
@@ -49,26 +49,26 @@ export interface StoreSnapshot extends StoreReader {
 }
 
 export interface Store extends StoreReader {
-  /** The value as it was put, or as bytes. */
+  /** Like `get`, but may return the value unassembled. */
   find(key: ByteString): StoreValue | undefined
-  /** Sees its own writes. All of it becomes visible, and later durable, or nothing. Not nested. */
+  /** Runs an atomic transaction, which sees its own writes. Transactions must not be nested. */
   transact(work: (transaction: StoreTransaction) => void): void
   /**
-   * Whoever makes the transactions may hold back what many of them change, and put it in when the
-   * whole is wanted: `complete` is called before a range is read from outside, a snapshot is taken
-   * or a state becomes durable, if there was a transaction since. `get` alone does not ask.
+   * Lets the state machine defer writes across transactions. The store calls `complete` to collect
+   * them before a range scan, a snapshot or a flush, if there was a transaction since the last
+   * call. `get` does not trigger it.
    */
   completeBy(complete: (transaction: StoreTransaction) => void): void
   snapshot(): StoreSnapshot
   /**
-   * A second, hidden state, filled while the first goes on serving; `commit` puts it in the first
-   * one's place atomically. Beginning again, or a restart, drops an unfinished one.
+   * Starts a second, hidden state, which is filled while the first keeps serving. `commit` swaps
+   * them atomically. A new replacement or a restart discards an unfinished one.
    */
   beginReplacement(): StoreReplacement
 }
 
 export interface StoreTransaction extends StoreReader {
-  /** The value as it was put, or as bytes. */
+  /** Like `get`, but may return the value unassembled. */
   find(key: ByteString): StoreValue | undefined
   put(key: ByteString, value: StoreValue): void
   delete(key: ByteString): void

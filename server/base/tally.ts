@@ -1,15 +1,15 @@
-// How values are spread, counted in plain numbers: cheap enough for every request. What a histogram of
-// metrics is made of when somebody asks for it.
+// Histograms as plain numbers, cheap enough for every request. They are converted to metrics when
+// scraped.
 
-/** Seconds: requests and all that is part of one, 0.25 ms … 4.096 s. */
+/** Bucket bounds for requests and their phases: 0.25 ms to 4.096 s. */
 export const LATENCY_SECONDS = powers({ first: 0.00025, factor: 2, count: 15 })
-/** Seconds: what passes between processes, 0.2 ms … 0.4096 s. */
+/** Bucket bounds for round trips between processes: 0.2 ms to 0.4096 s. */
 export const ROUND_TRIP_SECONDS = powers({ first: 0.0002, factor: 2, count: 12 })
 
 export class Tally {
-  /** Upper bounds, growing; a value that equals one is below it. */
+  /** The inclusive upper bounds of the buckets, ascending. */
   readonly bounds: readonly number[]
-  /** How many values lie in each interval; the last is all above. */
+  /** The count of each bucket. The last is for values above all bounds. */
   readonly counts: Float64Array
   sum = 0
 
@@ -18,7 +18,7 @@ export class Tally {
     this.counts = new Float64Array(bounds.length + 1)
   }
 
-  /** Returns the position of its interval. */
+  /** Returns the index of the value's bucket. */
   add(value: number): number {
     const place = this.placeOf(value)
     this.counts[place] = (this.counts[place] ?? 0) + 1
@@ -26,7 +26,7 @@ export class Tally {
     return place
   }
 
-  /** Takes over what another one of the same bounds has counted. */
+  /** Adds the counts of another histogram with the same bounds. */
   take(other: Tally): void {
     for (const [place, count] of other.counts.entries()) {
       this.counts[place] = (this.counts[place] ?? 0) + count
@@ -42,12 +42,15 @@ export class Tally {
   }
 }
 
-/** Beside the counts, the latest example of each interval: a number by which more is found of it. */
+/**
+ * A histogram with the latest exemplar of each bucket. Its *mark* is a number, such as a slot, that
+ * leads to a trace.
+ */
 export class MarkedTally extends Tally {
-  /** 0: none. */
+  /** The mark of each bucket's exemplar, or 0 for none. */
   readonly marks: Float64Array
   readonly values: Float64Array
-  /** ms of `performance.now`: who counts has it already. */
+  /** In ms of `performance.now`, which the caller has at hand. */
   readonly times: Float64Array
 
   constructor(bounds: readonly number[]) {
