@@ -1,4 +1,5 @@
-// What one node counts, from before its parts exist until it stops, and the registry over it.
+// The counters of one node, which exist from before its assembly until it stops, and their
+// registry.
 
 import { ROUND_TRIP_SECONDS, Tally } from '../base/tally.ts'
 import { Traffic } from '../http/traffic.ts'
@@ -14,7 +15,7 @@ import { StorageMetrics } from './metrics/storage-metrics.ts'
 /** One reading of the replica's state serves a whole scrape. */
 export const READING_MS = 5
 
-/** What a kind of node makes its own sources from. */
+/** The counters from which each kind of node builds its own sources. */
 export type Counted = {
   readonly traffic: Traffic
   readonly events: EventMetrics
@@ -25,7 +26,7 @@ export class NodeTelemetry implements Counted {
   readonly traffic: Traffic
   readonly events: EventMetrics
   readonly storage = new StorageMetrics()
-  /** Of pings and posts. */
+  /** Round trips of pings and POSTs to peers. */
   readonly roundTrips = new Tally(ROUND_TRIP_SECONDS)
   readonly nowMicros = () => systemClock.now().micros
   private readonly process = watchProcess(version)
@@ -39,7 +40,7 @@ export class NodeTelemetry implements Counted {
     this.roundTrips.add(micros / 1e6)
   }
 
-  /** Once the node's parts are there. */
+  /** Call once the node is assembled. */
   registry(
     parts: Omit<NodeNumbers, keyof Counted | 'storage' | 'roundTrips' | 'process'>,
     own: OwnSources,

@@ -1,5 +1,5 @@
-// What happened to single keys on this node in the last few seconds: one bounded table per second, summed when
-// somebody asks. This is the only place in telemetry that keeps the names of keys.
+// The load and contention of single keys on this node over the last few seconds: one bounded table
+// per second, summed on request. No other part of telemetry keeps key names.
 
 import type { ByteString } from '../../base/bytes.ts'
 import type { KeyEvent } from '../../shardkv/load/key-event.ts'
@@ -20,7 +20,10 @@ export const KEYS_PER_SECOND_MAX = 256
 const SAMPLES_MIN = 4
 const SECOND = 1e6
 
-/** Totals; `waiters` is in seconds waited. `exact`: operations that were seen while all were sampled. */
+/**
+ * `stats` are totals, with `waiters` in seconds waited. `exact` counts the samples taken while
+ * every operation was sampled.
+ */
 type Entry = { readonly shard: number; readonly figures: Figures; samples: number; exact: number }
 
 type Table = {
@@ -33,7 +36,7 @@ type Table = {
 export type KeyQuery = {
   readonly limit: number
   readonly shard?: number | undefined
-  /** Only keys that start with it. The figures of shards cover other keys too, and are left out. */
+  /** Only keys with this prefix. Shard totals are then omitted, since they cover other keys too. */
   readonly prefix?: ByteString
 }
 

@@ -1,11 +1,11 @@
 // The body of `GET /v1/top`, and what counts as a hot or a contended key.
 
-/** All figures are means over this time. */
+/** All statistics are means over this window. */
 export const KEY_WINDOW_SECONDS = 10
 export const TOP_LIMIT = 10
 export const TOP_LIMIT_MAX = 100
 
-/** A key is hot when it reaches both. `share`: of its node's key operations. */
+/** A key is hot when it reaches both. `share` is its fraction of the node's key operations. */
 export const HOT_KEY = { operationsPerSecond: 200, share: 0.5 } as const
 /** A key is contended when it reaches either. */
 export const CONTENDED_KEY = { conflictsPerSecond: 10, waiters: 2 } as const
@@ -40,7 +40,7 @@ export function operationsOf({ reads, writes }: Readonly<Figures>): number {
   return reads + writes
 }
 
-/** 1 or more: the key is contended. */
+/** A score that reaches 1 when the key counts as contended. */
 export function contentionOf({ conflicts, waiters }: Readonly<Figures>): number {
   return Math.max(conflicts / CONTENDED_KEY.conflictsPerSecond, waiters / CONTENDED_KEY.waiters)
 }
@@ -57,7 +57,7 @@ export function topBy<Row>(
     .slice(0, limit)
 }
 
-/** As many digits as a sample supports. */
+/** Formats an estimate with the two digits that sampling supports. */
 export function figureText(value: number): string {
   if (value > 0 && value < 0.05) return '<0.1'
   return String(Number(value < 10 ? value.toFixed(1) : value.toPrecision(2)))

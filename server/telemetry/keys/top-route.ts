@@ -100,7 +100,7 @@ function handleTop(
   })
 }
 
-/** −1: it is not a whole number. */
+/** Parses a query parameter. Returns −1 if it is not a whole number. */
 function wholeOf(text: string | undefined): number | undefined {
   if (text === undefined) return undefined
   return /^\d{1,9}$/.test(text) ? Number(text) : -1

@@ -1,9 +1,9 @@
-// What is said when replicas of a group hold different states, and when it changes its rules.
+// Log lines for diverged replicas and for a new cluster version.
 
 import type { CompareEvent, RulesEvent } from '../../replica/event.ts'
 import { info, type Line, warn } from './line.ts'
 
-/** Null while all hold the same. */
+/** Returns null if all replicas agree. */
 export function compareLine(event: CompareEvent): Line | null {
   const { slot } = event
   if (event.type === 'stateDiffers') {

@@ -1,5 +1,5 @@
-// The core's events as lines of the log. The switches, here and where the words are, know every event:
-// one that is new must be given a line, or none on purpose, before it compiles.
+// Turns the core's events into log lines. The switches here and in the `*-lines.ts` files are
+// exhaustive, so a new event does not compile until it has a line or is explicitly ignored.
 
 import type { Event, Now } from '../../base/contract.ts'
 import type { Log } from '../../process/log.ts'
@@ -28,7 +28,7 @@ export function eventLines(options: EventLinesOptions): EventSink {
     for (const event of events) {
       const line = lineOf(event, now, makers)
       if (line !== null) say(event.type, line)
-      // Told once all shards of a configuration are known: it is adopted behind them, in the same step.
+      // This event follows the handoff events of its step, so all of its moves are known by now.
       if (event.type === 'configAdopted') {
         for (const begun of makers.moves.begun(event.isLeader)) say(event.type, begun)
       }

@@ -1,5 +1,4 @@
-// What an event says to an operator, before it is printed: a level, a sentence in plain words that is
-// the same each time, and what differs.
+// A log line before it is printed: a level, a constant message, and the fields that vary.
 
 import type { Fields, Level } from '../../process/log.ts'
 
@@ -11,15 +10,15 @@ const of =
   (level: Level): Make =>
   (text, fields = {}) => ({ level, text, fields })
 
-/** Something is broken, and stays so until somebody acts. */
+/** Something is broken, and stays so until an operator acts. */
 export const error = of('error')
-/** Clients may feel it, or it becomes an error if it lasts. */
+/** Clients may be affected, or it becomes an error if it lasts. */
 export const warn = of('warn')
-/** What changes in a healthy cluster. */
+/** A normal change in a healthy cluster. */
 export const info = of('info')
 export const debug = of('debug')
 
-/** µs as whole ms. */
+/** Converts µs to whole ms. */
 export function ms(micros: number): number {
   return Math.round(micros / 1000)
 }

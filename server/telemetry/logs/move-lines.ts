@@ -1,5 +1,5 @@
-// Shards on their way, told by the move and not by the shard: a configuration may send thousands from
-// one group to another. One line when they begin, one when the last of them is there.
+// Log lines for handoffs. A configuration may move thousands of shards between two groups, so each
+// pair of groups gets one line when its handoffs begin and one when the last has finished.
 
 import type { Fields } from '../../process/log.ts'
 import type { ShardkvEvent } from '../../shardkv/event.ts'
@@ -28,19 +28,22 @@ type Move = {
   isTold: boolean
 }
 
-/** Moves that are remembered; more are under way only where much is wrong. */
+/** Bounds the moves that are tracked. A healthy cluster has far fewer in progress. */
 const MOVES_MAX = 256
 
 export class MoveLines {
   private readonly gid: number
   private readonly moves = new Map<string, Move>()
 
-  /** `gid`: the own group. */
+  /** `gid` is the local group. */
   constructor(gid: number) {
     this.gid = gid
   }
 
-  /** `now` in µs. Beginnings are told by `begun`, when all events of the step are known. */
+  /**
+   * `now` is in µs. The start of a move is logged by `begun`, once all events of the step are
+   * known.
+   */
   on(event: MoveEvent, now: number): Line | null {
     switch (event.type) {
       case 'handoffPlanned':
@@ -58,7 +61,9 @@ export class MoveLines {
     }
   }
 
-  /** Of the moves that began in this step, and of shards that go nowhere. */
+  /**
+   * The lines for moves that began in this step, and for shards that were kept or resumed in place.
+   */
   begun(isLeader: boolean): readonly Line[] {
     const lines: Line[] = []
     for (const [key, move] of this.moves) {
@@ -98,7 +103,10 @@ export class MoveLines {
     return byLeader(event, `cancelled moving shards ${move.way}`, fields)
   }
 
-  /** A shard that is copied first comes here twice: its size is known when it is frozen. */
+  /**
+   * Called twice for a shard that is served during its copy. The size is known only at the second
+   * call, when it is frozen.
+   */
   private begin(move: Move, shard: number, size = { keys: 0, bytes: 0 }): null {
     if (!move.left.has(shard)) move.shards.push(shard)
     move.left.add(shard)
@@ -120,7 +128,7 @@ export class MoveLines {
     if (move.left.size > 0) return null
     this.moves.delete(keyOf(move))
     const { keys, bytes, begunAt } = move
-    const count = Math.max(1, move.shards.length) // it began before this process
+    const count = Math.max(1, move.shards.length) // zero if the move began before this process
     const took = { count, keys, bytes, ms: ms(now - begunAt) }
     const fields = { event: 'moveEnded', ...peerOf(move), config: move.config, ...took }
     return byLeader(event, `finished moving shards ${move.way}`, fields)
@@ -151,7 +159,10 @@ function peerOf({ way, peer }: Move): Fields {
   return way === 'here' ? { from: peer } : { to: peer }
 }
 
-/** All replicas see it alike, and again after a restart: who leads says it, the others for searches. */
+/**
+ * Logs at `info` on the leader and at `debug` elsewhere, since every replica sees the event, also
+ * on replay.
+ */
 export function byLeader(
   { isLeader }: { readonly isLeader: boolean },
   text: string,

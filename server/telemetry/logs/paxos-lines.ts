@@ -1,5 +1,5 @@
-// From what the Paxos side of a replica tells to lines: who leads, who cannot, who catches up. What
-// happens for each write has no line.
+// Log lines for Paxos events: elections, leaders, membership and catch-up. Events of single writes
+// are not logged.
 
 import { unreachable } from '../../base/assert.ts'
 import { PEER_START_MS } from '../../base/limits.ts'
@@ -9,10 +9,10 @@ import { debug, error, info, type Line, ms, warn } from './line.ts'
 
 type Of<Type extends PaxosEvent['type']> = Extract<PaxosEvent, { type: Type }>
 
-/** Elections in a row that nobody answered, until it is no chance any more. */
+/** Consecutive elections that time out before a warning is logged. */
 const VAIN_MIN = 3
 const VAIN_AGAIN_MICROS = 60e6
-/** Who lacks a slot for less has only overtaken messages. */
+/** A shorter lag is only reordered messages, and is logged at `debug`. */
 const BEHIND_MICROS = 1e6
 
 const STEPPED_DOWN: Readonly<Record<StepDownReason, Line>> = {
@@ -28,17 +28,17 @@ const OUTDATED = error('the group was recovered without this replica: resynchron
 
 export class PaxosLines {
   private readonly self: { readonly replica: number; readonly incarnation: string }
-  /** Elections without a majority since there was a leader, and when that was told last, µs. */
+  /** Elections that timed out since the last leader, and when that was last logged, in µs. */
   private vain = 0
   private vainToldAt = Number.NEGATIVE_INFINITY
-  /** Until then the others may still be starting, µs; there was no leader yet. */
+  /** Until this time in µs, peers may still be starting, so failed elections are expected. */
   private startsUntil = Number.NEGATIVE_INFINITY
 
   constructor(self: { readonly replica: number; readonly incarnation: string }) {
     this.self = self
   }
 
-  /** Null where nothing is to be said; `now` in µs. */
+  /** Returns null if the event is not logged. `now` is in µs. */
   of(event: PaxosEvent, now: number): Line | null {
     switch (event.type) {
       case 'applied':

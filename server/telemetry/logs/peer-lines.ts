@@ -1,5 +1,5 @@
-// What the transport tells of peers, as lines: who cannot be reached, and which nodes do not fit together,
-// with the flag to look at. Both sides of a wrong setting say it, for perhaps only one of them is read.
+// Log lines for the transport's notes: unreachable peers, and misconfigured ones with the flag to
+// check. Both sides log a rejection, since the operator may read only one log.
 
 import { unreachable } from '../../base/assert.ts'
 import type { Address, Sender } from '../../base/contract.ts'
@@ -33,14 +33,14 @@ export function peerLines(log: Log, rarely = new Rarely()): PeerLines {
   }
 }
 
-/** Under which it is repeated rarely. Null: news each time. */
+/** The key under which repeats of the note are suppressed, or null to log every one. */
 function keyOf(note: PeerNote): string | null {
   switch (note.type) {
     case 'peerLost':
     case 'peerBack':
       return null
     case 'peerRefused':
-      // Without the token, names may be made up: one line for each machine.
+      // Without a valid token the claimed name may be invented, so log once per address.
       if (note.status === 401) return `${note.type} ${note.from}`
       return `${note.type} ${note.status} ${note.says} ${note.wanted}`
     case 'refusedByPeer':
@@ -50,7 +50,7 @@ function keyOf(note: PeerNote): string | null {
   }
 }
 
-/** Null for whoever is no replica and tried the door. */
+/** Returns null for a rejected client that did not claim to be a replica. */
 function lineOf(note: PeerNote): Line | null {
   switch (note.type) {
     case 'peerLost':
@@ -100,8 +100,8 @@ function refusedByLine({ status, detail, peer, url }: Of<'refusedByPeer'>): Line
     return error('cannot connect to a peer', { ...fields, reason: detail })
   }
   switch (status) {
-    case 410: // it ends for it, and says why
-    case 503: // it is stopping, or not sure yet
+    case 410: // this process exits and logs the reason itself
+    case 503: // the peer is stopping, or checking for a duplicate
     case 504:
       return null
     case 401:
@@ -123,7 +123,7 @@ function refusedByLine({ status, detail, peer, url }: Of<'refusedByPeer'>): Line
   }
 }
 
-/** Whoever copied a data directory must hear of it. */
+/** The line for a data directory that was copied and started twice. */
 function twinLine(peer: Sender | null): Line {
   const who = peer === null ? 'this replica' : `replica ${nameOf(peer)}`
   const text = `${who} is running twice: its data directory was copied and started, stop one of the two`

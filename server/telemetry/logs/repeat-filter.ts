@@ -1,12 +1,12 @@
-// What goes on being so is said once, and again after a while: a node that is turned away comes back
-// every second. Only so much is remembered, and nothing new is said while all of that is fresh, or
-// strangers could fill a log with names that they make up.
+// Suppresses repeats of a log line for ten minutes, since a rejected node retries every second.
+// While the table is full, new lines are suppressed too, so that unauthenticated clients cannot
+// flood the log with invented names.
 
 const AGAIN_MS = 10 * 60_000
 const REMEMBERED_MAX = 64
 
 export class Rarely {
-  /** What was said → when, ms; oldest first. */
+  /** Key → when it was last logged, in ms; oldest first. */
   private readonly said = new Map<string, number>()
   private readonly nowMs: () => number
 
@@ -14,7 +14,7 @@ export class Rarely {
     this.nowMs = nowMs
   }
 
-  /** Whether this is to be said now. */
+  /** Whether the line with this key should be logged now. */
   admits(what: string): boolean {
     const now = this.nowMs()
     for (const [old, at] of this.said) {

@@ -1,4 +1,4 @@
-// From what the state machines tell to lines: configurations, and what groups make of them.
+// Log lines for the events of both state machines: configurations, handoffs and transactions.
 
 import { unreachable } from '../../base/assert.ts'
 import type { ShardkvEvent } from '../../shardkv/event.ts'
@@ -7,7 +7,7 @@ import { debug, error, type Line, warn } from './line.ts'
 import { byLeader, type MoveEvent, ranges } from './move-lines.ts'
 import { recoveryLine } from './recovery-lines.ts'
 
-/** Null where nothing is to be said. */
+/** Returns null if the event is not logged. */
 export function shardkvLine(event: Exclude<ShardkvEvent, MoveEvent>): Line | null {
   switch (event.type) {
     case 'handoffChunk':

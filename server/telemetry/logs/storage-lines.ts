@@ -1,15 +1,15 @@
-// What the disk does to a node, as lines: no room, room again, and writes that everybody waits for.
+// Log lines for a full disk, its recovery, and slow writes.
 
 import type { Log } from '../../process/log.ts'
 
-/** Puts wait for each write of the log. From a second on the leader gives up on its disk. */
+/** Every put waits for a log write. At one second, a leader steps down. */
 const SLOW_MS = 500
 const SLOW_AGAIN_MS = 60_000
 
 export class StorageLines {
   private readonly log: Log
   private readonly nowMs: () => number
-  /** Log or store → since when the disk refuses it, ms. */
+  /** Log or store → when its writes began to fail for lack of space, in ms. */
   private readonly fullSince = new Map<'log' | 'store', number>()
   private slow = { writes: 0, worstMs: 0, toldAt: Number.NEGATIVE_INFINITY }
 
@@ -18,7 +18,7 @@ export class StorageLines {
     this.nowMs = nowMs
   }
 
-  /** Comes with each attempt. */
+  /** Called for every failed attempt; only the first is logged. */
   onFull(part: 'log' | 'store'): void {
     if (this.fullSince.has(part)) return
     if (this.fullSince.size === 0) {
@@ -28,7 +28,7 @@ export class StorageLines {
     this.fullSince.set(part, this.nowMs())
   }
 
-  /** A write of the log, with its sync. */
+  /** Called after each synced write of the log. */
   onWrite({ ms }: { readonly ms: number }): void {
     if (this.fullSince.size > 0) this.onRoom('log')
     if (ms < SLOW_MS) return
@@ -42,7 +42,7 @@ export class StorageLines {
     this.log('warn', 'the disk is slow: requests wait for its writes', fields)
   }
 
-  /** The store is durable up to some slot. */
+  /** Called after each flush of the store. */
   onRound(): void {
     if (this.fullSince.size > 0) this.onRoom('store')
   }

@@ -1,5 +1,6 @@
-// Events → numbers. The switches, here and where the numbers are, know every event of the core: one that
-// is new must be given a place before it compiles. Numbers are plain, and read when somebody scrapes.
+// Turns the core's events into plain numbers that are read at scrape time. The switches here and in
+// the `*-metrics.ts` files are exhaustive, so a new event does not compile until it is counted or
+// explicitly ignored.
 
 import type { Event, Now } from '../../base/contract.ts'
 import type { EventSink } from '../telemetry.ts'
@@ -12,7 +13,7 @@ export class EventMetrics {
   readonly paxos: PaxosMetrics
   readonly shards: ShardMetrics
 
-  /** `nowMicros`: the clock of the events' times. */
+  /** `nowMicros` is the clock of the events' timestamps. */
   constructor(gid: number, nowMicros: () => number) {
     this.shards = new ShardMetrics(gid)
     this.signals = new HealthSignals(nowMicros)
@@ -59,11 +60,11 @@ export class EventMetrics {
       case 'statesCompared':
       case 'stateDiffers':
         return this.paxos.onCompared(event)
-      case 'copyDiffers': // a line says it
+      case 'copyDiffers': // these are only logged
       case 'dataMissing':
       case 'tokenChanged':
       case 'historyMissing':
-      case 'rulesChanged': // a gauge has it, from the status
+      case 'rulesChanged': // a gauge reads it from the status
         return
       default:
         return this.paxos.on(event, micros)

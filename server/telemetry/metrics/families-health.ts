@@ -1,4 +1,4 @@
-// Gauges in which a process remembers recent trouble itself, so that a single scrape can tell it.
+// Gauges that summarize recent trouble inside the process, so that a single scrape shows it.
 
 import { ARCHIVE, gauge, NODES, PEERS } from './metric-family.ts'
 

@@ -1,4 +1,4 @@
-// Metrics of a replica's Paxos side: who leads, instances and their parts, elections, the log.
+// Metrics of Paxos: leadership, instances and their phases, elections, and the log.
 
 import {
   COUNT,

@@ -1,6 +1,6 @@
-// Metrics of the process itself: the host around the replica, what passes between processes, the
-// event loop, the exporter of traces, and the archive. prom-client's own process_* and nodejs_* come
-// beside them. Broken invariants have no counter: one ends its process, so no scrape would see it.
+// Metrics of the process: the host, the transport, the event loop, the trace exporter and the
+// archive. prom-client adds its own process_* and nodejs_* families. Broken invariants have no
+// counter, because one ends the process before any scrape.
 
 import { createPeerCounters } from '../../network/counters.ts'
 import { RETENTION_CLASSES } from '../otlp/retention-classes.ts'

@@ -1,4 +1,4 @@
-// Metrics of requests: what clients ask of a node's HTTP API, and how they are answered.
+// Metrics of the requests to a node's HTTP API, and their outcomes.
 
 import { ANSWER_CODES, BATCH_OPS, FAILURES, GROUP_OPS, REQUEST_OPS } from '../../http/traffic.ts'
 import {

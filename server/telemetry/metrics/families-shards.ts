@@ -1,5 +1,4 @@
-// Metrics of shards: where they are and how they move, of the configurations behind that, and of the
-// shardmasters that decide them.
+// Metrics of shards and handoffs, of configurations, and of the shardmasters.
 
 import { GROUPS_MAX, SHARD_EXACT_KEYS } from '../../base/limits.ts'
 import { RESET_REASONS } from '../../http/watch/reset.ts'

@@ -1,5 +1,4 @@
-// Metrics of what is on disk: the write-ahead log and the store. With `--storage memory` those of the
-// log stay 0, for nothing is written.
+// Metrics of the write-ahead log and the store. With `--storage memory`, those of the log stay 0.
 
 import { counter, gauge, histogram, LATENCY, NODES } from './metric-family.ts'
 

@@ -1,5 +1,5 @@
 // Reads one metric family from its source at scrape time, in the form that prom-client prints.
-// Hot paths count in plain numbers and tallies, so they never pay for a lookup by labels.
+// Hot paths count in plain numbers and histograms, so they never pay for a lookup by labels.
 
 import { MarkedTally, Tally } from '../../base/tally.ts'
 import { type Family, PREFIX, type ProcessKind } from './metric-family.ts'
@@ -33,7 +33,7 @@ export class FamilyCollector {
   /** Label values and bucket → its latest exemplar's time, monotonic and by the wall clock. */
   private readonly exemplarTimes = new Map<string, { ms: number; wallMs: number }>()
 
-  /** `key`: the name without our prefix. */
+  /** `key` is the family's name without `shardglass_`. */
   constructor(key: string, family: Family, kind: ProcessKind, source: AnySource) {
     this.name = PREFIX + key
     this.family = family
@@ -105,7 +105,7 @@ export class FamilyCollector {
   }
 }
 
-/** Every set of labels that a family may have; none where a label's values are not listed. */
+/** Every combination of label values. Empty if a label's values are known only at run time. */
 function combinationsOf(labels: Family['labels']): readonly Record<string, string>[] {
   let all: Record<string, string>[] = [{}]
   for (const [label, values] of Object.entries(labels)) {

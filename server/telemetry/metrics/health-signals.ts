@@ -1,4 +1,4 @@
-// What a replica remembers of its events for the gauges in families-health.ts.
+// Remembers recent events of a replica for the gauges in families-health.ts.
 
 import type { Event } from '../../base/contract.ts'
 import type { HEALTH_FAMILIES } from './families-health.ts'
@@ -37,7 +37,7 @@ export class HealthSignals {
     }
   }
 
-  /** Seconds; -1 for what never happened. */
+  /** Seconds since the given time, or -1 for null. */
   ageOf(micros: number | null): number {
     return micros === null ? -1 : (this.nowMicros() - micros) / 1e6
   }

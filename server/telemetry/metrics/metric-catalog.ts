@@ -1,6 +1,6 @@
-// Every metric of Shardglass, once. Registries are made from this list, and dashboards, alert rules and
-// tests check themselves against it. A family of which a process says that it has it, and for which
-// no value is given there, does not compile (metric-sources.ts).
+// The catalog of all metrics. Registries are built from it, and dashboards, alert rules and tests
+// are checked against it. A family without a source in each process that exports it does not
+// compile (metric-sources.ts).
 
 import { DASHBOARD_FAMILIES } from './families-dashboard.ts'
 import { HEALTH_FAMILIES } from './families-health.ts'

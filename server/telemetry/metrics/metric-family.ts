@@ -1,7 +1,6 @@
-// What a family of metrics is, and the buckets of histograms. Names follow Prometheus: one prefix, base
-// units as the last word, `_total` on counters alone; sums over all labels mean something. Which
-// process a series comes from is said by the target's labels (cluster, role, group, replica), which
-// service discovery sets, so no family repeats them.
+// The definition of a metric family, and histogram buckets. Names follow Prometheus: one prefix,
+// the base unit last, `_total` only on counters, and a meaningful sum over all labels. Service
+// discovery adds the target's labels (cluster, role, group, replica), so no family repeats them.
 
 import { powers } from '../../base/tally.ts'
 
@@ -15,7 +14,9 @@ export const PREFIX = 'shardglass_'
 /** Which processes export a family. */
 export type ProcessKind = 'shardmaster' | 'shardkv' | 'archive' | 'dashboard'
 
-/** A label's values: a closed set, or what bounds their number where it is only known at run time. */
+/**
+ * A label's values: a fixed list, or a bound on their number if they are known only at run time.
+ */
 export type LabelValues = readonly string[] | { readonly bound: string; readonly max: number }
 
 export type FamilyType = 'counter' | 'gauge' | 'histogram'
@@ -26,11 +27,14 @@ export type Family = {
   readonly on: readonly ProcessKind[]
   /** Label → its values. */
   readonly labels: Readonly<Record<string, LabelValues>>
-  /** Upper bounds of a histogram in its unit, growing; none for the others. */
+  /** A histogram's upper bounds, ascending; empty for other types. */
   readonly buckets: readonly number[]
-  /** Its buckets carry exemplars: trace ids of traces that are kept. */
+  /** Whether the buckets carry exemplars, which are ids of exported traces. */
   readonly hasExemplars: boolean
-  /** Series that are there from the first scrape on, where not all can be; by kind of process. */
+  /**
+   * By kind of process: the series to export from the first scrape, if there are too many to export
+   * all.
+   */
   readonly fromStart?: Readonly<Partial<Record<ProcessKind, Labels>>>
 }
 
@@ -71,8 +75,8 @@ export function histogram<const Kinds extends readonly ProcessKind[]>(
 }
 
 /**
- * The same counter with these series at 0 from the start: one that comes up with its first value seems not
- * to have grown, and a rule misses what came first.
+ * Exports these series of a counter at 0 from the start. A series that first appears with a value
+ * shows no increase, so a rule would miss its first events.
  */
 export function withZeros<Kind extends Family>(
   family: Kind,
@@ -86,17 +90,17 @@ export function withExemplars<Kind extends Family>(family: Kind): Kind {
   return { ...family, hasExemplars: true }
 }
 
-/** Seconds: handoffs, elections, and what else people wait for. */
+/** Seconds: handoffs, elections and other slow operations. */
 export const LONG = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 120]
 /** Bytes: 64 B … 4 MiB. */
 export const SIZE = powers({ first: 64, factor: 4, count: 9 })
-/** Things in a batch: 1 … 1,024. */
+/** Commands in a batch: 1 to 1,024. */
 export const COUNT = powers({ first: 1, factor: 2, count: 11 })
 
 /** Replicas of a group, by id. */
 export const PEERS: LabelValues = ['0', '1', '2', '3', '4', '5', '6', '7', '8']
-/** Where there are more shards, families by shard are left out: `shards` has their sums. */
+/** With more shards, families by shard are omitted; `shards` has their totals. */
 export const SHARD_SERIES_MAX = 256
 export const SHARDS: LabelValues = { bound: 'number of a shard', max: SHARD_SERIES_MAX }
-/** Where there are more groups, families by owner are left out. */
+/** With more groups, families by owner are omitted. */
 export const OWNER_SERIES_MAX = 64

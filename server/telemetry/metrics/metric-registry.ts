@@ -1,5 +1,5 @@
-// All metrics of a process, printed by prom-client: our families and its own about Node. There is one
-// registry for the Prometheus text format and one for OpenMetrics, which alone has exemplars.
+// The metrics of a process, printed by prom-client: the catalog's families and its own about Node.
+// The Prometheus text format and OpenMetrics have a registry each; only OpenMetrics has exemplars.
 
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { collectDefaultMetrics, type Metric, Registry, type RegistryContentType } from 'prom-client'
@@ -17,22 +17,27 @@ export const CONTENT_TYPES: Readonly<Record<Format, RegistryContentType>> = {
 
 export interface MetricRegistry {
   /**
-   * All families as text. Lets other work in between, a millisecond at a time; who asks while it is
-   * being made gets the same.
+   * Prints all families, yielding to the event loop every millisecond. Concurrent scrapes share one
+   * result.
    */
   scrape(format: Format): Promise<string>
 }
 
-/** Text is made for no longer than this before the event loop has its turn. */
+/** The longest time that a scrape runs without yielding. */
 const SLICE_MS = 1
-/** prom-client's own, which are left out: lag is measured otherwise, open handles are no totals, and
- * the heap's parts are two dozen series that nobody asks for. */
+/**
+ * Defaults of prom-client that are omitted: lag is measured by process-metrics.ts, the handle
+ * counts are misnamed as totals, and heap spaces would add two dozen unused series.
+ */
 const UNWANTED = /^nodejs_(eventloop_lag|active_|heap_space_)/
 const GC_SECONDS = [0.001, 0.01, 0.1, 1]
-/** Its monitor of the event loop wakes the process this often, in ms; it cannot be left out. */
+/**
+ * The interval of prom-client's event-loop monitor. It cannot be turned off, so it is made very
+ * long.
+ */
 const MONITOR_MS = 3_600_000
 
-/** `isBare`: without the metrics of the process that prom-client brings. */
+/** `isBare` omits prom-client's process metrics. */
 export function createRegistry<Kind extends ProcessKind>(
   kind: Kind,
   sources: Sources<Kind>,
@@ -42,7 +47,7 @@ export function createRegistry<Kind extends ProcessKind>(
   return registryOf({ kind, families, given: new Map(Object.entries(sources)) }, options)
 }
 
-/** Of a process that has no more than these yet. */
+/** A registry with only the given families, for a process that is still starting. */
 export function registryOfSome(
   kind: ProcessKind,
   sources: Readonly<Record<string, AnySource>>,

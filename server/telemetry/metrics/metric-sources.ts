@@ -1,6 +1,6 @@
-// Where the values of metrics come from: functions that are asked when somebody scrapes, and read plain
-// numbers that are there anyway. A process gives one for each family that the catalog says it has:
-// one that is missing, or not in the catalog, does not compile.
+// The sources of metrics: functions that read existing plain numbers at scrape time. A process
+// provides one for each of its families in the catalog. A missing or unknown source does not
+// compile.
 
 import type { MarkedTally, Tally } from '../../base/tally.ts'
 import type { FAMILIES, FamilyName, FamilyNameOn } from './metric-catalog.ts'
@@ -8,7 +8,7 @@ import type { ProcessKind } from './metric-family.ts'
 
 /** A series of a counter or gauge. */
 export type Sample = { readonly labels: Readonly<Record<string, string>>; readonly value: number }
-/** A series of a histogram. `traceOf`: trace id that an example's mark stands for, null for none. */
+/** A series of a histogram. `traceOf` maps an exemplar's mark to its trace id, or to null. */
 export type Spread = {
   readonly labels: Readonly<Record<string, string>>
   readonly tally: Tally | MarkedTally
@@ -18,7 +18,7 @@ export type Spread = {
 export type SampleSource = () => number | Iterable<Sample>
 export type SpreadSource = () => Tally | Iterable<Spread>
 
-/** Any of these, where the type of the family is known to fit. */
+/** Either kind of source, where the family's type has already been checked. */
 export type AnySource = () => number | Tally | Iterable<Sample | Spread>
 
 type SourceOf<Name extends FamilyName> = (typeof FAMILIES)[Name]['type'] extends 'histogram'
@@ -32,7 +32,7 @@ export type SourcesOf<Names extends FamilyName> = {
 /** All sources of one kind of process. */
 export type Sources<Kind extends ProcessKind> = SourcesOf<FamilyNameOn<Kind>>
 
-/** One reading for all families of a scrape that ask within so many ms. */
+/** Caches a reading for `ms`, so that all families of a scrape share it. */
 export function heldFor<Value>(ms: number, read: () => Value): () => Value {
   let held: { readonly at: number; readonly value: Value } | null = null
   return () => {

@@ -1,4 +1,4 @@
-// `GET /metrics` of a node, for readers. scrape-listener.ts has the way without a token.
+// `GET /metrics` of a node, with a token. scrape-listener.ts serves it without one.
 
 import type { Route } from '../../http/route.ts'
 import { CONTENT_TYPES, type Format, type MetricRegistry } from './metric-registry.ts'
@@ -29,7 +29,7 @@ export function metricsRoute(registry: MetricRegistry): Route {
   }
 }
 
-/** The plain format, unless OpenMetrics is named and not liked less. */
+/** OpenMetrics if `Accept` weighs it at least as high as plain text, otherwise plain text. */
 export function formatFor(accept: string | undefined): Format {
   let openMetrics = 0
   let text = 0

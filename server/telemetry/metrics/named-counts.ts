@@ -1,4 +1,4 @@
-// Counts by name, made as names come up. A name may be made of several words, one per label.
+// Counters by name, created on first use. A name is its label values, separated by spaces.
 
 import type { Sample } from './metric-sources.ts'
 
@@ -18,7 +18,7 @@ export class NamedCounts {
   }
 }
 
-/** Samples of counts whose names are made of one word per label. */
+/** One sample per counter, with its name split into these labels. */
 export function* named(counts: NamedCounts, labels: readonly string[]): Iterable<Sample> {
   for (const [name, value] of counts.entries()) {
     const words = name.split(' ')

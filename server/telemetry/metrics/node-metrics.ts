@@ -1,5 +1,5 @@
-// The metrics of a node, of either kind: what they are read from when somebody scrapes. Families that
-// one kind alone has come with it (shardkv-metrics.ts, shardmaster-metrics.ts).
+// Builds a node's registry from the sources that both kinds of node have, and those of its own kind
+// (shardkv-metrics.ts, shardmaster-metrics.ts).
 
 import type { NodeStatus } from '../../base/backend.ts'
 import type { Tally } from '../../base/tally.ts'
@@ -29,10 +29,10 @@ export type OwnSources =
   | { readonly kind: 'shardkv'; readonly sources: ShardkvSources }
   | { readonly kind: 'shardmaster'; readonly sources: ShardmasterSources }
 
-/** Sessions are the state machine's. */
+/** The families with a common source. Each state machine counts its own sessions. */
 export type CommonName = Exclude<Extract<OnShardkv, OnShardmaster>, 'client_sessions'>
 
-/** Where a node's numbers are. */
+/** The parts of a node that its metrics are read from. */
 export type NodeNumbers = {
   readonly name: string
   readonly status: () => NodeStatus
@@ -46,12 +46,12 @@ export type NodeNumbers = {
   readonly store: DurableStore & Partial<Pick<LmdbStore, 'layerBytes' | 'unmergedChanges'>>
   /** Null with storage in memory. */
   readonly wal: { stats(): WalStats } | null
-  /** Null: this node makes no traces. */
+  /** Returns null if this node exports no traces. */
   readonly traces: () => TraceCounters | null
   readonly process: SourcesOf<ProcessFamilyName>
 }
 
-/** Made once a node is whole. */
+/** Call once the node is assembled. */
 export function nodeRegistry(numbers: NodeNumbers, own: OwnSources): MetricRegistry {
   const common: SourcesOf<CommonName> = {
     ...requestSources(numbers),

@@ -1,4 +1,4 @@
-// The metrics of what surrounds a replica in its process: requests, disk, transport, host, spans.
+// The metric sources outside the core: requests, disk, transport, host and spans.
 
 import { LATENCY_ALERT_NAMES } from '../../base/operations.ts'
 import { LATENCY_SECONDS, Tally } from '../../base/tally.ts'
@@ -35,10 +35,10 @@ export function requestSources(numbers: NodeNumbers): SourcesOf<RequestName> {
   }
 }
 
-/** An alert looks at how long these take: their series are there before the first slow one. */
+/** Operations whose latency an alert watches, so their series exist before the first request. */
 const OF_KEYS: ReadonlySet<string> = new Set(LATENCY_ALERT_NAMES)
 
-/** A stream lasts as long as its reader wants, and `other` is a mixture. */
+/** A watch lasts as long as its client wants, and `other` mixes unrelated requests. */
 export function isTimed(op: string): boolean {
   return op !== 'watch' && op !== 'other'
 }
@@ -74,7 +74,7 @@ export function storageSources(numbers: NodeNumbers): SourcesOf<StorageName> {
   }
 }
 
-/** One series, or none where nothing is on a disk. */
+/** One series, or none with storage in memory. */
 function ofDisk(value: number | undefined): readonly Sample[] {
   return value === undefined ? [] : [{ labels: {}, value }]
 }

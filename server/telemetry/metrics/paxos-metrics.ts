@@ -1,4 +1,4 @@
-// What a replica's Paxos events come to. On the path of every instance: arrays, and no object.
+// Counts a replica's Paxos events. This runs for every instance, so it avoids allocations.
 
 import { unreachable } from '../../base/assert.ts'
 import { LATENCY_SECONDS, MarkedTally, ROUND_TRIP_SECONDS, Tally } from '../../base/tally.ts'
@@ -19,7 +19,7 @@ const FREQUENT = [
 
 const SECOND = 1e6
 
-/** One tally per replica of the group, made when it first answers. */
+/** One histogram per replica of the group, created at its first response. */
 export class PeerTallies {
   private readonly tallies: Tally[] = []
 
@@ -40,9 +40,9 @@ export class PeerTallies {
 }
 
 export class PaxosMetrics {
-  /** `origin outcome` */
+  /** Named `origin outcome`. */
   readonly instances = new NamedCounts()
-  /** Marked with the slot. */
+  /** Durations of instances, with the slot as each exemplar's mark. */
   readonly ownInstances = new MarkedTally(LATENCY_SECONDS)
   readonly settledInstances = new MarkedTally(LATENCY_SECONDS)
   readonly queuePhase = new Tally(LATENCY_SECONDS)
@@ -53,10 +53,10 @@ export class PaxosMetrics {
   readonly peerDurable = new PeerTallies()
   readonly acceptorAnswers = new Tally(ROUND_TRIP_SECONDS)
   readonly rejections = new NamedCounts()
-  /** `phase reason` */
+  /** Named `phase reason`. */
   readonly refusals = new NamedCounts()
   readonly stepDowns = new NamedCounts()
-  /** All from the start: an alert looks at their growth. */
+  /** All exported from the start, because an alert watches their increase. */
   readonly comparisons = { equal: 0, different: 0, undecided: 0 }
   readonly elections = new NamedCounts()
   readonly electionDurations = new Tally(LONG)
@@ -72,7 +72,7 @@ export class PaxosMetrics {
   suspicions = 0
   leaderChanges = 0
   trimmedBelow = 0
-  /** µs from its making, which is that of the process; 0 before it was ready. */
+  /** µs from the start of the process until it was ready; 0 until then. */
   readyAfter = 0
   private readonly startedAt: number
   private readonly nowMicros: () => number
@@ -91,7 +91,7 @@ export class PaxosMetrics {
     this.comparisons[isEqual ? 'equal' : different === null ? 'undecided' : 'different'] += 1
   }
 
-  /** The most frequent first. */
+  /** The cases are ordered by frequency. */
   on(event: PaxosEvent, micros: number): void {
     switch (event.type) {
       case 'applied':
@@ -147,11 +147,11 @@ export class PaxosMetrics {
       case 'trimmed':
         this.trimmedBelow = event.below
         return
-      case 'recovered': // only spans tell it; the replica's status has the formation, …
+      case 'recovered': // these have only spans, or gauges from the status
       case 'formed':
       case 'membersChanged':
       case 'outdated':
-      case 'electionStarted': // … and `elections` how each one ended
+      case 'electionStarted': // `elections` counts each one when it ends
         return
       default:
         return unreachable(event)
@@ -182,7 +182,7 @@ export class PaxosMetrics {
     this.acceptorAnswers.add(answeredMicros / SECOND)
   }
 
-  /** The step is over: its answers to clients have left, too. */
+  /** Events are handled after the step's replies were sent, so the phase includes responding. */
   private onApplied({ to }: Of<'applied'>): void {
     const { unapplied } = this
     const count = unapplied.findIndex(({ slot }) => slot > to)

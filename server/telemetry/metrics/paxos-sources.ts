@@ -1,4 +1,4 @@
-// The metrics of a replica's Paxos side, read from its status and from what its events came to.
+// The sources of the Paxos metrics: the replica's status, and the counts of paxos-metrics.ts.
 
 import type { ReplicaStatus } from '../../base/contract.ts'
 import type { Tally } from '../../base/tally.ts'
@@ -93,12 +93,12 @@ type StandingName =
   | 'paxos_ballot_round'
   | 'paxos_leader_contact_age_seconds'
 
-/** Those with any value: most nodes never have the others, and each is 18 series. */
+/** The histograms that have any value. Most nodes never use the others, and each is 18 series. */
 function used(tallies: Readonly<Record<string, Tally>>): (readonly [string, Tally])[] {
   return Object.entries(tallies).filter(([, { counts }]) => counts.some(count => count > 0))
 }
 
-/** How the replica stands at this moment. */
+/** The gauges that are read from the replica's current status. */
 function standingSources({ status }: NodeNumbers): SourcesOf<StandingName> {
   return {
     paxos_is_leader: () => Number(status().role === 'leader'),
@@ -132,13 +132,13 @@ function isVoter({ role }: ReplicaStatus): boolean {
   return role !== 'forming' && role !== 'stranger'
 }
 
-/** Where no leader was ever heard, this is as old as the process. */
+/** Seconds since the last contact from a leader, or the uptime if there was none. */
 function contactAge(status: ReturnType<NodeNumbers['status']>): number {
   const { leaderSilentMicros, uptimeSeconds } = status
   return leaderSilentMicros === null ? uptimeSeconds : leaderSilentMicros / SECOND
 }
 
-/** The leader alone knows it of its followers. */
+/** One sample per member that has a value. Only the leader has values. */
 function* ofMembers(
   { members }: ReplicaStatus,
   value: (member: ReplicaStatus['members'][number]) => number | null,

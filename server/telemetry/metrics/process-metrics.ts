@@ -1,4 +1,5 @@
-// Metrics that any process has: how busy its event loop is, how late it runs, and what it is.
+// Metrics of every process: event-loop utilization and lag, its build, and its certificates'
+// expiry.
 
 import { type EventLoopUtilization, performance } from 'node:perf_hooks'
 import { LATENCY_SECONDS, Tally } from '../../base/tally.ts'
@@ -13,15 +14,17 @@ export type ProcessFamilyName =
   | 'event_loop_lag_seconds'
   | 'event_loop_utilization_ratio'
 
-/** How often it looks whether a timer comes late. While nearly nothing runs, nothing is late, and each
- * look would be a wake-up for nothing. */
+/**
+ * The intervals at which timer lag is sampled. An idle process has no lag, so it is woken less
+ * often.
+ */
 const BUSY_LOOK_MS = 250
 const IDLE_LOOK_MS = 2_000
 const FROZEN_LOOK_MS = 50
-/** Of the time since the last look. */
+/** The utilization since the last sample above which the process counts as busy. */
 const BUSY_SHARE = 0.05
 
-/** Looks at the event loop until it is stopped. */
+/** Samples the event loop until `stop` is called. */
 export function watchProcess(version: string): {
   readonly sources: SourcesOf<ProcessFamilyName>
   stop(): void

@@ -1,5 +1,5 @@
-// `/metrics` on a listener of its own, without a token, where the operator asks for it (`--metrics-listen`):
-// for scrapers that cannot keep one. Nothing else is there.
+// Serves only `/metrics`, without a token, on the separate listener of `--metrics-listen`. It is
+// for scrapers that cannot send a token.
 
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import { HEADERS_TIMEOUT_MS } from '../../base/limits.ts'
@@ -14,7 +14,7 @@ import { formatFor, headersOf } from './metrics-route.ts'
 type Address = { readonly host: string; readonly port: number }
 export type ScrapeListener = { readonly port: number; close(): Promise<void> }
 
-/** Null where none is wanted. */
+/** Returns null if no address is configured. */
 export async function openScrapes(
   registry: MetricRegistry,
   address: Address | undefined,
@@ -37,7 +37,7 @@ export async function openScrapes(
 /** Scrapers that may be connected at once. */
 const SCRAPERS_MAX = 16
 
-/** A listener for `/metrics` alone. Rejects where the address cannot be had. */
+/** Starts the listener. Rejects if the address cannot be bound. */
 export async function listenForScrapes(
   registry: MetricRegistry,
   address: Address,

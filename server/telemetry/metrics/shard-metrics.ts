@@ -1,5 +1,5 @@
-// What the events of state machines come to: configurations, handoffs, changes. Durations are those
-// between steps of this process; what a restarted replica applies again in one step has none.
+// Counts the events of both state machines: configurations, handoffs and transactions. Durations
+// are measured between steps of this process, so events that are replayed in one step have none.
 
 import { unreachable } from '../../base/assert.ts'
 import { Tally } from '../../base/tally.ts'
@@ -12,10 +12,10 @@ import { NamedCounts } from './named-counts.ts'
 type Of<Type extends ShardkvEvent['type']> = Extract<ShardkvEvent, { type: Type }>
 
 const SECOND = 1e6
-/** Configurations adopted and not settled; older ones are given up. */
+/** Bounds the adopted configurations that are tracked until they settle. Older ones are dropped. */
 const UNSETTLED_MAX = 1024
 
-/** A shard held here, as `/v1/status` tells. */
+/** A local shard, as `/v1/status` reports it. */
 export type HeldShard = { readonly shard: number; readonly phase: string; readonly peer: number }
 
 export class ShardMetrics {
@@ -31,14 +31,14 @@ export class ShardMetrics {
     sweep: new Tally(LONG),
   } as const
   readonly reconfigurations = new Tally(LONG)
-  /** `op result` */
+  /** Named `op result`. */
   readonly changes = new NamedCounts()
   movedShards = 0
   cancelled = 0
   repeated = 0
   retired = 0
   expired = 0
-  /** Atomic changes whose home is in this group. */
+  /** Transactions whose coordinator is in this group, by outcome. */
   readonly atomic = { done: 0, failed: 0, late: 0 }
   readonly reconciled = { suspended: 0, fenced: 0, resumed: 0, dropped: 0, lost: 0, reopened: 0 }
   readonly resolved = { committed: 0, aborted: 0, missing: 0 }
@@ -46,10 +46,10 @@ export class ShardMetrics {
   private readonly gid: number
   /** config → when it was adopted. */
   private readonly adoptedAt = new Map<number, number>()
-  /** shard → since when it has been on its way, and in its phase. */
+  /** Shard → when its handoff began, and when its current phase did. */
   private readonly moving = new Map<number, { readonly since: number; phaseSince: number }>()
 
-  /** `gid`: the own group. */
+  /** `gid` is the local group. */
   constructor(gid: number) {
     this.gid = gid
   }
@@ -108,10 +108,10 @@ export class ShardMetrics {
       case 'shardCompared':
         this.compared[event.isEqual ? 'equal' : 'different'] += 1
         return
-      case 'copyDiffers': // a line says it
+      case 'copyDiffers': // these two are only logged
       case 'dataMissing':
-      case 'handoffAcknowledged': // the release follows it
-      case 'atomicBegun': // only what is decided counts
+      case 'handoffAcknowledged': // counted at the release that follows
+      case 'atomicBegun': // transactions are counted when decided
       case 'atomicHeld':
       case 'atomicFinished':
         return
@@ -126,7 +126,7 @@ export class ShardMetrics {
     if (this.adoptedAt.size > UNSETTLED_MAX && oldest !== undefined) this.adoptedAt.delete(oldest)
   }
 
-  /** With a configuration, all older ones are settled. */
+  /** A settled configuration also settles all older ones. */
   private onSettled({ config }: Of<'configSettled'>, micros: number): void {
     this.settled = config
     for (const [num, at] of this.adoptedAt) {
@@ -136,14 +136,14 @@ export class ShardMetrics {
     }
   }
 
-  /** To nobody: it stays here, and is on no way. */
+  /** A shard that is frozen for group 0 stays here, and is not a handoff. */
   private onFrozen({ shard, to }: Of<'handoffFrozen'>, micros: number): void {
     const way = this.moving.get(shard)
     if (way !== undefined) way.phaseSince = micros
     else if (to !== 0) this.begin(shard, micros)
   }
 
-  /** A shard that is new, or whose data had stayed here, was handed over by nobody. */
+  /** A new shard, or one whose data had stayed here, is not counted as a handoff. */
   private onInstalled({ shard, from }: Of<'handoffInstalled'>, micros: number): void {
     const way = this.moving.get(shard)
     this.moving.delete(shard)
@@ -180,9 +180,9 @@ export class ShardMetrics {
   }
 
   /**
-   * Seconds that the oldest of these shards has been on its way, until it has arrived: deleting it here may take
-   * long, and nobody waits for that. Whatever was on its way when this process started counts from the first look;
-   * what a snapshot brought to its end is forgotten.
+   * The age in seconds of the oldest unfinished handoff. Deleting a released shard is not counted,
+   * since no request waits for it. A handoff from before this process counts from the first scrape,
+   * and one that a snapshot has finished is dropped.
    */
   oldestAge(held: readonly HeldShard[], micros: number): number {
     const onTheWay = new Map(held.filter(isMoving).map(({ shard, phase }) => [shard, phase]))
@@ -201,7 +201,7 @@ export class ShardMetrics {
   }
 }
 
-/** Between two groups: served and copied, or frozen, for somebody. */
+/** Whether the shard is part of a handoff between two groups. */
 export function isMoving({ phase, peer }: HeldShard): boolean {
   return phase === 'awaited' || phase === 'releasing' || (peer !== 0 && phase !== 'kept')
 }

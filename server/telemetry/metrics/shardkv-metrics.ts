@@ -1,4 +1,4 @@
-// The metrics that shardkv nodes alone have: shards, configurations, handoffs.
+// The sources of the metrics that only shardkv nodes have: shards, configurations and handoffs.
 
 import type { Traffic } from '../../http/traffic.ts'
 import { RESET_REASONS } from '../../http/watch/reset.ts'
@@ -65,7 +65,7 @@ function unavailable({ shards }: ShardkvStatus): Iterable<Sample> {
 
 type ByShard = 'shard_serving' | 'shard_keys' | 'shard_bytes' | 'shard_operations_total'
 
-/** None at all where there are too many shards for a series each. */
+/** The families with one series per shard. They are empty if there are too many shards. */
 function byShard({ status, shardCount, traffic }: ShardkvNumbers): SourcesOf<ByShard> {
   const isBounded = () => shardCount() <= SHARD_SERIES_MAX
   const held = (value: 'keys' | 'bytes') =>
@@ -78,7 +78,7 @@ function byShard({ status, shardCount, traffic }: ShardkvNumbers): SourcesOf<ByS
   }
 }
 
-/** All shards of the cluster, so that one which nobody serves is seen. */
+/** One sample for every shard of the cluster, so that a shard without a server is visible. */
 function servingShards({ shards }: ShardkvStatus, count: number): Iterable<Sample> {
   const serving = new Set(
     shards.filter(one => one.phase === 'serving' && !one.isSuspended).map(one => one.shard),

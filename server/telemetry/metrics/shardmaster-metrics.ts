@@ -1,4 +1,4 @@
-// The metrics that shardmasters alone have: the newest configuration, and the changes that made it.
+// The sources of the metrics that only shardmasters have: configurations, changes and backups.
 
 import type { Config } from '../../shardmaster/config.ts'
 import type { LastBackup } from '../../shardmaster/last-backup.ts'
@@ -11,7 +11,7 @@ import type { OwnSources, ShardmasterSources } from './node-metrics.ts'
 import type { ShardMetrics } from './shard-metrics.ts'
 
 export type ShardmasterNumbers = {
-  /** Null before the first. */
+  /** Returns null before the first configuration. */
   readonly config: () => Config | null
   readonly sessions: () => number
   readonly lastBackup?: () => LastBackup | undefined
@@ -42,7 +42,7 @@ export function shardmasterSources(numbers: ShardmasterNumbers): OwnSources {
   return { kind: 'shardmaster', sources }
 }
 
-/** gid → shards, groups without any among them; 0 stands for no group. */
+/** gid → number of shards, including groups without any. Gid 0 counts unassigned shards. */
 function ownedShards(config: Config | null): ReadonlyMap<number, number> {
   const owned = new Map<number, number>([[0, 0]])
   for (const gid of Object.keys(config?.groups ?? {})) owned.set(Number(gid), 0)

@@ -1,4 +1,4 @@
-// What log and store do to the disk, in plain numbers.
+// Counts the disk writes of the log and the store, in plain numbers.
 
 import { statfsSync } from 'node:fs'
 import { LATENCY_SECONDS, Tally } from '../../base/tally.ts'
@@ -7,7 +7,7 @@ import { RecentSyncs } from './recent-syncs.ts'
 
 export type DiskSpace = { readonly freeBytes: number; readonly sizeBytes: number }
 
-/** The figures of one scrape are of one moment, and ask the disk once. */
+/** Caches the disk's free space, so that one scrape makes one system call. */
 const SPACE_HELD_MS = 500
 
 export class StorageMetrics {
@@ -41,7 +41,7 @@ export class StorageMetrics {
     this.fullRounds += 1
   }
 
-  /** Of the disk with the data directory, as programs without special rights see it. */
+  /** The space on the data directory's disk that is available to unprivileged processes. */
   space(): DiskSpace | null {
     if (this.folder === null) return null
     const nowMs = performance.now()
@@ -52,7 +52,7 @@ export class StorageMetrics {
     return space
   }
 
-  /** The flush, its time counted. */
+  /** Runs the flush and records its duration. */
   async timed(flush: () => Promise<void>): Promise<void> {
     const startedMs = performance.now()
     await flush()

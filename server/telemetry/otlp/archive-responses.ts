@@ -1,6 +1,6 @@
-// The archive's answers: the shapes that it sends, and that its client checks what it gets against.
-// Times are whole µs since 1970, durations µs, unless the name says otherwise. Null: not known, or
-// not said by the one that wrote the span.
+// The schemas of the archive's responses, against which its client validates them. Times are whole
+// µs since 1970 and durations are µs, unless the name says otherwise. Null means that the span does
+// not have the value.
 
 import * as z from 'zod'
 import { RETENTION_CLASSES } from './retention-classes.ts'
@@ -55,7 +55,7 @@ export const instanceLine = z.object({
   bytes: known,
   quorum: known,
   members: known,
-  /** From the start of the span until accepts left, a quorum had it, and it had run here. */
+  /** Offsets in the span at which the slot was proposed, decided and applied. */
   proposedMicros: known,
   decidedMicros: known,
   appliedMicros: known,
@@ -83,17 +83,20 @@ export const handoffSide = z.object({
   status: archivedSpan.shape.status,
 })
 
-/** One shard's move at one configuration, giver and taker in one. */
+/**
+ * One shard's handoff in one configuration. `giver` is the source's side, and `taker` the
+ * destination's.
+ */
 export const handoffLine = z.object({
   traceId: z.string(),
   config: whole,
   shard: whole,
   from: known,
   to: known,
-  /** From the first to the last that either side tells. */
+  /** From the earliest start to the latest end of the two sides. */
   startMicros: whole,
   durationMicros: whole,
-  /** How long clients were refused. */
+  /** How long the shard was unavailable to clients. */
   pauseMicros: known,
   keys: known,
   bytes: known,
@@ -119,7 +122,7 @@ export const timelineLine = z.object({
   text: z.string(),
 })
 
-/** A span without what is inside. */
+/** A span without its attributes, events and links. */
 export const spanLine = z.object({
   ...ids.shape,
   name: z.string(),
@@ -138,7 +141,7 @@ export const spanLine = z.object({
 const page = {
   /** Where the next page begins, for `before`; null where there is none. */
   next: text,
-  /** The time for a search was over before everything was looked at: there may be more. */
+  /** The search ran out of time, so there may be more results. */
   isPartial: z.boolean(),
 }
 
@@ -155,11 +158,11 @@ export const timelineAnswer = z.object({ entries: z.array(timelineLine), ...page
 export const spansAnswer = z.object({ spans: z.array(spanLine), ...page })
 export const requestAnswer = z.object({
   traceId: z.string(),
-  /** Of the request's own trace. */
+  /** The spans of the request's own trace. */
   spans: z.array(archivedSpan),
   /** The instances that its spans are linked to. */
   instances: z.array(archivedSpan),
-  /** The time was over before all of them were looked for. */
+  /** The search ran out of time before all instances were found. */
   isPartial: z.boolean(),
 })
 export const slowRequestsAnswer = z.object({ requests: z.array(archivedSpan), ...page })
@@ -190,10 +193,10 @@ export const archiveStatus = z.object({
   oldestMicros: known,
   newestMicros: known,
   segments: whole,
-  /** Since this process started. */
+  /** Spans by outcome since this process started. */
   fates: z.object({ stored: whole, duplicate: whole, rejected: whole, expired: whole }),
   bounds: z.object({ bytesMax: whole, ageMsMax: whole }),
-  /** Why it takes nothing at the moment (a full disk); null when it does. */
+  /** Why the archive currently rejects spans, such as a full disk; null if it accepts them. */
   refusing: text,
   /** Absent in earlier releases. */
   retention: z.array(classRetention).optional(),

@@ -1,5 +1,5 @@
-// Field numbers of OTLP's protobuf messages (opentelemetry-proto, trace.proto and common.proto), for who
-// writes them (server/telemetry) and who reads them (ops/archive).
+// Field numbers of OTLP's protobuf messages (opentelemetry-proto: trace.proto, common.proto),
+// shared by the exporter and the archive.
 
 export const SPAN_FIELDS = {
   traceId: 1,

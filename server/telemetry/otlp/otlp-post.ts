@@ -1,5 +1,5 @@
-// One request of OTLP/HTTP, and what the answer says about the batch, as the protocol's specification has
-// it: only 429, 502, 503 and 504 are worth another try, when the receiver says so; 200 may be a part.
+// Sends one OTLP/HTTP request and interprets the response as the specification requires: only 429,
+// 502, 503 and 504 are retried, after `Retry-After` if given, and 200 may be a partial success.
 
 import type { Agent, IncomingMessage } from 'node:http'
 import { gunzipSync } from 'node:zlib'
@@ -12,28 +12,31 @@ import { ProtobufReader } from './protobuf.ts'
 export type OtlpRequest = {
   readonly url: string
   readonly agent: Agent
-  /** Content-Type among them. */
+  /** Must include Content-Type. */
   readonly headers: Readonly<Record<string, string>>
   readonly body: Uint8Array
-  /** For all of it, the answer included. */
+  /** The deadline for the whole exchange, including the response. */
   readonly timeoutMs: number
   readonly onHeaders?: (headers: IncomingMessage['headers']) => void
 }
 
-/** What is read of an answer; a longer one is cut. */
+/** A longer response is truncated. */
 const ANSWER_BYTES_MAX = 64 * 1024
-/** A receiver that wants more silence than this is asked all the same. */
+/** Caps the receiver's `Retry-After`. */
 const RETRY_AFTER_MS_MAX = 3_600_000
 const REASON_LENGTH_MAX = 300
 
-/** Never rejects. Redirects are not followed: headers with a secret would go along. */
+/** Never rejects. Redirects are not followed, since headers with secrets would be sent along. */
 export function postSpans(options: OtlpRequest): Promise<Sent> {
   const { url, agent, body, timeoutMs } = options
   const headers = { ...options.headers, 'Content-Length': String(body.byteLength) }
   const sent = new Promise<Sent>(resolve => {
     const outgoing = requestFor(new URL(url))(url, { method: 'POST', agent, headers })
     let answer: Answer | null = null
-    /** Of an answer the status says it all, should the rest not come. */
+    /**
+     * Aborts the request. If a status has arrived, it decides the outcome without the rest of the
+     * body.
+     */
     const end = (reason: string): void => {
       clearTimeout(deadline)
       const isSilent = outgoing.socket?.connecting === false
@@ -79,7 +82,7 @@ function sentBy(answer: Answer): Sent {
   return { type: 'away', reason, isSilent: false, retryMs }
 }
 
-/** `Retry-After`: seconds, or a date; null where it says neither. */
+/** Parses `Retry-After` as seconds or a date. Returns null if it is neither. */
 export function retryAfterMs(value: string | undefined, nowMs: number): number | null {
   if (value === undefined) return null
   const ms = /^\s*\d+\s*$/.test(value) ? Number(value) * 1000 : Date.parse(value) - nowMs
@@ -89,7 +92,10 @@ export function retryAfterMs(value: string | undefined, nowMs: number): number |
 type Taken = Extract<Sent, { readonly type: 'sent' }>
 const WHOLE: Taken = { type: 'sent', rejected: 0, reason: '' }
 
-/** Of an ExportTraceServiceResponse or a Status: how many spans were refused, and the words for people. */
+/**
+ * Reads the number of rejected spans and the message from an ExportTraceServiceResponse or a
+ * Status.
+ */
 function messageOf({ response, body }: Answer): Taken {
   const { 'content-type': type = '', 'content-encoding': coding } = response.headers
   if (body.length === 0) return WHOLE
@@ -102,7 +108,7 @@ function messageOf({ response, body }: Answer): Taken {
     }
     if (/^application\/x-protobuf\b/i.test(type)) return fromProtobuf(plain, isGood)
   } catch {
-    // What it is cannot be told: see below.
+    // An unreadable body is handled below, like one of an unknown type.
   }
   return isGood ? { ...WHOLE, reason: 'the response is not OTLP: is it a collector?' } : WHOLE
 }
@@ -115,7 +121,7 @@ function fromJson(answer: unknown): Taken {
   return { type: 'sent', rejected: Number(rejectedSpans) || 0, reason: String(errorMessage) }
 }
 
-/** A Status has its text in field 2; a response has the same in a message of its own, field 1. */
+/** A Status has its message in field 2. A success response nests its partial result in field 1. */
 function fromProtobuf(body: Buffer, isGood: boolean): Taken {
   const reader = new ProtobufReader(body)
   let taken = WHOLE

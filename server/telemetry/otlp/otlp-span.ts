@@ -1,36 +1,39 @@
-// A span as it came in, whichever encoding brought it, already cut to what the archive takes. What
-// arrives is hostile until shown otherwise: every count, length, time and id has a bound here.
+// A received span, independent of its encoding and truncated to the archive's limits. The input is
+// untrusted, so every count, length, time and id is bounded here.
 
 import type { AttributeValue } from './archive-responses.ts'
 
 /**
- * Bodies as received, and after inflating, where no flag says otherwise. An exporter's batch of 2,048 spans
- * is about 1 MB; collectors that gather for many send tens. Decoded, such a request takes up to 1 GB of
- * memory for a moment.
+ * The default limit of a request body, before and after decompression. An exporter's batch of 2,048
+ * spans is about 1 MB, and collectors send tens of MB. Decoding the largest body briefly takes up
+ * to 1 GB.
  */
 export const BODY_BYTES_MAX = 64 * 1024 * 1024
-/** Spans of one request: as many as such a body has in JSON. */
+/** Spans in one request: about as many as fit into the largest JSON body. */
 export const SPANS_MAX = 250_000
-/** Events of one request, ten for each span; more are left out. Two bytes in a body are an event in memory. */
+/**
+ * Events in one request; further ones are dropped. Two bytes of a body can become an object in
+ * memory.
+ */
 export const EVENTS_OF_REQUEST_MAX = 200_000
-/** Of one span; what exceeds these is left out of it. A batch may be linked to many requests. */
+/** Limits per span; the excess is dropped. An instance may link to many requests. */
 export const ATTRIBUTES_MAX = 64
 export const EVENTS_MAX = 512
 export const LINKS_MAX = 1024
-/** Of all events of a span together: as many as its own, and four for each event on average. */
+/** Attributes of all events of one span together: four per event on average. */
 export const EVENT_ATTRIBUTES_MAX = 2_048
-/** Elements of an array as a value, and nesting of one that is kept as text. */
+/** Elements of an array value, and the nesting depth of a value that is kept as text. */
 export const ELEMENTS_MAX = 64
 export const VALUE_DEPTH_MAX = 4
 /** UTF-16 units; longer ones are cut. */
 export const NAME_LENGTH_MAX = 128
 export const TEXT_LENGTH_MAX = 2_048
-/** A clock may be ahead of ours by so much, ms. */
+/** How far a sender's clock may be ahead of the archive's, in ms. */
 export const AHEAD_MS_MAX = 600_000
-/** µs; beyond, one of the two times is wrong. */
+/** In µs. A longer span has a wrong start or end time. */
 export const DURATION_MICROS_MAX = 30 * 24 * 3_600 * 1e6
 
-/** Keys and values in turn: half the cost of an object per event. */
+/** Alternating keys and values, which costs half as much as an object per event. */
 export type AttributeList = readonly AttributeValue[]
 
 export type OtlpSpan = {
@@ -40,7 +43,7 @@ export type OtlpSpan = {
   /** '' for none. */
   readonly parentSpanId: string
   readonly name: string
-  /** SpanKind of the protocol, 0–5. */
+  /** OTLP's SpanKind, 0–5. */
   readonly kind: number
   readonly startMicros: number
   readonly durationMicros: number
@@ -61,7 +64,7 @@ export type OtlpEvent = {
 
 export type OtlpLink = { readonly traceId: string; readonly spanId: string }
 
-/** What of a resource is kept: who wrote the span. */
+/** The resource attributes that are kept. They identify the process that wrote the span. */
 export type Author = {
   readonly node: string
   readonly service: string
@@ -70,17 +73,17 @@ export type Author = {
   readonly replica: number | null
 }
 
-/** What a request held: spans that can be stored, and why others cannot. */
+/** A decoded request: the spans that can be stored, and how many were rejected. */
 export type Received = {
   readonly spans: OtlpSpan[]
   rejected: number
-  /** Of the first one that was rejected; '' when none was. */
+  /** Why the first rejected span was rejected; '' if none was. */
   reason: string
-  /** Events that its spans may still have. */
+  /** The request's remaining budget of events. */
   eventsLeft: number
 }
 
-/** The body is not what it says it is; nothing of it is taken. */
+/** The body cannot be decoded, and none of its spans is stored. */
 export class BadBody extends Error {
   override readonly name = 'BadBody'
   readonly isTooLarge: boolean
@@ -95,7 +98,7 @@ export function newReceived(): Received {
   return { spans: [], rejected: 0, reason: '', eventsLeft: EVENTS_OF_REQUEST_MAX }
 }
 
-/** Takes the span, or counts it with the reason. Times are judged when it is stored. */
+/** Adds the span, or counts it as rejected. Its age is checked later, when it is stored. */
 export function admit(received: Received, span: OtlpSpan): void {
   const reason = reasonAgainst(span)
   if (reason === null) {
@@ -111,7 +114,7 @@ function isFar({ atMicros }: OtlpEvent, { startMicros }: OtlpSpan): boolean {
   return !(Math.abs(atMicros - startMicros) <= DURATION_MICROS_MAX)
 }
 
-/** An event without a believable time stands at the start of its span. */
+/** Moves events with an implausible time to the start of their span. */
 function nearEvents(span: OtlpSpan): readonly OtlpEvent[] {
   const { events, startMicros } = span
   return events.map(event => (isFar(event, span) ? { ...event, atMicros: startMicros } : event))
@@ -131,7 +134,7 @@ function reasonAgainst(span: OtlpSpan): string | null {
 
 const HEX = /^[0-9a-fA-F]+$/
 
-/** Hex digits of exactly that many characters in lower case; '' for anything else. */
+/** The value in lower case if it is exactly `length` hex digits, otherwise ''. */
 export function hexId(value: unknown, length: number): string {
   if (typeof value !== 'string' || value.length !== length || !HEX.test(value)) return ''
   return value.toLowerCase()
@@ -139,32 +142,32 @@ export function hexId(value: unknown, length: number): string {
 
 export function cut(text: string, lengthMax: number): string {
   if (text.length <= lengthMax) return text
-  // Not through the middle of a character.
+  // Do not split a surrogate pair.
   const isPair = (text.charCodeAt(lengthMax - 1) & 0xfc00) === 0xd800
   return text.slice(0, isPair ? lengthMax - 1 : lengthMax)
 }
 
-/** JSON, in which the archive answers, has no other numbers. */
+/** Turns NaN and infinities into text, since JSON cannot represent them. */
 export function finite(value: number): number | string {
   return Number.isFinite(value) ? value : String(value)
 }
 
-/** What is not flat is kept as JSON, for people. */
+/** A nested value as truncated JSON text. */
 export function asText(value: unknown): string {
   return cut(JSON.stringify(value), TEXT_LENGTH_MAX)
 }
 
-/** A link without valid ids leads nowhere. */
+/** Adds the link unless its ids are invalid. */
 export function pushLink(links: OtlpLink[], link: OtlpLink): void {
   if (link.traceId.length === 32 && link.spanId.length === 16) links.push(link)
 }
 
-/** Clocks are set back at times: such a span took no time, as far as anybody knows. */
+/** A span's duration, or 0 if the clock was set back during it. */
 export function durationOf(startMicros: number, endMicros: number): number {
   return endMicros > startMicros ? endMicros - startMicros : 0
 }
 
-/** From a resource's attributes by name. */
+/** Extracts the author from a resource's attributes. */
 export function authorOf(find: (key: string) => AttributeValue | undefined): Author {
   const text = (key: string): string => {
     const value = find(key)

@@ -1,6 +1,6 @@
-// Writes protobuf, just what a batch of spans needs: forward, into one buffer, without objects for
-// messages. Lengths of messages take four bytes, which protobuf allows: so nothing is measured before
-// it is written. Names of attributes are a few dozen, and kept as the bytes that they become.
+// A minimal protobuf writer for batches of spans. It writes forward into one buffer, without
+// objects for messages. A nested message's length is padded to four bytes, which protobuf allows,
+// so it can be filled in afterwards. Encoded attribute names are cached.
 
 import type { AttributeValue } from '../traces/span.ts'
 
@@ -9,9 +9,9 @@ const KEY_VALUE = { key: 1, value: 2 } as const
 const ANY = { text: 1, bool: 2, int: 3, double: 4, array: 5 } as const
 const VALUES = { values: 1 } as const
 
-/** The most that a number, a tag and a length take. */
+/** An upper bound on the bytes of a tag, a length and a number together. */
 const ROOM = 32
-/** Texts that are kept as bytes; names of attributes that others chose may be any number. */
+/** Bounds the cache of attribute names, which other instrumentation may choose freely. */
 const KEYS_MAX = 256
 const LENGTH_BYTES = 4
 
@@ -24,7 +24,7 @@ export class ProtobufWriter {
     this.bytes = Buffer.allocUnsafeSlow(bytesFirst)
   }
 
-  /** What was written; the next begins in a buffer of its own. */
+  /** Returns the written bytes and starts a new buffer. */
   take(): Buffer {
     const written = this.bytes.subarray(0, this.at)
     this.bytes = Buffer.allocUnsafeSlow(Math.max(1024, this.at + (this.at >> 2)))
@@ -32,7 +32,7 @@ export class ProtobufWriter {
     return written
   }
 
-  /** Begins a message; `close` takes what this returns. */
+  /** Begins a nested message. Pass the result to `close`. */
   open(field: number): number {
     this.reserve(ROOM)
     this.tag(field, WIRE.bytes)
@@ -61,7 +61,7 @@ export class ProtobufWriter {
     this.at = this.bytes.writeUInt32LE(value, this.at)
   }
 
-  /** µs, written as ns: their number needs more bits than a double has. */
+  /** Writes µs as ns, in two halves, since the ns exceed a double's precision. */
   nanos(field: number, micros: number): void {
     this.reserve(ROOM)
     this.tag(field, WIRE.fixed64)
@@ -88,7 +88,7 @@ export class ProtobufWriter {
     this.characters(value, length)
   }
 
-  /** A KeyValue with its lengths, which are known beforehand. */
+  /** Writes a KeyValue. Its lengths are computed first, so they need no padding. */
   attribute(field: number, name: string, value: AttributeValue): void {
     const key = this.key(name)
     const isText = typeof value === 'string'
@@ -107,7 +107,7 @@ export class ProtobufWriter {
     this.characters(value, textLength)
   }
 
-  /** A KeyValue whose value is a list of whole numbers from 0 on. */
+  /** Writes a KeyValue whose value is a list of non-negative integers. */
   numbers(field: number, name: string, values: readonly number[]): void {
     const key = this.key(name)
     const start = this.open(field)
@@ -161,14 +161,14 @@ export class ProtobufWriter {
     bytes[this.at++] = rest
   }
 
-  /** Ten bytes: 2^64 less. */
+  /** Writes a negative int64 as its two's complement, in ten bytes. */
   private negative(value: number): void {
     let rest = BigInt.asUintN(64, BigInt(value))
     for (; rest >= 128n; rest >>= 7n) this.bytes[this.at++] = Number(rest & 0x7fn) | 0x80
     this.bytes[this.at++] = Number(rest)
   }
 
-  /** Short texts of ASCII, as nearly all are, cost less than a call into Node. */
+  /** Copies short ASCII text in a loop, which is faster than a call into Node. */
   private characters(value: string, length: number): void {
     const { bytes } = this
     if (length !== value.length || length > SHORT) {
@@ -178,7 +178,7 @@ export class ProtobufWriter {
     for (let place = 0; place < length; place++) bytes[this.at++] = value.charCodeAt(place)
   }
 
-  /** The name as the field of a KeyValue. */
+  /** The encoded key field of a KeyValue. */
   private key(name: string): Buffer {
     const known = this.keys.get(name)
     if (known !== undefined) return known
@@ -212,14 +212,14 @@ function isNatural(value: number): boolean {
   return value >= 0 && Number.isSafeInteger(value) && !Object.is(value, -0)
 }
 
-/** Of an AnyValue that holds it. */
+/** The encoded size of an AnyValue with this value. */
 function scalarSize(value: number | boolean): number {
   if (typeof value === 'boolean') return 2
   if (isNatural(value)) return 1 + sizeOf(value)
   return Number.isSafeInteger(value) ? 11 : 9
 }
 
-/** Of a number as varint. */
+/** The encoded size of a varint. */
 function sizeOf(value: number): number {
   let size = 1
   for (let rest = value; rest >= 128; rest = Math.floor(rest / 128)) size += 1

@@ -1,12 +1,12 @@
-// Reads protobuf, just what OTLP needs: a cursor over one buffer that moves down into messages and
-// never past their ends. Short texts come from a table of those seen before: names of attributes are
-// the same few dozen again and again, and making a string costs more than comparing it.
+// A minimal protobuf reader for OTLP: a cursor over one buffer, which enters nested messages and
+// never reads past their ends. Short strings are interned, since the same attribute names recur and
+// comparing is cheaper than allocating.
 
 import { BadBody } from './otlp-span.ts'
 
 export const WIRE = { varint: 0, fixed64: 1, bytes: 2, fixed32: 5 } as const
 
-/** Slots of the table, a power of two; texts longer than this are not kept. */
+/** Slots of the intern table, a power of two. Strings above TABLE_TEXT_BYTES are not interned. */
 const TABLE_SLOTS = 4096
 const TABLE_TEXT_BYTES = 32
 
@@ -14,7 +14,7 @@ export class ProtobufReader {
   at = 0
   /** End of the message that is being read. */
   end: number
-  /** Of the field whose tag was read last. */
+  /** The number and wire type of the current field. */
   field = 0
   wire = 0
   private readonly bytes: Buffer
@@ -38,7 +38,7 @@ export class ProtobufReader {
     return true
   }
 
-  /** Unsigned; beyond 2^53 not exact. */
+  /** Reads an unsigned varint, which is inexact beyond 2^53. */
   varint(): number {
     const { bytes, end } = this
     let value = 0
@@ -59,7 +59,7 @@ export class ProtobufReader {
     return this.varint()
   }
 
-  /** An int64: negative ones are written as 2^64 less. As digits where a number would not be exact. */
+  /** Reads an int64. Returns its digits as a string if a number would be inexact. */
   signed(): number | string {
     this.expect(WIRE.varint)
     const start = this.at
@@ -82,7 +82,7 @@ export class ProtobufReader {
     return microsOf(this.view.getUint32(at + 4, true), this.view.getUint32(at, true))
   }
 
-  /** Enters the message of a length-delimited field; `leave` takes what this returns. */
+  /** Enters the message of a length-delimited field. Pass the result to `leave`. */
   enter(): number {
     this.expect(WIRE.bytes)
     const length = this.varint()
@@ -114,7 +114,7 @@ export class ProtobufReader {
     return this.bytes.toString('base64', start, Math.min(end, start + bytesMax))
   }
 
-  /** Passes over the present field. */
+  /** Skips the current field. */
   skip(): void {
     switch (this.wire) {
       case WIRE.varint:
@@ -174,18 +174,18 @@ export class ProtobufReader {
   }
 }
 
-/** For several readers in a row. */
+/** An intern table that consecutive readers can share. */
 export function newTextTable(): (string | undefined)[] {
   return new Array(TABLE_SLOTS).fill(undefined)
 }
 
-/** Whole µs of `high × 2^32 + low` nanoseconds, without what a double would lose. */
+/** Converts `high × 2^32 + low` nanoseconds to whole µs without losing precision. */
 export function microsOf(high: number, low: number): number {
   // 2^32 = 4,294,967 × 1,000 + 296
   return high * 4_294_967 + Math.floor((high * 296 + low) / 1000)
 }
 
-/** Only texts of ASCII are found: others have fewer characters than bytes, or codes above 127. */
+/** Compares a string with bytes. Only ASCII can match. */
 function isSame(text: string, bytes: Buffer, start: number, end: number): boolean {
   if (text.length !== end - start) return false
   for (let at = start; at < end; at++) {
@@ -195,7 +195,7 @@ function isSame(text: string, bytes: Buffer, start: number, end: number): boolea
   return true
 }
 
-/** A whole number; as its digits where it has more than a number can hold. */
+/** The value as a number, or as its digits if a number would be inexact. */
 export function exact(value: bigint): number | string {
   const number = Number(value)
   return Number.isSafeInteger(number) ? number : String(value)
