@@ -31,7 +31,7 @@ import { createShardkvMachine } from '../server/shardkv/machine.ts'
 import { shardkvCalls } from '../server/shardkv/wire/calls.ts'
 import type { ShardkvReply } from '../server/shardkv/wire/reply.ts'
 import { topRoute } from '../server/telemetry/keys/top-route.ts'
-import { heldFor } from '../server/telemetry/metrics/metric-sources.ts'
+import { cachedFor } from '../server/telemetry/metrics/metric-sources.ts'
 import { shardkvSources } from '../server/telemetry/metrics/shardkv-metrics.ts'
 import { READING_MS } from '../server/telemetry/node-telemetry.ts'
 import { startTls } from '../server/tls/process-tls.ts'
@@ -66,7 +66,7 @@ async function start(life: Life): Promise<Running> {
       overloaded: { type: 'overloaded' },
       ownMetrics: ({ traffic, events, nowMicros }) =>
         shardkvSources({
-          status: heldFor(READING_MS, () => machine.status()),
+          status: cachedFor(READING_MS, () => machine.status()),
           shardCount,
           expiryBacklog: () => machine.dueKeys.backlog(nowMicros()),
           shards: events.shards,

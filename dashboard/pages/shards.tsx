@@ -4,9 +4,9 @@
 import { readTop, type Top } from '../../ops/views/top.ts'
 import { SHARD_EXACT_KEYS } from '../../server/base/limits.ts'
 import {
+  emptyStats,
   FIGURES,
   figureText,
-  noFigures,
   TOP_LIMIT,
 } from '../../server/telemetry/keys/key-report.ts'
 import { type GroupView, groupsOf } from '../model/groups.ts'
@@ -149,7 +149,7 @@ function placementOf(
 }
 
 function Facts({ gid, isPinned, isServed, state, size, top }: ShardModel) {
-  const { reads, writes } = top.shards[0] ?? noFigures()
+  const { reads, writes } = top.shards[0] ?? emptyStats()
   const about = size !== null && size.keys >= SHARD_EXACT_KEYS ? 'about ' : ''
   return (
     <Panel title="Placement and load">

@@ -3,18 +3,18 @@
 import type { Top } from '../../ops/views/top.ts'
 import {
   contentionOf,
-  type Figures,
   figureText,
   HOT_KEY,
-  type KeyFigures,
+  type KeyStats,
   operationsOf,
+  type Stats,
 } from '../../server/telemetry/keys/key-report.ts'
 import { keyUrl } from '../model/key-form.ts'
 import { plural } from './format.ts'
 import { cut, visible } from './html.ts'
 import { Empty, Notice, Panel, Table } from './layout.tsx'
 
-export const FIGURE_TITLES: Readonly<Record<keyof Figures, string>> = {
+export const FIGURE_TITLES: Readonly<Record<keyof Stats, string>> = {
   reads: 'Reads/s',
   writes: 'Writes/s',
   conflicts: 'Conflicts/s',
@@ -104,8 +104,8 @@ function Contended({ top: { contended, seconds, nodes }, hasShardColumn }: Props
 
 function KeyTable(props: {
   readonly label: string
-  readonly rows: readonly KeyFigures[]
-  readonly figures: readonly (keyof Figures)[]
+  readonly rows: readonly KeyStats[]
+  readonly figures: readonly (keyof Stats)[]
   readonly hasShardColumn: boolean
 }) {
   const { label, rows, figures, hasShardColumn } = props

@@ -1,6 +1,6 @@
 // The archive's metrics: sources for each family that the catalog gives to it.
 
-import { LATENCY_SECONDS, Tally } from '../../server/base/tally.ts'
+import { Histogram, LATENCY_SECONDS } from '../../server/base/histogram.ts'
 import {
   createRegistry,
   type MetricRegistry,
@@ -13,7 +13,7 @@ import type { Archive } from './archive.ts'
 export class ArchiveMetrics {
   readonly registry: MetricRegistry
   private readonly process: ReturnType<typeof watchProcess>
-  private readonly writes = new Tally(LATENCY_SECONDS)
+  private readonly writes = new Histogram(LATENCY_SECONDS)
   /** Status code → exports that got it. */
   private readonly exports = new Map<number, number>()
 

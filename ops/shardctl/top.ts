@@ -7,7 +7,7 @@ import { placesOf } from '../../server/shardmaster/config.ts'
 import {
   FIGURES,
   figureText,
-  type ShardFigures,
+  type ShardStats,
   TOP_LIMIT,
   TOP_LIMIT_MAX,
 } from '../../server/telemetry/keys/key-report.ts'
@@ -24,7 +24,7 @@ import {
 } from './session.ts'
 
 type TopFlags = { readonly shard?: string; readonly limit: string }
-type Row = ShardFigures & { readonly key?: string }
+type Row = ShardStats & { readonly key?: string }
 
 /** Of `--timeout`: a frozen node must not hold up the report until its figures are stale. */
 const NODE_TIMEOUT_SHARE = 0.3

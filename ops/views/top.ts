@@ -6,13 +6,13 @@ import { callNode, jsonOf, type NodeCall } from '../../server/client/call-node.t
 import { failure } from '../../server/client/connections.ts'
 import { readProblem } from '../../server/client/problem.ts'
 import {
-  addFigures,
+  addStats,
   contentionOf,
   KEY_WINDOW_SECONDS,
-  type KeyFigures,
   type KeyReport,
+  type KeyStats,
   operationsOf,
-  type ShardFigures,
+  type ShardStats,
   TOP_LIMIT_MAX,
   topBy,
 } from '../../server/telemetry/keys/key-report.ts'
@@ -83,11 +83,11 @@ async function readReport(url: string, call: NodeCall): Promise<KeyReport | stri
 }
 
 /** A key may be in both lists. */
-function keysOf({ hottest, contended }: KeyReport): readonly KeyFigures[] {
+function keysOf({ hottest, contended }: KeyReport): readonly KeyStats[] {
   return [...new Map([...hottest, ...contended].map(row => [row.key, row])).values()]
 }
 
-function sumBy<Row extends ShardFigures>(
+function sumBy<Row extends ShardStats>(
   rows: readonly Row[],
   idOf: (row: Row) => string | number,
 ): readonly Row[] {
@@ -95,7 +95,7 @@ function sumBy<Row extends ShardFigures>(
   for (const row of rows) {
     const sum = sums.get(idOf(row))
     if (sum === undefined) sums.set(idOf(row), { ...row })
-    else addFigures(sum, row)
+    else addStats(sum, row)
   }
   return [...sums.values()]
 }

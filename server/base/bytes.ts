@@ -36,14 +36,10 @@ export function writeByteString(target: Buffer, at: number, value: ByteString): 
 }
 
 /** The bytes `[start, end)` of a buffer. */
-type Stretch = { readonly source: Uint8Array; readonly start: number; readonly end: number }
+type Slice = { readonly source: Uint8Array; readonly start: number; readonly end: number }
 
 /** Copies the slice to offset `at`. The target must be large enough. */
-export function writeStretch(
-  target: Uint8Array,
-  at: number,
-  { source, start, end }: Stretch,
-): void {
+export function writeSlice(target: Uint8Array, at: number, { source, start, end }: Slice): void {
   if (end - start > SHORT) target.set(source.subarray(start, end), at)
   else for (let from = start; from < end; from++) target[at + from - start] = source[from] ?? 0
 }
@@ -125,7 +121,7 @@ export class ByteWriter {
    * Like `done`, for long-lived results. Node cuts small buffers from shared slabs of 8 KiB, and
    * one retained buffer would keep its whole slab alive.
    */
-  doneForLong(): Buffer {
+  doneUnpooled(): Buffer {
     return this.finish(Buffer.allocUnsafeSlow)
   }
 

@@ -155,7 +155,7 @@ export const RESEND_MS = 100
 /** Bytes of values resent to one follower at once, since the originals may be only slow. */
 export const RESEND_ROUND_BYTES = 256 * 1024
 /** Resends of one slot that its trace lists. All are counted; without a quorum they never end. */
-export const RESENDS_TOLD_MAX = 32
+export const RESENDS_TRACED_MAX = 32
 /**
  * A follower outside the quorum gets new slots in one batch after this time: half of a busy
  * leader's heartbeat interval (paxos/thrifty.ts).
@@ -437,11 +437,11 @@ export const PEER_SILENT_MS = 300
  * Without a pong within this time or two round trips, it is redialled. Together they outlast TCP's
  * first two retransmissions.
  */
-export const PEER_DOUBT_MS = 150
+export const PEER_SUSPECT_MS = 150
 /**
  * Silence is not suspect after more unanswered bytes than this, which take time on a slow network.
  */
-export const PEER_DOUBT_BYTES = 64 * 1024
+export const PEER_SUSPECT_BYTES = 64 * 1024
 /**
  * A peer that was never reached is not reported for this long, since its machine may still be
  * booting.
@@ -454,17 +454,17 @@ export const PEER_PINGS_MAX = 2
  * One more unanswered ping is allowed per this many bytes in flight, since a slow network is not a
  * dead peer.
  */
-export const PEER_PATIENCE_BYTES = 256 * 1024
+export const PEER_BYTES_PER_EXTRA_PING = 256 * 1024
 /**
  * A process heard within this time is not replaced by another with the same incarnation. Longer
  * than any normal silence between leader and follower.
  */
-export const PEER_TWIN_MS = 2_000
+export const PEER_DUPLICATE_MS = 2_000
 /**
  * The timeout of the ping that checks whether that process still runs. Shorter than the newcomer's
  * dial timeout.
  */
-export const PEER_ASK_MS = 500
+export const PEER_DUPLICATE_PING_MS = 500
 /** An unused channel is closed after this time, which is longer than any poll. */
 export const PEER_IDLE_MS = 60_000
 /**

@@ -2,8 +2,8 @@
 // for. On the path of every request: no object is made.
 
 import { assert } from '../base/assert.ts'
+import { ExemplarHistogram, LATENCY_SECONDS } from '../base/histogram.ts'
 import { OPERATION_NAMES } from '../base/operations.ts'
-import { LATENCY_SECONDS, MarkedTally } from '../base/tally.ts'
 import type { Answer } from './exchange.ts'
 import { PROBLEM_CODES, type ProblemCode } from './gate/problem.ts'
 
@@ -109,7 +109,7 @@ export class Traffic {
   /** Of the reads, those that ask for no safety. */
   staleReads = 0
   /** op → duration in seconds, each marked with the slot that decided it where this group did. */
-  readonly durations: ReadonlyMap<RequestOp, MarkedTally>
+  readonly durations: ReadonlyMap<RequestOp, ExemplarHistogram>
   /** shard → reads and writes. */
   readonly shardOps = new Map<number, number>()
   private readonly gid: number
@@ -119,7 +119,7 @@ export class Traffic {
   /** `gid`: the group whose slots mark durations. */
   constructor(gid = -1) {
     this.gid = gid
-    this.durations = new Map(REQUEST_OPS.map(op => [op, new MarkedTally(LATENCY_SECONDS)]))
+    this.durations = new Map(REQUEST_OPS.map(op => [op, new ExemplarHistogram(LATENCY_SECONDS)]))
   }
 
   /** `bytesOut`: of its answer's body. */

@@ -7,13 +7,13 @@
 import type { Address } from '../base/contract.ts'
 import {
   PEER_CONNECT_MS,
-  PEER_DOUBT_BYTES,
-  PEER_DOUBT_MS,
   PEER_IDLE_MS,
   PEER_PING_MS,
   PEER_RETRY_MAX_MS,
   PEER_RETRY_MIN_MS,
   PEER_SILENT_MS,
+  PEER_SUSPECT_BYTES,
+  PEER_SUSPECT_MS,
 } from '../base/limits.ts'
 import { type Dialled, type DialTarget, dial } from './dial.ts'
 import type { Versions } from './identity.ts'
@@ -159,7 +159,7 @@ export class PeerChannel {
    */
   private beginSuspicion(now: number): void {
     const { link } = this
-    if (link === null || this.isSuspect || this.unansweredBytes > PEER_DOUBT_BYTES) return
+    if (link === null || this.isSuspect || this.unansweredBytes > PEER_SUSPECT_BYTES) return
     this.suspectedAt = now
     link.ping(() => {
       if (link !== this.link) return
@@ -168,7 +168,7 @@ export class PeerChannel {
     })
     // The last round trip may itself have spanned a partition, so wait for twice the shortest.
     const { roundTripMicrosMin: shortest } = link
-    this.replaceAfter(Math.max(PEER_DOUBT_MS, (2 * (shortest ?? 0)) / 1_000))
+    this.replaceAfter(Math.max(PEER_SUSPECT_MS, (2 * (shortest ?? 0)) / 1_000))
   }
 
   private replaceAfter(ms: number): void {
@@ -202,7 +202,7 @@ export class PeerChannel {
       if (dialled.failure === 'twin') context.onDuplicate(null)
       if (dialled.refused?.status === ROLLED_BACK_STATUS) context.onRolledBack()
     }
-    if (this.link !== null) return this.replaceAfter(PEER_DOUBT_MS)
+    if (this.link !== null) return this.replaceAfter(PEER_SUSPECT_MS)
     if (dialled.type === 'failed') this.reportFailure(dialled)
     this.handlers.onDropped(this.queue.clear(), 'unreachable')
     this.backOff(this.dialledAt)

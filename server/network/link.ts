@@ -7,7 +7,7 @@ import type { Duplex } from 'node:stream'
 import { DecodeError } from '../base/bytes.ts'
 import type { Sender } from '../base/contract.ts'
 import {
-  PEER_PATIENCE_BYTES,
+  PEER_BYTES_PER_EXTRA_PING,
   PEER_PINGS_MAX,
   PEER_QUEUE_BYTES_MAX,
   PEER_QUEUE_FRAMES_MAX,
@@ -171,7 +171,7 @@ export class PeerLink {
       if (mayWrite) this.flush()
       return
     }
-    const probesMax = PEER_PINGS_MAX + this.unansweredBytes / PEER_PATIENCE_BYTES
+    const probesMax = PEER_PINGS_MAX + this.unansweredBytes / PEER_BYTES_PER_EXTRA_PING
     if (this.unanswered >= probesMax) return this.destroy('silent')
     if (!this.isUsed && this.unanswered === 0) return
     this.isUsed = false

@@ -6,7 +6,7 @@
 
 import { randomBytes } from 'node:crypto'
 import type { Address, Sender } from '../base/contract.ts'
-import { PEER_ASK_MS, PEER_TWIN_MS } from '../base/limits.ts'
+import { PEER_DUPLICATE_MS, PEER_DUPLICATE_PING_MS } from '../base/limits.ts'
 import type { PeerFailure } from './counters.ts'
 import { addressKey, type PeerHello, type Versions } from './identity.ts'
 
@@ -55,7 +55,7 @@ export class PeerStarts {
         known.heardAt = heardAt
         return known
       }
-      if (heardAt - known.heardAt < PEER_TWIN_MS) return null
+      if (heardAt - known.heardAt < PEER_DUPLICATE_MS) return null
     }
     if (known !== undefined) known.isReplaced = true
     const [links, pendingChecks] = [
@@ -111,7 +111,7 @@ export class PeerStarts {
       if (answer === 'there') this.onDuplicate(duplicate)
       done(answer)
     }
-    const timer = setTimeout(settle, PEER_ASK_MS, 'silent')
+    const timer = setTimeout(settle, PEER_DUPLICATE_PING_MS, 'silent')
     first.pendingChecks.add(settle)
     for (const link of first.links) link.ping(() => settle('there'))
   }

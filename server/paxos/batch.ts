@@ -31,7 +31,7 @@ export function encodeBatch(batch: Batch): Uint8Array {
   for (const command of batch.commands) size += command.length + 5
   const writer = new ByteWriter(size).u8(BATCH).uint(batch.wallMs).uint(batch.commands.length)
   for (const command of batch.commands) writer.bytes(command)
-  return writer.doneForLong()
+  return writer.doneUnpooled()
 }
 
 /**

@@ -2,7 +2,7 @@
 // still decided on a network that drops many messages or is up only briefly. Each round is limited
 // in bytes, so that retransmission does not congest a slow network further.
 
-import { RESEND_ROUND_BYTES, RESENDS_TOLD_MAX } from '../base/limits.ts'
+import { RESEND_ROUND_BYTES, RESENDS_TRACED_MAX } from '../base/limits.ts'
 import { acceptMessage, type Leadership } from './leadership.ts'
 import type { PeerState } from './state.ts'
 
@@ -55,7 +55,7 @@ export function resend(state: PeerState, leadership: Leadership): void {
     for (const replica of leadership.followers.keys()) {
       if (inFlight.votes.includes(replica)) continue
       state.effects.send(replica, message)
-      if (inFlight.resends.length < RESENDS_TOLD_MAX) {
+      if (inFlight.resends.length < RESENDS_TRACED_MAX) {
         inFlight.resends = [...inFlight.resends, { to: replica, at: state.now }]
       }
       state.effects.event({ type: 'resent', slot, to: replica })

@@ -1,13 +1,7 @@
 // Where what stands in a group's store. All that belongs to a shard, data and sessions, is one range
 // of keys, so that it can be handed over and deleted as one.
 
-import {
-  ByteReader,
-  type ByteString,
-  DecodeError,
-  uintLength,
-  writeStretch,
-} from '../base/bytes.ts'
+import { ByteReader, type ByteString, DecodeError, uintLength, writeSlice } from '../base/bytes.ts'
 import {
   asBytes,
   prefixRange,
@@ -193,7 +187,7 @@ export class Versioned implements StoreParts {
       next = writeNumber(target, next + 1, this.dueAt)
     }
     next = writeNumber(target, next, this.version)
-    writeStretch(target, next, this)
+    writeSlice(target, next, this)
   }
 }
 

@@ -1,13 +1,13 @@
 // The counters of one node, which exist from before its assembly until it stops, and their
 // registry.
 
-import { ROUND_TRIP_SECONDS, Tally } from '../base/tally.ts'
+import { Histogram, ROUND_TRIP_SECONDS } from '../base/histogram.ts'
 import { Traffic } from '../http/traffic.ts'
 import { systemClock } from '../node/clock.ts'
 import { version } from '../process/version.ts'
 import { EventMetrics } from './metrics/event-metrics.ts'
 import type { MetricRegistry } from './metrics/metric-registry.ts'
-import { heldFor } from './metrics/metric-sources.ts'
+import { cachedFor } from './metrics/metric-sources.ts'
 import { type NodeNumbers, nodeRegistry, type OwnSources } from './metrics/node-metrics.ts'
 import { watchProcess } from './metrics/process-metrics.ts'
 import { StorageMetrics } from './metrics/storage-metrics.ts'
@@ -27,7 +27,7 @@ export class NodeTelemetry implements Counted {
   readonly events: EventMetrics
   readonly storage = new StorageMetrics()
   /** Round trips of pings and POSTs to peers. */
-  readonly roundTrips = new Tally(ROUND_TRIP_SECONDS)
+  readonly roundTrips = new Histogram(ROUND_TRIP_SECONDS)
   readonly nowMicros = () => systemClock.now().micros
   private readonly process = watchProcess(version)
 
@@ -46,7 +46,7 @@ export class NodeTelemetry implements Counted {
     own: OwnSources,
   ): MetricRegistry {
     const { traffic, events, storage, roundTrips } = this
-    const status = heldFor(READING_MS, parts.status)
+    const status = cachedFor(READING_MS, parts.status)
     const process = this.process.sources
     return nodeRegistry({ ...parts, status, traffic, events, storage, roundTrips, process }, own)
   }

@@ -57,8 +57,8 @@ export const CUT_MUTANTS: readonly Mutant[] = [
   {
     name: 'slow-way-dialled-anew',
     file: 'server/network/channel.ts',
-    find: 'Math.max(PEER_DOUBT_MS, (2 * (shortest ?? 0)) / 1_000)',
-    replace: 'PEER_DOUBT_MS + 0 * (shortest ?? 0)',
+    find: 'Math.max(PEER_SUSPECT_MS, (2 * (shortest ?? 0)) / 1_000)',
+    replace: 'PEER_SUSPECT_MS + 0 * (shortest ?? 0)',
     by: { file: CUTS, test: 'a way on which all takes long' },
   },
   {

@@ -47,8 +47,8 @@ export const METRIC_MUTANTS: readonly Mutant[] = [
   {
     name: 'intervals-that-do-not-add-up',
     file: 'server/telemetry/metrics/family-collector.ts',
-    find: 'count += tally.counts[place] ?? 0',
-    replace: 'count = tally.counts[place] ?? 0',
+    find: 'count += histogram.counts[index] ?? 0',
+    replace: 'count = histogram.counts[index] ?? 0',
     by: { file: REGISTRY, test: 'buckets add up' },
   },
   {
@@ -61,8 +61,8 @@ export const METRIC_MUTANTS: readonly Mutant[] = [
   {
     name: 'finished-handoff-ages-for-ever',
     file: 'server/telemetry/metrics/shard-metrics.ts',
-    find: 'if (!onTheWay.has(shard)) this.moving.delete(shard)',
-    replace: 'onTheWay.add(shard)',
+    find: 'if (!inTransit.has(shard)) this.moving.delete(shard)',
+    replace: 'inTransit.add(shard)',
     by: { file: EVENTS, test: 'by whatever way it ends' },
   },
   {

@@ -270,7 +270,7 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
   {
     name: 'kept-batch-holds-its-neighbours',
     file: 'server/paxos/batch.ts',
-    find: 'writer.doneForLong()',
+    find: 'writer.doneUnpooled()',
     replace: 'writer.done()',
     by: { file: RECORD, test: 'holds no memory but its own' },
   },

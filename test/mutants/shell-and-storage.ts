@@ -17,7 +17,7 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
   {
     name: 'copy-let-in',
     file: 'server/network/starts.ts',
-    find: 'if (heardAt - known.heardAt < PEER_TWIN_MS) return null',
+    find: 'if (heardAt - known.heardAt < PEER_DUPLICATE_MS) return null',
     replace: '',
     by: { file: 'test/server/network/starts.test.ts', test: 'starts later is turned away' },
   },

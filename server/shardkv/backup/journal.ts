@@ -117,7 +117,7 @@ export class Journal {
 
   private seal(): void {
     if (this.open === null) return
-    const bytes = this.open.doneForLong()
+    const bytes = this.open.doneUnpooled()
     this.open = null
     const size = bytes.buffer.byteLength + CHUNK_OVERHEAD_BYTES
     const end = { slot: this.slot, index: this.index + 1 }

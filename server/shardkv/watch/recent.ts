@@ -4,7 +4,7 @@
 // They lie as bytes in a few large pieces: as objects, which live long enough to be moved and marked, they would take a
 // fifth of the processor time of a put.
 
-import { type ByteString, writeByteString, writeStretch } from '../../base/bytes.ts'
+import { type ByteString, writeByteString, writeSlice } from '../../base/bytes.ts'
 import { RECENT_BYTES } from '../../base/limits.ts'
 import type { Journal } from '../backup/journal.ts'
 import type { Versioned } from '../keyspace.ts'
@@ -66,7 +66,7 @@ export class RecentChanges {
     at = piece.writeUInt16LE(key.length, at)
     at = piece.writeUInt8(isExpired ? 1 : 0, at)
     at = writeByteString(piece, at, key)
-    if (next !== null) writeStretch(piece, at, next)
+    if (next !== null) writeSlice(piece, at, next)
     const rows = this.rows.get(shard) ?? []
     const row = rows.at(-1)
     if (row !== undefined && endOf(row) === version) row.places.push(place)

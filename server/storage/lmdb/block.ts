@@ -2,7 +2,7 @@
 //
 //   count 4 | per change: key hash 4, offset 4 | the changes (change.ts)
 
-import { type ByteString, fnv1a, fnv1aBytes, writeStretch } from '../../base/bytes.ts'
+import { type ByteString, fnv1a, fnv1aBytes, writeSlice } from '../../base/bytes.ts'
 import { endOf, keyAt, keyEnd, keyStart, valueAt } from './change.ts'
 import type { PackedChanges } from './piece.ts'
 
@@ -111,7 +111,7 @@ export function valueIn(block: Buffer, index: number): Buffer | null {
 /** Copies a view from LMDB, whose underlying buffer is longer than its `length`. */
 export function copyOf(view: Buffer): Buffer {
   const copy = Buffer.allocUnsafe(view.length)
-  writeStretch(copy, 0, { source: view, start: 0, end: view.length })
+  writeSlice(copy, 0, { source: view, start: 0, end: view.length })
   return copy
 }
 

@@ -4,13 +4,13 @@
 import type { ByteString } from '../../base/bytes.ts'
 import type { KeyEvent } from '../../shardkv/load/key-event.ts'
 import {
-  addFigures,
+  addStats,
   contentionOf,
-  type Figures,
+  emptyStats,
   KEY_WINDOW_SECONDS,
   type KeyReport,
-  noFigures,
   operationsOf,
+  type Stats,
   topBy,
 } from './key-report.ts'
 
@@ -24,12 +24,12 @@ const SECOND = 1e6
  * `stats` are totals, with `waiters` in seconds waited. `exact` counts the samples taken while
  * every operation was sampled.
  */
-type Entry = { readonly shard: number; readonly figures: Figures; samples: number; exact: number }
+type Entry = { readonly shard: number; readonly stats: Stats; samples: number; exact: number }
 
 type Table = {
   readonly second: number
   readonly keys: Map<ByteString, Entry>
-  readonly shards: Map<number, Figures>
+  readonly shards: Map<number, Stats>
   readonly added: { load: number; contention: number }
 }
 
@@ -45,10 +45,10 @@ export class KeyActivity {
 
   on(event: KeyEvent, micros: number): void {
     const table = this.tableAt(micros)
-    count(figuresOf(table.shards, event.shard), event)
+    count(statsOf(table.shards, event.shard), event)
     const entry = table.keys.get(event.key) ?? admit(table, event)
     if (entry === null) return
-    count(entry.figures, event)
+    count(entry.stats, event)
     if (event.type !== 'keySampled') return
     entry.samples += 1
     if (event.weight === 1) entry.exact += 1
@@ -63,11 +63,11 @@ export class KeyActivity {
       .filter(([key, entry]) => isWanted(entry.shard) && key.startsWith(prefix) && isNotable(entry))
       .map(([key, entry]) => {
         const load = isMeasured(entry) ? {} : { reads: 0, writes: 0 }
-        return { key, shard: entry.shard, ...entry.figures, ...load }
+        return { key, shard: entry.shard, ...entry.stats, ...load }
       })
     const shards = [...this.sumShards(perSecond)]
       .filter(([shard]) => prefix === '' && isWanted(shard))
-      .map(([shard, figures]) => ({ shard, ...figures }))
+      .map(([shard, stats]) => ({ shard, ...stats }))
       .sort((one, other) => operationsOf(other) - operationsOf(one))
     const hottest = topBy(rows, operationsOf, limit)
     return {
@@ -81,10 +81,10 @@ export class KeyActivity {
   private sumKeys(factor: number): ReadonlyMap<ByteString, Entry> {
     const sums = new Map<ByteString, Entry>()
     for (const { keys } of this.tables) {
-      for (const [key, { shard, figures, samples, exact }] of keys) {
+      for (const [key, { shard, stats, samples, exact }] of keys) {
         const sum = sums.get(key) ?? newEntry(shard)
         sums.set(key, sum)
-        addFigures(sum.figures, figures, factor)
+        addStats(sum.stats, stats, factor)
         sum.samples += samples
         sum.exact += exact
       }
@@ -92,10 +92,10 @@ export class KeyActivity {
     return sums
   }
 
-  private sumShards(factor: number): ReadonlyMap<number, Figures> {
-    const sums = new Map<number, Figures>()
+  private sumShards(factor: number): ReadonlyMap<number, Stats> {
+    const sums = new Map<number, Stats>()
     for (const { shards } of this.tables) {
-      for (const [shard, figures] of shards) addFigures(figuresOf(sums, shard), figures, factor)
+      for (const [shard, stats] of shards) addStats(statsOf(sums, shard), stats, factor)
     }
     return sums
   }
@@ -127,21 +127,21 @@ function admit({ keys, added }: Table, { type, key, shard }: KeyEvent): Entry | 
 }
 
 function newEntry(shard: number): Entry {
-  return { shard, figures: noFigures(), samples: 0, exact: 0 }
+  return { shard, stats: emptyStats(), samples: 0, exact: 0 }
 }
 
-function figuresOf(shards: Map<number, Figures>, shard: number): Figures {
-  const figures = shards.get(shard) ?? noFigures()
-  shards.set(shard, figures)
-  return figures
+function statsOf(shards: Map<number, Stats>, shard: number): Stats {
+  const stats = shards.get(shard) ?? emptyStats()
+  shards.set(shard, stats)
+  return stats
 }
 
-function count(figures: Figures, event: KeyEvent): void {
-  if (event.type === 'keySampled') figures[event.isWrite ? 'writes' : 'reads'] += event.weight
-  else if (event.type === 'keyConflicted') figures.conflicts += 1
+function count(stats: Stats, event: KeyEvent): void {
+  if (event.type === 'keySampled') stats[event.isWrite ? 'writes' : 'reads'] += event.weight
+  else if (event.type === 'keyConflicted') stats.conflicts += 1
   else {
-    figures.lockWaits += 1
-    figures.waiters += (event.until - event.since) / SECOND
+    stats.lockWaits += 1
+    stats.waiters += (event.until - event.since) / SECOND
   }
 }
 
@@ -150,5 +150,5 @@ function isMeasured({ samples, exact }: Entry): boolean {
 }
 
 function isNotable(entry: Entry): boolean {
-  return isMeasured(entry) || contentionOf(entry.figures) > 0
+  return isMeasured(entry) || contentionOf(entry.stats) > 0
 }

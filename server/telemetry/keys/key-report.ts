@@ -13,22 +13,22 @@ export const CONTENDED_KEY = { conflictsPerSecond: 10, waiters: 2 } as const
 export const FIGURES = ['reads', 'writes', 'conflicts', 'lockWaits', 'waiters'] as const
 
 /** Per second, except `waiters`: the mean number of requests that wait for a transaction's lock. */
-export type Figures = Record<(typeof FIGURES)[number], number>
-export type ShardFigures = Readonly<Figures> & { readonly shard: number }
-export type KeyFigures = ShardFigures & { readonly key: string }
+export type Stats = Record<(typeof FIGURES)[number], number>
+export type ShardStats = Readonly<Stats> & { readonly shard: number }
+export type KeyStats = ShardStats & { readonly key: string }
 
 export type KeyReport = {
   readonly seconds: number
-  readonly shards: readonly ShardFigures[]
-  readonly hottest: readonly KeyFigures[]
-  readonly contended: readonly KeyFigures[]
+  readonly shards: readonly ShardStats[]
+  readonly hottest: readonly KeyStats[]
+  readonly contended: readonly KeyStats[]
 }
 
-export function noFigures(): Figures {
+export function emptyStats(): Stats {
   return { reads: 0, writes: 0, conflicts: 0, lockWaits: 0, waiters: 0 }
 }
 
-export function addFigures(sum: Figures, more: Readonly<Figures>, factor = 1): void {
+export function addStats(sum: Stats, more: Readonly<Stats>, factor = 1): void {
   sum.reads += more.reads * factor
   sum.writes += more.writes * factor
   sum.conflicts += more.conflicts * factor
@@ -36,12 +36,12 @@ export function addFigures(sum: Figures, more: Readonly<Figures>, factor = 1): v
   sum.waiters += more.waiters * factor
 }
 
-export function operationsOf({ reads, writes }: Readonly<Figures>): number {
+export function operationsOf({ reads, writes }: Readonly<Stats>): number {
   return reads + writes
 }
 
 /** A score that reaches 1 when the key counts as contended. */
-export function contentionOf({ conflicts, waiters }: Readonly<Figures>): number {
+export function contentionOf({ conflicts, waiters }: Readonly<Stats>): number {
   return Math.max(conflicts / CONTENDED_KEY.conflictsPerSecond, waiters / CONTENDED_KEY.waiters)
 }
 

@@ -8,10 +8,10 @@ import { jsonAnswer, jsonWith, type OperationDoc, type Route } from '../../http/
 import type { KeyQuery } from './key-activity.ts'
 import {
   FIGURES,
-  type Figures,
   KEY_WINDOW_SECONDS,
-  type KeyFigures,
   type KeyReport,
+  type KeyStats,
+  type Stats,
   TOP_LIMIT,
   TOP_LIMIT_MAX,
 } from './key-report.ts'
@@ -91,7 +91,7 @@ function handleTop(
     return problem('bad-request', `shard must be 0 to ${count - 1}`)
   }
   const found = report({ limit, shard, prefix: grant?.keyPrefix ?? '' })
-  const named = (row: KeyFigures): KeyFigures => ({ ...rounded(row), key: textOf(row.key) })
+  const named = (row: KeyStats): KeyStats => ({ ...rounded(row), key: textOf(row.key) })
   return jsonAnswer({
     seconds: found.seconds,
     shards: found.shards.slice(0, limit).map(rounded),
@@ -106,9 +106,9 @@ function wholeOf(text: string | undefined): number | undefined {
   return /^\d{1,9}$/.test(text) ? Number(text) : -1
 }
 
-function rounded<Row extends Readonly<Figures>>(row: Row): Row {
-  const figures = FIGURES.map(name => [name, Number(row[name].toPrecision(3))])
-  return { ...row, ...Object.fromEntries(figures) }
+function rounded<Row extends Readonly<Stats>>(row: Row): Row {
+  const stats = FIGURES.map(name => [name, Number(row[name].toPrecision(3))])
+  return { ...row, ...Object.fromEntries(stats) }
 }
 
 function listOf(properties: object): object {

@@ -20,25 +20,25 @@ export type EventLinesOptions = {
 /** For the host's `onEvents`. */
 export function eventLines(options: EventLinesOptions): EventSink {
   const { log, gid } = options
-  const makers: Makers = { paxos: new PaxosLines(options), moves: new MoveLines(gid) }
-  const say = (event: string, { level, text, fields }: Line): void => {
+  const formatters: Formatters = { paxos: new PaxosLines(options), moves: new MoveLines(gid) }
+  const write = (event: string, { level, text, fields }: Line): void => {
     log(level, text, { event, ...fields })
   }
   return (events, now) => {
     for (const event of events) {
-      const line = lineOf(event, now, makers)
-      if (line !== null) say(event.type, line)
+      const line = lineOf(event, now, formatters)
+      if (line !== null) write(event.type, line)
       // This event follows the handoff events of its step, so all of its moves are known by now.
       if (event.type === 'configAdopted') {
-        for (const begun of makers.moves.begun(event.isLeader)) say(event.type, begun)
+        for (const begun of formatters.moves.begun(event.isLeader)) write(event.type, begun)
       }
     }
   }
 }
 
-type Makers = { readonly paxos: PaxosLines; readonly moves: MoveLines }
+type Formatters = { readonly paxos: PaxosLines; readonly moves: MoveLines }
 
-function lineOf(event: Event, now: Now, { paxos, moves }: Makers): Line | null {
+function lineOf(event: Event, now: Now, { paxos, moves }: Formatters): Line | null {
   switch (event.type) {
     case 'handoffPlanned':
     case 'handoffFrozen':

@@ -17,7 +17,7 @@ export type MoveEvent = Of<
 
 /** All shards that one configuration sends from one group to another. */
 type Move = {
-  readonly way: 'here' | 'away'
+  readonly direction: 'here' | 'away'
   readonly peer: number
   readonly config: number
   readonly begunAt: number
@@ -25,7 +25,7 @@ type Move = {
   readonly left: Set<number>
   keys: number
   bytes: number
-  isTold: boolean
+  isLogged: boolean
 }
 
 /** Bounds the moves that are tracked. A healthy cluster has far fewer in progress. */
@@ -67,13 +67,13 @@ export class MoveLines {
   begun(isLeader: boolean): readonly Line[] {
     const lines: Line[] = []
     for (const [key, move] of this.moves) {
-      if (move.isTold) continue
-      move.isTold = true
-      const { way, peer, config } = move
+      if (move.isLogged) continue
+      move.isLogged = true
+      const { direction, peer, config } = move
       const shards = ranges(move.shards)
       if (peer !== 0 && peer !== this.gid) {
         const fields = { event: 'moveBegun', ...peerOf(move), config, shards }
-        lines.push(byLeader({ isLeader }, `started moving shards ${way}`, fields))
+        lines.push(byLeader({ isLeader }, `started moving shards ${direction}`, fields))
         continue
       }
       this.moves.delete(key)
@@ -100,7 +100,7 @@ export class MoveLines {
     if (move.left.size > 0) return null
     this.moves.delete(keyOf(move))
     const fields = { event: 'moveCancelled', ...peerOf(move), config }
-    return byLeader(event, `cancelled moving shards ${move.way}`, fields)
+    return byLeader(event, `cancelled moving shards ${move.direction}`, fields)
   }
 
   /**
@@ -131,19 +131,19 @@ export class MoveLines {
     const count = Math.max(1, move.shards.length) // zero if the move began before this process
     const took = { count, keys, bytes, ms: ms(now - begunAt) }
     const fields = { event: 'moveEnded', ...peerOf(move), config: move.config, ...took }
-    return byLeader(event, `finished moving shards ${move.way}`, fields)
+    return byLeader(event, `finished moving shards ${move.direction}`, fields)
   }
 
   private moveOf(
     { config }: { readonly config: number },
-    way: Move['way'],
+    direction: Move['direction'],
     peer: number,
     now: number,
   ): Move {
-    const known = this.moves.get(keyOf({ way, peer, config }))
+    const known = this.moves.get(keyOf({ direction, peer, config }))
     if (known !== undefined) return known
-    const move = { way, peer, config, begunAt: now, shards: [], left: new Set<number>() }
-    const made: Move = { ...move, keys: 0, bytes: 0, isTold: false }
+    const move = { direction, peer, config, begunAt: now, shards: [], left: new Set<number>() }
+    const made: Move = { ...move, keys: 0, bytes: 0, isLogged: false }
     this.moves.set(keyOf(made), made)
     const [oldest] = this.moves.keys()
     if (this.moves.size > MOVES_MAX && oldest !== undefined) this.moves.delete(oldest)
@@ -151,12 +151,12 @@ export class MoveLines {
   }
 }
 
-function keyOf({ way, peer, config }: Pick<Move, 'way' | 'peer' | 'config'>): string {
-  return `${way} ${peer} ${config}`
+function keyOf({ direction, peer, config }: Pick<Move, 'direction' | 'peer' | 'config'>): string {
+  return `${direction} ${peer} ${config}`
 }
 
-function peerOf({ way, peer }: Move): Fields {
-  return way === 'here' ? { from: peer } : { to: peer }
+function peerOf({ direction, peer }: Move): Fields {
+  return direction === 'here' ? { from: peer } : { to: peer }
 }
 
 /**

@@ -10,8 +10,8 @@ import { debug, error, info, type Line, ms, warn } from './line.ts'
 type Of<Type extends PaxosEvent['type']> = Extract<PaxosEvent, { type: Type }>
 
 /** Consecutive elections that time out before a warning is logged. */
-const VAIN_MIN = 3
-const VAIN_AGAIN_MICROS = 60e6
+const TIMEOUTS_MIN = 3
+const TIMEOUTS_LOG_MICROS = 60e6
 /** A shorter lag is only reordered messages, and is logged at `debug`. */
 const BEHIND_MICROS = 1e6
 
@@ -29,8 +29,8 @@ const OUTDATED = error('the group was recovered without this replica: resynchron
 export class PaxosLines {
   private readonly self: { readonly replica: number; readonly incarnation: string }
   /** Elections that timed out since the last leader, and when that was last logged, in µs. */
-  private vain = 0
-  private vainToldAt = Number.NEGATIVE_INFINITY
+  private timeouts = 0
+  private timeoutsLoggedAt = Number.NEGATIVE_INFINITY
   /** Until this time in µs, peers may still be starting, so failed elections are expected. */
   private startsUntil = Number.NEGATIVE_INFINITY
 
@@ -106,18 +106,18 @@ export class PaxosLines {
 
   private onLost({ ballot, reason }: Of<'electionLost'>, now: number): Line {
     const fields = { ballot: formatBallot(ballot), reason }
-    if (reason === 'timeout') this.vain += 1
-    const isEarly = this.vain < VAIN_MIN || now < this.startsUntil
-    if (isEarly || now - this.vainToldAt < VAIN_AGAIN_MICROS) {
+    if (reason === 'timeout') this.timeouts += 1
+    const isEarly = this.timeouts < TIMEOUTS_MIN || now < this.startsUntil
+    if (isEarly || now - this.timeoutsLoggedAt < TIMEOUTS_LOG_MICROS) {
       return debug('lost the election', fields)
     }
-    this.vainToldAt = now
+    this.timeoutsLoggedAt = now
     return warn('cannot elect a leader: no majority is reachable', fields)
   }
 
   private onLeader({ leader, ballot }: Of<'leaderChanged'>): Line | null {
-    this.vain = 0
-    this.vainToldAt = Number.NEGATIVE_INFINITY
+    this.timeouts = 0
+    this.timeoutsLoggedAt = Number.NEGATIVE_INFINITY
     this.startsUntil = Number.NEGATIVE_INFINITY
     if (leader === this.self.replica || leader === null) return null
     return info('leader changed', { leader, ballot: formatBallot(ballot) })

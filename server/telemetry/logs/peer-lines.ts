@@ -7,7 +7,7 @@ import { TLS_PREFIX } from '../../client/tls-error.ts'
 import type { PeerNote } from '../../network/transport.ts'
 import type { Log } from '../../process/log.ts'
 import { error, info, type Line, warn } from './line.ts'
-import { Rarely } from './repeat-filter.ts'
+import { RepeatFilter } from './repeat-filter.ts'
 
 type Of<Type extends PeerNote['type']> = Extract<PeerNote, { type: Type }>
 
@@ -17,18 +17,18 @@ export type PeerLines = {
   readonly onDuplicate: (peer: Sender | null) => void
 }
 
-export function peerLines(log: Log, rarely = new Rarely()): PeerLines {
-  const say = (event: string, { level, text, fields }: Line): void => {
+export function peerLines(log: Log, repeats = new RepeatFilter()): PeerLines {
+  const write = (event: string, { level, text, fields }: Line): void => {
     log(level, text, { event, ...fields })
   }
   return {
     onNote: note => {
       const line = lineOf(note)
       const key = keyOf(note)
-      if (line !== null && (key === null || rarely.admits(key))) say(note.type, line)
+      if (line !== null && (key === null || repeats.admits(key))) write(note.type, line)
     },
     onDuplicate: peer => {
-      if (rarely.admits(`twin ${peer?.gid}/${peer?.replica}`)) say('twin', twinLine(peer))
+      if (repeats.admits(`twin ${peer?.gid}/${peer?.replica}`)) write('twin', duplicateLine(peer))
     },
   }
 }
@@ -124,7 +124,7 @@ function refusedByLine({ status, detail, peer, url }: Of<'refusedByPeer'>): Line
 }
 
 /** The line for a data directory that was copied and started twice. */
-function twinLine(peer: Sender | null): Line {
+function duplicateLine(peer: Sender | null): Line {
   const who = peer === null ? 'this replica' : `replica ${nameOf(peer)}`
   const text = `${who} is running twice: its data directory was copied and started, stop one of the two`
   return error(text, peer === null ? {} : { incarnation: peer.incarnation })

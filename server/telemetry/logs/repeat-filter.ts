@@ -5,9 +5,9 @@
 const AGAIN_MS = 10 * 60_000
 const REMEMBERED_MAX = 64
 
-export class Rarely {
+export class RepeatFilter {
   /** Key → when it was last logged, in ms; oldest first. */
-  private readonly said = new Map<string, number>()
+  private readonly loggedAt = new Map<string, number>()
   private readonly nowMs: () => number
 
   constructor(nowMs = () => performance.now()) {
@@ -17,12 +17,12 @@ export class Rarely {
   /** Whether the line with this key should be logged now. */
   admits(what: string): boolean {
     const now = this.nowMs()
-    for (const [old, at] of this.said) {
+    for (const [old, at] of this.loggedAt) {
       if (now - at < AGAIN_MS) break
-      this.said.delete(old)
+      this.loggedAt.delete(old)
     }
-    if (this.said.has(what) || this.said.size >= REMEMBERED_MAX) return false
-    this.said.set(what, now)
+    if (this.loggedAt.has(what) || this.loggedAt.size >= REMEMBERED_MAX) return false
+    this.loggedAt.set(what, now)
     return true
   }
 }

@@ -11,7 +11,7 @@ export class StorageLines {
   private readonly nowMs: () => number
   /** Log or store → when its writes began to fail for lack of space, in ms. */
   private readonly fullSince = new Map<'log' | 'store', number>()
-  private slow = { writes: 0, worstMs: 0, toldAt: Number.NEGATIVE_INFINITY }
+  private slow = { writes: 0, worstMs: 0, loggedAt: Number.NEGATIVE_INFINITY }
 
   constructor(log: Log, nowMs = () => performance.now()) {
     this.log = log
@@ -30,24 +30,24 @@ export class StorageLines {
 
   /** Called after each synced write of the log. */
   onWrite({ ms }: { readonly ms: number }): void {
-    if (this.fullSince.size > 0) this.onRoom('log')
+    if (this.fullSince.size > 0) this.onSpaceFreed('log')
     if (ms < SLOW_MS) return
     const { slow } = this
     slow.writes += 1
     slow.worstMs = Math.max(slow.worstMs, ms)
-    if (this.nowMs() - slow.toldAt < SLOW_AGAIN_MS) return
+    if (this.nowMs() - slow.loggedAt < SLOW_AGAIN_MS) return
     const { writes, worstMs } = slow
-    this.slow = { writes: 0, worstMs: 0, toldAt: this.nowMs() }
+    this.slow = { writes: 0, worstMs: 0, loggedAt: this.nowMs() }
     const fields = { event: 'diskSlow', writes, worstMs: Math.round(worstMs) }
     this.log('warn', 'the disk is slow: requests wait for its writes', fields)
   }
 
   /** Called after each flush of the store. */
   onRound(): void {
-    if (this.fullSince.size > 0) this.onRoom('store')
+    if (this.fullSince.size > 0) this.onSpaceFreed('store')
   }
 
-  private onRoom(part: 'log' | 'store'): void {
+  private onSpaceFreed(part: 'log' | 'store'): void {
     const since = this.fullSince.get(part)
     if (since === undefined) return
     this.fullSince.delete(part)

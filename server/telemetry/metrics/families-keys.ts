@@ -1,6 +1,6 @@
 // Metrics of hot and contended keys, transactions, watches and expiry. None of them names a key.
 
-import { powers } from '../../base/tally.ts'
+import { powers } from '../../base/histogram.ts'
 import { WATCH_STATES } from '../../http/traffic.ts'
 import { ABORT_REASONS } from '../../shardkv/event.ts'
 import { WAITERS } from '../../shardkv/load/key-event.ts'

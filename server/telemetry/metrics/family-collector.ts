@@ -1,9 +1,9 @@
 // Reads one metric family from its source at scrape time, in the form that prom-client prints.
 // Hot paths count in plain numbers and histograms, so they never pay for a lookup by labels.
 
-import { MarkedTally, Tally } from '../../base/tally.ts'
+import { ExemplarHistogram, Histogram } from '../../base/histogram.ts'
 import { type Family, PREFIX, type ProcessKind } from './metric-family.ts'
-import type { AnySource, Spread } from './metric-sources.ts'
+import type { AnySource, HistogramSeries } from './metric-sources.ts'
 
 type Labels = Readonly<Record<string, string | number>>
 
@@ -56,34 +56,37 @@ export class FamilyCollector {
   private read(): readonly Series[] {
     const read = this.source()
     if (typeof read === 'number') return [{ labels: {}, value: read }]
-    if (read instanceof Tally) return this.histogram({ labels: {}, tally: read })
-    return [...read].flatMap(one => ('tally' in one ? this.histogram(one) : one))
+    if (read instanceof Histogram) return this.histogram({ labels: {}, histogram: read })
+    return [...read].flatMap(one => ('histogram' in one ? this.histogram(one) : one))
   }
 
-  private histogram(spread: Spread): readonly Series[] {
-    const { labels, tally } = spread
+  private histogram(series: HistogramSeries): readonly Series[] {
+    const { labels, histogram } = series
     const metricName = `${this.name}_bucket`
     let count = 0
-    const buckets = [...tally.bounds, '+Inf'].map((le, place) => {
-      count += tally.counts[place] ?? 0
-      const exemplar = this.exemplar(spread, place)
+    const buckets = [...histogram.bounds, '+Inf'].map((le, index) => {
+      count += histogram.counts[index] ?? 0
+      const exemplar = this.exemplar(series, index)
       return { metricName, labels: { le, ...labels }, value: count, exemplar }
     })
     return [
       ...buckets,
-      { metricName: `${this.name}_sum`, labels, value: tally.sum },
+      { metricName: `${this.name}_sum`, labels, value: histogram.sum },
       { metricName: `${this.name}_count`, labels, value: count },
     ]
   }
 
-  private exemplar({ labels, tally, traceOf }: Spread, place: number): Exemplar | null {
-    if (traceOf === undefined || !(tally instanceof MarkedTally)) return null
-    const mark = tally.marks[place] ?? 0
+  private exemplar(
+    { labels, histogram, traceOf }: HistogramSeries,
+    index: number,
+  ): Exemplar | null {
+    if (traceOf === undefined || !(histogram instanceof ExemplarHistogram)) return null
+    const mark = histogram.marks[index] ?? 0
     const trace = mark === 0 ? null : traceOf(mark)
     if (trace === null) return null
-    const wallMs = this.wallMsOf(`${this.keyOf(labels)} ${place}`, tally.times[place] ?? 0)
+    const wallMs = this.wallMsOf(`${this.keyOf(labels)} ${index}`, histogram.times[index] ?? 0)
     const timestamp = (wallMs / 1000).toFixed(3)
-    return { labelSet: { trace_id: trace }, value: tally.values[place] ?? 0, timestamp }
+    return { labelSet: { trace_id: trace }, value: histogram.values[index] ?? 0, timestamp }
   }
 
   /** Computed once: Prometheus takes a changed time for a new exemplar, and rejects an older one. */

@@ -1,6 +1,6 @@
 // Counts conflicts, lock waits and aborts, and provides the sources of families-keys.ts.
 
-import { Tally } from '../../base/tally.ts'
+import { Histogram } from '../../base/histogram.ts'
 import { type Traffic, WATCH_STATES, type WatchBacklog } from '../../http/traffic.ts'
 import type { AbortReason } from '../../shardkv/event.ts'
 import type { ExpiryBacklog } from '../../shardkv/kv/expiry.ts'
@@ -8,7 +8,7 @@ import type { KeyEvent } from '../../shardkv/load/key-event.ts'
 import { KeyActivity } from '../keys/key-activity.ts'
 import { type KeyReport, operationsOf } from '../keys/key-report.ts'
 import { type KEY_FAMILIES, LOCK_WAIT } from './families-keys.ts'
-import { by, heldFor, type SourcesOf, spreadBy } from './metric-sources.ts'
+import { by, cachedFor, histogramsBy, type SourcesOf } from './metric-sources.ts'
 
 /** One reading serves all families of a scrape. */
 const READING_MS = 50
@@ -17,9 +17,9 @@ export class KeyMetrics {
   readonly activity = new KeyActivity()
   conflicts = 0
   readonly waits = {
-    read: new Tally(LOCK_WAIT),
-    write: new Tally(LOCK_WAIT),
-    transaction: new Tally(LOCK_WAIT),
+    read: new Histogram(LOCK_WAIT),
+    write: new Histogram(LOCK_WAIT),
+    transaction: new Histogram(LOCK_WAIT),
   } as const
   readonly timeouts = { read: 0, write: 0, transaction: 0 }
   readonly aborts = new Map<AbortReason, number>()
@@ -48,8 +48,8 @@ export function keySources(
   keys: KeyMetrics,
   { traffic, expiryBacklog, nowMicros }: KeyNumbers,
 ): SourcesOf<keyof typeof KEY_FAMILIES> {
-  const report = heldFor(READING_MS, () => keys.activity.report({ limit: 1 }, nowMicros()))
-  const watches = heldFor(READING_MS, () => [...traffic.watches].map(watch => watch.backlog()))
+  const report = cachedFor(READING_MS, () => keys.activity.report({ limit: 1 }, nowMicros()))
+  const watches = cachedFor(READING_MS, () => [...traffic.watches].map(watch => watch.backlog()))
   const largest = (read: (backlog: WatchBacklog) => number): number =>
     watches().reduce((most, backlog) => Math.max(most, read(backlog)), 0)
   return {
@@ -60,7 +60,7 @@ export function keySources(
     contended_key_waiters: () => report().contended[0]?.waiters ?? 0,
     contended_key_shard: () => report().contended[0]?.shard ?? -1,
     key_conflicts_total: () => keys.conflicts,
-    lock_wait_seconds: () => spreadBy('waiter', Object.entries(keys.waits)),
+    lock_wait_seconds: () => histogramsBy('waiter', Object.entries(keys.waits)),
     lock_wait_timeouts_total: () => by('waiter', Object.entries(keys.timeouts)),
     transaction_aborts_total: () => by('reason', keys.aborts),
     watches: () =>

@@ -2,12 +2,12 @@
 // the base unit last, `_total` only on counters, and a meaningful sum over all labels. Service
 // discovery adds the target's labels (cluster, role, group, replica), so no family repeats them.
 
-import { powers } from '../../base/tally.ts'
+import { powers } from '../../base/histogram.ts'
 
 export {
   LATENCY_SECONDS as LATENCY,
   ROUND_TRIP_SECONDS as ROUND_TRIP,
-} from '../../base/tally.ts'
+} from '../../base/histogram.ts'
 
 export const PREFIX = 'shardglass_'
 

@@ -73,13 +73,13 @@ function registryOf(
   })
   const all = options.isBare === true ? own : [...own, ...processCollectors()]
   const registries = { text: register(all, 'text'), openMetrics: register(all, 'openMetrics') }
-  const underWay = new Map<Format, Promise<string>>()
+  const inFlight = new Map<Format, Promise<string>>()
   return {
     scrape: format => {
-      const known = underWay.get(format)
+      const known = inFlight.get(format)
       if (known !== undefined) return known
-      const text = scrape(registries[format], format).finally(() => underWay.delete(format))
-      underWay.set(format, text)
+      const text = scrape(registries[format], format).finally(() => inFlight.delete(format))
+      inFlight.set(format, text)
       return text
     },
   }

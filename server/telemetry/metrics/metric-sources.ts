@@ -2,27 +2,27 @@
 // provides one for each of its families in the catalog. A missing or unknown source does not
 // compile.
 
-import type { MarkedTally, Tally } from '../../base/tally.ts'
+import type { ExemplarHistogram, Histogram } from '../../base/histogram.ts'
 import type { FAMILIES, FamilyName, FamilyNameOn } from './metric-catalog.ts'
 import type { ProcessKind } from './metric-family.ts'
 
 /** A series of a counter or gauge. */
 export type Sample = { readonly labels: Readonly<Record<string, string>>; readonly value: number }
 /** A series of a histogram. `traceOf` maps an exemplar's mark to its trace id, or to null. */
-export type Spread = {
+export type HistogramSeries = {
   readonly labels: Readonly<Record<string, string>>
-  readonly tally: Tally | MarkedTally
+  readonly histogram: Histogram | ExemplarHistogram
   readonly traceOf?: (mark: number) => string | null
 }
 
 export type SampleSource = () => number | Iterable<Sample>
-export type SpreadSource = () => Tally | Iterable<Spread>
+export type HistogramSource = () => Histogram | Iterable<HistogramSeries>
 
 /** Either kind of source, where the family's type has already been checked. */
-export type AnySource = () => number | Tally | Iterable<Sample | Spread>
+export type AnySource = () => number | Histogram | Iterable<Sample | HistogramSeries>
 
 type SourceOf<Name extends FamilyName> = (typeof FAMILIES)[Name]['type'] extends 'histogram'
-  ? SpreadSource
+  ? HistogramSource
   : SampleSource
 
 export type SourcesOf<Names extends FamilyName> = {
@@ -33,7 +33,7 @@ export type SourcesOf<Names extends FamilyName> = {
 export type Sources<Kind extends ProcessKind> = SourcesOf<FamilyNameOn<Kind>>
 
 /** Caches a reading for `ms`, so that all families of a scrape share it. */
-export function heldFor<Value>(ms: number, read: () => Value): () => Value {
+export function cachedFor<Value>(ms: number, read: () => Value): () => Value {
   let held: { readonly at: number; readonly value: Value } | null = null
   return () => {
     const now = performance.now()
@@ -50,9 +50,10 @@ export function* by(
   for (const [value, number] of values) yield { labels: { [label]: String(value) }, value: number }
 }
 
-export function* spreadBy(
+export function* histogramsBy(
   label: string,
-  tallies: Iterable<readonly [value: string | number, tally: Tally]>,
-): Iterable<Spread> {
-  for (const [value, tally] of tallies) yield { labels: { [label]: String(value) }, tally }
+  histograms: Iterable<readonly [value: string | number, histogram: Histogram]>,
+): Iterable<HistogramSeries> {
+  for (const [value, histogram] of histograms)
+    yield { labels: { [label]: String(value) }, histogram }
 }

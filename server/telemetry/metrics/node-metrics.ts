@@ -2,7 +2,7 @@
 // (shardkv-metrics.ts, shardmaster-metrics.ts).
 
 import type { NodeStatus } from '../../base/backend.ts'
-import type { Tally } from '../../base/tally.ts'
+import type { Histogram } from '../../base/histogram.ts'
 import type { Traffic } from '../../http/traffic.ts'
 import type { Transport } from '../../network/transport.ts'
 import type { HostCounters } from '../../node/host.ts'
@@ -41,7 +41,7 @@ export type NodeNumbers = {
   readonly traffic: Traffic
   readonly events: EventMetrics
   readonly transport: Pick<Transport<unknown, unknown>, 'counters' | 'peers'>
-  readonly roundTrips: Tally
+  readonly roundTrips: Histogram
   readonly storage: StorageMetrics
   readonly store: DurableStore & Partial<Pick<LmdbStore, 'layerBytes' | 'unmergedChanges'>>
   /** Null with storage in memory. */

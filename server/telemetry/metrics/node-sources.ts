@@ -1,10 +1,10 @@
 // The metric sources outside the core: requests, disk, transport, host and spans.
 
+import { Histogram, LATENCY_SECONDS } from '../../base/histogram.ts'
 import { LATENCY_ALERT_NAMES } from '../../base/operations.ts'
-import { LATENCY_SECONDS, Tally } from '../../base/tally.ts'
 import type { TraceCounters } from '../traces/tracing.ts'
 import type { HealthName } from './health-signals.ts'
-import { by, type Sample, type SourcesOf, type Spread } from './metric-sources.ts'
+import { by, type HistogramSeries, type Sample, type SourcesOf } from './metric-sources.ts'
 import type { CommonName, NodeNumbers } from './node-metrics.ts'
 import { tracesOf } from './paxos-sources.ts'
 
@@ -18,11 +18,11 @@ export function requestSources(numbers: NodeNumbers): SourcesOf<RequestName> {
   const traceOf = tracesOf(numbers)
   return {
     requests_total: () => outcomes(traffic.answered()),
-    request_duration_seconds: function* (): Iterable<Spread> {
+    request_duration_seconds: function* (): Iterable<HistogramSeries> {
       const isGroup = numbers.status().kind === 'shardkv'
-      for (const [op, tally] of traffic.durations) {
-        const isWanted = tally.sum > 0 || (isGroup && OF_KEYS.has(op))
-        if (isWanted && isTimed(op)) yield { labels: { op }, tally, traceOf }
+      for (const [op, histogram] of traffic.durations) {
+        const isWanted = histogram.sum > 0 || (isGroup && ALERTED_OPS.has(op))
+        if (isWanted && isTimed(op)) yield { labels: { op }, histogram, traceOf }
       }
     },
     requests_in_flight: () => traffic.begun - traffic.ended,
@@ -36,7 +36,7 @@ export function requestSources(numbers: NodeNumbers): SourcesOf<RequestName> {
 }
 
 /** Operations whose latency an alert watches, so their series exist before the first request. */
-const OF_KEYS: ReadonlySet<string> = new Set(LATENCY_ALERT_NAMES)
+const ALERTED_OPS: ReadonlySet<string> = new Set(LATENCY_ALERT_NAMES)
 
 /** A watch lasts as long as its client wants, and `other` mixes unrelated requests. */
 export function isTimed(op: string): boolean {
@@ -116,17 +116,17 @@ function* messages(counters: NodeNumbers['transport']['counters']): Iterable<Sam
 
 export function spanSources({ traces }: NodeNumbers): SourcesOf<SpanName> {
   return {
-    trace_spans_total: () => fates(traces()),
+    trace_spans_total: () => spanResults(traces()),
     trace_queue_spans: () => traces()?.queued ?? 0,
     trace_export_duration_seconds: () => {
-      const all = new Tally(LATENCY_SECONDS)
+      const all = new Histogram(LATENCY_SECONDS)
       for (const one of traces()?.sendings ?? []) all.take(one)
       return all
     },
   }
 }
 
-function* fates(counters: TraceCounters | null): Iterable<Sample> {
+function* spanResults(counters: TraceCounters | null): Iterable<Sample> {
   for (const [span, counts] of Object.entries(counters?.spans ?? {})) {
     for (const [result, value] of Object.entries(counts)) {
       if (value > 0) yield { labels: { span, result }, value }

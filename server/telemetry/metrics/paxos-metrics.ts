@@ -1,7 +1,12 @@
 // Counts a replica's Paxos events. This runs for every instance, so it avoids allocations.
 
 import { unreachable } from '../../base/assert.ts'
-import { LATENCY_SECONDS, MarkedTally, ROUND_TRIP_SECONDS, Tally } from '../../base/tally.ts'
+import {
+  ExemplarHistogram,
+  Histogram,
+  LATENCY_SECONDS,
+  ROUND_TRIP_SECONDS,
+} from '../../base/histogram.ts'
 import type { AcceptorTiming, PaxosEvent } from '../../paxos/event.ts'
 import type { CompareEvent } from '../../replica/event.ts'
 import { COUNT, LONG, SIZE } from './metric-family.ts'
@@ -20,21 +25,21 @@ const FREQUENT = [
 const SECOND = 1e6
 
 /** One histogram per replica of the group, created at its first response. */
-export class PeerTallies {
-  private readonly tallies: Tally[] = []
+export class PeerHistograms {
+  private readonly histograms: Histogram[] = []
 
   add(replica: number, seconds: number): void {
-    let tally = this.tallies[replica]
-    if (tally === undefined) {
-      tally = new Tally(ROUND_TRIP_SECONDS)
-      this.tallies[replica] = tally
+    let histogram = this.histograms[replica]
+    if (histogram === undefined) {
+      histogram = new Histogram(ROUND_TRIP_SECONDS)
+      this.histograms[replica] = histogram
     }
-    tally.add(seconds)
+    histogram.add(seconds)
   }
 
-  *entries(): Iterable<readonly [number, Tally]> {
-    for (const [replica, tally] of this.tallies.entries()) {
-      if (tally !== undefined) yield [replica, tally]
+  *entries(): Iterable<readonly [number, Histogram]> {
+    for (const [replica, histogram] of this.histograms.entries()) {
+      if (histogram !== undefined) yield [replica, histogram]
     }
   }
 }
@@ -43,15 +48,15 @@ export class PaxosMetrics {
   /** Named `origin outcome`. */
   readonly instances = new NamedCounts()
   /** Durations of instances, with the slot as each exemplar's mark. */
-  readonly ownInstances = new MarkedTally(LATENCY_SECONDS)
-  readonly settledInstances = new MarkedTally(LATENCY_SECONDS)
-  readonly queuePhase = new Tally(LATENCY_SECONDS)
-  readonly applyPhase = new Tally(LATENCY_SECONDS)
-  readonly batchCommands = new Tally(COUNT)
-  readonly batchBytes = new Tally(SIZE)
-  readonly peerAnswers = new PeerTallies()
-  readonly peerDurable = new PeerTallies()
-  readonly acceptorAnswers = new Tally(ROUND_TRIP_SECONDS)
+  readonly ownInstances = new ExemplarHistogram(LATENCY_SECONDS)
+  readonly settledInstances = new ExemplarHistogram(LATENCY_SECONDS)
+  readonly queuePhase = new Histogram(LATENCY_SECONDS)
+  readonly applyPhase = new Histogram(LATENCY_SECONDS)
+  readonly batchCommands = new Histogram(COUNT)
+  readonly batchBytes = new Histogram(SIZE)
+  readonly peerAnswers = new PeerHistograms()
+  readonly peerDurable = new PeerHistograms()
+  readonly acceptorAnswers = new Histogram(ROUND_TRIP_SECONDS)
   readonly rejections = new NamedCounts()
   /** Named `phase reason`. */
   readonly refusals = new NamedCounts()
@@ -59,15 +64,21 @@ export class PaxosMetrics {
   /** All exported from the start, because an alert watches their increase. */
   readonly comparisons = { equal: 0, different: 0, undecided: 0 }
   readonly elections = new NamedCounts()
-  readonly electionDurations = new Tally(LONG)
+  readonly electionDurations = new Histogram(LONG)
   readonly catchUps = new NamedCounts()
   readonly catchUpSlots = new NamedCounts()
-  readonly catchUpDurations = new Tally(LONG)
+  readonly catchUpDurations = new Histogram(LONG)
   readonly snapshots = new NamedCounts()
   readonly snapshotBytes = new NamedCounts()
-  readonly snapshotDurations = { sent: new Tally(LONG), installed: new Tally(LONG) } as const
+  readonly snapshotDurations = {
+    sent: new Histogram(LONG),
+    installed: new Histogram(LONG),
+  } as const
   readonly reads = { quorum: 0, lease: 0 }
-  readonly readWaits = { quorum: new Tally(LATENCY_SECONDS), lease: new Tally(LATENCY_SECONDS) }
+  readonly readWaits = {
+    quorum: new Histogram(LATENCY_SECONDS),
+    lease: new Histogram(LATENCY_SECONDS),
+  }
   resends = 0
   suspicions = 0
   leaderChanges = 0
@@ -162,8 +173,8 @@ export class PaxosMetrics {
     const { slot, origin, commands, bytes, queuedAt, proposedAt, decidedAt, acceptors } = event
     this.instances.add(`${origin} ${event.isLearned ? 'learned' : 'decided'}`)
     const seconds = (decidedAt - proposedAt) / SECOND
-    const tally = origin === 'own' ? this.ownInstances : this.settledInstances
-    tally.addMarked(seconds, slot, performance.now())
+    const histogram = origin === 'own' ? this.ownInstances : this.settledInstances
+    histogram.addMarked(seconds, slot, performance.now())
     if (queuedAt > 0) this.queuePhase.add((proposedAt - queuedAt) / SECOND)
     if (origin !== 'noop') {
       this.batchCommands.add(commands)

@@ -1,10 +1,10 @@
 // The sources of the Paxos metrics: the replica's status, and the counts of paxos-metrics.ts.
 
 import type { ReplicaStatus } from '../../base/contract.ts'
-import type { Tally } from '../../base/tally.ts'
+import type { Histogram } from '../../base/histogram.ts'
 import { instanceTraceId } from '../otlp/span-model.ts'
 import type { HealthName } from './health-signals.ts'
-import { by, type Sample, type SourcesOf, spreadBy } from './metric-sources.ts'
+import { by, histogramsBy, type Sample, type SourcesOf } from './metric-sources.ts'
 import { named } from './named-counts.ts'
 import type { CommonName, NodeNumbers } from './node-metrics.ts'
 
@@ -37,18 +37,18 @@ export function instanceSources(numbers: NodeNumbers): SourcesOf<InstanceName> {
   return {
     paxos_instances_total: () => named(paxos.instances, ['origin', 'outcome']),
     paxos_instance_duration_seconds: () => [
-      { labels: { path: 'accept_only' }, tally: paxos.ownInstances, traceOf },
-      { labels: { path: 'full' }, tally: paxos.settledInstances, traceOf },
+      { labels: { path: 'accept_only' }, histogram: paxos.ownInstances, traceOf },
+      { labels: { path: 'full' }, histogram: paxos.settledInstances, traceOf },
     ],
     paxos_phase_duration_seconds: () =>
-      spreadBy('phase', [
+      histogramsBy('phase', [
         ['queue', paxos.queuePhase],
         ['apply', paxos.applyPhase],
       ]),
     paxos_batch_commands: () => paxos.batchCommands,
     paxos_batch_bytes: () => paxos.batchBytes,
-    paxos_peer_answer_seconds: () => spreadBy('peer', paxos.peerAnswers.entries()),
-    paxos_peer_durable_seconds: () => spreadBy('peer', paxos.peerDurable.entries()),
+    paxos_peer_answer_seconds: () => histogramsBy('peer', paxos.peerAnswers.entries()),
+    paxos_peer_durable_seconds: () => histogramsBy('peer', paxos.peerDurable.entries()),
     paxos_acceptor_answer_seconds: () => paxos.acceptorAnswers,
   }
 }
@@ -56,7 +56,7 @@ export function instanceSources(numbers: NodeNumbers): SourcesOf<InstanceName> {
 export function paxosSources(numbers: NodeNumbers): SourcesOf<PaxosName> {
   const { paxos } = numbers.events
   return {
-    ...standingSources(numbers),
+    ...statusSources(numbers),
     paxos_leader_changes_total: () => paxos.leaderChanges,
     paxos_suspicions_total: () => paxos.suspicions,
     paxos_elections_total: () => by('result', paxos.elections.entries()),
@@ -73,14 +73,14 @@ export function paxosSources(numbers: NodeNumbers): SourcesOf<PaxosName> {
     paxos_ready_after_seconds: () => paxos.readyAfter / SECOND,
     snapshots_total: () => by('op', paxos.snapshots.entries()),
     snapshot_bytes_total: () => by('op', paxos.snapshotBytes.entries()),
-    snapshot_duration_seconds: () => spreadBy('op', used(paxos.snapshotDurations)),
+    snapshot_duration_seconds: () => histogramsBy('op', used(paxos.snapshotDurations)),
     reads_total: () =>
       by('path', [...Object.entries(paxos.reads), ['stale', numbers.traffic.staleReads]]),
-    read_wait_seconds: () => spreadBy('path', used(paxos.readWaits)),
+    read_wait_seconds: () => histogramsBy('path', used(paxos.readWaits)),
   }
 }
 
-type StandingName =
+type StatusName =
   | Extract<
       PaxosName,
       `paxos_${'is' | 'has' | 'waiting' | 'queue' | 'in_flight' | 'log'}_${string}`
@@ -94,12 +94,12 @@ type StandingName =
   | 'paxos_leader_contact_age_seconds'
 
 /** The histograms that have any value. Most nodes never use the others, and each is 18 series. */
-function used(tallies: Readonly<Record<string, Tally>>): (readonly [string, Tally])[] {
-  return Object.entries(tallies).filter(([, { counts }]) => counts.some(count => count > 0))
+function used(histograms: Readonly<Record<string, Histogram>>): (readonly [string, Histogram])[] {
+  return Object.entries(histograms).filter(([, { counts }]) => counts.some(count => count > 0))
 }
 
 /** The gauges that are read from the replica's current status. */
-function standingSources({ status }: NodeNumbers): SourcesOf<StandingName> {
+function statusSources({ status }: NodeNumbers): SourcesOf<StatusName> {
   return {
     paxos_is_leader: () => Number(status().role === 'leader'),
     paxos_has_leader: () => Number(status().leader !== null),

@@ -2,7 +2,7 @@
 // expiry.
 
 import { type EventLoopUtilization, performance } from 'node:perf_hooks'
-import { LATENCY_SECONDS, Tally } from '../../base/tally.ts'
+import { Histogram, LATENCY_SECONDS } from '../../base/histogram.ts'
 import { processTls } from '../../tls/process-tls.ts'
 import { FreezeMeter } from './freeze-meter.ts'
 import type { SourcesOf } from './metric-sources.ts'
@@ -18,9 +18,9 @@ export type ProcessFamilyName =
  * The intervals at which timer lag is sampled. An idle process has no lag, so it is woken less
  * often.
  */
-const BUSY_LOOK_MS = 250
-const IDLE_LOOK_MS = 2_000
-const FROZEN_LOOK_MS = 50
+const BUSY_SAMPLE_MS = 250
+const IDLE_SAMPLE_MS = 2_000
+const FROZEN_SAMPLE_MS = 50
 /** The utilization since the last sample above which the process counts as busy. */
 const BUSY_SHARE = 0.05
 
@@ -29,26 +29,28 @@ export function watchProcess(version: string): {
   readonly sources: SourcesOf<ProcessFamilyName>
   stop(): void
 } {
-  const lag = new Tally(LATENCY_SECONDS)
+  const lag = new Histogram(LATENCY_SECONDS)
   const freezes = new FreezeMeter()
   let timer: NodeJS.Timeout
-  let looked: EventLoopUtilization = performance.eventLoopUtilization()
-  const lookIn = (ms: number): void => {
+  let sampled: EventLoopUtilization = performance.eventLoopUtilization()
+  const sampleIn = (ms: number): void => {
     const dueAt = performance.now() + ms
     timer = setTimeout(() => {
       const firedAt = performance.now()
       lag.add(Math.max(0, firedAt - dueAt) / 1000)
       freezes.onTimer({ dueAt, firedAt })
       const now = performance.eventLoopUtilization()
-      const { utilization } = performance.eventLoopUtilization(now, looked)
-      looked = now
-      if (freezes.isSuspicious(firedAt)) return lookIn(FROZEN_LOOK_MS)
+      const { utilization } = performance.eventLoopUtilization(now, sampled)
+      sampled = now
+      if (freezes.isSuspicious(firedAt)) return sampleIn(FROZEN_SAMPLE_MS)
       // With jitter, or the timer could keep falling between periodic freezes.
-      lookIn((utilization > BUSY_SHARE ? BUSY_LOOK_MS : IDLE_LOOK_MS) * (0.75 + Math.random() / 2))
+      sampleIn(
+        (utilization > BUSY_SHARE ? BUSY_SAMPLE_MS : IDLE_SAMPLE_MS) * (0.75 + Math.random() / 2),
+      )
     }, ms)
     timer.unref()
   }
-  lookIn(BUSY_LOOK_MS)
+  sampleIn(BUSY_SAMPLE_MS)
   let before: EventLoopUtilization = performance.eventLoopUtilization()
   const sources: SourcesOf<ProcessFamilyName> = {
     build_info: () => [{ labels: { version, node_version: process.version }, value: 1 }],

@@ -70,8 +70,8 @@ async function answer(
   outgoing: ServerResponse,
 ): Promise<void> {
   incoming.resume()
-  const isAsked = incoming.url === '/metrics' && ['GET', 'HEAD'].includes(incoming.method ?? '')
-  if (!isAsked) {
+  const isScrape = incoming.url === '/metrics' && ['GET', 'HEAD'].includes(incoming.method ?? '')
+  if (!isScrape) {
     outgoing
       .writeHead(404, { 'Content-Type': 'text/plain' })
       .end('only GET /metrics is served here\n')

@@ -2,7 +2,7 @@
 // are measured between steps of this process, so events that are replayed in one step have none.
 
 import { unreachable } from '../../base/assert.ts'
-import { Tally } from '../../base/tally.ts'
+import { Histogram } from '../../base/histogram.ts'
 import type { ShardkvEvent } from '../../shardkv/event.ts'
 import type { ShardmasterEvent } from '../../shardmaster/event.ts'
 import { KeyMetrics } from './key-metrics.ts'
@@ -26,11 +26,11 @@ export class ShardMetrics {
   readonly bytes = { in: 0, out: 0 }
   readonly keys = { in: 0, out: 0 }
   readonly phases = {
-    receive: new Tally(LONG),
-    send: new Tally(LONG),
-    sweep: new Tally(LONG),
+    receive: new Histogram(LONG),
+    send: new Histogram(LONG),
+    sweep: new Histogram(LONG),
   } as const
-  readonly reconfigurations = new Tally(LONG)
+  readonly reconfigurations = new Histogram(LONG)
   /** Named `op result`. */
   readonly changes = new NamedCounts()
   movedShards = 0
@@ -138,34 +138,34 @@ export class ShardMetrics {
 
   /** A shard that is frozen for group 0 stays here, and is not a handoff. */
   private onFrozen({ shard, to }: Of<'handoffFrozen'>, micros: number): void {
-    const way = this.moving.get(shard)
-    if (way !== undefined) way.phaseSince = micros
+    const handoff = this.moving.get(shard)
+    if (handoff !== undefined) handoff.phaseSince = micros
     else if (to !== 0) this.begin(shard, micros)
   }
 
   /** A new shard, or one whose data had stayed here, is not counted as a handoff. */
   private onInstalled({ shard, from }: Of<'handoffInstalled'>, micros: number): void {
-    const way = this.moving.get(shard)
+    const handoff = this.moving.get(shard)
     this.moving.delete(shard)
     if (from === 0 || from === this.gid) return
     this.handoffs.in += 1
-    if (way !== undefined && micros > way.since)
-      this.phases.receive.add((micros - way.since) / SECOND)
+    if (handoff !== undefined && micros > handoff.since)
+      this.phases.receive.add((micros - handoff.since) / SECOND)
   }
 
   private onReleased({ shard }: Of<'handoffReleased'>, micros: number): void {
     this.handoffs.out += 1
-    const way = this.moving.get(shard)
-    if (way === undefined) return
-    if (micros > way.phaseSince) this.phases.send.add((micros - way.phaseSince) / SECOND)
-    way.phaseSince = micros
+    const handoff = this.moving.get(shard)
+    if (handoff === undefined) return
+    if (micros > handoff.phaseSince) this.phases.send.add((micros - handoff.phaseSince) / SECOND)
+    handoff.phaseSince = micros
   }
 
   private onSwept({ shard }: Of<'shardSwept'>, micros: number): void {
-    const way = this.moving.get(shard)
+    const handoff = this.moving.get(shard)
     this.moving.delete(shard)
-    if (way !== undefined && micros > way.phaseSince) {
-      this.phases.sweep.add((micros - way.phaseSince) / SECOND)
+    if (handoff !== undefined && micros > handoff.phaseSince) {
+      this.phases.sweep.add((micros - handoff.phaseSince) / SECOND)
     }
   }
 
@@ -185,10 +185,10 @@ export class ShardMetrics {
    * and one that a snapshot has finished is dropped.
    */
   oldestAge(held: readonly HeldShard[], micros: number): number {
-    const onTheWay = new Map(held.filter(isMoving).map(({ shard, phase }) => [shard, phase]))
-    for (const shard of this.moving.keys()) if (!onTheWay.has(shard)) this.moving.delete(shard)
+    const inTransit = new Map(held.filter(isMoving).map(({ shard, phase }) => [shard, phase]))
+    for (const shard of this.moving.keys()) if (!inTransit.has(shard)) this.moving.delete(shard)
     let oldest = micros
-    for (const [shard, phase] of onTheWay) {
+    for (const [shard, phase] of inTransit) {
       if (!this.moving.has(shard)) this.begin(shard, micros)
       if (phase === 'releasing') continue
       oldest = Math.min(oldest, this.moving.get(shard)?.since ?? micros)

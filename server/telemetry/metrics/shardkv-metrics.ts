@@ -5,7 +5,7 @@ import { RESET_REASONS } from '../../http/watch/reset.ts'
 import type { ShardkvStatus } from '../../shardkv/status.ts'
 import { type KeyNumbers, keySources } from './key-metrics.ts'
 import { SHARD_SERIES_MAX } from './metric-family.ts'
-import { by, type Sample, type SourcesOf, spreadBy } from './metric-sources.ts'
+import { by, histogramsBy, type Sample, type SourcesOf } from './metric-sources.ts'
 import type { OwnSources, ShardkvSources } from './node-metrics.ts'
 import { outcomes } from './node-sources.ts'
 import { isMoving, type ShardMetrics } from './shard-metrics.ts'
@@ -21,7 +21,7 @@ export function shardkvSources(numbers: ShardkvNumbers): OwnSources {
   const { status, shards, traffic } = numbers
   const sources: ShardkvSources = {
     ...byShard(numbers),
-    ...onTheMove(numbers),
+    ...handoffSources(numbers),
     ...keySources(shards.byKey, numbers),
     batch_operations_total: () => outcomes(traffic.batchOps()),
     operations_total: () =>
@@ -93,9 +93,9 @@ function operations({ shardOps }: Traffic): Iterable<Sample> {
   return by('shard', shardOps.entries())
 }
 
-type OnTheMove = Extract<keyof ShardkvSources, `handoff${string}`>
+type HandoffName = Extract<keyof ShardkvSources, `handoff${string}`>
 
-function onTheMove({ status, shards, nowMicros }: ShardkvNumbers): SourcesOf<OnTheMove> {
+function handoffSources({ status, shards, nowMicros }: ShardkvNumbers): SourcesOf<HandoffName> {
   return {
     handoffs_total: () => by('direction', Object.entries(shards.handoffs)),
     handoffs_cancelled_total: () => shards.cancelled,
@@ -109,7 +109,7 @@ function onTheMove({ status, shards, nowMicros }: ShardkvNumbers): SourcesOf<OnT
       ])
     },
     handoff_oldest_age_seconds: () => shards.oldestAge(status().shards, nowMicros()),
-    handoff_phase_duration_seconds: () => spreadBy('phase', Object.entries(shards.phases)),
+    handoff_phase_duration_seconds: () => histogramsBy('phase', Object.entries(shards.phases)),
     handoff_bytes_total: () => by('direction', Object.entries(shards.bytes)),
     handoff_keys_total: () => by('direction', Object.entries(shards.keys)),
   }

@@ -1,26 +1,26 @@
 // Counts the disk writes of the log and the store, in plain numbers.
 
 import { statfsSync } from 'node:fs'
-import { LATENCY_SECONDS, Tally } from '../../base/tally.ts'
+import { Histogram, LATENCY_SECONDS } from '../../base/histogram.ts'
 import type { WalWrite } from '../../storage/log/log-writer.ts'
 import { RecentSyncs } from './recent-syncs.ts'
 
 export type DiskSpace = { readonly freeBytes: number; readonly sizeBytes: number }
 
 /** Caches the disk's free space, so that one scrape makes one system call. */
-const SPACE_HELD_MS = 500
+const SPACE_CACHE_MS = 500
 
 export class StorageMetrics {
   /** The data directory; null with storage in memory. */
   folder: string | null = null
   /** When a diverged store that is still there was quarantined, in ms since 1970. */
   quarantinedAt: () => number | null = () => null
-  readonly syncs = new Tally(LATENCY_SECONDS)
+  readonly syncs = new Histogram(LATENCY_SECONDS)
   readonly recentSyncs = new RecentSyncs()
   syncedBytes = 0
   syncedRecords = 0
-  readonly flushes = new Tally(LATENCY_SECONDS)
-  readonly rounds = new Tally(LATENCY_SECONDS)
+  readonly flushes = new Histogram(LATENCY_SECONDS)
+  readonly rounds = new Histogram(LATENCY_SECONDS)
   roundBytes = 0
   fullRounds = 0
   private held: { readonly space: DiskSpace; readonly untilMs: number } | null = null
@@ -48,7 +48,7 @@ export class StorageMetrics {
     if (this.held !== null && nowMs < this.held.untilMs) return this.held.space
     const { bsize, bavail, blocks } = statfsSync(this.folder)
     const space = { freeBytes: bavail * bsize, sizeBytes: blocks * bsize }
-    this.held = { space, untilMs: nowMs + SPACE_HELD_MS }
+    this.held = { space, untilMs: nowMs + SPACE_CACHE_MS }
     return space
   }
 

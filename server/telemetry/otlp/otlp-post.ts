@@ -32,7 +32,7 @@ export function postSpans(options: OtlpRequest): Promise<Sent> {
   const headers = { ...options.headers, 'Content-Length': String(body.byteLength) }
   const sent = new Promise<Sent>(resolve => {
     const outgoing = requestFor(new URL(url))(url, { method: 'POST', agent, headers })
-    let answer: Answer | null = null
+    let answer: HttpResponse | null = null
     /**
      * Aborts the request. If a status has arrived, it decides the outcome without the rest of the
      * body.
@@ -40,7 +40,9 @@ export function postSpans(options: OtlpRequest): Promise<Sent> {
     const end = (reason: string): void => {
       clearTimeout(deadline)
       const isSilent = outgoing.socket?.connecting === false
-      resolve(answer === null ? { type: 'away', reason, isSilent, retryMs: null } : sentBy(answer))
+      resolve(
+        answer === null ? { type: 'away', reason, isSilent, retryMs: null } : outcomeOf(answer),
+      )
       outgoing.destroy()
     }
     const deadline = setTimeout(() => end(`no response in ${timeoutMs / 1000} s`), timeoutMs)
@@ -60,7 +62,7 @@ export function postSpans(options: OtlpRequest): Promise<Sent> {
       response.on('error', error => end(error.message))
       response.on('end', () => {
         clearTimeout(deadline)
-        if (answer !== null) resolve(sentBy(answer))
+        if (answer !== null) resolve(outcomeOf(answer))
       })
     })
     outgoing.end(body)
@@ -68,13 +70,13 @@ export function postSpans(options: OtlpRequest): Promise<Sent> {
   return sent.catch(error => ({ type: 'refused', reason: `request failed: ${error}` }))
 }
 
-type Answer = { readonly response: IncomingMessage; readonly body: Buffer }
+type HttpResponse = { readonly response: IncomingMessage; readonly body: Buffer }
 
-function sentBy(answer: Answer): Sent {
+function outcomeOf(answer: HttpResponse): Sent {
   const { statusCode: status = 0, statusMessage = '', headers } = answer.response
-  const said = messageOf(answer)
-  if (status >= 200 && status < 300) return said
-  const text = said.reason === '' ? statusMessage : said.reason
+  const parsed = messageOf(answer)
+  if (status >= 200 && status < 300) return parsed
+  const text = parsed.reason === '' ? statusMessage : parsed.reason
   const to = headers.location === undefined ? '' : `, redirecting to ${headers.location}`
   const reason = `${status} ${text}${to}`.slice(0, REASON_LENGTH_MAX)
   if (![429, 502, 503, 504].includes(status)) return { type: 'refused', reason }
@@ -89,54 +91,56 @@ export function retryAfterMs(value: string | undefined, nowMs: number): number |
   return Number.isNaN(ms) ? null : Math.min(Math.max(ms, 0), RETRY_AFTER_MS_MAX)
 }
 
-type Taken = Extract<Sent, { readonly type: 'sent' }>
-const WHOLE: Taken = { type: 'sent', rejected: 0, reason: '' }
+type Accepted = Extract<Sent, { readonly type: 'sent' }>
+const ALL_ACCEPTED: Accepted = { type: 'sent', rejected: 0, reason: '' }
 
 /**
  * Reads the number of rejected spans and the message from an ExportTraceServiceResponse or a
  * Status.
  */
-function messageOf({ response, body }: Answer): Taken {
+function messageOf({ response, body }: HttpResponse): Accepted {
   const { 'content-type': type = '', 'content-encoding': coding } = response.headers
-  if (body.length === 0) return WHOLE
+  if (body.length === 0) return ALL_ACCEPTED
   const isGood = (response.statusCode ?? 0) < 300
   try {
     const plain = coding === 'gzip' ? gunzipSync(body, { maxOutputLength: ANSWER_BYTES_MAX }) : body
     if (/^application\/json\b/i.test(type)) return fromJson(JSON.parse(plain.toString()))
     if (/^application\/problem\+json\b/i.test(type)) {
-      return { ...WHOLE, reason: String(JSON.parse(plain.toString()).detail ?? '') }
+      return { ...ALL_ACCEPTED, reason: String(JSON.parse(plain.toString()).detail ?? '') }
     }
     if (/^application\/x-protobuf\b/i.test(type)) return fromProtobuf(plain, isGood)
   } catch {
     // An unreadable body is handled below, like one of an unknown type.
   }
-  return isGood ? { ...WHOLE, reason: 'the response is not OTLP: is it a collector?' } : WHOLE
+  return isGood
+    ? { ...ALL_ACCEPTED, reason: 'the response is not OTLP: is it a collector?' }
+    : ALL_ACCEPTED
 }
 
-function fromJson(answer: unknown): Taken {
+function fromJson(answer: unknown): Accepted {
   const message = isRecord(answer) ? answer : {}
   const { partialSuccess: part } = message
-  if (!isRecord(part)) return { ...WHOLE, reason: String(message.message ?? '') }
+  if (!isRecord(part)) return { ...ALL_ACCEPTED, reason: String(message.message ?? '') }
   const { rejectedSpans = 0, errorMessage = '' } = part
   return { type: 'sent', rejected: Number(rejectedSpans) || 0, reason: String(errorMessage) }
 }
 
 /** A Status has its message in field 2. A success response nests its partial result in field 1. */
-function fromProtobuf(body: Buffer, isGood: boolean): Taken {
+function fromProtobuf(body: Buffer, isGood: boolean): Accepted {
   const reader = new ProtobufReader(body)
-  let taken = WHOLE
+  let accepted = ALL_ACCEPTED
   while (reader.next()) {
     if (isGood && reader.field === 1) {
       const outer = reader.enter()
-      taken = partOf(reader)
+      accepted = partOf(reader)
       reader.leave(outer)
-    } else if (!isGood && reader.field === 2) taken = { ...WHOLE, reason: reader.text() }
+    } else if (!isGood && reader.field === 2) accepted = { ...ALL_ACCEPTED, reason: reader.text() }
     else reader.skip()
   }
-  return taken
+  return accepted
 }
 
-function partOf(reader: ProtobufReader): Taken {
+function partOf(reader: ProtobufReader): Accepted {
   let [rejected, reason] = [0, '']
   while (reader.next()) {
     if (reader.field === 1) rejected = reader.unsigned()

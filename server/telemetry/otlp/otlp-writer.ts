@@ -10,7 +10,7 @@ const ANY = { text: 1, bool: 2, int: 3, double: 4, array: 5 } as const
 const VALUES = { values: 1 } as const
 
 /** An upper bound on the bytes of a tag, a length and a number together. */
-const ROOM = 32
+const FIELD_BYTES_MAX = 32
 /** Bounds the cache of attribute names, which other instrumentation may choose freely. */
 const KEYS_MAX = 256
 const LENGTH_BYTES = 4
@@ -34,7 +34,7 @@ export class ProtobufWriter {
 
   /** Begins a nested message. Pass the result to `close`. */
   open(field: number): number {
-    this.reserve(ROOM)
+    this.reserve(FIELD_BYTES_MAX)
     this.tag(field, WIRE.bytes)
     this.at += LENGTH_BYTES
     return this.at
@@ -50,20 +50,20 @@ export class ProtobufWriter {
   }
 
   unsigned(field: number, value: number): void {
-    this.reserve(ROOM)
+    this.reserve(FIELD_BYTES_MAX)
     this.tag(field, WIRE.varint)
     this.varint(value)
   }
 
   fixed32(field: number, value: number): void {
-    this.reserve(ROOM)
+    this.reserve(FIELD_BYTES_MAX)
     this.tag(field, WIRE.fixed32)
     this.at = this.bytes.writeUInt32LE(value, this.at)
   }
 
   /** Writes µs as ns, in two halves, since the ns exceed a double's precision. */
   nanos(field: number, micros: number): void {
-    this.reserve(ROOM)
+    this.reserve(FIELD_BYTES_MAX)
     this.tag(field, WIRE.fixed64)
     // 2^29 µs are 125 × 2^32 ns.
     const steps = Math.floor(micros / 2 ** 29)
@@ -74,7 +74,7 @@ export class ProtobufWriter {
   }
 
   hex(field: number, digits: string): void {
-    this.reserve(ROOM + digits.length)
+    this.reserve(FIELD_BYTES_MAX + digits.length)
     this.tag(field, WIRE.bytes)
     this.bytes[this.at++] = digits.length / 2
     this.at += this.bytes.write(digits, this.at, 'hex')
@@ -82,7 +82,7 @@ export class ProtobufWriter {
 
   text(field: number, value: string): void {
     const length = lengthOf(value)
-    this.reserve(ROOM + length)
+    this.reserve(FIELD_BYTES_MAX + length)
     this.tag(field, WIRE.bytes)
     this.varint(length)
     this.characters(value, length)
@@ -94,7 +94,7 @@ export class ProtobufWriter {
     const isText = typeof value === 'string'
     const textLength = isText ? lengthOf(value) : 0
     const valueLength = isText ? 1 + sizeOf(textLength) + textLength : scalarSize(value)
-    this.reserve(2 * ROOM + key.length + valueLength)
+    this.reserve(2 * FIELD_BYTES_MAX + key.length + valueLength)
     this.tag(field, WIRE.bytes)
     this.varint(key.length + 1 + sizeOf(valueLength) + valueLength)
     this.bytes.set(key, this.at)
@@ -111,7 +111,7 @@ export class ProtobufWriter {
   numbers(field: number, name: string, values: readonly number[]): void {
     const key = this.key(name)
     const start = this.open(field)
-    this.reserve(4 * ROOM + key.length + values.length * ROOM)
+    this.reserve(4 * FIELD_BYTES_MAX + key.length + values.length * FIELD_BYTES_MAX)
     this.bytes.set(key, this.at)
     this.at += key.length
     const value = this.open(KEY_VALUE.value)
@@ -175,7 +175,7 @@ export class ProtobufWriter {
       this.at += bytes.write(value, this.at, 'utf8')
       return
     }
-    for (let place = 0; place < length; place++) bytes[this.at++] = value.charCodeAt(place)
+    for (let index = 0; index < length; index++) bytes[this.at++] = value.charCodeAt(index)
   }
 
   /** The encoded key field of a KeyValue. */
@@ -183,7 +183,7 @@ export class ProtobufWriter {
     const known = this.keys.get(name)
     if (known !== undefined) return known
     const text = Buffer.from(name)
-    const inner = new ProtobufWriter(text.length + ROOM)
+    const inner = new ProtobufWriter(text.length + FIELD_BYTES_MAX)
     inner.text(KEY_VALUE.key, name)
     const key = inner.take()
     if (this.keys.size < KEYS_MAX) this.keys.set(name, key)
@@ -202,8 +202,8 @@ const SHORT = 32
 
 function lengthOf(text: string): number {
   if (text.length > SHORT) return Buffer.byteLength(text)
-  for (let place = 0; place < text.length; place++) {
-    if (text.charCodeAt(place) > 0x7f) return Buffer.byteLength(text)
+  for (let index = 0; index < text.length; index++) {
+    if (text.charCodeAt(index) > 0x7f) return Buffer.byteLength(text)
   }
   return text.length
 }

@@ -2,7 +2,7 @@
 // batch at a time. While the receiver is away the batch is kept and sent again, ever more rarely, and
 // the queue fills. Spans are made right before they are sent: what waits stays small.
 
-import { LATENCY_SECONDS, Tally } from '../../base/tally.ts'
+import { Histogram, LATENCY_SECONDS } from '../../base/histogram.ts'
 import type { SpanSource } from './span.ts'
 import { QUEUE_BOUNDS, type QueueBounds, type Queued, SpanQueue } from './span-queue.ts'
 
@@ -50,7 +50,7 @@ const QUIET_MS = 30_000
 export class SpanExport {
   readonly queue: SpanQueue
   /** How long each sending of a batch took, in vain or not, in seconds. */
-  readonly sendings = new Tally(LATENCY_SECONDS)
+  readonly sendings = new Histogram(LATENCY_SECONDS)
   private readonly options: ExportOptions
   private readonly batchSpans: number
   private timer: NodeJS.Timeout | null = null

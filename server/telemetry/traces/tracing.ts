@@ -1,8 +1,8 @@
 // Traces of one node, put together: events and requests become spans, spans go to the archive and to
 // whatever collector the environment names, and the last instances are kept here as well.
 
+import type { Histogram } from '../../base/histogram.ts'
 import type { Attestation } from '../../base/ownership.ts'
-import type { Tally } from '../../base/tally.ts'
 import type { RequestTrace } from '../../http/request-trace.ts'
 import type { Route } from '../../http/route.ts'
 import type { PeerTokens } from '../../network/transport.ts'
@@ -42,7 +42,7 @@ export type TraceCounters = {
   readonly spans: SpanCounters
   readonly queued: number
   /** Per receiver: how long each sending took, in seconds. */
-  readonly sendings: readonly Tally[]
+  readonly sendings: readonly Histogram[]
 }
 
 export type Tracing = {

@@ -8,7 +8,7 @@ import { connect, createServer, type Socket } from 'node:net'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Message } from '../../../server/base/contract.ts'
-import { PEER_CONNECT_MS, PEER_DOUBT_BYTES, PEER_PING_MS } from '../../../server/base/limits.ts'
+import { PEER_CONNECT_MS, PEER_PING_MS, PEER_SUSPECT_BYTES } from '../../../server/base/limits.ts'
 import { hasProc } from '../../support/cluster/process-cost.ts'
 import { introduce, type PeerNode, startPeer, until } from '../../support/network/peer-node.ts'
 
@@ -318,7 +318,7 @@ test('a dial that was connected and is not answered is not waited for', async ()
 test('much on its way is left the time that it takes', async () => {
   const { a, b, proxy } = await pair()
   proxy.cut()
-  const value = Buffer.alloc(PEER_DOUBT_BYTES + 1)
+  const value = Buffer.alloc(PEER_SUSPECT_BYTES + 1)
   const entries = { type: 'entries', from: 1, entries: [{ slot: 1, value }], first: 1, decided: 1 }
   a.transport.send([b.self], entries as Message)
   let isReplaced = false

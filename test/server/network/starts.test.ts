@@ -5,7 +5,7 @@ import '../../support/steady-clock.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Message, Sender } from '../../../server/base/contract.ts'
-import { PEER_ASK_MS, PEER_TWIN_MS } from '../../../server/base/limits.ts'
+import { PEER_DUPLICATE_MS, PEER_DUPLICATE_PING_MS } from '../../../server/base/limits.ts'
 import type { PeerHello } from '../../../server/network/identity.ts'
 import { PeerStarts, type Presence } from '../../../server/network/starts.ts'
 import {
@@ -67,10 +67,10 @@ test('the one that was heard last keeps its place until it is silent', () => {
     () => now,
   )
   const first = present(starts.enter(speaker(ONE, 'first')))
-  now = PEER_TWIN_MS - 1
+  now = PEER_DUPLICATE_MS - 1
   assert.is(starts.enter(speaker(ONE, 'second')), null)
   assert.is(starts.onHeard(first), true)
-  now += PEER_TWIN_MS - 1
+  now += PEER_DUPLICATE_MS - 1
   assert.is(starts.enter(speaker(ONE, 'second')), null, 'it was heard meanwhile')
   now += 1
   const second = present(starts.enter(speaker(ONE, 'second')))
@@ -148,7 +148,7 @@ test('who stood still meanwhile takes a restart for a restart', async () => {
   introduce(a, again)
   again.transport.send([a.self], beat(1))
   a.transport.send([again.self], beat(2))
-  await new Promise(resolve => setTimeout(resolve, PEER_ASK_MS / 5))
+  await new Promise(resolve => setTimeout(resolve, PEER_DUPLICATE_PING_MS / 5))
   assert.equal([a.received.length, again.received.length], [0, 0], 'it may be a copy')
   dead.destroy()
   await until(() => a.received.length === 1, 'the restarted one, at once')

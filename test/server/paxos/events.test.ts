@@ -3,7 +3,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Event } from '../../../server/base/contract.ts'
-import { RESENDS_TOLD_MAX } from '../../../server/base/limits.ts'
+import { RESENDS_TRACED_MAX } from '../../../server/base/limits.ts'
 import { DirectedGroup, elect, ofType, passLosing } from '../../support/core/directed-group.ts'
 
 const test = suite('what is told of an instance')
@@ -76,12 +76,12 @@ test('of accepts that are sent again for long only the first are kept for the de
   group.request(0, 'x')
   passLosing(group, 5_000, ofType('accept'))
   const all = told(group, 0, 'resent')
-  assert.ok(all.length > RESENDS_TOLD_MAX, `${all.length}`)
+  assert.ok(all.length > RESENDS_TRACED_MAX, `${all.length}`)
   passLosing(group, 300, () => false)
   const [decided] = told(group, 0, 'slotDecided')
   assert.equal(
     decided?.resends.map(({ to }) => to),
-    all.slice(0, RESENDS_TOLD_MAX).map(({ to }) => to),
+    all.slice(0, RESENDS_TRACED_MAX).map(({ to }) => to),
   )
 })
 

@@ -5,7 +5,7 @@ import * as assert from 'uvu/assert'
 import type { PeerNote } from '../../../../server/network/transport.ts'
 import type { Log } from '../../../../server/process/log.ts'
 import { peerLines } from '../../../../server/telemetry/logs/peer-lines.ts'
-import { Rarely } from '../../../../server/telemetry/logs/repeat-filter.ts'
+import { RepeatFilter } from '../../../../server/telemetry/logs/repeat-filter.ts'
 import { StorageLines } from '../../../../server/telemetry/logs/storage-lines.ts'
 
 const test = suite('lines about peers and disks')
@@ -23,7 +23,7 @@ const refused = (status: number, says: string, from: string): PeerNote => {
 }
 
 test('a node that does not fit is named once in ten minutes, each kind by itself', () => {
-  const { onNote, onDuplicate } = peerLines(log, new Rarely(() => now))
+  const { onNote, onDuplicate } = peerLines(log, new RepeatFilter(() => now))
   for (now = 0; now < 20 * 60_000; now += 1_000) {
     onNote(refused(421, '1/2', '10.0.0.2'))
     onNote(refused(403, '1/2', '10.0.0.2'))
@@ -35,7 +35,7 @@ test('a node that does not fit is named once in ten minutes, each kind by itself
 })
 
 test('a node with two wrong settings is told of both', () => {
-  const { onNote } = peerLines(log, new Rarely(() => now))
+  const { onNote } = peerLines(log, new RepeatFilter(() => now))
   for (const wanted of ['1/0', '0/0', '1/0']) {
     onNote({ type: 'peerRefused', status: 421, detail: '', says: '1/2', wanted, from: null })
   }
@@ -43,7 +43,7 @@ test('a node with two wrong settings is told of both', () => {
 })
 
 test('strangers fill neither the log nor the memory', () => {
-  const { onNote } = peerLines(log, new Rarely(() => now))
+  const { onNote } = peerLines(log, new RepeatFilter(() => now))
   for (let count = 0; count < 10_000; count++) onNote(refused(401, `1/${count}`, '10.0.0.9'))
   assert.is(lines.length, 1, 'whatever they call themselves')
   for (let count = 0; count < 10_000; count++) onNote(refused(401, '1/1', `10.0.0.${count}`))

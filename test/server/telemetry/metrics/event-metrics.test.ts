@@ -3,14 +3,14 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Event } from '../../../../server/base/contract.ts'
-import type { Tally } from '../../../../server/base/tally.ts'
+import type { Histogram } from '../../../../server/base/histogram.ts'
 import { EventMetrics } from '../../../../server/telemetry/metrics/event-metrics.ts'
 import { DirectedGroup, elect, ofType } from '../../../support/core/directed-group.ts'
 import { DirectedShards, KEYS } from '../../../support/core/directed-shards.ts'
 
 const test = suite('event-metrics')
 
-function count({ counts }: Tally): number {
+function count({ counts }: Histogram): number {
   return counts.reduce((sum, one) => sum + one, 0)
 }
 

@@ -4,7 +4,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ALERTS } from '../../../../ops/observe/alert-rules.ts'
 import { RECORDINGS } from '../../../../ops/observe/recording-rules.ts'
-import { LATENCY_SECONDS, Tally } from '../../../../server/base/tally.ts'
+import { Histogram, LATENCY_SECONDS } from '../../../../server/base/histogram.ts'
 import { createPeerCounters } from '../../../../server/network/counters.ts'
 import type { ShardkvStatus } from '../../../../server/shardkv/status.ts'
 import { MemoryStore } from '../../../../server/storage/memory.ts'
@@ -39,9 +39,9 @@ function archive(more: Partial<Sources<'archive'>> = {}): MetricRegistry {
     audit_open_violations: () => [],
     archive_is_full: () => 0,
     archive_stored_spans: () => 4,
-    archive_write_duration_seconds: () => new Tally(LATENCY_SECONDS),
+    archive_write_duration_seconds: () => new Histogram(LATENCY_SECONDS),
     build_info: () => [{ labels: { version: '1', node_version: 'v"20\\' }, value: 1 }],
-    event_loop_lag_seconds: () => new Tally(LATENCY_SECONDS),
+    event_loop_lag_seconds: () => new Histogram(LATENCY_SECONDS),
     event_loop_utilization_ratio: () => 0.5,
     tls_expiry_timestamp_seconds: () => [],
     ...more,
@@ -79,7 +79,7 @@ test('a few series of a counter are there before they have a value', async () =>
 })
 
 test("a histogram's buckets add up, with sum and count", async () => {
-  const tally = new Tally(LATENCY_SECONDS)
+  const tally = new Histogram(LATENCY_SECONDS)
   for (const value of [0.0001, 0.0003, 0.0003, 9]) tally.add(value)
   const registry = archive({ archive_write_duration_seconds: () => tally })
   const lines = linesOf(await registry.scrape('text'), 'shardglass_archive_write_duration_seconds')

@@ -6,7 +6,7 @@ export const LATENCY_SECONDS = powers({ first: 0.00025, factor: 2, count: 15 })
 /** Bucket bounds for round trips between processes: 0.2 ms to 0.4096 s. */
 export const ROUND_TRIP_SECONDS = powers({ first: 0.0002, factor: 2, count: 12 })
 
-export class Tally {
+export class Histogram {
   /** The inclusive upper bounds of the buckets, ascending. */
   readonly bounds: readonly number[]
   /** The count of each bucket. The last is for values above all bounds. */
@@ -20,25 +20,25 @@ export class Tally {
 
   /** Returns the index of the value's bucket. */
   add(value: number): number {
-    const place = this.placeOf(value)
-    this.counts[place] = (this.counts[place] ?? 0) + 1
+    const bucket = this.bucketOf(value)
+    this.counts[bucket] = (this.counts[bucket] ?? 0) + 1
     this.sum += value
-    return place
+    return bucket
   }
 
   /** Adds the counts of another histogram with the same bounds. */
-  take(other: Tally): void {
-    for (const [place, count] of other.counts.entries()) {
-      this.counts[place] = (this.counts[place] ?? 0) + count
+  take(other: Histogram): void {
+    for (const [bucket, count] of other.counts.entries()) {
+      this.counts[bucket] = (this.counts[bucket] ?? 0) + count
     }
     this.sum += other.sum
   }
 
-  private placeOf(value: number): number {
+  private bucketOf(value: number): number {
     const { bounds } = this
-    let place = 0
-    while (place < bounds.length && value > (bounds[place] ?? 0)) place += 1
-    return place
+    let bucket = 0
+    while (bucket < bounds.length && value > (bounds[bucket] ?? 0)) bucket += 1
+    return bucket
   }
 }
 
@@ -46,7 +46,7 @@ export class Tally {
  * A histogram with the latest exemplar of each bucket. Its *mark* is a number, such as a slot, that
  * leads to a trace.
  */
-export class MarkedTally extends Tally {
+export class ExemplarHistogram extends Histogram {
   /** The mark of each bucket's exemplar, or 0 for none. */
   readonly marks: Float64Array
   readonly values: Float64Array
@@ -62,10 +62,10 @@ export class MarkedTally extends Tally {
   }
 
   addMarked(value: number, mark: number, nowMs: number): void {
-    const place = this.add(value)
-    this.marks[place] = mark
-    this.values[place] = value
-    this.times[place] = nowMs
+    const bucket = this.add(value)
+    this.marks[bucket] = mark
+    this.values[bucket] = value
+    this.times[bucket] = nowMs
   }
 }
 
