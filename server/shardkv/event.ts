@@ -167,7 +167,7 @@ export type ShardkvEvent =
 export function eventOf(
   kind: Change,
   { phase, keys, bytes }: ShardState,
-  place: {
+  details: {
     readonly config: number
     readonly shard: number
     readonly from: number
@@ -177,7 +177,7 @@ export function eventOf(
     readonly isLeader: boolean
   },
 ): ShardkvEvent | null {
-  const { from, to, ...common } = place
+  const { from, to, ...common } = details
   switch (kind) {
     case 'none':
       return null

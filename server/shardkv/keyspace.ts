@@ -33,7 +33,7 @@ const DATA = 'd'
 /** When keys end: an empty entry for each, in the order of their times. */
 const DUE = 'e'
 /** Keys that an atomic change holds: atomic/holds.ts. */
-const HOLD = 'h'
+const LOCK = 'h'
 /** Atomic changes that were decided here, and are not finished in other shards. */
 const DECISION = 'o'
 const SESSION = 's'
@@ -44,14 +44,14 @@ const prefixes: string[] = []
 export function shardPrefix(shard: number): ByteString {
   let prefix = prefixes[shard]
   if (prefix === undefined) {
-    prefix = `k${number4(shard)}`
+    prefix = `k${uint32Key(shard)}`
     prefixes[shard] = prefix
   }
   return prefix
 }
 
 export function shardRecordKey(shard: number): ByteString {
-  return `h${number4(shard)}`
+  return `h${uint32Key(shard)}`
 }
 
 /** Of a shard's record, or of anything that it holds. */
@@ -59,7 +59,7 @@ export function shardOfStoreKey(key: ByteString): number {
   return Buffer.from(key.slice(1), 'latin1').readUInt32BE(0)
 }
 
-function number4(value: number): ByteString {
+function uint32Key(value: number): ByteString {
   return String.fromCharCode(value >>> 24, (value >>> 16) & 255, (value >>> 8) & 255, value & 255)
 }
 
@@ -87,16 +87,16 @@ export function sessionRangeAfter(shard: number, client: string): StoreRange {
 
 export function relativeDueKey(dueAt: number, key: ByteString): ByteString {
   const high = Math.floor(dueAt / 2 ** 32)
-  return DUE + number4(high) + number4(dueAt % 2 ** 32) + key
+  return DUE + uint32Key(high) + uint32Key(dueAt % 2 ** 32) + key
 }
 
-export function relativeHoldKey(key: ByteString): ByteString {
-  return HOLD + key
+export function relativeLockKey(key: ByteString): ByteString {
+  return LOCK + key
 }
 
 /** All keys of a shard that are held. */
-export function holdRange(shard: number): StoreRange {
-  return prefixRange(shardPrefix(shard) + HOLD)
+export function lockRange(shard: number): StoreRange {
+  return prefixRange(shardPrefix(shard) + LOCK)
 }
 
 export function relativeDecisionKey(client: string, number: number): ByteString {
@@ -108,8 +108,8 @@ export function decisionRange(shard: number): StoreRange {
 }
 
 /** Whether the entry belongs to an atomic change that is under way. */
-export function isUnderWay(relative: ByteString): boolean {
-  return relative.startsWith(HOLD) || relative.startsWith(DECISION)
+export function isTransactionEntry(relative: ByteString): boolean {
+  return relative.startsWith(LOCK) || relative.startsWith(DECISION)
 }
 
 /** All entries of a shard that say when a key ends. */
@@ -183,27 +183,28 @@ export class Versioned implements StoreParts {
   writeTo(target: Buffer, at: number): void {
     let next = at
     if (this.dueAt > 0) {
-      target[next] = ENDS
-      next = writeNumber(target, next + 1, this.dueAt)
+      target[next] = HAS_EXPIRY
+      next = writeVarint(target, next + 1, this.dueAt)
     }
-    next = writeNumber(target, next, this.version)
+    next = writeVarint(target, next, this.version)
     writeSlice(target, next, this)
   }
 }
 
 /** Returns the place behind it. */
-function writeNumber(target: Buffer, at: number, value: number): number {
+function writeVarint(target: Buffer, at: number, value: number): number {
   let next = at
   let rest = value
-  for (; rest >= MORE; rest = Math.floor(rest / MORE)) target[next++] = (rest % MORE) + MORE
+  for (; rest >= CONTINUATION; rest = Math.floor(rest / CONTINUATION))
+    target[next++] = (rest % CONTINUATION) + CONTINUATION
   target[next++] = rest
   return next
 }
 
 /** Stands where a version begins. */
-const ENDS = 0
+const HAS_EXPIRY = 0
 
-const MORE = 128
+const CONTINUATION = 128
 /** 2^53 has no more bytes of seven bits. */
 const HEAD_BYTES_MAX = 8
 
@@ -211,7 +212,7 @@ const HEAD_BYTES_MAX = 8
 export function decodeVersioned(stored: StoreValue): Versioned {
   if (stored instanceof Versioned) return stored
   const bytes = asBytes(stored)
-  if (bytes[0] !== ENDS) return versionedFrom(bytes, 0, 0)
+  if (bytes[0] !== HAS_EXPIRY) return versionedFrom(bytes, 0, 0)
   const reader = new ByteReader(bytes)
   reader.u8()
   const dueAt = reader.uint()
@@ -224,9 +225,9 @@ function versionedFrom(bytes: Uint8Array, from: number, dueAt: number): Versione
   for (let at = from; at < from + HEAD_BYTES_MAX; at++) {
     const byte = bytes[at]
     if (byte === undefined) throw new DecodeError('value without a version')
-    version += (byte % MORE) * scale
-    if (byte < MORE) return new Versioned(version, bytes, at + 1, bytes.length, dueAt)
-    scale *= MORE
+    version += (byte % CONTINUATION) * scale
+    if (byte < CONTINUATION) return new Versioned(version, bytes, at + 1, bytes.length, dueAt)
+    scale *= CONTINUATION
   }
   throw new DecodeError('version too long')
 }

@@ -19,7 +19,7 @@ import { Tasks } from './atomic/tasks.ts'
 import { Transactions } from './atomic/transactions.ts'
 import { Backups } from './backup/backups.ts'
 import { type Component, Components, leaderWork, onEveryEvent } from './components.ts'
-import { Follow } from './config/follow.ts'
+import { ConfigTracker } from './config/follow.ts'
 import { Reporter } from './config/reporter.ts'
 import { Arrivals } from './handoff/arrivals.ts'
 import { Changes } from './handoff/changes.ts'
@@ -53,7 +53,7 @@ import type { ShardkvReply } from './wire/reply.ts'
 type Context = MachineContext<ShardkvReply>
 
 /** Writes use them; and what comes in is of shards that are not served here. */
-const LEAVES_SESSIONS: ReadonlySet<LoggedCommand['type']> = new Set<LoggedCommand['type']>([
+const KEEPS_SESSIONS_OPEN: ReadonlySet<LoggedCommand['type']> = new Set<LoggedCommand['type']>([
   'write',
   'writes',
   'take',
@@ -78,7 +78,7 @@ export function createShardkvMachine(options: ShardkvMachineOptions): ShardkvMac
 
 export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
   private readonly state: GroupState
-  private readonly follow: Follow
+  private readonly configs: ConfigTracker
   private readonly reporter: Reporter
   readonly giver: Giver
   private readonly taker: Taker
@@ -91,7 +91,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
   private readonly backups: Backups
   private readonly feeds: Feeds
   private readonly writes: Writes
-  private readonly expiry: SessionExpiry
+  private readonly sessionExpiry: SessionExpiry
   readonly dueKeys: DueKeys
   private readonly loader: RestoreLoader
   private readonly held: HeldKeys
@@ -109,17 +109,17 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
   constructor({ gid, shardmasters, settings, mayBeginEmpty }: ShardkvMachineOptions) {
     this.state = new GroupState(gid, settings)
     this.giver = new Giver(this.state, this.changes)
-    this.follow = new Follow(this.state, shardmasters, this, mayBeginEmpty)
-    this.reporter = new Reporter(this.state, () => this.follow.newest)
+    this.configs = new ConfigTracker(this.state, shardmasters, this, mayBeginEmpty)
+    this.reporter = new Reporter(this.state, () => this.configs.newest)
     this.moves = new Moves(this.state, this.changes)
     this.taker = new Taker(this.state, this.arrivals, this.giver.rest)
-    this.expiry = new SessionExpiry(this.state)
-    this.backups = new Backups(this.state, this.follow)
+    this.sessionExpiry = new SessionExpiry(this.state)
+    this.backups = new Backups(this.state, this.configs)
     this.recent = new RecentChanges(this.state.journal)
     this.feeds = new Feeds(this.state, this.recent)
-    const { state, sessions, changes, loads, recent, feeds, follow, giver } = this
-    this.reconciler = new Reconciler(state, follow)
-    this.locator = new Locator(state, follow)
+    const { state, sessions, changes, loads, recent, feeds, configs, giver } = this
+    this.reconciler = new Reconciler(state, configs)
+    this.locator = new Locator(state, configs)
     this.held = new HeldKeys(state)
     const { held } = this
     this.dueKeys = new DueKeys(state, { recent, changes, held })
@@ -133,7 +133,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
     this.transactions = transactions
     this.lockWaits = new LockWaits(held)
     this.requests = new Requests({
-      ...{ state, sessions, loads, feeds, follow, giver, held, transactions },
+      ...{ state, sessions, loads, feeds, configs, giver, held, transactions },
       waits: this.lockWaits,
       loader: this.loader,
       backups: this.backups,
@@ -143,8 +143,8 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
 
   /** In the order of their effects. */
   private listComponents(): readonly Component[] {
-    const { state, sessions, changes, held, backups, reporter, follow, giver, taker } = this
-    const { arrivals, loader, reconciler, locator, expiry, dueKeys, lockWaits } = this
+    const { state, sessions, changes, held, backups, reporter, configs, giver, taker } = this
+    const { arrivals, loader, reconciler, locator, sessionExpiry, dueKeys, lockWaits } = this
     const { tasks, transactions, requests, feeds } = this
     return [
       { load: store => state.load(store), onApplied: context => this.noteSettled(context) },
@@ -158,7 +158,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
         wakeAt: () => backups.wakeAt,
       },
       { tick: context => reporter.tick(context), wakeAt: () => reporter.wakeAt },
-      { tick: context => follow.missing.tick(context), wakeAt: () => follow.missing.wakeAt },
+      { tick: context => configs.missing.tick(context), wakeAt: () => configs.missing.wakeAt },
       { onAppliedAsLeader: context => giver.rest.onApplied(context) },
       { reset: () => taker.clear(), onAppliedAsLeader: context => taker.onApplied(context) },
       { reset: () => arrivals.clear() },
@@ -166,9 +166,9 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
       // on a tick it is the reverse.
       { onAppliedAsLeader: context => loader.tick(context) },
       {
-        reset: () => follow.clear(),
-        tickAsLeader: context => follow.tick(context),
-        wakeAt: () => follow.wakeAt(),
+        reset: () => configs.clear(),
+        tickAsLeader: context => configs.tick(context),
+        wakeAt: () => configs.wakeAt(),
       },
       {
         ...leaderWork(context => this.tickHandoffs(context)),
@@ -179,11 +179,11 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
         },
         wakeAt: () => Math.min(giver.wakeAt(), locator.wakeAt),
       },
-      { onAppliedAsLeader: context => follow.tick(context) },
+      { onAppliedAsLeader: context => configs.tick(context) },
       {
-        reset: () => expiry.clear(),
-        tickAsLeader: context => expiry.tick(context),
-        wakeAt: () => expiry.wakeAt(),
+        reset: () => sessionExpiry.clear(),
+        tickAsLeader: context => sessionExpiry.tick(context),
+        wakeAt: () => sessionExpiry.wakeAt(),
       },
       { reset: () => loader.clear(), tickAsLeader: context => loader.tick(context) },
       // An unlocked key expires first, then serves the waiting requests, then the next transaction.
@@ -205,7 +205,10 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
         reset: context => transactions.clear(context),
         wakeAt: () => transactions.wakeAt(),
       },
-      { ...onEveryEvent(context => requests.answerHeld(context)), wakeAt: () => requests.wakeAt() },
+      {
+        ...onEveryEvent(context => requests.respondToHeld(context)),
+        wakeAt: () => requests.wakeAt(),
+      },
       { ...onEveryEvent(context => feeds.tick(context)), wakeAt: () => feeds.wakeAt },
     ]
   }
@@ -230,17 +233,17 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
   }
 
   onRequest(id: number, request: ShardkvRequest, context: Context): void {
-    const { missing } = this.follow
+    const { missing } = this.configs
     // Below version 3 a recovery may have replaced this log, and clients must try other replicas.
     if (missing.isMissing && (missing.isEmpty || context.rules.current.recovers)) {
       const config = this.state.config?.num ?? 0
       return context.reply(id, { type: 'noGroup', config, missing: this.state.gid })
     }
-    this.requests.take(id, request, context)
+    this.requests.handle(id, request, context)
   }
 
   redirect(request: ShardkvRequest, context: Context): ShardkvReply | null {
-    return this.follow.missing.isMissing ? null : this.requests.redirect(request, context)
+    return this.configs.missing.isMissing ? null : this.requests.redirect(request, context)
   }
 
   read(request: unknown, context: Context): ShardkvReply {
@@ -262,7 +265,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
     if (command.type === 'backup') return this.backups.apply(command, transaction, context)
     this.backups.changedAt = applied.slot
     // All others may read, change or delete what the writes before them have changed.
-    if (!LEAVES_SESSIONS.has(command.type)) this.sessions.close(transaction)
+    if (!KEEPS_SESSIONS_OPEN.has(command.type)) this.sessions.close(transaction)
     switch (command.type) {
       case 'write':
         return this.writes.run(command, applied, transaction, context)
@@ -280,7 +283,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
         this.applyRecovery(command.step, transaction, context)
         return null
       case 'cancel':
-        this.follow.cancellations.onApplied()
+        this.configs.cancellations.onApplied()
         this.moves.cancel(command, applied, context)
         return null
       case 'rebase':
@@ -312,7 +315,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
         this.moves.sweep(command.shard, applied, transaction, context)
         return null
       case 'expire':
-        this.expiry.apply(command, applied, transaction, context)
+        this.sessionExpiry.apply(command, applied, transaction, context)
         return null
       case 'task': {
         const { task, time } = command
@@ -389,9 +392,9 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
         return this.taker.onCopyPart(from, message, context)
       case 'receiveShardReply':
         if (!isLeader || !this.reconciler.mayHandOver) return
-        this.follow.cancellations.onResponse(from.gid, message, context.now.micros)
+        this.configs.cancellations.onResponse(from.gid, message, context.now.micros)
         this.giver.onReply(from, message, context)
-        return this.requests.answerHeld(context)
+        return this.requests.respondToHeld(context)
       case 'task':
         return this.tasks.onTask(from, message.task, context)
       case 'taskDone':
@@ -399,13 +402,13 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
         return
       case 'configs':
         if (!isLeader) return
-        this.follow.onConfigs(from, message, context)
+        this.configs.onConfigs(from, message, context)
         return this.tickHandoffs(context)
       case 'clusterRules':
         if (isLeader) context.rules.change({ rules: message.rules, without: message.without })
         return
       case 'dataMissing':
-        if (!isLeader) this.follow.missing.set(message.isMissing, context)
+        if (!isLeader) this.configs.missing.set(message.isMissing, context)
         return
       case 'survey':
         if (isLeader) this.reporter.onSurvey(message.reservation)
@@ -444,21 +447,21 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
 
   urlOf({ gid, replica }: Address): string | null {
     // A group that replays configurations looks for its shards in groups that joined later.
-    const servers = this.state.servers.get(gid) ?? this.follow.pending.at(-1)?.groups[gid]
+    const servers = this.state.servers.get(gid) ?? this.configs.pending.at(-1)?.groups[gid]
     return servers?.[replica] ?? null
   }
 
   ownership({ recovers }: Rules): Ownership | null {
-    const { isMissing, isEmpty } = this.follow.missing
+    const { isMissing, isEmpty } = this.configs.missing
     return isMissing && (isEmpty || recovers) ? null : ownershipOf(this.state)
   }
 
   status(): ShardkvStatus {
     return statusOf(this.state, {
       handoffs: this.giver.progress(),
-      shardmasterSilentMicros: this.follow.silentMicros,
-      isDataMissing: this.follow.missing.isMissing,
-      problem: this.follow.missing.problem,
+      shardmasterSilentMicros: this.configs.silentMicros,
+      isDataMissing: this.configs.missing.isMissing,
+      problem: this.configs.missing.problem,
     })
   }
 }

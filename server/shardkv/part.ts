@@ -10,22 +10,26 @@ import { encodeShard } from './shard.ts'
 import type { GroupState } from './state.ts'
 
 /** Records in one part: of more shards each part has some. */
-const RECORDS = 512
+const RECORDS_PER_PART = 512
 
-export function partOfGroup(state: GroupState, store: StoreReader, asked: PartAsked): Part {
-  const turns = Math.max(1, Math.ceil(state.shards.size / RECORDS))
-  const seed = sumOfRecords(state, asked.turn % turns, turns)
-  return { ...partOf(dataAfter(state, store, asked.after), seed), turns }
+export function partOfGroup(state: GroupState, store: StoreReader, request: PartAsked): Part {
+  const turns = Math.max(1, Math.ceil(state.shards.size / RECORDS_PER_PART))
+  const seed = checksumOfRecords(state, request.turn % turns, turns)
+  return { ...partOf(dataAfter(state, store, request.after), seed), turns }
 }
 
 /** The same in whatever order they are. */
-function sumOfRecords({ config, shards, outcomes }: GroupState, turn: number, of: number): number {
-  let sum = fnv1a(String(config?.num), outcomes.value)
+function checksumOfRecords(
+  { config, shards, outcomes }: GroupState,
+  turn: number,
+  of: number,
+): number {
+  let checksum = fnv1a(String(config?.num), outcomes.value)
   for (const [shard, record] of shards) {
     if (shard % of !== turn) continue
-    sum = (sum + fnv1aBytes(encodeShard(record), fnv1a(shardPrefix(shard)))) >>> 0
+    checksum = (checksum + fnv1aBytes(encodeShard(record), fnv1a(shardPrefix(shard)))) >>> 0
   }
-  return sum
+  return checksum
 }
 
 function* dataAfter(

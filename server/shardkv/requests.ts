@@ -8,7 +8,7 @@ import type { HeldKeys, Lock } from './atomic/held-keys.ts'
 import type { LockWaits } from './atomic/lock-waits.ts'
 import type { Transactions } from './atomic/transactions.ts'
 import type { Backups } from './backup/backups.ts'
-import type { Follow } from './config/follow.ts'
+import type { ConfigTracker } from './config/follow.ts'
 import { VersionLag } from './config/version-lag.ts'
 import { HeldRequests } from './handoff/held-requests.ts'
 import type { Giver } from './handoff/source.ts'
@@ -17,28 +17,28 @@ import {
   admitsWrite,
   diskFullReply,
   UnadmittedWrite,
-  type Writing,
+  type WritingRequest,
 } from './kv/admission.ts'
 import { onList } from './kv/list.ts'
 import {
   type AtomicRequest,
   fingerprintOf,
-  isKnown,
   isRead,
+  isSupported,
   type KeyRequest,
-  type ManyRequest,
+  type MultiKeyRequest,
   needsVersion3,
   type ShardkvRequest,
-  singly,
+  splitByKey,
   ttlOf,
 } from './kv/operation.ts'
 import { isBlocked, Reads } from './kv/reads.ts'
-import { replyOfRun } from './kv/write.ts'
+import { storedReply } from './kv/write.ts'
 import type { Loads } from './load/loads.ts'
 import type { RestoreLoader } from './restore/loader.ts'
 import { labelledOf, unlabelled } from './sessions/labelled-requests.ts'
 import type { OpenSessions } from './sessions/open-sessions.ts'
-import { isGiven, isServed } from './shard.ts'
+import { isFrozenForHandoff, isServed } from './shard.ts'
 import type { GroupState } from './state.ts'
 import type { Feeds } from './watch/feeds.ts'
 import { type Command, encodeCommand } from './wire/command.ts'
@@ -46,14 +46,14 @@ import { type KeyReply, type RefusedReply, replayed, type ShardkvReply } from '.
 
 type Context = MachineContext<ShardkvReply>
 
-type Parts = {
+type Dependencies = {
   readonly state: GroupState
   readonly sessions: OpenSessions
   readonly loads: Loads
   readonly feeds: Feeds
   readonly loader: RestoreLoader
   readonly backups: Backups
-  readonly follow: Follow
+  readonly configs: ConfigTracker
   readonly giver: Giver
   readonly held: HeldKeys
   readonly waits: LockWaits
@@ -61,29 +61,30 @@ type Parts = {
 }
 
 export class Requests {
-  private readonly parts: Parts
+  private readonly dependencies: Dependencies
   private readonly held = new HeldRequests()
   private readonly versionLag = new VersionLag()
   private readonly reads: Reads
 
-  constructor(parts: Parts) {
-    this.parts = parts
-    this.reads = new Reads(parts)
+  constructor(dependencies: Dependencies) {
+    this.dependencies = dependencies
+    this.reads = new Reads(dependencies)
   }
 
   wakeAt(): number {
     return this.held.wakeAt
   }
 
-  take(id: number, given: ShardkvRequest, context: Context): void {
-    if (this.parts.state.config !== null) this.versionLag.onConfigured(context.now.micros)
-    const request = this.asLogged(given, context)
-    if (request.type === 'backup') return this.parts.backups.onRequest(id, request, context)
+  handle(id: number, received: ShardkvRequest, context: Context): void {
+    if (this.dependencies.state.config !== null) this.versionLag.onConfigured(context.now.micros)
+    const request = this.asLogged(received, context)
+    if (request.type === 'backup') return this.dependencies.backups.onRequest(id, request, context)
     if (request.type === 'restore') {
-      if (context.rules.current.restores) return this.parts.loader.onRequest(id, request, context)
+      if (context.rules.current.restores)
+        return this.dependencies.loader.onRequest(id, request, context)
       return context.reply(id, this.versionLag.refusal(context))
     }
-    const { state, feeds, giver } = this.parts
+    const { state, feeds, giver } = this.dependencies
     if (state.isRestoring) return context.reply(id, { type: 'restoring' })
     if (request.type === 'changes') return feeds.onRequest(id, request, context)
     giver.rest.onRequest(context.now.micros)
@@ -96,24 +97,24 @@ export class Requests {
     if (refusal !== null) {
       // A request that waits for a move is forwarded afterwards, perhaps to an older release.
       const mayWait = refusal.type !== 'olderRules'
-      if (mayWait && this.holds(id, state.shardOfKey(request.key), context)) return
+      if (mayWait && this.holdDuringHandoff(id, state.shardOfKey(request.key), context)) return
       return context.reply(id, this.refuse(refusal, request, context))
     }
     if (request.type === 'get' && request.consistency === 'stale') {
       return context.reply(id, this.reads.readStale(request.key, context))
     }
     const taken =
-      request.type === 'get' ? context.read(id, request) : this.takeWrite(id, request, context)
+      request.type === 'get' ? context.read(id, request) : this.submitWrite(id, request, context)
     if (taken === 'taken') return
     if (taken === 'overloaded') context.reply(id, { type: taken })
-    else context.reply(id, this.replyOfRun(request, context) ?? notLeader(context))
+    else context.reply(id, this.storedReply(request, context) ?? notLeader(context))
   }
 
   /** Only from cluster version 3 on: before, `take` refuses writes that an older release could not read. */
   redirect(request: ShardkvRequest, context: Context): RefusedReply | null {
     if (request.type !== 'get' && request.type !== 'write') return null
     if (!context.rules.current.extendsWrites) return null
-    const refusal = this.refusalIn(this.parts.state.shardOfKey(request.key), context)
+    const refusal = this.refusalIn(this.dependencies.state.shardOfKey(request.key), context)
     if (refusal !== null) return refusal.type === 'wrongGroup' ? refusal : null
     const { leader, self } = context
     if (leader === null || leader === self.replica) return null
@@ -131,8 +132,8 @@ export class Requests {
 
   /** Its home is the lowest of its shards. */
   private onAtomic(id: number, request: AtomicRequest, context: Context): void {
-    const { state, transactions } = this.parts
-    if (!isTransactionKnown(request, context))
+    const { state, transactions } = this.dependencies
+    if (!isTransactionSupported(request, context))
       return context.reply(id, this.versionLag.refusal(context))
     const shards = request.items.map(({ key }) => state.shardOfKey(key))
     const home = shards.includes(null) ? null : Math.min(...shards.map(Number))
@@ -142,19 +143,19 @@ export class Requests {
       else context.reply(id, notLeader(context))
       return
     }
-    if (home !== null && this.holds(id, home, context)) return
-    const isLeadersWord = refusal.type === 'shardMoving' && !context.isLeader
-    context.reply(id, isLeadersWord ? notLeader(context) : refusal)
+    if (home !== null && this.holdDuringHandoff(id, home, context)) return
+    const onlyLeaderKnows = refusal.type === 'shardMoving' && !context.isLeader
+    context.reply(id, onlyLeaderKnows ? notLeader(context) : refusal)
   }
 
-  private takeWrite(id: number, request: Writing, context: Context): Taken {
-    const mayBeLocked = this.parts.state.busy.size > 0 && context.isLeader
+  private submitWrite(id: number, request: WritingRequest, context: Context): Taken {
+    const mayBeLocked = this.dependencies.state.inTransactions.size > 0 && context.isLeader
     if (mayBeLocked && this.waitsForLocks(id, request, context)) return 'taken'
     return this.propose(id, request, context)
   }
 
   /** The write is proposed on their release, ahead of the next transaction. It is checked again when it is applied. */
-  private waitsForLocks(id: number, request: Writing, context: Context): boolean {
+  private waitsForLocks(id: number, request: WritingRequest, context: Context): boolean {
     const resume = (later: Context) => {
       const taken = this.propose(id, request, later)
       if (taken === 'taken') return
@@ -162,11 +163,11 @@ export class Requests {
     }
     const locks = this.locksOn(request, context)
     const isBatch = request.type === 'writes'
-    return this.parts.waits.add({ waiter: 'write', locks, isBatch, resume }, context)
+    return this.dependencies.waits.add({ waiter: 'write', locks, isBatch, resume }, context)
   }
 
-  private locksOn(request: Writing, { store }: Context): readonly Lock[] {
-    const { state, held } = this.parts
+  private locksOn(request: WritingRequest, { store }: Context): readonly Lock[] {
+    const { state, held } = this.dependencies
     return (request.type === 'writes' ? request.writes : [request]).flatMap(({ key }) => {
       const shard = state.shardOfKey(key)
       if (shard === null || !isServed(state.shard(shard))) return []
@@ -174,15 +175,15 @@ export class Requests {
     })
   }
 
-  private propose(id: number, request: Writing, context: Context): Taken {
+  private propose(id: number, request: WritingRequest, context: Context): Taken {
     // Until all slots of earlier leaders are applied, what is measured here may count from a time that they have passed.
-    if (!context.isLeader && isTimed(request)) return 'notLeader'
+    if (!context.isLeader && hasTtl(request)) return 'notLeader'
     if (!admitsWrite(request, context)) {
       // An earlier attempt of this write may be about to be applied.
       if (context.space === 'draining') return 'overloaded'
       return context.read(id, new UnadmittedWrite(request), 0)
     }
-    const time = this.parts.state.time.at(context.now.micros)
+    const time = this.dependencies.state.time.at(context.now.micros)
     const command: Command =
       request.type === 'write'
         ? { type: 'write', request, time }
@@ -191,67 +192,78 @@ export class Requests {
   }
 
   /** With one of them served here, all go on together: each is looked at again when it is run. */
-  private onMany(id: number, many: ManyRequest, context: Context): void {
-    const taken = this.isForHere(many, context) ? this.takeMany(id, many, context) : 'refused'
+  private onMany(id: number, many: MultiKeyRequest, context: Context): void {
+    const taken = this.isForHere(many, context) ? this.submitMany(id, many, context) : 'refused'
     if (taken === 'taken') return
     if (taken === 'overloaded') return context.reply(id, { type: taken })
-    const requests = singly(many)
+    const requests = splitByKey(many)
     const [shard = null, other] = new Set(
-      requests.map(({ key }) => this.parts.state.shardOfKey(key)),
+      requests.map(({ key }) => this.dependencies.state.shardOfKey(key)),
     )
-    if (isEachKnown(many, context) && other === undefined && this.holds(id, shard, context)) return
+    if (
+      isEachSupported(many, context) &&
+      other === undefined &&
+      this.holdDuringHandoff(id, shard, context)
+    )
+      return
     const replies = requests.map(request => {
       const refusal = this.refusalOf(request, context)
       if (refusal !== null) return this.refuse(refusal, request, context)
-      return this.replyOfRun(request, context) ?? notLeader(context)
+      return this.storedReply(request, context) ?? notLeader(context)
     })
     context.reply(id, { type: 'each', replies })
   }
 
-  private isForHere(many: ManyRequest, context: Context): boolean {
+  private isForHere(many: MultiKeyRequest, context: Context): boolean {
     if (many.type === 'gets') return many.keys.some(key => this.isServed(key, context))
-    return isEachKnown(many, context) && many.writes.some(({ key }) => this.isServed(key, context))
+    return (
+      isEachSupported(many, context) && many.writes.some(({ key }) => this.isServed(key, context))
+    )
   }
 
-  private takeMany(id: number, many: ManyRequest, context: Context): Taken {
+  private submitMany(id: number, many: MultiKeyRequest, context: Context): Taken {
     if (many.type === 'gets') return context.read(id, many, many.keys.length)
-    return this.takeWrite(id, many, context)
+    return this.submitWrite(id, many, context)
   }
 
   private isServed(key: ByteString, context: Context): boolean {
-    return this.refusalIn(this.parts.state.shardOfKey(key), context) === null
+    return this.refusalIn(this.dependencies.state.shardOfKey(key), context) === null
   }
 
   private refusalOf(request: KeyRequest, context: Context): RefusedReply | null {
-    const isNew = request.type === 'write' && !isKnown(request.write, context.rules.current)
+    const isNew = request.type === 'write' && !isSupported(request.write, context.rules.current)
     if (isNew) return this.versionLag.refusal(context)
-    return this.refusalIn(this.parts.state.shardOfKey(request.key), context)
+    return this.refusalIn(this.dependencies.state.shardOfKey(request.key), context)
   }
 
   private refusalIn(shard: number | null, { rules }: Context): RefusedReply | null {
-    const { state, follow, giver } = this.parts
+    const { state, configs, giver } = this.dependencies
     // The shardmasters know the group by other data: this replica's may be what was given up.
-    const isGivenUp = follow.isDataMissing && state.config !== null
-    if (isGivenUp) return { type: 'notLeader', leader: null }
+    const mayBeAbandoned = configs.isDataMissing && state.config !== null
+    if (mayBeAbandoned) return { type: 'notLeader', leader: null }
     return state.refusal(shard, rules.current, shard !== null && giver.hasArrived(shard))
   }
 
   /** Its shard was given away, and is there in a moment: the request goes on then. */
-  private holds(id: number, shard: number | null, { isLeader, now, rules }: Context): boolean {
+  private holdDuringHandoff(
+    id: number,
+    shard: number | null,
+    { isLeader, now, rules }: Context,
+  ): boolean {
     if (shard === null || !isLeader || !rules.current.servesWhileCopied) return false
-    if (!this.isBetween(shard)) return false
+    if (!this.isInTransit(shard)) return false
     return this.held.add(id, shard, now.micros)
   }
 
   /** It is served here no more, and where it goes not yet, as far as is known. */
-  private isBetween(shard: number): boolean {
-    const { state, giver } = this.parts
-    return isGiven(state.shard(shard)) && !giver.hasArrived(shard)
+  private isInTransit(shard: number): boolean {
+    const { state, giver } = this.dependencies
+    return isFrozenForHandoff(state.shard(shard)) && !giver.hasArrived(shard)
   }
 
-  answerHeld(context: Context): void {
-    if (this.parts.state.config !== null) this.versionLag.onConfigured(context.now.micros)
-    const isGone = (shard: number) => !context.isLeader || !this.isBetween(shard)
+  respondToHeld(context: Context): void {
+    if (this.dependencies.state.config !== null) this.versionLag.onConfigured(context.now.micros)
+    const isGone = (shard: number) => !context.isLeader || !this.isInTransit(shard)
     for (const { id, shard } of this.held.take(context.now.micros, isGone)) {
       const refusal = this.refusalIn(shard, context)
       context.reply(id, context.isLeader && refusal !== null ? refusal : notLeader(context))
@@ -259,18 +271,18 @@ export class Requests {
   }
 
   /** A follower may know the outcome of a write whose answer was lost: it needs no leader for that. */
-  private replyOfRun(request: KeyRequest, context: Context): KeyReply | null {
-    const { state, sessions } = this.parts
+  private storedReply(request: KeyRequest, context: Context): KeyReply | null {
+    const { state, sessions } = this.dependencies
     const shard = state.shardOfKey(request.key)
     if (request.type !== 'write' || shard === null) return null
-    return replyOfRun(request, shard, { sessions, store: context.store }, context.rules.current)
+    return storedReply(request, shard, { sessions, store: context.store }, context.rules.current)
   }
 
   /** Whether a shard is on its way is the leader's word: others may have missed that it came. */
   private refuse(refusal: RefusedReply, request: KeyRequest, context: Context): RefusedReply {
     const isStale = request.type === 'get' && request.consistency === 'stale'
-    const isLeadersWord = refusal.type === 'shardMoving' && !isStale
-    return isLeadersWord && !context.isLeader ? notLeader(context) : refusal
+    const onlyLeaderKnows = refusal.type === 'shardMoving' && !isStale
+    return onlyLeaderKnows && !context.isLeader ? notLeader(context) : refusal
   }
 
   /** The gateway resends the deletes of a refused batch on their own. */
@@ -278,9 +290,9 @@ export class Requests {
     const refusal = this.refusalOf(request, context)
     if (refusal !== null) return refusal
     if (request.type !== 'write' || !addsData(request.write)) return { type: 'overloaded' }
-    const { state, sessions } = this.parts
+    const { state, sessions } = this.dependencies
     const shard = state.shardOfKey(request.key) ?? 0
-    const session = sessions.look(shard, request.session.client, context.store)
+    const session = sessions.peek(shard, request.session.client, context.store)
     const known = session.lookUp(request.session, fingerprintOf(request))
     if (known.type === 'repeated') return replayed(known.reply, context.rules.current)
     if (known.type === 'new') return diskFullReply(context)
@@ -291,7 +303,10 @@ export class Requests {
     if (request instanceof UnadmittedWrite) {
       const writing = request.request
       if (writing.type === 'write') return this.replyWhenFull(writing, context)
-      return { type: 'each', replies: singly(writing).map(one => this.replyWhenFull(one, context)) }
+      return {
+        type: 'each',
+        replies: splitByKey(writing).map(one => this.replyWhenFull(one, context)),
+      }
     }
     assert(isRead(request), 'only reads wait for a confirmation')
     return this.reads.read(request, context)
@@ -304,18 +319,19 @@ export class Requests {
   }
 }
 
-function isEachKnown(many: ManyRequest, { rules }: Context): boolean {
-  return many.type === 'gets' || many.writes.every(({ write }) => isKnown(write, rules.current))
+function isEachSupported(many: MultiKeyRequest, { rules }: Context): boolean {
+  return many.type === 'gets' || many.writes.every(({ write }) => isSupported(write, rules.current))
 }
 
-function isTransactionKnown(request: AtomicRequest, { rules: { current } }: Context): boolean {
-  const isSupported = current.extendsWrites || (current.keysExpire && !needsVersion3(request))
+function isTransactionSupported(request: AtomicRequest, { rules: { current } }: Context): boolean {
+  const hasTransactions = current.extendsWrites || (current.keysExpire && !needsVersion3(request))
   return (
-    isSupported && request.items.every(({ write }) => write === null || isKnown(write, current))
+    hasTransactions &&
+    request.items.every(({ write }) => write === null || isSupported(write, current))
   )
 }
 
-function isTimed(request: Writing): boolean {
+function hasTtl(request: WritingRequest): boolean {
   const writes = request.type === 'write' ? [request] : request.writes
   return writes.some(({ write }) => ttlOf(write) > 0)
 }

@@ -11,7 +11,7 @@ export type ShardkvSettings = {
   readonly wholeShardBytes: number
   readonly sessionExpiryIntervalMs: number
   /** Between two words to the shardmasters about rules: cluster-rules.ts. */
-  readonly rulesAskMs: number
+  readonly versionReportMs: number
   /** Of the changes that a replica keeps during a backup; default in backup/journal.ts. */
   readonly journalBytes?: number
 }
@@ -22,5 +22,5 @@ export const DEFAULT_SHARDKV_SETTINGS: ShardkvSettings = {
   copiesParallel: limits.COPIES_PARALLEL,
   wholeShardBytes: limits.WHOLE_SHARD_BYTES,
   sessionExpiryIntervalMs: limits.SESSION_EXPIRY_INTERVAL_MS,
-  rulesAskMs: limits.RULES_ASK_MS,
+  versionReportMs: limits.RULES_ASK_MS,
 }

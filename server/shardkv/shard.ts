@@ -11,7 +11,7 @@
 
 import { ByteReader, type ByteString, ByteWriter, DecodeError } from '../base/bytes.ts'
 import type { Config } from '../shardmaster/config.ts'
-import { COUNTINGS, NONE_COUNTED, SAMPLE_BEFORE, type ShardCounts } from './kv/shard-counts.ts'
+import { COUNTINGS, LEGACY_SAMPLE, NONE_COUNTED, type ShardCounts } from './kv/shard-counts.ts'
 
 /**
  * Their places are their bytes. `clearing`: awaited, and what is of no use is being deleted. `kept`: gone, and
@@ -55,9 +55,9 @@ export type ShardState = ShardCounts & {
   /** The counter of writes. */
   version: number
   /** Entries of atomic changes that are under way: atomic/. */
-  underWay: number
+  transactionEntries: number
   /** By how much the shard's time, which moves with it, is ahead of the group's, ms: group-time.ts. */
-  readonly ahead: number
+  readonly timeOffset: number
   /** Not served: the lost end of this group's log may have handed it over. See recovery/. */
   readonly isSuspended: boolean
   /** Its data is gone. It is empty and moves like any other shard, but requests fail until it is reopened. */
@@ -74,8 +74,8 @@ export const ABSENT: Readonly<ShardState> = {
   upTo: 0,
   installed: 0,
   version: 0,
-  underWay: 0,
-  ahead: 0,
+  transactionEntries: 0,
+  timeOffset: 0,
   isSuspended: false,
   isLost: false,
   ...NONE_COUNTED,
@@ -133,18 +133,18 @@ export function isWhole({ phase }: Pick<ShardState, 'phase'>): boolean {
 }
 
 /** It is frozen for its next owner. By the newer rules that has all of it in a moment. */
-export function isGiven({ phase, gid }: ShardState): boolean {
+export function isFrozenForHandoff({ phase, gid }: ShardState): boolean {
   return phase === 'leaving' && gid !== 0
 }
 
 /** It is on its way from here to another group. */
-export function isGiving({ phase, gid }: ShardState): boolean {
+export function isOutgoing({ phase, gid }: ShardState): boolean {
   return gid !== 0 && (phase === 'serving' || phase === 'copying' || phase === 'leaving')
 }
 
 /** The same, unless the move is cancelled. */
 export function isSending(state: ShardState): boolean {
-  return isGiving(state) && state.cancelled === 'no'
+  return isOutgoing(state) && state.cancelled === 'no'
 }
 
 export function isAwaited({ phase }: ShardState): boolean {
@@ -206,11 +206,12 @@ export function encodeShard(state: ShardState): Uint8Array {
     .uint(state.sampledBytes)
     .uint(state.sample)
   // Records of the first rules end here.
-  const { copy, upTo, ahead, underWay } = state
+  const { copy, upTo, timeOffset, transactionEntries } = state
   const flags = (state.isSuspended ? SUSPENDED : 0) | (state.isLost ? LOST : 0)
-  const isLater = ahead !== 0 || underWay > 0 || flags > 0
-  if (copy > 0 || isLater) writer.uint(copy).uint(upTo)
-  if (isLater) writer.uint(Math.max(0, ahead)).uint(Math.max(0, -ahead)).uint(underWay)
+  const hasVersion2Fields = timeOffset !== 0 || transactionEntries > 0 || flags > 0
+  if (copy > 0 || hasVersion2Fields) writer.uint(copy).uint(upTo)
+  if (hasVersion2Fields)
+    writer.uint(Math.max(0, timeOffset)).uint(Math.max(0, -timeOffset)).uint(transactionEntries)
   if (flags > 0) writer.uint(flags)
   return writer.done()
 }
@@ -234,12 +235,14 @@ export function decodeShard(bytes: Uint8Array): ShardState {
     ...readCounting(reader),
     copy: 0,
     upTo: 0,
-    ahead: 0,
-    underWay: 0,
+    timeOffset: 0,
+    transactionEntries: 0,
   }
   const copied = reader.remaining === 0 ? {} : { copy: reader.uint(), upTo: reader.uint() }
   const later =
-    reader.remaining === 0 ? {} : { ahead: reader.uint() - reader.uint(), underWay: reader.uint() }
+    reader.remaining === 0
+      ? {}
+      : { timeOffset: reader.uint() - reader.uint(), transactionEntries: reader.uint() }
   const flags = reader.remaining === 0 ? 0 : reader.uint()
   const flagged = { isSuspended: (flags & SUSPENDED) > 0, isLost: (flags & LOST) > 0 }
   reader.end()
@@ -250,7 +253,7 @@ export function decodeShard(bytes: Uint8Array): ShardState {
 function readCounting(
   reader: ByteReader,
 ): Pick<ShardState, 'counting' | 'sampledKeys' | 'sampledBytes' | 'sample'> {
-  const sample = SAMPLE_BEFORE
+  const sample = LEGACY_SAMPLE
   if (reader.remaining === 0) return { counting: 'all', sampledKeys: 0, sampledBytes: 0, sample }
   const counting = COUNTINGS[reader.u8()]
   if (counting === undefined) throw new DecodeError('how a shard is counted')

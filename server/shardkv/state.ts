@@ -20,7 +20,7 @@ import {
   shardRecordKey,
 } from './keyspace.ts'
 import { GroupTime } from './kv/group-time.ts'
-import { Outcomes } from './kv/outcomes.ts'
+import { OutcomeChecksum } from './kv/outcomes.ts'
 import { decodeRecovery, encodeRecovery, NEVER_RECOVERED } from './recovery/state.ts'
 import { RestorePosition } from './restore/position.ts'
 import { SessionCounts } from './sessions/session-counts.ts'
@@ -30,7 +30,7 @@ import {
   decodeShard,
   encodeShard,
   isAwaited,
-  isGiven,
+  isFrozenForHandoff,
   isMoving,
   isServed,
   isWhole,
@@ -54,7 +54,7 @@ export class GroupState {
   readonly moving = new Set<number>()
   readonly sessions = new SessionCounts()
   readonly previousOwners = new PreviousOwners()
-  readonly outcomes = new Outcomes()
+  readonly outcomes = new OutcomeChecksum()
   readonly time = new GroupTime()
   readonly restored = new RestorePosition()
   /** Not replicated state: it is fed by what changes it. */
@@ -63,9 +63,9 @@ export class GroupState {
   /** The last one that was applied. */
   slot = 0
   /** Shards that came to be served here since a leader looked for keys of theirs that end. */
-  readonly fresh = new Set<number>()
+  readonly newlyServed = new Set<number>()
   /** Shards in which atomic changes are under way. */
-  readonly busy = new Set<number>()
+  readonly inTransactions = new Set<number>()
   /** Shards that are whole here and not reconciled yet. */
   readonly suspended = new Set<number>()
   recovery = NEVER_RECOVERED
@@ -84,8 +84,8 @@ export class GroupState {
     this.servers.clear()
     this.moving.clear()
     this.dirty.clear()
-    this.fresh.clear()
-    this.busy.clear()
+    this.newlyServed.clear()
+    this.inTransactions.clear()
     this.suspended.clear()
     const config = store.get(CONFIG_KEY)
     this.config = config === undefined ? null : decodeConfig(config)
@@ -94,7 +94,7 @@ export class GroupState {
       records.push([shardOfStoreKey(key), decodeShard(value)])
     }
     records.sort(([, a], [, b]) => a.config - b.config)
-    for (const [shard, state] of records) this.keep(shard, state)
+    for (const [shard, state] of records) this.index(shard, state)
     const held = records.filter(([, { phase }]) => phase !== 'absent')
     this.sessions.load(
       store,
@@ -119,7 +119,7 @@ export class GroupState {
   /** Written to the store at the end of the transaction. */
   setShard(shard: number, state: ShardState): void {
     this.journal.onShard(shard, this.shard(shard), state)
-    this.keep(shard, isWhole(state) ? this.admitted(shard, state) : state)
+    this.index(shard, isWhole(state) ? this.admitted(shard, state) : state)
     this.dirty.add(shard)
   }
 
@@ -149,20 +149,20 @@ export class GroupState {
   }
 
   /** More, or fewer, entries of atomic changes are under way there. */
-  countUnderWay(shard: number, by: number): void {
+  countTransactionEntries(shard: number, by: number): void {
     const state = this.shard(shard)
-    state.underWay += by
-    if (state.underWay > 0) this.busy.add(shard)
-    else this.busy.delete(shard)
+    state.transactionEntries += by
+    if (state.transactionEntries > 0) this.inTransactions.add(shard)
+    else this.inTransactions.delete(shard)
     this.dirty.add(shard)
   }
 
-  private keep(shard: number, state: ShardState): void {
+  private index(shard: number, state: ShardState): void {
     const before = this.shard(shard)
     const isMovedAgain = before.config !== state.config
-    if (isServed(state) && !isServed(before)) this.fresh.add(shard)
-    if (state.underWay > 0) this.busy.add(shard)
-    else this.busy.delete(shard)
+    if (isServed(state) && !isServed(before)) this.newlyServed.add(shard)
+    if (state.transactionEntries > 0) this.inTransactions.add(shard)
+    else this.inTransactions.delete(shard)
     this.shards.set(shard, state)
     if (state.isSuspended && isWhole(state)) this.suspended.add(shard)
     else this.suspended.delete(shard)
@@ -175,13 +175,13 @@ export class GroupState {
     this.config = config
     this.raiseEpoch(config.epoch ?? 0)
     transaction.put(CONFIG_KEY, encodeConfig(config))
-    let isGrown = false
+    let isChanged = false
     for (const [gid, servers] of Object.entries(config.groups)) {
       if (this.servers.get(Number(gid))?.join() === servers.join()) continue
       this.servers.set(Number(gid), servers)
-      isGrown = true
+      isChanged = true
     }
-    if (isGrown) transaction.put(GROUPS_KEY, writeGroups(this.servers))
+    if (isChanged) transaction.put(GROUPS_KEY, writeGroups(this.servers))
   }
 
   writeDirty(transaction: StoreTransaction): void {
@@ -198,12 +198,12 @@ export class GroupState {
 
   /** Of the shard, by which its keys end. */
   timeOf(shard: number): number {
-    return this.time.latest + this.shard(shard).ahead
+    return this.time.latest + this.shard(shard).timeOffset
   }
 
   /** The same as this replica has measured it. */
   timeAt(shard: number, micros: number): number {
-    return this.time.at(micros) + this.shard(shard).ahead
+    return this.time.at(micros) + this.shard(shard).timeOffset
   }
 
   /** The store may hold a part of a backup, so all clients are refused. */
@@ -240,7 +240,8 @@ export class GroupState {
     const gid = shards[shard] ?? 0
     if (gid === 0) return { type: 'noGroup', config }
     if (gid !== this.gid) {
-      if (servesWhileCopied && isGiven(state) && !hasArrived) return { type: 'shardMoving', config }
+      if (servesWhileCopied && isFrozenForHandoff(state) && !hasArrived)
+        return { type: 'shardMoving', config }
       return this.withSource(shard, {
         type: 'wrongGroup',
         config,

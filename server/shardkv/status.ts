@@ -6,9 +6,9 @@ import type { Phase } from './shard.ts'
 import type { GroupState } from './state.ts'
 
 /** As clients see it: who copies a shard serves it. */
-type SeenPhase = Exclude<Phase, 'copying' | 'clearing'>
+type VisiblePhase = Exclude<Phase, 'copying' | 'clearing'>
 
-const SEEN: Readonly<Record<Phase, SeenPhase>> = {
+const VISIBLE_PHASES: Readonly<Record<Phase, VisiblePhase>> = {
   absent: 'absent',
   awaited: 'awaited',
   clearing: 'awaited',
@@ -23,11 +23,11 @@ export type ShardkvStatus = {
   /** The adopted configuration; null before the first. */
   readonly config: number | null
   /** Shards of the group by phase; absent ones are those that it once had. */
-  readonly phases: Readonly<Record<SeenPhase, number>>
+  readonly phases: Readonly<Record<VisiblePhase, number>>
   /** All but the absent ones. `peer`: the other group, if it is on its way. */
   readonly shards: readonly {
     readonly shard: number
-    readonly phase: SeenPhase
+    readonly phase: VisiblePhase
     readonly config: number
     readonly peer: number
     readonly keys: number
@@ -57,14 +57,16 @@ export function statusOf(
 ): ShardkvStatus {
   const shards = [...state.shards]
     .filter(([, { phase }]) => phase !== 'absent')
-    .map(([shard, { phase, config, gid, keys, bytes, isLost, isSuspended, underWay }]) => {
-      const rare = {
-        ...(isLost && { isLost }),
-        ...(isSuspended && { isSuspended }),
-        ...(underWay > 0 && { unfinished: underWay }),
-      }
-      return { shard, phase: SEEN[phase], config, peer: gid, keys, bytes, ...rare }
-    })
+    .map(
+      ([shard, { phase, config, gid, keys, bytes, isLost, isSuspended, transactionEntries }]) => {
+        const rare = {
+          ...(isLost && { isLost }),
+          ...(isSuspended && { isSuspended }),
+          ...(transactionEntries > 0 && { unfinished: transactionEntries }),
+        }
+        return { shard, phase: VISIBLE_PHASES[phase], config, peer: gid, keys, bytes, ...rare }
+      },
+    )
   return {
     config: state.config?.num ?? null,
     phases: countPhases(shards),

@@ -3,7 +3,11 @@
 // Run: npm run lab -- coalescing-cost [put | get] [callers] [calls]
 
 import { Clerk } from '../../server/client/clerk.ts'
-import { isOfKeys, type ShardkvRequest, singly } from '../../server/shardkv/kv/operation.ts'
+import {
+  hasOutcomePerKey,
+  type ShardkvRequest,
+  splitByKey,
+} from '../../server/shardkv/kv/operation.ts'
 import type { KeyReply, ShardkvReply } from '../../server/shardkv/wire/reply.ts'
 import { configOf, scriptedNode } from '../server/client/scripted-node.ts'
 import { KvNode, TOKENS, withServer } from '../support/http/kv-node.ts'
@@ -36,9 +40,9 @@ function answerAtOnce(node: KvNode): void {
 }
 
 function replyTo(request: ShardkvRequest, one: KeyReply): ShardkvReply {
-  if (!isOfKeys(request)) throw new Error('nobody asks for it')
+  if (!hasOutcomePerKey(request)) throw new Error('nobody asks for it')
   const isAlone = request.type === 'get' || request.type === 'write'
-  return isAlone ? one : { type: 'each', replies: singly(request).map(() => one) }
+  return isAlone ? one : { type: 'each', replies: splitByKey(request).map(() => one) }
 }
 
 async function measure(clerk: Clerk): Promise<void> {

@@ -85,14 +85,14 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
   {
     name: 'atomic-move-leaves-holds',
     file: HOLDS,
-    find: 'this.accounts.state.countUnderWay(shard, 1)\n    this.note(shard, [key])',
-    replace: 'this.accounts.state.countUnderWay(shard, 1)',
+    find: 'this.accounts.state.countTransactionEntries(shard, 1)\n    this.note(shard, [key])',
+    replace: 'this.accounts.state.countTransactionEntries(shard, 1)',
     by: by('a key that is held while its shard is copied'),
   },
   {
     name: 'atomic-holds-not-counted-where-they-arrive',
     file: 'server/shardkv/handoff/destination.ts',
-    find: 'counts.underWay += (value === null ? 0 : 1) - (before === undefined ? 0 : 1)',
+    find: 'counts.transactionEntries += (value === null ? 0 : 1) - (before === undefined ? 0 : 1)',
     replace: '',
     by: by('a key that is held while its shard is copied'),
   },
@@ -120,7 +120,7 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
   {
     name: 'atomic-held-key-never-expires',
     file: 'server/shardkv/kv/expiry.ts',
-    find: 'this.note(shard, dueAt - state.ahead)',
+    find: 'this.note(shard, dueAt - state.timeOffset)',
     replace: '',
     by: by('a key whose time is over while it is held'),
   },

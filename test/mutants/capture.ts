@@ -50,7 +50,7 @@ export const CAPTURE_MUTANTS: readonly Mutant[] = [
   planted(
     'touch-left-out',
     'server/shardkv/kv/value.ts',
-    ['place.recent?.journal?.onTouch(place.shard, key, next)', ''],
+    ['target.recent?.journal?.onTouch(target.shard, key, next)', ''],
     'later cuts have touches',
   ),
   planted(

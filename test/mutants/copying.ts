@@ -50,15 +50,15 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
   {
     name: 'copy-without-sessions',
     file: 'server/shardkv/kv/write.ts',
-    find: 'options.changed?.push(relativeSessionKey(held.name))',
+    find: 'options.changed?.push(relativeSessionKey(cached.name))',
     replace: '',
     by: directly('a write that changed nothing'),
   },
   {
     name: 'copy-counts-versions',
     file: 'server/shardkv/kv/write.ts',
-    find: 'options.changed?.push(relativeSessionKey(held.name))',
-    replace: 'if (state.version !== before) options.changed?.push(relativeSessionKey(held.name))',
+    find: 'options.changed?.push(relativeSessionKey(cached.name))',
+    replace: 'if (state.version !== before) options.changed?.push(relativeSessionKey(cached.name))',
     by: directly('a write that changed nothing'),
   },
   {
@@ -106,7 +106,7 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
   {
     name: 'copy-that-differs-installed',
     file: RECEIVE,
-    find: 'if (isAsMuch(taken, total)) return',
+    find: 'if (matchesTotal(taken, total)) return',
     replace: 'if (total.keys >= 0) return',
     by: directly('a copy that comes to other counts'),
   },
@@ -203,8 +203,8 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
   {
     name: 'batch-of-frozen-shard-refused',
     file: 'server/shardkv/requests.ts',
-    find: 'other === undefined && this.holds',
-    replace: 'false && this.holds',
+    find: 'other === undefined && this.holdDuringHandoff',
+    replace: 'false && this.holdDuringHandoff',
     by: { file: 'test/server/shardkv/handoff/copying.test.ts', test: 'a batch for a shard' },
   },
   {

@@ -10,7 +10,7 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
   {
     name: 'expiry-from-an-old-time',
     file: 'server/shardkv/kv/writes.ts',
-    find: 'state.time.pass(write.time, context)',
+    find: 'state.time.advance(write.time, context)',
     replace: '',
     by: due('a key is there for its time'),
   },
@@ -24,14 +24,14 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
   {
     name: 'expiry-beside-an-old-time-after-a-move',
     file: 'server/shardkv/handoff/destination.ts',
-    find: 'this.state.time.pass(now, context)',
+    find: 'this.state.time.advance(now, context)',
     replace: '',
     by: due('a shard takes the time'),
   },
   {
     name: 'expiry-by-a-leader-that-has-not-caught-up',
     file: REQUESTS,
-    find: "if (!context.isLeader && isTimed(request)) return 'notLeader'",
+    find: "if (!context.isLeader && hasTtl(request)) return 'notLeader'",
     replace: '',
     by: due('a new leader writes no time'),
   },
@@ -59,14 +59,14 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
   {
     name: 'expiry-without-a-bound',
     file: DUE_KEYS,
-    find: ' || counted === most',
+    find: ' || counted === max',
     replace: '',
     by: due('thousands that end together'),
   },
   {
     name: 'expiry-not-in-the-copy',
     file: DUE_KEYS,
-    find: "if (state.phase === 'copying') this.accounts.changes.note(shard, changed)",
+    find: "if (state.phase === 'copying') this.dependencies.changes.note(shard, changed)",
     replace: '',
     by: due('a key that ends behind the cursor'),
   },

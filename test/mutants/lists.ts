@@ -71,15 +71,15 @@ export const LIST_MUTANTS: readonly Mutant[] = [
   {
     name: 'recent-change-in-reused-memory',
     file: 'server/shardkv/watch/recent.ts',
-    find: 'Buffer.from(piece.subarray(valueAt, valueAt + size))',
-    replace: 'piece.subarray(valueAt, valueAt + size)',
+    find: 'Buffer.from(chunk.subarray(valueAt, valueAt + size))',
+    replace: 'chunk.subarray(valueAt, valueAt + size)',
     by: { file: 'test/server/shardkv/recent.test.ts', test: 'each comes as it was, and stays so' },
   },
   {
     name: 'recent-changes-with-a-gap',
     file: 'server/shardkv/watch/recent.ts',
-    find: 'row.first += kept',
-    replace: 'row.first += kept - 1',
+    find: 'run.first += kept',
+    replace: 'run.first += kept - 1',
     by: { file: 'test/server/shardkv/recent.test.ts', test: 'the oldest are forgotten' },
   },
   {

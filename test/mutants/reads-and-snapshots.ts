@@ -248,8 +248,8 @@ export const READ_MUTANTS: readonly Mutant[] = [
   {
     name: 'counters-left-out-of-comparison',
     file: 'server/shardkv/part.ts',
-    find: '(sum + fnv1aBytes',
-    replace: '(sum + 0 * fnv1aBytes',
+    find: '(checksum + fnv1aBytes',
+    replace: '(checksum + 0 * fnv1aBytes',
     by: { file: 'test/server/shardkv/part.test.ts', test: 'records of many shards take turns' },
   },
   {

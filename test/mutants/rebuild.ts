@@ -23,7 +23,7 @@ export const REBUILD_MUTANTS: readonly Mutant[] = [
   {
     name: 'rebuild-reclaims-too-early',
     file: 'server/shardkv/handoff/rebase.ts',
-    find: "if (isGiven(record) && record.cancelled === 'no') return record",
+    find: "if (isFrozenForHandoff(record) && record.cancelled === 'no') return record",
     replace: '',
     by: rebuilding('installed after the survey'),
   },

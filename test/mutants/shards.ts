@@ -76,7 +76,7 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'sessions-expire-as-they-were',
     file: 'server/shardkv/machine.ts',
-    find: 'if (!LEAVES_SESSIONS.has(command.type)) this.sessions.close(transaction)',
+    find: 'if (!KEEPS_SESSIONS_OPEN.has(command.type)) this.sessions.close(transaction)',
     replace: '',
     by: {
       file: 'test/server/shardkv/sessions/open-sessions.test.ts',
@@ -86,8 +86,8 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'open-session-outlives-its-expiry',
     file: 'server/shardkv/machine.ts',
-    find: 'if (!LEAVES_SESSIONS.has(command.type)) this.sessions.close(transaction)',
-    replace: 'if (!isWrite) this.sessions.write(transaction)',
+    find: 'if (!KEEPS_SESSIONS_OPEN.has(command.type)) this.sessions.close(transaction)',
+    replace: 'if (!KEEPS_SESSIONS_OPEN.has(command.type)) this.sessions.write(transaction)',
     by: {
       file: 'test/server/shardkv/sessions/open-sessions.test.ts',
       test: 'one transaction for all',
@@ -117,8 +117,8 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'expiry-piles-up',
     file: 'server/shardkv/sessions/session-expiry.ts',
-    find: 'if (this.open === 0 && this.left.length === 0) this.beginRound',
-    replace: 'if (this.left.length === 0) this.beginRound',
+    find: 'if (this.inFlight === 0 && this.remaining.length === 0) this.beginRound',
+    replace: 'if (this.remaining.length === 0) this.beginRound',
     by: { file: 'test/server/shardkv/found.test.ts', test: 'pile up' },
   },
   {
@@ -145,8 +145,8 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'versions-begin-again',
     file: 'server/shardkv/handoff/destination.ts',
-    find: 'installed: config, version, ahead }',
-    replace: 'installed: config, version: 0 * version, ahead }',
+    find: 'installed: config, version, timeOffset }',
+    replace: 'installed: config, version: 0 * version, timeOffset }',
     by: { file: HANDOFF, test: 'H1' },
   },
   {
@@ -305,8 +305,8 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'expiries-of-others-counted',
     file: 'server/shardkv/sessions/session-expiry.ts',
-    find: 'this.open = Math.max(0, this.open - 1)',
-    replace: 'this.open -= 1',
+    find: 'this.inFlight = Math.max(0, this.inFlight - 1)',
+    replace: 'this.inFlight -= 1',
     by: { file: 'test/server/shardkv/found.test.ts', test: "another leader's commands of expiry" },
   },
   {
@@ -326,7 +326,7 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'sample-taken-for-keys-that-it-misses',
     file: 'server/shardkv/kv/shard-counts.ts',
-    find: 'keys >= exactKeys && isKnown',
+    find: 'keys >= exactKeys && isRepresentative',
     replace: 'keys >= exactKeys',
     by: { file: COUNTS, test: 'the sample misses' },
   },
@@ -340,7 +340,7 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'sample-of-an-older-log-taken-for-all',
     file: 'server/shardkv/wire/command.ts',
-    find: 'kind === 2 ? SAMPLE_BEFORE : 1',
+    find: 'kind === 2 ? LEGACY_SAMPLE : 1',
     replace: '1',
     by: { file: 'test/server/shardkv/handoff/destination.test.ts', test: 'older logs say only' },
   },

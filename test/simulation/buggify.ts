@@ -83,7 +83,7 @@ export function drawShardkvSettings(seed: number): ShardkvSettings {
     copiesParallel: draw('copiesParallel', [1, usual.copiesParallel]),
     wholeShardBytes: draw('wholeShard', [0, 0, 20, usual.wholeShardBytes]),
     sessionExpiryIntervalMs: draw('sessionInterval', [500, usual.sessionExpiryIntervalMs]),
-    rulesAskMs: draw('rulesAskMs', [200, 1_000]),
+    versionReportMs: draw('rulesAskMs', [200, 1_000]),
   }
 }
 

@@ -8,7 +8,7 @@ import { OPERATIONS } from '../../base/operations.ts'
 import type { RequestId } from '../../replica/session.ts'
 import { bytesOf, type NumberedWrite, type ShardkvRequest } from '../../shardkv/kv/operation.ts'
 import type { BatchResult } from '../../shardkv/wire/batch-form.ts'
-import { isFinal, type KeyReply, type KeysReply, replyAlone } from '../../shardkv/wire/reply.ts'
+import { isFinal, type KeyReply, type KeysReply, singleReply } from '../../shardkv/wire/reply.ts'
 import { BATCH_ANSWER_BYTES_MAX } from '../gate/bounds.ts'
 import { TOO_MANY_WRITES } from '../gate/headers.ts'
 import {
@@ -181,7 +181,7 @@ export class BatchRun {
           },
       mayHaveRun,
     )
-    return this.resultOf(op, { ...heard, reply: replyAlone(heard.reply) })
+    return this.resultOf(op, { ...heard, reply: singleReply(heard.reply) })
   }
 
   private async ask(request: ShardkvRequest, mayHaveRun = false): Promise<Heard<KeysReply>> {

@@ -8,7 +8,7 @@ import { isTransactional } from '../../base/operations.ts'
 import type { RequestId } from '../../replica/session.ts'
 import { decodeResults } from '../../shardkv/atomic/results.ts'
 import { bytesOf, type Item } from '../../shardkv/kv/operation.ts'
-import { type KeyReply, replyAlone } from '../../shardkv/wire/reply.ts'
+import { type KeyReply, singleReply } from '../../shardkv/wire/reply.ts'
 import type { Answer, Exchange } from '../exchange.ts'
 import { type Grant, keyProblem, roleProblem } from '../gate/auth.ts'
 import {
@@ -125,7 +125,7 @@ async function ask(
   const { reply, isDefinite, attempts, tries } = await gateway
     .ask(request, terms)
     .finally(() => numbered.release())
-  return { reply: replyAlone(reply), isDefinite, session, attempts, tries }
+  return { reply: singleReply(reply), isDefinite, session, attempts, tries }
 }
 
 function answerOf(

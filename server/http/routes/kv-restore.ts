@@ -13,7 +13,7 @@ import {
   readBatch,
   readEntries,
 } from '../../shardkv/restore/batch.ts'
-import { replyAlone } from '../../shardkv/wire/reply.ts'
+import { singleReply } from '../../shardkv/wire/reply.ts'
 import type { Answer, Exchange } from '../exchange.ts'
 import { encodingProblem, termsOf } from '../gate/headers.ts'
 import { readBody } from '../gate/json.ts'
@@ -67,7 +67,7 @@ async function load(options: KvRoutesOptions, exchange: Exchange): Promise<Answe
   if (isProblem(request)) return request
   const { reply, isDefinite } = await options.gateway.ask(request, { ...terms, isDirect: true })
   if (reply?.type === 'restoreStatus') return jsonAnswer(reply.status)
-  const refusal = replyAlone(reply)
+  const refusal = singleReply(reply)
   if (refusal?.type === 'notLeader' || refusal?.type === 'wrongGroup') {
     return problem('wrong-group', `this node is not the leader of group ${request.gid}`)
   }

@@ -5,7 +5,7 @@ import type { ByteString } from '../../base/bytes.ts'
 import { OPERATION_NAMES, OPERATIONS, type OperationName } from '../../base/operations.ts'
 import { isProbeKey } from '../../base/probe-key.ts'
 import type { Condition, KeyRequest, Write } from '../../shardkv/kv/operation.ts'
-import { type KeyReply, replyAlone } from '../../shardkv/wire/reply.ts'
+import { type KeyReply, singleReply } from '../../shardkv/wire/reply.ts'
 import type { Exchange } from '../exchange.ts'
 import { keyProblem } from '../gate/auth.ts'
 import {
@@ -159,7 +159,7 @@ function execute(asked: Asked, job: Job): void {
   options.gateway.execute(request, terms, (found, isDefinite, attempts, tries) => {
     numbered?.release()
     exchange.attempt(() => {
-      const reply = replyAlone(found)
+      const reply = singleReply(found)
       const next = others.length === 0 ? null : overOther(options, job, reply)
       if (next !== null && 'code' in next) return exchange.answer(next)
       if (next !== null) {

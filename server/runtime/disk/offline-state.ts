@@ -11,7 +11,7 @@ import { recover } from '../../paxos/recovery.ts'
 import { DEFAULT_SETTINGS } from '../../paxos/settings.ts'
 import { createReplica } from '../../replica/replica.ts'
 import { readApplied } from '../../replica/store-meta.ts'
-import { dataKey, decodeVersioned, holdRange } from '../../shardkv/keyspace.ts'
+import { dataKey, decodeVersioned, lockRange } from '../../shardkv/keyspace.ts'
 import { createShardkvMachine } from '../../shardkv/machine.ts'
 import { isAwaited } from '../../shardkv/shard.ts'
 import { GroupState } from '../../shardkv/state.ts'
@@ -69,7 +69,7 @@ export class OfflineState {
 
   /** By unfinished transactions, whose writes are not applied. */
   get lockedKeys(): number {
-    return this.completeShards().flatMap(shard => [...this.store.range(holdRange(shard))]).length
+    return this.completeShards().flatMap(shard => [...this.store.range(lockRange(shard))]).length
   }
 
   close(): Promise<void> {

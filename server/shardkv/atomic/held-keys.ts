@@ -2,7 +2,7 @@
 
 import type { ByteString } from '../../base/bytes.ts'
 import type { StoreReader } from '../../base/store.ts'
-import { holdRange, relativeKey } from '../keyspace.ts'
+import { lockRange, relativeKey } from '../keyspace.ts'
 import { isServed } from '../shard.ts'
 import type { GroupState } from '../state.ts'
 import { decodeHold, type Hold } from './task.ts'
@@ -40,7 +40,7 @@ export class HeldKeys {
   }
 
   in(shard: number, store: Ranges): ReadonlyMap<ByteString, Lock> {
-    return this.state.shard(shard).underWay === 0 ? NONE : this.known(shard, store)
+    return this.state.shard(shard).transactionEntries === 0 ? NONE : this.known(shard, store)
   }
 
   of(shard: number, key: ByteString, store: Ranges): Lock | null {
@@ -63,11 +63,11 @@ export class HeldKeys {
   }
 
   private known(shard: number, store: Ranges): Map<ByteString, Lock> {
-    const { installed, underWay } = this.state.shard(shard)
+    const { installed, transactionEntries } = this.state.shard(shard)
     const known = this.shards.get(shard)
     if (known?.installed === installed) return known.keys
     const keys = new Map<ByteString, Lock>()
-    const entries = underWay === 0 ? [] : store.range(holdRange(shard))
+    const entries = transactionEntries === 0 ? [] : store.range(lockRange(shard))
     for (const [at, value] of entries) {
       keys.set(relativeKey(at).slice(1), { ...decodeHold(value), shard, slot: 0 })
     }

@@ -11,7 +11,7 @@ import {
   dataKey,
   decodeVersioned,
   relativeDecisionKey,
-  relativeHoldKey,
+  relativeLockKey,
   relativeSessionKey,
   shardPrefix,
   type Versioned,
@@ -105,7 +105,7 @@ export class Holds {
     if (record.isLost && isServed(record)) return resultInLostShard(task, context)
     if (!this.isServed(task.shard)) return ELSEWHERE
     if (this.accounts.state.isRestoring) return ELSEWHERE
-    if (time > 0) this.accounts.state.time.pass(time, context)
+    if (time > 0) this.accounts.state.time.advance(time, context)
     switch (task.type) {
       case 'hold':
         return this.hold(task, place, context)
@@ -141,7 +141,7 @@ export class Holds {
     if (reply !== null) return { type: 'failed', reply }
     for (const item of items) {
       held.add(shard, { txn, item }, transaction)
-      this.put(shard, relativeHoldKey(item.key), encodeHold({ txn, item }), place)
+      this.put(shard, relativeLockKey(item.key), encodeHold({ txn, item }), place)
     }
     tell({ type: 'atomicHeld' }, { txn, shard }, place, teller)
     return { type: 'held' }
@@ -352,25 +352,25 @@ export class Holds {
     if (session.isNew) state.sessions.add(shard, 1)
     const before = session.size
     session.remember(txn, { reply, at: applied.wallMs }, applied.rules.session)
-    sessions.change(held, before, transaction)
+    sessions.markChanged(held, before, transaction)
     this.note(shard, [relativeSessionKey(held.name)])
   }
 
   private release(shard: number, key: ByteString, place: Place): void {
     this.accounts.held.remove(shard, key, place.transaction)
-    this.drop(shard, relativeHoldKey(key), place)
+    this.drop(shard, relativeLockKey(key), place)
     this.accounts.dueKeys.onReleased(shard)
   }
 
   private put(shard: number, key: ByteString, value: Uint8Array, { transaction }: Place): void {
     transaction.put(shardPrefix(shard) + key, value)
-    this.accounts.state.countUnderWay(shard, 1)
+    this.accounts.state.countTransactionEntries(shard, 1)
     this.note(shard, [key])
   }
 
   private drop(shard: number, key: ByteString, { transaction }: Place): void {
     transaction.delete(shardPrefix(shard) + key)
-    this.accounts.state.countUnderWay(shard, -1)
+    this.accounts.state.countTransactionEntries(shard, -1)
     this.note(shard, [key])
   }
 

@@ -73,7 +73,7 @@ export class LockQueue {
   /** True: the task must be proposed now. False: it waits, and `takeReady` returns it in its turn. */
   admit(waiter: Waiter, context: Context): boolean {
     const { task } = waiter
-    const isIdle = this.claims.size === 0 && this.state.busy.size === 0
+    const isIdle = this.claims.size === 0 && this.state.inTransactions.size === 0
     if (isIdle && task.type === 'decide') return true
     const claim = this.claims.get(claimName(task)) ?? this.add(task, this.keysOf(task))
     claim.waiter = waiter

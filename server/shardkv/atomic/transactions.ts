@@ -79,7 +79,7 @@ export class Transactions {
   }
 
   wakeAt(): number {
-    const looksAt = this.state.busy.size > 0 ? this.lookAt : Number.POSITIVE_INFINITY
+    const looksAt = this.state.inTransactions.size > 0 ? this.lookAt : Number.POSITIVE_INFINITY
     return Math.min(looksAt, this.forgetAt, this.tasks.wakeAt())
   }
 
@@ -224,7 +224,7 @@ export class Transactions {
     if (this.changes.size > 0) this.giveUp(context)
     if (this.collector.size > 0) this.collector.tick(context)
     if (micros >= this.forgetAt) this.forget(context)
-    if (this.state.busy.size > 0 && micros >= this.lookAt) this.look(context)
+    if (this.state.inTransactions.size > 0 && micros >= this.lookAt) this.look(context)
   }
 
   private giveUp(context: Context): void {
@@ -239,7 +239,7 @@ export class Transactions {
     this.lookAt = micros + LOOK_MICROS
     const seen = new Map<string, number>()
     const overdue = new Map<string, { txn: Txn; shards: Set<number> }>()
-    for (const shard of this.state.busy) {
+    for (const shard of this.state.inTransactions) {
       if (!isServed(this.state.shard(shard))) continue
       for (const [, value] of context.store.range(decisionRange(shard))) {
         this.finishIn(decodeDecision(value), context)

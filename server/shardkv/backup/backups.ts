@@ -4,7 +4,7 @@
 
 import type { MachineContext } from '../../base/machine.ts'
 import type { StoreReader } from '../../base/store.ts'
-import type { Follow } from '../config/follow.ts'
+import type { ConfigTracker } from '../config/follow.ts'
 import type { GroupState } from '../state.ts'
 import { encodeCommand } from '../wire/command.ts'
 import type { ShardkvReply } from '../wire/reply.ts'
@@ -28,12 +28,12 @@ export class Backups {
   /** The last slot with any other command; after a restart or a snapshot, an upper bound of it. */
   changedAt = 0
   private readonly state: GroupState
-  private readonly follow: Follow
+  private readonly configs: ConfigTracker
   private readonly fences = new Fences()
 
-  constructor(state: GroupState, follow: Follow) {
+  constructor(state: GroupState, configs: ConfigTracker) {
     this.state = state
-    this.follow = follow
+    this.configs = configs
   }
 
   load(): void {
@@ -56,12 +56,12 @@ export class Backups {
   }
 
   onRequest(id: number, request: BackupRequest, context: Context): void {
-    const result = this.take(id, request, context)
+    const result = this.handle(id, request, context)
     if (result !== null) context.reply(id, { type: 'backup', result })
   }
 
   /** Null: the response follows when the command is applied. */
-  private take(id: number, { gid, step }: BackupRequest, context: Context): BackupResult | null {
+  private handle(id: number, { gid, step }: BackupRequest, context: Context): BackupResult | null {
     if (gid !== this.state.gid) return { type: 'redirect', leader: null }
     if (step.op === 'read') return this.read(step, context)
     const refusal = this.refusal(context)
@@ -76,7 +76,7 @@ export class Backups {
 
   private refusal(context: Context): BackupResult | null {
     if (!context.isLeader) return redirect(context)
-    if (this.follow.isDataMissing) return refused('has lost its data')
+    if (this.configs.isDataMissing) return refused('has lost its data')
     if (this.state.recovery.isFenced) return refused('was replaced by a recovery')
     if (this.state.isRestoring) return refused('is being restored')
     if (this.state.config === null) return refused('has no configuration yet')

@@ -4,7 +4,7 @@
 import type { StoreReader } from '../../base/store.ts'
 import { contentOf } from '../atomic/holds.ts'
 import { decodeDecision, decodeHold, type Hold, type Txn } from '../atomic/task.ts'
-import { dataKey, decisionRange, decodeVersioned, holdRange } from '../keyspace.ts'
+import { dataKey, decisionRange, decodeVersioned, lockRange } from '../keyspace.ts'
 import { ttlOf } from '../kv/operation.ts'
 import { valueAfter } from '../kv/value.ts'
 import { isWhole } from '../shard.ts'
@@ -24,16 +24,16 @@ export function openTransactions(
   const locked: LockedWrite[] = []
   const committed: string[] = []
   let bytes = 0
-  for (const shard of state.busy) {
+  for (const shard of state.inTransactions) {
     if (!isWhole(state.shard(shard))) continue
     for (const [, stored] of store.range(decisionRange(shard))) {
       committed.push(nameOf(decodeDecision(stored).txn))
     }
-    const place = { shard, time: state.timeAt(shard, micros) }
-    for (const [, stored] of store.range(holdRange(shard))) {
+    const clock = { shard, time: state.timeAt(shard, micros) }
+    for (const [, stored] of store.range(lockRange(shard))) {
       bytes += stored.length + LOCK_OVERHEAD_BYTES
       if (bytes > LOCKED_BYTES_MAX) return null
-      const write = outcomeOf(decodeHold(stored), place, store)
+      const write = outcomeOf(decodeHold(stored), clock, store)
       if (write !== null) locked.push(write)
     }
   }

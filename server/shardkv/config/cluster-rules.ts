@@ -5,23 +5,23 @@ import type { Address } from '../../base/contract.ts'
 import type { MachineContext } from '../../base/machine.ts'
 import type { GroupState } from '../state.ts'
 import type { ShardkvReply } from '../wire/reply.ts'
-import { Masters } from './masters.ts'
+import { ShardmasterRotation } from './masters.ts'
 
-export class ClusterRules {
+export class VersionReporter {
   private readonly state: GroupState
-  private readonly masters: Masters
-  private askAt = 0
+  private readonly shardmasters: ShardmasterRotation
+  private reportAt = 0
   private responsive: Address | null = null
 
   constructor(state: GroupState, shardmasters: number) {
     this.state = state
-    this.masters = new Masters(state, shardmasters)
+    this.shardmasters = new ShardmasterRotation(state, shardmasters)
   }
 
   /** At once: what is new may be new rules. `responsive`: a shardmaster that is known to be up. */
-  askSoon(responsive: Address | null = null): void {
+  reportSoon(responsive: Address | null = null): void {
     this.responsive = responsive
-    this.askAt = 0
+    this.reportAt = 0
   }
 
   /**
@@ -29,12 +29,12 @@ export class ClusterRules {
    * often than they are answered.
    */
   tick({ now, rules, self, send }: MachineContext<ShardkvReply>): number {
-    if (now.micros < this.askAt) return this.askAt
+    if (now.micros < this.reportAt) return this.reportAt
     const groups = Object.keys(this.state.config?.groups ?? {}).length
-    this.askAt = now.micros + (this.state.settings.rulesAskMs + groups) * 1000
-    const told = { gid: self.gid, rules: rules.current.number, members: rules.members() }
-    send([this.responsive ?? this.masters.next()], { type: 'groupRules', ...told })
+    this.reportAt = now.micros + (this.state.settings.versionReportMs + groups) * 1000
+    const report = { gid: self.gid, rules: rules.current.number, members: rules.members() }
+    send([this.responsive ?? this.shardmasters.next()], { type: 'groupRules', ...report })
     this.responsive = null
-    return this.askAt
+    return this.reportAt
   }
 }

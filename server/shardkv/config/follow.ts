@@ -19,8 +19,8 @@ import type { GroupState } from '../state.ts'
 import { type Command, encodeCommand } from '../wire/command.ts'
 import type { ShardkvMessage, ShardSize } from '../wire/message.ts'
 import type { ShardkvReply } from '../wire/reply.ts'
-import { ClusterRules } from './cluster-rules.ts'
-import { Masters } from './masters.ts'
+import { VersionReporter } from './cluster-rules.ts'
+import { ShardmasterRotation } from './masters.ts'
 import { MissingData } from './missing-data.ts'
 import { possibleReplicas } from './possible-replicas.ts'
 
@@ -32,25 +32,25 @@ const QUIET_POLLS = 8
 const LOST_MICROS = 2 * CONFIG_POLL_TIMEOUT_MS * MS
 
 /** What the shardmasters are told beside the sizes of shards. */
-type Told = { readonly loads: Loads; readonly giver: { readonly paces: Paces } }
+type PollSources = { readonly loads: Loads; readonly giver: { readonly paces: Paces } }
 
-export class Follow {
+export class ConfigTracker {
   readonly cancellations: Cancellations
   private readonly state: GroupState
-  private readonly masters: Masters
-  private readonly rules: ClusterRules
-  private readonly told: Told
+  private readonly shardmasters: ShardmasterRotation
+  private readonly versionReporter: VersionReporter
+  private readonly sources: PollSources
   /** Known and not yet adopted, by number. */
-  private readonly coming = new Map<number, Config>()
-  private asked: { readonly after: number; readonly at: number } | null = null
+  private readonly received = new Map<number, Config>()
+  private openPoll: { readonly after: number; readonly at: number } | null = null
   /** The newest that was put into the log by this leader, −1 for none: 0 is a number too. */
   private proposed = -1
   /** Polls in a row that brought nothing, up to a few. */
-  private quiet = 0
+  private quietPolls = 0
   private wake = Number.POSITIVE_INFINITY
   /** When a shardmaster last answered, or else when it was first asked; and when that was looked at. */
-  private heardAt: number | null = null
-  private onAt = 0
+  private contactAt: number | null = null
+  private checkedAt = 0
 
   /** The shardmasters know this group by other data: see shardmaster/incarnations.ts. */
   isDataMissing = false
@@ -63,29 +63,29 @@ export class Follow {
   constructor(
     state: GroupState,
     shardmasters: number,
-    told: Told,
+    sources: PollSources,
     mayBeginEmpty: boolean | 'once' = false,
   ) {
     this.mayBeginEmpty = mayBeginEmpty
     this.missing = new MissingData(state)
     this.state = state
-    this.told = told
+    this.sources = sources
     this.cancellations = new Cancellations(state)
-    this.masters = new Masters(state, shardmasters)
-    this.rules = new ClusterRules(state, shardmasters)
+    this.shardmasters = new ShardmasterRotation(state, shardmasters)
+    this.versionReporter = new VersionReporter(state, shardmasters)
   }
 
   clear(): void {
     this.isDataMissing = false
     this.isSuperseded = false
-    this.rules.askSoon()
-    this.coming.clear()
+    this.versionReporter.reportSoon()
+    this.received.clear()
     this.cancellations.clear()
-    this.asked = null
+    this.openPoll = null
     this.proposed = -1
-    this.quiet = 0
+    this.quietPolls = 0
     this.wake = Number.POSITIVE_INFINITY
-    this.heardAt = null
+    this.contactAt = null
   }
 
   wakeAt(): number {
@@ -94,16 +94,16 @@ export class Follow {
 
   /** µs without an answer of a shardmaster, as of the last poll; 0 where this replica does not lead. */
   get silentMicros(): number {
-    return this.heardAt === null ? 0 : this.onAt - this.heardAt
+    return this.contactAt === null ? 0 : this.checkedAt - this.contactAt
   }
 
   /** Only on a leader. */
   tick(context: MachineContext<ShardkvReply>): void {
     this.wake = Number.POSITIVE_INFINITY
-    const isCancelling = this.cancellations.tick(this.coming, context)
+    const isCancelling = this.cancellations.tick(this.received, context)
     if (!isCancelling) this.proposeNext(context)
     this.poll(context)
-    this.wake = Math.min(this.wake, this.rules.tick(context))
+    this.wake = Math.min(this.wake, this.versionReporter.tick(context))
   }
 
   private get adopted(): number {
@@ -112,18 +112,18 @@ export class Follow {
 
   /** The newest that is known; those after the adopted one are without gaps. */
   get known(): number {
-    return Math.max(this.adopted, ...this.coming.keys())
+    return Math.max(this.adopted, ...this.received.keys())
   }
 
   /** Those after the adopted one, in order. */
   get pending(): readonly Config[] {
-    if (this.coming.size === 0) return NONE
-    return [...this.coming.values()].filter(({ num }) => num > this.adopted)
+    if (this.received.size === 0) return NONE
+    return [...this.received.values()].filter(({ num }) => num > this.adopted)
   }
 
   /** The newest that was received, adopted or not. */
   get newest(): Config | null {
-    return this.coming.get(this.known) ?? this.state.config
+    return this.received.get(this.known) ?? this.state.config
   }
 
   private get settled(): number {
@@ -147,13 +147,13 @@ export class Follow {
 
   private proposeNext(context: MachineContext<ShardkvReply>): void {
     const { adopted } = this
-    for (const num of this.coming.keys()) if (num <= adopted) this.coming.delete(num)
-    const [next] = this.coming.values()
+    for (const num of this.received.keys()) if (num <= adopted) this.received.delete(num)
+    const [next] = this.received.values()
     if (next === undefined || this.proposed === next.num) return
     if (this.known < this.state.recovery.config) return
     if (this.awaitsDecision(context)) return
     const rules = context.rules.current
-    const skipped = voidedIn(next.num, rules.cancelsMoves ? this.coming.values() : [])
+    const skipped = voidedIn(next.num, rules.cancelsMoves ? this.received.values() : [])
     if (!canAdopt(this.state, next, rules, skipped)) return
     const command: Command =
       skipped.size === 0
@@ -164,30 +164,34 @@ export class Follow {
 
   private poll(context: MachineContext<ShardkvReply>): void {
     const { micros } = context.now
-    this.onAt = micros
-    this.heardAt ??= micros
+    this.checkedAt = micros
+    this.contactAt ??= micros
     const after = this.known
-    if (this.asked !== null) {
-      const repeatAt = this.asked.at + this.patience
+    if (this.openPoll !== null) {
+      const repeatAt = this.openPoll.at + this.pollTimeoutMicros
       if (micros < repeatAt) {
         this.wake = repeatAt
         return
       }
-      this.masters.next()
-      this.quiet += 1
+      this.shardmasters.next()
+      this.quietPolls += 1
     }
-    this.asked = { after, at: micros }
-    this.wake = micros + this.patience
+    this.openPoll = { after, at: micros }
+    this.wake = micros + this.pollTimeoutMicros
     // Shardmasters of the first release take a message only as they know it.
     const isNew = context.rules.current.movesMany
-    const sizes = this.sizes(isNew ? this.told.loads.at(micros) : null)
-    const more = isNew ? this.more(after, context) : {}
-    const asked = this.silentMicros < LOST_MICROS ? [this.masters.present] : possibleReplicas(0)
-    context.send(asked, { type: 'configPoll', after, sizes, ...more })
+    const sizes = this.sizes(isNew ? this.sources.loads.at(micros) : null)
+    const extended = isNew ? this.extendedFields(after, context) : {}
+    const recipients =
+      this.silentMicros < LOST_MICROS ? [this.shardmasters.current] : possibleReplicas(0)
+    context.send(recipients, { type: 'configPoll', after, sizes, ...extended })
   }
 
-  private more(after: number, { life, now, answerMicros }: MachineContext<ShardkvReply>): object {
-    const { paces } = this.told.giver
+  private extendedFields(
+    after: number,
+    { life, now, answerMicros }: MachineContext<ShardkvReply>,
+  ): object {
+    const { paces } = this.sources.giver
     paces.noteAnswers(answerMicros)
     return {
       pace: paces.at(now.micros),
@@ -204,10 +208,11 @@ export class Follow {
    * happened for a while: each poll wakes two processes. Thousands of groups together must not ask
    * more often than they are answered.
    */
-  private get patience(): number {
+  private get pollTimeoutMicros(): number {
     const groups = Object.keys(this.state.config?.groups ?? {}).length
-    const soon = (CONFIG_POLL_REPEAT_MS + groups) * 2 ** Math.floor(this.quiet / QUIET_POLLS)
-    return Math.min(CONFIG_POLL_TIMEOUT_MS, soon) * MS
+    const backoffMs =
+      (CONFIG_POLL_REPEAT_MS + groups) * 2 ** Math.floor(this.quietPolls / QUIET_POLLS)
+    return Math.min(CONFIG_POLL_TIMEOUT_MS, backoffMs) * MS
   }
 
   private sizes(loads: ReadonlyMap<number, number> | null): ShardSize[] {
@@ -222,8 +227,8 @@ export class Follow {
   }
 
   /** It asks again as if there had been no answer: somebody may give it back its data, or let it begin. */
-  private onOther(context: MachineContext<ShardkvReply>): void {
-    this.heardAt = context.now.micros
+  private onDataMismatch(context: MachineContext<ShardkvReply>): void {
+    this.contactAt = context.now.micros
     this.missing.announce(true, context)
     this.isDataMissing = true
   }
@@ -233,18 +238,18 @@ export class Follow {
     message: Extract<ShardkvMessage, { type: 'configs' }>,
     context: MachineContext<ShardkvReply>,
   ): void {
-    if (from.gid !== 0 || this.asked === null || this.asked.after !== message.after) return
+    if (from.gid !== 0 || this.openPoll === null || this.openPoll.after !== message.after) return
     // That nothing is new is for the one to say that was asked last: each answer asks once more.
-    if (message.configs.length === 0 && from.replica !== this.masters.present.replica) return
+    if (message.configs.length === 0 && from.replica !== this.shardmasters.current.replica) return
     this.isSuperseded = message.isSuperseded === true
     if (this.isSuperseded && context.rules.current.recovers) return
-    if (message.data === 'other') return this.onOther(context)
+    if (message.data === 'other') return this.onDataMismatch(context)
     this.missing.announce(false, context)
     if (message.data === 'lost') this.decidedBy = message.latest
     this.isDataMissing = false
-    this.asked = null
-    this.heardAt = context.now.micros
-    this.quiet = message.configs.length === 0 ? this.quiet + 1 : 0
+    this.openPoll = null
+    this.contactAt = context.now.micros
+    this.quietPolls = message.configs.length === 0 ? this.quietPolls + 1 : 0
     for (const config of message.configs) {
       // A new group may begin with a later one than the first, but with none that has it: it would hold
       // its shards for empty. Only what was lost is.
@@ -253,10 +258,10 @@ export class Follow {
           ? config.num === this.known + 1
           : message.data === 'lost' || !isPresent(config, this.state.gid)
       const isRebuilt = config.cause.op === 'rebuild' && config.num > this.known
-      if (isRebuilt) this.coming.clear()
+      if (isRebuilt) this.received.clear()
       else if (!mayFollow) continue
-      this.coming.set(config.num, config)
-      this.rules.askSoon({ gid: 0, replica: from.replica })
+      this.received.set(config.num, config)
+      this.versionReporter.reportSoon({ gid: 0, replica: from.replica })
       context.event({ type: 'configHeard', config: config.num })
     }
     this.tick(context)

@@ -5,25 +5,25 @@ import type { Address } from '../../base/contract.ts'
 import { idsOf } from '../../shardmaster/config.ts'
 import type { GroupState } from '../state.ts'
 
-export class Masters {
+export class ShardmasterRotation {
   private readonly state: GroupState
-  private readonly started: number
+  private readonly initialCount: number
   private replica = 0
 
-  constructor(state: GroupState, started: number) {
+  constructor(state: GroupState, initialCount: number) {
     this.state = state
-    this.started = started
+    this.initialCount = initialCount
   }
 
-  get present(): Address {
+  get current(): Address {
     return { gid: 0, replica: this.replica }
   }
 
   /** The one after it. */
   next(): Address {
     const { config } = this.state
-    const ids = (config === null ? null : idsOf(config, 0)) ?? [...Array(this.started).keys()]
+    const ids = (config === null ? null : idsOf(config, 0)) ?? [...Array(this.initialCount).keys()]
     this.replica = ids.find(id => id > this.replica) ?? ids[0] ?? 0
-    return this.present
+    return this.current
   }
 }

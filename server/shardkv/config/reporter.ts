@@ -5,7 +5,7 @@
 import type { MachineContext } from '../../base/machine.ts'
 import type { Config } from '../../shardmaster/config.ts'
 import type { GroupReport, ReportedShard, Reservation } from '../../shardmaster/rebuild/messages.ts'
-import { isAwaited, isGiven, isWhole, type ShardState } from '../shard.ts'
+import { isAwaited, isFrozenForHandoff, isWhole, type ShardState } from '../shard.ts'
 import type { GroupState } from '../state.ts'
 import { encodeCommand } from '../wire/command.ts'
 import type { ShardkvReply } from '../wire/reply.ts'
@@ -79,7 +79,7 @@ export class Reporter {
 }
 
 function stateOf(record: ShardState): ReportedShard['state'] {
-  if (isGiven(record) && record.cancelled === 'no') return 'frozen'
+  if (isFrozenForHandoff(record) && record.cancelled === 'no') return 'frozen'
   if (isWhole(record)) return 'held'
   return isAwaited(record) ? 'awaited' : 'gone'
 }

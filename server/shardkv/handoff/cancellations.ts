@@ -8,7 +8,7 @@ import { type CancelledHandoff, selectionOf } from '../../shardmaster/cancel.ts'
 import { isPresent } from '../../shardmaster/change.ts'
 import type { Config } from '../../shardmaster/config.ts'
 import { possibleReplicas } from '../config/possible-replicas.ts'
-import { isGiving, isSending, isServed } from '../shard.ts'
+import { isOutgoing, isSending, isServed } from '../shard.ts'
 import type { GroupState } from '../state.ts'
 import { type Command, encodeCommand } from '../wire/command.ts'
 import type { ShardkvMessage } from '../wire/message.ts'
@@ -135,7 +135,7 @@ export class Cancellations {
     for (const shard of this.state.moving) {
       const record = this.state.shard(shard)
       const { config, gid: to, cancelled } = record
-      if (!isGiving(record) || cancelled === 'no' || recorded.has(shard)) continue
+      if (!isOutgoing(record) || cancelled === 'no' || recorded.has(shard)) continue
       handoffs.push({ shard, config, to, isRequested: cancelled === 'requested' })
     }
     return handoffs.slice(0, CANCEL_SHARDS_MAX)

@@ -4,11 +4,11 @@
 import type { ByteString } from '../../base/bytes.ts'
 import type { Store, StoreEntry } from '../../base/store.ts'
 import { relativeKey, shardPrefix, shardRangeAfter } from '../keyspace.ts'
-import { COPY_END, type CopyPlace } from '../wire/message.ts'
+import { COPY_END, type CopyPosition } from '../wire/message.ts'
 import type { Changes } from './changes.ts'
 
 export type CopyPart = {
-  readonly next: CopyPlace
+  readonly next: CopyPosition
   readonly entries: readonly StoreEntry[]
   readonly deleted: readonly ByteString[]
   readonly bytes: number
@@ -25,7 +25,7 @@ const ENTRY_BYTES = 16
  * never arrive.
  */
 export function readCopyPart(
-  of: { readonly shard: number; readonly copy: number; readonly at: CopyPlace },
+  of: { readonly shard: number; readonly copy: number; readonly at: CopyPosition },
   from: { readonly store: Store; readonly changes: Changes },
   bytesMax: number,
 ): CopyPart {
@@ -69,7 +69,7 @@ class Part {
     else this.entries.push([key, value])
   }
 
-  endingAt(next: CopyPlace): CopyPart {
+  endingAt(next: CopyPosition): CopyPart {
     const { entries, deleted, bytes, isBehind } = this
     return { next, entries, deleted, bytes, isBehind }
   }

@@ -8,14 +8,14 @@ import type { ByteString } from '../../base/bytes.ts'
 import type { Address, Sender } from '../../base/contract.ts'
 import type { Applied, MachineContext } from '../../base/machine.ts'
 import { asBytes, type StoreTransaction } from '../../base/store.ts'
-import { decodeVersioned, isData, isSession, isUnderWay, shardPrefix } from '../keyspace.ts'
-import { countChange, isAsMuch } from '../kv/shard-counts.ts'
+import { decodeVersioned, isData, isSession, isTransactionEntry, shardPrefix } from '../keyspace.ts'
+import { countChange, matchesTotal } from '../kv/shard-counts.ts'
 import type { ShardState } from '../shard.ts'
 import type { GroupState } from '../state.ts'
 import { type Command, encodeCommand, type LoggedTotal, type TakeCommand } from '../wire/command.ts'
 import {
   COPY_END,
-  type CopyPlace,
+  type CopyPosition,
   type ReceiveResult,
   type ShardkvMessage,
   type ShardTotal,
@@ -172,7 +172,7 @@ export class Taker {
     const bytes = entries.reduce((sum, [key, value]) => sum + key.length + value.length, 0)
     this.tellPart(shard, state, { keys: entries.length + deleted.length, bytes }, context)
     if (total === null) return this.state.setShard(shard, taken)
-    if (isAsMuch(taken, total)) return this.install(shard, taken, total, place, context)
+    if (matchesTotal(taken, total)) return this.install(shard, taken, total, place, context)
     // Something is missing, or too much: it stays with its giver, and is copied once more.
     this.state.setShard(shard, { ...taken, phase: 'clearing', cursor: '', upTo: 0 })
     context.event({
@@ -209,8 +209,8 @@ export class Taker {
     if (isData(key)) {
       const sizeBefore = before === undefined ? null : decodeVersioned(before).size
       countChange(counts, key.slice(1), sizeBefore, data?.size ?? null)
-    } else if (isUnderWay(key)) {
-      counts.underWay += (value === null ? 0 : 1) - (before === undefined ? 0 : 1)
+    } else if (isTransactionEntry(key)) {
+      counts.transactionEntries += (value === null ? 0 : 1) - (before === undefined ? 0 : 1)
     } else if (isSession(key)) {
       const had = before === undefined ? 0 : 1
       this.state.sessions.add(shard, (value === null ? 0 : 1) - had)
@@ -235,14 +235,14 @@ export class Taker {
       transaction.put(prefix + key, value)
       sum?.add(key, value)
       if (isData(key)) countChange(next, key.slice(1), null, decodeVersioned(value).size)
-      else if (isUnderWay(key)) next.underWay += 1
+      else if (isTransactionEntry(key)) next.transactionEntries += 1
     }
     this.state.sessions.add(shard, entries.filter(([key]) => isSession(key)).length)
     const cursor = entries.at(-1)?.[0] ?? state.cursor
     const bytes = entries.reduce((sum, [key, value]) => sum + key.length + value.length, 0)
     this.tellPart(shard, state, { keys: entries.length, bytes }, context)
     if (total === null) return this.state.setShard(shard, { ...next, cursor })
-    assert(isAsMuch(next, total), 'a shard comes in whole', shard)
+    assert(matchesTotal(next, total), 'a shard comes in whole', shard)
     this.install(shard, next, total, place, context)
   }
 
@@ -266,9 +266,15 @@ export class Taker {
     const { event, isLeader } = context
     const { config, gid: from, keys, bytes } = whole
     const served = { phase: 'serving', gid: 0, cursor: '', copy: 0, upTo: 0, isLost } as const
-    this.state.time.pass(now, context)
-    const ahead = time === undefined ? 0 : time - this.state.time.latest
-    this.state.setShard(shard, { ...whole, ...served, installed: config, version, ahead })
+    this.state.time.advance(now, context)
+    const timeOffset = time === undefined ? 0 : time - this.state.time.latest
+    this.state.setShard(shard, {
+      ...whole,
+      ...served,
+      installed: config,
+      version,
+      timeOffset,
+    })
     const held = { from, keys, bytes, slot, loggedMs, isFirst: false }
     event({ type: 'handoffInstalled', config, shard, ...held, isLeader })
   }
@@ -305,7 +311,7 @@ function isCopied({ copy, cursor }: ShardState): boolean {
   return copy > 0 && cursor !== ''
 }
 
-function isAt({ cursor, upTo }: CopyPlace, at: CopyPlace): boolean {
+function isAt({ cursor, upTo }: CopyPosition, at: CopyPosition): boolean {
   return cursor === at.cursor && upTo === at.upTo
 }
 

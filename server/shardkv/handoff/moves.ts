@@ -17,7 +17,7 @@ import {
   change,
   changeOf,
   isAwaited,
-  isGiving,
+  isOutgoing,
   isSending,
   isServed,
   type ShardState,
@@ -132,7 +132,7 @@ export class Moves {
       if (event !== null) context.event(event)
     }
     if (isServed(record) && !isServed(before)) tell('resume', this.state.gid)
-    if (isGiving(record)) tell('leave', this.state.gid)
+    if (isOutgoing(record)) tell('leave', this.state.gid)
     if (isAwaited(record)) tell('await', 0)
   }
 
@@ -261,6 +261,7 @@ export class Moves {
 
 function afterSweep(state: ShardState): ShardState {
   const { phase, config, installed } = state
-  if (phase === 'clearing') return { ...state, ...NONE_COUNTED, underWay: 0, phase: 'awaited' }
+  if (phase === 'clearing')
+    return { ...state, ...NONE_COUNTED, transactionEntries: 0, phase: 'awaited' }
   return { ...ABSENT, config, installed }
 }

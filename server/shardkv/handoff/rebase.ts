@@ -8,7 +8,7 @@ import type { StoreReader, StoreTransaction } from '../../base/store.ts'
 import type { Config } from '../../shardmaster/config.ts'
 import { decodeConfig, encodeConfig } from '../../shardmaster/decode.ts'
 import type { Reservation } from '../../shardmaster/rebuild/messages.ts'
-import { ABSENT, isGiven, isSending, isWhole, type ShardState } from '../shard.ts'
+import { ABSENT, isFrozenForHandoff, isSending, isWhole, type ShardState } from '../shard.ts'
 
 export type RebaseStep =
   | ({ readonly type: 'reserve' } & Reservation)
@@ -60,7 +60,7 @@ export class Rebase {
   /** The record in the rebuilt history; the same object if nothing changes. */
   recordOf(shard: number, record: ShardState): ShardState {
     if (record.config >= this.num) return record
-    if (isGiven(record) && record.cancelled === 'no') return record
+    if (isFrozenForHandoff(record) && record.cancelled === 'no') return record
     // The lost end of a recovered log may have frozen it.
     if (record.isSuspended && isSending(record)) return { ...record, phase: 'leaving' }
     if (isWhole(record)) return this.held(shard, record)
@@ -75,7 +75,7 @@ export class Rebase {
 
   /** Whether a destination at configuration `reached` can no longer install this frozen shard. */
   canReclaim(record: ShardState, reached: number): boolean {
-    return isGiven(record) && record.config < this.num && reached >= this.num
+    return isFrozenForHandoff(record) && record.config < this.num && reached >= this.num
   }
 
   /** The record of a shard that no other group can have. */

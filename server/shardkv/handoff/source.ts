@@ -16,7 +16,7 @@ import type { GroupState } from '../state.ts'
 import { type Command, encodeCommand } from '../wire/command.ts'
 import {
   COPY_END,
-  type CopyPlace,
+  type CopyPosition,
   type ReceiveResult,
   type ShardkvMessage,
   type ShardTotal,
@@ -325,7 +325,7 @@ export class Giver {
     }
   }
 
-  private goOnAt(transfer: Transfer, place: CopyPlace, micros: number): void {
+  private goOnAt(transfer: Transfer, place: CopyPosition, micros: number): void {
     transfer.goOnAt(place, micros)
     transfer.replica = this.takers.get(transfer.to) ?? transfer.replica
   }

@@ -11,13 +11,13 @@ import {
   HANDOFF_TIMEOUT_MS,
   IDLE_STRIDE,
 } from '../../base/limits.ts'
-import type { CopyPlace, Pace, ReceiveResult } from '../wire/message.ts'
+import type { CopyPosition, Pace, ReceiveResult } from '../wire/message.ts'
 
 const MS = 1000
 /** An answer is late after so many times the time of the one before. */
 const PATIENCE = 4
 const MISSES_MAX = 3
-export const START: CopyPlace = { cursor: '', upTo: 0 }
+export const START: CopyPosition = { cursor: '', upTo: 0 }
 
 export class Transfer {
   readonly config: number
@@ -101,7 +101,7 @@ export class Transfer {
   }
 
   /** The taker's log has the shard up to there. */
-  goOnAt(place: CopyPlace, micros: number): void {
+  goOnAt(place: CopyPosition, micros: number): void {
     // The same part once more does not help a slow disk.
     const patienceMs = this.sentAt === null ? 0 : (PATIENCE * (micros - this.sentAt)) / MS
     this.place = place
@@ -169,7 +169,7 @@ export class Transfer {
     return cursor === this.place.cursor || (cursor < this.place.cursor && this.misses === 0)
   }
 
-  isAt({ cursor, upTo }: CopyPlace): boolean {
+  isAt({ cursor, upTo }: CopyPosition): boolean {
     return cursor === this.place.cursor && upTo === this.place.upTo
   }
 }

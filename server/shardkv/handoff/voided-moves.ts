@@ -4,7 +4,7 @@
 
 import { cancelledIn } from '../../shardmaster/cancel.ts'
 import type { Config } from '../../shardmaster/config.ts'
-import { ABSENT, isAwaited, isGiving, isWhole, type ShardState } from '../shard.ts'
+import { ABSENT, isAwaited, isOutgoing, isWhole, type ShardState } from '../shard.ts'
 import type { GroupState } from '../state.ts'
 
 /** The shards whose moves in configuration `num` are void, by the records in `heard`. */
@@ -37,7 +37,7 @@ export function undoneBy(
 }
 
 function resumed(record: ShardState): ShardState | null {
-  return isGiving(record) ? { ...record, phase: 'serving', gid: 0, copy: 0 } : null
+  return isOutgoing(record) ? { ...record, phase: 'serving', gid: 0, copy: 0 } : null
 }
 
 function dropped(record: ShardState, isDestination: boolean): ShardState | null {

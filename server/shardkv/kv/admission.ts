@@ -11,13 +11,13 @@ import type { RefusedReply } from '../wire/reply.ts'
 import type { ShardkvRequest, Write } from './operation.ts'
 
 type Context = Pick<MachineContext<unknown>, 'space' | 'rules'>
-export type Writing = Extract<ShardkvRequest, { type: 'write' | 'writes' }>
+export type WritingRequest = Extract<ShardkvRequest, { type: 'write' | 'writes' }>
 
 /** A write that waits for the leader to be confirmed, so that a retry is not refused from stale sessions. */
 export class UnadmittedWrite {
-  readonly request: Writing
+  readonly request: WritingRequest
 
-  constructor(request: Writing) {
+  constructor(request: WritingRequest) {
     this.request = request
   }
 }
@@ -26,7 +26,7 @@ export function addsData(write: Write | null): boolean {
   return write !== null && OPERATIONS[write.op].operand !== 'none'
 }
 
-export function admitsWrite(request: Writing, { space }: Context): boolean {
+export function admitsWrite(request: WritingRequest, { space }: Context): boolean {
   if (space === 'free') return true
   const writes = request.type === 'write' ? [request] : request.writes
   return !writes.some(({ write }) => addsData(write))

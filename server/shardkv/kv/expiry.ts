@@ -16,7 +16,7 @@ import type { ShardkvReply } from '../wire/reply.ts'
 import { replace } from './value.ts'
 
 type Context = MachineContext<ShardkvReply>
-type Accounts = {
+type Dependencies = {
   readonly recent: RecentChanges
   readonly changes: Changes
   readonly held: HeldKeys
@@ -29,30 +29,30 @@ const MS = 1000
 /** Between two looks, so that one slot deletes what ended meanwhile. */
 const PAUSE_MICROS = 250 * MS
 /** The log hears of the time at least so often: what it has not heard is lost when all replicas start again. */
-const KEEP_MICROS = 10_000 * MS
+const LOG_TIME_MICROS = 10_000 * MS
 /** Shards in one command, and those that a new leader looks into at once. */
-const SHARDS = 1_000
-const LOOKS = 32
+const SHARDS_PER_COMMAND = 1_000
+const SCANS_PER_TICK = 32
 
 export class DueKeys {
   private readonly state: GroupState
-  private readonly accounts: Accounts
+  private readonly dependencies: Dependencies
   /** Shard → no key of it ends before that, ms of the group's time. Only of shards with keys that end. */
-  private readonly firsts = new Map<number, number>()
+  private readonly firstDueAt = new Map<number, number>()
   private earliest = Number.POSITIVE_INFINITY
   private isProposed = false
   private isLeading = false
-  private askedAt = 0
+  private proposedAt = 0
   private nextAt = 0
   private wake = Number.POSITIVE_INFINITY
 
-  constructor(state: GroupState, accounts: Accounts) {
+  constructor(state: GroupState, dependencies: Dependencies) {
     this.state = state
-    this.accounts = accounts
+    this.dependencies = dependencies
   }
 
   load(): void {
-    this.firsts.clear()
+    this.firstDueAt.clear()
     this.earliest = Number.POSITIVE_INFINITY
     this.clear()
   }
@@ -71,14 +71,14 @@ export class DueKeys {
 
   /** A key of this shard ends then, ms of the group's time. */
   note(shard: number, at: number): void {
-    if (at >= (this.firsts.get(shard) ?? Number.POSITIVE_INFINITY)) return
-    this.firsts.set(shard, at)
+    if (at >= (this.firstDueAt.get(shard) ?? Number.POSITIVE_INFINITY)) return
+    this.firstDueAt.set(shard, at)
     this.earliest = Math.min(this.earliest, at)
   }
 
   /** A lock in this shard was released. Overdue keys go without a pause, before the next transaction locks them. */
   onReleased(shard: number): void {
-    const first = this.firsts.get(shard)
+    const first = this.firstDueAt.get(shard)
     if (first !== undefined && first <= this.state.time.latest) this.nextAt = 0
   }
 
@@ -87,18 +87,18 @@ export class DueKeys {
     this.wake = Number.POSITIVE_INFINITY
     if (!context.rules.current.keysExpire) return
     const { micros } = context.now
-    if (this.state.fresh.size > 0) this.lookInto(context.store, micros)
-    if (this.firsts.size === 0 || this.isProposed) return
+    if (this.state.newlyServed.size > 0) this.scanNewShards(context.store, micros)
+    if (this.firstDueAt.size === 0 || this.isProposed) return
     const { time } = this.state
     const now = time.at(micros)
     this.isLeading = true
-    const dueAt = Math.min(time.microsAt(this.earliest), this.askedAt + KEEP_MICROS)
+    const dueAt = Math.min(time.microsAt(this.earliest), this.proposedAt + LOG_TIME_MICROS)
     const at = Math.max(this.nextAt, dueAt)
     if (micros < at) {
       this.wake = Math.min(this.wake, at)
       return
     }
-    this.askedAt = micros
+    this.proposedAt = micros
     const command = { type: 'lapse', time: now, shards: this.dueBy(now) } as const
     this.isProposed = context.propose(encodeCommand(command), null) === 'taken'
   }
@@ -107,7 +107,7 @@ export class DueKeys {
   backlog(micros: number): ExpiryBacklog {
     const backlog = { shards: 0, overdueMs: 0 }
     if (!this.isLeading) return backlog
-    for (const [shard, at] of this.firsts) {
+    for (const [shard, at] of this.firstDueAt) {
       const overdueMs = (micros - this.state.time.microsAt(at)) / MS
       if (overdueMs < 0 || !isServed(this.state.shard(shard))) continue
       backlog.shards += 1
@@ -118,19 +118,19 @@ export class DueKeys {
 
   private dueBy(now: number): readonly number[] {
     const shards: number[] = []
-    for (const [shard, at] of this.firsts) {
-      if (!isServed(this.state.shard(shard))) this.firsts.delete(shard)
-      else if (at <= now && shards.length < SHARDS) shards.push(shard)
+    for (const [shard, at] of this.firstDueAt) {
+      if (!isServed(this.state.shard(shard))) this.firstDueAt.delete(shard)
+      else if (at <= now && shards.length < SHARDS_PER_COMMAND) shards.push(shard)
     }
     return shards
   }
 
   /** Some came with their keys, or were here before this process began. */
-  private lookInto(store: StoreReader, micros: number): void {
-    const { fresh } = this.state
-    let left = LOOKS
-    for (const shard of fresh) {
-      fresh.delete(shard)
+  private scanNewShards(store: StoreReader, micros: number): void {
+    const { newlyServed } = this.state
+    let left = SCANS_PER_TICK
+    for (const shard of newlyServed) {
+      newlyServed.delete(shard)
       this.noteFirst(shard, store)
       left -= 1
       if (left > 0) continue
@@ -141,7 +141,10 @@ export class DueKeys {
 
   private noteFirst(shard: number, store: StoreReader): void {
     for (const [at] of store.range(dueRange(shard))) {
-      return this.note(shard, readDueKey(relativeKey(at)).dueAt - this.state.shard(shard).ahead)
+      return this.note(
+        shard,
+        readDueKey(relativeKey(at)).dueAt - this.state.shard(shard).timeOffset,
+      )
     }
   }
 
@@ -151,44 +154,44 @@ export class DueKeys {
     transaction: StoreTransaction,
     context: Context,
   ): void {
-    this.state.time.pass(time, context)
+    this.state.time.advance(time, context)
     let left = applied.rules.expiredKeys
     for (const shard of shards) {
       if (left === 0 || !isServed(this.state.shard(shard))) continue
       const { version } = this.state.shard(shard)
-      left -= this.endIn(shard, left, applied, transaction)
+      left -= this.expireIn(shard, left, applied, transaction)
       // Each deletion takes a version; locked keys and outdated entries take none.
-      const ended = this.state.shard(shard).version - version
-      if (ended > 0) context.event({ type: 'keysExpired', shard, count: ended })
+      const expired = this.state.shard(shard).version - version
+      if (expired > 0) context.event({ type: 'keysExpired', shard, count: expired })
     }
     this.earliest = Number.POSITIVE_INFINITY
-    for (const at of this.firsts.values()) this.earliest = Math.min(this.earliest, at)
+    for (const at of this.firstDueAt.values()) this.earliest = Math.min(this.earliest, at)
     this.isProposed = false
     this.nextAt = context.now.micros + (left === 0 ? 0 : PAUSE_MICROS)
   }
 
   /** Returns how many entries count against `most`. */
-  private endIn(
+  private expireIn(
     shard: number,
-    most: number,
+    max: number,
     applied: Applied,
     transaction: StoreTransaction,
   ): number {
-    const { due, counted } = this.dueIn(shard, most, applied, transaction)
+    const { due, counted } = this.dueIn(shard, max, applied, transaction)
     const state = this.state.shard(shard)
     const changed: ByteString[] = []
-    const place = { shard, applied, transaction, recent: this.accounts.recent, changed }
+    const target = { shard, applied, transaction, recent: this.dependencies.recent, changed }
     for (const [at, { dueAt, key }] of due) {
-      if (this.accounts.held.of(shard, key, transaction) !== null) {
+      if (this.dependencies.held.of(shard, key, transaction) !== null) {
         // It ends once it is free.
-        this.note(shard, dueAt - state.ahead)
+        this.note(shard, dueAt - state.timeOffset)
         continue
       }
       const stored = transaction.find(dataKey(shard, key))
       const current = stored === undefined ? null : decodeVersioned(stored)
       if (current?.dueAt === dueAt) {
         const version = state.version + 1
-        replace(place, state, key, { current, next: null, version, isExpired: true })
+        replace(target, state, key, { current, next: null, version, isExpired: true })
         continue
       }
       // Another value was put there, of which nobody asked what it replaced.
@@ -196,21 +199,21 @@ export class DueKeys {
       changed.push(relativeKey(at))
     }
     if (due.length > 0) this.state.countChanged(shard)
-    if (state.phase === 'copying') this.accounts.changes.note(shard, changed)
+    if (state.phase === 'copying') this.dependencies.changes.note(shard, changed)
     return counted
   }
 
   /** Also notes when the next one ends. */
-  private dueIn(shard: number, most: number, { rules }: Applied, transaction: StoreTransaction) {
+  private dueIn(shard: number, max: number, { rules }: Applied, transaction: StoreTransaction) {
     const due: (readonly [at: ByteString, ReturnType<typeof readDueKey>])[] = []
     const now = this.state.timeOf(shard)
-    const locks = this.accounts.held.in(shard, transaction)
+    const locks = this.dependencies.held.in(shard, transaction)
     let counted = 0
-    this.firsts.delete(shard)
+    this.firstDueAt.delete(shard)
     for (const [at] of transaction.range(dueRange(shard))) {
       const entry = readDueKey(relativeKey(at))
-      if (entry.dueAt > now || counted === most) {
-        this.firsts.set(shard, entry.dueAt - this.state.shard(shard).ahead)
+      if (entry.dueAt > now || counted === max) {
+        this.firstDueAt.set(shard, entry.dueAt - this.state.shard(shard).timeOffset)
         break
       }
       due.push([at, entry])

@@ -12,16 +12,16 @@ export class GroupTime {
   latest = 0
   private isWritten = true
   /** From where this replica measures: a time in the log, … */
-  private seen = 0
+  private base = 0
   /** … and when it came, µs; null: nothing was measured since this process began. */
-  private seenAt: number | null = null
+  private baseMicros: number | null = null
 
   load(store: StoreReader): void {
     const stored = store.get(TIME_KEY)
     this.latest = stored === undefined ? 0 : new ByteReader(stored).uint()
     this.isWritten = true
-    this.seen = this.latest
-    this.seenAt = null
+    this.base = this.latest
+    this.baseMicros = null
   }
 
   write(transaction: StoreTransaction): void {
@@ -32,24 +32,24 @@ export class GroupTime {
 
   /** What a leader writes now; never less than the latest. */
   at(micros: number): number {
-    this.seenAt ??= micros
-    return this.seen + Math.floor((micros - this.seenAt) / 1000)
+    this.baseMicros ??= micros
+    return this.base + Math.floor((micros - this.baseMicros) / 1000)
   }
 
   /** When a leader will write that, µs. */
   microsAt(time: number): number {
-    return (this.seenAt ?? 0) + (time - this.seen) * 1000
+    return (this.baseMicros ?? 0) + (time - this.base) * 1000
   }
 
   /** The log has this time. It may be an old one, from a leader that has just started: keys live from it all the same. */
-  pass(time: number, { now, isLeader }: Pick<MachineContext<never>, 'now' | 'isLeader'>): void {
+  advance(time: number, { now, isLeader }: Pick<MachineContext<never>, 'now' | 'isLeader'>): void {
     if (time > this.latest) {
       this.latest = time
       this.isWritten = false
     }
     // A leader has written it itself, and measured on since.
-    if (isLeader && this.seenAt !== null && this.at(now.micros) >= this.latest) return
-    this.seen = this.latest
-    this.seenAt = now.micros
+    if (isLeader && this.baseMicros !== null && this.at(now.micros) >= this.latest) return
+    this.base = this.latest
+    this.baseMicros = now.micros
   }
 }

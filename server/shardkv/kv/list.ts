@@ -31,14 +31,14 @@ export function onList(
 /** Another group is meant: where it is, if that is known here. */
 export function refusalOf(
   { gid }: Pick<ListRequest, 'gid'>,
-  { gid: own, config, servers, recovery }: GroupState,
+  { gid: localGid, config, servers, recovery }: GroupState,
 ): RefusedReply | null {
-  if (gid === own && recovery.isFenced) return { type: 'notLeader', leader: null }
-  if (gid === own && config !== null) return null
+  if (gid === localGid && recovery.isFenced) return { type: 'notLeader', leader: null }
+  if (gid === localGid && config !== null) return null
   const known = servers.get(gid)
   const num = config?.num ?? 0
   const refusal: RefusedReply =
-    known === undefined || gid === own
+    known === undefined || gid === localGid
       ? { type: 'noGroup', config: num }
       : { type: 'wrongGroup', config: num, gid, servers: known }
   return refusal
@@ -65,11 +65,11 @@ export function listIn(
   } as const
   // A lost shard may hold a part of a backup that is being restored.
   const intact = shards.filter(shard => !lost.includes(shard))
-  const heads = new Heads(intact.map(shard => entriesOf(shard, request, store)))
+  const merger = new RangeMerger(intact.map(shard => entriesOf(shard, request, store)))
   try {
     const entries: ListedEntry[] = []
     let bytes = 0
-    for (let next = heads.take(); next !== null; next = heads.take()) {
+    for (let next = merger.take(); next !== null; next = merger.take()) {
       if (entries.length >= request.limit || bytes >= LIST_BYTES_MAX) {
         return { ...page, entries, isWhole: false }
       }
@@ -82,7 +82,7 @@ export function listIn(
     }
     return { ...page, entries, isWhole: true }
   } finally {
-    heads.close()
+    merger.close()
   }
 }
 
@@ -118,7 +118,7 @@ function* entriesOf(
 }
 
 /** The first entries of some ranges, of which the least is taken each time. */
-class Heads {
+class RangeMerger {
   private readonly sources: { readonly rest: Iterator<Head, undefined>; head: Head }[] = []
 
   constructor(ranges: readonly Iterator<Head, undefined>[]) {

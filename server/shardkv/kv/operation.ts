@@ -61,7 +61,7 @@ export function bytesOf(write: Write): Uint8Array {
 }
 
 /** Whether a group that goes by these rules knows it. */
-export function isKnown(write: Write, rules: Rules): boolean {
+export function isSupported(write: Write, rules: Rules): boolean {
   if (rules.number < OPERATIONS[write.op].since) return false
   return keepsTtl(write) ? rules.extendsWrites : rules.keysExpire || ttlOf(write) === 0
 }
@@ -85,7 +85,7 @@ export type KeyRequest =
 export type WriteRequest = Extract<KeyRequest, { type: 'write' }>
 
 /** Many on keys of which none comes twice: each has the outcome that it would have alone. */
-export type ManyRequest =
+export type MultiKeyRequest =
   /** Linearizable gets. */
   | { readonly type: 'gets'; readonly keys: readonly ByteString[] }
   /** Of one client, whose numbers up to `acked` are answered. */
@@ -149,7 +149,7 @@ export function isNewInVersion3({ write, resultIndex }: Item): boolean {
 
 export type ShardkvRequest =
   | KeyRequest
-  | ManyRequest
+  | MultiKeyRequest
   | ListRequest
   | ChangesRequest
   | AtomicRequest
@@ -163,7 +163,7 @@ export function needsVersion3(request: ShardkvRequest): boolean {
 }
 
 /** The same requests one by one. */
-export function singly(many: ManyRequest): readonly KeyRequest[] {
+export function splitByKey(many: MultiKeyRequest): readonly KeyRequest[] {
   if (many.type === 'gets') {
     return many.keys.map(key => ({ type: 'get', key, consistency: 'linearizable' }))
   }
@@ -174,7 +174,7 @@ export function singly(many: ManyRequest): readonly KeyRequest[] {
 }
 
 /** Whether each of its keys has an outcome of its own. */
-export function isOfKeys(request: ShardkvRequest): request is KeyRequest | ManyRequest {
+export function hasOutcomePerKey(request: ShardkvRequest): request is KeyRequest | MultiKeyRequest {
   return ['get', 'write', 'gets', 'writes'].includes(request.type)
 }
 
@@ -237,27 +237,27 @@ export type LoggedWrite = RequestId & {
 /** `time`: where a write says how long its key lives. */
 export function writeWriteRequest(writer: ByteWriter, request: WriteRequest, time = 0): ByteWriter {
   const { write, session } = request
-  return writeLife(writeContent(writer, request, session.number, session), write, time)
+  return writeTtl(writeContent(writer, request, session.number, session), write, time)
 }
 
 export function readWriteRequest(reader: ByteReader): LoggedWrite {
   return readWrite(reader, reader.u32(), null)
 }
 
-type Writes = Extract<ManyRequest, { type: 'writes' }>
+type Writes = Extract<MultiKeyRequest, { type: 'writes' }>
 
 /** As many bytes as they take in the log, or somewhat more. */
 export function sizeOf({ writes }: Writes): number {
-  let size = CLIENT_BYTES_MOST
+  let size = CLIENT_BYTES_MAX
   for (const { key, write } of writes) {
-    size += WRITE_BYTES_MOST + key.length + bytesOf(write).length
+    size += WRITE_OVERHEAD_BYTES_MAX + key.length + bytesOf(write).length
   }
   return size
 }
 
 /** Beside key and value: the fingerprint, and numbers of at most eight bytes. */
-const WRITE_BYTES_MOST = 48
-const CLIENT_BYTES_MOST = 96
+const WRITE_OVERHEAD_BYTES_MAX = 48
+const CLIENT_BYTES_MAX = 96
 
 /** What their client says of itself stands before them once. */
 export function writeWrites(
@@ -267,7 +267,7 @@ export function writeWrites(
 ): ByteWriter {
   writer.byteString(client).uint(acked).uint(writes.length)
   for (const one of writes) {
-    writeLife(writeContent(writer, one, one.number, null), one.write, time)
+    writeTtl(writeContent(writer, one, one.number, null), one.write, time)
   }
   return writer
 }
@@ -281,7 +281,7 @@ export function readWrites(reader: ByteReader): readonly LoggedWrite[] {
   return writes
 }
 
-type Shared = Pick<RequestId, 'client' | 'acked'>
+type ClientFields = Pick<RequestId, 'client' | 'acked'>
 
 /**
  * The fingerprint goes with it: its leader alone has to look at all bytes of the value. `own`: what it
@@ -291,7 +291,7 @@ function writeContent(
   writer: ByteWriter,
   content: Content,
   number: number,
-  own: Shared | null,
+  ownClient: ClientFields | null,
 ): ByteWriter {
   const { key, write, condition } = content
   writer.u32(fingerprintOf(content))
@@ -299,13 +299,13 @@ function writeContent(
   writer.u8(OPERATIONS[write.op].logCode + flags)
   writer.u8(CONDITIONS.indexOf(condition.type))
   writer.uint(condition.type === 'ifVersion' ? condition.version : 0)
-  if (own !== null) writer.byteString(own.client)
+  if (ownClient !== null) writer.byteString(ownClient.client)
   writer.uint(number)
-  if (own !== null) writer.uint(own.acked)
+  if (ownClient !== null) writer.uint(ownClient.acked)
   return writer.byteString(key).bytes(bytesOf(write))
 }
 
-function writeLife(writer: ByteWriter, write: Write, time: number): ByteWriter {
+function writeTtl(writer: ByteWriter, write: Write, time: number): ByteWriter {
   const ttlMs = ttlOf(write)
   return ttlMs === 0 ? writer : writer.uint(ttlMs).uint(time)
 }
@@ -324,7 +324,11 @@ export function readPlainWrite(reader: ByteReader): LoggedWrite {
 let latestClient: ByteString = ''
 
 /** `shared`: what was read before it, for it and others. */
-function readWrite(reader: ByteReader, fingerprint: number, shared: Shared | null): LoggedWrite {
+function readWrite(
+  reader: ByteReader,
+  fingerprint: number,
+  shared: ClientFields | null,
+): LoggedWrite {
   const kind = reader.u8()
   const op = OPS[kind % KEEPS_TTL]
   const conditionType = CONDITIONS[reader.u8()]

@@ -6,31 +6,31 @@ import type { StoreReader, StoreTransaction } from '../../base/store.ts'
 import { OUTCOMES_KEY } from '../keyspace.ts'
 import type { RefusedReply, RunReply } from '../wire/reply.ts'
 
-export class Outcomes {
-  private sum = 0
+export class OutcomeChecksum {
+  private checksum = 0
   private isWritten = true
 
   load(store: StoreReader): void {
     const stored = store.get(OUTCOMES_KEY)
-    this.sum = stored === undefined ? 0 : new ByteReader(stored).uint()
+    this.checksum = stored === undefined ? 0 : new ByteReader(stored).uint()
     this.isWritten = true
   }
 
   get value(): number {
-    return this.sum
+    return this.checksum
   }
 
   /** Of the next write. */
   add(reply: RunReply | RefusedReply): void {
     const isDone = reply.type === 'ok'
     const outcome = isDone ? fnv1aBytes(reply.value, reply.version) : fnv1a(reply.type)
-    this.sum = Math.imul(this.sum ^ outcome, 0x01000193) >>> 0
+    this.checksum = Math.imul(this.checksum ^ outcome, 0x01000193) >>> 0
     this.isWritten = false
   }
 
   write(transaction: StoreTransaction): void {
     if (this.isWritten) return
-    transaction.put(OUTCOMES_KEY, new ByteWriter(8).uint(this.sum).done())
+    transaction.put(OUTCOMES_KEY, new ByteWriter(8).uint(this.checksum).done())
     this.isWritten = true
   }
 }

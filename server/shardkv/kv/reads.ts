@@ -15,7 +15,7 @@ import type { ListRequest, ReadRequest } from './operation.ts'
 
 type Context = MachineContext<ShardkvReply>
 
-type Parts = {
+type Dependencies = {
   readonly state: GroupState
   readonly loads: Loads
   readonly held: HeldKeys
@@ -26,7 +26,7 @@ type View = {
   /** Locks of later slots are ignored. */
   readonly asOf: number
   /** Collects the locks that block the read. */
-  readonly met?: Lock[]
+  readonly blockers?: Lock[]
   /** When a read is repeated: the keys that have not been counted as load yet. */
   readonly uncounted?: ReadonlySet<ByteString>
 }
@@ -41,10 +41,10 @@ export function isBlocked(reply: ShardkvReply): boolean {
 }
 
 export class Reads {
-  private readonly parts: Parts
+  private readonly dependencies: Dependencies
 
-  constructor(parts: Parts) {
-    this.parts = parts
+  constructor(dependencies: Dependencies) {
+    this.dependencies = dependencies
   }
 
   read(request: ReadRequest, context: Context, view: View = EVERY_LOCK): ShardkvReply {
@@ -59,10 +59,10 @@ export class Reads {
 
   /** Responds to a confirmed read once its locks are gone. Any later state will do: it needs no second confirmation. */
   readWhenReleased(id: number, request: ReadRequest, context: Context): void {
-    const { state, waits } = this.parts
+    const { state, waits } = this.dependencies
     const asOf = state.slot
     const locks: Lock[] = []
-    const reply = this.read(request, context, { asOf, met: locks, uncounted: new Set() })
+    const reply = this.read(request, context, { asOf, blockers: locks, uncounted: new Set() })
     const uncounted = new Set(locks.map(({ item }) => item.key))
     const resume = (later: Context) =>
       later.reply(id, this.read(request, later, { asOf, uncounted }))
@@ -71,13 +71,13 @@ export class Reads {
   }
 
   private readPage(request: ListRequest, context: Context, view: View): ShardkvReply {
-    const { state, held } = this.parts
+    const { state, held } = this.dependencies
     if (state.isRestoring) return { type: 'restoring' }
     const asOf = Math.min(view.asOf, request.asOf ?? state.slot)
     const page = listIn(request, state, context)
     const locks = locksOnPage({ ...request, asOf }, page, held, context.store)
     if (locks.length === 0) return page
-    for (const lock of locks) view.met?.push(lock)
+    for (const lock of locks) view.blockers?.push(lock)
     // Nodes that do not know `lockedAsOf` see that shards are missing, and retry too.
     return { ...page, shards: [], entries: [], isWhole: true, lockedAsOf: asOf }
   }
@@ -94,13 +94,13 @@ export class Reads {
 
   /** From the store as it is: the shard may have left since the read was asked for. */
   private readKey(key: ByteString, context: Context, view: View): KeyReply {
-    const { state, loads, held } = this.parts
+    const { state, loads, held } = this.dependencies
     const shard = state.shardOfKey(key)
     const refusal = state.refusal(shard, context.rules.current)
     if (refusal !== null || shard === null) return refusal ?? { type: 'noGroup', config: 0 }
     const lock = held.of(shard, key, context.store)
     if (lock !== null && blocksRead(lock, view.asOf)) {
-      view.met?.push(lock)
+      view.blockers?.push(lock)
       return { type: 'keyHeld' }
     }
     if (view.uncounted?.has(key) !== false) loads.onRead(shard, key, context)

@@ -8,7 +8,7 @@ import type { ShardTotal } from '../wire/message.ts'
 /** One key in so many. A read of one of many keys is ten times a put's other work in the store. */
 const SAMPLE = 64
 /** Of records that do not say. */
-export const SAMPLE_BEFORE = 16
+export const LEGACY_SAMPLE = 16
 
 /** `all`: the record is older than samples. `both`: all, and the sample. */
 export const COUNTINGS = ['all', 'both', 'sample'] as const
@@ -75,8 +75,8 @@ export function chooseCounting(
 ): void {
   const { keys, sampledKeys, counting, sample } = counts
   // Not for a shard whose keys the sample has missed.
-  const isKnown = 2 * sample * sampledKeys >= keys
-  if (counting === 'both' && keys >= exactKeys && isKnown) {
+  const isRepresentative = 2 * sample * sampledKeys >= keys
+  if (counting === 'both' && keys >= exactKeys && isRepresentative) {
     counts.counting = 'sample'
     estimate(counts)
   } else if (counting === 'sample' && 2 * keys < exactKeys) {
@@ -86,7 +86,7 @@ export function chooseCounting(
 }
 
 /** Whether what came in is as much as its giver says; every key of it was counted. */
-export function isAsMuch(
+export function matchesTotal(
   counts: ShardCounts,
   { keys, bytes, sample }: Omit<ShardTotal, 'version'>,
 ): boolean {

@@ -17,7 +17,7 @@ import type { Condition, LoggedWrite } from './operation.ts'
 import { chooseCounting, countChange, type ShardCounts } from './shard-counts.ts'
 
 /** Where and when. */
-export type Place = {
+export type WriteTarget = {
   readonly shard: number
   readonly applied: { readonly rules: { readonly exactKeys: number } }
   readonly transaction: StoreTransaction
@@ -28,7 +28,7 @@ export type Place = {
   readonly changed?: ByteString[] | null
 }
 
-type Replaced = {
+type Replacement = {
   /** Null: there was none, or will be none. */
   readonly current: Versioned | null
   readonly next: Versioned | null
@@ -40,52 +40,61 @@ type Replaced = {
 const NOTHING = new Uint8Array(0)
 
 export function replace(
-  place: Place,
+  target: WriteTarget,
   state: ShardState,
   key: ByteString,
-  { current, next, version, isExpired = false }: Replaced,
+  { current, next, version, isExpired = false }: Replacement,
 ): void {
-  store(place, key, next)
-  moveEnd(place, key, current?.dueAt ?? 0, next?.dueAt ?? 0)
+  store(target, key, next)
+  updateTtlIndex(target, key, current?.dueAt ?? 0, next?.dueAt ?? 0)
   countChange(state, key, current?.size ?? null, next?.size ?? null)
-  const { exactKeys } = place.applied.rules
-  chooseCounting(state, exactKeys, fresh => countAll(fresh, place))
-  place.recent?.add({ shard: place.shard, key, version, next, isExpired })
+  const { exactKeys } = target.applied.rules
+  chooseCounting(state, exactKeys, fresh => countAll(fresh, target))
+  target.recent?.add({ shard: target.shard, key, version, next, isExpired })
   state.version = version
 }
 
 /** Whatever was there. If that had an end, its entry is found to be of no use when it comes up. */
 export function putBlindly(
-  place: Place,
+  target: WriteTarget,
   state: ShardState,
   key: ByteString,
   next: Versioned,
 ): void {
   const { version } = next
-  store(place, key, next)
-  place.recent?.add({ shard: place.shard, key, version, next, isExpired: false })
+  store(target, key, next)
+  target.recent?.add({ shard: target.shard, key, version, next, isExpired: false })
   state.version = version
 }
 
 /** The value stays, with its version: nobody who watches needs to hear of it. */
-export function setEnd(place: Place, key: ByteString, current: Versioned, dueAt: number): void {
+export function setExpiry(
+  target: WriteTarget,
+  key: ByteString,
+  current: Versioned,
+  dueAt: number,
+): void {
   const { version, source, start, end } = current
   const next = new Versioned(version, source, start, end, dueAt)
-  store(place, key, next)
-  place.recent?.journal?.onTouch(place.shard, key, next)
-  moveEnd(place, key, current.dueAt, dueAt)
+  store(target, key, next)
+  target.recent?.journal?.onTouch(target.shard, key, next)
+  updateTtlIndex(target, key, current.dueAt, dueAt)
 }
 
-function store({ shard, transaction, changed }: Place, key: ByteString, next: Versioned | null) {
+function store(
+  { shard, transaction, changed }: WriteTarget,
+  key: ByteString,
+  next: Versioned | null,
+) {
   const at = dataKey(shard, key)
   if (next === null) transaction.delete(at)
   else transaction.put(at, next)
   changed?.push(relativeDataKey(key))
 }
 
-function moveEnd(place: Place, key: ByteString, before: number, after: number): void {
+function updateTtlIndex(target: WriteTarget, key: ByteString, before: number, after: number): void {
   if (before === after) return
-  const { shard, transaction, changed } = place
+  const { shard, transaction, changed } = target
   for (const dueAt of [before, after]) {
     if (dueAt === 0) continue
     const relative = relativeDueKey(dueAt, key)
@@ -95,7 +104,7 @@ function moveEnd(place: Place, key: ByteString, before: number, after: number): 
   }
 }
 
-function countAll(fresh: ShardCounts, { shard, transaction }: Place): void {
+function countAll(fresh: ShardCounts, { shard, transaction }: WriteTarget): void {
   const prefix = dataKey(shard, '')
   for (const [key, value] of transaction.range(prefixRange(prefix))) {
     countChange(fresh, key.slice(prefix.length), null, decodeVersioned(value).size)
@@ -132,11 +141,11 @@ export function valueAfter(
   const kept = op === 'add' || write.keepsTtl ? (current?.dueAt ?? 0) : 0
   const expiresAt = kept > 0 ? kept : dueAt
   if (op === 'put') return new Versioned(version, source, start, end, expiresAt)
-  const given = source.subarray(start, end)
+  const operand = source.subarray(start, end)
   const previous = current?.value ?? NOTHING
-  const made = computeValue(op, previous, given)
-  if (made === null) return 'notNumber'
-  const text = Buffer.from(String(made), 'latin1')
+  const computed = computeValue(op, previous, operand)
+  if (computed === null) return 'notNumber'
+  const text = Buffer.from(String(computed), 'latin1')
   return new Versioned(version, text, 0, text.length, expiresAt)
 }
 
@@ -165,8 +174,8 @@ function computeValue(
 const NUMBER = /^-?\d{1,16}$/
 
 /** What is absent counts as 0. Null: that is no whole number, or the sum is none that JavaScript has. */
-export function addedTo(previous: Uint8Array, given: Uint8Array): number | null {
+export function addedTo(previous: Uint8Array, operand: Uint8Array): number | null {
   const text = Buffer.from(previous).toString('latin1') || '0'
-  const sum = Number(text) + Number(Buffer.from(given).toString('latin1'))
+  const sum = Number(text) + Number(Buffer.from(operand).toString('latin1'))
   return NUMBER.test(text) && Number.isSafeInteger(sum) ? sum : null
 }

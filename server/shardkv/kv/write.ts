@@ -12,7 +12,15 @@ import type { ShardState } from '../shard.ts'
 import { type RefusedReply, type RunReply, replayed } from '../wire/reply.ts'
 import { fingerprintOf, type LoggedWrite, type WriteRequest } from './operation.ts'
 import { isInSample } from './shard-counts.ts'
-import { isMet, type Place, putBlindly, replace, roundsValue, setEnd, valueAfter } from './value.ts'
+import {
+  isMet,
+  putBlindly,
+  replace,
+  roundsValue,
+  setExpiry,
+  valueAfter,
+  type WriteTarget,
+} from './value.ts'
 
 export type WriteResult = {
   readonly reply: RunReply | RefusedReply
@@ -29,11 +37,11 @@ const EMPTY = new Uint8Array(0)
 export function runWrite(
   write: LoggedWrite,
   state: ShardState,
-  options: Place & { readonly applied: Applied; readonly sessions: OpenSessions },
+  options: WriteTarget & { readonly applied: Applied; readonly sessions: OpenSessions },
 ): WriteResult {
   const { sessions, shard, applied, transaction } = options
-  const held = sessions.at(shard, write.client, transaction)
-  const { session } = held
+  const cached = sessions.at(shard, write.client, transaction)
+  const { session } = cached
   const known = session.lookUp(write, write.fingerprint)
   if (known.type === 'repeated') {
     return { reply: replayed(known.reply, applied.rules), ...UNCHANGED, isRepeated: true }
@@ -44,26 +52,26 @@ export function runWrite(
   const before = state.version
   const reply = runOnce(write, state, options)
   const sizeBefore = session.size
-  session.remember(write, { reply: lasting(reply), at: applied.wallMs }, applied.rules.session)
-  sessions.change(held, sizeBefore, transaction)
-  options.changed?.push(relativeSessionKey(held.name))
+  session.remember(write, { reply: detached(reply), at: applied.wallMs }, applied.rules.session)
+  sessions.markChanged(cached, sizeBefore, transaction)
+  options.changed?.push(relativeSessionKey(cached.name))
   return { reply, isChanged: state.version !== before, isRepeated: false, isNewSession }
 }
 
 /** Without the buffer that a previous value is a view on: a session outlives it. */
-function lasting(reply: RunReply): RunReply {
+function detached(reply: RunReply): RunReply {
   if (reply.type !== 'ok' || reply.value.length === 0) return reply
   return { ...reply, value: Buffer.from(reply.value) }
 }
 
 /** The reply of a write that has run already, as far as this replica knows; null for any other. */
-export function replyOfRun(
+export function storedReply(
   request: WriteRequest,
   shard: number,
-  places: { readonly sessions: OpenSessions; readonly store: Pick<StoreReader, 'get'> },
+  sources: { readonly sessions: OpenSessions; readonly store: Pick<StoreReader, 'get'> },
   rules: Rules,
 ): RunReply | null {
-  const session = places.sessions.look(shard, request.session.client, places.store)
+  const session = sources.sessions.peek(shard, request.session.client, sources.store)
   const known = session.lookUp(request.session, fingerprintOf(request))
   return known.type === 'repeated' ? replayed(known.reply, rules) : null
 }
@@ -77,32 +85,32 @@ function refused(type: 'requestMismatch' | 'sessionExpired'): WriteResult {
 function runOnce(
   write: LoggedWrite,
   state: ShardState,
-  place: Place & { readonly applied: Applied },
+  target: WriteTarget & { readonly applied: Applied },
 ): RunReply {
   const { op, key } = write
-  const { slot } = place.applied
+  const { slot } = target.applied
   const version = state.version + 1
   if (isBlind(write, state)) {
-    putBlindly(place, state, key, new Versioned(version, write.source, write.start, write.end))
+    putBlindly(target, state, key, new Versioned(version, write.source, write.start, write.end))
     return { type: 'ok', version, value: EMPTY, slot }
   }
-  const stored = place.transaction.find(dataKey(place.shard, key))
+  const stored = target.transaction.find(dataKey(target.shard, key))
   const current = stored === undefined ? null : decodeVersioned(stored)
   if (!isMet(write.condition, current)) {
     return { type: 'conditionFailed', version: current?.version ?? 0, slot }
   }
   if (current === null && (op === 'delete' || op === 'touch')) return { type: 'noSuchKey', slot }
-  const dueAt = write.ttlMs === 0 ? 0 : (place.time ?? 0) + write.ttlMs
+  const dueAt = write.ttlMs === 0 ? 0 : (target.time ?? 0) + write.ttlMs
   if (op === 'touch' && current !== null) {
-    setEnd(place, key, current, dueAt)
+    setExpiry(target, key, current, dueAt)
     return { type: 'ok', version: current.version, value: EMPTY, slot }
   }
-  if (place.applied.rules.addsExactly && roundsValue(op, current))
+  if (target.applied.rules.addsExactly && roundsValue(op, current))
     return { type: 'notNumber', slot }
   const next = valueAfter(write, version, current, dueAt)
   if (next === 'notNumber') return { type: next, slot }
-  replace(place, state, key, { current, next, version })
-  return { type: 'ok', version, value: answerOf(op, current, next), slot }
+  replace(target, state, key, { current, next, version })
+  return { type: 'ok', version, value: returnedValue(op, current, next), slot }
 }
 
 /** Nobody asks what it replaces: most of what a put costs among millions of keys is finding that. */
@@ -115,7 +123,7 @@ function isBlind(
   return ttlMs === 0 && !isInSample(key, sample)
 }
 
-function answerOf(
+function returnedValue(
   op: LoggedWrite['op'],
   current: Versioned | null,
   next: Versioned | null,

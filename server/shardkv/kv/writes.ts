@@ -16,7 +16,7 @@ import { runWrite } from './write.ts'
 
 type Context = MachineContext<ShardkvReply>
 
-type Accounts = {
+type Dependencies = {
   readonly state: GroupState
   readonly sessions: OpenSessions
   readonly changes: Changes
@@ -27,10 +27,10 @@ type Accounts = {
 }
 
 export class Writes {
-  private readonly accounts: Accounts
+  private readonly dependencies: Dependencies
 
-  constructor(accounts: Accounts) {
-    this.accounts = accounts
+  constructor(dependencies: Dependencies) {
+    this.dependencies = dependencies
   }
 
   run(
@@ -40,7 +40,7 @@ export class Writes {
     context: Context,
   ): KeyReply {
     const reply = this.apply(write, applied, transaction, context)
-    if (applied.rules.sumsOutcomes) this.accounts.state.outcomes.add(reply)
+    if (applied.rules.sumsOutcomes) this.dependencies.state.outcomes.add(reply)
     return reply
   }
 
@@ -50,19 +50,19 @@ export class Writes {
     transaction: StoreTransaction,
     context: Context,
   ): RunReply | RefusedReply {
-    const { state, sessions, changes, loads, recent, dueKeys, held } = this.accounts
+    const { state, sessions, changes, loads, recent, dueKeys, held } = this.dependencies
     const shard = state.shardOfKey(write.key)
     const refusal = state.refusal(shard, applied.rules)
     if (refusal !== null || shard === null) return refusal ?? { type: 'noGroup', config: 0 }
     const record = state.shard(shard)
-    const isHeld = record.underWay > 0 && held.of(shard, write.key, transaction) !== null
+    const isHeld = record.transactionEntries > 0 && held.of(shard, write.key, transaction) !== null
     if (isHeld) return { type: 'keyHeld' }
     loads.onApplied(shard, write.key, true, context)
     if (write.ttlMs > 0) {
-      state.time.pass(write.time, context)
+      state.time.advance(write.time, context)
       dueKeys.note(shard, state.time.latest + write.ttlMs)
     }
-    const time = state.time.latest + record.ahead
+    const time = state.time.latest + record.timeOffset
     const changed: ByteString[] | null = record.phase === 'copying' ? [] : null
     const options = { shard, applied, transaction, sessions, recent, time, changed }
     const result = runWrite(write, record, options)

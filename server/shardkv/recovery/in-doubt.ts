@@ -28,7 +28,7 @@ export class LocksInDoubt {
 
   onRecovery(gid: number, store: StoreReader): void {
     const { state } = this
-    for (const shard of state.busy) {
+    for (const shard of state.inTransactions) {
       if (!isWhole(state.shard(shard))) continue
       for (const lock of this.held.in(shard, store).values()) {
         if (gid === state.gid || state.config?.shards[lock.txn.home] === gid) this.locks.add(lock)

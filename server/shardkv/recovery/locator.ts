@@ -20,7 +20,7 @@ import {
   type Sighting,
   sightingOf,
 } from './messages.ts'
-import type { Heard } from './reconciler.ts'
+import type { KnownConfigs } from './reconciler.ts'
 import { dropStaleCopy } from './stale-copy.ts'
 
 type Context = MachineContext<ShardkvReply>
@@ -29,19 +29,19 @@ type Context = MachineContext<ShardkvReply>
 type Search = Handoff & { readonly sightings: Map<number, Sighting>; rounds: number }
 
 /** Most handoffs finish sooner, and cause no message. */
-const ASK_MICROS = 2_000_000
+const QUERY_MICROS = 2_000_000
 /** While shards may be unavailable for want of a response. */
-const RECOVERY_ASK_MICROS = 200_000
+const RECOVERY_QUERY_MICROS = 200_000
 
 export class Locator {
   wakeAt = Number.POSITIVE_INFINITY
   private readonly state: GroupState
-  private readonly heard: Heard
+  private readonly configs: KnownConfigs
   private searches = new Map<number, Search>()
 
-  constructor(state: GroupState, heard: Heard) {
+  constructor(state: GroupState, configs: KnownConfigs) {
     this.state = state
-    this.heard = heard
+    this.configs = configs
   }
 
   clear(): void {
@@ -53,17 +53,17 @@ export class Locator {
     const { state } = this
     if (state.moving.size === 0 || !context.rules.current.recovers) return this.clear()
     const { micros } = context.now
-    if (micros >= this.wakeAt) this.ask(context)
+    if (micros >= this.wakeAt) this.query(context)
     else if (this.wakeAt !== Number.POSITIVE_INFINITY) return
     const [oldest = 0] = state.moving
     const isRecovering = state.shard(oldest).config <= state.recovery.config
-    this.wakeAt = micros + (isRecovering ? RECOVERY_ASK_MICROS : ASK_MICROS)
+    this.wakeAt = micros + (isRecovering ? RECOVERY_QUERY_MICROS : QUERY_MICROS)
   }
 
-  private ask(context: Context): void {
+  private query(context: Context): void {
     const before = this.searches
     this.searches = new Map()
-    const questions = new Map<number, Handoff[]>()
+    const queries = new Map<number, Handoff[]>()
     for (const shard of this.state.moving) {
       const record = this.state.shard(shard)
       if (!isInDoubt(record) || this.searches.size >= HANDOFFS_MAX) continue
@@ -74,12 +74,12 @@ export class Locator {
       this.searches.set(shard, search)
       const isWide = record.isSuspended || this.isSourceGone(search)
       if (isWide) search.rounds += 1
-      for (const gid of isWide ? this.others() : [record.gid]) {
-        if (!questions.has(gid)) questions.set(gid, [])
-        questions.get(gid)?.push({ shard, config })
+      for (const gid of isWide ? this.otherGids() : [record.gid]) {
+        if (!queries.has(gid)) queries.set(gid, [])
+        queries.get(gid)?.push({ shard, config })
       }
     }
-    for (const [gid, handoffs] of questions) {
+    for (const [gid, handoffs] of queries) {
       context.send(possibleReplicas(gid), { type: 'locateShards', handoffs })
     }
     this.conclude(context)
@@ -88,7 +88,7 @@ export class Locator {
   onMessage(from: Sender, message: RecoveryMessage, context: Context): void {
     if (message.type === 'locateShards') return this.respond(from, message.handoffs, context)
     // A configuration that is unknown here may explain the response.
-    if (message.adopted > this.heard.known) return
+    if (message.adopted > this.configs.known) return
     for (const [index, { shard, config }] of message.handoffs.entries()) {
       const search = this.searches.get(shard)
       if (search?.config !== config) continue
@@ -133,7 +133,7 @@ export class Locator {
     for (const [gid, sighting] of sightings) {
       if (sighting === 'pending' && !this.isAbandoned(gid, config)) return false
     }
-    return this.present().every(gid => gid === this.state.gid || sightings.has(gid))
+    return this.joinedGids().every(gid => gid === this.state.gid || sightings.has(gid))
   }
 
   private isSourceGone({ shard, config, sightings }: Search): boolean {
@@ -147,7 +147,7 @@ export class Locator {
 
   /** A configuration that is not adopted yet cancels the handoff, or begins a rebuilt history. */
   private isVoid({ shard, config }: Handoff): boolean {
-    return this.heard.pending.some(
+    return this.configs.pending.some(
       (next, index) =>
         next.num !== (this.state.config?.num ?? 0) + index + 1 ||
         cancelledIn(next)?.handoffs.some(one => one.shard === shard && one.config <= config),
@@ -155,15 +155,15 @@ export class Locator {
   }
 
   private get latest(): Config | null {
-    return this.heard.pending.at(-1) ?? this.state.config
+    return this.configs.pending.at(-1) ?? this.state.config
   }
 
-  private present(): readonly number[] {
+  private joinedGids(): readonly number[] {
     return gidsOf(this.latest?.groups ?? {})
   }
 
-  private others(): readonly number[] {
-    const all = new Set([...this.state.servers.keys(), ...this.present()])
+  private otherGids(): readonly number[] {
+    const all = new Set([...this.state.servers.keys(), ...this.joinedGids()])
     return [...all].filter(gid => gid !== this.state.gid)
   }
 }

@@ -15,7 +15,7 @@ import type { RecoveryStep } from './step.ts'
 type Context = Pick<MachineContext<never>, 'propose' | 'rules' | 'life'>
 
 /** What the leader has from the shardmasters. */
-export type Heard = {
+export type KnownConfigs = {
   /** The configurations after the adopted one, in order. */
   readonly pending: readonly Config[]
   /** The number of the newest, adopted or not. */
@@ -26,12 +26,12 @@ export type Heard = {
 
 export class Reconciler {
   private readonly state: GroupState
-  private readonly heard: Heard
+  private readonly configs: KnownConfigs
   private isProposed = false
 
-  constructor(state: GroupState, heard: Heard) {
+  constructor(state: GroupState, configs: KnownConfigs) {
     this.state = state
-    this.heard = heard
+    this.configs = configs
   }
 
   /** A step was applied, or the leadership has changed. */
@@ -42,7 +42,7 @@ export class Reconciler {
   /** A configuration that it has not heard yet may have cancelled a move. */
   get mayHandOver(): boolean {
     const { isFenced, config } = this.state.recovery
-    return !isFenced && this.heard.known >= config
+    return !isFenced && this.configs.known >= config
   }
 
   tick(context: Context): void {
@@ -53,20 +53,20 @@ export class Reconciler {
   }
 
   private decisionStep({ life }: Context): RecoveryStep | null {
-    const { state, heard } = this
-    const decision = heard.pending.findLast(config => isNewRecovery(state, config))
+    const { state, configs } = this
+    const decision = configs.pending.findLast(config => isNewRecovery(state, config))
     if (decision?.cause.op === 'recover' && decision.cause.formation === life) {
       return { type: 'begin', config: decision.num, epoch: decision.epoch ?? 0 }
     }
     // A group without a configuration may be a new one under a gid that was used before.
-    const isReplaced = heard.isSuperseded || (decision !== undefined && state.config !== null)
+    const isReplaced = configs.isSuperseded || (decision !== undefined && state.config !== null)
     return isReplaced && !state.recovery.isFenced ? { type: 'fence' } : null
   }
 
   private resumeStep(): RecoveryStep | null {
     const { state } = this
     if (state.suspended.size === 0 || !this.mayHandOver) return null
-    const { pending } = this.heard
+    const { pending } = this.configs
     const end = pending.findIndex(({ num }) => num >= state.recovery.config)
     const missed = state.isReplaying ? pending.slice(0, end + 1) : []
     const stays = (shard: number) => missed.every(({ shards }) => shards[shard] === state.gid)

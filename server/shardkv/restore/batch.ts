@@ -90,11 +90,11 @@ export function writeBatch(writer: ByteWriter, batch: RestoreBatch): ByteWriter 
 }
 
 export function readBatch(reader: ByteReader): RestoreBatch {
-  const place = { since: reader.uint(), after: reader.uint(), upTo: reader.uint() }
+  const range = { since: reader.uint(), after: reader.uint(), upTo: reader.uint() }
   const elapsedMs = reader.uint()
   const clear: number[] = []
   for (let left = reader.uint(); left > 0; left--) clear.push(reader.uint())
-  return { ...place, elapsedMs, clear, entries: reader.bytes() }
+  return { ...range, elapsedMs, clear, entries: reader.bytes() }
 }
 
 export function writeEntry(writer: ByteWriter, { key, value, ttlMs }: RestoreEntry): void {

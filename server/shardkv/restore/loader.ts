@@ -24,7 +24,7 @@ import {
 } from './batch.ts'
 
 type Context = MachineContext<ShardkvReply>
-type Place = { readonly applied: Applied; readonly transaction: StoreTransaction }
+type ApplyScope = { readonly applied: Applied; readonly transaction: StoreTransaction }
 
 export class RestoreLoader {
   private readonly state: GroupState
@@ -62,7 +62,7 @@ export class RestoreLoader {
     this.isDiscardProposed = false
   }
 
-  apply(command: RestoreCommand, place: Place, context: Context): ShardkvReply | null {
+  apply(command: RestoreCommand, place: ApplyScope, context: Context): ShardkvReply | null {
     if (command.type === 'discardRestore') {
       this.discard(place)
       return null
@@ -70,7 +70,7 @@ export class RestoreLoader {
     const { batch, time } = command
     const entries = readEntries(batch.entries)
     if (entries !== null && this.accepts(batch, entries)) {
-      this.state.time.pass(time, context)
+      this.state.time.advance(time, context)
       this.deleteSome(batch.clear, place)
       if (entries.length > 0) this.deletedTo = new WeakMap()
       for (const entry of entries) this.load(entry, batch.elapsedMs, place)
@@ -92,7 +92,7 @@ export class RestoreLoader {
     return after > 0 || (this.isSettled() && this.isEmpty())
   }
 
-  private load({ key, value, ttlMs }: RestoreEntry, elapsedMs: number, at: Place): void {
+  private load({ key, value, ttlMs }: RestoreEntry, elapsedMs: number, at: ApplyScope): void {
     const { state } = this
     const shard = state.shardOfKey(key) ?? 0
     const record = state.shard(shard)
@@ -104,24 +104,24 @@ export class RestoreLoader {
     state.countChanged(shard)
     const isUncounted = record.counting === 'sample' && !isInSample(key, record.sample)
     if (next?.dueAt === 0 && isUncounted) return putBlindly(place, record, key, next)
-    if (dueAt > 0) this.dueKeys.note(shard, dueAt - record.ahead)
+    if (dueAt > 0) this.dueKeys.note(shard, dueAt - record.timeOffset)
     const stored = place.transaction.find(dataKey(shard, key))
     const current = stored === undefined ? null : decodeVersioned(stored)
     if (current !== null || next !== null) replace(place, record, key, { current, next, version })
   }
 
-  private discard(place: Place): void {
+  private discard(place: ApplyScope): void {
     const { state } = this
     this.isDiscardProposed = false
     if (!state.isDiscardingRestore) return
     this.deleteSome(
-      this.held().map(([shard]) => shard),
+      this.wholeShards().map(([shard]) => shard),
       place,
     )
     if (this.isEmpty()) state.restored.set(0, 0, place.transaction)
   }
 
-  private deleteSome(shards: readonly number[], place: Place): void {
+  private deleteSome(shards: readonly number[], place: ApplyScope): void {
     let left = place.applied.rules.sweepKeys
     for (const shard of shards) {
       if (left > 0 && this.state.shard(shard).keys > 0) left -= this.deleteFrom(shard, left, place)
@@ -129,13 +129,13 @@ export class RestoreLoader {
   }
 
   /** Returns how many keys it deleted. */
-  private deleteFrom(shard: number, most: number, place: Place): number {
+  private deleteFrom(shard: number, max: number, place: ApplyScope): number {
     const record = this.state.shard(shard)
     const { from, to } = prefixRange(dataKey(shard, ''))
     const range = { from: from + (this.deletedTo.get(record) ?? ''), to, isForKeys: true }
     const keys: ByteString[] = []
     for (const [key] of place.transaction.range(range)) {
-      if (keys.push(key.slice(from.length)) === most) break
+      if (keys.push(key.slice(from.length)) === max) break
     }
     for (const key of keys) this.load({ key, value: null, ttlMs: 0 }, 0, place)
     this.deletedTo.set(record, record.keys === 0 ? '' : (keys.at(-1) ?? ''))
@@ -143,13 +143,15 @@ export class RestoreLoader {
   }
 
   /** Also those that a recovery has suspended: they must not resume with abandoned data. */
-  private held(): readonly (readonly [number, ShardState])[] {
+  private wholeShards(): readonly (readonly [number, ShardState])[] {
     return [...this.state.shards].filter(([, record]) => isWhole(record))
   }
 
   /** The count of a large shard is an estimate, but that of a small one is exact. */
   private isEmpty(): boolean {
-    return this.held().every(([, { keys, underWay }]) => keys === 0 && underWay === 0)
+    return this.wholeShards().every(
+      ([, { keys, transactionEntries }]) => keys === 0 && transactionEntries === 0,
+    )
   }
 
   private isSettled(): boolean {
@@ -161,7 +163,7 @@ export class RestoreLoader {
   }
 
   private status(since: number, { hasStraggler }: Context): RestoreStatus {
-    const lost = this.held().filter(([, { isLost }]) => isLost)
+    const lost = this.wholeShards().filter(([, { isLost }]) => isLost)
     return {
       config: this.state.config?.num ?? 0,
       position: this.state.restored.of(since),

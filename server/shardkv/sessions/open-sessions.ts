@@ -11,38 +11,38 @@ import { sessionKey } from '../keyspace.ts'
 import { RUN_REPLIES, type RunReply } from '../wire/reply.ts'
 
 /** A session with its place in the store, and whether it stands there otherwise. */
-export type Held = {
+export type CachedSession = {
   /** The name under which its shard stores it. */
   readonly name: string
-  readonly place: ByteString
+  readonly storeKey: ByteString
   readonly session: OpenSession<RunReply>
   isChanged: boolean
 }
 
 export class OpenSessions {
   /** shard → client → session. New maps each time: see host/waiters.ts for why. */
-  private shards = new Map<number, Map<string, Held>>()
-  private changed: Held[] = []
+  private shards = new Map<number, Map<string, CachedSession>>()
+  private changed: CachedSession[] = []
   /** What all of them take in memory. */
   private bytes = 0
 
   /** As it is now; read from the store if it is not open. */
-  at(shard: number, client: string, transaction: StoreTransaction): Held {
+  at(shard: number, client: string, transaction: StoreTransaction): CachedSession {
     const name = this.nameOf(shard, client, transaction)
     const known = this.shards.get(shard)?.get(name)
     if (known !== undefined) return known
     if (this.bytes > OPEN_SESSIONS_BYTES_MAX) this.close(transaction)
-    const place = sessionKey(shard, name)
-    const session = readSession(place, transaction)
-    const held = { name, place, session, isChanged: false }
-    const ofShard = this.shards.get(shard) ?? new Map<string, Held>()
-    this.shards.set(shard, ofShard.set(name, held))
+    const storeKey = sessionKey(shard, name)
+    const session = readSession(storeKey, transaction)
+    const cached = { name, storeKey, session, isChanged: false }
+    const ofShard = this.shards.get(shard) ?? new Map<string, CachedSession>()
+    this.shards.set(shard, ofShard.set(name, cached))
     this.bytes += session.size
-    return held
+    return cached
   }
 
   /** The same for looking only: it is not kept open. */
-  look(shard: number, client: string, store: Pick<StoreReader, 'get'>): OpenSession<RunReply> {
+  peek(shard: number, client: string, store: Pick<StoreReader, 'get'>): OpenSession<RunReply> {
     return this.named(shard, this.nameOf(shard, client, store), store)
   }
 
@@ -71,19 +71,19 @@ export class OpenSessions {
   }
 
   /** The session was changed, and took `before` bytes until then. */
-  change(held: Held, before: number, transaction: StoreTransaction): void {
-    this.bytes += held.session.size - before
-    if (held.isChanged) return
-    held.isChanged = true
-    this.changed.push(held)
+  markChanged(cached: CachedSession, before: number, transaction: StoreTransaction): void {
+    this.bytes += cached.session.size - before
+    if (cached.isChanged) return
+    cached.isChanged = true
+    this.changed.push(cached)
     if (this.changed.length >= OPEN_SESSIONS_CHANGED_MAX) this.write(transaction)
   }
 
   /** The store has them all as they are; they stay open. */
   write(transaction: StoreTransaction): void {
-    for (const held of this.changed) {
-      held.isChanged = false
-      transaction.put(held.place, held.session.encode())
+    for (const cached of this.changed) {
+      cached.isChanged = false
+      transaction.put(cached.storeKey, cached.session.encode())
     }
     this.changed = []
   }
@@ -101,7 +101,7 @@ export class OpenSessions {
   }
 }
 
-function readSession(place: ByteString, store: Pick<StoreReader, 'get'>): OpenSession<RunReply> {
-  const stored = store.get(place)
+function readSession(storeKey: ByteString, store: Pick<StoreReader, 'get'>): OpenSession<RunReply> {
+  const stored = store.get(storeKey)
   return new OpenSession(stored === undefined ? null : decodeSession(stored), RUN_REPLIES)
 }

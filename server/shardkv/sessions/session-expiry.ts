@@ -17,23 +17,23 @@ import type { ShardkvReply } from '../wire/reply.ts'
 const MS = 1000
 
 /** What is known of a shard's sessions since it came here. */
-type Looked = {
+type ScanResult = {
   readonly installed: number
   /** None of them expires before; ms of the log's time. */
   until: number
   /** All of them were looked at. */
-  isWhole: boolean
+  isComplete: boolean
 }
 
 export class SessionExpiry {
   private readonly state: GroupState
   private nextAt = Number.POSITIVE_INFINITY
   /** What is left of the round: a shard, and the last session of it that was looked at. */
-  private left: { readonly shard: number; readonly after: string }[] = []
+  private remaining: { readonly shard: number; readonly after: string }[] = []
   /** Looking through a shard among millions of keys takes several ms: it is done when it is due. */
-  private looked = new Map<number, Looked>()
+  private scans = new Map<number, ScanResult>()
   /** Commands proposed and not applied. */
-  private open = 0
+  private inFlight = 0
 
   constructor(state: GroupState) {
     this.state = state
@@ -41,24 +41,24 @@ export class SessionExpiry {
 
   clear(): void {
     this.nextAt = Number.POSITIVE_INFINITY
-    this.left = []
-    this.looked = new Map()
-    this.open = 0
+    this.remaining = []
+    this.scans = new Map()
+    this.inFlight = 0
   }
 
   wakeAt(): number {
-    if (this.open >= SESSION_EXPIRIES_OPEN_MAX) return Number.POSITIVE_INFINITY
-    if (this.left.length > 0) return 0
-    return this.open > 0 ? Number.POSITIVE_INFINITY : this.nextAt
+    if (this.inFlight >= SESSION_EXPIRIES_OPEN_MAX) return Number.POSITIVE_INFINITY
+    if (this.remaining.length > 0) return 0
+    return this.inFlight > 0 ? Number.POSITIVE_INFINITY : this.nextAt
   }
 
   /** Only on a leader. */
   tick(context: MachineContext<ShardkvReply>): void {
-    if (this.open === 0 && this.left.length === 0) this.beginRound(context.now)
-    const room = SESSION_EXPIRIES_OPEN_MAX - this.open
-    for (const { shard, after } of this.left.splice(0, room)) {
+    if (this.inFlight === 0 && this.remaining.length === 0) this.beginRound(context.now)
+    const capacity = SESSION_EXPIRIES_OPEN_MAX - this.inFlight
+    for (const { shard, after } of this.remaining.splice(0, capacity)) {
       if (context.propose(encodeCommand({ type: 'expire', shard, after }), null) === 'taken') {
-        this.open += 1
+        this.inFlight += 1
       }
     }
   }
@@ -69,10 +69,10 @@ export class SessionExpiry {
     this.nextAt = micros + this.state.settings.sessionExpiryIntervalMs * MS
     if (isFirst) return
     for (const [shard, { phase, installed }] of this.state.shards) {
-      const looked = this.looked.get(shard)
-      const isKnown = looked?.isWhole === true && looked.installed === installed
-      const isQuiet = isKnown && wallMs < looked.until
-      if (phase === 'serving' && !isQuiet) this.left.push({ shard, after: '' })
+      const scan = this.scans.get(shard)
+      const isKnown = scan?.isComplete === true && scan.installed === installed
+      const isQuiet = isKnown && wallMs < scan.until
+      if (phase === 'serving' && !isQuiet) this.remaining.push({ shard, after: '' })
     }
   }
 
@@ -84,7 +84,7 @@ export class SessionExpiry {
     context: MachineContext<ShardkvReply>,
   ): void {
     const { shard, after } = command
-    this.open = Math.max(0, this.open - 1)
+    this.inFlight = Math.max(0, this.inFlight - 1)
     const { phase, installed } = this.state.shard(shard)
     if (phase !== 'serving') return
     const { sessionExpiryStep, sessionIdleMs } = applied.rules
@@ -94,20 +94,20 @@ export class SessionExpiry {
       if (entries.length >= sessionExpiryStep) break
     }
     // Those that begin after this are idle later.
-    const first = { installed, until: applied.wallMs + sessionIdleMs, isWhole: false }
-    const looked = after === '' ? first : (this.looked.get(shard) ?? first)
-    this.looked.set(shard, looked)
+    const first = { installed, until: applied.wallMs + sessionIdleMs, isComplete: false }
+    const scan = after === '' ? first : (this.scans.get(shard) ?? first)
+    this.scans.set(shard, scan)
     let count = 0
     for (const entry of entries) {
       const { dueAt, isRetired } = this.expire(shard, entry, applied, transaction)
-      looked.until = Math.min(looked.until, dueAt)
+      scan.until = Math.min(scan.until, dueAt)
       if (isRetired) count += 1
     }
     if (count > 0) context.event({ type: 'sessionsRetired', shard, count })
     const last = entries.at(-1)?.[0]
-    looked.isWhole = entries.length < sessionExpiryStep || last === undefined
-    if (looked.isWhole || last === undefined || !context.isLeader) return
-    this.left.push({ shard, after: relativeKey(last).slice(1) })
+    scan.isComplete = entries.length < sessionExpiryStep || last === undefined
+    if (scan.isComplete || last === undefined || !context.isLeader) return
+    this.remaining.push({ shard, after: relativeKey(last).slice(1) })
   }
 
   /** `dueAt`: when it is to be looked at again. */

@@ -34,7 +34,7 @@ export class Feeds {
     if (!isLeader) return context.reply(id, { type: 'notLeader', leader })
     if (this.waiting.length >= FEEDS_MAX) return context.reply(id, { type: 'overloaded' })
     const until = now.micros + (request.isPatient ? FEED_WAIT_MS * 1000 : 0)
-    if (!this.answer({ id, request, until }, context)) this.waiting.push({ id, request, until })
+    if (!this.tryRespond({ id, request, until }, context)) this.waiting.push({ id, request, until })
   }
 
   /** Something was applied, or time has passed, or the leadership. */
@@ -42,13 +42,13 @@ export class Feeds {
     const { hasNews } = this.recent
     const { micros } = context.now
     if (this.waiting.length > 0 && (hasNews || micros >= this.wakeAt || !context.isLeader)) {
-      this.waiting = this.waiting.filter(waiting => !this.answer(waiting, context))
+      this.waiting = this.waiting.filter(waiting => !this.tryRespond(waiting, context))
     }
     this.recent.hasNews = false
   }
 
   /** False: there is nothing to say yet. */
-  private answer({ id, request, until }: Waiting, context: Context): boolean {
+  private tryRespond({ id, request, until }: Waiting, context: Context): boolean {
     const { isLeader, leader, now } = context
     if (!isLeader) {
       context.reply(id, { type: 'notLeader', leader })

@@ -19,7 +19,7 @@ export type Change = {
   readonly isExpired?: boolean
 }
 
-type Applied = {
+type AppliedChange = {
   readonly shard: number
   readonly key: ByteString
   readonly version: number
@@ -28,10 +28,10 @@ type Applied = {
 }
 
 /** Of one shard: where its changes from version `first` on lie, without a gap. The first may be forgotten. */
-type Row = { first: number; places: number[] }
+type Run = { first: number; positions: number[] }
 
 /** A larger change has one of its own. */
-const PIECE_BYTES = 256 * 1024
+const CHUNK_BYTES = 256 * 1024
 /** Length of the value 4, all ones for a deletion | of the key 2 | whether it expired 1 | key | value. */
 const HEAD_BYTES = 7
 const DELETED = 0xffffffff
@@ -43,107 +43,108 @@ export class RecentChanges {
   /** Gets every change too. */
   readonly journal: Journal | null
   /** shard → a row for each time that it was here, oldest first. */
-  private readonly rows = new Map<number, Row[]>()
+  private readonly runs = new Map<number, Run[]>()
   /** Oldest first. A place is the number of a piece, times its length, and an offset. */
-  private readonly pieces: Buffer[] = []
+  private readonly chunks: Buffer[] = []
   /** Of the oldest piece. */
-  private number = 0
+  private firstChunk = 0
   /** In the newest piece. */
-  private end = PIECE_BYTES
+  private end = CHUNK_BYTES
   private bytes = 0
 
   constructor(journal: Journal | null = null) {
     this.journal = journal
   }
 
-  add({ shard, version, key, next, isExpired }: Applied): void {
+  add({ shard, version, key, next, isExpired }: AppliedChange): void {
     this.journal?.onWrite(shard, key, version, next)
     const size = next?.size ?? 0
-    const place = this.room(HEAD_BYTES + key.length + size)
-    const piece = this.pieces.at(-1) ?? Buffer.alloc(0)
-    let at = place % PIECE_BYTES
-    at = piece.writeUInt32LE(next === null ? DELETED : size, at)
-    at = piece.writeUInt16LE(key.length, at)
-    at = piece.writeUInt8(isExpired ? 1 : 0, at)
-    at = writeByteString(piece, at, key)
-    if (next !== null) writeSlice(piece, at, next)
-    const rows = this.rows.get(shard) ?? []
-    const row = rows.at(-1)
-    if (row !== undefined && endOf(row) === version) row.places.push(place)
+    const position = this.allocate(HEAD_BYTES + key.length + size)
+    const chunk = this.chunks.at(-1) ?? Buffer.alloc(0)
+    let at = position % CHUNK_BYTES
+    at = chunk.writeUInt32LE(next === null ? DELETED : size, at)
+    at = chunk.writeUInt16LE(key.length, at)
+    at = chunk.writeUInt8(isExpired ? 1 : 0, at)
+    at = writeByteString(chunk, at, key)
+    if (next !== null) writeSlice(chunk, at, next)
+    const runs = this.runs.get(shard) ?? []
+    const run = runs.at(-1)
+    if (run !== undefined && endOf(run) === version) run.positions.push(position)
     else {
       // The shard has come back, and another group has the changes in between. If it went back in time, none hold.
-      const earlier = row !== undefined && endOf(row) < version ? rows : []
-      this.rows.set(shard, [...earlier, { first: version, places: [place] }])
+      const earlier = run !== undefined && endOf(run) < version ? runs : []
+      this.runs.set(shard, [...earlier, { first: version, positions: [position] }])
     }
     this.hasNews = true
   }
 
   /** The changes after `version`, up to the first gap; null: the next one is not known here. */
   after(shard: number, version: number): Iterable<Change> | null {
-    const rows = this.rows.get(shard)
-    if (rows === undefined) return null
-    const row = rows.find(one => version + 1 < endOf(one))
-    if (row === undefined) return NONE
-    if (version + 1 < row.first) return null
-    const isForgotten = this.isForgotten(row.places[version + 1 - row.first])
-    return isForgotten ? null : this.from(shard, row, version + 1)
+    const runs = this.runs.get(shard)
+    if (runs === undefined) return null
+    const run = runs.find(one => version + 1 < endOf(one))
+    if (run === undefined) return NONE
+    if (version + 1 < run.first) return null
+    const isForgotten = this.isForgotten(run.positions[version + 1 - run.first])
+    return isForgotten ? null : this.from(shard, run, version + 1)
   }
 
-  private isForgotten(place: number | undefined): boolean {
-    return place !== undefined && place < this.number * PIECE_BYTES
+  private isForgotten(position: number | undefined): boolean {
+    return position !== undefined && position < this.firstChunk * CHUNK_BYTES
   }
 
-  private *from(shard: number, { first, places }: Row, begin: number): Generator<Change> {
-    for (let version = begin; version < first + places.length; version++) {
-      yield this.read(shard, version, places[version - first] ?? 0)
+  private *from(shard: number, { first, positions }: Run, begin: number): Generator<Change> {
+    for (let version = begin; version < first + positions.length; version++) {
+      yield this.read(shard, version, positions[version - first] ?? 0)
     }
   }
 
   /** Copies: the piece may be used for other changes soon. */
-  private read(shard: number, version: number, place: number): Change {
-    const piece = this.pieces[Math.floor(place / PIECE_BYTES) - this.number] ?? Buffer.alloc(0)
-    const start = place % PIECE_BYTES
-    const size = piece.readUInt32LE(start)
+  private read(shard: number, version: number, position: number): Change {
+    const chunk =
+      this.chunks[Math.floor(position / CHUNK_BYTES) - this.firstChunk] ?? Buffer.alloc(0)
+    const start = position % CHUNK_BYTES
+    const size = chunk.readUInt32LE(start)
     const keyAt = start + HEAD_BYTES
-    const valueAt = keyAt + piece.readUInt16LE(start + 4)
-    const key = piece.toString('latin1', keyAt, valueAt)
-    const value = size === DELETED ? null : Buffer.from(piece.subarray(valueAt, valueAt + size))
+    const valueAt = keyAt + chunk.readUInt16LE(start + 4)
+    const key = chunk.toString('latin1', keyAt, valueAt)
+    const value = size === DELETED ? null : Buffer.from(chunk.subarray(valueAt, valueAt + size))
     const change = { shard, version, key, value }
-    return piece[start + 6] === 1 ? { ...change, isExpired: true } : change
+    return chunk[start + 6] === 1 ? { ...change, isExpired: true } : change
   }
 
-  private room(length: number): number {
-    if (this.end + length > PIECE_BYTES) this.begin(length)
-    const place = (this.number + this.pieces.length - 1) * PIECE_BYTES + this.end
+  private allocate(length: number): number {
+    if (this.end + length > CHUNK_BYTES) this.addChunk(length)
+    const position = (this.firstChunk + this.chunks.length - 1) * CHUNK_BYTES + this.end
     this.end += length
-    return place
+    return position
   }
 
-  private begin(length: number): void {
+  private addChunk(length: number): void {
     let next: Buffer | null = null
-    while (this.bytes + Math.max(length, PIECE_BYTES) > RECENT_BYTES) {
+    while (this.bytes + Math.max(length, CHUNK_BYTES) > RECENT_BYTES) {
       const oldest = this.forgetOldest()
-      if (oldest.length === PIECE_BYTES && length <= PIECE_BYTES) next = oldest
+      if (oldest.length === CHUNK_BYTES && length <= CHUNK_BYTES) next = oldest
     }
-    next ??= Buffer.allocUnsafeSlow(Math.max(length, PIECE_BYTES))
-    this.pieces.push(next)
+    next ??= Buffer.allocUnsafeSlow(Math.max(length, CHUNK_BYTES))
+    this.chunks.push(next)
     this.bytes += next.length
     this.end = 0
   }
 
   private forgetOldest(): Buffer {
-    const [oldest = Buffer.alloc(0)] = this.pieces.splice(0, 1)
+    const [oldest = Buffer.alloc(0)] = this.chunks.splice(0, 1)
     this.bytes -= oldest.length
-    this.number += 1
-    for (const [shard, rows] of this.rows) {
-      while (rows[0] !== undefined && this.isForgotten(rows[0].places.at(-1))) rows.shift()
-      const [row] = rows
-      if (row === undefined) this.rows.delete(shard)
+    this.firstChunk += 1
+    for (const [shard, runs] of this.runs) {
+      while (runs[0] !== undefined && this.isForgotten(runs[0].positions.at(-1))) runs.shift()
+      const [run] = runs
+      if (run === undefined) this.runs.delete(shard)
       // Not for each piece: all that stays would be copied each time.
-      else if (this.isForgotten(row.places[row.places.length >> 2])) {
-        const kept = row.places.findIndex(place => !this.isForgotten(place))
-        row.places = row.places.slice(kept)
-        row.first += kept
+      else if (this.isForgotten(run.positions[run.positions.length >> 2])) {
+        const kept = run.positions.findIndex(position => !this.isForgotten(position))
+        run.positions = run.positions.slice(kept)
+        run.first += kept
       }
     }
     return oldest
@@ -151,6 +152,6 @@ export class RecentChanges {
 }
 
 /** The version that follows the row's last. */
-function endOf({ first, places }: Row): number {
-  return first + places.length
+function endOf({ first, positions }: Run): number {
+  return first + positions.length
 }

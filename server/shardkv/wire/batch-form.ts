@@ -25,7 +25,7 @@ const NO_CONDITION: Condition = { type: 'none' }
  * What is asked for. `value`: what is put, or added; null for all others. `version` 0: the key must be absent.
  * `ttlMs`: how long the key lives, where that is said.
  */
-export type AskedOp = {
+export type BatchOpInput = {
   readonly op: OperationName
   readonly key: ByteString
   readonly value: Uint8Array | string | null
@@ -44,7 +44,7 @@ export type BatchOp<Name extends string = OperationName> = {
 
 export function writeBatchOp(
   writer: ByteWriter,
-  { op, key, value, version, ttlMs = 0, keepTtl = false }: AskedOp,
+  { op, key, value, version, ttlMs = 0, keepTtl = false }: BatchOpInput,
 ): void {
   const more = (version === null ? 0 : IS_CONDITIONAL) + (ttlMs === 0 ? 0 : HAS_TTL)
   writer.u8(OPERATIONS[op].batchCode + more + (keepTtl ? KEEPS_TTL : 0)).byteString(key)

@@ -17,7 +17,7 @@ import { type BackupCommand, readBackupCommand, writeBackupCommand } from '../ba
 import { type RebaseStep, readRebaseStep, writeRebaseStep } from '../handoff/rebase.ts'
 import {
   type LoggedWrite,
-  type ManyRequest,
+  type MultiKeyRequest,
   readPlainWrite,
   readWriteRequest,
   readWrites,
@@ -26,17 +26,17 @@ import {
   writeWriteRequest,
   writeWrites,
 } from '../kv/operation.ts'
-import { SAMPLE_BEFORE } from '../kv/shard-counts.ts'
+import { LEGACY_SAMPLE } from '../kv/shard-counts.ts'
 import { type RecoveryStep, readRecoveryStep } from '../recovery/step.ts'
 import { type RestoreCommand, readBatch, writeBatch } from '../restore/batch.ts'
-import type { CopyPlace, ShardTotal } from './message.ts'
+import type { CopyPosition, ShardTotal } from './message.ts'
 
 export type Command =
   /** `time`: what their leader has measured, for keys that end (group-time.ts). */
   | { readonly type: 'write'; readonly request: WriteRequest; readonly time?: number }
   | {
       readonly type: 'writes'
-      readonly request: Extract<ManyRequest, { type: 'writes' }>
+      readonly request: Extract<MultiKeyRequest, { type: 'writes' }>
       readonly time?: number
     }
   /** Follow this configuration; has no effect unless it is the next one and may be adopted. */
@@ -111,8 +111,8 @@ export type TakeCommand = {
   readonly config: number
   readonly shard: number
   readonly copy: number
-  readonly at: CopyPlace
-  readonly next: CopyPlace
+  readonly at: CopyPosition
+  readonly next: CopyPosition
   readonly entries: readonly StoreEntry[]
   readonly deleted: readonly ByteString[]
   readonly total: LoggedTotal | null
@@ -152,14 +152,14 @@ const KINDS = [
 ] as const
 
 /** About what a large command takes: to grow to it would copy it twice. */
-function roomFor(command: Command): number {
+function estimatedBytes(command: Command): number {
   if (command.type === 'writes') return sizeOf(command.request)
   if (command.type !== 'take' && command.type !== 'receive') return 0
   return command.entries.reduce((sum, [key, value]) => sum + key.length + value.length + 8, 256)
 }
 
 export function encodeCommand(command: Command): Uint8Array {
-  const writer = new ByteWriter(roomFor(command)).u8(KINDS.indexOf(command.type))
+  const writer = new ByteWriter(estimatedBytes(command)).u8(KINDS.indexOf(command.type))
   switch (command.type) {
     case 'write':
       return writeWriteRequest(writer, command.request, command.time).done()
@@ -323,7 +323,7 @@ function readTotal(reader: ByteReader): LoggedTotal | null {
   if (kind === 0) return null
   const total = { keys: reader.uint(), bytes: reader.uint(), version: reader.uint() }
   // Older logs have 1 for all, and 2 for a sample.
-  const sample = kind >= 3 ? reader.uint() : kind === 2 ? SAMPLE_BEFORE : 1
+  const sample = kind >= 3 ? reader.uint() : kind === 2 ? LEGACY_SAMPLE : 1
   if (kind < 4) return { ...total, sample }
   const timed = { ...total, sample, time: reader.uint(), now: reader.uint() }
   return kind === 5 ? { ...timed, isLost: true } : timed

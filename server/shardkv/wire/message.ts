@@ -58,7 +58,7 @@ export type ShardTotal = {
  * How far a copy is: it is right for each key of the shard up to `cursor`, but for what its giver has changed
  * after `upTo` (changes.ts).
  */
-export type CopyPlace = { readonly cursor: ByteString; readonly upTo: number }
+export type CopyPosition = { readonly cursor: ByteString; readonly upTo: number }
 
 /** Behind all keys of a shard. */
 export const COPY_END: ByteString = '~'
@@ -70,7 +70,7 @@ export type ReceiveResult =
   | {
       readonly type: 'copied'
       readonly copy: number
-      readonly place: CopyPlace
+      readonly place: CopyPosition
       readonly hasClients?: boolean
     }
   /** The receiver's group still goes by rules that know no copies of served shards. */
@@ -85,7 +85,7 @@ export type ReceiveResult =
   | { readonly type: 'notLeader'; readonly leader: number | null }
 
 /** Nine members' incarnations, eight characters of each: see paxos/bootstrap.ts. */
-const LIFE_LENGTH_MAX = 100
+const INCARNATION_LENGTH_MAX = 100
 /** A part names no more: see copy.ts. */
 const DELETED_MAX = 100_000
 
@@ -99,7 +99,7 @@ const total = object<ShardTotal>({
   time: optional(uint),
   isLost: optional(flag),
 })
-const place = object<CopyPlace>({ cursor: storeKey, upTo: uint })
+const place = object<CopyPosition>({ cursor: storeKey, upTo: uint })
 const receiveResult = union<ReceiveResult, 'type'>('type', {
   progress: variant({ cursor: storeKey }),
   copied: variant({ copy: uint, place, hasClients: optional(flag) }),
@@ -136,7 +136,7 @@ type Configs = {
   readonly isSuperseded?: boolean
 }
 
-type Part = {
+type Chunk = {
   readonly config: number
   readonly shard: number
   readonly entries: readonly StoreEntry[]
@@ -145,10 +145,10 @@ type Part = {
   readonly rules?: number
 }
 
-type CopyPart = Part & {
+type CopyChunk = Chunk & {
   readonly copy: number
-  readonly at: CopyPlace
-  readonly next: CopyPlace
+  readonly at: CopyPosition
+  readonly next: CopyPosition
   readonly deleted: readonly ByteString[]
 }
 
@@ -164,7 +164,7 @@ export const SHARDKV_MESSAGES = {
       pace: optional(pace),
       at: optional(uint),
       gid: optional(uint),
-      life: optional(text(LIFE_LENGTH_MAX)),
+      life: optional(text(INCARNATION_LENGTH_MAX)),
       isNew: optional(flag),
       hasFlag: optional(flag),
       settled: optional(uint),
@@ -187,7 +187,7 @@ export const SHARDKV_MESSAGES = {
    * From the group that gives shard `shard` away in config `config`: the part of its frozen data
    * that follows `after` ('' for the first). The receiver puts each part through its own log.
    */
-  receiveShard: message<Part & { readonly after: ByteString }>(
+  receiveShard: message<Chunk & { readonly after: ByteString }>(
     {
       config: uint,
       shard: uint,
@@ -207,7 +207,7 @@ export const COPY_MESSAGES = {
    * From the group that gives shard `shard` away in config `config`, and serves it meanwhile: what brings the
    * copy that was begun at its slot `copy` from one place to the next.
    */
-  copyPart: message<CopyPart>(
+  copyPart: message<CopyChunk>(
     {
       config: uint,
       shard: uint,

@@ -123,7 +123,7 @@ export type ListedEntry = {
 }
 
 /** The reply to one request. */
-export function replyAlone(reply: ShardkvReply | null): KeyReply | null {
+export function singleReply(reply: ShardkvReply | null): KeyReply | null {
   const isAlone =
     reply?.type !== 'each' &&
     reply?.type !== 'listed' &&

@@ -4,7 +4,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { namesByCode, OPERATIONS } from '../../../server/base/operations.ts'
 import { RULES } from '../../../server/base/rules.ts'
-import { isKnown } from '../../../server/shardkv/kv/operation.ts'
+import { isSupported } from '../../../server/shardkv/kv/operation.ts'
 
 const test = suite('operations')
 
@@ -22,7 +22,7 @@ for (const [column, names] of Object.entries(RELEASED_CODES)) {
 
 test('a released cluster version accepts exactly the writes that it was released with', () => {
   const writes = Object.keys(OPERATIONS).filter(op => OPERATIONS[op].logCode !== null)
-  const accepted = RULES.slice(0, 4).map(rules => writes.filter(op => isKnown({ op }, rules)))
+  const accepted = RULES.slice(0, 4).map(rules => writes.filter(op => isSupported({ op }, rules)))
   const first = ['put', 'puthash', 'delete']
   const later = [...first, 'touch', 'add']
   assert.equal(accepted, [first, first, later, later])

@@ -10,7 +10,7 @@ import {
 } from '../../../server/base/limits.ts'
 import type { MachineContext } from '../../../server/base/machine.ts'
 import { RULES } from '../../../server/base/rules.ts'
-import { Follow } from '../../../server/shardkv/config/follow.ts'
+import { ConfigTracker } from '../../../server/shardkv/config/follow.ts'
 import { Paces } from '../../../server/shardkv/handoff/paces.ts'
 import { Rest } from '../../../server/shardkv/handoff/throttle.ts'
 import { Loads } from '../../../server/shardkv/load/loads.ts'
@@ -31,7 +31,7 @@ class Leader {
   proposals = 0
   /** As the last poll has told it. */
   pauseMicros = 0
-  readonly follow: Follow
+  readonly follow: ConfigTracker
   private readonly context: MachineContext<ShardkvReply>
 
   constructor(config: Config, more: Partial<MachineContext<ShardkvReply>> = {}) {
@@ -40,7 +40,7 @@ class Leader {
     const state = new GroupState(1)
     const store = new TinyStore()
     store.transact(transaction => state.setConfig(config, transaction))
-    this.follow = new Follow(state, 3, {
+    this.follow = new ConfigTracker(state, 3, {
       loads: new Loads(),
       giver: { paces: new Paces(rest) },
     })

@@ -121,8 +121,8 @@ test('a record comes back as it was written', () => {
     sample: uint,
     copy: fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER }),
     upTo: uint,
-    ahead: fc.maxSafeInteger(),
-    underWay: uint,
+    timeOffset: fc.maxSafeInteger(),
+    transactionEntries: uint,
     isSuspended: fc.boolean(),
     isLost: fc.boolean(),
   })

@@ -1,6 +1,6 @@
 // Why a cluster is not healthy, judged from inside all its replicas.
 
-import { decisionRange, dueRange, holdRange } from '../../../server/shardkv/keyspace.ts'
+import { decisionRange, dueRange, lockRange } from '../../../server/shardkv/keyspace.ts'
 import type { ShardkvStatus } from '../../../server/shardkv/status.ts'
 import { gidsOf } from '../../../server/shardmaster/change.ts'
 import type { Config } from '../../../server/shardmaster/config.ts'
@@ -47,7 +47,7 @@ function ailmentOfGroup({ cluster, invariants }: Site, config: Config, gid: numb
 }
 
 const LEFTOVERS = {
-  'a lock': holdRange,
+  'a lock': lockRange,
   'an unfinished transaction': decisionRange,
   'a key with a TTL': dueRange,
 }

@@ -12,7 +12,7 @@ import {
   type KeyRequest,
   type ListRequest,
   type ShardkvRequest,
-  singly,
+  splitByKey,
   ttlOf,
   type WriteRequest,
 } from '../../../server/shardkv/kv/operation.ts'
@@ -56,7 +56,7 @@ export class KvBackend implements Backend<ShardkvRequest, ShardkvReply> {
       if (reply !== null) done(reply)
       return
     }
-    const replies = singly(request).map(each => this.replyTo(each))
+    const replies = splitByKey(request).map(each => this.replyTo(each))
     const told = replies.filter(reply => reply !== null)
     if (told.length === replies.length) done({ type: 'each', replies: told })
   }
@@ -87,7 +87,7 @@ export class KvBackend implements Backend<ShardkvRequest, ShardkvReply> {
     if (request.type === 'list') return this.list(request)
     if (request.type === 'atomic') return this.change(request)
     if (request.type !== 'gets' && request.type !== 'writes') return this.runOne(request)
-    return { type: 'each', replies: singly(request).map(each => this.runOne(each)) }
+    return { type: 'each', replies: splitByKey(request).map(each => this.runOne(each)) }
   }
 
   private change({ items, session }: AtomicRequest): KeyReply {

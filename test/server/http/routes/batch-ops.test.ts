@@ -10,7 +10,7 @@ import {
   decodeCompactOps,
 } from '../../../../server/http/routes/kv-batch.ts'
 import { bytesOf } from '../../../../server/shardkv/kv/operation.ts'
-import { type AskedOp, writeBatchOp } from '../../../../server/shardkv/wire/batch-form.ts'
+import { type BatchOpInput, writeBatchOp } from '../../../../server/shardkv/wire/batch-form.ts'
 import { Random } from '../../../support/random.ts'
 
 const test = suite('operations of a batch')
@@ -95,10 +95,10 @@ test('operations and refusals are those of the schema', () => {
 })
 
 /** What JSON and the compact form can both say. */
-function askedOf({ op, key, value, version }: Record<string, unknown>): AskedOp {
+function askedOf({ op, key, value, version }: Record<string, unknown>): BatchOpInput {
   const said = value as string | { readonly base64: string } | undefined
   const bytes = typeof said === 'object' ? Buffer.from(said.base64, 'base64') : (said ?? null)
-  const name = (op === 'cas' ? 'put' : op) as AskedOp['op']
+  const name = (op === 'cas' ? 'put' : op) as BatchOpInput['op']
   const place = Buffer.from(key as string).toString('latin1')
   return { op: name, key: place, value: bytes, version: (version as number | undefined) ?? null }
 }
@@ -128,7 +128,7 @@ test('what lives for a time, and sums, are the same in both forms', () => {
     { op: 'add', key: 'c', amount: -5 },
     { op: 'add', key: 'd' },
   ]
-  const asked: readonly AskedOp[] = [
+  const asked: readonly BatchOpInput[] = [
     { op: 'put', key: 'a', value: 'x', version: null, ttlMs: 1_500 },
     { op: 'touch', key: 'b', value: null, version: 7, ttlMs: 60_000 },
     { op: 'add', key: 'c', value: '-5', version: null },

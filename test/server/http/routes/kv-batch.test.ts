@@ -1,7 +1,11 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ByteReader, ByteWriter } from '../../../../server/base/bytes.ts'
-import { isOfKeys, type KeyRequest, singly } from '../../../../server/shardkv/kv/operation.ts'
+import {
+  hasOutcomePerKey,
+  type KeyRequest,
+  splitByKey,
+} from '../../../../server/shardkv/kv/operation.ts'
 import {
   COMPACT_BATCH_TYPE,
   readBatchResults,
@@ -143,9 +147,9 @@ test('operations on one key keep their order; those on others do not wait', asyn
   const waiting: (() => void)[] = []
   const started: string[] = []
   node.backend.submit = (request, done) => {
-    if (!isOfKeys(request)) throw new Error('nobody asks for it')
+    if (!hasOutcomePerKey(request)) throw new Error('nobody asks for it')
     const isAlone = request.type === 'get' || request.type === 'write'
-    const all = isAlone ? [request] : singly(request)
+    const all = isAlone ? [request] : splitByKey(request)
     started.push(all.map(contentOf).join(' '))
     waiting.push(() => done(node.backend.run(request)))
   }

@@ -10,25 +10,25 @@ const following = (micros: number) => ({ now: { micros, wallMs: 0 }, isLeader: f
 
 test('a follower measures anew when a leader that has just started writes the old time again', () => {
   const time = new GroupTime()
-  time.pass(5_000, following(0))
-  time.pass(5_000, following(3_600 * SECOND))
+  time.advance(5_000, following(0))
+  time.advance(5_000, following(3_600 * SECOND))
   assert.is(time.at(3_601 * SECOND), 6_000, 'or a key of that write would end an hour early')
 })
 
 test('a time that is older than the latest sets nothing back', () => {
   const time = new GroupTime()
-  time.pass(5_000, following(0))
-  time.pass(4_000, following(SECOND))
+  time.advance(5_000, following(0))
+  time.advance(4_000, following(SECOND))
   assert.equal([time.latest, time.at(SECOND)], [5_000, 5_000])
 })
 
 test('a leader measures on from its own times, and is never behind the log', () => {
   const leading = (micros: number) => ({ ...following(micros), isLeader: true })
   const time = new GroupTime()
-  time.pass(5_000, following(0))
-  time.pass(6_000, leading(2 * SECOND))
+  time.advance(5_000, following(0))
+  time.advance(6_000, leading(2 * SECOND))
   assert.is(time.at(2 * SECOND), 7_000)
-  time.pass(60_000, leading(3 * SECOND))
+  time.advance(60_000, leading(3 * SECOND))
   assert.is(time.at(4 * SECOND), 61_000, 'or a shard would take a time along that is past')
 })
 

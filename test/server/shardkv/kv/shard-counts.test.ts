@@ -11,7 +11,7 @@ import {
   type Write,
   writeWriteRequest,
 } from '../../../../server/shardkv/kv/operation.ts'
-import { isAsMuch, isInSample } from '../../../../server/shardkv/kv/shard-counts.ts'
+import { isInSample, matchesTotal } from '../../../../server/shardkv/kv/shard-counts.ts'
 import { runWrite } from '../../../../server/shardkv/kv/write.ts'
 import { OpenSessions } from '../../../../server/shardkv/sessions/open-sessions.ts'
 import { ABSENT, type ShardState } from '../../../../server/shardkv/shard.ts'
@@ -164,11 +164,11 @@ test('a giver that knows its sample alone is believed as far as that goes', () =
   const exact = { keys, bytes, sample: 1 }
   const estimate = { keys: 16 * sampledKeys, bytes: 16 * sampledBytes, sample: 16 }
   const { state } = shard
-  assert.equal([isAsMuch(state, exact), isAsMuch(state, estimate)], [true, true])
-  assert.is(isAsMuch(state, { ...exact, keys: keys + 1 }), false)
-  assert.is(isAsMuch(state, { ...estimate, bytes: estimate.bytes + 16 }), false)
+  assert.equal([matchesTotal(state, exact), matchesTotal(state, estimate)], [true, true])
+  assert.is(matchesTotal(state, { ...exact, keys: keys + 1 }), false)
+  assert.is(matchesTotal(state, { ...estimate, bytes: estimate.bytes + 16 }), false)
   assert.is(
-    isAsMuch(state, { ...estimate, sample: 64 }),
+    matchesTotal(state, { ...estimate, sample: 64 }),
     true,
     'a sample that was not counted here',
   )

@@ -12,7 +12,7 @@ import {
   type WriteRequest,
   writeWriteRequest,
 } from '../../../../server/shardkv/kv/operation.ts'
-import { replyOfRun, runWrite, type WriteResult } from '../../../../server/shardkv/kv/write.ts'
+import { runWrite, storedReply, type WriteResult } from '../../../../server/shardkv/kv/write.ts'
 import { OpenSessions } from '../../../../server/shardkv/sessions/open-sessions.ts'
 import { ABSENT, type ShardState } from '../../../../server/shardkv/shard.ts'
 import { decodeCommand, encodeCommand } from '../../../../server/shardkv/wire/command.ts'
@@ -84,15 +84,15 @@ test('the answer of a write that has run is known without the log, of no other',
     condition: { type: 'none' },
     session,
   }
-  assert.is(replyOfRun(request, 0, shard.places, RULES[0]), null)
+  assert.is(storedReply(request, 0, shard.places, RULES[0]), null)
   shard.apply(request)
-  assert.equal(replyOfRun(request, 0, shard.places, RULES[0]), shard.apply(request).reply)
+  assert.equal(storedReply(request, 0, shard.places, RULES[0]), shard.apply(request).reply)
   assert.is(
-    replyOfRun({ ...request, session: { ...session, number: 2 } }, 0, shard.places, RULES[0]),
+    storedReply({ ...request, session: { ...session, number: 2 } }, 0, shard.places, RULES[0]),
     null,
   )
   assert.is(
-    replyOfRun({ ...request, write: puthash('b') }, 0, shard.places, RULES[0]),
+    storedReply({ ...request, write: puthash('b') }, 0, shard.places, RULES[0]),
     null,
     'a mismatch',
   )
