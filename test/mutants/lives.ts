@@ -38,7 +38,7 @@ export const LIFE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'lives-empty-by-mistake',
-    file: 'server/shardkv/config/follow.ts',
+    file: 'server/shardkv/config/tracker.ts',
     find: "message.data === 'lost' || !isPresent(config, this.state.gid)",
     replace: 'isPresent(config, this.state.gid) || this.known < 0',
     by: {

@@ -167,7 +167,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'only-known-shardmasters-asked',
-    file: 'server/shardkv/config/follow.ts',
+    file: 'server/shardkv/config/tracker.ts',
     find: 'this.silentMicros < LOST_MICROS',
     replace: 'true',
     by: { file: 'test/server/shardkv/follow.test.ts', test: 'those that were' },

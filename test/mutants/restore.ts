@@ -24,7 +24,7 @@ export const RESTORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'restore-moves-abandoned-data',
-    file: 'server/shardkv/config/follow.ts',
+    file: 'server/shardkv/config/tracker.ts',
     find: 'if (state.isDiscardingRestore) return false',
     replace: '',
     by: { file: WHOLE, test: 'abandoned restore' },

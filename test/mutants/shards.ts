@@ -223,14 +223,14 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'config-left-out',
-    file: 'server/shardkv/config/follow.ts',
+    file: 'server/shardkv/config/tracker.ts',
     find: 'if (next.num !== config.num + 1) return false',
     replace: 'if (next.num <= config.num) return false',
     by: { file: HANDOFF, test: 'H5' },
   },
   {
     name: 'config-rolled-back',
-    file: 'server/shardkv/config/follow.ts',
+    file: 'server/shardkv/config/tracker.ts',
     find: 'if (next.num !== config.num + 1) return false',
     replace: 'if (next.num > config.num + 1) return false',
     by: { file: HANDOFF, test: 'H10' },

@@ -4,7 +4,7 @@
 
 import type { MachineContext } from '../../base/machine.ts'
 import type { StoreReader } from '../../base/store.ts'
-import type { ConfigTracker } from '../config/follow.ts'
+import type { ConfigTracker } from '../config/tracker.ts'
 import type { GroupState } from '../state.ts'
 import { encodeCommand } from '../wire/command.ts'
 import type { ShardkvReply } from '../wire/reply.ts'

@@ -3,7 +3,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { RULES, type Rules } from '../../../server/base/rules.ts'
-import { canAdopt } from '../../../server/shardkv/config/follow.ts'
+import { canAdopt } from '../../../server/shardkv/config/tracker.ts'
 import { GroupState } from '../../../server/shardkv/state.ts'
 import { type Cause, type Config, initialConfig } from '../../../server/shardmaster/config.ts'
 import { ConfigHistory } from '../../../server/shardmaster/history.ts'

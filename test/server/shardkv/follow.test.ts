@@ -10,7 +10,7 @@ import {
 } from '../../../server/base/limits.ts'
 import type { MachineContext } from '../../../server/base/machine.ts'
 import { RULES } from '../../../server/base/rules.ts'
-import { ConfigTracker } from '../../../server/shardkv/config/follow.ts'
+import { ConfigTracker } from '../../../server/shardkv/config/tracker.ts'
 import { Paces } from '../../../server/shardkv/handoff/paces.ts'
 import { Rest } from '../../../server/shardkv/handoff/throttle.ts'
 import { Loads } from '../../../server/shardkv/load/loads.ts'

@@ -5,7 +5,7 @@ import type { Address } from '../../base/contract.ts'
 import type { MachineContext } from '../../base/machine.ts'
 import type { GroupState } from '../state.ts'
 import type { ShardkvReply } from '../wire/reply.ts'
-import { ShardmasterRotation } from './masters.ts'
+import { ShardmasterRotation } from './shardmaster-rotation.ts'
 
 export class VersionReporter {
   private readonly state: GroupState
