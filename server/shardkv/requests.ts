@@ -200,12 +200,8 @@ export class Requests {
     const [shard = null, other] = new Set(
       requests.map(({ key }) => this.dependencies.state.shardOfKey(key)),
     )
-    if (
-      isEachSupported(many, context) &&
-      other === undefined &&
-      this.holdDuringHandoff(id, shard, context)
-    )
-      return
+    const mayWait = isEachSupported(many, context) && other === undefined
+    if (mayWait && this.holdDuringHandoff(id, shard, context)) return
     const replies = requests.map(request => {
       const refusal = this.refusalOf(request, context)
       if (refusal !== null) return this.refuse(refusal, request, context)

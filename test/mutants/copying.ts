@@ -203,8 +203,8 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
   {
     name: 'batch-of-frozen-shard-refused',
     file: 'server/shardkv/requests.ts',
-    find: 'other === undefined && this.holdDuringHandoff',
-    replace: 'false && this.holdDuringHandoff',
+    find: '&& other === undefined',
+    replace: '&& false',
     by: { file: 'test/server/shardkv/handoff/copying.test.ts', test: 'a batch for a shard' },
   },
   {

@@ -145,8 +145,8 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'versions-begin-again',
     file: 'server/shardkv/handoff/destination.ts',
-    find: 'installed: config, version, timeOffset }',
-    replace: 'installed: config, version: 0 * version, timeOffset }',
+    find: 'installed: config,\n      version,',
+    replace: 'installed: config,\n      version: 0 * version,',
     by: { file: HANDOFF, test: 'H1' },
   },
   {

@@ -19,10 +19,10 @@ import type { GroupState } from '../state.ts'
 import { type Command, encodeCommand } from '../wire/command.ts'
 import type { ShardkvMessage, ShardSize } from '../wire/message.ts'
 import type { ShardkvReply } from '../wire/reply.ts'
-import { VersionReporter } from './version-reporter.ts'
-import { ShardmasterRotation } from './shardmaster-rotation.ts'
 import { MissingData } from './missing-data.ts'
 import { possibleReplicas } from './possible-replicas.ts'
+import { ShardmasterRotation } from './shardmaster-rotation.ts'
+import { VersionReporter } from './version-reporter.ts'
 
 const MS = 1000
 const NONE: readonly Config[] = []
