@@ -1,10 +1,11 @@
-// Joins what a state machine owns to the proof that its replica led the group.
+// Builds a leader's attestation for the audit: the shards that its state machine owns, with the
+// ballot and the time at which a quorum last confirmed its leadership.
 
 import type { Attestation, Ownership } from '../base/ownership.ts'
 import { formatBallot } from '../paxos/ballot.ts'
 import type { PeerState } from '../paxos/state.ts'
 
-/** Null unless the replica leads, and has applied all that earlier leaders may have decided. */
+/** Returns null unless the replica leads and has applied all inherited slots. */
 export function attest(peer: PeerState, owned: () => Ownership | null): Attestation | null {
   const { leadership, applied: slot, now } = peer
   if (leadership === null || slot < leadership.barrier) return null

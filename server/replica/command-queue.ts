@@ -1,8 +1,9 @@
-// The commands that wait on a leader for a slot, and when the next batch of them leaves. If it left as
-// soon as it could, clients would part into groups that take turns for ever, each with slots of its own;
-// and a slot costs its replicas as much as dozens of commands in it. So a batch waits for those who are
-// about to ask: while clients of a slot under way are not answered yet, and after that for as long as
-// each turn of the event loop brings more (paxos/batching.ts).
+// The commands that wait on the leader for a slot, and the size at which their batch is complete.
+//
+// A slot costs as much as dozens of the commands in it. If each batch left as soon as possible,
+// clients would split into cohorts that alternate forever, each with its own small slots. So a
+// batch waits for the clients of the slot in flight, and then for as long as each event-loop turn
+// adds commands (paxos/batching.ts, and `awaitsMore` in replica.ts).
 
 import { BatchSizeEstimate } from '../paxos/batching.ts'
 import type { Settings } from '../paxos/settings.ts'
@@ -16,7 +17,7 @@ export type Queued = {
 export class CommandQueue {
   private commands: Queued[] = []
   private bytes = 0
-  /** Of all that are under way, here and in slots. */
+  /** Estimated from the commands that are queued or in flight. */
   private readonly batchSize = new BatchSizeEstimate()
 
   get length(): number {
@@ -32,13 +33,13 @@ export class CommandQueue {
     this.bytes += queued.command.length
   }
 
-  /** `underWay`: commands in slots that are not decided. */
+  /** `inFlight` counts the commands in undecided slots. */
   isComplete(underWay: number, { batchWaitBytes }: Settings): boolean {
     const isNearlyAll = this.batchSize.isComplete(this.length, this.length + underWay)
     return isNearlyAll || this.bytes >= batchWaitBytes
   }
 
-  /** At least one command, then as many as fit. */
+  /** Removes the next batch: as many commands as fit the limits, and at least one. */
   cut({ batchOps, batchBytes }: Settings): readonly Queued[] {
     let bytes = 0
     let count = 0
@@ -52,7 +53,7 @@ export class CommandQueue {
     return this.commands.splice(0, count)
   }
 
-  /** All of them, which are not to be proposed any more. */
+  /** Removes and returns all commands. */
   drop(): readonly Queued[] {
     const { commands } = this
     this.commands = []

@@ -1,7 +1,9 @@
-// Replicas that apply one log hold the same state. A build, a disk or a bug may break that, and nothing
-// would notice: so the leader has a part of it compared, again and again until all was, and begins
-// anew. All sum up the same part having applied the same slot, which is the last that is open when
-// the leader asks: nobody is past it yet. Who differs from a majority is told so, and learns again.
+// Detects replicas whose state has diverged through a bug, a bad disk or a different build.
+//
+// In each round, the leader has every replica checksum the same part of its state after applying
+// the same slot. That slot is the last one proposed, so no replica is past it yet. Successive
+// rounds form a pass over the whole state, and passes repeat. A replica that differs from a
+// majority is notified, and must discard its state and catch up anew.
 
 import type { ByteString } from '../base/bytes.ts'
 import type { Sender, Slot } from '../base/contract.ts'
@@ -10,12 +12,12 @@ import type { StoreTransaction } from '../base/store.ts'
 import { isMember, type PeerState, quorumOf } from '../paxos/state.ts'
 import type { CompareMessage } from './message.ts'
 
-/** Of sums; others are not compared with them. */
+/** The version of the checksum algorithm. A request for another version is ignored. */
 const FORM = 1
 
 type Asked = Extract<CompareMessage, { type: 'compare' }> & { readonly by: number }
 
-/** On the leader: replica → its sum. */
+/** One round, on the leader. `checksums` holds the responses by replica id. */
 type Round = { readonly turn: number; readonly slot: Slot; readonly sums: Map<number, number> }
 
 export class Comparison {
@@ -23,17 +25,19 @@ export class Comparison {
   private readonly machine: Pick<Machine<never, never>, 'partOf'>
   private round: Round | null = null
   private nextAt = 0
+  /** The number of the latest round. */
   private turn = 0
-  /** The last entry that was compared. */
+  /** The last key that was compared. */
   private after: ByteString = ''
-  /** When the present pass began, and whether all was compared since. */
+  /** The round that began the current pass. */
   private passAt: Question = { turn: 1, slot: 0 }
+  /** Whether the current pass has covered the whole state. */
   private isAllCompared = false
-  /** Of the last question. */
+  /** The slot of the latest round. */
   private slot: Slot = 0
-  /** What this replica is to sum up as soon as it has applied the slot. */
+  /** The request to respond to once its slot is applied. */
   private asked: Asked | null = null
-  /** The question of its last sum. */
+  /** The last request that this replica responded to. */
   private summed: Asked | null = null
 
   constructor(peer: PeerState, machine: Pick<Machine<never, never>, 'partOf'>) {
@@ -41,18 +45,20 @@ export class Comparison {
     this.machine = machine
   }
 
-  /** µs. */
+  /** When `tick` has something to do next, µs. */
   wakeAt(): number {
     return this.peer.leadership === null ? Number.POSITIVE_INFINITY : this.nextAt
   }
 
-  /** All that is due by now. */
+  /** Runs the work that is due. */
   tick(): void {
     this.lead()
     if (this.isDue) this.peer.store.transact(transaction => this.sumUp(transaction))
   }
 
-  /** On a leader, when it is time: ends the last round, whoever has answered, and begins the next. */
+  /**
+   * On the leader, when due: ends the current round with the responses so far, and starts the next.
+   */
   private lead(): void {
     const { leadership, now, settings, others, effects } = this.peer
     if (leadership === null) {
@@ -94,12 +100,12 @@ export class Comparison {
     } else if (isSame(message, this.summed)) this.tellDiffers(message.slot)
   }
 
-  /** Whether the state as it is now is the one to be summed up. */
+  /** Whether the store is at exactly the slot of the pending request. */
   get isDue(): boolean {
     return this.asked?.slot === this.peer.applied
   }
 
-  /** To be called at `isDue`. */
+  /** Computes and reports the checksum. Call it when `isDue`. */
   sumUp(transaction: StoreTransaction): void {
     const { asked, peer } = this
     if (asked === null) return
@@ -154,7 +160,7 @@ export class Comparison {
 
 type Question = { readonly turn: number; readonly slot: Slot }
 
-/** An answer may be late, and the question after it may name the same slot. */
+/** Compares the round number too: a response may be late, and two rounds can share a slot. */
 function isSame(one: Question, other: Question | null): boolean {
   return other !== null && one.turn === other.turn && one.slot === other.slot
 }

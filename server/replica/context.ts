@@ -1,4 +1,5 @@
-// What a state machine sees of its replica. It is made once, and always tells the present.
+// Builds the context through which a state machine sees its replica. The context is created once;
+// its getters always return current values.
 
 import type { Now } from '../base/contract.ts'
 import type { MachineContext, Space } from '../base/machine.ts'
@@ -9,7 +10,7 @@ import { ProposalGate } from './proposal-gate.ts'
 
 type Given = 'self' | 'rules' | 'propose' | 'read' | 'reply' | 'send'
 
-/** What the Paxos peer does not have. */
+/** The parts of the context that the replica supplies, rather than the Paxos peer. */
 type OfReplica<Reply> = Pick<MachineContext<Reply>, Given> & {
   readonly now: () => Now
   readonly space: () => Space

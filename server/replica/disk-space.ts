@@ -13,7 +13,7 @@ const EXPIRY_MICROS = 6 * REPORT_MICROS
 
 export class DiskSpace {
   private readonly peer: PeerState
-  /** Full replicas, this one included → when that expires, µs. */
+  /** For each replica with a full disk, including this one: when its report expires, µs. */
   private readonly fullUntil = new Map<number, number>()
   private reportAt = Number.POSITIVE_INFINITY
   /** While this replica leads a full group: the last slot that may hold an admitted write. */
@@ -40,7 +40,7 @@ export class DiskSpace {
     else this.fullUntil.delete(replica)
   }
 
-  /** `queued`: commands that have no slot yet. */
+  /** `queued` counts the commands that have no slot yet. */
   tick(queued: number): void {
     const { leadership, now } = this.peer
     if (now >= this.reportAt) this.report()
@@ -80,7 +80,7 @@ export class DiskSpace {
     if (withSpace.length === voters.length) return false
     const reachable = withSpace.filter(({ replica }) => {
       const lastContactAt = replica === self.replica ? now : followers.get(replica)?.lastContactAt
-      // Sooner than a report expires, or a full replica that stops would count as one with space.
+      // A stopped replica must look unreachable before its report expires and it looks non-full.
       return lastContactAt !== undefined && now - lastContactAt < EXPIRY_MICROS / 2
     })
     return reachable.length < quorumOf(this.peer)

@@ -1,19 +1,22 @@
-// What replicas tell about the comparison of their states, and about the rules that they go by.
+// The events of the replica layer: state comparisons, and changes of the cluster version.
 
 import type { Slot } from '../base/contract.ts'
 
 export type CompareEvent =
-  /** On the leader. `different`: hold something else than most; null: there is no majority for anything. */
+  /**
+   * On the leader. `different` lists the replicas that differ from the majority; it is null if no
+   * checksum had a majority.
+   */
   | {
       readonly type: 'statesCompared'
       readonly slot: Slot
       readonly answered: readonly number[]
       readonly different: readonly number[] | null
     }
-  /** This replica holds something else than most: its state is not to be used any more. */
+  /** This replica's state differs from the majority's, and must no longer be used. */
   | { readonly type: 'stateDiffers'; readonly slot: Slot }
 
-/** All behind this slot is applied by the rules of this number. */
+/** All slots after `slot` are applied under cluster version `rules`. */
 export type RulesEvent = {
   readonly type: 'rulesChanged'
   readonly slot: Slot

@@ -1,7 +1,12 @@
-// The rules that a group goes by. The leader changes them by a value in the log, once every member has
-// marked its log (paxos/version-marker.ts): so nobody meets rules that it does not know, and no older build starts
-// again where they hold. Members that the operator has given up are not waited for. What the log says of the
-// group itself, new rules and new members, is applied here.
+// A group's cluster version (`rules`), and its upgrade. The leader upgrades in three steps:
+//
+// 1. It polls the members until all of them support the target version.
+// 2. It has each member write a durable version marker (paxos/version-marker.ts).
+// 3. It proposes the new version as a value in the log.
+//
+// So no replica meets a version that it does not support, and none can be downgraded afterwards.
+// Members that the operator has given up on are not waited for. This file also applies the slots
+// that concern the group itself: version changes and membership changes.
 
 import { assert } from '../base/assert.ts'
 import { ByteReader, ByteWriter } from '../base/bytes.ts'
@@ -25,21 +30,21 @@ import { isMarkerDurable, RULES_KEY, writeMarker } from '../paxos/version-marker
 import type { RulesMessage } from './message.ts'
 
 const NONE: VersionChange = { rules: 0, without: [] }
-/** Who does not answer so many questions is not counted on any more. */
+/** After this many unanswered polls, a member's supported version counts as unknown. */
 const SILENT_ROUNDS = 3
 
 export class GroupRules implements RulesView {
   private readonly peer: PeerState
-  /** By number: all that this build knows. */
+  /** The rules of every cluster version that this build supports, indexed by version. */
   private readonly known: readonly Rules[]
   private now = NONE
-  /** What a leader is to bring about. */
+  /** The version that this leader is upgrading to. */
   private wanted = NONE
   private leadership: Leadership | null = null
   private readonly told = new Map<number, MemberRules & { readonly at: number }>()
   private askAt = 0
   private isProposed = false
-  /** All know the wanted rules, and were asked to mark their logs. */
+  /** Whether all members support the target, and were asked to write their markers. */
   private isMarking = false
 
   constructor(peer: PeerState, known: readonly Rules[]) {
@@ -61,7 +66,7 @@ export class GroupRules implements RulesView {
     )
   }
 
-  /** Of the next slot. */
+  /** The rules for the next slot to be applied. */
   get current(): Rules {
     const rules = this.known[this.now.rules]
     assert(rules !== undefined, 'a group goes by rules that all its replicas know')
@@ -80,7 +85,7 @@ export class GroupRules implements RulesView {
     const isPossible = this.peer.leadership !== null && wanted.rules <= this.newest
     if (!isPossible || !isNews(this.wanted, wanted)) return
     this.wanted = merged(this.wanted, wanted)
-    this.told.clear() // who answered before may run an older release by now
+    this.told.clear() // a member may have been downgraded since its last report
     this.isProposed = false
     this.askAt = 0
   }
@@ -96,7 +101,7 @@ export class GroupRules implements RulesView {
     })
   }
 
-  /** µs. */
+  /** When `tick` has something to do next, µs. */
   wakeAt(): number {
     return this.peer.leadership === null ? Number.POSITIVE_INFINITY : this.askAt
   }
@@ -105,14 +110,14 @@ export class GroupRules implements RulesView {
     return isNews(this.now, this.wanted)
   }
 
-  /** All that is due by now. */
+  /** Advances any membership change and any upgrade. */
   tick(): void {
     const { leadership, now, settings, effects, others } = this.peer
     tickMembers(this.peer, this.current)
     if (leadership !== this.leadership) this.begin(leadership)
     if (leadership === null) return
     const { rules } = this.wanted
-    // Who is marked speaks no more with those who do not know the rules: first all must.
+    // A marked replica refuses peers that lack the version, so mark only once all support it.
     const isKnown = this.isWanting && this.isEach(({ knows, marked }) => (knows ?? marked) >= rules)
     if (now >= this.wakeAt() || isKnown !== this.isMarking) {
       this.isMarking = isKnown
@@ -126,7 +131,7 @@ export class GroupRules implements RulesView {
     if (isReady && canPropose(this.peer, leadership)) this.propose(leadership)
   }
 
-  /** What an earlier leader began, as this one's own mark shows, is brought to its end. */
+  /** Resets on a change of leadership. A new leader resumes the upgrade that its marker shows. */
   private begin(leadership: Leadership | null): void {
     this.leadership = leadership
     this.told.clear()
@@ -136,7 +141,7 @@ export class GroupRules implements RulesView {
     this.wanted = leadership === null ? NONE : { rules: this.peer.marker.rules, without: [] }
   }
 
-  /** Of those that were not given up. */
+  /** Whether the condition holds for every member that the operator has not given up on. */
   private isEach(holds: (member: MemberRules) => boolean): boolean {
     const { gid } = this.peer
     const next = merged(this.now, this.wanted)
@@ -152,7 +157,7 @@ export class GroupRules implements RulesView {
   onMessage(from: Sender, message: RulesMessage): void {
     const { peer, newest } = this
     if (message.type === 'rulesTold') {
-      // A disk that was lost before the rules changed is replaced only by the newer ones.
+      // Count a replacement too: if its promotion needs the new version, it cannot be a member yet.
       if (!isMember(peer, from) && !isReplacementIncarnation(peer, from)) return
       const { knows, marked } = message
       this.told.set(from.replica, { replica: from.replica, knows, marked, at: peer.now })
@@ -164,7 +169,9 @@ export class GroupRules implements RulesView {
     sendWhenDurable(peer, from.replica, { type: 'message', message: answer })
   }
 
-  /** False: the value is for the state machine. */
+  /**
+   * Applies a version or membership change. Returns false if the value is for the state machine.
+   */
   apply(slot: Slot, value: Uint8Array, transaction: StoreTransaction): boolean {
     const next = versionChangeIn(value)
     if (next === null) {
@@ -174,7 +181,7 @@ export class GroupRules implements RulesView {
     return true
   }
 
-  /** All behind `slot` is applied by the new rules, also what was proposed before they were. */
+  /** The new version applies to all slots after `slot`, even those proposed before the change. */
   private takeUp(slot: Slot, next: VersionChange, transaction: StoreTransaction): void {
     this.refuseUnknown(next.rules, `slot ${slot}`)
     const { rules } = this.now
@@ -187,7 +194,7 @@ export class GroupRules implements RulesView {
   }
 }
 
-/** Rules never go back. Who was given up is not waited for until the next ones come. */
+/** The higher version wins. Within one version, the lists of given-up replicas are united. */
 function merged(one: VersionChange, other: VersionChange): VersionChange {
   if (one.rules !== other.rules) return one.rules > other.rules ? one : other
   const more = other.without.filter(address => !isIn(one, address))

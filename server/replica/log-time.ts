@@ -1,26 +1,27 @@
-// The time that a leader writes into the log. Sessions are forgotten by it, so it must not follow a wall
-// clock that somebody sets a week ahead: the log goes by what this process measured since it last saw a
-// time in it. Towards the wall clock it may only be corrected, and by a bounded sum: a day at once, for
-// machines that slept or were off, and then a second for each that passed. Whoever writes into the log
-// uses up the same sum, so that a change of leaders is no way around it; nothing here is replicated.
+// The timestamps that a leader writes into the log. Sessions expire by them, so they must not
+// follow a wall clock that is set far ahead. Log time therefore advances by what the monotonic
+// clock has measured since the last timestamp, and jumps towards the wall clock only within a
+// budget. The budget holds up to a day, for machines that slept or were off, and refills by one
+// second per second. Every replica charges the jumps that it sees in the log, whoever wrote them,
+// so a change of leader does not reset the budget. Nothing here is replicated.
 
 import type { Now } from '../base/contract.ts'
 import { LOG_TIME_AHEAD_MS } from '../base/limits.ts'
 import { openBatch } from '../paxos/batch.ts'
 import type { PeerState } from '../paxos/state.ts'
 
-/** Behind the log's time, it waits for the wall clock, at half the pace: it never stands still. */
+/** When the wall clock is behind, log time runs at this rate until they meet. It never stops. */
 const SLOW = 0.5
 
 export class LogTime {
-  /** The latest that the log has, in ms since 1970; null: it has none that is known here. */
+  /** The latest timestamp seen in the log, in ms since 1970; null if there was none. */
   private latest: number | null = null
-  /** When that came, in µs of the monotonic clock. */
+  /** When that timestamp was seen, in µs on the monotonic clock. */
   private seenAt = 0
-  /** By how much it may be ahead of what was measured since then, ms. */
+  /** How far log time could jump ahead as of `seenAt`, ms. */
   private room = LOG_TIME_AHEAD_MS
 
-  /** What a leader writes now. */
+  /** The timestamp that a leader would write now. */
   at({ wallMs, micros }: Now): number {
     if (this.latest === null) return wallMs
     const measured = this.measured(micros)
@@ -29,7 +30,7 @@ export class LogTime {
     return Math.floor(Math.min(most, Math.max(least, wallMs)))
   }
 
-  /** A slot of the log has this time; 0: it has none. */
+  /** Notes the timestamp of an applied slot; 0 means that the slot has none. */
   see(loggedMs: number, micros: number): void {
     if (loggedMs === 0) return
     if (this.latest !== null) {
@@ -51,7 +52,7 @@ export class LogTime {
   }
 }
 
-/** As of the newest slot that was applied before this process began. */
+/** Restores log time at startup from the newest applied slot that has a timestamp. */
 export function logTimeOf({ log, applied, now }: PeerState): LogTime {
   const time = new LogTime()
   let loggedMs = 0

@@ -1,4 +1,4 @@
-// What a leader and its followers say to compare their states, and before they change their rules;
+// The messages of the replica layer: state comparison, cluster versions and disk space. They are
 // declared as in paxos/message.ts.
 
 import type { Message } from '../base/contract.ts'
@@ -7,19 +7,20 @@ import { storeKey } from '../paxos/message.ts'
 
 export const COMPARE_MESSAGES = {
   /**
-   * What do you hold, having applied `slot` and nothing behind it? `form`: how sums are made. `turn` is in
-   * the answer: the next part may be asked for as of the same slot.
+   * Requests a checksum of the state that follows key `after`, as of `slot`. `form` is the version
+   * of the checksum algorithm. `turn` numbers the round, since several rounds can share a slot.
    */
   compare: message({ form: uint, slot: uint, after: storeKey, turn: uint }, ['compared']),
+  /** The response to `compare`; `sum` is the checksum. */
   compared: message({ turn: uint, slot: uint, sum: uint32 }),
-  /** Most replicas hold the same, and the receiver something else. */
+  /** The receiver's checksum differs from the majority's. */
   differs: message({ turn: uint, slot: uint }),
 }
 
 export const RULES_MESSAGES = {
-  /** Which do you know? Mark your log with `mark`: those may come next. */
+  /** Polls the supported cluster version, and requests a version marker for `mark` (0: none). */
   rules: message({ mark: uint }, ['rulesTold']),
-  /** The mark is durable. */
+  /** The newest version that the sender supports, and the version of its durable marker. */
   rulesTold: message({ knows: uint, marked: uint }),
 }
 

@@ -1,5 +1,5 @@
-// Lets a state machine pause its own proposals. They wait here, in order, and enter the command queue when the pause
-// ends.
+// Lets a state machine pause its own proposals, as a backup does. Paused proposals wait here, in
+// order, and enter the command queue when the pause ends.
 
 import type { MachineContext, Space, Taken } from '../base/machine.ts'
 import type { Leadership } from '../paxos/leadership.ts'
@@ -13,7 +13,7 @@ export class ProposalGate {
   private readonly peer: PeerState
   private readonly replica: Replica
   private readonly waiting = new CommandQueue()
-  /** Whose proposals wait. They are never made under another leadership. */
+  /** The leadership during which the pause began. Waiting proposals never outlive it. */
   private paused: Leadership | null = null
 
   constructor(peer: PeerState, replica: Replica) {

@@ -1,6 +1,6 @@
-// One replica of a group: a Paxos peer with a state machine on its log. The order inside a step: inputs, what
-// time demands, proposals, applying in one store transaction, reads, proposals that followed from applying. One
-// input is handled at a time, so there are no locks.
+// One replica of a group: a Paxos peer, and a state machine that applies its log. A step handles
+// the inputs one at a time, runs timers, proposes queued commands, applies decided slots in one
+// store transaction, answers reads, and proposes the commands that applying produced.
 
 import { assert } from '../base/assert.ts'
 import type {
@@ -53,7 +53,7 @@ import { readApplied, writeApplied } from './store-meta.ts'
 
 export type ReplicaOptions<Request, Reply> = Omit<PeerOptions, 'applied'> & {
   readonly machine: Machine<Request, Reply>
-  /** All rules that this build knows, by number. */
+  /** The rules of every cluster version that this build supports, indexed by version. */
   readonly rules?: readonly Rules[]
 }
 
@@ -69,8 +69,9 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
   private readonly context: MachineContext<Reply>
   private readonly rules: GroupRules
   private readonly queue = new CommandQueue()
-  /** The turn brought commands, so the next may, too. */
+  /** Whether this step's inputs added commands, so the next step's may too. */
   private isGrowing = false
+  /** Whether the next batch is delayed for one more event-loop turn. */
   private isGathering = false
   private reads: Reads<Reply> = newReads()
   private replies: { id: number; reply: Reply | GroupReply }[] = []
@@ -79,6 +80,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
   private readonly logTime: LogTime
   private readonly comparison: Comparison
   private readonly disks: DiskSpace
+  /** The leadership that the state machine was last notified of. */
   private leading: Leadership | null = null
   private isApplying = false
 
@@ -124,7 +126,9 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
     return this.takeOutput(this.reads.needsReadAhead)
   }
 
-  /** The last slot in the store, without asking the store: a read of LMDB costs a turn to let go of. */
+  /**
+   * The last applied slot. Reading it from LMDB would keep a reader open for an event-loop turn.
+   */
   get applied(): Slot {
     return this.peer.applied
   }
@@ -168,7 +172,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
     } else this.machine.onMessage(from, message, this.context)
   }
 
-  /** Everything that can follow from what is known now, without new input. */
+  /** Makes all the progress that is possible without new input. */
   private settle(): void {
     this.dropLost()
     this.proposeQueued()
@@ -180,7 +184,10 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
     this.proposeQueued()
   }
 
-  /** The leadership is gone: proposals may yet be decided, the rest certainly did nothing here. */
+  /**
+   * Fails the requests that a lost leadership leaves behind. Proposed commands may still be
+   * decided, so their outcome is `unknown`. Queued commands and reads had no effect.
+   */
   private dropLost(): void {
     const { peer } = this
     if (peer.lostWaiters.length > 0) {
@@ -201,7 +208,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
     this.reads = newReads()
   }
 
-  /** Cuts what waits into batches, as long as the window of open slots has room. */
+  /** Proposes the queued commands in batches, while the pipeline has room. */
   private proposeQueued(): void {
     const { peer } = this
     const { leadership, settings } = peer
@@ -222,7 +229,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
     }
   }
 
-  /** Whether more commands are about to come for the next batch: see command-queue.ts. */
+  /** Whether to delay the next batch because more commands are expected: see command-queue.ts. */
   private awaitsMore({ inFlight, roundTrip }: Leadership): boolean {
     const { settings, applied, log } = this.peer
     if (settings.batchWaitRoundTrip === 0) return false
@@ -236,7 +243,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
     return this.isGathering
   }
 
-  /** Runs all decided slots that were not run yet, in order, in one transaction. */
+  /** Applies all decided slots, in order, in one transaction. */
   private applyDecided(): void {
     const { peer } = this
     const from = peer.applied + 1
@@ -255,7 +262,10 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
     setDesiredVoters(peer, this.machine.replicas?.() ?? null)
   }
 
-  /** What many transactions change goes into the store when somebody wants the whole of it. */
+  /**
+   * Writes state that changes too often to be stored with each transaction. The store calls this
+   * when it needs the whole state, as for a flush or a snapshot.
+   */
   private complete(transaction: StoreTransaction): void {
     assert(!this.isApplying, 'a state is kept only with all of its last slot')
     this.machine.finish?.(transaction)
@@ -287,8 +297,9 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
   }
 
   /**
-   * Leading begins when all that earlier leaders may have decided is applied here. It may have ended and begun
-   * again since this was last looked at: what was proposed before is lost then.
+   * Notifies the state machine when leadership changes. For the machine, a leadership begins once
+   * all inherited slots are applied. Leadership objects are compared because a replica can step
+   * down and be re-elected between two calls, losing its proposals.
    */
   private noteLeadership(): void {
     const { leadership, applied } = this.peer
@@ -353,7 +364,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
   private enqueue(command: Uint8Array, waiter: number | null): Taken {
     const { leadership, settings } = this.peer
     if (leadership === null) return 'notLeader'
-    // The group's own commands are few, and must not starve behind clients.
+    // The group's own commands have no waiter. They are few, and must not starve behind clients.
     if (waiter !== null && this.queue.isFull(settings)) return 'overloaded'
     this.queue.push({ command, waiter, at: this.now.micros })
     return 'taken'

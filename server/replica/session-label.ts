@@ -1,8 +1,9 @@
-// Clients choose their own names in `Idempotency-Key`, so two tenants may choose the same one. A label tells
-// them apart: `#scope` for the token's key prefix, then `#digest` where one name stands for a whole batch.
-// In the log it follows the client's name. A session keeps the label of the request that created it.
+// Session labels. Clients choose their own names in `Idempotency-Key`, so two tenants may choose
+// the same one. A label distinguishes them: `#scope` for the token's key prefix, then `#digest` if
+// one name stands for a whole batch. In the log, the label is appended to the client's name. A
+// session keeps the label of the request that created it.
 
-/** What a label looks like, as the source of a regular expression. */
+/** The syntax of a label, as the source of a regular expression. */
 export const LABEL_PATTERN = '(?:#[A-Za-z0-9_-]{1,16}){1,2}'
 export const LABEL_LENGTH_MAX = 34
 
@@ -12,7 +13,7 @@ export function withoutLabel(client: string): string {
   return at < 0 ? client : client.slice(0, at)
 }
 
-/** '' where there is none. */
+/** The label at the end of a client's name; '' if there is none. */
 export function labelOf(client: string): string {
   return client.slice(withoutLabel(client).length)
 }

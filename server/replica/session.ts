@@ -1,16 +1,19 @@
-// At most once. Each client numbers its requests; per client a session remembers the replies of the
-// requests that may still be repeated. Sessions are part of the replicated state: they are changed
-// by the log alone, and those of a shard travel with it. Refusals (wrong group, …) are never kept.
+// Sessions, which make requests execute at most once. Each client numbers its requests, and its
+// session stores the replies to those that may still be retried. Sessions are replicated state:
+// only the log changes them, and they move with their shard. Rejections such as "wrong group" are
+// never stored.
 
 import { ByteReader, ByteWriter } from '../base/bytes.ts'
 import type { SessionBounds } from '../base/rules.ts'
 import { labelOf } from './session-label.ts'
 
-/** One request of one client. All its numbers up to `acked` are answered: they never come again. */
+/**
+ * Identifies a request. The client has all replies up to number `acked`, and will not retry them.
+ */
 export type RequestId = {
   /** 1–64 characters of `A-Za-z0-9._-`; in a shardkv log, followed by its label. */
   readonly client: string
-  /** 1 … 2^53 − 1, growing per client. */
+  /** 1 … 2^53 − 1, increasing for each client. */
   readonly number: number
   readonly acked: number
   /** Set on the way to a shardkv replica, which appends it to `client`: session-label.ts. */
@@ -23,9 +26,9 @@ type Kept<Reply> = {
   readonly reply: Reply
 }
 
-/** How replies are kept: as they are in a session that is open, as bytes in the store. */
+/** Converts between a reply's form in an open session and its bytes in the store. */
 export type ReplyForm<Reply> = {
-  /** Of the bytes that `write` writes. */
+  /** The number of bytes that `write` produces. */
   lengthOf(reply: Reply): number
   write(writer: ByteWriter, reply: Reply): void
   decode(bytes: Uint8Array): Reply
@@ -38,24 +41,24 @@ const AS_BYTES: ReplyForm<Uint8Array> = {
 }
 
 export type Session = {
-  /** Requests numbered up to here are refused: their replies are not kept any more. */
+  /** Requests up to this number are rejected as expired: their replies have been dropped. */
   readonly acked: number
-  /** By number, growing. */
+  /** The stored replies, in order of request number. */
   readonly kept: readonly Kept<Uint8Array>[]
   /** Logged wall time of the last request, in ms since 1970. */
   readonly activeAt: number
-  /** Of the request that created it, if that had one. */
+  /** The label of the request that created the session, if it had one. */
   readonly label?: string
 }
 
 export type Lookup<Reply = Uint8Array> =
   | { readonly type: 'new' }
   | { readonly type: 'repeated'; readonly reply: Reply }
-  /** The same number was used for other content. */
+  /** The same number was already used for a different request. */
   | { readonly type: 'mismatch' }
   | { readonly type: 'expired' }
 
-/** Whether a request was already run. `fingerprint` is a hash of its content, 32 bits. */
+/** Whether a request has already been executed. `fingerprint` is a 32-bit hash of its content. */
 export function lookUp(session: Session | null, id: RequestId, fingerprint: number): Lookup {
   return new OpenSession(session, AS_BYTES).lookUp(id, fingerprint)
 }
@@ -64,17 +67,17 @@ const NEW = { type: 'new' } as const
 const EXPIRED = { type: 'expired' } as const
 const MISMATCH = { type: 'mismatch' } as const
 
-/** A request, by its number and a hash of its content. */
+/** A request's id with the hash of its content. */
 type Asked = RequestId & { readonly fingerprint: number }
 
-/** What came of it. */
+/** The result of executing a request. */
 type Outcome<Reply> = {
   readonly reply: Reply
-  /** Logged time, ms. */
+  /** The log time of the execution, in ms since 1970. */
   readonly at: number
 }
 
-/** The session after a new request was run. */
+/** Returns the session with the reply to a newly executed request added. */
 export function remember(
   session: Session | null,
   run: Outcome<Uint8Array> & { readonly id: RequestId; readonly fingerprint: number },
@@ -86,26 +89,26 @@ export function remember(
   return decodeSession(open.encode())
 }
 
-/** What a session, and each reply in it, takes in memory beside the replies' bytes. */
+/** The approximate memory overhead of a session, and of each stored reply. */
 const SESSION_BYTES = 300
 const KEPT_BYTES = 150
 
 /**
- * A session while requests of its client run. It is changed in place: a thousand of them would
- * otherwise copy, and encode, up to a thousand replies each.
+ * A session in memory, while its client is active. It is mutable because otherwise each request
+ * would copy and encode up to a thousand stored replies.
  */
 export class OpenSession<Reply> {
-  /** Of the request that created it; '' for none. */
+  /** The label of the request that created the session; '' for none. */
   label: string
   private readonly form: ReplyForm<Reply>
   private acked: number
   private activeAt: number
-  /** By number, growing; those before `first` are forgotten. */
+  /** The stored replies, in order of request number. Those before index `first` are dropped. */
   private kept: Kept<Reply>[]
   private first = 0
-  /** No number that is kept is higher. Nearly all that come are: they need no look at the others. */
+  /** The highest stored number. Most requests have a higher one, and so need no search. */
   private newest = 0
-  /** Of the replies that are kept. */
+  /** The total size of the stored replies. */
   private bytes = 0
   private isBegun: boolean
 
@@ -123,12 +126,12 @@ export class OpenSession<Reply> {
     }
   }
 
-  /** Nothing of this client has been run here. */
+  /** Whether no request of this client has been executed here. */
   get isNew(): boolean {
     return !this.isBegun
   }
 
-  /** About what it takes in memory. */
+  /** The approximate memory that the session takes, in bytes. */
   get size(): number {
     return SESSION_BYTES + this.kept.length * KEPT_BYTES + this.bytes
   }
@@ -146,7 +149,7 @@ export class OpenSession<Reply> {
     return id.number <= this.acked ? EXPIRED : NEW
   }
 
-  /** Only for a request that `lookUp` found to be new. */
+  /** Stores the reply to a request that `lookUp` found to be new. */
   remember(asked: Asked, { reply, at }: Outcome<Reply>, bounds: SessionBounds): void {
     const { number, fingerprint } = asked
     if (!this.isBegun) this.label = labelOf(asked.client)
@@ -168,7 +171,7 @@ export class OpenSession<Reply> {
     this.bound(bounds)
   }
 
-  /** As `encodeSession` has it. */
+  /** Encodes the session for the store; `decodeSession` reads it. */
   encode(): Uint8Array {
     const { acked, activeAt, kept, first, form } = this
     const writer = new ByteWriter(64)
@@ -185,7 +188,7 @@ export class OpenSession<Reply> {
     return writer.done()
   }
 
-  /** Oldest replies go first; the newest stays, whatever its size. */
+  /** Drops the oldest replies until the session is within bounds. The newest always stays. */
   private bound(bounds: SessionBounds): void {
     for (;;) {
       const count = this.kept.length - this.first
@@ -196,7 +199,7 @@ export class OpenSession<Reply> {
     }
   }
 
-  /** The lowest number whose reply is kept. */
+  /** The lowest number whose reply is stored. */
   private get oldest(): number {
     return this.kept[this.first]?.number ?? Number.POSITIVE_INFINITY
   }
@@ -207,13 +210,15 @@ export class OpenSession<Reply> {
     this.first += 1
   }
 
-  /** As after each batch: without a look at any of them, for they have left the processor's caches. */
+  /** The usual case after a batch. Avoids touching the replies, which have left the CPU caches. */
   private forgetAll(): void {
     this.first = this.kept.length
     this.bytes = 0
   }
 
-  /** Not at each one that is forgotten: then a long list would be moved for each request. */
+  /**
+   * Compacts the array. Doing so for each dropped reply would move a long list on every request.
+   */
   private dropForgotten(): void {
     if (this.first === this.kept.length) this.kept.length = 0
     else this.kept = this.kept.slice(this.first)
@@ -221,7 +226,7 @@ export class OpenSession<Reply> {
   }
 }
 
-/** Without its replies; what was run stays refused, so that nothing is silently run again. */
+/** Drops a session's replies. Retries of its requests are then rejected, never executed again. */
 export function retired(session: Session): Session {
   const newest = session.kept.at(-1)?.number ?? 0
   return { ...session, acked: Math.max(session.acked, newest), kept: [] }

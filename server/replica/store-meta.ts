@@ -3,7 +3,7 @@
 import { ByteReader, ByteWriter } from '../base/bytes.ts'
 import type { StoreReader, StoreTransaction } from '../base/store.ts'
 
-/** The slot up to which the store has applied; in the same transaction as what was applied. */
+/** The key of the last applied slot, which is committed together with that slot's changes. */
 const APPLIED = '!applied'
 
 export function readApplied(store: StoreReader): number {
