@@ -34,13 +34,13 @@ export class CommandQueue {
   }
 
   /** `inFlight` counts the commands in undecided slots. */
-  isComplete(underWay: number, { batchWaitBytes }: Settings): boolean {
-    const isNearlyAll = this.batchSize.isComplete(this.length, this.length + underWay)
+  isComplete(inFlight: number, { batchWaitBytes }: Settings): boolean {
+    const isNearlyAll = this.batchSize.isComplete(this.length, this.length + inFlight)
     return isNearlyAll || this.bytes >= batchWaitBytes
   }
 
   /** Removes the next batch: as many commands as fit the limits, and at least one. */
-  cut({ batchOps, batchBytes }: Settings): readonly Queued[] {
+  takeBatch({ batchOps, batchBytes }: Settings): readonly Queued[] {
     let bytes = 0
     let count = 0
     for (const { command } of this.commands) {
@@ -54,7 +54,7 @@ export class CommandQueue {
   }
 
   /** Removes and returns all commands. */
-  drop(): readonly Queued[] {
+  takeAll(): readonly Queued[] {
     const { commands } = this
     this.commands = []
     this.bytes = 0

@@ -13,12 +13,12 @@ import { isMember, type PeerState, quorumOf } from '../paxos/state.ts'
 import type { CompareMessage } from './message.ts'
 
 /** The version of the checksum algorithm. A request for another version is ignored. */
-const FORM = 1
+const CHECKSUM_VERSION = 1
 
-type Asked = Extract<CompareMessage, { type: 'compare' }> & { readonly by: number }
+type Request = Extract<CompareMessage, { type: 'compare' }> & { readonly by: number }
 
 /** One round, on the leader. `checksums` holds the responses by replica id. */
-type Round = { readonly turn: number; readonly slot: Slot; readonly sums: Map<number, number> }
+type Round = { readonly turn: number; readonly slot: Slot; readonly checksums: Map<number, number> }
 
 export class Comparison {
   private readonly peer: PeerState
@@ -30,15 +30,15 @@ export class Comparison {
   /** The last key that was compared. */
   private after: ByteString = ''
   /** The round that began the current pass. */
-  private passAt: Question = { turn: 1, slot: 0 }
+  private passStart: RoundId = { turn: 1, slot: 0 }
   /** Whether the current pass has covered the whole state. */
-  private isAllCompared = false
+  private isPassComplete = false
   /** The slot of the latest round. */
   private slot: Slot = 0
   /** The request to respond to once its slot is applied. */
-  private asked: Asked | null = null
+  private pending: Request | null = null
   /** The last request that this replica responded to. */
-  private summed: Asked | null = null
+  private responded: Request | null = null
 
   constructor(peer: PeerState, machine: Pick<Machine<never, never>, 'partOf'>) {
     this.peer = peer
@@ -52,94 +52,100 @@ export class Comparison {
 
   /** Runs the work that is due. */
   tick(): void {
-    this.lead()
-    if (this.isDue) this.peer.store.transact(transaction => this.sumUp(transaction))
+    this.tickRounds()
+    if (this.isDue) this.peer.store.transact(transaction => this.reportChecksum(transaction))
   }
 
   /**
    * On the leader, when due: ends the current round with the responses so far, and starts the next.
    */
-  private lead(): void {
+  private tickRounds(): void {
     const { leadership, now, settings, others, effects } = this.peer
     if (leadership === null) {
       this.round = null
       return
     }
     const slot = leadership.nextSlot - 1
-    const isIdle = this.isAllCompared && slot === this.passAt.slot
-    const rest = Math.max(settings.compare, settings.comparePause)
-    if (now < this.nextAt && (isIdle || this.nextAt - now <= rest)) return
-    this.conclude()
+    const isIdle = this.isPassComplete && slot === this.passStart.slot
+    const passPause = Math.max(settings.compare, settings.comparePause)
+    if (now < this.nextAt && (isIdle || this.nextAt - now <= passPause)) return
+    this.endRound()
     const pause = slot === this.slot ? settings.compareQuiet : settings.compare
     if (isIdle) this.nextAt = now + settings.compareIdle
-    else this.nextAt = now + (this.isAllCompared ? rest : pause)
+    else this.nextAt = now + (this.isPassComplete ? passPause : pause)
     this.slot = slot
     if (slot === 0 || others.length === 0) return
-    this.begin(slot)
+    this.beginRound(slot)
     const { after, turn } = this
-    const ask = { type: 'compare', form: FORM, slot, after, turn } as const
-    this.asked = { ...ask, by: this.peer.self.replica }
-    effects.broadcast(others, ask)
+    const request = { type: 'compare', form: CHECKSUM_VERSION, slot, after, turn } as const
+    this.pending = { ...request, by: this.peer.self.replica }
+    effects.broadcast(others, request)
   }
 
-  private begin(slot: Slot): void {
+  private beginRound(slot: Slot): void {
     this.turn += 1
-    this.round = { turn: this.turn, slot, sums: new Map() }
-    if (!this.isAllCompared) return
-    this.isAllCompared = false
-    this.passAt = { turn: this.turn, slot }
+    this.round = { turn: this.turn, slot, checksums: new Map() }
+    if (!this.isPassComplete) return
+    this.isPassComplete = false
+    this.passStart = { turn: this.turn, slot }
   }
 
   onMessage(from: Sender, message: CompareMessage): void {
     const { leader } = this.peer
     if (!isMember(this.peer, from)) return
-    if (message.type === 'compared') return this.onSum(from.replica, message)
+    if (message.type === 'compared') return this.onChecksum(from.replica, message)
     if (leader?.replica !== from.replica) return
     if (message.type === 'compare') {
-      if (message.form === FORM) this.asked = { ...message, by: from.replica }
-    } else if (isSame(message, this.summed)) this.tellDiffers(message.slot)
+      if (message.form === CHECKSUM_VERSION) this.pending = { ...message, by: from.replica }
+    } else if (isSameRound(message, this.responded)) this.emitDiffers(message.slot)
   }
 
   /** Whether the store is at exactly the slot of the pending request. */
   get isDue(): boolean {
-    return this.asked?.slot === this.peer.applied
+    return this.pending?.slot === this.peer.applied
   }
 
   /** Computes and reports the checksum. Call it when `isDue`. */
-  sumUp(transaction: StoreTransaction): void {
-    const { asked, peer } = this
-    if (asked === null) return
-    this.asked = null
-    this.summed = asked
-    const { sum, next, turns = 1 } = this.machine.partOf(transaction, asked)
-    const { turn, slot, by } = asked
-    const answer = { type: 'compared', turn, slot, sum } as const
-    if (by !== peer.self.replica) return peer.effects.send(by, answer)
+  reportChecksum(transaction: StoreTransaction): void {
+    const { pending, peer } = this
+    if (pending === null) return
+    this.pending = null
+    this.responded = pending
+    const { sum, next, turns = 1 } = this.machine.partOf(transaction, pending)
+    const { turn, slot, by } = pending
+    const response = { type: 'compared', turn, slot, sum } as const
+    if (by !== peer.self.replica) return peer.effects.send(by, response)
     this.after = next
-    this.isAllCompared = next === '' && turn >= this.passAt.turn + turns - 1
-    this.onSum(by, answer)
+    this.isPassComplete = next === '' && turn >= this.passStart.turn + turns - 1
+    this.onChecksum(by, response)
   }
 
-  private onSum(replica: number, answer: Extract<CompareMessage, { type: 'compared' }>): void {
+  private onChecksum(
+    replica: number,
+    response: Extract<CompareMessage, { type: 'compared' }>,
+  ): void {
     const { round, peer } = this
-    if (round === null || !isSame(answer, round)) return
-    round.sums.set(replica, answer.sum)
-    if (round.sums.size === peer.membership?.members.length) this.conclude()
+    if (round === null || !isSameRound(response, round)) return
+    round.checksums.set(replica, response.sum)
+    if (round.checksums.size === peer.membership?.members.length) this.endRound()
   }
 
-  private conclude(): void {
+  private endRound(): void {
     const { round, peer } = this
     this.round = null
-    if (round === null || round.sums.size < 2) return
-    const { turn, slot, sums } = round
-    const answered = [...sums.keys()].sort((a, b) => a - b)
-    const most = answered.find(one => {
-      return answered.filter(other => sums.get(other) === sums.get(one)).length >= quorumOf(peer)
+    if (round === null || round.checksums.size < 2) return
+    const { turn, slot, checksums } = round
+    const answered = [...checksums.keys()].sort((a, b) => a - b)
+    const inMajority = answered.find(one => {
+      const agreeing = answered.filter(other => checksums.get(other) === checksums.get(one))
+      return agreeing.length >= quorumOf(peer)
     })
-    const isEqual = new Set(sums.values()).size === 1
-    const usual = most === undefined ? undefined : sums.get(most)
-    const different = answered.filter(replica => !isEqual && sums.get(replica) !== usual)
-    const isKnown = isEqual || usual !== undefined
+    const isEqual = new Set(checksums.values()).size === 1
+    const majorityChecksum = inMajority === undefined ? undefined : checksums.get(inMajority)
+    const different = answered.filter(
+      replica => !isEqual && checksums.get(replica) !== majorityChecksum,
+    )
+    const isKnown = isEqual || majorityChecksum !== undefined
     peer.effects.event({
       type: 'statesCompared',
       slot,
@@ -148,19 +154,19 @@ export class Comparison {
     })
     if (!isKnown) return
     for (const replica of different) {
-      if (replica === peer.self.replica) this.tellDiffers(slot)
+      if (replica === peer.self.replica) this.emitDiffers(slot)
       else peer.effects.send(replica, { type: 'differs', turn, slot })
     }
   }
 
-  private tellDiffers(slot: Slot): void {
+  private emitDiffers(slot: Slot): void {
     this.peer.effects.event({ type: 'stateDiffers', slot })
   }
 }
 
-type Question = { readonly turn: number; readonly slot: Slot }
+type RoundId = { readonly turn: number; readonly slot: Slot }
 
 /** Compares the round number too: a response may be late, and two rounds can share a slot. */
-function isSame(one: Question, other: Question | null): boolean {
+function isSameRound(one: RoundId, other: RoundId | null): boolean {
   return other !== null && one.turn === other.turn && one.slot === other.slot
 }

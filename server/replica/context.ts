@@ -8,17 +8,17 @@ import type { PeerState } from '../paxos/state.ts'
 import { hasStraggler } from '../paxos/stragglers.ts'
 import { ProposalGate } from './proposal-gate.ts'
 
-type Given = 'self' | 'rules' | 'propose' | 'read' | 'reply' | 'send'
+type PassedThrough = 'self' | 'rules' | 'propose' | 'read' | 'reply' | 'send'
 
 /** The parts of the context that the replica supplies, rather than the Paxos peer. */
-type OfReplica<Reply> = Pick<MachineContext<Reply>, Given> & {
+type ReplicaParts<Reply> = Pick<MachineContext<Reply>, PassedThrough> & {
   readonly now: () => Now
   readonly space: () => Space
 }
 
-export function contextOf<Reply>(
+export function createContext<Reply>(
   peer: PeerState,
-  { now, space, self, rules, propose, read, reply, send }: OfReplica<Reply>,
+  { now, space, self, rules, propose, read, reply, send }: ReplicaParts<Reply>,
 ): MachineContext<Reply> {
   const gate = new ProposalGate(peer, { propose, reply, space })
   return {

@@ -17,15 +17,15 @@ export class DiskSpace {
   private readonly fullUntil = new Map<number, number>()
   private reportAt = Number.POSITIVE_INFINITY
   /** While this replica leads a full group: the last slot that may hold an admitted write. */
-  private stop: { readonly leadership: Leadership; lastSlot: Slot } | null = null
+  private writeStop: { readonly leadership: Leadership; lastSlot: Slot } | null = null
 
   constructor(peer: PeerState) {
     this.peer = peer
   }
 
   get space(): Space {
-    if (this.stop === null) return 'free'
-    return this.peer.applied < this.stop.lastSlot ? 'draining' : 'full'
+    if (this.writeStop === null) return 'free'
+    return this.peer.applied < this.writeStop.lastSlot ? 'draining' : 'full'
   }
 
   onOwnDisk(isFull: boolean): void {
@@ -44,18 +44,18 @@ export class DiskSpace {
   tick(queued: number): void {
     const { leadership, now } = this.peer
     if (now >= this.reportAt) this.report()
-    if (this.fullUntil.size === 0 && this.stop === null) return
+    if (this.fullUntil.size === 0 && this.writeStop === null) return
     for (const [replica, until] of this.fullUntil) if (until <= now) this.fullUntil.delete(replica)
     if (leadership === null || !this.isGroupFull(leadership)) {
-      this.stop = null
+      this.writeStop = null
       return
     }
-    if (this.stop?.leadership !== leadership) {
-      this.stop = { leadership, lastSlot: Number.POSITIVE_INFINITY }
+    if (this.writeStop?.leadership !== leadership) {
+      this.writeStop = { leadership, lastSlot: Number.POSITIVE_INFINITY }
     }
     if (queued > 0) return
     const proposed = Math.max(leadership.barrier, leadership.nextSlot - 1)
-    this.stop.lastSlot = Math.min(this.stop.lastSlot, proposed)
+    this.writeStop.lastSlot = Math.min(this.writeStop.lastSlot, proposed)
   }
 
   wakeAt(): number {
@@ -63,7 +63,7 @@ export class DiskSpace {
   }
 
   status(): Pick<ReplicaStatus, 'isGroupFull'> {
-    return this.stop === null ? {} : { isGroupFull: true }
+    return this.writeStop === null ? {} : { isGroupFull: true }
   }
 
   private report(): void {

@@ -31,32 +31,32 @@ import type { RulesMessage } from './message.ts'
 
 const NONE: VersionChange = { rules: 0, without: [] }
 /** After this many unanswered polls, a member's supported version counts as unknown. */
-const SILENT_ROUNDS = 3
+const MISSED_POLLS_MAX = 3
 
 export class GroupRules implements RulesView {
   private readonly peer: PeerState
   /** The rules of every cluster version that this build supports, indexed by version. */
-  private readonly known: readonly Rules[]
-  private now = NONE
+  private readonly supported: readonly Rules[]
+  private active = NONE
   /** The version that this leader is upgrading to. */
-  private wanted = NONE
+  private target = NONE
   private leadership: Leadership | null = null
-  private readonly told = new Map<number, MemberRules & { readonly at: number }>()
-  private askAt = 0
+  private readonly reports = new Map<number, MemberRules & { readonly at: number }>()
+  private nextPollAt = 0
   private isProposed = false
   /** Whether all members support the target, and were asked to write their markers. */
   private isMarking = false
 
-  constructor(peer: PeerState, known: readonly Rules[]) {
+  constructor(peer: PeerState, supported: readonly Rules[]) {
     this.peer = peer
-    this.known = known
+    this.supported = supported
     this.refuseUnknown(peer.marker.rules, 'this log')
   }
 
   load(store: StoreReader): void {
     const value = store.get(RULES_KEY)
-    this.now = value === undefined ? NONE : readVersionChange(new ByteReader(value))
-    this.refuseUnknown(this.now.rules, 'this store')
+    this.active = value === undefined ? NONE : readVersionChange(new ByteReader(value))
+    this.refuseUnknown(this.active.rules, 'this store')
   }
 
   private refuseUnknown(rules: number, what: string): void {
@@ -68,89 +68,90 @@ export class GroupRules implements RulesView {
 
   /** The rules for the next slot to be applied. */
   get current(): Rules {
-    const rules = this.known[this.now.rules]
+    const rules = this.supported[this.active.rules]
     assert(rules !== undefined, 'a group goes by rules that all its replicas know')
     return rules
   }
 
   get newest(): number {
-    return this.known.length - 1
+    return this.supported.length - 1
   }
 
   get without(): readonly Address[] {
-    return this.now.without
+    return this.active.without
   }
 
-  change(wanted: VersionChange): void {
-    const isPossible = this.peer.leadership !== null && wanted.rules <= this.newest
-    if (!isPossible || !isNews(this.wanted, wanted)) return
-    this.wanted = merged(this.wanted, wanted)
-    this.told.clear() // a member may have been downgraded since its last report
+  change(target: VersionChange): void {
+    const isPossible = this.peer.leadership !== null && target.rules <= this.newest
+    if (!isPossible || !isNewer(this.target, target)) return
+    this.target = merged(this.target, target)
+    this.reports.clear() // a member may have been downgraded since its last report
     this.isProposed = false
-    this.askAt = 0
+    this.nextPollAt = 0
   }
 
   members(): readonly MemberRules[] {
     const { membership, self, now, settings, marker: own } = this.peer
-    const since = now - SILENT_ROUNDS * settings.versionPoll
+    const since = now - MISSED_POLLS_MAX * settings.versionPoll
     return (membership?.members ?? []).map(({ replica }) => {
       if (replica === self.replica) return { replica, knows: this.newest, marked: own.rules }
-      const told = this.told.get(replica)
-      if (told === undefined) return { replica, knows: null, marked: 0 }
-      return { replica, knows: told.at < since ? null : told.knows, marked: told.marked }
+      const report = this.reports.get(replica)
+      if (report === undefined) return { replica, knows: null, marked: 0 }
+      return { replica, knows: report.at < since ? null : report.knows, marked: report.marked }
     })
   }
 
   /** When `tick` has something to do next, µs. */
   wakeAt(): number {
-    return this.peer.leadership === null ? Number.POSITIVE_INFINITY : this.askAt
+    return this.peer.leadership === null ? Number.POSITIVE_INFINITY : this.nextPollAt
   }
 
-  private get isWanting(): boolean {
-    return isNews(this.now, this.wanted)
+  private get isUpgrading(): boolean {
+    return isNewer(this.active, this.target)
   }
 
   /** Advances any membership change and any upgrade. */
   tick(): void {
     const { leadership, now, settings, effects, others } = this.peer
     tickMembers(this.peer, this.current)
-    if (leadership !== this.leadership) this.begin(leadership)
+    if (leadership !== this.leadership) this.onLeadership(leadership)
     if (leadership === null) return
-    const { rules } = this.wanted
+    const { rules } = this.target
     // A marked replica refuses peers that lack the version, so mark only once all support it.
-    const isKnown = this.isWanting && this.isEach(({ knows, marked }) => (knows ?? marked) >= rules)
-    if (now >= this.wakeAt() || isKnown !== this.isMarking) {
-      this.isMarking = isKnown
-      this.askAt = now + (this.isWanting ? settings.fetchTimeout : settings.versionPoll)
-      effects.broadcast(others, { type: 'rules', mark: isKnown ? rules : 0 })
+    const isSupportedByAll =
+      this.isUpgrading && this.holdsForAll(({ knows, marked }) => (knows ?? marked) >= rules)
+    if (now >= this.wakeAt() || isSupportedByAll !== this.isMarking) {
+      this.isMarking = isSupportedByAll
+      this.nextPollAt = now + (this.isUpgrading ? settings.fetchTimeout : settings.versionPoll)
+      effects.broadcast(others, { type: 'rules', mark: isSupportedByAll ? rules : 0 })
     }
-    if (!isKnown || this.isProposed) return
+    if (!isSupportedByAll || this.isProposed) return
     writeMarker(this.peer, rules)
     const isReady =
-      isMarkerDurable(this.peer, rules) && this.isEach(({ marked }) => marked >= rules)
+      isMarkerDurable(this.peer, rules) && this.holdsForAll(({ marked }) => marked >= rules)
     if (isReady && canPropose(this.peer, leadership)) this.propose(leadership)
   }
 
   /** Resets on a change of leadership. A new leader resumes the upgrade that its marker shows. */
-  private begin(leadership: Leadership | null): void {
+  private onLeadership(leadership: Leadership | null): void {
     this.leadership = leadership
-    this.told.clear()
+    this.reports.clear()
     this.isProposed = false
     this.isMarking = false
-    this.askAt = 0
-    this.wanted = leadership === null ? NONE : { rules: this.peer.marker.rules, without: [] }
+    this.nextPollAt = 0
+    this.target = leadership === null ? NONE : { rules: this.peer.marker.rules, without: [] }
   }
 
   /** Whether the condition holds for every member that the operator has not given up on. */
-  private isEach(holds: (member: MemberRules) => boolean): boolean {
+  private holdsForAll(holds: (member: MemberRules) => boolean): boolean {
     const { gid } = this.peer
-    const next = merged(this.now, this.wanted)
-    return this.members().every(one => holds(one) || isIn(next, { gid, replica: one.replica }))
+    const next = merged(this.active, this.target)
+    return this.members().every(one => holds(one) || isGivenUp(next, { gid, replica: one.replica }))
   }
 
   private propose({ nextSlot }: Leadership): void {
     this.isProposed = true
-    const value = encodeVersionChange(merged(this.now, this.wanted))
+    const value = encodeVersionChange(merged(this.active, this.target))
     proposeAt(this.peer, nextSlot, { value, origin: 'own', waiters: [], queuedAt: this.peer.now })
   }
 
@@ -160,13 +161,13 @@ export class GroupRules implements RulesView {
       // Count a replacement too: if its promotion needs the new version, it cannot be a member yet.
       if (!isMember(peer, from) && !isReplacementIncarnation(peer, from)) return
       const { knows, marked } = message
-      this.told.set(from.replica, { replica: from.replica, knows, marked, at: peer.now })
+      this.reports.set(from.replica, { replica: from.replica, knows, marked, at: peer.now })
       return
     }
     if (!isMember(peer, from)) return
     if (message.mark <= newest) writeMarker(peer, message.mark)
-    const answer = { type: 'rulesTold', knows: newest, marked: peer.marker.rules } as const
-    sendWhenDurable(peer, from.replica, { type: 'message', message: answer })
+    const response = { type: 'rulesTold', knows: newest, marked: peer.marker.rules } as const
+    sendWhenDurable(peer, from.replica, { type: 'message', message: response })
   }
 
   /**
@@ -177,16 +178,16 @@ export class GroupRules implements RulesView {
     if (next === null) {
       return applyMembers(transaction, slot, value, this.peer.settings.membersWindow)
     }
-    this.takeUp(slot, next, transaction)
+    this.adopt(slot, next, transaction)
     return true
   }
 
   /** The new version applies to all slots after `slot`, even those proposed before the change. */
-  private takeUp(slot: Slot, next: VersionChange, transaction: StoreTransaction): void {
+  private adopt(slot: Slot, next: VersionChange, transaction: StoreTransaction): void {
     this.refuseUnknown(next.rules, `slot ${slot}`)
-    const { rules } = this.now
-    this.now = merged(this.now, next)
-    transaction.put(RULES_KEY, writeVersionChange(new ByteWriter(), this.now).done())
+    const { rules } = this.active
+    this.active = merged(this.active, next)
+    transaction.put(RULES_KEY, writeVersionChange(new ByteWriter(), this.active).done())
     const isLeader = this.peer.leadership !== null
     if (next.rules > rules) {
       this.peer.effects.event({ type: 'rulesChanged', slot, rules: next.rules, isLeader })
@@ -197,15 +198,15 @@ export class GroupRules implements RulesView {
 /** The higher version wins. Within one version, the lists of given-up replicas are united. */
 function merged(one: VersionChange, other: VersionChange): VersionChange {
   if (one.rules !== other.rules) return one.rules > other.rules ? one : other
-  const more = other.without.filter(address => !isIn(one, address))
+  const more = other.without.filter(address => !isGivenUp(one, address))
   return { rules: one.rules, without: [...one.without, ...more] }
 }
 
-function isNews(one: VersionChange, other: VersionChange): boolean {
+function isNewer(one: VersionChange, other: VersionChange): boolean {
   if (one.rules !== other.rules) return other.rules > one.rules
-  return other.without.some(address => !isIn(one, address))
+  return other.without.some(address => !isGivenUp(one, address))
 }
 
-function isIn({ without }: VersionChange, { gid, replica }: Address): boolean {
+function isGivenUp({ without }: VersionChange, { gid, replica }: Address): boolean {
   return without.some(one => one.gid === gid && one.replica === replica)
 }

@@ -11,7 +11,7 @@ import { openBatch } from '../paxos/batch.ts'
 import type { PeerState } from '../paxos/state.ts'
 
 /** When the wall clock is behind, log time runs at this rate until they meet. It never stops. */
-const SLOW = 0.5
+const SLOW_RATE = 0.5
 
 export class LogTime {
   /** The latest timestamp seen in the log, in ms since 1970; null if there was none. */
@@ -19,25 +19,25 @@ export class LogTime {
   /** When that timestamp was seen, in µs on the monotonic clock. */
   private seenAt = 0
   /** How far log time could jump ahead as of `seenAt`, ms. */
-  private room = LOG_TIME_AHEAD_MS
+  private budget = LOG_TIME_AHEAD_MS
 
   /** The timestamp that a leader would write now. */
   at({ wallMs, micros }: Now): number {
     if (this.latest === null) return wallMs
     const measured = this.measured(micros)
-    const most = this.latest + measured + this.roomAfter(measured)
-    const least = this.latest + SLOW * measured
-    return Math.floor(Math.min(most, Math.max(least, wallMs)))
+    const max = this.latest + measured + this.budgetAfter(measured)
+    const min = this.latest + SLOW_RATE * measured
+    return Math.floor(Math.min(max, Math.max(min, wallMs)))
   }
 
   /** Notes the timestamp of an applied slot; 0 means that the slot has none. */
-  see(loggedMs: number, micros: number): void {
+  observe(loggedMs: number, micros: number): void {
     if (loggedMs === 0) return
     if (this.latest !== null) {
       if (loggedMs <= this.latest) return
       const measured = this.measured(micros)
       const ahead = Math.max(0, loggedMs - this.latest - measured)
-      this.room = Math.max(0, this.roomAfter(measured) - ahead)
+      this.budget = Math.max(0, this.budgetAfter(measured) - ahead)
     }
     this.latest = loggedMs
     this.seenAt = micros
@@ -47,19 +47,19 @@ export class LogTime {
     return Math.max(0, micros - this.seenAt) / 1000
   }
 
-  private roomAfter(measured: number): number {
-    return Math.min(LOG_TIME_AHEAD_MS, this.room + measured)
+  private budgetAfter(measured: number): number {
+    return Math.min(LOG_TIME_AHEAD_MS, this.budget + measured)
   }
 }
 
 /** Restores log time at startup from the newest applied slot that has a timestamp. */
-export function logTimeOf({ log, applied, now }: PeerState): LogTime {
+export function restoreLogTime({ log, applied, now }: PeerState): LogTime {
   const time = new LogTime()
   let loggedMs = 0
   for (let slot = applied; slot >= log.first && loggedMs === 0; slot--) {
     const entry = log.get(slot)
     if (entry !== undefined) loggedMs = openBatch(entry.value).wallMs
   }
-  time.see(loggedMs, now)
+  time.observe(loggedMs, now)
   return time
 }

@@ -41,8 +41,8 @@ export class ProposalGate {
   }
 
   resume(): void {
-    for (const queued of this.waiting.drop()) {
-      const type = this.pass(queued)
+    for (const queued of this.waiting.takeAll()) {
+      const type = this.forward(queued)
       if (queued.waiter === null || type === 'taken') continue
       const leader = leaderOf(this.peer)
       this.replica.reply(queued.waiter, type === 'notLeader' ? { type, leader } : { type })
@@ -50,7 +50,7 @@ export class ProposalGate {
     this.paused = null
   }
 
-  private pass({ command, waiter }: Queued): Taken {
+  private forward({ command, waiter }: Queued): Taken {
     if (this.paused !== this.peer.leadership) return 'notLeader'
     // The disks may have filled during the pause: the client's retry is admitted anew.
     if (waiter !== null && this.replica.space() !== 'free') return 'overloaded'

@@ -44,10 +44,10 @@ import type { PeerState } from '../paxos/state.ts'
 import { attest } from './attestation.ts'
 import { CommandQueue } from './command-queue.ts'
 import { Comparison } from './compare.ts'
-import { contextOf } from './context.ts'
+import { createContext } from './context.ts'
 import { DiskSpace } from './disk-space.ts'
 import { GroupRules } from './group-rules.ts'
-import { type LogTime, logTimeOf } from './log-time.ts'
+import { type LogTime, restoreLogTime } from './log-time.ts'
 import { isCompareMessage, isRulesMessage } from './message.ts'
 import { readApplied, writeApplied } from './store-meta.ts'
 
@@ -92,9 +92,9 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
     this.disks = new DiskSpace(this.peer)
     this.rules = new GroupRules(this.peer, options.rules ?? RULES)
     this.context = this.makeContext({ gid: options.gid, replica: options.self.replica })
-    options.store.completeBy(transaction => this.complete(transaction))
+    options.store.completeBy(transaction => this.writeDeferredState(transaction))
     this.load()
-    this.logTime = logTimeOf(this.peer)
+    this.logTime = restoreLogTime(this.peer)
     this.applyDecided()
   }
 
@@ -109,17 +109,17 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
     this.now = { micros: now.micros, wallMs: this.logTime.at(now) }
     this.peer.now = now.micros
     const { length } = this.queue
-    for (const input of inputs) this.take(input)
+    for (const input of inputs) this.onInput(input)
     this.isGrowing = this.queue.length > length
     tickPeer(this.peer)
-    this.dropLost()
+    this.failLostRequests()
     this.proposeQueued()
     this.disks.tick(this.queue.length)
     if (inputs.length > 0 && shouldSendBeforeApplying(this.peer)) return this.takeOutput(true)
-    this.settle()
+    this.makeProgress()
     if (now.micros >= this.machine.wakeAt()) {
       this.machine.onTick(this.context)
-      this.settle()
+      this.makeProgress()
     }
     trimLog(this.peer)
     if (noteReady(this.peer, this.leading !== null)) this.peer.effects.event({ type: 'ready' })
@@ -137,7 +137,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
     return this.machine.redirect?.(request, this.context) ?? null
   }
 
-  private take(input: Input<Request>): void {
+  private onInput(input: Input<Request>): void {
     switch (input.type) {
       case 'message':
         return this.onMessage(input.from, input.message)
@@ -160,21 +160,21 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
   }
 
   private onMessage(from: Sender, message: Message): void {
-    const isOwn = from.gid === this.peer.gid && from.replica !== this.peer.self.replica
+    const isFromGroup = from.gid === this.peer.gid && from.replica !== this.peer.self.replica
     if (isPaxosMessage(message)) {
-      if (isOwn && onPaxosMessage(this.peer, from, message)) this.load()
+      if (isFromGroup && onPaxosMessage(this.peer, from, message)) this.load()
     } else if (isCompareMessage(message)) {
-      if (isOwn) this.comparison.onMessage(from, message)
+      if (isFromGroup) this.comparison.onMessage(from, message)
     } else if (isRulesMessage(message)) {
-      if (isOwn) this.rules.onMessage(from, message)
+      if (isFromGroup) this.rules.onMessage(from, message)
     } else if (message.type === 'diskSpace') {
-      if (isOwn) this.disks.onReport(from, message.isFull)
+      if (isFromGroup) this.disks.onReport(from, message.isFull)
     } else this.machine.onMessage(from, message, this.context)
   }
 
   /** Makes all the progress that is possible without new input. */
-  private settle(): void {
-    this.dropLost()
+  private makeProgress(): void {
+    this.failLostRequests()
     this.proposeQueued()
     this.applyDecided()
     this.comparison.tick()
@@ -188,7 +188,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
    * Fails the requests that a lost leadership leaves behind. Proposed commands may still be
    * decided, so their outcome is `unknown`. Queued commands and reads had no effect.
    */
-  private dropLost(): void {
+  private failLostRequests(): void {
     const { peer } = this
     if (peer.lostWaiters.length > 0) {
       for (const waiter of peer.lostWaiters) {
@@ -200,7 +200,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
     const isIdle = this.queue.length + waiting.length + confirming.length === 0
     if (peer.leadership !== null || isIdle) return
     const reply: GroupReply = { type: 'notLeader', leader: leaderOf(peer) }
-    for (const { waiter } of this.queue.drop()) {
+    for (const { waiter } of this.queue.takeAll()) {
       if (waiter !== null) this.replies.push({ id: waiter, reply })
     }
     for (const { id } of waiting) this.replies.push({ id, reply })
@@ -215,7 +215,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
     this.isGathering = false
     if (leadership === null || this.queue.length === 0 || this.awaitsMore(leadership)) return
     while (this.queue.length > 0 && canPropose(peer, leadership)) {
-      const batch = this.queue.cut(settings)
+      const batch = this.queue.takeBatch(settings)
       const value = encodeBatch({
         wallMs: this.now.wallMs,
         commands: batch.map(queued => queued.command),
@@ -233,10 +233,11 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
   private awaitsMore({ inFlight, roundTrip }: Leadership): boolean {
     const { settings, applied, log } = this.peer
     if (settings.batchWaitRoundTrip === 0) return false
-    let underWay = 0
-    for (const [, slot] of inFlight) if (slot.decidedAt === 0) underWay += slot.waiters.length
-    if (this.queue.isComplete(underWay, settings)) return false
-    if (underWay > 0 && roundTrip.isKnown && roundTrip.mean <= settings.batchWaitRoundTrip)
+    let commandsInFlight = 0
+    for (const [, slot] of inFlight)
+      if (slot.decidedAt === 0) commandsInFlight += slot.waiters.length
+    if (this.queue.isComplete(commandsInFlight, settings)) return false
+    if (commandsInFlight > 0 && roundTrip.isKnown && roundTrip.mean <= settings.batchWaitRoundTrip)
       return true
     const isAnswering = applied < log.decided || this.replies.length > 0
     this.isGathering = isAnswering || this.isGrowing
@@ -253,7 +254,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
       while (peer.applied < peer.log.decided) {
         this.applySlot(peer.applied + 1, transaction)
         peer.applied += 1
-        if (this.comparison.isDue) this.comparison.sumUp(transaction)
+        if (this.comparison.isDue) this.comparison.reportChecksum(transaction)
       }
       this.isApplying = false
     })
@@ -266,7 +267,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
    * Writes state that changes too often to be stored with each transaction. The store calls this
    * when it needs the whole state, as for a flush or a snapshot.
    */
-  private complete(transaction: StoreTransaction): void {
+  private writeDeferredState(transaction: StoreTransaction): void {
     assert(!this.isApplying, 'a state is kept only with all of its last slot')
     this.machine.finish?.(transaction)
     writeApplied(transaction, this.peer.applied)
@@ -277,17 +278,17 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
     const entry = peer.log.get(slot)
     assert(entry !== undefined, 'a decided slot is held until it is applied', slot)
     const { wallMs, count, reader } = openBatch(entry.value)
-    const place = { slot, wallMs, rules: this.rules.current }
-    this.logTime.see(wallMs, this.now.micros)
+    const position = { slot, wallMs, rules: this.rules.current }
+    this.logTime.observe(wallMs, this.now.micros)
     if (this.rules.apply(slot, entry.value, transaction)) return
     const waiters = peer.decidedWaiters.get(slot)
-    let position = 0
-    while (position < count) {
+    let index = 0
+    while (index < count) {
       reader.enter()
-      const reply = this.machine.apply(reader, place, transaction, this.context)
+      const reply = this.machine.apply(reader, position, transaction, this.context)
       reader.leave()
-      const waiter = waiters?.[position] ?? null
-      position += 1
+      const waiter = waiters?.[index] ?? null
+      index += 1
       if (waiter === null) continue
       assert(reply !== null, 'a command with a waiter has a reply')
       this.replies.push({ id: waiter, reply })
@@ -349,7 +350,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
   }
 
   private makeContext(self: Address): MachineContext<Reply> {
-    return contextOf(this.peer, {
+    return createContext(this.peer, {
       self,
       rules: this.rules,
       now: () => this.now,

@@ -20,21 +20,21 @@ export type RequestId = {
   readonly label?: string
 }
 
-type Kept<Reply> = {
+type StoredReply<Reply> = {
   readonly number: number
   readonly fingerprint: number
   readonly reply: Reply
 }
 
 /** Converts between a reply's form in an open session and its bytes in the store. */
-export type ReplyForm<Reply> = {
+export type ReplyCodec<Reply> = {
   /** The number of bytes that `write` produces. */
   lengthOf(reply: Reply): number
   write(writer: ByteWriter, reply: Reply): void
   decode(bytes: Uint8Array): Reply
 }
 
-const AS_BYTES: ReplyForm<Uint8Array> = {
+const AS_BYTES: ReplyCodec<Uint8Array> = {
   lengthOf: reply => reply.length,
   write: (writer, reply) => void writer.raw(reply),
   decode: bytes => bytes,
@@ -44,7 +44,7 @@ export type Session = {
   /** Requests up to this number are rejected as expired: their replies have been dropped. */
   readonly acked: number
   /** The stored replies, in order of request number. */
-  readonly kept: readonly Kept<Uint8Array>[]
+  readonly kept: readonly StoredReply<Uint8Array>[]
   /** Logged wall time of the last request, in ms since 1970. */
   readonly activeAt: number
   /** The label of the request that created the session, if it had one. */
@@ -68,7 +68,7 @@ const EXPIRED = { type: 'expired' } as const
 const MISMATCH = { type: 'mismatch' } as const
 
 /** A request's id with the hash of its content. */
-type Asked = RequestId & { readonly fingerprint: number }
+type FingerprintedId = RequestId & { readonly fingerprint: number }
 
 /** The result of executing a request. */
 type Outcome<Reply> = {
@@ -91,7 +91,7 @@ export function remember(
 
 /** The approximate memory overhead of a session, and of each stored reply. */
 const SESSION_BYTES = 300
-const KEPT_BYTES = 150
+const REPLY_BYTES = 150
 
 /**
  * A session in memory, while its client is active. It is mutable because otherwise each request
@@ -100,11 +100,11 @@ const KEPT_BYTES = 150
 export class OpenSession<Reply> {
   /** The label of the request that created the session; '' for none. */
   label: string
-  private readonly form: ReplyForm<Reply>
+  private readonly codec: ReplyCodec<Reply>
   private acked: number
   private activeAt: number
   /** The stored replies, in order of request number. Those before index `first` are dropped. */
-  private kept: Kept<Reply>[]
+  private kept: StoredReply<Reply>[]
   private first = 0
   /** The highest stored number. Most requests have a higher one, and so need no search. */
   private newest = 0
@@ -112,15 +112,15 @@ export class OpenSession<Reply> {
   private bytes = 0
   private isBegun: boolean
 
-  constructor(session: Session | null, form: ReplyForm<Reply>) {
-    this.form = form
+  constructor(session: Session | null, codec: ReplyCodec<Reply>) {
+    this.codec = codec
     this.label = session?.label ?? ''
     this.isBegun = session !== null
     this.acked = session?.acked ?? 0
     this.activeAt = session?.activeAt ?? 0
     this.kept = []
     for (const { number, fingerprint, reply } of session?.kept ?? []) {
-      this.kept.push({ number, fingerprint, reply: form.decode(reply) })
+      this.kept.push({ number, fingerprint, reply: codec.decode(reply) })
       this.bytes += reply.length
       this.newest = number
     }
@@ -133,7 +133,7 @@ export class OpenSession<Reply> {
 
   /** The approximate memory that the session takes, in bytes. */
   get size(): number {
-    return SESSION_BYTES + this.kept.length * KEPT_BYTES + this.bytes
+    return SESSION_BYTES + this.kept.length * REPLY_BYTES + this.bytes
   }
 
   lookUp(id: RequestId, fingerprint: number): Lookup<Reply> {
@@ -150,30 +150,30 @@ export class OpenSession<Reply> {
   }
 
   /** Stores the reply to a request that `lookUp` found to be new. */
-  remember(asked: Asked, { reply, at }: Outcome<Reply>, bounds: SessionBounds): void {
-    const { number, fingerprint } = asked
-    if (!this.isBegun) this.label = labelOf(asked.client)
+  remember(request: FingerprintedId, { reply, at }: Outcome<Reply>, bounds: SessionBounds): void {
+    const { number, fingerprint } = request
+    if (!this.isBegun) this.label = labelOf(request.client)
     this.isBegun = true
-    this.acked = Math.max(this.acked, Math.min(asked.acked, number - 1))
+    this.acked = Math.max(this.acked, Math.min(request.acked, number - 1))
     this.activeAt = Math.max(this.activeAt, at)
     if (this.newest <= this.acked) this.forgetAll()
     while (this.oldest <= this.acked) this.forgetOldest()
     if (2 * this.first > this.kept.length) this.dropForgotten()
-    let place = this.kept.length
+    let index = this.kept.length
     if (number < this.newest) {
-      while (place > this.first && (this.kept[place - 1]?.number ?? 0) > number) place -= 1
+      while (index > this.first && (this.kept[index - 1]?.number ?? 0) > number) index -= 1
     }
     this.newest = Math.max(this.newest, number)
     const kept = { number, fingerprint, reply }
-    if (place === this.kept.length) this.kept.push(kept)
-    else this.kept.splice(place, 0, kept)
-    this.bytes += this.form.lengthOf(reply)
-    this.bound(bounds)
+    if (index === this.kept.length) this.kept.push(kept)
+    else this.kept.splice(index, 0, kept)
+    this.bytes += this.codec.lengthOf(reply)
+    this.enforceBounds(bounds)
   }
 
   /** Encodes the session for the store; `decodeSession` reads it. */
   encode(): Uint8Array {
-    const { acked, activeAt, kept, first, form } = this
+    const { acked, activeAt, kept, first, codec } = this
     const writer = new ByteWriter(64)
       .uint(acked)
       .uint(activeAt)
@@ -181,15 +181,15 @@ export class OpenSession<Reply> {
     for (let index = first; index < kept.length; index++) {
       const each = kept[index]
       if (each === undefined) continue
-      writer.uint(each.number).u32(each.fingerprint).uint(form.lengthOf(each.reply))
-      form.write(writer, each.reply)
+      writer.uint(each.number).u32(each.fingerprint).uint(codec.lengthOf(each.reply))
+      codec.write(writer, each.reply)
     }
     if (this.label !== '') writer.byteString(this.label)
     return writer.done()
   }
 
   /** Drops the oldest replies until the session is within bounds. The newest always stays. */
-  private bound(bounds: SessionBounds): void {
+  private enforceBounds(bounds: SessionBounds): void {
     for (;;) {
       const count = this.kept.length - this.first
       const isOver = this.bytes > bounds.bytes || count > bounds.replies
@@ -206,7 +206,7 @@ export class OpenSession<Reply> {
 
   private forgetOldest(): void {
     const oldest = this.kept[this.first]
-    if (oldest !== undefined) this.bytes -= this.form.lengthOf(oldest.reply)
+    if (oldest !== undefined) this.bytes -= this.codec.lengthOf(oldest.reply)
     this.first += 1
   }
 
@@ -240,7 +240,7 @@ export function decodeSession(bytes: Uint8Array): Session {
   const reader = new ByteReader(bytes)
   const acked = reader.uint()
   const activeAt = reader.uint()
-  const kept: Kept<Uint8Array>[] = []
+  const kept: StoredReply<Uint8Array>[] = []
   for (let left = reader.uint(); left > 0; left--) {
     kept.push({ number: reader.uint(), fingerprint: reader.u32(), reply: reader.bytes() })
   }

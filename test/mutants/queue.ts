@@ -102,8 +102,8 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
   {
     name: 'leap-of-a-clock-allowed-anew-each-time',
     file: 'server/replica/log-time.ts',
-    find: 'this.room = Math.max(0, this.roomAfter(measured) - ahead)',
-    replace: 'this.room = this.roomAfter(measured)',
+    find: 'this.budget = Math.max(0, this.budgetAfter(measured) - ahead)',
+    replace: 'this.budget = this.budgetAfter(measured)',
     by: { file: LOG_TIME, test: 'followed by a day' },
   },
 ]

@@ -185,8 +185,8 @@ export const READ_MUTANTS: readonly Mutant[] = [
   {
     name: 'state-compared-at-any-slot',
     file: 'server/replica/compare.ts',
-    find: 'return this.asked?.slot === this.peer.applied',
-    replace: 'return this.asked !== null',
+    find: 'return this.pending?.slot === this.peer.applied',
+    replace: 'return this.pending !== null',
     by: { file: COMPARED, test: 'who is past the slot' },
   },
   {
@@ -199,7 +199,7 @@ export const READ_MUTANTS: readonly Mutant[] = [
   {
     name: 'differing-leader-goes-on',
     file: 'server/replica/compare.ts',
-    find: 'if (replica === peer.self.replica) this.tellDiffers(slot)',
+    find: 'if (replica === peer.self.replica) this.emitDiffers(slot)',
     replace: 'if (replica === peer.self.replica) continue',
     by: { file: COMPARED, test: 'a leader that holds something else' },
   },
@@ -241,7 +241,7 @@ export const READ_MUTANTS: readonly Mutant[] = [
   {
     name: 'rest-before-all-records-were-compared',
     file: 'server/replica/compare.ts',
-    find: ' && turn >= this.passAt.turn + turns - 1',
+    find: ' && turn >= this.passStart.turn + turns - 1',
     replace: '',
     by: { file: COMPARED, test: 'do not rest before each turn' },
   },

@@ -73,8 +73,8 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
   {
     name: 'replies-of-a-batch-mixed-up',
     file: 'server/replica/replica.ts',
-    find: 'position += 1',
-    replace: 'position += 2',
+    find: 'index += 1',
+    replace: 'index += 2',
     by: { file: PITFALLS, test: 'R1' },
   },
   {

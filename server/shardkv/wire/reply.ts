@@ -10,7 +10,7 @@ import {
   uintLength,
 } from '../../base/bytes.ts'
 import type { Rules } from '../../base/rules.ts'
-import type { ReplyForm } from '../../replica/session.ts'
+import type { ReplyCodec } from '../../replica/session.ts'
 import type { BackupReply } from '../backup/protocol.ts'
 import type { RestoreReply } from '../restore/batch.ts'
 import type { Change } from '../watch/recent.ts'
@@ -167,7 +167,7 @@ const RUN_TYPES = [
 const FINAL_REFUSALS = new Set(['requestMismatch', 'sessionExpired', 'diskFull', 'shardLost'])
 
 /** The replies of writes as their sessions keep them. */
-export const RUN_REPLIES: ReplyForm<RunReply> = {
+export const RUN_REPLIES: ReplyCodec<RunReply> = {
   lengthOf: runReplyLength,
   write: writeRunReply,
   decode: decodeRunReply,

@@ -20,7 +20,7 @@ class Leader {
   private readonly time = new LogTime()
 
   constructor(latest = START) {
-    this.time.see(latest, 0)
+    this.time.observe(latest, 0)
   }
 
   pass(ms: number): this {
@@ -31,7 +31,7 @@ class Leader {
 
   write(): number {
     const loggedMs = this.time.at({ wallMs: this.wallMs, micros: this.ms * 1000 })
-    this.time.see(loggedMs, this.ms * 1000)
+    this.time.observe(loggedMs, this.ms * 1000)
     return loggedMs
   }
 }
@@ -47,7 +47,7 @@ test('it is the wall clock where that runs as time does', () => {
 test('the first time in a log is the wall clock', () => {
   assert.is(new LogTime().at({ wallMs: START, micros: 5 }), START)
   const afterNoops = new LogTime()
-  afterNoops.see(0, 5)
+  afterNoops.observe(0, 5)
   assert.is(afterNoops.at({ wallMs: START, micros: 9 }), START)
 })
 
@@ -85,8 +85,8 @@ test('whatever clocks do, it never goes back, nor ahead of what passed by more t
 
 test('what earlier leaders wrote ahead of time counts, too', () => {
   const [time, wallMs] = [new LogTime(), START + 80 * DAY]
-  time.see(START, 0)
-  time.see(START + DAY / 2, 0)
+  time.observe(START, 0)
+  time.observe(START + DAY / 2, 0)
   assert.is(time.at({ wallMs, micros: 0 }), START + DAY)
 })
 

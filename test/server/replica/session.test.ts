@@ -2,11 +2,11 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { OpenSession, type ReplyForm } from '../../../server/replica/session.ts'
+import { OpenSession, type ReplyCodec } from '../../../server/replica/session.ts'
 
 const test = suite('an open session')
 const BOUNDS = { replies: 100, bytes: 25 }
-const AS_TEXT: ReplyForm<string> = {
+const AS_TEXT: ReplyCodec<string> = {
   lengthOf: reply => reply.length,
   write: (writer, reply) => void writer.raw(Buffer.from(reply)),
   decode: bytes => Buffer.from(bytes).toString(),
