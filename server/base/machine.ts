@@ -102,7 +102,9 @@ export interface MachineContext<Reply> {
  */
 export type Applied = { readonly slot: Slot; readonly wallMs: number; readonly rules: Rules }
 
-/** Handled by the transport, Paxos or the replica. A machine's `onMessage` must name every other. */
+/**
+ * Handled by the transport, Paxos or the replica. A machine's `onMessage` must name every other.
+ */
 export type LowerLayerMessage = Messages[Extract<
   keyof Messages,
   'votes' | 'paxos' | 'compare' | 'rules' | 'disk'
@@ -119,7 +121,10 @@ export interface Machine<Request, Reply> {
   redirect?(request: Request, context: MachineContext<Reply>): Reply | null
   /** Runs a confirmed read. The state includes everything decided before the read arrived. */
   read(request: unknown, context: MachineContext<Reply>): Reply
-  /** A confirmed read is about to get `reply`. True: the machine responds itself instead, now or later. */
+  /**
+   * A confirmed read is about to get `reply`. True: the machine responds itself instead, now or
+   * later.
+   */
   defersRead?(id: number, request: unknown, reply: Reply, context: MachineContext<Reply>): boolean
   /**
    * Applies one decided command, which `command` is limited to. The result must depend only on the
@@ -131,7 +136,10 @@ export interface Machine<Request, Reply> {
     transaction: StoreTransaction,
     context: MachineContext<Reply>,
   ): Reply | null
-  /** Whether a forced recovery omits this command if it is not known to be decided. `version`: of the cluster. */
+  /**
+   * Whether a forced recovery omits this command if it is not known to be decided. `version`: of
+   * the cluster.
+   */
   omitsUndecided?(command: Uint8Array, version: number): boolean
   /**
    * Writes the changes that `apply` has kept in memory, before the whole store is scanned or

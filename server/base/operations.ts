@@ -5,7 +5,10 @@
 import { assert } from './assert.ts'
 import type { Role } from './tokens.ts'
 
-/** The low three bits of a byte; each encoding keeps flags in the others. Never changes once released. */
+/**
+ * The low three bits of a byte; each encoding keeps flags in the others. Never changes once
+ * released.
+ */
 type Code = 0 | 1 | 2 | 3 | 4 | 5 | 6 | 7
 
 type OperationSpec = {
@@ -24,7 +27,9 @@ type OperationSpec = {
   readonly returns: 'nothing' | 'before' | 'after'
   /** In a write command of the log (shardkv/kv/operation.ts); null for a read. */
   readonly logCode: Code | null
-  /** In a transaction's item (shardkv/atomic/task.ts), where 0 is a check; null: not allowed there. */
+  /**
+   * In a transaction's item (shardkv/atomic/task.ts), where 0 is a check; null: not allowed there.
+   */
   readonly transactionCode: Exclude<Code, 0> | null
   /** In a compact batch (shardkv/wire/batch-form.ts). */
   readonly batchCode: Code
@@ -66,7 +71,9 @@ export const OPERATIONS = {
     takesBatchVersion: true,
     hasLatencyAlert: true,
   },
-  /** Sets the value to the 32-bit FNV-1a hash, in decimal, of the previous value and the operand. */
+  /**
+   * Sets the value to the 32-bit FNV-1a hash, in decimal, of the previous value and the operand.
+   */
   puthash: {
     since: 0,
     role: 'writer',

@@ -1,7 +1,7 @@
 // The lifecycle that the components of a shardkv machine share, and the list that drives it.
 //
-// Each event of the machine is two passes over the list: one hook on every component, then a second.
-// Within a pass the order of the list is the order of replies, proposals and messages.
+// Each event of the machine is two passes over the list: one hook on every component, then a
+// second. Within a pass the order of the list is the order of replies, proposals and messages.
 
 import type { MachineContext } from '../base/machine.ts'
 import type { StoreReader } from '../base/store.ts'

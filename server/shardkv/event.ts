@@ -1,13 +1,17 @@
-// What a shardkv group's state machine tells about itself. Each replica of the group applies the same
-// log and tells the same: `isLeader` says whether it led then. After a restart, and when a replica
-// catches up, old commands are told too: `loggedMs` is the wall time that the command's leader logged.
+// The events of a shardkv state machine. Every replica applies the same log and emits the same
+// events for it; `isLeader` says whether the replica led at the time. Commands that are replayed
+// after a restart or while catching up emit events too, so `loggedMs` gives the wall time at which
+// the command was logged.
 
 import { unreachable } from '../base/assert.ts'
 import type { KeyEvent } from './load/key-event.ts'
 import type { RecoveryEvent } from './recovery/event.ts'
 import type { Change, ShardState } from './shard.ts'
 
-/** `timeout`: it did not get its locks in time, or a disk was full. `abandoned`: a participant found it stalled. */
+/**
+ * `timeout`: the transaction did not get its locks in time, or a disk was full. `abandoned`: a
+ * participant found the transaction stalled.
+ */
 export const ABORT_REASONS = ['check-failed', 'not-a-number', 'timeout', 'abandoned'] as const
 export type AbortReason = (typeof ABORT_REASONS)[number]
 
@@ -23,7 +27,7 @@ type AtomicStep = RequestName & {
 export type ShardkvEvent =
   | RecoveryEvent
   | KeyEvent
-  /** On the leader: the configuration is known, and not in this group's log yet. */
+  /** On the leader: the configuration was received, and is not in this group's log yet. */
   | { readonly type: 'configHeard'; readonly config: number }
   | {
       readonly type: 'configAdopted'
@@ -35,11 +39,11 @@ export type ShardkvEvent =
       readonly lost: number
       readonly isLeader: boolean
     }
-  /** On the leader: the shardmasters know this group by other data than it has. */
+  /** On the leader: the shardmasters have another incarnation of this group on record. */
   | { readonly type: 'dataMissing'; readonly isEmpty: boolean }
-  /** All shards of the configuration are where they belong, as far as this group is concerned. */
+  /** This group has finished all moves of the configuration. */
   | { readonly type: 'configSettled'; readonly config: number; readonly isLeader: boolean }
-  /** The giver is to hand the shard over, and serves it until it is copied. Not by the first rules. */
+  /** The source must hand the shard over, and serves it during the copy. From cluster version 1. */
   | {
       readonly type: 'handoffPlanned'
       readonly config: number
@@ -49,7 +53,9 @@ export type ShardkvEvent =
       readonly loggedMs: number
       readonly isLeader: boolean
     }
-  /** The giver serves the shard no more. `to` is 0 when all groups left: the data stays here. */
+  /**
+   * The source has stopped serving the shard. `to` is 0 if all groups left: the data stays here.
+   */
   | {
       readonly type: 'handoffFrozen'
       readonly config: number
@@ -61,7 +67,7 @@ export type ShardkvEvent =
       readonly bytes: number
       readonly isLeader: boolean
     }
-  /** The taker is to get the shard, and waits for it. */
+  /** The destination has started to wait for the shard. */
   | {
       readonly type: 'handoffAwaited'
       readonly config: number
@@ -71,7 +77,10 @@ export type ShardkvEvent =
       readonly loggedMs: number
       readonly isLeader: boolean
     }
-  /** `out` on the giver's leader, at sending; `in` on the takers, applied. `peer`: the other group. */
+  /**
+   * `out`: the source's leader sent a chunk. `in`: the destination applied one. `peer`: the other
+   * group.
+   */
   | {
       readonly type: 'handoffChunk'
       readonly config: number
@@ -82,8 +91,10 @@ export type ShardkvEvent =
       readonly bytes: number
       readonly isLeader: boolean
     }
-  /** The taker serves it. `isFirst`: nobody ever had it; `from` is 0 then, and its own gid when the
-   * data had stayed here. */
+  /**
+   * The destination now serves the shard. `isFirst`: the shard had no earlier owner, and `from` is
+   * 0. `from` is the group's own gid if the data had stayed here.
+   */
   | {
       readonly type: 'handoffInstalled'
       readonly config: number
@@ -96,7 +107,7 @@ export type ShardkvEvent =
       readonly isFirst: boolean
       readonly isLeader: boolean
     }
-  /** On the taker: its copy came to other counts than its giver has. It is made anew. */
+  /** On the destination: the copy's counts differ from the source's, so the copy starts again. */
   | {
       readonly type: 'copyDiffers'
       readonly config: number
@@ -104,7 +115,9 @@ export type ShardkvEvent =
       readonly from: number
       readonly isLeader: boolean
     }
-  /** On the giver's leader: whether the taker came to hold what was given. If not, the data stays here. */
+  /**
+   * On the source's leader: the checksums were compared. If they differ, the source keeps the data.
+   */
   | {
       readonly type: 'shardCompared'
       readonly config: number
@@ -124,7 +137,7 @@ export type ShardkvEvent =
       readonly loggedMs: number
       readonly isLeader: boolean
     }
-  /** On the giver's leader: the taker said that it has all. */
+  /** On the source's leader: the destination has confirmed that it installed the shard. */
   | { readonly type: 'handoffAcknowledged'; readonly config: number; readonly shard: number }
   | {
       readonly type: 'handoffReleased'
@@ -145,25 +158,28 @@ export type ShardkvEvent =
     }
   | { readonly type: 'requestRepeated'; readonly shard: number }
   | { readonly type: 'sessionsRetired'; readonly shard: number; readonly count: number }
-  /** On the leader of its home: an atomic change that other shards take part in. */
+  /** On the coordinator's leader: a transaction with participants in other shards has begun. */
   | ({ readonly type: 'atomicBegun' } & RequestName)
-  /** Such a shard holds its keys for it. */
+  /** A participant has locked its keys for the transaction. */
   | ({ readonly type: 'atomicHeld' } & AtomicStep)
-  /** At home of an atomic change, once for each. */
+  /** The coordinator has decided a transaction. Emitted once per transaction. */
   | ({
       readonly type: 'atomicDecided'
-      /** `late`: others held its keys for too long. */
+      /**
+       * `done`: committed. `failed`: a check or an add failed. `late`: aborted for lack of
+       * progress.
+       */
       readonly outcome: 'done' | 'failed' | 'late'
       readonly reason?: AbortReason
-      /** Others that hold their keys for it. */
+      /** The number of participants that hold locks for the transaction. */
       readonly others: number
     } & AtomicStep)
-  /** Its keys are free again. */
+  /** A participant has released its locks. `isDone`: the transaction committed. */
   | ({ readonly type: 'atomicFinished'; readonly isDone: boolean } & AtomicStep)
-  /** Their time was over. */
+  /** Keys were deleted because their TTL ran out. */
   | { readonly type: 'keysExpired'; readonly shard: number; readonly count: number }
 
-/** What a configuration's change of one shard is for those who watch, by the shard's new state. */
+/** The event, if any, for a configuration's change to one shard, given the shard's new state. */
 export function eventOf(
   kind: Change,
   { phase, keys, bytes }: ShardState,

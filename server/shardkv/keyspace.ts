@@ -1,5 +1,9 @@
-// Where what stands in a group's store. All that belongs to a shard, data and sessions, is one range
-// of keys, so that it can be handed over and deleted as one.
+// The layout of a group's store, and the encoding of a stored value. Everything that belongs to a
+// shard is one range of keys, so that the shard can be handed over and deleted as a unit:
+//
+//   'k' | shard (4 bytes) | kind (1 byte) | rest
+//
+// A "relative" key is the part from the kind on.
 
 import { ByteReader, type ByteString, DecodeError, uintLength, writeSlice } from '../base/bytes.ts'
 import {
@@ -14,13 +18,13 @@ import {
 export const CONFIG_KEY = 'c'
 /** gid → servers, for every group that ever was in a configuration. */
 export const GROUPS_KEY = 'g'
-/** Where shards were before: handoff/previous-owners.ts. */
+/** The earlier owners of shards: handoff/previous-owners.ts. */
 export const PREVIOUS_OWNERS_KEY = 'p'
-/** What came of all writes: outcomes.ts. */
+/** A checksum of the outcomes of all writes: kv/outcomes.ts. */
 export const OUTCOMES_KEY = 'o'
 /** The epoch and the last recovery: recovery/state.ts. */
 export const RECOVERY_KEY = 'v'
-/** The time by which keys end: group-time.ts. */
+/** The group's clock for TTLs: kv/group-time.ts. */
 export const TIME_KEY = 't'
 /** How far a restore has been loaded: restore/position.ts. */
 export const RESTORE_KEY = 'l'
@@ -30,15 +34,17 @@ export const SHARD_RECORDS: StoreRange = prefixRange('h')
 export const SHARDS: StoreRange = prefixRange('k')
 
 const DATA = 'd'
-/** When keys end: an empty entry for each, in the order of their times. */
+/** The TTL index: an empty entry for each expiring key, ordered by expiry time. */
 const DUE = 'e'
-/** Keys that an atomic change holds: atomic/holds.ts. */
+/** Keys that a transaction has locked. */
 const LOCK = 'h'
-/** Atomic changes that were decided here, and are not finished in other shards. */
+/**
+ * Transactions that this shard has committed as coordinator, and participants have yet to apply.
+ */
 const DECISION = 'o'
 const SESSION = 's'
 
-/** Prefixes of shards are made once: they are on the path of every request. */
+/** Shard prefixes are cached, because every request needs one. */
 const prefixes: string[] = []
 
 export function shardPrefix(shard: number): ByteString {
@@ -54,7 +60,7 @@ export function shardRecordKey(shard: number): ByteString {
   return `h${uint32Key(shard)}`
 }
 
-/** Of a shard's record, or of anything that it holds. */
+/** The shard that a shard record's key, or any key within a shard, belongs to. */
 export function shardOfStoreKey(key: ByteString): number {
   return Buffer.from(key.slice(1), 'latin1').readUInt32BE(0)
 }
@@ -71,7 +77,7 @@ export function sessionKey(shard: number, client: string): ByteString {
   return shardPrefix(shard) + SESSION + client
 }
 
-/** All of a shard that comes after `cursor`, a key relative to the shard ('' for all). */
+/** The shard's entries after `cursor`, which is a relative key ('' for all). */
 export function shardRangeAfter(shard: number, cursor: ByteString): StoreRange {
   const prefix = shardPrefix(shard)
   const { to } = prefixRange(prefix)
@@ -94,7 +100,7 @@ export function relativeLockKey(key: ByteString): ByteString {
   return LOCK + key
 }
 
-/** All keys of a shard that are held. */
+/** The shard's locks. */
 export function lockRange(shard: number): StoreRange {
   return prefixRange(shardPrefix(shard) + LOCK)
 }
@@ -107,12 +113,12 @@ export function decisionRange(shard: number): StoreRange {
   return prefixRange(shardPrefix(shard) + DECISION)
 }
 
-/** Whether the entry belongs to an atomic change that is under way. */
+/** Whether the entry is a lock or a decision of an unfinished transaction. */
 export function isTransactionEntry(relative: ByteString): boolean {
   return relative.startsWith(LOCK) || relative.startsWith(DECISION)
 }
 
-/** All entries of a shard that say when a key ends. */
+/** The shard's TTL index. */
 export function dueRange(shard: number): StoreRange {
   return prefixRange(shardPrefix(shard) + DUE)
 }
@@ -145,14 +151,16 @@ export function isSession(relative: ByteString): boolean {
 }
 
 /**
- * A value in the store: the version first, in bytes of seven bits as ByteWriter writes it. Of a key that ends, a 0,
- * which is no version, and its time stand before it.
+ * A stored value with its version and expiry. Numbers are varints, as in ByteWriter:
+ *
+ *   without expiry:  version | value
+ *   with expiry:     0 | dueAt | version | value      (0 is never a version)
  */
 export class Versioned implements StoreParts {
   readonly version: number
-  /** When the key ends, ms of its shard's time; 0: never. */
+  /** When the key expires, in ms of its shard's clock; 0: never. */
   readonly dueAt: number
-  /** The value's own bytes are those of `source` from `start` to `end`. */
+  /** The value is the bytes of `source` from `start` to `end`. */
   readonly source: Uint8Array
   readonly start: number
   readonly end: number
@@ -170,12 +178,12 @@ export class Versioned implements StoreParts {
     return (dueAt === 0 ? 0 : 1 + uintLength(dueAt)) + uintLength(version) + size
   }
 
-  /** Of the value without its version. */
+  /** The length of the value alone. */
   get size(): number {
     return this.end - this.start
   }
 
-  /** A view on the value without its version. */
+  /** A view of the value alone. */
   get value(): Uint8Array {
     return this.source.subarray(this.start, this.end)
   }
@@ -191,7 +199,7 @@ export class Versioned implements StoreParts {
   }
 }
 
-/** Returns the place behind it. */
+/** Returns the offset after the number. */
 function writeVarint(target: Buffer, at: number, value: number): number {
   let next = at
   let rest = value
@@ -201,14 +209,14 @@ function writeVarint(target: Buffer, at: number, value: number): number {
   return next
 }
 
-/** Stands where a version begins. */
+/** The first byte of a value that expires. */
 const HAS_EXPIRY = 0
 
 const CONTINUATION = 128
-/** 2^53 has no more bytes of seven bits. */
+/** The longest varint: 2^53 fits into eight groups of seven bits. */
 const HEAD_BYTES_MAX = 8
 
-/** The value itself stays where it is: most who ask need its length alone. */
+/** Does not copy the value: most callers need only its length. */
 export function decodeVersioned(stored: StoreValue): Versioned {
   if (stored instanceof Versioned) return stored
   const bytes = asBytes(stored)

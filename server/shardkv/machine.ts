@@ -1,6 +1,6 @@
-// A shardkv group's state machine: runs writes, follows configurations, hands shards over. Ownership
-// is decided where a command is applied: what a leader believed when a request came in only saves
-// a useless proposal.
+// A shardkv group's state machine. It wires the components together, and dispatches requests, log
+// commands and messages to them. Ownership of a shard is decided when a command is applied; the
+// leader's check on arrival only saves a useless proposal.
 
 import { unreachable } from '../base/assert.ts'
 import type { ByteReader } from '../base/bytes.ts'
@@ -52,7 +52,7 @@ import type { ShardkvReply } from './wire/reply.ts'
 
 type Context = MachineContext<ShardkvReply>
 
-/** Writes use them; and what comes in is of shards that are not served here. */
+/** Commands that leave the session cache open: they use it, or do not touch cached sessions. */
 const KEEPS_SESSIONS_OPEN: ReadonlySet<LoggedCommand['type']> = new Set<LoggedCommand['type']>([
   'write',
   'writes',
@@ -65,10 +65,13 @@ const KEEPS_SESSIONS_OPEN: ReadonlySet<LoggedCommand['type']> = new Set<LoggedCo
 
 export type ShardkvMachineOptions = {
   readonly gid: number
-  /** How many shardmasters there are: their replica ids are 0 … n − 1, their group is 0. */
+  /** The number of shardmasters at startup. Their gid is 0, and their replica ids are 0 … n − 1. */
   readonly shardmasters: number
   readonly settings?: ShardkvSettings
-  /** Where the group is known by other data, it begins without. `once`: by `--begin-empty`. */
+  /**
+   * The group may start empty although another incarnation is on record. `once`: by
+   * `--begin-empty`.
+   */
   readonly mayBeginEmpty?: boolean | 'once'
 }
 
@@ -104,6 +107,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
   private readonly reconciler: Reconciler
   private readonly locator: Locator
   private readonly components: Components
+  /** The newest configuration whose moves this group has finished. */
   private settled = -1
 
   constructor({ gid, shardmasters, settings, mayBeginEmpty }: ShardkvMachineOptions) {
@@ -141,7 +145,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
     this.components = new Components(this.listComponents())
   }
 
-  /** In the order of their effects. */
+  /** The components and their hooks (components.ts), in the order in which they run. */
   private listComponents(): readonly Component[] {
     const { state, sessions, changes, held, backups, reporter, configs, giver, taker } = this
     const { arrivals, loader, reconciler, locator, sessionExpiry, dueKeys, lockWaits } = this
@@ -162,8 +166,8 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
       { onAppliedAsLeader: context => giver.rest.onApplied(context) },
       { reset: () => taker.clear(), onAppliedAsLeader: context => taker.onApplied(context) },
       { reset: () => arrivals.clear() },
-      // `loader` and `follow` are listed twice: after an apply the order is loader, handoffs, follow;
-      // on a tick it is the reverse.
+      // `loader` and `configs` are listed twice: after an apply the order is loader, handoffs,
+      // configs; on a tick it is the reverse.
       { onAppliedAsLeader: context => loader.tick(context) },
       {
         reset: () => configs.clear(),
@@ -227,7 +231,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
     return this.state.previousOwners.of(shard, [this.state.config?.shards[shard] ?? 0])
   }
 
-  /** Shards of it are not where they belong yet: a later one may have to wait for them. */
+  /** Whether moves of the adopted configuration are unfinished, which may delay the next one. */
   hasMoves(): boolean {
     return (this.state.config?.num ?? -1) > this.settled
   }
@@ -264,7 +268,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
     const command = readCommand(bytes)
     if (command.type === 'backup') return this.backups.apply(command, transaction, context)
     this.backups.changedAt = applied.slot
-    // All others may read, change or delete what the writes before them have changed.
+    // The other commands may read, change or delete sessions in the store.
     if (!KEEPS_SESSIONS_OPEN.has(command.type)) this.sessions.close(transaction)
     switch (command.type) {
       case 'write':
@@ -372,7 +376,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
     }
   }
 
-  /** All shards of the adopted configuration are where they belong, seen from here. */
+  /** Emits `configSettled` once this group has finished all moves of the adopted configuration. */
   private noteSettled(context: Context): void {
     const num = this.state.config?.num ?? -1
     if (num <= this.settled) return

@@ -1,5 +1,7 @@
-// What of a group's state its replicas compare: what came of its writes, the records of shards, with their
-// counters, and all data. Sessions are left out, since each replica holds some of them open beside the store.
+// Computes the checksums by which a group's replicas compare their state, one part at a time
+// (replica/compare.ts). A part covers the outcomes of writes, some shard records, and the next
+// stretch of data. Sessions are left out, because each replica caches some of them outside the
+// store.
 
 import type { ByteString } from '../base/bytes.ts'
 import { fnv1a, fnv1aBytes } from '../base/bytes.ts'
@@ -9,7 +11,7 @@ import { isSession, relativeKey, SHARDS, shardOfStoreKey, shardPrefix } from './
 import { encodeShard } from './shard.ts'
 import type { GroupState } from './state.ts'
 
-/** Records in one part: of more shards each part has some. */
+/** With more shards than this, successive parts take turns at covering the records. */
 const RECORDS_PER_PART = 512
 
 export function partOfGroup(state: GroupState, store: StoreReader, request: PartAsked): Part {
@@ -18,7 +20,7 @@ export function partOfGroup(state: GroupState, store: StoreReader, request: Part
   return { ...partOf(dataAfter(state, store, request.after), seed), turns }
 }
 
-/** The same in whatever order they are. */
+/** Covers the shards with `shard % of === turn`. The result does not depend on their order. */
 function checksumOfRecords(
   { config, shards, outcomes }: GroupState,
   turn: number,
@@ -44,8 +46,9 @@ function* dataAfter(
 }
 
 /**
- * Shard by shard, and empty ones together: a store sorts its newest changes of all the range that it is asked for. Those
- * that were given away are left out, or it would pass each of their deleted keys in this one step.
+ * The store ranges after `after`: one per shard, with empty shards merged into the next. Ranges are
+ * kept small because the store sorts the unflushed changes of a whole requested range. Absent
+ * shards are skipped, or this one step would pass over all their tombstones.
  */
 function* rangesAfter({ config, shards }: GroupState, after: ByteString): Generator<StoreRange> {
   let from = after === '' ? SHARDS.from : `${after}\0`
@@ -60,7 +63,9 @@ function* rangesAfter({ config, shards }: GroupState, after: ByteString): Genera
   yield { from, to: SHARDS.to }
 }
 
-/** Up to the next shard's sessions; returns what follows them. */
+/**
+ * Yields entries up to the first session, and returns the key after that shard; null at the end.
+ */
 function* dataIn(store: StoreReader, range: StoreRange): Generator<StoreEntry, ByteString | null> {
   for (const entry of store.range(range)) {
     const [key] = entry

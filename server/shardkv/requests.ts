@@ -1,5 +1,6 @@
-// What clients ask of a group: reads wait until a quorum has confirmed the leader, writes go into the log. What
-// belongs to another group, or to another replica, is refused at once; what is on its way there waits a moment.
+// Handles client requests. Reads wait until a quorum has confirmed the leader, and writes are
+// proposed to the log. A request that belongs to another group or replica is redirected at once. A
+// request for a shard in the last step of a handoff is held briefly.
 
 import { assert } from '../base/assert.ts'
 import type { ByteString } from '../base/bytes.ts'
@@ -110,7 +111,10 @@ export class Requests {
     else context.reply(id, this.storedReply(request, context) ?? notLeader(context))
   }
 
-  /** Only from cluster version 3 on: before, `take` refuses writes that an older release could not read. */
+  /**
+   * Only from cluster version 3 on. Below that, `handle` must first reject writes that an older
+   * release could not read.
+   */
   redirect(request: ShardkvRequest, context: Context): RefusedReply | null {
     if (request.type !== 'get' && request.type !== 'write') return null
     if (!context.rules.current.extendsWrites) return null
@@ -130,7 +134,7 @@ export class Requests {
     return isKept ? unlabelled(request, client) : unlabelled(request)
   }
 
-  /** Its home is the lowest of its shards. */
+  /** The transaction's lowest shard is its coordinator. */
   private onAtomic(id: number, request: AtomicRequest, context: Context): void {
     const { state, transactions } = this.dependencies
     if (!isTransactionSupported(request, context))
@@ -154,7 +158,10 @@ export class Requests {
     return this.propose(id, request, context)
   }
 
-  /** The write is proposed on their release, ahead of the next transaction. It is checked again when it is applied. */
+  /**
+   * False if the write does not wait. A waiting write is proposed when its locks are released,
+   * ahead of the next transaction, and is checked again when it is applied.
+   */
   private waitsForLocks(id: number, request: WritingRequest, context: Context): boolean {
     const resume = (later: Context) => {
       const taken = this.propose(id, request, later)
@@ -176,7 +183,7 @@ export class Requests {
   }
 
   private propose(id: number, request: WritingRequest, context: Context): Taken {
-    // Until all slots of earlier leaders are applied, what is measured here may count from a time that they have passed.
+    // Until a new leader has applied all earlier slots, its clock may lag behind the log's.
     if (!context.isLeader && hasTtl(request)) return 'notLeader'
     if (!admitsWrite(request, context)) {
       // An earlier attempt of this write may be about to be applied.
@@ -191,7 +198,10 @@ export class Requests {
     return context.propose(encodeCommand(command), id)
   }
 
-  /** With one of them served here, all go on together: each is looked at again when it is run. */
+  /**
+   * If any key is served here, the whole request goes ahead. Each key is checked again when it
+   * runs.
+   */
   private onMany(id: number, many: MultiKeyRequest, context: Context): void {
     const taken = this.isForHere(many, context) ? this.submitMany(id, many, context) : 'refused'
     if (taken === 'taken') return
@@ -234,13 +244,13 @@ export class Requests {
 
   private refusalIn(shard: number | null, { rules }: Context): RefusedReply | null {
     const { state, configs, giver } = this.dependencies
-    // The shardmasters know the group by other data: this replica's may be what was given up.
+    // Another incarnation of the group is on record, so this replica's data may be abandoned.
     const mayBeAbandoned = configs.isDataMissing && state.config !== null
     if (mayBeAbandoned) return { type: 'notLeader', leader: null }
     return state.refusal(shard, rules.current, shard !== null && giver.hasArrived(shard))
   }
 
-  /** Its shard was given away, and is there in a moment: the request goes on then. */
+  /** Holds a request for a shard in transit until the shard has arrived. False: it is not held. */
   private holdDuringHandoff(
     id: number,
     shard: number | null,
@@ -251,7 +261,7 @@ export class Requests {
     return this.held.add(id, shard, now.micros)
   }
 
-  /** It is served here no more, and where it goes not yet, as far as is known. */
+  /** The shard is frozen here, and the destination is not yet known to serve it. */
   private isInTransit(shard: number): boolean {
     const { state, giver } = this.dependencies
     return isFrozenForHandoff(state.shard(shard)) && !giver.hasArrived(shard)
@@ -266,7 +276,7 @@ export class Requests {
     }
   }
 
-  /** A follower may know the outcome of a write whose answer was lost: it needs no leader for that. */
+  /** A follower can answer the retry of a write that has already run, without a leader. */
   private storedReply(request: KeyRequest, context: Context): KeyReply | null {
     const { state, sessions } = this.dependencies
     const shard = state.shardOfKey(request.key)
@@ -274,7 +284,7 @@ export class Requests {
     return storedReply(request, shard, { sessions, store: context.store }, context.rules.current)
   }
 
-  /** Whether a shard is on its way is the leader's word: others may have missed that it came. */
+  /** Only the leader reports `shardMoving`: a follower may have missed the shard's arrival. */
   private refuse(refusal: RefusedReply, request: KeyRequest, context: Context): RefusedReply {
     const isStale = request.type === 'get' && request.consistency === 'stale'
     const onlyLeaderKnows = refusal.type === 'shardMoving' && !isStale

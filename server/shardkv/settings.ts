@@ -1,18 +1,20 @@
-// What the leader of a shardkv group goes by, as one value, so that a simulation can draw others. What
-// decides how a command is applied is in base/rules.ts.
+// The tunable settings of a shardkv leader, as one value so that the simulation can vary them.
+// Whatever affects how a command is applied belongs in base/rules.ts instead.
 
 import * as limits from '../base/limits.ts'
 
-/** Bytes, counts and ms, each as in limits.ts. */
+/** base/limits.ts explains each default. */
 export type ShardkvSettings = {
   readonly handoffChunkBytes: number
   readonly handoffsParallel: number
   readonly copiesParallel: number
   readonly wholeShardBytes: number
   readonly sessionExpiryIntervalMs: number
-  /** Between two words to the shardmasters about rules: cluster-rules.ts. */
+  /** The interval between two reports of the cluster version: config/version-reporter.ts. */
   readonly versionReportMs: number
-  /** Of the changes that a replica keeps during a backup; default in backup/journal.ts. */
+  /**
+   * The limit on the changes that a replica keeps during a backup; default in backup/journal.ts.
+   */
   readonly journalBytes?: number
 }
 

@@ -1,21 +1,24 @@
-// One shard in one group, as a table of states. A shard is served by a group only in `serving` and
-// `copying`; a group gives it up by freezing it (`leaving`) in its own log before anyone else can have it,
-// and the next owner serves it only once its own log holds all of it. So at most one group serves a
-// shard at any time, whatever each group knows of the configurations.
+// The record of one shard in one group: its phases, their transitions, and its encoding.
+//
+// A group serves a shard only in `serving` and `copying`. The source freezes the shard (`leaving`)
+// in its own log before another group can install it, and the destination serves it only once its
+// own log holds all of it. So at most one group serves a shard at any time, whichever configuration
+// each group has adopted.
 //
 //   absent → awaited → serving → copying → leaving → releasing → absent
 //
-// A configuration that gives the shard to another group does not end `serving`: it names that group in the
-// record, the copy begins, and the shard is frozen when next to nothing is missing there. By the rules of the
-// first release the configuration itself freezes it, and then it is copied.
+// A configuration that moves the shard does not end `serving`. It only names the destination in the
+// record. The copy then begins, and the shard is frozen when the destination has nearly all of it.
+// At cluster version 0 the configuration itself freezes the shard, and the copy follows.
 
 import { ByteReader, type ByteString, ByteWriter, DecodeError } from '../base/bytes.ts'
 import type { Config } from '../shardmaster/config.ts'
 import { COUNTINGS, LEGACY_SAMPLE, NONE_COUNTED, type ShardCounts } from './kv/shard-counts.ts'
 
 /**
- * Their places are their bytes. `clearing`: awaited, and what is of no use is being deleted. `kept`: gone, and
- * its next owner came to hold something else (departures.ts).
+ * A phase is stored as its index. `clearing`: awaited, while outdated data is being deleted.
+ * `kept`: handed over, but not deleted because the destination's checksum differed
+ * (handoff/departures.ts).
  */
 export const PHASES = [
   'absent',
@@ -32,35 +35,39 @@ export type Phase = (typeof PHASES)[number]
 /** Stored in the upper half of the phase's byte. */
 const CANCELLATIONS = ['no', 'automatic', 'requested'] as const
 
-/** A write changes counts and version in place: a new record for each was a good part of its cost. */
+/** Writes update the counts and the version in place: a new record for each write was costly. */
 export type ShardState = ShardCounts & {
   readonly phase: Phase
-  /** The configuration that brought this phase about (for absent: the last that concerned it). */
+  /** The configuration that caused this phase; if absent, the last one that affected the shard. */
   readonly config: number
   /**
-   * awaited and clearing: the group it comes from; otherwise the one it goes to. 0: nobody yet, or, while it
-   * is served, nobody.
+   * The other group of a move: the source while awaited or clearing, otherwise the destination. 0:
+   * the shard is not moving, or has no destination yet.
    */
   readonly gid: number
   /** The source has ruled out the move to `gid`, and waits for a configuration to record that. */
   readonly cancelled: (typeof CANCELLATIONS)[number]
   /** awaited: the last key received so far, relative to the shard; '' before the first. */
   readonly cursor: ByteString
-  /** The slot of the giver's log in which the copy began, on both sides; 0: none did. */
+  /**
+   * Identifies a copy on both sides: the slot of the source's log in which it began; 0: no copy.
+   */
   readonly copy: number
-  /** awaited: what the giver had changed up to this number is in the copy; see changes.ts. */
+  /** awaited: the copy includes the source's changes up to this number (handoff/changes.ts). */
   readonly upTo: number
-  /** The newest configuration in which it was taken over here, 0 if never. */
+  /** The newest configuration in which this group installed the shard; 0: never. */
   readonly installed: number
-  /** The counter of writes. */
+  /** The version of the shard's latest write. */
   version: number
-  /** Entries of atomic changes that are under way: atomic/. */
+  /** The number of locks and decisions of unfinished transactions: atomic/. */
   transactionEntries: number
-  /** By how much the shard's time, which moves with it, is ahead of the group's, ms: group-time.ts. */
+  /** The shard's clock minus the group's, in ms. A shard keeps its clock when it moves. */
   readonly timeOffset: number
-  /** Not served: the lost end of this group's log may have handed it over. See recovery/. */
+  /**
+   * Not served, because the lost end of this group's log may have handed the shard over: recovery/.
+   */
   readonly isSuspended: boolean
-  /** Its data is gone. It is empty and moves like any other shard, but requests fail until it is reopened. */
+  /** The data is gone. The shard moves like any other, but requests fail until it is reopened. */
   readonly isLost: boolean
 }
 
@@ -81,7 +88,11 @@ export const ABSENT: Readonly<ShardState> = {
   ...NONE_COUNTED,
 }
 
-/** What one configuration means for one shard in group `self`, seen from the one before. */
+/**
+ * What a configuration does to one shard in one group. `begin`: the group is its first owner.
+ * `await`: it comes from another group. `leave`: it goes to another group. `strand`: all groups
+ * have left. `resume`: the group that holds a stranded shard owns it again.
+ */
 export type Change = 'none' | 'begin' | 'await' | 'leave' | 'strand' | 'resume'
 
 export function changeOf(self: number, shard: number, before: Config, after: Config): Change {
@@ -114,7 +125,7 @@ export function isReadyFor(state: ShardState, change: Change): boolean {
   }
 }
 
-/** It is served here, and is to stay. */
+/** The shard is served here, and no move is planned. */
 function isSettled({ phase, gid }: ShardState): boolean {
   return phase === 'serving' && gid === 0
 }
@@ -127,22 +138,22 @@ export function isServed({
   return (phase === 'serving' || phase === 'copying') && !isSuspended
 }
 
-/** All of its data is here, served or frozen. */
+/** All of the shard's data is here, served or frozen. */
 export function isWhole({ phase }: Pick<ShardState, 'phase'>): boolean {
   return phase === 'serving' || phase === 'copying' || phase === 'leaving'
 }
 
-/** It is frozen for its next owner. By the newer rules that has all of it in a moment. */
+/** The shard is frozen, and has a destination. */
 export function isFrozenForHandoff({ phase, gid }: ShardState): boolean {
   return phase === 'leaving' && gid !== 0
 }
 
-/** It is on its way from here to another group. */
+/** The shard is moving from here to another group. */
 export function isOutgoing({ phase, gid }: ShardState): boolean {
   return gid !== 0 && (phase === 'serving' || phase === 'copying' || phase === 'leaving')
 }
 
-/** The same, unless the move is cancelled. */
+/** The shard is outgoing, and the move is not cancelled. */
 export function isSending(state: ShardState): boolean {
   return isOutgoing(state) && state.cancelled === 'no'
 }
@@ -151,7 +162,7 @@ export function isAwaited({ phase }: ShardState): boolean {
   return phase === 'awaited' || phase === 'clearing'
 }
 
-/** It is neither settled nor gone: something is still to be done for it. */
+/** The shard is neither settled nor gone: a handoff or its cleanup is unfinished. */
 export function isMoving(state: ShardState): boolean {
   return state.phase !== 'absent' && state.phase !== 'kept' && !isSettled(state)
 }
@@ -181,7 +192,7 @@ export function change(
     case 'strand':
       return { ...state, phase: 'leaving', config, gid: 0 }
     case 'leave':
-      // What is frozen already, since all groups had left, stays so.
+      // A stranded shard is already frozen, and stays frozen.
       if (isServedOn && state.phase === 'serving') return { ...state, config, gid: to }
       return { ...state, phase: 'leaving', config, gid: to }
   }
@@ -205,7 +216,7 @@ export function encodeShard(state: ShardState): Uint8Array {
     .uint(state.sampledKeys)
     .uint(state.sampledBytes)
     .uint(state.sample)
-  // Records of the first rules end here.
+  // A record of cluster version 0 ends here.
   const { copy, upTo, timeOffset, transactionEntries } = state
   const flags = (state.isSuspended ? SUSPENDED : 0) | (state.isLost ? LOST : 0)
   const hasVersion2Fields = timeOffset !== 0 || transactionEntries > 0 || flags > 0
@@ -249,7 +260,7 @@ export function decodeShard(bytes: Uint8Array): ShardState {
   return { ...state, ...copied, ...later, ...flagged }
 }
 
-/** Older records end before it. */
+/** Older records end before these fields. */
 function readCounting(
   reader: ByteReader,
 ): Pick<ShardState, 'counting' | 'sampledKeys' | 'sampledBytes' | 'sample'> {

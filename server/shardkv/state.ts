@@ -1,5 +1,5 @@
-// A group's replicated state, as held in memory: the adopted configuration, where groups are, and
-// each shard's record. The store holds the same; it is written in the transaction that changes it.
+// A group's replicated state, as held in memory: the adopted configuration, the addresses of
+// groups, and each shard's record. The store has a copy, which `writeDirty` brings up to date.
 
 import { ByteReader, type ByteString, ByteWriter, DecodeError } from '../base/bytes.ts'
 import type { Rules } from '../base/rules.ts'
@@ -48,8 +48,8 @@ export class GroupState {
   /** Only shards that this group has or once had. */
   readonly shards = new Map<number, ShardState>()
   /**
-   * Of these, the ones that are neither served nor gone: awaited, leaving or releasing. Those that
-   * an older configuration moves come first: a receiver may need them to follow the newer ones.
+   * The shards for which `isMoving` holds. Moves of older configurations come first, because their
+   * destination may need the shard before it can adopt a newer configuration.
    */
   readonly moving = new Set<number>()
   readonly sessions = new SessionCounts()
@@ -57,16 +57,16 @@ export class GroupState {
   readonly outcomes = new OutcomeChecksum()
   readonly time = new GroupTime()
   readonly restored = new RestorePosition()
-  /** Not replicated state: it is fed by what changes it. */
+  /** The changes for a running backup. Not replicated. */
   readonly journal: Journal
   readonly rebase: Rebase
-  /** The last one that was applied. */
+  /** The last applied slot. */
   slot = 0
-  /** Shards that came to be served here since a leader looked for keys of theirs that end. */
+  /** Shards that have become served here, and whose TTL index the leader has not scanned yet. */
   readonly newlyServed = new Set<number>()
-  /** Shards in which atomic changes are under way. */
+  /** Shards with locks or decisions of unfinished transactions. */
   readonly inTransactions = new Set<number>()
-  /** Shards that are whole here and not reconciled yet. */
+  /** Shards that are whole here, but suspended until a recovery has reconciled them. */
   readonly suspended = new Set<number>()
   recovery = NEVER_RECOVERED
   private storedRecovery = NEVER_RECOVERED
@@ -116,14 +116,17 @@ export class GroupState {
     return this.shards.get(shard) ?? ABSENT
   }
 
-  /** Written to the store at the end of the transaction. */
+  /** The record reaches the store with the next `writeDirty`. */
   setShard(shard: number, state: ShardState): void {
     this.journal.onShard(shard, this.shard(shard), state)
     this.index(shard, isWhole(state) ? this.admitted(shard, state) : state)
     this.dirty.add(shard)
   }
 
-  /** However a shard arrives, it is at the epoch at least, and is not served by a configuration that is replayed. */
+  /**
+   * Raises a whole shard's version to the epoch. Suspends the shard if the group is fenced, or if
+   * the shard arrives by a replayed configuration.
+   */
   private admitted(shard: number, state: ShardState): ShardState {
     const { epoch, isFenced } = this.recovery
     const isInDoubt = isFenced || (this.isReplaying && !isWhole(this.shard(shard)))
@@ -131,7 +134,7 @@ export class GroupState {
     return isInDoubt ? { ...raised, isSuspended: true } : raised
   }
 
-  /** It was recovered, and the lost end of its log may have adopted later configurations. */
+  /** The group was recovered, and the lost end of its log may have adopted later configurations. */
   get isReplaying(): boolean {
     return (this.config?.num ?? 0) < this.recovery.config
   }
@@ -143,12 +146,12 @@ export class GroupState {
     for (const [shard, state] of this.shards) if (isWhole(state)) this.setShard(shard, state)
   }
 
-  /** The counters in the shard's record were changed in place. */
+  /** Call this after changing the counters of a shard's record in place. */
   countChanged(shard: number): void {
     this.dirty.add(shard)
   }
 
-  /** More, or fewer, entries of atomic changes are under way there. */
+  /** Adds `by`, which may be negative, to the shard's number of locks and decisions. */
   countTransactionEntries(shard: number, by: number): void {
     const state = this.shard(shard)
     state.transactionEntries += by
@@ -196,12 +199,12 @@ export class GroupState {
     this.dirty.clear()
   }
 
-  /** Of the shard, by which its keys end. */
+  /** The shard's clock for TTLs, in ms, as of the latest time in the log. */
   timeOf(shard: number): number {
     return this.time.latest + this.shard(shard).timeOffset
   }
 
-  /** The same as this replica has measured it. */
+  /** The shard's clock at `micros`, including the time that this replica has measured since. */
   timeAt(shard: number, micros: number): number {
     return this.time.at(micros) + this.shard(shard).timeOffset
   }
@@ -223,8 +226,8 @@ export class GroupState {
   }
 
   /**
-   * Why a request for the shard is not run here; null when it is. `hasArrived`: its next owner is known to
-   * serve it.
+   * Why this group rejects a request for the shard; null if it serves the shard. `hasArrived`: the
+   * destination is known to serve the shard.
    */
   refusal(
     shard: number | null,
@@ -249,7 +252,7 @@ export class GroupState {
         servers: groups[String(gid)] ?? [],
       })
     }
-    // Most likely it is still served where it comes from.
+    // The source most likely still serves the shard.
     const servers = servesWhileCopied && isAwaited(state) ? this.servers.get(state.gid) : undefined
     if (servers === undefined) return { type: 'shardMoving', config }
     return this.withSource(shard, {

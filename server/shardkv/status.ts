@@ -1,11 +1,11 @@
-// How a group's state machine stands, for `/v1/status` and for metrics.
+// The status of a group's state machine, for `/v1/status` and for metrics.
 
 import type { Giver } from './handoff/source.ts'
 import type { RecoveryState } from './recovery/state.ts'
 import type { Phase } from './shard.ts'
 import type { GroupState } from './state.ts'
 
-/** As clients see it: who copies a shard serves it. */
+/** The phases that clients see: `copying` counts as `serving`, and `clearing` as `awaited`. */
 type VisiblePhase = Exclude<Phase, 'copying' | 'clearing'>
 
 const VISIBLE_PHASES: Readonly<Record<Phase, VisiblePhase>> = {
@@ -22,9 +22,9 @@ const VISIBLE_PHASES: Readonly<Record<Phase, VisiblePhase>> = {
 export type ShardkvStatus = {
   /** The adopted configuration; null before the first. */
   readonly config: number | null
-  /** Shards of the group by phase; absent ones are those that it once had. */
+  /** The number of shards in each phase. Absent shards are not counted. */
   readonly phases: Readonly<Record<VisiblePhase, number>>
-  /** All but the absent ones. `peer`: the other group, if it is on its way. */
+  /** All shards that are not absent. `peer`: the other group of a move, or 0. */
   readonly shards: readonly {
     readonly shard: number
     readonly phase: VisiblePhase
@@ -39,13 +39,15 @@ export type ShardkvStatus = {
   }[]
   readonly recovery: RecoveryState
   readonly handoffs: ReturnType<Giver['progress']>
-  /** Clients' sessions in all of them. */
+  /** The number of client sessions in all shards. */
   readonly sessions: number
-  /** On the leader: µs without an answer of a shardmaster, as of its last question; else 0. */
+  /** On the leader: the time since a shardmaster last responded, in µs. Otherwise 0. */
   readonly shardmasterSilentMicros: number
-  /** The group is known by other data, and is told of no configuration. */
+  /**
+   * The shardmasters have another incarnation of the group on record, and send no configurations.
+   */
   readonly isDataMissing: boolean
-  /** Why it serves nothing until an operator acts; null if it does. */
+  /** Why the group serves nothing until an operator acts; null if there is no such problem. */
   readonly problem: string | null
   /** Nothing of value is left here: the group's processes may be stopped. */
   readonly isSafeToStop: boolean

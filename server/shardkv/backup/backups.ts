@@ -1,5 +1,6 @@
-// A group's part in backups. For a cut, the backup process logs a fence in every group, waits for all of them, and then
-// logs a release in each. If no group applied anything else in between, there was an instant at which all of them had
+// A group's part in backups. A backup is consistent as of one instant, its cut. For a cut, the
+// backup process logs a fence in every group, waits for all of them, and then logs a release in
+// each. If no group applied anything else in between, there was an instant at which all groups had
 // the state that their releases report.
 
 import type { MachineContext } from '../../base/machine.ts'
@@ -25,7 +26,9 @@ import { encodeShardTable } from './shard-table.ts'
 type Context = MachineContext<ShardkvReply>
 
 export class Backups {
-  /** The last slot with any other command; after a restart or a snapshot, an upper bound of it. */
+  /**
+   * The last slot with a command other than `backup`; an upper bound after a restart or snapshot.
+   */
   changedAt = 0
   private readonly state: GroupState
   private readonly configs: ConfigTracker
@@ -121,7 +124,9 @@ export class Backups {
     return `${life}/${this.state.recovery.epoch}`
   }
 
-  /** Any replica may serve it: whatever it has applied is decided, and the page says up to which slot. */
+  /**
+   * Any replica may serve a read: whatever it has applied is decided, and the page names the slot.
+   */
   private read(step: ReadStep, context: Context): BackupResult {
     const { state } = this
     if (step.epoch !== this.epoch(context) || state.slot < step.slotMin) return redirect(context)

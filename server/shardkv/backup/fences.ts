@@ -1,11 +1,12 @@
-// The pause of a cut: between fence and release the leader holds back all other proposals. It ends by itself, and with
-// the leadership. Nothing here matters for safety, since the release checks in the log that the group stood still.
+// The pause of a cut: between fence and release, the leader holds back all other proposals. The
+// pause also ends on a timeout and with the leadership. Safety does not depend on the pause, since
+// the release checks in the log that the group applied nothing else.
 
 import type { MachineContext } from '../../base/machine.ts'
 
 type Context = Pick<MachineContext<never>, 'now' | 'pauseProposals'>
 
-/** Cuts that are remembered, so that a fence which arrives after its release pauses nobody. */
+/** Ended cuts to remember, so that a fence which arrives after its release starts no pause. */
 const ENDED_MAX = 64
 
 export class Fences {

@@ -1,5 +1,6 @@
-// A group's changes in log order, kept in memory by every replica while a backup runs. Unlike the watch history
-// (recent.ts) it has expiry times, touches and handoffs, and one position covers any number of shards.
+// A group's changes in log order, kept in memory by every replica while a backup runs. Unlike the
+// watch history (watch/recent.ts), the journal has expiry times, touches and handoffs, and one
+// position covers any number of shards.
 
 import { ByteReader, type ByteString, ByteWriter, DecodeError } from '../../base/bytes.ts'
 import type { Versioned } from '../keyspace.ts'
@@ -15,9 +16,9 @@ export type JournalRecord = Position & { readonly shard: number; readonly versio
         readonly value: Uint8Array
       }
     | { readonly type: 'delete'; readonly key: ByteString }
-    /** The shard's last change in this group came before. */
+    /** The shard was frozen: this group makes no further change to it. */
     | { readonly type: 'frozen'; readonly config: number }
-    /** The shard is served here from now on. `source`: 0 if it did not come by a handoff. */
+    /** The shard is served here from now on. `source` is 0 if it did not come by a handoff. */
     | { readonly type: 'installed'; readonly config: number; readonly source: number }
   )
 
@@ -25,7 +26,10 @@ const TYPES = ['put', 'touch', 'delete', 'frozen', 'installed'] as const
 
 /** A backup that falls further behind scans the group's shards again. */
 const JOURNAL_BYTES = 64 * 1024 * 1024
-/** The journal ends this long after the last backup command, and keeps records at least as long if they fit. */
+/**
+ * The journal ends this long after the last backup command, and keeps records at least as long if
+ * they fit.
+ */
 const KEEP_MICROS = 60_000_000
 /** Just below a size at which a writer's buffer doubles. */
 const CHUNK_BYTES = 60 * 1024

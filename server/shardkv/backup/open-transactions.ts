@@ -1,5 +1,5 @@
-// The transactions in progress at a cut. A commit is acknowledged before the participants apply it, so a backup must
-// match the locked writes of every group with the decisions of every coordinator.
+// The transactions in progress at a cut. A commit is acknowledged before the participants apply it,
+// so a backup must match the locked writes of every group with the decisions of every coordinator.
 
 import type { StoreReader } from '../../base/store.ts'
 import { contentOf } from '../atomic/holds.ts'
@@ -11,11 +11,11 @@ import { isWhole } from '../shard.ts'
 import type { GroupState } from '../state.ts'
 import type { LockedWrite } from './protocol.ts'
 
-/** Of the locked writes of one group, which go into one response. */
+/** The limit on one group's locked writes, which must fit into one response. */
 export const LOCKED_BYTES_MAX = 64 * 1024 * 1024
 const LOCK_OVERHEAD_BYTES = 128
 
-/** Null if they exceed LOCKED_BYTES_MAX. */
+/** The group's locked writes and unfinished commits; null if the locks exceed LOCKED_BYTES_MAX. */
 export function openTransactions(
   state: GroupState,
   store: StoreReader,

@@ -1,5 +1,5 @@
-// What a backup process requests from a group, and the responses. It talks to the replicas itself; nodes do not
-// forward these requests.
+// The requests that a backup process makes of a group, and the responses. The process contacts the
+// replicas directly; nodes do not forward these requests.
 
 import { ByteReader, type ByteString, ByteWriter, DecodeError } from '../../base/bytes.ts'
 import { KEY_BYTES_MAX, MESSAGE_TEXT_MAX } from '../../base/limits.ts'
@@ -19,13 +19,22 @@ import {
 } from '../../base/schema.ts'
 
 export const BACKUP_PATH = '/v1/backup/step'
-/** A fence ends by itself after this long at most, which leaves its writes time to finish within a second. */
+/**
+ * A fence ends by itself after this long at most, which leaves its writes time to finish within a
+ * second.
+ */
 export const FENCE_MS_MAX = 800
-/** Of the changes in one response, and again of its scanned keys; a last value may exceed it. */
+/**
+ * The limit on a response's changes, and separately on its scanned keys. A last value may exceed
+ * it.
+ */
 export const PAGE_BYTES_MAX = 4 * 1024 * 1024
 export const PAGE_SHARDS_MAX = 1_024
 
-/** In a group's journal: the `index`th record that applying `slot` produced. The same on every replica. */
+/**
+ * In a group's journal: the `index`th record that applying `slot` produced. The same on every
+ * replica.
+ */
 export type Position = { readonly slot: number; readonly index: number }
 
 export function isBefore(one: Position, other: Position): boolean {
@@ -33,14 +42,19 @@ export function isBefore(one: Position, other: Position): boolean {
 }
 
 export type BackupStep =
-  /** Starts or renews the journal on all replicas. It goes through the log, so it also proves a quorum. */
+  /**
+   * Starts or renews the journal on all replicas. It goes through the log, so it also proves a
+   * quorum.
+   */
   | { readonly op: 'track' }
   | { readonly op: 'fence'; readonly cut: string; readonly pauseMs: number }
-  /** `slot`: that of the fence; 0 abandons the cut. */
+  /** `slot`: the slot of the fence; 0 abandons the cut. */
   | { readonly op: 'release'; readonly cut: string; readonly slot: number }
   | ReadStep
 
-/** The changes from a position on and, if these are all there are, the next keys of some shards. */
+/**
+ * Requests the changes from a position on and, if all of them fit, the next keys of some shards.
+ */
 export type ReadStep = {
   readonly op: 'read'
   readonly epoch: string
@@ -48,7 +62,7 @@ export type ReadStep = {
   /** A replica that has not applied this slot refuses. */
   readonly slotMin: number
   readonly changeBytes: number
-  /** Shard, and the first key that is wanted. */
+  /** Pairs of a shard and the first key to scan. */
   readonly scan: readonly (readonly [number, ByteString])[]
   readonly scanBytes: number
 }
@@ -64,7 +78,7 @@ export type GroupReport = {
   readonly epoch: string
   readonly slot: number
   readonly config: number
-  /** Of the whole cluster. */
+  /** The number of shards in the whole cluster. */
   readonly shardCount: number
   /** See shard-table.ts. */
   readonly shards: Uint8Array
@@ -97,7 +111,10 @@ export type ScannedPart = {
 export type BackupResult =
   | { readonly type: 'tracked'; readonly report: GroupReport }
   | { readonly type: 'fenced'; readonly slot: number }
-  /** The group has not changed since the fence. `committed`: transactions that participants may not have applied. */
+  /**
+   * The group has not changed since the fence. `committed`: transactions that participants may not
+   * have applied.
+   */
   | {
       readonly type: 'released'
       readonly report: GroupReport
@@ -108,7 +125,10 @@ export type BackupResult =
       readonly type: 'page'
       /** Journal records; the first may lie before the requested position. */
       readonly changes: readonly Uint8Array[]
-      /** The changes are complete up to this slot, at which the parts were read; null: there are more. */
+      /**
+       * The changes are complete up to this slot, at which the parts were read; null: there are
+       * more.
+       */
       readonly slot: number | null
       readonly parts: readonly ScannedPart[]
       /** Requested shards that the group does not hold. */

@@ -1,4 +1,5 @@
-// One page of a backup's scan. It is read in a single step, so no store snapshot stays open between pages.
+// One page of a backup's scan. It is read in a single step, so no store snapshot stays open between
+// pages.
 
 import { ByteReader, type ByteString, ByteWriter } from '../../base/bytes.ts'
 import { prefixRange, type StoreReader } from '../../base/store.ts'
@@ -7,7 +8,7 @@ import { isWhole } from '../shard.ts'
 import type { GroupState } from '../state.ts'
 import type { ReadStep, ScannedPart } from './protocol.ts'
 
-/** These keep a page to a few milliseconds. Opening a range is slow just after a large import. */
+/** These limits keep a page to a few milliseconds. Opening a range is slow after a large import. */
 const PAGE_KEYS = 2_000
 const PAGE_RANGES = 16
 

@@ -1,4 +1,4 @@
-// A group's shards as a backup sees them, in about ten bytes each.
+// Encodes the status of a group's shards for a backup, in about ten bytes per shard.
 
 import { ByteReader, ByteWriter, DecodeError } from '../../base/bytes.ts'
 import { isAwaited, isServed, isWhole, type ShardState } from '../shard.ts'

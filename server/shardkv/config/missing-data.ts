@@ -1,6 +1,6 @@
-// Whether the shardmasters know this group by other data (shardmaster/incarnations.ts). Only the
-// leader polls them, so it tells its followers: each replica must fail its readiness check and name
-// the cause to its clients.
+// Tracks whether the group's data is missing: the shardmasters have another incarnation of the
+// group on record (shardmaster/incarnations.ts). Only the leader polls them, so it notifies its
+// followers. Each replica must then fail its readiness check and name the cause to its clients.
 
 import type { MachineContext } from '../../base/machine.ts'
 import { flag, type MessageOf, message } from '../../base/schema.ts'
@@ -16,7 +16,7 @@ declare module '../../base/contract.ts' {
   }
 }
 
-/** Several polls: the message that withdraws it may be lost. */
+/** The state expires after several polls, because the message that withdraws it may be lost. */
 const KEEP_MICROS = 6_000_000
 const NEVER = Number.POSITIVE_INFINITY
 

@@ -1,6 +1,7 @@
-// Tells shardmasters that rebuild their state (shardmaster/rebuild/) what this group knows and holds.
-// A leader reports when it is surveyed. A group without a leader does not poll, so nobody can survey
-// it: its replicas report unasked, or losing both majorities at once would have no way out.
+// Reports the group's configurations and shards to shardmasters that are rebuilding their state
+// (shardmaster/rebuild/). A leader reports when it is surveyed. A leaderless group does not poll
+// and so cannot be surveyed. Its replicas report on their own, or the loss of both majorities at
+// once could not be repaired.
 
 import type { MachineContext } from '../../base/machine.ts'
 import type { Config } from '../../shardmaster/config.ts'

@@ -1,5 +1,5 @@
-// Which shardmaster a group asks next: those that there are by its configuration, or else as many as it was
-// started with.
+// Chooses in turn the shardmaster that a group contacts. The ids come from the adopted
+// configuration, or else from the number of shardmasters that the process was started with.
 
 import type { Address } from '../../base/contract.ts'
 import { idsOf } from '../../shardmaster/config.ts'
@@ -19,7 +19,7 @@ export class ShardmasterRotation {
     return { gid: 0, replica: this.replica }
   }
 
-  /** The one after it. */
+  /** Moves on to the next shardmaster, and returns it. */
   next(): Address {
     const { config } = this.state
     const ids = (config === null ? null : idsOf(config, 0)) ?? [...Array(this.initialCount).keys()]

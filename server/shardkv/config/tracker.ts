@@ -1,6 +1,6 @@
-// Following the shardmaster, on the group's leader: asks for the configurations after its own, keeps
-// what comes, and puts the next one into the log as soon as the shards that it concerns allow it.
-// Configurations are adopted one by one, none is left out. Rules: cluster-rules.ts.
+// On a group's leader: polls the shardmasters for new configurations, buffers them, and proposes
+// the next one as soon as the shards that it affects are ready (`canAdopt`). Configurations are
+// adopted in order. Only a group's first configuration and a rebuilt history may skip numbers.
 
 import type { Sender } from '../../base/contract.ts'
 import { CONFIG_POLL_REPEAT_MS, CONFIG_POLL_TIMEOUT_MS } from '../../base/limits.ts'
@@ -26,12 +26,12 @@ import { VersionReporter } from './version-reporter.ts'
 
 const MS = 1000
 const NONE: readonly Config[] = []
-/** So many polls without news, and the next ones wait twice as long. */
+/** The poll timeout doubles after each run of this many polls without a new configuration. */
 const QUIET_POLLS = 8
-/** Where no shardmaster has answered for so long, all that there may be are asked. */
+/** After this long without a response, a poll goes to every possible shardmaster id. */
 const LOST_MICROS = 2 * CONFIG_POLL_TIMEOUT_MS * MS
 
-/** What the shardmasters are told beside the sizes of shards. */
+/** The sources of the statistics that a poll carries beside the shard sizes. */
 type PollSources = { readonly loads: Loads; readonly giver: { readonly paces: Paces } }
 
 export class ConfigTracker {
@@ -40,24 +40,29 @@ export class ConfigTracker {
   private readonly shardmasters: ShardmasterRotation
   private readonly versionReporter: VersionReporter
   private readonly sources: PollSources
-  /** Known and not yet adopted, by number. */
+  /** Configurations that were received and not adopted yet, by number. */
   private readonly received = new Map<number, Config>()
   private openPoll: { readonly after: number; readonly at: number } | null = null
-  /** The newest that was put into the log by this leader, −1 for none: 0 is a number too. */
+  /**
+   * The newest configuration that this leader has proposed; −1 for none, since 0 is a valid number.
+   */
   private proposed = -1
-  /** Polls in a row that brought nothing, up to a few. */
+  /** Consecutive polls that brought no configuration. */
   private quietPolls = 0
   private wake = Number.POSITIVE_INFINITY
-  /** When a shardmaster last answered, or else when it was first asked; and when that was looked at. */
+  /** Time of the last response, or else of the first poll, in µs. `checkedAt` is the last tick. */
   private contactAt: number | null = null
   private checkedAt = 0
 
-  /** The shardmasters know this group by other data: see shardmaster/incarnations.ts. */
+  /**
+   * The shardmasters have another incarnation of this group on record: shardmaster/incarnations.ts.
+   */
   isDataMissing = false
+  /** A recovery has replaced this group's log by another. */
   isSuperseded = false
   readonly missing: MissingData
   private readonly mayBeginEmpty: boolean | 'once'
-  /** The decision that it begins empty is among the configurations up to this one. */
+  /** The decision to start this group empty is in a configuration up to this number. */
   private decidedBy = -1
 
   constructor(
@@ -92,7 +97,7 @@ export class ConfigTracker {
     return Math.min(this.wake, this.cancellations.wakeAt)
   }
 
-  /** µs without an answer of a shardmaster, as of the last poll; 0 where this replica does not lead. */
+  /** Time since a shardmaster last responded, as of the last tick, in µs; 0 on a follower. */
   get silentMicros(): number {
     return this.contactAt === null ? 0 : this.checkedAt - this.contactAt
   }
@@ -110,22 +115,23 @@ export class ConfigTracker {
     return this.state.config?.num ?? -1
   }
 
-  /** The newest that is known; those after the adopted one are without gaps. */
+  /** The number of the newest configuration, adopted or not. */
   get known(): number {
     return Math.max(this.adopted, ...this.received.keys())
   }
 
-  /** Those after the adopted one, in order. */
+  /** The configurations after the adopted one, in order. */
   get pending(): readonly Config[] {
     if (this.received.size === 0) return NONE
     return [...this.received.values()].filter(({ num }) => num > this.adopted)
   }
 
-  /** The newest that was received, adopted or not. */
+  /** The newest configuration, adopted or not. */
   get newest(): Config | null {
     return this.received.get(this.known) ?? this.state.config
   }
 
+  /** The newest configuration up to which this group has finished all moves. */
   private get settled(): number {
     let settled = this.adopted
     for (const shard of this.state.moving) {
@@ -135,7 +141,10 @@ export class ConfigTracker {
     return Math.max(0, settled)
   }
 
-  /** An empty group logs the decision first: that raises its versions and suspends what it replays. */
+  /**
+   * An empty group logs the decision to recover it before it adopts any configuration. The decision
+   * raises its key versions and suspends the shards of replayed configurations.
+   */
   private awaitsDecision({ life }: MachineContext<ShardkvReply>): boolean {
     if (this.state.config !== null) return false
     const isOwn = ({ cause }: Config) => cause.op === 'recover' && cause.formation === life
@@ -178,7 +187,7 @@ export class ConfigTracker {
     }
     this.openPoll = { after, at: micros }
     this.wake = micros + this.pollTimeoutMicros
-    // Shardmasters of the first release take a message only as they know it.
+    // Shardmasters of the first release reject a poll with unknown fields.
     const isNew = context.rules.current.movesMany
     const sizes = this.sizes(isNew ? this.sources.loads.at(micros) : null)
     const extended = isNew ? this.extendedFields(after, context) : {}
@@ -204,9 +213,9 @@ export class ConfigTracker {
   }
 
   /**
-   * µs: short at the start and after a change, when another is likely, and long when nothing has
-   * happened for a while: each poll wakes two processes. Thousands of groups together must not ask
-   * more often than they are answered.
+   * Short at startup and after a change, when another change is likely. Long in a quiet cluster,
+   * since each poll wakes two processes. The timeout grows by 1 ms per group, so that thousands of
+   * groups do not overload the shardmasters.
    */
   private get pollTimeoutMicros(): number {
     const groups = Object.keys(this.state.config?.groups ?? {}).length
@@ -226,7 +235,10 @@ export class ConfigTracker {
     return sizes
   }
 
-  /** It asks again as if there had been no answer: somebody may give it back its data, or let it begin. */
+  /**
+   * Leaves the poll open, so that it is repeated: an operator may restore the group's data or allow
+   * an empty start.
+   */
   private onDataMismatch(context: MachineContext<ShardkvReply>): void {
     this.contactAt = context.now.micros
     this.missing.announce(true, context)
@@ -239,7 +251,7 @@ export class ConfigTracker {
     context: MachineContext<ShardkvReply>,
   ): void {
     if (from.gid !== 0 || this.openPoll === null || this.openPoll.after !== message.after) return
-    // That nothing is new is for the one to say that was asked last: each answer asks once more.
+    // Each accepted response starts a new poll, so ignore an empty one from an earlier recipient.
     if (message.configs.length === 0 && from.replica !== this.shardmasters.current.replica) return
     this.isSuperseded = message.isSuperseded === true
     if (this.isSuperseded && context.rules.current.recovers) return
@@ -251,8 +263,9 @@ export class ConfigTracker {
     this.contactAt = context.now.micros
     this.quietPolls = message.configs.length === 0 ? this.quietPolls + 1 : 0
     for (const config of message.configs) {
-      // A new group may begin with a later one than the first, but with none that has it: it would hold
-      // its shards for empty. Only what was lost is.
+      // A new group may skip early configurations, but must not start with one that already
+      // includes it: the group would serve its shards as empty. That is right only if its data was
+      // declared lost.
       const mayFollow =
         this.known >= 0
           ? config.num === this.known + 1
@@ -269,8 +282,8 @@ export class ConfigTracker {
 }
 
 /**
- * Whether every shard that the configuration takes from or gives to this group is where that can
- * start. Shards that it does not concern may still be on their way: no more is held up than that.
+ * Whether the group can adopt `next`. Every shard that `next` moves into or out of the group must
+ * be ready for that move. Other shards may still be moving, and do not delay the configuration.
  */
 export function canAdopt(
   state: GroupState,
@@ -286,7 +299,8 @@ export function canAdopt(
   if (state.recovery.isFenced || (config !== null && isNewRecovery(state, next))) return false
   if (state.isDiscardingRestore) return false
   if (next.cause.op === 'rebuild') return rules.rebuildsHistory && next.num > (config?.num ?? -1)
-  // Which one a group begins with is the shardmasters' word: see history.ts and incarnations.ts.
+  // The shardmasters choose a group's first configuration: shardmaster/history.ts and
+  // incarnations.ts.
   if (config === null) return next.num === 0 || rules.movesMany
   if (next.num !== config.num + 1) return false
   const before = withHolders(config, next)

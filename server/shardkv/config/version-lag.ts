@@ -1,5 +1,5 @@
-// An operation that needs a newer cluster version is refused. That is final in a cluster that has not been
-// upgraded, but only a matter of moments in a group that is still catching up with the cluster's version.
+// Builds the rejection of an operation that needs a newer cluster version. The rejection is final
+// if the cluster has not been upgraded, and temporary if only this group is still catching up.
 
 import { VERSION_CATCH_UP_MS } from '../../base/limits.ts'
 import type { MachineContext } from '../../base/machine.ts'

@@ -1,5 +1,5 @@
-// A group's leader tells the shardmasters which rules its members know, and takes up what the cluster
-// goes by (shardmaster/upgrade.ts).
+// On a group's leader: reports to the shardmasters which cluster versions the group's members
+// support. The response names the version that the group must adopt (shardmaster/upgrade.ts).
 
 import type { Address } from '../../base/contract.ts'
 import type { MachineContext } from '../../base/machine.ts'
@@ -18,15 +18,18 @@ export class VersionReporter {
     this.shardmasters = new ShardmasterRotation(state, shardmasters)
   }
 
-  /** At once: what is new may be new rules. `responsive`: a shardmaster that is known to be up. */
+  /**
+   * Reports on the next tick, since the version may have changed. `responsive`: a shardmaster that
+   * is known to be up.
+   */
   reportSoon(responsive: Address | null = null): void {
     this.responsive = responsive
     this.reportAt = 0
   }
 
   /**
-   * On a leader; returns when it is to be called again, µs. Thousands of groups together do not ask more
-   * often than they are answered.
+   * Runs on the leader, and returns the time of the next report, in µs. The interval grows by 1 ms
+   * per group, so that thousands of groups do not overload the shardmasters.
    */
   tick({ now, rules, self, send }: MachineContext<ShardkvReply>): number {
     if (now.micros < this.reportAt) return this.reportAt

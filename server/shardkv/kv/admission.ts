@@ -1,5 +1,6 @@
-// What a group with full disks (replica/disk-space.ts) keeps out of its log: whatever adds data.
-// Deletes, TTL renewals, expiry and outgoing shards are always admitted, because they are the way out.
+// Admission control for a group with full disks (replica/disk-space.ts): whatever adds data is kept
+// out of the log. Deletes, TTL renewals, expiry and outgoing shards are always admitted, because
+// they free space or need none.
 
 import type { Message } from '../../base/contract.ts'
 import type { MachineContext } from '../../base/machine.ts'
@@ -13,7 +14,10 @@ import type { ShardkvRequest, Write } from './operation.ts'
 type Context = Pick<MachineContext<unknown>, 'space' | 'rules'>
 export type WritingRequest = Extract<ShardkvRequest, { type: 'write' | 'writes' }>
 
-/** A write that waits for the leader to be confirmed, so that a retry is not refused from stale sessions. */
+/**
+ * A write that was not admitted. It waits like a read for the leader to be confirmed, so that a
+ * retry of a write that has already run gets its stored reply.
+ */
 export class UnadmittedWrite {
   readonly request: WritingRequest
 
@@ -51,7 +55,9 @@ export function admitsMessage(message: Message, state: GroupState, { space }: Co
   return message.type === 'copyPart' && message.at.cursor === COPY_END
 }
 
-/** Below cluster version 3 the request may have come through a node that cannot decode `diskFull`. */
+/**
+ * Below cluster version 3 the request may have come through a node that cannot decode `diskFull`.
+ */
 export function diskFullReply({ rules }: Context): RefusedReply {
   return { type: rules.current.number >= 3 ? 'diskFull' : 'overloaded' }
 }

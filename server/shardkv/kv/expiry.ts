@@ -1,6 +1,7 @@
-// Keys that live for a time. Each exists until the log deletes it: reads compare no clocks. The leader knows which
-// shard's turn is next, and writes into the log how much time has passed (group-time.ts); all replicas then delete
-// what is due there by that, a bounded number of keys at once.
+// Deletes keys whose TTL has run out. A key exists until a log command deletes it, so reads compare
+// no clocks. The leader tracks the next expiry of each shard, and then proposes a `lapse` command
+// with the group's time (group-time.ts). Each replica applies it by deleting a bounded number of
+// the keys that are due at that time.
 
 import type { ByteString } from '../../base/bytes.ts'
 import type { Applied, MachineContext } from '../../base/machine.ts'
@@ -26,18 +27,20 @@ type Dependencies = {
 export type ExpiryBacklog = { readonly shards: number; readonly overdueMs: number }
 
 const MS = 1000
-/** Between two looks, so that one slot deletes what ended meanwhile. */
+/** The pause between two commands, so that one slot deletes all keys that expired meanwhile. */
 const PAUSE_MICROS = 250 * MS
-/** The log hears of the time at least so often: what it has not heard is lost when all replicas start again. */
+/** The time is logged at least this often: unlogged time is lost when all replicas restart. */
 const LOG_TIME_MICROS = 10_000 * MS
-/** Shards in one command, and those that a new leader looks into at once. */
+/** Bounds on the shards in one command, and on the TTL indexes that one tick scans. */
 const SHARDS_PER_COMMAND = 1_000
 const SCANS_PER_TICK = 32
 
 export class DueKeys {
   private readonly state: GroupState
   private readonly dependencies: Dependencies
-  /** Shard → no key of it ends before that, ms of the group's time. Only of shards with keys that end. */
+  /**
+   * Shard → a lower bound on its next expiry, in the group's time. Only shards with expiring keys.
+   */
   private readonly firstDueAt = new Map<number, number>()
   private earliest = Number.POSITIVE_INFINITY
   private isProposed = false
@@ -57,7 +60,7 @@ export class DueKeys {
     this.clear()
   }
 
-  /** Another leader may have begun. */
+  /** The leadership has changed. */
   clear(): void {
     this.isLeading = false
     this.isProposed = false
@@ -69,14 +72,17 @@ export class DueKeys {
     return this.wake
   }
 
-  /** A key of this shard ends then, ms of the group's time. */
+  /** Records that a key of the shard expires at `at`, in ms of the group's time. */
   note(shard: number, at: number): void {
     if (at >= (this.firstDueAt.get(shard) ?? Number.POSITIVE_INFINITY)) return
     this.firstDueAt.set(shard, at)
     this.earliest = Math.min(this.earliest, at)
   }
 
-  /** A lock in this shard was released. Overdue keys go without a pause, before the next transaction locks them. */
+  /**
+   * A lock in the shard was released. Overdue keys expire without the usual pause, before the next
+   * transaction can lock them.
+   */
   onReleased(shard: number): void {
     const first = this.firstDueAt.get(shard)
     if (first !== undefined && first <= this.state.time.latest) this.nextAt = 0
@@ -125,7 +131,7 @@ export class DueKeys {
     return shards
   }
 
-  /** Some came with their keys, or were here before this process began. */
+  /** Finds the next expiry of shards that have arrived, or were loaded from the store. */
   private scanNewShards(store: StoreReader, micros: number): void {
     const { newlyServed } = this.state
     let left = SCANS_PER_TICK
@@ -170,7 +176,7 @@ export class DueKeys {
     this.nextAt = context.now.micros + (left === 0 ? 0 : PAUSE_MICROS)
   }
 
-  /** Returns how many entries count against `most`. */
+  /** Expires the shard's due keys, and returns how many index entries count against `max`. */
   private expireIn(
     shard: number,
     max: number,
@@ -183,7 +189,7 @@ export class DueKeys {
     const target = { shard, applied, transaction, recent: this.dependencies.recent, changed }
     for (const [at, { dueAt, key }] of due) {
       if (this.dependencies.held.of(shard, key, transaction) !== null) {
-        // It ends once it is free.
+        // A locked key expires once it is released.
         this.note(shard, dueAt - state.timeOffset)
         continue
       }
@@ -194,7 +200,7 @@ export class DueKeys {
         replace(target, state, key, { current, next: null, version, isExpired: true })
         continue
       }
-      // Another value was put there, of which nobody asked what it replaced.
+      // A stale index entry: a blind put has replaced the value.
       transaction.delete(at)
       changed.push(relativeKey(at))
     }
@@ -203,7 +209,7 @@ export class DueKeys {
     return counted
   }
 
-  /** Also notes when the next one ends. */
+  /** The entries of the shard's TTL index that are due. Also records the shard's next expiry. */
   private dueIn(shard: number, max: number, { rules }: Applied, transaction: StoreTransaction) {
     const due: (readonly [at: ByteString, ReturnType<typeof readDueKey>])[] = []
     const now = this.state.timeOf(shard)

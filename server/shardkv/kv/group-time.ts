@@ -1,6 +1,6 @@
-// The time by which keys end: ms that a group has counted, in its state. Its leader writes into the log what it has
-// measured by its monotonic clock since it saw the last time there. So no wall clock has a say, time never runs faster
-// than it passes, and without a leader it stands still: no key ends early.
+// The replicated clock by which keys expire, in ms. The leader logs the last time in the log plus
+// what its monotonic clock has measured since. No wall clock is involved, the clock never runs
+// faster than real time, and it stops while there is no leader. So no key expires early.
 
 import { ByteReader, ByteWriter } from '../../base/bytes.ts'
 import type { MachineContext } from '../../base/machine.ts'
@@ -8,12 +8,12 @@ import type { StoreReader, StoreTransaction } from '../../base/store.ts'
 import { TIME_KEY } from '../keyspace.ts'
 
 export class GroupTime {
-  /** The latest in the log. */
+  /** The latest time in the log. */
   latest = 0
   private isWritten = true
-  /** From where this replica measures: a time in the log, … */
+  /** The logged time from which this replica measures. */
   private base = 0
-  /** … and when it came, µs; null: nothing was measured since this process began. */
+  /** When this replica applied `base`, in µs; null: it has measured nothing since it loaded. */
   private baseMicros: number | null = null
 
   load(store: StoreReader): void {
@@ -30,24 +30,27 @@ export class GroupTime {
     this.isWritten = true
   }
 
-  /** What a leader writes now; never less than the latest. */
+  /** The time that a leader would log at `micros`; never less than `latest`. */
   at(micros: number): number {
     this.baseMicros ??= micros
     return this.base + Math.floor((micros - this.baseMicros) / 1000)
   }
 
-  /** When a leader will write that, µs. */
+  /** The inverse of `at`: when the clock will reach `time`, in µs. */
   microsAt(time: number): number {
     return (this.baseMicros ?? 0) + (time - this.base) * 1000
   }
 
-  /** The log has this time. It may be an old one, from a leader that has just started: keys live from it all the same. */
+  /**
+   * Applies a time from the log. A leader that has just started may have logged an old time, which
+   * does not set the clock back.
+   */
   advance(time: number, { now, isLeader }: Pick<MachineContext<never>, 'now' | 'isLeader'>): void {
     if (time > this.latest) {
       this.latest = time
       this.isWritten = false
     }
-    // A leader has written it itself, and measured on since.
+    // A leader that logged this time keeps its base, or it would lose the time measured since.
     if (isLeader && this.baseMicros !== null && this.at(now.micros) >= this.latest) return
     this.base = this.latest
     this.baseMicros = now.micros

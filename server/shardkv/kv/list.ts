@@ -1,6 +1,6 @@
-// The keys of a group in the order of their bytes, though each of its shards has a range of its own: they are
-// merged. A page is read at one moment, once a quorum has confirmed its leader; the next one begins behind its last
-// key, wherever the shards are by then.
+// Lists a group's keys in byte order, by merging the ranges of its shards. A page is read at one
+// instant, after a quorum has confirmed the leader. The next page starts after the last key,
+// wherever the shards are by then.
 
 import type { ByteString } from '../../base/bytes.ts'
 import { LIST_BYTES_MAX } from '../../base/limits.ts'
@@ -28,7 +28,10 @@ export function onList(
   else if (taken === 'overloaded') context.reply(id, { type: taken })
 }
 
-/** Another group is meant: where it is, if that is known here. */
+/**
+ * Null if the request is for this group, and the group can serve. Otherwise a rejection, with the
+ * addresses of group `gid` if they are known.
+ */
 export function refusalOf(
   { gid }: Pick<ListRequest, 'gid'>,
   { gid: localGid, config, servers, recovery }: GroupState,
@@ -86,7 +89,10 @@ export function listIn(
   }
 }
 
-/** Locks of writes that may be missing from this page, those of keys that do not exist yet included. */
+/**
+ * The locks whose writes may be missing from this page, including locks on keys that do not exist
+ * yet.
+ */
 export function locksOnPage(
   { from, to, asOf }: Required<ListRequest>,
   { shards, entries, isWhole }: ListedReply,
@@ -117,7 +123,7 @@ function* entriesOf(
   }
 }
 
-/** The first entries of some ranges, of which the least is taken each time. */
+/** Merges sorted ranges: `take` returns the smallest of their next entries. */
 class RangeMerger {
   private readonly sources: { readonly rest: Iterator<Head, undefined>; head: Head }[] = []
 

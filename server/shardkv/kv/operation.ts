@@ -1,4 +1,4 @@
-// What clients ask of keys, and the form in which writes stand in a group's log.
+// The requests that clients make of a group, and the encoding of writes in the group's log.
 
 import {
   type ByteReader,
@@ -51,7 +51,9 @@ export function ttlOf(write: Write): number {
   return 'ttlMs' in write ? (write.ttlMs ?? 0) : 0
 }
 
-/** Whether an expiry that the key already has overrides the write's own. Needs cluster version 3. */
+/**
+ * Whether an expiry that the key already has overrides the write's own. Needs cluster version 3.
+ */
 export function keepsTtl(write: Write): boolean {
   return write.op === 'add' ? ttlOf(write) > 0 : 'keepTtl' in write && write.keepTtl === true
 }
@@ -60,15 +62,15 @@ export function bytesOf(write: Write): Uint8Array {
   return 'value' in write ? write.value : EMPTY
 }
 
-/** Whether a group that goes by these rules knows it. */
+/** Whether a group at this cluster version can apply the write. */
 export function isSupported(write: Write, rules: Rules): boolean {
   if (rules.number < OPERATIONS[write.op].since) return false
   return keepsTtl(write) ? rules.extendsWrites : rules.keysExpire || ttlOf(write) === 0
 }
 
-/** One key, one outcome. */
+/** A request on one key. */
 export type KeyRequest =
-  /** `key` is given as the characters of its UTF-8 bytes, here and everywhere inside. */
+  /** `key` has one character per UTF-8 byte, here and everywhere in the core. */
   | {
       readonly type: 'get'
       readonly key: ByteString
@@ -84,11 +86,11 @@ export type KeyRequest =
 
 export type WriteRequest = Extract<KeyRequest, { type: 'write' }>
 
-/** Many on keys of which none comes twice: each has the outcome that it would have alone. */
+/** Requests on several distinct keys. Each has the outcome that it would have on its own. */
 export type MultiKeyRequest =
   /** Linearizable gets. */
   | { readonly type: 'gets'; readonly keys: readonly ByteString[] }
-  /** Of one client, whose numbers up to `acked` are answered. */
+  /** Writes of one client, which has received the responses up to number `acked`. */
   | {
       readonly type: 'writes'
       readonly client: string
@@ -98,7 +100,7 @@ export type MultiKeyRequest =
       readonly writes: readonly NumberedWrite[]
     }
 
-/** The first keys of a group, of its shards `first` to before `end`. Linearizable. */
+/** A linearizable listing of the first keys in a range, in shards `first` to `end` (exclusive). */
 export type ListRequest = {
   readonly type: 'list'
   readonly gid: number
@@ -114,32 +116,32 @@ export type ListRequest = {
   readonly asOf?: number
 }
 
-/** What came after these versions. */
+/** Requests the changes after the given versions, for a watch. */
 export type ChangesRequest = {
   readonly type: 'changes'
   readonly gid: number
-  /** Shard, version. */
+  /** Pairs of shard and version. */
   readonly after: readonly (readonly [number, number])[]
-  /** Whether the answer may wait until there is something to tell. */
+  /** Long poll: the response may wait until there is a change. */
   readonly isPatient: boolean
 }
 
 type Content = Pick<WriteRequest, 'key' | 'write' | 'condition'>
 export type NumberedWrite = Content & { readonly number: number }
 
-/** All of it happens at once, or nothing: atomic/. No key comes twice. */
+/** A transaction on distinct keys: all items take effect at once, or none does. See atomic/. */
 export type AtomicRequest = {
   readonly type: 'atomic'
   readonly session: RequestId
   readonly items: readonly Item[]
 }
 
-/** What is to hold of a key, and what is done to it then; null: it is only to hold. */
+/** One key of a transaction. If `write` is null, the condition is only checked. */
 export type Item = {
   readonly key: ByteString
   readonly condition: Condition
   readonly write: Extract<Write, { readonly op: TransactionalName }> | null
-  /** The response is to have the write's result, under this index: atomic/results.ts. */
+  /** If set, the response includes the write's result under this index: atomic/results.ts. */
   readonly resultIndex?: number
 }
 
@@ -162,7 +164,7 @@ export function needsVersion3(request: ShardkvRequest): boolean {
   return request.type === 'atomic' && request.items.some(isNewInVersion3)
 }
 
-/** The same requests one by one. */
+/** One single-key request for each key. */
 export function splitByKey(many: MultiKeyRequest): readonly KeyRequest[] {
   if (many.type === 'gets') {
     return many.keys.map(key => ({ type: 'get', key, consistency: 'linearizable' }))
@@ -173,12 +175,12 @@ export function splitByKey(many: MultiKeyRequest): readonly KeyRequest[] {
   })
 }
 
-/** Whether each of its keys has an outcome of its own. */
+/** Whether each key of the request has its own outcome. */
 export function hasOutcomePerKey(request: ShardkvRequest): request is KeyRequest | MultiKeyRequest {
   return ['get', 'write', 'gets', 'writes'].includes(request.type)
 }
 
-/** What waits until a quorum has confirmed the leader. */
+/** The requests that wait until a quorum has confirmed the leader. */
 export type ReadRequest = Extract<ShardkvRequest, { type: 'get' | 'gets' | 'list' }>
 
 export function isRead(request: unknown): request is ReadRequest {
@@ -187,17 +189,20 @@ export function isRead(request: unknown): request is ReadRequest {
 }
 
 const OPS = namesByCode('logCode')
-/** Added to the place of an operation that says how long the key lives. */
+/** A flag on the operation's code: the write has a TTL. */
 const HAS_TTL = 16
-/** Added where `keepsTtl` holds: an older release fails to decode the write, and cannot apply it differently. */
+/**
+ * A flag on the operation's code, set where `keepsTtl` holds. An older release fails to decode such
+ * a write, and so cannot apply it differently.
+ */
 const KEEPS_TTL = 8
 export const CONDITIONS = ['none', 'ifVersion', 'ifAbsent', 'ifPresent'] as const
 const ALWAYS: Condition = { type: 'none' }
 
-/** Log code → the hash of what precedes the key where there is no condition, as nearly always. */
+/** Log code → the fingerprint's initial hash for an unconditional write, the usual case. */
 const PLAIN_HEADS = OPS.map(op => fnv1a(`${op} none 0 `))
 
-/** Identifies the content of a write, so that a number used twice for different things is noticed. */
+/** A hash of a write's content, which detects a request number that is reused for another write. */
 export function fingerprintOf({ key, write, condition }: Content): number {
   const ttlMs = ttlOf(write)
   const plain = headOf(write, condition)
@@ -214,8 +219,8 @@ function headOf({ op }: Write, condition: Condition): number {
 }
 
 /**
- * A write as it is read from the log and applied. One flat record, since each replica makes one for
- * every write; it stands for its own request number too.
+ * A write as it is decoded from the log and applied. It is one flat object, which includes its
+ * request id, because every replica allocates one per write.
  */
 export type LoggedWrite = RequestId & {
   readonly type: 'write'
@@ -227,14 +232,16 @@ export type LoggedWrite = RequestId & {
   readonly source: Uint8Array
   readonly start: number
   readonly end: number
-  /** 0: the key does not end. */
+  /** 0: the key does not expire. */
   readonly ttlMs: number
   readonly keepsTtl: boolean
-  /** Where it ends: what its leader had measured (group-time.ts). */
+  /**
+   * With a TTL: the group's time when the leader proposed the write (group-time.ts). Otherwise 0.
+   */
   readonly time: number
 }
 
-/** `time`: where a write says how long its key lives. */
+/** `time`: the group's time, which is logged only if the write has a TTL. */
 export function writeWriteRequest(writer: ByteWriter, request: WriteRequest, time = 0): ByteWriter {
   const { write, session } = request
   return writeTtl(writeContent(writer, request, session.number, session), write, time)
@@ -246,7 +253,7 @@ export function readWriteRequest(reader: ByteReader): LoggedWrite {
 
 type Writes = Extract<MultiKeyRequest, { type: 'writes' }>
 
-/** As many bytes as they take in the log, or somewhat more. */
+/** An upper estimate of the encoded size of the writes, in bytes. */
 export function sizeOf({ writes }: Writes): number {
   let size = CLIENT_BYTES_MAX
   for (const { key, write } of writes) {
@@ -255,11 +262,11 @@ export function sizeOf({ writes }: Writes): number {
   return size
 }
 
-/** Beside key and value: the fingerprint, and numbers of at most eight bytes. */
+/** Per write, beside key and value: the fingerprint, and numbers of at most eight bytes. */
 const WRITE_OVERHEAD_BYTES_MAX = 48
 const CLIENT_BYTES_MAX = 96
 
-/** What their client says of itself stands before them once. */
+/** The client's name and `acked` are encoded once, before the writes. */
 export function writeWrites(
   writer: ByteWriter,
   { client, acked, writes }: Writes,
@@ -284,8 +291,8 @@ export function readWrites(reader: ByteReader): readonly LoggedWrite[] {
 type ClientFields = Pick<RequestId, 'client' | 'acked'>
 
 /**
- * The fingerprint goes with it: its leader alone has to look at all bytes of the value. `own`: what it
- * shares with no other write.
+ * The fingerprint is logged, so that only the leader has to hash the value. `ownClient`: null if
+ * the client's fields precede a whole batch.
  */
 function writeContent(
   writer: ByteWriter,
@@ -310,7 +317,7 @@ function writeTtl(writer: ByteWriter, write: Write, time: number): ByteWriter {
   return ttlMs === 0 ? writer : writer.uint(ttlMs).uint(time)
 }
 
-/** As it stood in the log without its fingerprint. */
+/** Decodes the oldest form of a write, which has no fingerprint. */
 export function readPlainWrite(reader: ByteReader): LoggedWrite {
   const logged = readWrite(reader, 0, null)
   const { op, condition, key, source, start, end } = logged
@@ -320,10 +327,12 @@ export function readPlainWrite(reader: ByteReader): LoggedWrite {
   return { ...logged, fingerprint: fingerprintOf(request) }
 }
 
-/** Of the write that was read last: dozens of one client stand in a row. */
+/**
+ * The client of the last decoded write. Reusing the string saves an allocation in a run of writes.
+ */
 let latestClient: ByteString = ''
 
-/** `shared`: what was read before it, for it and others. */
+/** `shared`: the client's fields, if they preceded a whole batch. */
 function readWrite(
   reader: ByteReader,
   fingerprint: number,

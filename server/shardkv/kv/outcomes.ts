@@ -1,5 +1,6 @@
-// A number over what came of all writes of a group, in its state. Replicas compare it (part.ts): a build or a
-// memory that runs one write otherwise than the others is found so, long before all data was compared.
+// A replicated running checksum of the outcomes of all writes of a group. Replicas compare it
+// (../part.ts). It reveals a replica that applied a write differently, through a bug or faulty
+// memory, long before all data has been compared.
 
 import { ByteReader, ByteWriter, fnv1a, fnv1aBytes } from '../../base/bytes.ts'
 import type { StoreReader, StoreTransaction } from '../../base/store.ts'
@@ -20,7 +21,7 @@ export class OutcomeChecksum {
     return this.checksum
   }
 
-  /** Of the next write. */
+  /** Folds in the outcome of the next write. */
   add(reply: RunReply | RefusedReply): void {
     const isDone = reply.type === 'ok'
     const outcome = isDone ? fnv1aBytes(reply.value, reply.version) : fnv1a(reply.type)

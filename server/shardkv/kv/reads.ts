@@ -1,5 +1,5 @@
-// Reads from the store: keys, and pages of lists. A transaction is acknowledged before its participants apply it, so
-// every linearizable read waits for the locked writes that it covers.
+// Reads from the store: keys, and pages of lists. A transaction is acknowledged before its
+// participants apply it, so every linearizable read waits for the locked writes that it covers.
 
 import type { ByteString } from '../../base/bytes.ts'
 import { GETS_BYTES_MAX } from '../../base/limits.ts'
@@ -57,7 +57,10 @@ export class Reads {
     return { ...this.readKey(key, context, NO_LOCK), staleMicros: context.leaderSilentMicros }
   }
 
-  /** Responds to a confirmed read once its locks are gone. Any later state will do: it needs no second confirmation. */
+  /**
+   * Responds to a confirmed read once its locks are gone. Any later state will do: it needs no
+   * second confirmation.
+   */
   readWhenReleased(id: number, request: ReadRequest, context: Context): void {
     const { state, waits } = this.dependencies
     const asOf = state.slot
@@ -82,7 +85,7 @@ export class Reads {
     return { ...page, shards: [], entries: [], isWhole: true, lockedAsOf: asOf }
   }
 
-  /** What has no room in one message has to be asked for alone. */
+  /** Keys beyond the size limit of one response get `overloaded`, and are retried singly. */
   private readAll(keys: readonly ByteString[], context: Context, view: View): readonly KeyReply[] {
     let bytes = 0
     return keys.map(key => {
@@ -92,7 +95,7 @@ export class Reads {
     })
   }
 
-  /** From the store as it is: the shard may have left since the read was asked for. */
+  /** Checks ownership again: the shard may have left while the read waited for confirmation. */
   private readKey(key: ByteString, context: Context, view: View): KeyReply {
     const { state, loads, held } = this.dependencies
     const shard = state.shardOfKey(key)

@@ -1,27 +1,31 @@
-// How much a shard holds. To count all of it, each put has to find out what it replaces; among millions
-// of keys that is a fourth of what a put costs. So a large shard counts the keys of a sample, and
-// takes them for all. What is counted depends on the log alone: it is the same on all replicas.
+// Counts the keys and bytes of a shard. An exact count makes each put read the value that it
+// replaces, which is a quarter of a put's cost among millions of keys. So a large shard counts only
+// a sample of its keys, and extrapolates. The counts depend on the log alone, and are equal on all
+// replicas.
 
 import { type ByteString, fnv1a } from '../../base/bytes.ts'
 import type { ShardTotal } from '../wire/message.ts'
 
-/** One key in so many. A read of one of many keys is ten times a put's other work in the store. */
+/** One key in this many is sampled. In a large store a read costs ten times as much as a write. */
 const SAMPLE = 64
-/** Of records that do not say. */
+/** The sampling rate of older records, which do not store one. */
 export const LEGACY_SAMPLE = 16
 
-/** `all`: the record is older than samples. `both`: all, and the sample. */
+/**
+ * Which keys are counted. `all`: every key, in a record from before sampling. `both`: every key,
+ * and the sample separately. `sample`: only the sample.
+ */
 export const COUNTINGS = ['all', 'both', 'sample'] as const
 
 export type ShardCounts = {
-  /** Bytes are those of keys and values. Estimates where the sample alone is counted. */
+  /** `bytes` covers keys and values. Both counts are estimates if only the sample is counted. */
   keys: number
   bytes: number
-  /** Exactly, always. */
+  /** The exact counts of the sample. */
   sampledKeys: number
   sampledBytes: number
   counting: (typeof COUNTINGS)[number]
-  /** One key in so many. */
+  /** One key in this many is sampled. */
   sample: number
 }
 
@@ -34,12 +38,12 @@ export const NONE_COUNTED: Readonly<ShardCounts> = {
   sample: SAMPLE,
 }
 
-/** By bits of the hash that do not choose its shard. */
+/** Uses bits of the hash that do not determine the key's shard. */
 export function isInSample(key: ByteString, sample: number): boolean {
   return (fnv1a(key) >>> 24) % sample === 0
 }
 
-/** Bytes of the value before and after; null: the key did not, or does not, exist. */
+/** `before` and `after` are lengths of the value; null: the key is absent. */
 export function countChange(
   counts: ShardCounts,
   key: ByteString,
@@ -65,8 +69,8 @@ function estimate(counts: ShardCounts): void {
 }
 
 /**
- * Changes from one way of counting to the other. `exactKeys`: so many are always counted one by one.
- * `recount`: counts the shard anew, into what it is given.
+ * Switches to sampling at `exactKeys` keys, and back to exact counts below half of that. `recount`
+ * must count the whole shard into its argument.
  */
 export function chooseCounting(
   counts: ShardCounts,
@@ -74,7 +78,7 @@ export function chooseCounting(
   recount: (fresh: ShardCounts) => void,
 ): void {
   const { keys, sampledKeys, counting, sample } = counts
-  // Not for a shard whose keys the sample has missed.
+  // Keep exact counts if the sample has missed most of the shard's keys.
   const isRepresentative = 2 * sample * sampledKeys >= keys
   if (counting === 'both' && keys >= exactKeys && isRepresentative) {
     counts.counting = 'sample'
@@ -85,13 +89,13 @@ export function chooseCounting(
   }
 }
 
-/** Whether what came in is as much as its giver says; every key of it was counted. */
+/** Whether the exact counts of a received shard match the totals that its source reports. */
 export function matchesTotal(
   counts: ShardCounts,
   { keys, bytes, sample }: Omit<ShardTotal, 'version'>,
 ): boolean {
   if (sample === 1) return counts.keys === keys && counts.bytes === bytes
-  // It began to come in before there were samples, or its giver has another one.
+  // Not comparable: the transfer began before sampling existed, or the source uses another rate.
   if (counts.counting === 'all' || counts.sample !== sample) return true
   const here = { ...counts }
   estimate(here)

@@ -1,4 +1,5 @@
-// What becomes of one key in the store: its value, when it ends, and all that keeps account of it.
+// Computes a key's new value, and stores it together with everything that depends on it: the TTL
+// index, the shard's counts, the history for watches, and the changes for a running handoff.
 
 import { assert, unreachable } from '../../base/assert.ts'
 import { type ByteString, fnv1aBytes } from '../../base/bytes.ts'
@@ -16,29 +17,30 @@ import type { RecentChanges } from '../watch/recent.ts'
 import type { Condition, LoggedWrite } from './operation.ts'
 import { chooseCounting, countChange, type ShardCounts } from './shard-counts.ts'
 
-/** Where and when. */
+/** The shard and store transaction that a write goes to, and the trackers to notify. */
 export type WriteTarget = {
   readonly shard: number
   readonly applied: { readonly rules: { readonly exactKeys: number } }
   readonly transaction: StoreTransaction
-  /** Of the shard, by which its keys end: group-time.ts. */
+  /** The shard's clock for TTLs: group-time.ts. */
   readonly time?: number
   readonly recent?: RecentChanges
-  /** Takes the keys, relative to the shard, that are others now: where it is copied meanwhile. */
+  /** While the shard is being copied: collects the relative keys that change. */
   readonly changed?: ByteString[] | null
 }
 
 type Replacement = {
-  /** Null: there was none, or will be none. */
+  /** Null: the key is absent before, or after, the write. */
   readonly current: Versioned | null
   readonly next: Versioned | null
   readonly version: number
-  /** Nobody has deleted it: its time is over. */
+  /** The key is deleted because its TTL ran out. */
   readonly isExpired?: boolean
 }
 
 const NOTHING = new Uint8Array(0)
 
+/** Stores or deletes the key. `current` must be what the store holds now. */
 export function replace(
   target: WriteTarget,
   state: ShardState,
@@ -54,7 +56,7 @@ export function replace(
   state.version = version
 }
 
-/** Whatever was there. If that had an end, its entry is found to be of no use when it comes up. */
+/** Writes without reading the old value. A stale TTL index entry is dropped when it falls due. */
 export function putBlindly(
   target: WriteTarget,
   state: ShardState,
@@ -67,7 +69,7 @@ export function putBlindly(
   state.version = version
 }
 
-/** The value stays, with its version: nobody who watches needs to hear of it. */
+/** Changes only the expiry. The value and version stay, so watches are not notified. */
 export function setExpiry(
   target: WriteTarget,
   key: ByteString,
@@ -111,7 +113,7 @@ function countAll(fresh: ShardCounts, { shard, transaction }: WriteTarget): void
   }
 }
 
-/** An operation, and where the value lies that came with it. */
+/** An operation, and the location of its operand. */
 type Content = Pick<LoggedWrite, 'op' | 'source' | 'start' | 'end' | 'keepsTtl'>
 
 export function isMet(condition: Condition, current: Versioned | null): boolean {
@@ -127,7 +129,7 @@ export function isMet(condition: Condition, current: Versioned | null): boolean 
   }
 }
 
-/** Null: the key is deleted. A value that was put stays where it lies in the log. */
+/** The key's value after the write; null: the key is deleted. A put's value is not copied. */
 export function valueAfter(
   write: Content,
   version: number,
@@ -137,7 +139,7 @@ export function valueAfter(
   const { op, source, start, end } = write
   assert(op !== 'touch', 'a touch does not replace the value')
   if (op === 'delete') return null
-  // A counter keeps its expiry however often it counts: its TTL applies only if it has none.
+  // An add keeps the counter's expiry: its TTL applies only if the key has none.
   const kept = op === 'add' || write.keepsTtl ? (current?.dueAt ?? 0) : 0
   const expiresAt = kept > 0 ? kept : dueAt
   if (op === 'put') return new Versioned(version, source, start, end, expiresAt)
@@ -173,7 +175,9 @@ function computeValue(
 
 const NUMBER = /^-?\d{1,16}$/
 
-/** What is absent counts as 0. Null: that is no whole number, or the sum is none that JavaScript has. */
+/**
+ * An absent value counts as 0. Null: the value is not an integer, or the sum is not a safe integer.
+ */
 export function addedTo(previous: Uint8Array, operand: Uint8Array): number | null {
   const text = Buffer.from(previous).toString('latin1') || '0'
   const sum = Number(text) + Number(Buffer.from(operand).toString('latin1'))

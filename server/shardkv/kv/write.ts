@@ -1,6 +1,6 @@
-// Running one write: at most once per (client, number), under its condition, with the next version
-// of its shard. What is stored of it, the reply included, goes into the same transaction.
-// What becomes of the key itself: value.ts.
+// Runs one write: at most once per (client, number), only if its condition holds, and with the
+// shard's next version. The reply is kept in the client's session, which is persisted atomically
+// with the value. value.ts stores the key itself.
 
 import type { Applied } from '../../base/machine.ts'
 import { OPERATIONS } from '../../base/operations.ts'
@@ -24,16 +24,16 @@ import {
 
 export type WriteResult = {
   readonly reply: RunReply | RefusedReply
-  /** The shard's record is another one now. */
+  /** The write changed the shard's record. */
   readonly isChanged: boolean
   readonly isRepeated: boolean
-  /** It is the first that its client did here. */
+  /** The write is its client's first in this shard. */
   readonly isNewSession: boolean
 }
 
 const EMPTY = new Uint8Array(0)
 
-/** The shard must be serving: the caller checked, in the same apply. Counts in its record. */
+/** The caller must have checked, in the same apply, that the shard is served. Updates `state`. */
 export function runWrite(
   write: LoggedWrite,
   state: ShardState,
@@ -58,13 +58,16 @@ export function runWrite(
   return { reply, isChanged: state.version !== before, isRepeated: false, isNewSession }
 }
 
-/** Without the buffer that a previous value is a view on: a session outlives it. */
+/** Copies the reply's value, which may be a view of a buffer that the session outlives. */
 function detached(reply: RunReply): RunReply {
   if (reply.type !== 'ok' || reply.value.length === 0) return reply
   return { ...reply, value: Buffer.from(reply.value) }
 }
 
-/** The reply of a write that has run already, as far as this replica knows; null for any other. */
+/**
+ * The reply that this replica's session holds for the write; null if the write is not known to have
+ * run.
+ */
 export function storedReply(
   request: WriteRequest,
   shard: number,
@@ -113,7 +116,7 @@ function runOnce(
   return { type: 'ok', version, value: returnedValue(op, current, next), slot }
 }
 
-/** Nobody asks what it replaces: most of what a put costs among millions of keys is finding that. */
+/** Whether the put can skip reading the old value, which is costly among millions of keys. */
 function isBlind(
   { op, condition, key, ttlMs, keepsTtl }: LoggedWrite,
   { counting, sample }: ShardState,

@@ -1,4 +1,5 @@
-// Applies writes, and tells all who keep account of a shard's keys what came of them.
+// Applies a logged write: checks ownership and locks, runs it (write.ts), and updates the group's
+// load statistics, expiry schedule and counters.
 
 import type { ByteString } from '../../base/bytes.ts'
 import type { Applied, MachineContext } from '../../base/machine.ts'

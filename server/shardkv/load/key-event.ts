@@ -1,5 +1,6 @@
-// Events about single keys, from which a node finds its hot and contended keys. Unlike other events they come only
-// from the replica that serves the request. They carry user data: the key must never reach a log, metric or span.
+// Events about single keys, from which a node finds its hot and contended keys. Unlike other events
+// they come only from the replica that serves the request. They carry user data: the key must never
+// reach a log, metric or span.
 
 import type { ByteString } from '../../base/bytes.ts'
 import type { RequestId } from '../../replica/session.ts'
@@ -12,7 +13,7 @@ type TransactionName = Pick<RequestId, 'client' | 'number'>
 export type KeyEvent = { readonly shard: number; readonly key: ByteString } & Details
 
 type Details =
-  /** One operation that stands for `weight` of them. */
+  /** One sampled operation, which represents `weight` operations. */
   | { readonly type: 'keySampled'; readonly isWrite: boolean; readonly weight: number }
   /** A compare-and-set or a transaction's check lost against another writer. */
   | { readonly type: 'keyConflicted' }

@@ -1,5 +1,6 @@
-// How many requests each shard gets, for plans that even them out (shardmaster/balance.ts). Each replica
-// counts what it runs or answers; the leader's word counts. It also reports a sample of the keys, and their conflicts.
+// Measures the request rate of each shard, for plans that balance load (shardmaster/balance.ts).
+// Every replica counts the requests that it applies or serves, but only the leader's rates are
+// reported. Also emits a sample of the keys, and their conflicts.
 
 import type { ByteString } from '../../base/bytes.ts'
 import type { MachineContext } from '../../base/machine.ts'
@@ -10,7 +11,7 @@ import { Sampler } from './sampler.ts'
 type Context = Pick<MachineContext<never>, 'now' | 'isLeader' | 'event'>
 
 const SECOND = 1e6
-/** The means are those of about so long. */
+/** The time constant of the moving average. */
 const MEMORY_SECONDS = 20
 
 export class Loads {
@@ -54,7 +55,7 @@ export class Loads {
     this.counts.set(shard, (this.counts.get(shard) ?? 0) + 1)
   }
 
-  /** Requests a second, as of now (µs). */
+  /** Updates the averages, at most once a second, and returns shard → requests per second. */
   at(micros: number): ReadonlyMap<number, number> {
     const seconds = (micros - (this.countedAt ?? micros)) / SECOND
     if (this.countedAt !== null && seconds < 1) return this.rates

@@ -1,17 +1,21 @@
-// Picks about the same number of operations each second at any load, and all of them on a quiet node. Each pick is
-// weighted by the inverse of its probability, so sums of weights are unbiased estimates.
+// Picks about the same number of operations each second at any load, and all of them on a quiet
+// node. Each pick is weighted by the inverse of its probability, so sums of weights are unbiased
+// estimates.
 
 export const SAMPLES_PER_SECOND = 200
 
 const SECOND = 1e6
 
 export class Sampler {
-  /** One operation in so many is picked. */
+  /** One operation in `stride` is picked. */
   private stride = 1
   private startedAt = Number.NEGATIVE_INFINITY
   private seen = 0
   private picked = 0
-  /** A fixed pseudo-random sequence. Taking every n-th operation would see one key of a client that cycles through n. */
+  /**
+   * A fixed pseudo-random sequence. Taking every n-th operation would see one key of a client that
+   * cycles through n.
+   */
   private sequence = 1
 
   /** The weight of an operation at this time (µs); 0: it is not picked. */

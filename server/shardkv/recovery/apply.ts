@@ -1,4 +1,5 @@
-// What the commands of a recovery do to a group's shards. reconciler.ts decides when they are proposed.
+// What the commands of a recovery do to a group's shards. reconciler.ts decides when they are
+// proposed.
 
 import { unreachable } from '../../base/assert.ts'
 import type { MachineContext } from '../../base/machine.ts'
@@ -45,7 +46,10 @@ function suspendAll(state: GroupState): readonly number[] {
   return suspended
 }
 
-/** Whether the lost end of the log cannot have handed it over by a configuration that is adopted here. */
+/**
+ * Whether a suspended shard is safe to serve: no adopted configuration can have made the lost end
+ * of the log hand it over.
+ */
 export function mayResume(state: GroupState, shard: number): boolean {
   const { phase, gid, config } = state.shard(shard)
   if (state.recovery.isFenced || !state.suspended.has(shard) || phase === 'leaving') return false
@@ -80,13 +84,16 @@ function lose(state: GroupState, handoffs: readonly Handoff[], to: Reporter): vo
       continue
     }
     state.setShard(shard, { ...ABSENT, phase: 'serving', config, installed: config, isLost: true })
-    // A suspended one may still turn up at a later owner.
+    // A suspended shard may still turn up at a later owner.
     if (!state.suspended.has(shard)) lost.push(shard)
   }
   report('lost', lost, to)
 }
 
-/** A configuration was adopted. One from before this group's recovery accepted an earlier loss, not this one. */
+/**
+ * Applies a `reopen` configuration, unless it predates this group's recovery: then the operator
+ * accepted an earlier loss, not this one.
+ */
 export function reopenShards(state: GroupState, { num, cause }: Config, to: Reporter): void {
   if (cause.op !== 'reopen' || num < state.recovery.config) return
   const shards = cause.shards.filter(

@@ -1,4 +1,4 @@
-// What a group reports about a recovery.
+// The events that a group emits during a recovery.
 
 export const SHARD_OUTCOMES = [
   'suspended',
@@ -10,7 +10,10 @@ export const SHARD_OUTCOMES = [
 ] as const
 export type ShardOutcome = (typeof SHARD_OUTCOMES)[number]
 
-/** `aborted`: other shards may have committed. `missing`: it committed, and its writes to this shard are gone. */
+/**
+ * `aborted`: other shards may have committed. `missing`: the transaction committed, and its writes
+ * to this shard are gone.
+ */
 export const TRANSACTION_OUTCOMES = ['committed', 'aborted', 'missing'] as const
 
 export type RecoveryEvent =

@@ -1,5 +1,6 @@
-// Locks that were held when their own group or their coordinator's was recovered. They are resolved like any other,
-// but either side may have forgotten a commit, so the outcome is reported. In memory only.
+// Tracks, in memory, the locks that were held when their group or their coordinator's group was
+// recovered. Such locks are resolved like any other. Either side may have forgotten a commit,
+// though, so the outcome is reported.
 
 import type { MachineContext } from '../../base/machine.ts'
 import type { StoreReader } from '../../base/store.ts'
@@ -41,7 +42,10 @@ export class LocksInDoubt {
   }
 }
 
-/** Its locks and decisions are gone with its keys. No other shard may be left waiting for it. */
+/**
+ * The result of a task in a lost shard, whose locks and decisions are gone with its keys. No other
+ * shard may be left waiting.
+ */
 export function resultInLostShard(task: Task, to: Reporter): TaskResult {
   if (task.type === 'settle') return { type: 'settled', isDone: false }
   if (task.type !== 'finish')

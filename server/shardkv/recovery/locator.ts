@@ -1,7 +1,10 @@
-// On a group's leader: asks the other groups about handoffs that do not finish, and ends those that never can.
-// A suspended shard that is installed elsewhere is dropped. An awaited shard that no group can deliver is lost.
-// Silence decides nothing. In a healthy cluster no response does either: a source releases a shard only after its
-// destination has installed it, and `lose` has no effect then.
+// On a group's leader: queries the other groups about handoffs that do not finish, and ends those
+// that never can. A suspended shard that is installed elsewhere is dropped. An awaited shard that
+// no group can deliver is declared lost.
+//
+// A missing response decides nothing. In a healthy cluster the responses change nothing either: a
+// source releases a shard only after the destination has installed it, and `lose` then has no
+// effect.
 
 import type { Sender } from '../../base/contract.ts'
 import type { MachineContext } from '../../base/machine.ts'
@@ -25,12 +28,12 @@ import { dropStaleCopy } from './stale-copy.ts'
 
 type Context = MachineContext<ShardkvReply>
 
-/** `sightings`: by gid. `rounds`: how often all groups have been asked. */
+/** The search for one shard. `sightings`: by gid. `rounds`: how often all groups were queried. */
 type Search = Handoff & { readonly sightings: Map<number, Sighting>; rounds: number }
 
-/** Most handoffs finish sooner, and cause no message. */
+/** The query interval. Most handoffs finish sooner, and cause no message. */
 const QUERY_MICROS = 2_000_000
-/** While shards may be unavailable for want of a response. */
+/** The interval during a recovery, when shards may be unavailable until a response arrives. */
 const RECOVERY_QUERY_MICROS = 200_000
 
 export class Locator {
@@ -123,7 +126,10 @@ export class Locator {
     context.propose(encodeCommand({ type: 'recovery', step: { type: 'lose', handoffs } }), null)
   }
 
-  /** A source that is gone may never have received the shard: then an earlier owner still has it. */
+  /**
+   * Whether no group can deliver the shard. A source that is gone may never have received the
+   * shard, and then an earlier owner still has it.
+   */
   private isNowhere(search: Search): boolean {
     const { shard, config, sightings, rounds } = search
     if (sightings.get(this.state.shard(shard).gid) === 'released') return true

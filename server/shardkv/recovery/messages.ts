@@ -1,4 +1,4 @@
-// How a group finds out where a shard is whose handoff does not finish.
+// The messages by which a group locates a shard whose handoff does not finish.
 
 import { list, type MessageOf, message, object, oneOf, uint } from '../../base/schema.ts'
 import { isAwaited, isWhole, type ShardState } from '../shard.ts'
@@ -7,12 +7,13 @@ import { isAwaited, isWhole, type ShardState } from '../shard.ts'
 export type Handoff = { readonly shard: number; readonly config: number }
 
 /**
- * One group's part in a handoff. `pending`: it has the shard from before, or may still get it. `installed`: it has had
- * the shard since. `released`: it has passed the shard on, then or later. `none`: it has no part.
+ * One group's role in a handoff. `pending`: the group has the shard from before the handoff, or may
+ * still get it. `installed`: the group has installed the shard since. `released`: the group has
+ * passed the shard on, then or later. `none`: the group is not involved.
  */
 export type Sighting = 'pending' | 'installed' | 'released' | 'none'
 
-/** In one message or command; others follow in the next. */
+/** The limit for one message or command; further handoffs follow in the next. */
 export const HANDOFFS_MAX = 4_096
 
 export const handoffs = list(object<Handoff>({ shard: uint, config: uint }), HANDOFFS_MAX)

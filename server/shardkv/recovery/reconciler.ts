@@ -1,8 +1,9 @@
 // On a group's leader: acts on the shardmasters' decision to recover this group.
 //
-// The survivor suspends all shards, then adopts the configurations that it has missed, in order. The lost end of its log
-// cannot have adopted the decision, so a shard that stays in the group until then is nowhere else, and is resumed at once.
-// Every other shard repeats its handoffs, and locator.ts ends those that cannot be repeated.
+// The surviving replica suspends all shards, then adopts the configurations that it has missed, in
+// order. The lost end of its log cannot have adopted the decision. So a shard that stays in the
+// group up to the decision exists nowhere else, and is resumed at once. Every other shard repeats
+// its handoffs, and locator.ts ends those that cannot be repeated.
 
 import type { MachineContext } from '../../base/machine.ts'
 import type { Config } from '../../shardmaster/config.ts'
@@ -14,13 +15,13 @@ import type { RecoveryStep } from './step.ts'
 
 type Context = Pick<MachineContext<never>, 'propose' | 'rules' | 'life'>
 
-/** What the leader has from the shardmasters. */
+/** What the leader has received from the shardmasters. */
 export type KnownConfigs = {
   /** The configurations after the adopted one, in order. */
   readonly pending: readonly Config[]
-  /** The number of the newest, adopted or not. */
+  /** The number of the newest configuration, adopted or not. */
   readonly known: number
-  /** The group is known by a successor of this log. */
+  /** A recovery has replaced this log by another. */
   readonly isSuperseded: boolean
 }
 
@@ -39,7 +40,7 @@ export class Reconciler {
     this.isProposed = false
   }
 
-  /** A configuration that it has not heard yet may have cancelled a move. */
+  /** False while the group is fenced, or lacks a configuration that may have cancelled a move. */
   get mayHandOver(): boolean {
     const { isFenced, config } = this.state.recovery
     return !isFenced && this.configs.known >= config

@@ -1,11 +1,14 @@
-// A source finds that a shard which it has not handed over is installed elsewhere: one of the two has lost its log.
+// Drops a source's copy of a shard that it never handed over, but that is installed elsewhere. That
+// happens only if one of the two groups has lost part of its log.
 
 import type { MachineContext } from '../../base/machine.ts'
 import { isServed, type ShardState } from '../shard.ts'
 import { encodeCommand } from '../wire/command.ts'
 import { report } from './apply.ts'
 
-/** Finishes the handoff without sending anything. These commands exist from cluster version 1 on. */
+/**
+ * Finishes the handoff without sending anything. These commands exist from cluster version 1 on.
+ */
 export function dropStaleCopy(
   shard: number,
   record: ShardState,
@@ -14,7 +17,7 @@ export function dropStaleCopy(
   const { config, keys } = record
   context.propose(encodeCommand({ type: 'give', config, shard, copy: 0 }), null)
   context.propose(encodeCommand({ type: 'release', config, shard }), null)
-  // It was served until now, so it may have writes that exist nowhere else.
+  // Keep the data of a shard that was served until now: it may have writes that exist nowhere else.
   if (context.rules.current.recovers && isServed(record) && keys > 0) {
     context.propose(encodeCommand({ type: 'keep', config, shard }), null)
   }

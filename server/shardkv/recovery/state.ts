@@ -3,11 +3,11 @@
 import { ByteReader, ByteWriter } from '../../base/bytes.ts'
 
 export type RecoveryState = {
-  /** No shard here is at a lower version: shardmaster/epoch.ts. */
+  /** The lowest version that a shard here may have: shardmaster/epoch.ts. */
   readonly epoch: number
   /** The configuration that decided this group's last recovery; 0 if there was none. */
   readonly config: number
-  /** A recovery has replaced this log by another. It serves nothing and hands nothing over. */
+  /** A recovery has replaced this log by another. A fenced group serves and hands over nothing. */
   readonly isFenced: boolean
 }
 

@@ -7,7 +7,7 @@ import { fromJson } from '../../shardmaster/config-schema.ts'
 import { type Handoff, handoffs } from './messages.ts'
 
 export type RecoveryStep =
-  /** The versions that would come next may have been issued to other writes. */
+  /** Skips the next key versions, which may have been issued to lost writes. */
   | { readonly type: 'raise'; readonly epoch: number }
   /** This log may lack its end. `config` decided that the group continues with it. */
   | { readonly type: 'begin'; readonly config: number; readonly epoch: number }

@@ -1,4 +1,5 @@
-// What the survivor takes from the shardmasters' decision into its restart.
+// Turns the shardmasters' decision to recover a group into a ticket: the commands that the
+// surviving replica logs when it restarts.
 
 import { assert } from '../../base/assert.ts'
 import { RULES } from '../../base/rules.ts'

@@ -1,5 +1,6 @@
-// A batch of a backup on its way into a group, and the group's response. Batches form a sequence by their positions,
-// so a retry or a late duplicate has no effect, and a restore can resume where the group says it is.
+// The batches in which a backup is loaded into a group, and the group's response. Batches form a
+// sequence by their positions. So a retry or a late duplicate has no effect, and a restore can
+// resume at the position that the group reports.
 
 import { ByteReader, type ByteString, type ByteWriter, DecodeError } from '../../base/bytes.ts'
 import { KEY_BYTES_MAX, SHARDS_MAX, TTL_MS_MAX, VALUE_BYTES_MAX } from '../../base/limits.ts'
@@ -7,27 +8,29 @@ import { bytes, flag, list, object, uint, variant } from '../../base/schema.ts'
 
 /** A batch is sent once it has this many bytes, and may exceed them by one entry. */
 export const BATCH_BYTES = 512 * 1024
-/** They are applied in one step, which must be much shorter than an election timeout. */
+/** A batch is applied in one step, which must be much shorter than an election timeout. */
 export const BATCH_ENTRIES_MAX = 2_000
 
 export type RestoreEntry = {
   readonly key: ByteString
   /** Null: delete the key. */
   readonly value: Uint8Array | null
-  /** What was left of its TTL at the backup's cut; 0: it has none. */
+  /** The key's remaining TTL at the backup's cut; 0: the key does not expire. */
   readonly ttlMs: number
 }
 
 export type RestoreBatch = {
   /** The configuration that began the restore of the cluster; 0: the batch is for lost shards. */
   readonly since: number
-  /** Applied only if the group is at this position, … */
+  /** The batch is applied only if the group is at this position. */
   readonly after: number
-  /** … and takes it to this one. If they are equal, the batch only asks for the response. */
+  /**
+   * The group's position after the batch. If it equals `after`, the batch only requests the status.
+   */
   readonly upTo: number
-  /** Since the backup's cut: it counts against TTLs. */
+  /** The time since the backup's cut, which is subtracted from TTLs. */
   readonly elapsedMs: number
-  /** Lost shards from which to delete some of what an interrupted restore has left. */
+  /** Lost shards in which to delete some of the keys that an interrupted restore has left. */
   readonly clear: readonly number[]
   /** See `writeEntry`. */
   readonly entries: Uint8Array
@@ -36,12 +39,12 @@ export type RestoreBatch = {
 export type RestoreRequest = RestoreBatch & { readonly type: 'restore'; readonly gid: number }
 
 export type RestoreCommand =
-  /** `time`: the group's, as its leader measured it. */
+  /** `time`: the group's time as its leader measured it. */
   | { readonly type: 'restore'; readonly batch: RestoreBatch; readonly time: number }
   /** Deletes the next keys of an abandoned restore. */
   | { readonly type: 'discardRestore' }
 
-/** The group after a batch, whether or not that was applied. */
+/** The group's status after a batch, whether or not the batch was applied. */
 export type RestoreStatus = {
   readonly config: number
   readonly position: number
@@ -102,7 +105,7 @@ export function writeEntry(writer: ByteWriter, { key, value, ttlMs }: RestoreEnt
   if (value !== null) writer.uint(ttlMs).bytes(value)
 }
 
-/** Null if they are malformed. Values are views on `encoded`. */
+/** Null if the entries are malformed. Values are views of `encoded`. */
 export function readEntries(encoded: Uint8Array): readonly RestoreEntry[] | null {
   const reader = new ByteReader(encoded)
   const entries: RestoreEntry[] = []

@@ -1,6 +1,6 @@
-// Loads batches of a backup into shards that clients cannot reach: all of them while the cluster is restored, or lost
-// ones. A group takes the first batch of a cluster's restore only if it is empty, so discarding an abandoned restore
-// never deletes what a client wrote.
+// Loads batches of a backup into shards that clients cannot reach: all shards while the cluster is
+// being restored, or else lost shards. A group accepts the first batch of a cluster's restore only
+// if the group is empty, so discarding an abandoned restore never deletes what a client wrote.
 
 import type { ByteString } from '../../base/bytes.ts'
 import type { Applied, MachineContext } from '../../base/machine.ts'
@@ -29,7 +29,10 @@ type ApplyScope = { readonly applied: Applied; readonly transaction: StoreTransa
 export class RestoreLoader {
   private readonly state: GroupState
   private readonly dueKeys: DueKeys
-  /** The last key deleted from a shard, so that the next step need not pass all the tombstones before it. */
+  /**
+   * The last key deleted from a shard, so that the next step need not pass all the tombstones
+   * before it.
+   */
   private deletedTo = new WeakMap<ShardState, ByteString>()
   private isDiscardProposed = false
 
@@ -142,12 +145,12 @@ export class RestoreLoader {
     return keys.length
   }
 
-  /** Also those that a recovery has suspended: they must not resume with abandoned data. */
+  /** Includes shards that a recovery has suspended: they must not resume with abandoned data. */
   private wholeShards(): readonly (readonly [number, ShardState])[] {
     return [...this.state.shards].filter(([, record]) => isWhole(record))
   }
 
-  /** The count of a large shard is an estimate, but that of a small one is exact. */
+  /** A large shard's count is an estimate, but a count of 0 is exact. */
   private isEmpty(): boolean {
     return this.wholeShards().every(
       ([, { keys, transactionEntries }]) => keys === 0 && transactionEntries === 0,

@@ -1,5 +1,5 @@
-// How a request's session label (replica/session-label.ts) gets into the log, or is left out for
-// replicas that do not know labels.
+// Converts a request with a session label (replica/session-label.ts): the label becomes part of the
+// client's name in the log, or is dropped for replicas that do not support labels.
 
 import type { ShardkvRequest } from '../kv/operation.ts'
 

@@ -1,6 +1,6 @@
-// The sessions that writes use, held open from one transaction to the next: a client's next request
-// would otherwise read and write its session again. The store is given those that were changed when
-// somebody wants the whole state, and whenever they become many.
+// A write-back cache of the sessions that writes use. Without it, each request would read and write
+// its client's session in the store. Changed sessions are written when the store must be complete,
+// and when too many have accumulated.
 
 import type { ByteString } from '../../base/bytes.ts'
 import { OPEN_SESSIONS_BYTES_MAX, OPEN_SESSIONS_CHANGED_MAX } from '../../base/limits.ts'
@@ -10,7 +10,7 @@ import { labelOf, scopeOf, withoutLabel } from '../../replica/session-label.ts'
 import { sessionKey } from '../keyspace.ts'
 import { RUN_REPLIES, type RunReply } from '../wire/reply.ts'
 
-/** A session with its place in the store, and whether it stands there otherwise. */
+/** `isChanged`: the session differs from its copy in the store. */
 export type CachedSession = {
   /** The name under which its shard stores it. */
   readonly name: string
@@ -20,13 +20,13 @@ export type CachedSession = {
 }
 
 export class OpenSessions {
-  /** shard → client → session. New maps each time: see host/waiters.ts for why. */
+  /** shard → client → session. The maps are replaced, not cleared: node/waiters.ts explains why. */
   private shards = new Map<number, Map<string, CachedSession>>()
   private changed: CachedSession[] = []
-  /** What all of them take in memory. */
+  /** The memory that all cached sessions take. */
   private bytes = 0
 
-  /** As it is now; read from the store if it is not open. */
+  /** The client's session, which is read from the store and cached if necessary. */
   at(shard: number, client: string, transaction: StoreTransaction): CachedSession {
     const name = this.nameOf(shard, client, transaction)
     const known = this.shards.get(shard)?.get(name)
@@ -41,7 +41,7 @@ export class OpenSessions {
     return cached
   }
 
-  /** The same for looking only: it is not kept open. */
+  /** Like `at`, but read-only: the session is not added to the cache. */
   peek(shard: number, client: string, store: Pick<StoreReader, 'get'>): OpenSession<RunReply> {
     return this.named(shard, this.nameOf(shard, client, store), store)
   }
@@ -56,9 +56,10 @@ export class OpenSessions {
   }
 
   /**
-   * The first scope to use a name gets the session of that plain name, so attempts with and without a label
-   * meet there during an upgrade. Further scopes get their own. A session without a label may be anybody's,
-   * and stays shared.
+   * The name under which a labelled client's session is stored. The first scope to use a client
+   * name gets the plain name, so that attempts with and without a label share a session during an
+   * upgrade. Further scopes get their own sessions. A session without a label may belong to any
+   * scope, and stays shared.
    */
   private nameOf(shard: number, client: string, store: Pick<StoreReader, 'get'>): string {
     const plain = withoutLabel(client)
@@ -66,11 +67,11 @@ export class OpenSessions {
     const scope = scopeOf(labelOf(client))
     const owner = scopeOf(this.named(shard, plain, store).label)
     if (owner === scope) return plain
-    // Its own session may have outlived the plain one.
+    // The scope's own session may have outlived the plain one.
     return owner === '' && this.named(shard, plain + scope, store).isNew ? plain : plain + scope
   }
 
-  /** The session was changed, and took `before` bytes until then. */
+  /** `before`: the session's size in bytes before the change. */
   markChanged(cached: CachedSession, before: number, transaction: StoreTransaction): void {
     this.bytes += cached.session.size - before
     if (cached.isChanged) return
@@ -79,7 +80,7 @@ export class OpenSessions {
     if (this.changed.length >= OPEN_SESSIONS_CHANGED_MAX) this.write(transaction)
   }
 
-  /** The store has them all as they are; they stay open. */
+  /** Writes the changed sessions to the store. They stay cached. */
   write(transaction: StoreTransaction): void {
     for (const cached of this.changed) {
       cached.isChanged = false
@@ -88,7 +89,7 @@ export class OpenSessions {
     this.changed = []
   }
 
-  /** Before anything else reads, changes or deletes sessions in the store. */
+  /** Writes and empties the cache. Must precede any other access to sessions in the store. */
   close(transaction: StoreTransaction): void {
     this.write(transaction)
     this.clear()

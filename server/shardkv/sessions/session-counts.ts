@@ -1,5 +1,5 @@
-// How many clients' sessions each shard holds here. They are counted once when the state is loaded, and
-// kept up to date by what changes them; nothing depends on it.
+// The number of client sessions in each shard, for status and metrics only. Sessions are counted
+// when the state is loaded, and the counts are then updated with each change.
 
 import type { StoreReader } from '../../base/store.ts'
 import { sessionRangeAfter } from '../keyspace.ts'

@@ -1,8 +1,10 @@
-// Sessions of clients that went away: the leader has each shard looked through now and then, a
-// bounded number of sessions per command, and the log's own time decides, so that all replicas
-// agree. An idle session first gives up its replies and only refuses; much later it is forgotten.
-// A few commands are on their way at once, and a round begins when the last one is over: on a slow
-// disk they would otherwise pile up before everything else in the log.
+// Expires the sessions of clients that have gone away. In each round the leader proposes `expire`
+// commands, each of which scans a bounded number of one shard's sessions. The wall time in the log
+// decides, so all replicas agree. An idle session is first retired: it drops its replies, and
+// rejects their request numbers. Much later it is deleted.
+//
+// Only a few commands are in flight at once, and a round begins after the last has ended. On a slow
+// disk the commands would otherwise pile up ahead of all other work.
 
 import type { Now } from '../../base/contract.ts'
 import { SESSION_EXPIRIES_OPEN_MAX } from '../../base/limits.ts'
@@ -16,21 +18,21 @@ import type { ShardkvReply } from '../wire/reply.ts'
 
 const MS = 1000
 
-/** What is known of a shard's sessions since it came here. */
+/** The result of scanning a shard's sessions. Valid while the shard's `installed` is unchanged. */
 type ScanResult = {
   readonly installed: number
-  /** None of them expires before; ms of the log's time. */
+  /** No scanned session expires before this wall time, in ms. */
   until: number
-  /** All of them were looked at. */
+  /** The scan has reached the shard's last session. */
   isComplete: boolean
 }
 
 export class SessionExpiry {
   private readonly state: GroupState
   private nextAt = Number.POSITIVE_INFINITY
-  /** What is left of the round: a shard, and the last session of it that was looked at. */
+  /** The scans that remain in this round: a shard, and the last client that was scanned in it. */
   private remaining: { readonly shard: number; readonly after: string }[] = []
-  /** Looking through a shard among millions of keys takes several ms: it is done when it is due. */
+  /** Lets a round skip shards with nothing due: among millions of keys a scan takes several ms. */
   private scans = new Map<number, ScanResult>()
   /** Commands proposed and not applied. */
   private inFlight = 0
@@ -76,7 +78,7 @@ export class SessionExpiry {
     }
   }
 
-  /** A frozen shard stays as it is: its copy elsewhere must be the same. */
+  /** Skips a shard that is being handed over, because its copy at the destination must match. */
   apply(
     command: Extract<Command, { type: 'expire' }>,
     applied: Applied,
@@ -93,7 +95,7 @@ export class SessionExpiry {
       entries.push(entry)
       if (entries.length >= sessionExpiryStep) break
     }
-    // Those that begin after this are idle later.
+    // Sessions that begin after this scan cannot be idle before `until`.
     const first = { installed, until: applied.wallMs + sessionIdleMs, isComplete: false }
     const scan = after === '' ? first : (this.scans.get(shard) ?? first)
     this.scans.set(shard, scan)
@@ -110,7 +112,7 @@ export class SessionExpiry {
     this.remaining.push({ shard, after: relativeKey(last).slice(1) })
   }
 
-  /** `dueAt`: when it is to be looked at again. */
+  /** Retires or deletes one session if it is due. `dueAt`: when the session is due next. */
   private expire(
     shard: number,
     [key, value]: StoreEntry,

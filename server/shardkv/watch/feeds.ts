@@ -1,5 +1,5 @@
-// Nodes that pass changes on to their clients ask each group's leader for the next ones, and those that are patient are
-// answered as soon as there are some.
+// Serves the `changes` requests with which nodes feed their clients' watches. A node long-polls
+// each group's leader, which responds as soon as there is a change (recent.ts).
 
 import { FEED_WAIT_MS, FEEDS_MAX, LIST_BYTES_MAX } from '../../base/limits.ts'
 import type { MachineContext } from '../../base/machine.ts'
@@ -37,7 +37,9 @@ export class Feeds {
     if (!this.tryRespond({ id, request, until }, context)) this.waiting.push({ id, request, until })
   }
 
-  /** Something was applied, or time has passed, or the leadership. */
+  /**
+   * Responds to the waiting requests that an apply, a timeout or a loss of leadership has ended.
+   */
   tick(context: Context): void {
     const { hasNews } = this.recent
     const { micros } = context.now
@@ -47,7 +49,7 @@ export class Feeds {
     this.recent.hasNews = false
   }
 
-  /** False: there is nothing to say yet. */
+  /** False: the request keeps waiting. */
   private tryRespond({ id, request, until }: Waiting, context: Context): boolean {
     const { isLeader, leader, now } = context
     if (!isLeader) {
@@ -65,7 +67,7 @@ export class Feeds {
     for (const [shard, version] of request.after) {
       const known = this.recent.after(shard, version)
       const state = this.state.shard(shard)
-      // Perhaps another group remembers them; nobody else knows that there are some.
+      // The changes are not remembered here. Respond at once, so that the node learns of the gap.
       if (known === null && isServed(state) && state.version > version) isNews = true
       for (const change of known ?? []) {
         if (bytes > LIST_BYTES_MAX) break

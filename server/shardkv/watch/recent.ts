@@ -1,8 +1,9 @@
-// The newest changes of keys as this replica has applied them, for those who watch. In memory alone, and bounded. The
-// versions of a shard have no gaps, whoever serves it: so anybody can tell whether a change is missing, and from
-// which group's memory it has to come.
-// They lie as bytes in a few large pieces: as objects, which live long enough to be moved and marked, they would take a
-// fifth of the processor time of a put.
+// A bounded in-memory history of the changes that this replica has applied, for watches. A shard's
+// versions have no gaps, whichever group serves it. So a reader can detect a missing change, and
+// look for it in another group's history.
+//
+// Changes are stored as bytes in a few large chunks. As long-lived objects, their garbage
+// collection would take a fifth of a put's CPU time.
 
 import { type ByteString, writeByteString, writeSlice } from '../../base/bytes.ts'
 import { RECENT_BYTES } from '../../base/limits.ts'
@@ -13,9 +14,9 @@ export type Change = {
   readonly shard: number
   readonly version: number
   readonly key: ByteString
-  /** Null: it was deleted. */
+  /** Null: the key was deleted. */
   readonly value: Uint8Array | null
-  /** Nobody has deleted it: its time was over. */
+  /** The key was deleted because its TTL ran out. */
   readonly isExpired?: boolean
 }
 
@@ -27,28 +28,34 @@ type AppliedChange = {
   readonly isExpired: boolean
 }
 
-/** Of one shard: where its changes from version `first` on lie, without a gap. The first may be forgotten. */
+/**
+ * The positions of one shard's consecutive changes, from version `first` on. The oldest may already
+ * be forgotten.
+ */
 type Run = { first: number; positions: number[] }
 
-/** A larger change has one of its own. */
+/** A larger change gets a chunk of its own. */
 const CHUNK_BYTES = 256 * 1024
-/** Length of the value 4, all ones for a deletion | of the key 2 | whether it expired 1 | key | value. */
+/**
+ * The layout of a change, with sizes in bytes:
+ * value length (4; DELETED for a deletion) | key length (2) | isExpired (1) | key | value
+ */
 const HEAD_BYTES = 7
 const DELETED = 0xffffffff
 const NONE: readonly Change[] = []
 
 export class RecentChanges {
-  /** There were changes since somebody looked. */
+  /** A change was added since feeds.ts last reset this flag. */
   hasNews = false
-  /** Gets every change too. */
+  /** The backup journal, which gets every change too. */
   readonly journal: Journal | null
-  /** shard → a row for each time that it was here, oldest first. */
+  /** shard → one run for each period in which the shard was served here, oldest first. */
   private readonly runs = new Map<number, Run[]>()
-  /** Oldest first. A place is the number of a piece, times its length, and an offset. */
+  /** Oldest first. A position is a chunk's number times CHUNK_BYTES, plus an offset. */
   private readonly chunks: Buffer[] = []
-  /** Of the oldest piece. */
+  /** The number of the oldest chunk. */
   private firstChunk = 0
-  /** In the newest piece. */
+  /** The offset of the free space in the newest chunk. */
   private end = CHUNK_BYTES
   private bytes = 0
 
@@ -71,7 +78,8 @@ export class RecentChanges {
     const run = runs.at(-1)
     if (run !== undefined && endOf(run) === version) run.positions.push(position)
     else {
-      // The shard has come back, and another group has the changes in between. If it went back in time, none hold.
+      // The shard has returned, and another group has the changes in between. If its version has
+      // gone backwards, the earlier runs are invalid.
       const earlier = run !== undefined && endOf(run) < version ? runs : []
       this.runs.set(shard, [...earlier, { first: version, positions: [position] }])
     }
@@ -99,7 +107,7 @@ export class RecentChanges {
     }
   }
 
-  /** Copies: the piece may be used for other changes soon. */
+  /** Copies the value, because the chunk may soon be reused. */
   private read(shard: number, version: number, position: number): Change {
     const chunk =
       this.chunks[Math.floor(position / CHUNK_BYTES) - this.firstChunk] ?? Buffer.alloc(0)
@@ -140,7 +148,7 @@ export class RecentChanges {
       while (runs[0] !== undefined && this.isForgotten(runs[0].positions.at(-1))) runs.shift()
       const [run] = runs
       if (run === undefined) this.runs.delete(shard)
-      // Not for each piece: all that stays would be copied each time.
+      // Trim only when a quarter is forgotten, since trimming copies the rest.
       else if (this.isForgotten(run.positions[run.positions.length >> 2])) {
         const kept = run.positions.findIndex(position => !this.isForgotten(position))
         run.positions = run.positions.slice(kept)
@@ -151,7 +159,7 @@ export class RecentChanges {
   }
 }
 
-/** The version that follows the row's last. */
+/** The version after the run's last. */
 function endOf({ first, positions }: Run): number {
   return first + positions.length
 }

@@ -1,6 +1,6 @@
-// The compact form of many operations on keys in one message, and of what became of each: what JSON
-// says to people, for programs. Numbers, texts and bytes are those of bytes.ts. An operation is its
-// kind, its key, and where they belong to it the version that is expected and the value.
+// The compact binary encoding of `/v1/batch` requests and responses, built from the primitives of
+// base/bytes.ts. An operation is its kind byte and its key, followed by whichever of expected
+// version, value and TTL it has.
 
 import { type ByteReader, type ByteString, ByteWriter, DecodeError } from '../../base/bytes.ts'
 import { BATCH_REQUEST_OPS_MAX, TTL_MS_MAX } from '../../base/limits.ts'
@@ -8,22 +8,25 @@ import { namesByCode, OPERATIONS, type OperationName } from '../../base/operatio
 import type { Condition, Write } from '../kv/operation.ts'
 
 export const COMPACT_BATCH_TYPE = 'application/vnd.shardglass.batch'
-/** In `Accept`: the client can read results that carry a TTL. Older clients cannot; older nodes ignore it. */
+/**
+ * In `Accept`: the client can read results that carry a TTL. Older clients cannot; older nodes
+ * ignore it.
+ */
 export const COMPACT_BATCH_WITH_TTL = `${COMPACT_BATCH_TYPE};ttl=true`
 
 const OPS = namesByCode('batchCode')
 
-/** Added to the kind of an operation that expects a version. */
+/** A flag in the kind byte: the operation has an expected version. */
 const IS_CONDITIONAL = 8
-/** … and to that of one that says how long the key lives, ms, which stands last. */
+/** A flag in the kind byte: the operation ends with a TTL in ms. */
 const HAS_TTL = 16
-/** … and to that of a put that keeps the key's expiry. */
+/** A flag in the kind byte: the put keeps the key's expiry. */
 const KEEPS_TTL = 32
 const NO_CONDITION: Condition = { type: 'none' }
 
 /**
- * What is asked for. `value`: what is put, or added; null for all others. `version` 0: the key must be absent.
- * `ttlMs`: how long the key lives, where that is said.
+ * An operation to encode. `value`: the operand, or null if there is none. `version`: the expected
+ * version; 0 if the key must be absent, null if there is no condition.
  */
 export type BatchOpInput = {
   readonly op: OperationName
@@ -34,7 +37,7 @@ export type BatchOpInput = {
   readonly keepTtl?: boolean
 }
 
-/** What is understood; `write` is null for a read. */
+/** A decoded operation; `write` is null for a read. */
 export type BatchOp<Name extends string = OperationName> = {
   readonly name: Name
   readonly key: ByteString
@@ -54,7 +57,7 @@ export function writeBatchOp(
   if (ttlMs > 0) writer.uint(ttlMs)
 }
 
-/** Values are views on the message; keys are as they were given. Throws DecodeError. */
+/** Values are views of the message. Keys are not validated. Throws DecodeError. */
 export function readBatchOps(reader: ByteReader): readonly BatchOp[] {
   const ops: BatchOp[] = []
   let left = reader.uint()
@@ -113,7 +116,9 @@ function conditionOf(name: OperationName, version: number): Condition {
   return version === 0 ? { type: 'ifAbsent' } : { type: 'ifVersion', version }
 }
 
-/** What became of one operation; `value` is that of get, and the previous one of puthash. */
+/**
+ * The result of one operation. `value`: what a get read, an add's sum, or puthash's previous value.
+ */
 export type BatchResult<Bytes extends Uint8Array = Uint8Array> =
   | { readonly type: 'written'; readonly version: number; readonly slot: number }
   | {
@@ -124,9 +129,9 @@ export type BatchResult<Bytes extends Uint8Array = Uint8Array> =
       /** Remaining TTL, for a get of a key that expires. */
       readonly ttlMs?: number | undefined
     }
-  /** It was run, and the values of the batch exceed one answer. */
+  /** The operation ran, but its value did not fit into the response. */
   | { readonly type: 'valueOmitted'; readonly version: number; readonly slot: number }
-  /** HTTP status and members of its problem document. */
+  /** The HTTP status, and the members of the problem document. */
   | { readonly type: 'problem'; readonly status: number; readonly members: unknown }
 
 const RESULTS = ['written', 'value', 'valueOmitted', 'problem', 'valueWithTtl'] as const

@@ -1,5 +1,6 @@
-// The binary form of a forwarded get or write, and of its usual replies. As JSON (calls.ts) they cost
-// more than the request itself. It is read as strictly as the schema; all other calls stay JSON.
+// The binary encoding of a forwarded get, put or delete, and of the usual replies. Their JSON
+// (calls.ts) would cost more than running the request. Decoding is as strict as the JSON schema.
+// All other calls use JSON.
 
 import { type ByteReader, type ByteWriter, DecodeError } from '../../base/bytes.ts'
 import { KEY_BYTES_MAX } from '../../base/limits.ts'
@@ -14,9 +15,9 @@ import {
 } from '../kv/operation.ts'
 import type { ShardkvReply } from './reply.ts'
 
-/** The first byte of a request … */
+/** The first byte of a request. */
 const [GET, PUT, EXPIRING_PUT, DELETE] = [0, 1, 2, 3]
-/** … and of a reply. */
+/** The first byte of a reply. */
 const [OK, EXPIRING_OK, NO_SUCH_KEY] = [0, 1, 2]
 
 const EMPTY = Buffer.alloc(0)
@@ -101,7 +102,7 @@ function readReply(reader: ByteReader): ShardkvReply {
   throw new DecodeError(`a reply of an unknown kind ${kind}`)
 }
 
-/** A copy: the frame lies in a buffer that the next read of any socket overwrites. */
+/** Copies the value, because the next read from any socket overwrites the frame's buffer. */
 function readValue(reader: ByteReader): Buffer {
   return Buffer.from(reader.bytes())
 }

@@ -1,4 +1,4 @@
-// What one replica of a group may ask another, and its replies, as they must look when they arrive.
+// The schemas of the requests that nodes forward to a shardkv replica, and of the replies.
 
 import {
   ATOMIC_KEYS_MAX,
@@ -49,7 +49,7 @@ import { shardkvCallForm } from './call-form.ts'
 import type { KeyReply, ListedEntry, RunReply, ServedShard, ShardkvReply } from './reply.ts'
 
 const key = byteString(KEY_BYTES_MAX)
-/** A client's name as it stands in the log. */
+/** A client's name as it is logged, with its label if it has one. */
 export const labelledClient = text(
   CLIENT_ID_LENGTH_MAX + LABEL_LENGTH_MAX,
   new RegExp(`^[A-Za-z0-9._-]+(?:${LABEL_PATTERN})?$`),
@@ -134,7 +134,7 @@ const change = object<Change>({
   value: nullable(bytes),
   isExpired: optional(flag),
 })
-/** Each has a key at least. */
+/** Each change counts at least one byte against LIST_BYTES_MAX. */
 const CHANGES_MAX = LIST_BYTES_MAX + 1
 
 const many = <T>(inner: Schema<T>): Schema<readonly T[]> => list(inner, BATCH_REQUEST_OPS_MAX)
@@ -169,7 +169,7 @@ export const shardkvCalls: CallSchema<ShardkvRequest, ShardkvReply> = {
       gid,
       first: uint,
       end: uint,
-      // A byte behind a key, or before all others that begin like it.
+      // A bound may be one byte longer than a key, to name the position just after that key.
       from: byteString(KEY_BYTES_MAX + 1),
       to: byteString(KEY_BYTES_MAX + 1),
       limit: integer(1, LIST_KEYS_MAX),

@@ -1,5 +1,9 @@
-// The commands of a shardkv group's log, as bytes. What cannot be decoded was written by a newer
-// version, or is damaged: a broken invariant, for every replica must run the same commands.
+// The commands of a shardkv group's log, and their encoding. A command that cannot be decoded is
+// damaged or comes from a newer release. Either breaks an invariant, since every replica must run
+// the same commands.
+//
+// A handoff logs `copy`, `give`, `release`, perhaps `keep`, and `sweep` at the source. At the
+// destination it logs `take` or `receive`, and `clear` before a copy starts again.
 
 import { ByteReader, type ByteString, ByteWriter, DecodeError } from '../../base/bytes.ts'
 import type { StoreEntry } from '../../base/store.ts'
@@ -32,18 +36,23 @@ import { type RestoreCommand, readBatch, writeBatch } from '../restore/batch.ts'
 import type { CopyPosition, ShardTotal } from './message.ts'
 
 export type Command =
-  /** `time`: what their leader has measured, for keys that end (group-time.ts). */
+  /** `time`: the group's time as the leader measured it, for TTLs (kv/group-time.ts). */
   | { readonly type: 'write'; readonly request: WriteRequest; readonly time?: number }
   | {
       readonly type: 'writes'
       readonly request: Extract<MultiKeyRequest, { type: 'writes' }>
       readonly time?: number
     }
-  /** Follow this configuration; has no effect unless it is the next one and may be adopted. */
+  /** Adopts the configuration, if it is the next one and `canAdopt` holds. */
   | { readonly type: 'config'; readonly config: Config }
-  /** The same without the moves of these shards, which a later configuration has voided. */
+  /**
+   * Like `config`, without the moves of the `skipped` shards, which a later configuration voided.
+   */
   | { readonly type: 'configExcept'; readonly config: Config; readonly skipped: readonly number[] }
-  /** The source will never hand the shard over in this move. `isForced`: even if it is frozen. */
+  /**
+   * The source will never hand the shard over in this move. `isForced`: even if the shard is
+   * frozen.
+   */
   | {
       readonly type: 'cancel'
       readonly config: number
@@ -51,7 +60,7 @@ export type Command =
       readonly isRequested: boolean
       readonly isForced: boolean
     }
-  /** A part of a shard that comes in: what follows `after`; `total` is set on the last. */
+  /** Destination: stores the chunk of a frozen shard that follows `after`. The last has `total`. */
   | {
       readonly type: 'receive'
       readonly config: number
@@ -60,19 +69,20 @@ export type Command =
       readonly entries: readonly StoreEntry[]
       readonly total: LoggedTotal | null
     }
-  /** The receiver's log holds the whole shard as of this configuration. */
+  /** Source: gives the shard up, because the destination has installed it. */
   | { readonly type: 'release'; readonly config: number; readonly shard: number }
-  /** The receiver holds something else than was given: the data of the released shard stays. */
+  /** Source: keeps the data of a released shard, because the destination's copy may differ. */
   | { readonly type: 'keep'; readonly config: number; readonly shard: number }
-  /** Delete the next keys of a released shard. */
+  /** Source: deletes the next keys of a released shard. */
   | { readonly type: 'sweep'; readonly shard: number }
-  /** Look at the next sessions of a shard for idle ones. */
+  /** Scans a shard's sessions after client `after`, and expires the idle ones. */
   | { readonly type: 'expire'; readonly shard: number; readonly after: ByteString }
-  /** The giver begins to copy the shard, or begins anew; it is served on. */
+  /** Source: starts or restarts the copy of a shard, and keeps serving the shard. */
   | { readonly type: 'copy'; readonly config: number; readonly shard: number }
   /**
-   * The giver serves the shard no more: what was begun at slot `copy` has nearly all of it. 0: nothing is there
-   * yet, since it is small, or its taker wants it frozen first.
+   * Source: freezes the shard, because the copy that began in slot `copy` is nearly complete.
+   * `copy` is 0 if nothing was copied: the shard is small, or the destination needs it frozen
+   * first.
    */
   | {
       readonly type: 'give'
@@ -80,7 +90,7 @@ export type Command =
       readonly shard: number
       readonly copy: number
     }
-  /** The taker deletes what it has of an older copy. */
+  /** Destination: deletes the data of an outdated copy. */
   | {
       readonly type: 'clear'
       readonly config: number
@@ -92,19 +102,21 @@ export type Command =
   | BackupCommand
   | { readonly type: 'rebase'; readonly step: RebaseStep }
   | { readonly type: 'recovery'; readonly step: RecoveryStep }
-  /** A step of an atomic change. `time`: what the leader has measured. */
+  /** A step of a transaction. `time`: the group's time as the leader measured it. */
   | { readonly type: 'task'; readonly task: Task; readonly time: number }
-  /** Other shards have finished what home has decided: it is forgotten there. */
+  /**
+   * Coordinator: records that participants have applied a commit, so its decision can be deleted.
+   */
   | { readonly type: 'forget'; readonly finished: readonly Finished[] }
-  /** So much time has passed; keys of these shards are deleted whose end has come. */
+  /** Advances the group's time, and deletes the keys of these shards that have expired. */
   | { readonly type: 'lapse'; readonly time: number; readonly shards: readonly number[] }
 
-/** `now`: the taker's time when it came, which the shard's own is set beside: group-time.ts. */
+/** `now`: the destination's time on arrival, from which the shard's `timeOffset` is computed. */
 export type LoggedTotal = ShardTotal & { readonly now?: number }
 
 /**
- * The taker's copy goes from one place to another. With `total` the giver has frozen the shard, and this is
- * the rest of it.
+ * Destination: stores a chunk, which advances the copy from position `at` to `next`. `total` is set
+ * on the last chunk, which the source sends after it has frozen the shard.
  */
 export type TakeCommand = {
   readonly type: 'take'
@@ -124,7 +136,10 @@ export type LoggedCommand =
   | { readonly type: 'writes'; readonly writes: readonly LoggedWrite[] }
   | Exclude<Command, { readonly type: 'write' | 'writes' }>
 
-/** `plainWrite`: what writes were before their fingerprints stood in the log; read, not written. */
+/**
+ * A command's first byte is its index here. `plainWrite`, the old form of a write without a
+ * fingerprint, is only decoded.
+ */
 const KINDS = [
   'plainWrite',
   'config',
@@ -151,7 +166,7 @@ const KINDS = [
   'discardRestore',
 ] as const
 
-/** About what a large command takes: to grow to it would copy it twice. */
+/** The initial buffer size for a large command, which avoids copying as the buffer grows. */
 function estimatedBytes(command: Command): number {
   if (command.type === 'writes') return sizeOf(command.request)
   if (command.type !== 'take' && command.type !== 'receive') return 0
@@ -322,7 +337,7 @@ function readTotal(reader: ByteReader): LoggedTotal | null {
   const kind = reader.u8()
   if (kind === 0) return null
   const total = { keys: reader.uint(), bytes: reader.uint(), version: reader.uint() }
-  // Older logs have 1 for all, and 2 for a sample.
+  // In older logs, kind 1 has exact counts and kind 2 has sampled counts.
   const sample = kind >= 3 ? reader.uint() : kind === 2 ? LEGACY_SAMPLE : 1
   if (kind < 4) return { ...total, sample }
   const timed = { ...total, sample, time: reader.uint(), now: reader.uint() }

@@ -1,5 +1,5 @@
-// What a shardkv group says to the shardmasters and to other groups, and what it is told; declared as
-// in paxos/message.ts. Groups answer to the address that a message came from.
+// The messages with which a group polls the shardmasters and hands shards to other groups, declared
+// as in paxos/message.ts. A response goes to the address that the message came from.
 
 import type { ByteString } from '../../base/bytes.ts'
 import { CONFIGS_PER_POLL, SHARDS_MAX } from '../../base/limits.ts'
@@ -29,64 +29,75 @@ export type ShardSize = {
   readonly shard: number
   readonly keys: number
   readonly bytes: number
-  /** Requests a second, lately. */
+  /** The recent number of requests per second. */
   readonly load?: number
 }
 
-/** How the group's last moves went. */
+/** The measured speed of the group's latest handoffs, from which plans forecast the next. */
 export type Pace = {
   readonly bytesPerSecond: number
-  /** For how long nobody served the shard, µs. */
+  /** How long no group served the shard, in µs. */
   readonly pauseMicros: number
-  /** These were moves that rested for clients, and the group has some now. */
+  /**
+   * The group has clients now, and the figures are those of handoffs that were throttled for
+   * clients.
+   */
   readonly hasClients?: boolean
 }
 
 export type ShardTotal = {
-  /** One key in so many was counted, and taken for so many: see shard-counts.ts. 1: all were. */
+  /**
+   * The counts are extrapolated from one key in this many (kv/shard-counts.ts); 1: they are exact.
+   */
   readonly sample: number
   readonly keys: number
   readonly bytes: number
-  /** The shard's write counter: versions go on from here. */
+  /** The shard's latest version, from which the destination continues. */
   readonly version: number
-  /** Of the shard, by which its keys end; missing where none may. */
+  /** The shard's clock for TTLs; missing at cluster versions without TTLs. */
   readonly time?: number
   readonly isLost?: boolean
 }
 
 /**
- * How far a copy is: it is right for each key of the shard up to `cursor`, but for what its giver has changed
- * after `upTo` (changes.ts).
+ * The progress of a copy. The copy has every key up to `cursor`, and lacks only the source's
+ * changes after number `upTo` (handoff/changes.ts).
  */
 export type CopyPosition = { readonly cursor: ByteString; readonly upTo: number }
 
-/** Behind all keys of a shard. */
+/** A cursor that sorts after all relative keys of a shard. */
 export const COPY_END: ByteString = '~'
 
 export type ReceiveResult =
-  /** In the receiver's log up to `cursor`; go on from there. */
+  /** The destination has logged a frozen shard up to `cursor`. */
   | { readonly type: 'progress'; readonly cursor: ByteString }
-  /** The same of a copy whose shard is still served. `hasClients`: they wait behind each part; missing: none do. */
+  /**
+   * The destination has logged a copy up to `place`. `hasClients`: the destination has clients,
+   * whose requests wait behind each chunk.
+   */
   | {
       readonly type: 'copied'
       readonly copy: number
       readonly place: CopyPosition
       readonly hasClients?: boolean
     }
-  /** The receiver's group still goes by rules that know no copies of served shards. */
+  /** The destination's cluster version cannot copy a shard that is still served. */
   | { readonly type: 'freezeFirst' }
   /**
-   * The receiver's log holds the whole shard: the sender may release it. `sum`: of what came (shard-checksum.ts);
-   * missing where the receiver can't tell.
+   * The destination's log holds the whole shard, so the source may release it. `sum`: the checksum
+   * of the received data (handoff/shard-checksum.ts), if the destination knows it.
    */
   | { readonly type: 'installed'; readonly sum?: number }
-  /** Not there yet in its configurations; ask again soon. `isUnexpected`: it is past the move, and never awaited it. */
+  /**
+   * The destination has not adopted the move's configuration: retry soon. `isUnexpected`: the
+   * destination is past that configuration, and never awaited the shard.
+   */
   | { readonly type: 'notReady'; readonly config: number; readonly isUnexpected?: boolean }
   | { readonly type: 'notLeader'; readonly leader: number | null }
 
-/** Nine members' incarnations, eight characters of each: see paxos/bootstrap.ts. */
+/** Room for eight characters of each of nine members' incarnations: paxos/bootstrap.ts. */
 const INCARNATION_LENGTH_MAX = 100
-/** A part names no more: see copy.ts. */
+/** The most deleted keys in one chunk: handoff/copy.ts. */
 const DELETED_MAX = 100_000
 
 const size = object<ShardSize>({ shard: uint, keys: uint, bytes: uint, load: optional(uint) })
@@ -113,17 +124,17 @@ type Poll = {
   readonly after: number
   readonly sizes: readonly ShardSize[]
   readonly pace?: Pace
-  /** When configuration `after` was decided: tells two histories apart. */
+  /** When configuration `after` was decided, which distinguishes two histories. */
   readonly at?: number
-  /** Whose it is, where one shardmaster passes it to another. */
+  /** The polling group, set when a shardmaster forwards the poll to its leader. */
   readonly gid?: number
-  /** Of the group's data: shardmaster/incarnations.ts. */
+  /** The incarnation of the group's data: shardmaster/incarnations.ts. */
   readonly life?: string
-  /** It may begin empty where it is known by other data. */
+  /** The group may start empty even if another incarnation is on record. */
   readonly isNew?: boolean
-  /** It runs with `--begin-empty`. */
+  /** The group runs with `--begin-empty`. */
   readonly hasFlag?: boolean
-  /** It has finished the moves of all configurations up to this one. */
+  /** The group has finished the moves of all configurations up to this one. */
   readonly settled?: number
 }
 
@@ -141,7 +152,10 @@ type Chunk = {
   readonly shard: number
   readonly entries: readonly StoreEntry[]
   readonly total: ShardTotal | null
-  /** The source's cluster version, from 3 on. A destination below it might not be able to read the shard. */
+  /**
+   * The source's cluster version, from 3 on. A destination below it might not be able to read the
+   * shard.
+   */
   readonly rules?: number
 }
 
@@ -154,8 +168,9 @@ type CopyChunk = Chunk & {
 
 export const SHARDKV_MESSAGES = {
   /**
-   * To a shardmaster: the configurations after `after`. Kept open until there is one, answered
-   * with none after CONFIG_POLL_MS. Carries the group's sizes for plans and for the last leave.
+   * To a shardmaster: a long poll for the configurations after `after`, which gets an empty
+   * response after CONFIG_POLL_MS. Carries the group's shard sizes, for plans and for the check
+   * before the last group leaves.
    */
   configPoll: message<Poll>(
     {
@@ -172,9 +187,12 @@ export const SHARDKV_MESSAGES = {
     ['configs', 'survey'],
   ),
   /**
-   * Without gaps from `after` + 1 on; `latest` is the newest that the answerer has applied. `data`: what the
-   * group has is not what it is known by (shardmaster/incarnations.ts). `other`: so there is none for it; `lost`: it
-   * begins with this one, and without what that one gives it.
+   * The response to a poll: consecutive configurations from `after` + 1 on. `latest` is the newest
+   * that the shardmaster has applied.
+   *
+   * `data` is set if another incarnation of the group is on record (shardmaster/incarnations.ts).
+   * `other`: the group gets no configurations. `lost`: the group starts with the first of
+   * `configs`, without its earlier data.
    */
   configs: message<Configs>({
     after: uintOrBefore,
@@ -184,8 +202,8 @@ export const SHARDKV_MESSAGES = {
     isSuperseded: optional(flag),
   }),
   /**
-   * From the group that gives shard `shard` away in config `config`: the part of its frozen data
-   * that follows `after` ('' for the first). The receiver puts each part through its own log.
+   * From the source of a move in configuration `config`: the chunk of the frozen shard that follows
+   * `after` ('' for the first). The destination logs each chunk.
    */
   receiveShard: message<Chunk & { readonly after: ByteString }>(
     {
@@ -193,7 +211,7 @@ export const SHARDKV_MESSAGES = {
       shard: uint,
       after: storeKey,
       entries: storeEntries,
-      /** Set on the last part: what the whole came to, and the shard's write counter. */
+      /** Set on the last chunk: the shard's counts and latest version. */
       total: nullable(total),
       rules: optional(uint),
     },
@@ -204,8 +222,9 @@ export const SHARDKV_MESSAGES = {
 
 export const COPY_MESSAGES = {
   /**
-   * From the group that gives shard `shard` away in config `config`, and serves it meanwhile: what brings the
-   * copy that was begun at its slot `copy` from one place to the next.
+   * From the source of a move in configuration `config`, which still serves the shard: a chunk that
+   * advances the copy from position `at` to `next`. `copy` is the source's slot in which the copy
+   * began.
    */
   copyPart: message<CopyChunk>(
     {
@@ -216,7 +235,7 @@ export const COPY_MESSAGES = {
       next: place,
       entries: storeEntries,
       deleted: list(storeKey, DELETED_MAX),
-      /** Set when the giver has frozen the shard, and this is the rest. */
+      /** Set on the last chunk, after the source has frozen the shard. */
       total: nullable(total),
       rules: optional(uint),
     },

@@ -1,5 +1,6 @@
-// What a shardkv replica answers. Every outcome says whether it is definite: `unknown` alone may
-// take effect yet, and is to be repeated with the same request number.
+// The replies of a shardkv replica, and their encoding in sessions. Every outcome is definite
+// except `unknown`: that request may still take effect, and must be retried with the same request
+// number.
 
 import { assert } from '../../base/assert.ts'
 import {
@@ -19,32 +20,32 @@ import type { Change } from '../watch/recent.ts'
 export type RunReply =
   | {
       readonly type: 'ok'
-      /** The key's version: for a read the one read, for a delete the one that the delete took. */
+      /** The version that was read or written. A delete consumes a version too. */
       readonly version: number
-      /** A read's value, or puthash's previous value (empty if there was none); else empty. */
+      /** A read's value, an add's sum, or puthash's previous value. Empty if there is none. */
       readonly value: Uint8Array
       readonly slot: number
     }
   | { readonly type: 'noSuchKey'; readonly slot: number }
   /** The condition did not hold; `version` is the key's, 0 when it is absent. */
   | { readonly type: 'conditionFailed'; readonly version: number; readonly slot: number }
-  /** The value, or the sum, is no whole number that can be added to. */
+  /** An add failed: the stored value or the sum is not a safe integer. */
   | { readonly type: 'notNumber'; readonly slot: number }
-  /** Of an atomic change: what was to hold of this key does not, which has that version. */
+  /** A transaction aborted because the condition on `key`, which is at `version`, did not hold. */
   | {
       readonly type: 'checkFailed'
       readonly version: number
       readonly key: ByteString
       readonly slot: number
     }
-  /** Of an atomic change: it took too long, and will not happen. */
+  /** A transaction aborted because it took too long. */
   | { readonly type: 'givenUp'; readonly slot: number }
 
-/** Outcomes of a request that was not run: it had no effect here, except `unknown`. */
+/** Rejections. This attempt had no effect, except that `unknown` may have. */
 export type RefusedReply =
   /** The same request number came with other content. */
   | { readonly type: 'requestMismatch' }
-  /** It may have been run before; its reply is not kept any more. */
+  /** The request may have run before, but its reply is no longer kept. */
   | { readonly type: 'sessionExpired' }
   /** The shard belongs to group `gid` in configuration `config`, as far as is known here. */
   | {
@@ -52,25 +53,25 @@ export type RefusedReply =
       readonly config: number
       readonly gid: number
       readonly servers: readonly string[]
-      /** That group still serves it, on its way to this one, which is its owner. */
+      /** This group is the new owner, but group `gid` still serves the shard during the handoff. */
       readonly isComing?: boolean
-      /** The group that had it before, and serves it if its move has not finished. */
+      /** The shard's previous owner, which serves it if the move has not finished. */
       readonly source?: { readonly gid: number; readonly servers: readonly string[] }
     }
-  /** The shard is being handed over to this group; it serves again in a moment. */
+  /** The shard is in the middle of a handoff, and will be served again shortly. */
   | { readonly type: 'shardMoving'; readonly config: number }
-  /** `missing`: this group has not got the data that it is known by. */
+  /** No group serves the shard. `missing`: the gid of this group, if its data is missing. */
   | { readonly type: 'noGroup'; readonly config: number; readonly missing?: number }
-  /** No group has its data. Final until an operator reopens it. */
+  /** No group has the shard's data. Final until an operator reopens the shard. */
   | { readonly type: 'shardLost'; readonly shard: number }
-  /** Somebody changes it together with others: it is free again in a moment. */
+  /** A transaction has locked the key, and will release it shortly. */
   | { readonly type: 'keyHeld' }
   /** The cluster is being restored from a backup. */
   | { readonly type: 'restoring' }
-  /** The group goes by rules that do not know such a write. `isPending`: it is about to adopt newer ones. */
+  /** The request needs a newer cluster version. `isPending`: the group is about to adopt one. */
   | { readonly type: 'olderRules'; readonly isPending?: boolean }
   | { readonly type: 'notLeader'; readonly leader: number | null }
-  /** It would add data, and the group's disks are full: admission.ts. */
+  /** The write would add data, and the group's disks are full: kv/admission.ts. */
   | { readonly type: 'diskFull' }
   | { readonly type: 'overloaded' }
   | { readonly type: 'unknown' }
@@ -78,7 +79,7 @@ export type RefusedReply =
 export type KeyReply = (RunReply | RefusedReply) & {
   /** Set on stale reads: µs since this replica last heard from a leader, 0 on the leader. */
   readonly staleMicros?: number
-  /** Set on reads of a key that ends: in so long. */
+  /** Set on reads of a key that expires: the remaining TTL. */
   readonly ttlMs?: number
   /** The write ran earlier, and this is the reply that its session kept. */
   readonly isReplayed?: boolean
@@ -88,9 +89,14 @@ export type ShardkvReply =
   | KeyReply
   | RestoreReply
   | BackupReply
-  /** To many requests at once, in their order. A refusal of all may stand instead. */
+  /**
+   * The replies to a multi-key request, in order. A single rejection of all keys may come instead.
+   */
   | { readonly type: 'each'; readonly replies: readonly KeyReply[] }
-  /** `shards`: whose keys are in it. `isWhole`: there are no more. `givers`: groups that still have others of it. */
+  /**
+   * A page of keys. `shards`: the shards that it covers. `isWhole`: no keys follow. `givers`: the
+   * sources that still hold other requested shards.
+   */
   | {
       readonly type: 'listed'
       readonly shards: readonly number[]
@@ -116,13 +122,13 @@ export type ServedShard = { readonly shard: number; readonly version: number }
 export type ListedEntry = {
   readonly key: ByteString
   readonly version: number
-  /** Empty where values were not asked for. */
+  /** Empty unless values were requested. */
   readonly value: Uint8Array
-  /** Set where the key ends: in so long. */
+  /** Set if the key expires: the remaining TTL. */
   readonly ttlMs?: number
 }
 
-/** The reply to one request. */
+/** Narrows the reply to a request that has a single outcome. */
 export function singleReply(reply: ShardkvReply | null): KeyReply | null {
   const isAlone =
     reply?.type !== 'each' &&
@@ -134,13 +140,16 @@ export function singleReply(reply: ShardkvReply | null): KeyReply | null {
   return reply
 }
 
-/** What a key was answered, alone or with others. */
+/** The reply to a request on one key or on several. */
 export type KeysReply = Exclude<
   ShardkvReply,
   { type: 'listed' | 'changes' | 'restoreStatus' | 'backup' }
 >
 
-/** A session's stored reply, marked as such. Not below cluster version 4: the first release rejects unknown fields. */
+/**
+ * Marks a session's stored reply as replayed, from cluster version 4 on. The first release rejects
+ * unknown fields.
+ */
 export function replayed(reply: RunReply, { marksReplays }: Rules): RunReply & KeyReply {
   return marksReplays ? { ...reply, isReplayed: true } : reply
 }
@@ -150,7 +159,7 @@ export function isRun(reply: ShardkvReply): reply is RunReply {
   return RUN_TYPES.some(type => type === reply.type)
 }
 
-/** Asking again would not change it. */
+/** Whether a retry would get the same reply. */
 export function isFinal(reply: KeyReply): boolean {
   if (reply.type === 'olderRules') return reply.isPending !== true
   return isRun(reply) || FINAL_REFUSALS.has(reply.type)
@@ -173,7 +182,7 @@ export const RUN_REPLIES: ReplyCodec<RunReply> = {
   decode: decodeRunReply,
 }
 
-/** What a session may keep is counted in these bytes. */
+/** The encoded length, which counts against a session's limit. */
 function runReplyLength(reply: RunReply): number {
   const head = 1 + uintLength(reply.slot)
   if (!('version' in reply)) return head
