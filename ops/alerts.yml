@@ -643,14 +643,14 @@ groups:
     rules:
       - alert: ShardglassBackupOverdue
         expr: |
-          min by (cluster) (shardglass_backup_age_seconds >= 0) > max by (cluster) (shardglass_backup_alert_after_seconds > 0)
+          (min by (cluster, backup_job) (shardglass_backup_job_age_seconds) > max by (cluster, backup_job) (shardglass_backup_job_alert_after_seconds > 0)) or ((min by (cluster) (shardglass_backup_age_seconds >= 0) > max by (cluster) (shardglass_backup_alert_after_seconds > 0)) unless on (cluster) shardglass_backup_job_age_seconds)
         for: 60s
         labels:
           severity: warning
         annotations:
-          summary: "The last backup is {{ $value | humanizeDuration }} old"
-          description: "Backups were made and have stopped. Clients are not affected, but newer writes cannot be restored."
-          action: "Check the job that makes them."
+          summary: "The last {{ $labels.backup_job }} backup is {{ $value | humanizeDuration }} old"
+          description: "This job made backups and has stopped. Clients are not affected, but newer writes cannot be restored from its backups."
+          action: "Check the job, or run shardctl backup retire if it was stopped on purpose."
           panel: "storage: Age of the last backup"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassbackupoverdue"
       - alert: ShardglassRestoreUnfinished

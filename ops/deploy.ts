@@ -1,12 +1,15 @@
 // `shardglass init`, `run`, `add`, `replace`, `remove` and `renew`: see docs/operate/deploy.md.
 
 import { describe, EXIT, Refusal } from '../server/process/lifecycle.ts'
+import { guardOutput } from '../server/process/standard-output.ts'
 import { add, init, remove, renew, replace } from './deploy/commands.ts'
 import { run } from './deploy/run.ts'
 
 const COMMANDS = new Map(Object.entries({ init, add, replace, remove, renew }))
 const [name = '', ...argv] = process.argv.slice(2)
 
+// `run` prints a log, which may be lost, and passes signals on to its processes.
+if (name !== 'run') guardOutput(detail => console.error(`shardglass ${name}: ${detail}`))
 try {
   const command = COMMANDS.get(name)
   if (name === 'run') process.exitCode = await run(argv)

@@ -4,6 +4,7 @@ import { existsSync, readdirSync, rmdirSync, rmSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { parseFlags } from '../server/process/flags.ts'
 import { describe } from '../server/process/lifecycle.ts'
+import { guardOutput } from '../server/process/standard-output.ts'
 import { localCluster } from './local/defaults.ts'
 import { LOCAL_CLUSTER_FLAGS } from './local/flags.ts'
 import { answeringNodes } from './local/ports.ts'
@@ -37,6 +38,7 @@ async function main(): Promise<void> {
   console.log(`removed the data of the local cluster in ${folder}/${left}`)
 }
 
+guardOutput(detail => console.error(`reset: ${detail}`))
 try {
   await main()
 } catch (error) {

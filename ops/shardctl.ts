@@ -4,9 +4,9 @@
 
 import { Command, CommanderError, Option } from 'commander'
 import { SHARDS_MAX } from '../server/base/limits.ts'
-import { isCode } from '../server/credentials/secrets.ts'
 import { brokenArgument } from '../server/process/arguments.ts'
 import { escaped } from '../server/process/log.ts'
+import { EXIT_SIGNALLED, guardOutput, OutputClosed } from '../server/process/standard-output.ts'
 import { versionText } from '../server/process/version.ts'
 import type { Change } from '../server/shardmaster/operation.ts'
 import { addAuditCommands } from './shardctl/audit-commands.ts'
@@ -62,7 +62,7 @@ Exit codes:
   2  usage error
   3  timeout, or the outcome of the change is unknown
   4  refused: token, conflict, unknown group, a value that is too large
-  5  done, but the result could not be written to standard output`
+  5  the result could not be written to standard output`
 
 const PIN_BALANCE = 'pin the moved shards, and those that need a group of their own'
 
@@ -237,20 +237,7 @@ addDefragCommand(program, run)
 addTraceCommands(program, run)
 addAuditCommands(program, run)
 
-process.stdout.on('error', error => {
-  // `shardctl history | head`: who reads no more wants no more.
-  if (isCode(error, 'EPIPE')) process.exit(exitCode)
-  sayFailure(
-    {
-      code: 'unwritten',
-      outcome: 'unknown',
-      detail: `the result was not written: ${error.message}`,
-    },
-    isJson,
-  )
-  process.exit(exitCode === CODE.ok ? CODE.unwritten : exitCode)
-})
-process.stderr.on('error', () => undefined) // nobody listens: the exit code says it
+guardOutput(detail => sayFailure({ code: 'unwritten', outcome: 'unknown', detail }, isJson))
 await main()
 
 async function main(): Promise<void> {
@@ -268,6 +255,8 @@ async function main(): Promise<void> {
     exitCode = error.exitCode === 0 ? CODE.ok : CODE.usage
   }
   process.exitCode = exitCode
+  // An interrupted command does not wait for a pipe that nobody reads.
+  if (exitCode > EXIT_SIGNALLED) process.exit()
 }
 
 /** Commander hands over arguments, then flags, as they are declared beside each command. */
@@ -286,6 +275,7 @@ function run<Parts extends readonly unknown[]>(
       }
       exitCode = await running
     } catch (error) {
+      if (error instanceof OutputClosed) return
       const report = session?.hasChanged ? reportAfterChange : reportFailure
       exitCode = report(error, options.json === true)
     } finally {

@@ -3,7 +3,7 @@
 // are never in it. One JSON object a line.
 
 import { randomBytes } from 'node:crypto'
-import { closeSync, fsyncSync, mkdirSync, openSync, readFileSync, writeSync } from 'node:fs'
+import { closeSync, fsyncSync, mkdirSync, openSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
 import * as z from 'zod'
 import { ShardglassError } from '../../server/client/clerk.ts'
@@ -90,7 +90,7 @@ export class Audit {
   }
 
   private write(entry: AuditEntry): void {
-    writeSync(this.file, `${JSON.stringify(entry)}\n`)
+    writeFileSync(this.file, `${JSON.stringify(entry)}\n`)
     fsyncSync(this.file)
   }
 }

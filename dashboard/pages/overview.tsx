@@ -1,7 +1,7 @@
 // The overview: health in words, where every shard is, the groups, what runs and what happened.
 
 import type { Verdict } from '../../ops/health/verdict.ts'
-import { type LastBackup, lastBackupOf } from '../model/backups.ts'
+import { type LastBackup, lastBackupOf } from '../../ops/views/last-backup.ts'
 import type { ClusterView } from '../model/cluster-reader.ts'
 import { type GroupView, groupsOf, shardsOf } from '../model/groups.ts'
 import type { Moving } from '../model/handoff-tracker.ts'

@@ -1,8 +1,8 @@
 // Records the cluster after every poll, whether or not anybody is logged in.
 
 import type { Finding } from '../../ops/health/verdict.ts'
+import { lastBackupOf } from '../../ops/views/last-backup.ts'
 import type { Log } from '../../server/process/log.ts'
-import { lastBackupOf } from '../model/backups.ts'
 import type { ClusterReader } from '../model/cluster-reader.ts'
 import { groupsOf } from '../model/groups.ts'
 import { Changes } from './changes.ts'

@@ -1,6 +1,6 @@
 // The age of the last backup, on the overview.
 
-import type { LastBackup } from '../model/backups.ts'
+import type { LastBackup } from '../../ops/views/last-backup.ts'
 import { ago, seconds, time } from './format.ts'
 import { Empty, Panel, Time } from './layout.tsx'
 
@@ -22,15 +22,26 @@ export function BackupPanel({
           <p>
             <b>{ago(last.at, nowMs)}</b>, at <Time ms={last.at} text={`${time(last.at)} UTC`} />
           </p>
-          {last.alertAfterMs > 0 && <Due inMs={last.at + last.alertAfterMs - nowMs} />}
+          {(last.jobs ?? [{ ...last, name: null }]).map(job => (
+            <Job {...job} nowMs={nowMs} />
+          ))}
         </>
       )}
     </Panel>
   )
 }
 
-function Due({ inMs }: { readonly inMs: number }) {
+type JobProps = Pick<LastBackup, 'at' | 'alertAfterMs'> & {
+  /** Null at a release that knows no jobs. */
+  readonly name: string | null
+  readonly nowMs: number
+}
+
+function Job({ name, at, alertAfterMs, nowMs }: JobProps) {
+  const last = name === null ? '' : `Job ${name}: ${ago(at, nowMs)}. `
+  const inMs = at + alertAfterMs - nowMs
   const span = seconds(Math.round(Math.abs(inMs) / 1000))
-  if (inMs < 0) return <p class="warn">{`The next one is overdue by ${span}.`}</p>
-  return <p class="dim">{`The next one is due within ${span}.`}</p>
+  if (alertAfterMs === 0) return <p class="dim">{`${last}No deadline.`}</p>
+  if (inMs < 0) return <p class="warn">{`${last}The next one is overdue by ${span}.`}</p>
+  return <p class="dim">{`${last}The next one is due within ${span}.`}</p>
 }

@@ -9,6 +9,7 @@ import { dirname } from 'node:path'
 import type { Writable } from 'node:stream'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isCode } from '../../server/credentials/secrets.ts'
+import { syncOutput } from '../../server/process/standard-output.ts'
 import type { Cut } from './records.ts'
 
 export type Sink = {
@@ -93,8 +94,8 @@ export function streamSink(stream: Writable, signal?: AbortSignal): Sink {
         else resolve()
       })
     })
-  const nothing = (): Promise<void> => Promise.resolve()
-  return { write, commit: nothing, discard: nothing }
+  const commit = async (): Promise<void> => (stream === process.stdout ? syncOutput() : undefined)
+  return { write, commit, discard: () => Promise.resolve() }
 }
 
 export async function syncDirectory(path: string): Promise<void> {

@@ -2,18 +2,24 @@
 
 import type { Alert } from './alert.ts'
 
+const JOB_OVERDUE =
+  'min by (cluster, backup_job) (shardglass_backup_job_age_seconds) > max by (cluster, backup_job) (shardglass_backup_job_alert_after_seconds > 0)'
+/** For shardmasters of an older release, which know no jobs. */
+const LAST_OVERDUE =
+  'min by (cluster) (shardglass_backup_age_seconds >= 0) > max by (cluster) (shardglass_backup_alert_after_seconds > 0)'
+
 export const BACKUP_ALERTS: readonly Alert[] = [
   {
     name: 'ShardglassBackupOverdue',
-    expr: 'min by (cluster) (shardglass_backup_age_seconds >= 0) > max by (cluster) (shardglass_backup_alert_after_seconds > 0)',
+    expr: `(${JOB_OVERDUE}) or ((${LAST_OVERDUE}) unless on (cluster) shardglass_backup_job_age_seconds)`,
     forSeconds: 60,
     findingSeconds: 0,
     kind: 'maintenance',
     severity: 'warning',
-    summary: 'The last backup is {{ $value | humanizeDuration }} old',
+    summary: 'The last {{ $labels.backup_job }} backup is {{ $value | humanizeDuration }} old',
     description:
-      'Backups were made and have stopped. Clients are not affected, but newer writes cannot be restored.',
-    action: 'Check the job that makes them.',
+      'This job made backups and has stopped. Clients are not affected, but newer writes cannot be restored from its backups.',
+    action: 'Check the job, or run shardctl backup retire if it was stopped on purpose.',
     panel: ['storage', 'Age of the last backup'],
   },
   {

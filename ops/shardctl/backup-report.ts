@@ -2,31 +2,45 @@
 // backup, and a slow one does not delay the next cut.
 
 import { durationOf } from '../../server/base/duration.ts'
+import { ShardglassError } from '../../server/client/clerk.ts'
+import { JOB_NAME, JOB_NAME_RULE } from '../../server/shardmaster/last-backup.ts'
 import { AdminCalls, jsonPost } from '../restore/admin-calls.ts'
 import { type Session, sayFailure, UsageError } from './session.ts'
 
+export type JobFlags = {
+  readonly job?: string
+  readonly alertAfter?: string
+  /** False with `--no-record`. */
+  readonly record?: boolean
+  readonly follow?: string
+}
+
+/** `unnamedAfterMs`: for a cluster that keeps only one deadline, which a manual backup must not switch off. */
+type Job = { readonly job: string; readonly alertAfterMs: number; readonly unnamedAfterMs: number }
+
+/** Of a node of an older release, and of a cluster below version 4. */
+const NO_JOBS_STATUSES = [404, 409]
+
 export class BackupReporter {
   private readonly session: Session
-  private readonly alertAfterMs: number
+  private readonly job: Job | null
   private readonly calls: AdminCalls
   private pending: Promise<void> | null = null
   private isFailing = false
 
-  /** `alertAfter`: as given to `--alert-after`. */
-  constructor(session: Session, alertAfter: string) {
-    const ms = Math.round((durationOf(alertAfter) ?? 0) / 1000)
-    if (alertAfter !== 'never' && !(ms > 0 && Number.isSafeInteger(ms))) {
+  constructor(session: Session, flags: JobFlags) {
+    if (flags.record === false && (flags.job ?? flags.alertAfter) !== undefined) {
       throw new UsageError(
-        `--alert-after must be never, or a duration such as 8d, not "${alertAfter}"`,
+        'with --no-record, give --job and --alert-after to backup record instead',
       )
     }
     this.session = session
+    this.job = flags.record === false ? null : jobOf(flags)
     this.calls = new AdminCalls(session)
-    this.alertAfterMs = ms
   }
 
   report(): void {
-    this.pending ??= this.send()
+    if (this.job !== null) this.pending ??= this.send(this.job)
   }
 
   /** Waits for the report in flight, if any. */
@@ -35,20 +49,55 @@ export class BackupReporter {
     await this.calls.close()
   }
 
-  private async send(): Promise<void> {
-    const { shardmasters, isJson } = this.session
+  private async send(job: Job): Promise<void> {
     try {
-      const { 0: urls = [] } = await shardmasters.members()
-      await this.calls.post(urls, () =>
-        jsonPost('/v1/last-backup', { alertAfterMs: this.alertAfterMs }),
-      )
+      await recordBackup(this.session, this.calls, job)
       this.isFailing = false
     } catch (error) {
       const cause = error instanceof Error ? error.message : String(error)
       const detail = `the backup is complete, but the cluster has not recorded it: ${cause}`
-      if (!this.isFailing) sayFailure({ code: 'not-recorded', detail, outcome: 'unknown' }, isJson)
+      const failure = { code: 'not-recorded', detail, outcome: 'unknown' } as const
+      if (!this.isFailing) sayFailure(failure, this.session.isJson)
       this.isFailing = true
     }
     this.pending = null
   }
+}
+
+/** Nobody expects a backup that was typed at a terminal to be repeated, so it gets no deadline of its own. */
+export function jobOf(flags: JobFlags, isAtTerminal = process.stdin.isTTY === true): Job {
+  const isFollowing = flags.follow !== undefined
+  const { job = isFollowing ? 'follow' : isAtTerminal ? 'manual' : 'scheduled' } = flags
+  const unnamedAfterMs = alertAfterMsOf(flags.alertAfter ?? (isFollowing ? '15min' : '26h'))
+  const hasDeadline = job !== 'manual' || flags.alertAfter !== undefined
+  return { job: jobName(job), alertAfterMs: hasDeadline ? unnamedAfterMs : 0, unnamedAfterMs }
+}
+
+export function jobName(text: string): string {
+  if (JOB_NAME.test(text)) return text
+  throw new UsageError(`the name of a job must be ${JOB_NAME_RULE}, not "${text}"`)
+}
+
+/** Resolves to whether the cluster keeps jobs apart. */
+export async function recordBackup(
+  session: Pick<Session, 'shardmasters'>,
+  calls: AdminCalls,
+  { job, alertAfterMs, unnamedAfterMs }: Job,
+): Promise<boolean> {
+  const { 0: urls = [] } = await session.shardmasters.members()
+  try {
+    await calls.post(urls, () => jsonPost('/v1/backup-jobs', { job, alertAfterMs }))
+    return true
+  } catch (error) {
+    const status = error instanceof ShardglassError ? error.status : null
+    if (!NO_JOBS_STATUSES.includes(status ?? 0)) throw error
+  }
+  await calls.post(urls, () => jsonPost('/v1/last-backup', { alertAfterMs: unnamedAfterMs }))
+  return false
+}
+
+function alertAfterMsOf(text: string): number {
+  const ms = Math.round((durationOf(text) ?? 0) / 1000)
+  if (text === 'never' || (ms > 0 && Number.isSafeInteger(ms))) return ms
+  throw new UsageError(`--alert-after must be never, or a duration such as 8d, not "${text}"`)
 }

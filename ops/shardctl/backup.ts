@@ -18,21 +18,19 @@ import { recipientsOf } from '../backup/encryption/keys.ts'
 import { BackupWriter } from '../backup/file-writer.ts'
 import { rateOf } from '../backup/rate-limit.ts'
 import { nodeViews } from '../views/cluster-view.ts'
-import { BackupReporter } from './backup-report.ts'
+import { BackupReporter, type JobFlags } from './backup-report.ts'
 import { exitCodeOfSignal } from './job.ts'
 import { refuseRemote } from './local-path.ts'
 import { Progress } from './progress.ts'
 import { CODE, type Session, say, sayFailure, show, UsageError } from './session.ts'
 
-export type BackupFlags = {
+export type BackupFlags = JobFlags & {
   readonly rate?: string
   readonly allowLost?: boolean
   readonly encryptTo?: readonly string[]
-  readonly follow?: string
   readonly every?: string
   readonly fullEvery?: string
   readonly keep?: string
-  readonly alertAfter?: string
 }
 
 type Folder = Pick<ContinuousOptions, 'folder' | 'cutEveryMs' | 'fullEveryMs' | 'keepMs'>
@@ -53,8 +51,7 @@ export async function backup(
   const target = flags.follow === undefined ? fileOf(file, flags) : folderOf(file, flags)
   const scanBytesPerSecond =
     flags.rate === undefined ? Number.POSITIVE_INFINITY : rateOf(flags.rate)
-  const alertAfter = flags.alertAfter ?? (typeof target === 'string' ? '26h' : '15min')
-  const reporter = new BackupReporter(session, alertAfter)
+  const reporter = new BackupReporter(session, flags)
   const recipients = await recipientsOf(flags.encryptTo ?? [])
   const cluster = await clusterOf(session)
   const { shardmasters, token, timeoutMs } = session
@@ -107,8 +104,6 @@ async function toFile(
   progress: Progress,
 ): Promise<void> {
   const isPiped = path === '-'
-  // Other commands end quietly when their reader leaves. Here the failed write must fail the backup.
-  if (isPiped) process.stdout.removeAllListeners('error').on('error', () => undefined)
   const file = isPiped
     ? BackupWriter.toStream(process.stdout, source.origin, source)
     : await BackupWriter.toFile(path, source.origin, source)

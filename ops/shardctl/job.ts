@@ -6,10 +6,10 @@ import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { closeSync, openSync } from 'node:fs'
 import { constants } from 'node:os'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { EXIT_SIGNALLED } from '../../server/process/standard-output.ts'
 import { say } from './session.ts'
 
-/** The exit codes of shells: 128 plus the number of a fatal signal, and 127 for a command that did not start. */
-const SIGNALLED = 128
+/** The exit code of shells for a command that did not start. */
 const NOT_STARTED = 127
 const POLL_MS = 50
 /** Kills the job if its input closes without a second line, which means that shardctl itself was killed. */
@@ -61,7 +61,7 @@ export class Job {
 }
 
 export function exitCodeOfSignal(signal: NodeJS.Signals): number {
-  return SIGNALLED + constants.signals[signal]
+  return EXIT_SIGNALLED + constants.signals[signal]
 }
 
 function exitCodeOf(child: ChildProcess): Promise<number> {

@@ -2,6 +2,7 @@
 
 import type { ListedKey } from '../../server/client/clerk.ts'
 import { escaped } from '../../server/process/log.ts'
+import { reserveOutput, syncOutput, writeOutput } from '../../server/process/standard-output.ts'
 import { jsonValue } from './keys.ts'
 import { CODE, type Session, say, show } from './session.ts'
 
@@ -52,10 +53,12 @@ export type ExportedKey = Pick<ListedKey, 'key' | 'value' | 'ttlMs'>
 export async function printExport(
   keys: AsyncIterable<ExportedKey> | Iterable<ExportedKey>,
 ): Promise<void> {
+  reserveOutput()
   const count = await print(keys, ({ key, value, ttlMs }) => {
     const ttl = ttlMs === null ? {} : { ttl: ttlMs / 1000 }
     return JSON.stringify({ key, ...jsonValue(value ?? Buffer.alloc(0)), ...ttl })
   })
+  syncOutput()
   say(`${count} keys`)
 }
 
@@ -71,12 +74,14 @@ async function print<Key>(
       count += 1
       text += `${lineOf(key)}\n`
       if (text.length < OUTPUT_CHARS) continue
-      const hasRoom = process.stdout.write(text)
+      const batch = text
       text = ''
-      if (!hasRoom) await new Promise(resolve => process.stdout.once('drain', resolve))
+      await writeOutput(batch)
     }
-  } finally {
+  } catch (error) {
     process.stdout.write(text)
+    throw error
   }
+  await writeOutput(text)
   return count
 }

@@ -6,7 +6,7 @@ import { UsageError } from './session.ts'
 /** A URL, or the `remote:path` and `user@host:path` of rclone, restic and scp. */
 const REMOTE = /^(?:[\w.+-]+@)?[a-z\d][\w.+-]*:/i
 /** The colons of `nightly-02:30.backup` or `2026-11-25T14:02` belong to a time. */
-const TIME_OF_DAY = /^[^:]*\d:[0-5]\d/
+const TIME_OF_DAY = /^[^:@]*\d\d:[0-5]\d/
 
 const ALTERNATIVES = {
   backup: 'pipe shardctl backup - into an upload, such as rclone rcat or aws s3 cp -',

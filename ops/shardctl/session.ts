@@ -7,6 +7,7 @@ import { Clerk, ShardglassError, ShardmasterClient } from '../../server/client/c
 import { setTlsConnector } from '../../server/client/connect.ts'
 import { isCode, readSecret } from '../../server/credentials/secrets.ts'
 import { escaped } from '../../server/process/log.ts'
+import { EXIT_UNWRITTEN } from '../../server/process/standard-output.ts'
 import { readCertificates, toPem } from '../../server/tls/certificates.ts'
 import { type LocalCluster, localCluster } from '../local/defaults.ts'
 
@@ -21,7 +22,7 @@ export const CODE = {
   /** The cluster understood and refused: token, conflict, unknown group. */
   refused: 4,
   /** All was done, but its result could not be written: a full disk. */
-  unwritten: 5,
+  unwritten: EXIT_UNWRITTEN,
 } as const
 
 export type GlobalOptions = {

@@ -5,6 +5,7 @@ import { SECOND } from '../../server/base/duration.ts'
 import { ROLES, type Role } from '../../server/base/tokens.ts'
 import type { ListedToken } from '../../server/client/token-calls.ts'
 import { escaped } from '../../server/process/log.ts'
+import { requireWholeOutput } from '../../server/process/standard-output.ts'
 import { columns } from '../views/cluster-view.ts'
 import { CODE, microsOf, type Run, type Session, say, show, UsageError } from './session.ts'
 
@@ -41,6 +42,7 @@ async function create(session: Session, name: string, flags: CreateFlags): Promi
   const micros = ttl === undefined ? null : microsOf(ttl, SECOND, '--ttl must be seconds')
   const ttlMs = micros === null ? undefined : Math.round(micros / 1e3)
   const created = await session.shardmasters.tokens.create({ name, role, prefix, ttlMs })
+  requireWholeOutput() // the token is shown only once
   show(session, created, created.token)
   if (created.unconfirmed.length > 0 && !session.isJson) {
     say(`not yet accepted by: ${escaped(created.unconfirmed.join(', '))}`)

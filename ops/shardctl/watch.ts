@@ -2,6 +2,7 @@
 
 import type { KeyEvent } from '../../server/client/clerk.ts'
 import { escaped } from '../../server/process/log.ts'
+import { writeOutput } from '../../server/process/standard-output.ts'
 import { jsonValue } from './keys.ts'
 import { CODE, type Session, say } from './session.ts'
 
@@ -27,9 +28,7 @@ export async function watch(
     }
     isFirst = false
     const line = session.isJson ? JSON.stringify(jsonOf(event)) : textOf(event)
-    if (line !== null && !process.stdout.write(`${line}\n`)) {
-      await new Promise(resolve => process.stdout.once('drain', resolve))
-    }
+    if (line !== null) await writeOutput(`${line}\n`)
   }
   return CODE.ok
 }

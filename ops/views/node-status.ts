@@ -37,13 +37,17 @@ const transfer = z.object({
   sentBytes: count,
 })
 
+const deadline = z.object({ at: count, alertAfterMs: count })
+
 const machine = z.object({
   config: known,
   shards: z.array(heldShard).catch([]),
   shardCount: known,
   handoffs: z.array(transfer).catch([]),
   recovery: z.object({ config: count, epoch: count, isFenced: z.boolean() }).optional(),
-  lastBackup: z.object({ at: count, alertAfterMs: count }).optional(),
+  lastBackup: deadline
+    .extend({ jobs: z.array(deadline.extend({ name: z.string() })).optional() })
+    .optional(),
   isSafeToStop: z.boolean().catch(false),
   isDataMissing: z.boolean().catch(false),
   problem: z.string().nullable().catch(null),

@@ -69,6 +69,8 @@ export type Rules = {
   readonly hasJobRoles: boolean
   /** The cluster has a random identity, which tells it from an earlier one of the same name. */
   readonly hasIdentity: boolean
+  /** Backup jobs that the shardmasters keep a deadline for; 0: there is one deadline for all. */
+  readonly backupJobsMax: number
   /** An add refuses a stored integer beyond ±(2^53 − 1), which it would round. */
   readonly addsExactly: boolean
   /** The reply to a repeated write says that it comes from the session. The log is unchanged. */
@@ -110,6 +112,7 @@ const VERSION_0 = {
   takesBackups: false,
   hasJobRoles: false,
   hasIdentity: false,
+  backupJobsMax: 0,
   addsExactly: false,
   marksReplays: false,
 } as const
@@ -150,6 +153,7 @@ const VERSION_4 = {
   number: 4,
   hasJobRoles: true,
   hasIdentity: true,
+  backupJobsMax: 32,
   addsExactly: true,
   marksReplays: true,
 } as const

@@ -10,7 +10,7 @@ import {
   openSync,
   statSync,
   unlinkSync,
-  writeSync,
+  writeFileSync,
 } from 'node:fs'
 import { accessProblem, isExposed } from '../node/access.ts'
 import { readTextFile } from '../process/text-file.ts'
@@ -32,7 +32,7 @@ export function createOnce(path: string, make: () => string): string {
   const aside = `${path}.${process.pid}.${randomBytes(4).toString('hex')}`
   const file = openSync(aside, 'wx', 0o600)
   try {
-    writeSync(file, `${make()}\n`)
+    writeFileSync(file, `${make()}\n`)
     fsyncSync(file)
   } finally {
     closeSync(file)

@@ -10,7 +10,7 @@ import {
   renameSync,
   statSync,
   watch,
-  writeSync,
+  writeFileSync,
 } from 'node:fs'
 import { basename, dirname } from 'node:path'
 import { hasJobRole } from '../base/tokens.ts'
@@ -111,7 +111,7 @@ export function changeTokens(
   const aside = `${path}.${process.pid}.${randomBytes(4).toString('hex')}`
   const file = openSync(aside, 'wx', 0o600)
   try {
-    writeSync(file, text)
+    writeFileSync(file, text)
     fsyncSync(file)
   } finally {
     closeSync(file)

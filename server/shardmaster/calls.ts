@@ -26,6 +26,7 @@ import {
   shardMoves,
   words,
 } from './config-schema.ts'
+import { JOB_NAME_CHARS_MAX, NO_JOBS_YET } from './last-backup.ts'
 import { addresses, memberRules } from './message.ts'
 import type {
   AnyChange,
@@ -105,11 +106,17 @@ export const shardmasterCalls: CallSchema<ShardmasterRequest, ShardmasterReply> 
     'finishUpgrade',
     'balance',
     'backupMade',
+    'backupJob',
     'planRebuild',
     'rebuild',
     'handoffs',
     'tokens',
   ] satisfies ShardmasterRequest['type'][],
+  // A leader of an older release would not respond.
+  refusalAt: (version, { type }) =>
+    type === 'backupJob' && version < 4
+      ? { type: 'refused', kind: 'conflict', detail: NO_JOBS_YET, latest: 0 }
+      : null,
   request: union<ShardmasterRequest, 'type'>('type', {
     change: variant({ change, actor: words, reason: words, ifConfig: nullable(uint), session }),
     plan: variant({ change }),
@@ -122,6 +129,7 @@ export const shardmasterCalls: CallSchema<ShardmasterRequest, ShardmasterReply> 
     planRebuild: variant({}),
     rebuild: variant({ without: list(gid, GROUPS_MAX), servers, actor: words, reason: words }),
     backupMade: variant({ alertAfterMs: uint }),
+    backupJob: variant({ job: text(JOB_NAME_CHARS_MAX), alertAfterMs: nullable(uint) }),
     upgrade: variant({}),
     finishUpgrade: variant({ without: addresses }),
   }),

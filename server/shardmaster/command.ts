@@ -10,6 +10,7 @@ import type { RefusalKind } from './change.ts'
 import type { Config, Partitioner } from './config.ts'
 import { cancelledHandoffs, fromJson, partitioner } from './config-schema.ts'
 import { decodeChange, decodeConfig, encodeConfig, record, text } from './decode.ts'
+import type { JobReport } from './last-backup.ts'
 import type { AnyChange } from './operation.ts'
 import { type TokenAction, tokenAction } from './tokens.ts'
 
@@ -29,6 +30,7 @@ export type Command =
     }
   | { readonly type: 'tokens'; readonly action: TokenAction }
   | { readonly type: 'backupMade'; readonly alertAfterMs: number }
+  | ({ readonly type: 'backupJob' } & JobReport)
   /** Looks at `limit` sessions after client `after` ('' for the first). */
   | {
       readonly type: 'expire'
@@ -85,6 +87,7 @@ const KINDS = [
   'rebuild',
   'backupMade',
   'beginEmpty',
+  'backupJob',
 ] as const
 const OUTCOMES = ['config', 'refused', 'conditionFailed'] as const
 const REFUSALS = ['unknown-group', 'conflict', 'bad-request'] as const
@@ -116,6 +119,9 @@ export function encodeCommand(command: Command): Uint8Array {
       return writer.done()
     case 'backupMade':
       return writer.uint(command.alertAfterMs).done()
+    case 'backupJob':
+      writeMaybe(writer.text(command.job), command.alertAfterMs)
+      return writer.done()
     case 'beginEmpty':
       writer.uint(command.gid).text(command.before).text(command.life)
       return writer.u8(Number(command.hasFlag)).done()
@@ -234,6 +240,8 @@ function readCommand(reader: ByteReader, type: Command['type']): Command {
     }
     case 'backupMade':
       return { type, alertAfterMs: reader.uint() }
+    case 'backupJob':
+      return { type, job: reader.text(), alertAfterMs: readMaybe(reader) }
     case 'beginEmpty': {
       const lives = { gid: reader.uint(), before: reader.text(), life: reader.text() }
       return { type, ...lives, hasFlag: reader.u8() === 1 }

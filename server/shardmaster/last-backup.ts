@@ -1,25 +1,94 @@
 // When the cluster was last backed up, as reported by whoever made the backup. It is replicated, so the alert on its
-// age survives restarts and elections.
+// age survives restarts and elections. From cluster version 4 on each job has its own deadline, so that one job's
+// backups do not hide that another has stopped.
 
 import { ByteReader, ByteWriter } from '../base/bytes.ts'
 import type { StoreReader, StoreTransaction } from '../base/store.ts'
 
-export type LastBackup = {
-  /** When it was reported, ms since 1970 by the shardmasters' clock. */
+type Deadline = {
+  /** When the backup was reported, ms since 1970 by the shardmasters' clock. */
   readonly at: number
   /** The age at which the next one is overdue; 0: never. */
   readonly alertAfterMs: number
 }
 
+export type BackupJob = Deadline & { readonly name: string }
+
+/** The last backup of any job. Its deadline is the earliest of all jobs. */
+export type LastBackup = Deadline & { readonly jobs: readonly BackupJob[] }
+
+/** `alertAfterMs`: null retires the job; otherwise it has just made a backup. */
+export type JobReport = { readonly job: string; readonly alertAfterMs: number | null }
+
+export const JOB_NAME_CHARS_MAX = 64
+export const JOB_NAME = new RegExp(`^[A-Za-z0-9][\\w.-]{0,${JOB_NAME_CHARS_MAX - 1}}$`)
+export const JOB_NAME_RULE = `up to ${JOB_NAME_CHARS_MAX} letters, digits and ._-, beginning with a letter or digit`
+export const NO_JOBS_YET = 'backup jobs need cluster version 4: see shardctl upgrade'
+
 const KEY = 'backup'
+const JOBS_KEY = 'backupJobs'
+const HOUR_MS = 3_600_000
+
+/**
+ * The job of a report without a name, from an older shardctl or an older cluster version. The default deadlines map
+ * to shardctl's default names, so a job keeps its record through an upgrade.
+ */
+export function jobOfUnnamed(alertAfterMs: number): string {
+  return alertAfterMs > 0 && alertAfterMs <= HOUR_MS ? 'follow' : 'scheduled'
+}
 
 export function readLastBackup(store: StoreReader): LastBackup | null {
   const stored = store.get(KEY)
   if (stored === undefined) return null
-  const reader = new ByteReader(stored)
-  return { at: reader.uint(), alertAfterMs: reader.uint() }
+  const last = readDeadline(new ByteReader(stored))
+  const storedJobs = store.get(JOBS_KEY)
+  if (storedJobs === undefined)
+    return { ...last, jobs: [{ name: jobOfUnnamed(last.alertAfterMs), ...last }] }
+  const reader = new ByteReader(storedJobs)
+  const jobs: BackupJob[] = []
+  while (reader.remaining > 0) jobs.push({ name: reader.text(), ...readDeadline(reader) })
+  return { ...last, jobs }
 }
 
-export function writeLastBackup(transaction: StoreTransaction, last: LastBackup): void {
+/** All that cluster version 3 stores. */
+export function writeLastBackup(transaction: StoreTransaction, last: Deadline): void {
   transaction.put(KEY, new ByteWriter().uint(last.at).uint(last.alertAfterMs).done())
+}
+
+/** Returns why the report is refused, or null. */
+export function applyJobReport(
+  transaction: StoreTransaction,
+  { job: name, alertAfterMs }: JobReport,
+  { wallMs, jobsMax }: { readonly wallMs: number; readonly jobsMax: number },
+): string | null {
+  const last = readLastBackup(transaction)
+  const before = last?.jobs ?? []
+  const jobs = before.filter(job => job.name !== name)
+  if (alertAfterMs === null && jobs.length === before.length) {
+    return `there is no backup job "${name}": shardctl backup jobs lists them`
+  }
+  if (jobs.length >= jobsMax) {
+    return `there are ${jobsMax} backup jobs already: remove one with shardctl backup retire`
+  }
+  if (alertAfterMs !== null) jobs.push({ name, at: wallMs, alertAfterMs })
+  const writer = new ByteWriter()
+  for (const job of jobs.sort((one, other) => (one.name < other.name ? -1 : 1))) {
+    writer.text(job.name).uint(job.at).uint(job.alertAfterMs)
+  }
+  transaction.put(JOBS_KEY, writer.done())
+  const at = alertAfterMs === null ? (last?.at ?? wallMs) : wallMs
+  writeLastBackup(transaction, { at, alertAfterMs: untilFirstDeadline(jobs, at) })
+  return null
+}
+
+/** At least 1, because 0 means never. */
+function untilFirstDeadline(jobs: readonly BackupJob[], fromMs: number): number {
+  const left = jobs
+    .filter(job => job.alertAfterMs > 0)
+    .map(job => job.at - fromMs + job.alertAfterMs)
+  return left.length === 0 ? 0 : Math.max(1, Math.min(...left, Number.MAX_SAFE_INTEGER))
+}
+
+function readDeadline(reader: ByteReader): Deadline {
+  return { at: reader.uint(), alertAfterMs: reader.uint() }
 }

@@ -30,6 +30,7 @@ import { Duties } from './duties.ts'
 import { EmptyStarts } from './empty-start.ts'
 import { Holdings, type PendingHandoff } from './holdings.ts'
 import { Callers, isOther } from './incarnations.ts'
+import { jobOfUnnamed, NO_JOBS_YET } from './last-backup.ts'
 import { Leavers } from './leavers.ts'
 import type { ShardmasterReply, ShardmasterRequest } from './operation.ts'
 import { planChange } from './plan.ts'
@@ -55,6 +56,7 @@ export type ShardmasterOptions = {
 /** Keys of the replica begin with the character before it: see replica/store-meta.ts. */
 const BEHIND_OWN = '"'
 
+type BackupReport = Extract<ShardmasterRequest, { type: 'backupMade' | 'backupJob' }>
 type Context = MachineContext<ShardmasterReply>
 type UpgradeRequest = Extract<ShardmasterRequest, { type: 'upgrade' | 'finishUpgrade' }>
 type ChangeRequest = Extract<ShardmasterRequest, { type: 'change' }>
@@ -110,7 +112,8 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
         this.onRead(id, request, context)
         break
       case 'backupMade':
-        this.onBackupMade(id, request.alertAfterMs, context)
+      case 'backupJob':
+        this.onBackupReport(id, request, context)
         break
       case 'tokens':
         this.onTokens(id, request.action, context)
@@ -388,15 +391,22 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
     refuseUnlessTaken(id, context.propose(encodeCommand({ type: 'tokens', action }), id), context)
   }
 
-  private onBackupMade(id: number, alertAfterMs: number, context: Context): void {
+  private onBackupReport(id: number, request: BackupReport, context: Context): void {
     const { latest } = this.state.history
     if (!context.isLeader || latest === null) return refuseAsFollower(id, context)
-    if (!context.rules.current.restores) {
-      const detail = 'backups need cluster version 3: see shardctl upgrade'
+    const { restores, backupJobsMax } = context.rules.current
+    const isUnnamed = request.type === 'backupMade'
+    if (isUnnamed ? !restores : backupJobsMax === 0) {
+      const detail = isUnnamed
+        ? 'backups need cluster version 3: see shardctl upgrade'
+        : NO_JOBS_YET
       return context.reply(id, { type: 'refused', kind: 'conflict', detail, latest: latest.num })
     }
-    const command = encodeCommand({ type: 'backupMade', alertAfterMs })
-    refuseUnlessTaken(id, context.propose(command, id), context)
+    const command: BackupReport =
+      isUnnamed && backupJobsMax > 0
+        ? { ...request, type: 'backupJob', job: jobOfUnnamed(request.alertAfterMs) }
+        : request
+    refuseUnlessTaken(id, context.propose(encodeCommand(command), id), context)
   }
 
   private onUpgrade(id: number, request: UpgradeRequest, context: Context): void {

@@ -7,6 +7,7 @@ import type { RequestId } from '../replica/session.ts'
 import type { CancelChange } from './cancel.ts'
 import type { Config, ShardMove } from './config.ts'
 import type { PendingHandoff } from './holdings.ts'
+import type { JobReport } from './last-backup.ts'
 import type { RebuildPlan } from './rebuild/messages.ts'
 import type { RecoveryChange } from './recovery-change.ts'
 import type { RestoreChange } from './restore.ts'
@@ -66,6 +67,7 @@ export type ShardmasterRequest =
     }
   /** A backup was just made; see LastBackup. */
   | { readonly type: 'backupMade'; readonly alertAfterMs: number }
+  | ({ readonly type: 'backupJob' } & JobReport)
   /** Which rules the replicas know, and what newer ones wait for. */
   | { readonly type: 'upgrade' }
   /** Takes up the newest rules now, without waiting for these replicas. */

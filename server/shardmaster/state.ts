@@ -23,7 +23,13 @@ import { isFlagUsed, setFlagUsed } from './empty-start.ts'
 import type { ShardmasterEvent } from './event.ts'
 import { ConfigHistory } from './history.ts'
 import { applyMeet, forgetLife, readLife, replaceLife, restoreLife } from './incarnations.ts'
-import { type LastBackup, readLastBackup, writeLastBackup } from './last-backup.ts'
+import {
+  applyJobReport,
+  type JobReport,
+  type LastBackup,
+  readLastBackup,
+  writeLastBackup,
+} from './last-backup.ts'
 import type { ShardmasterReply } from './operation.ts'
 import { countMoves } from './rebalance.ts'
 import { countSessions, expireSessions, readSession, writeSession } from './sessions.ts'
@@ -66,9 +72,10 @@ export class ShardmasterState {
         this.expire(command, place)
         return null
       case 'backupMade':
-        this.lastBackup = { at: place.applied.wallMs, alertAfterMs: command.alertAfterMs }
-        writeLastBackup(place.transaction, this.lastBackup)
-        return { type: 'backupRecorded', at: this.lastBackup.at }
+        writeLastBackup(place.transaction, { at: place.applied.wallMs, ...command })
+        return this.backupRecorded(place)
+      case 'backupJob':
+        return this.reportJob(command, place)
       case 'tokens':
         return this.changeTokens(command.action, place)
       case 'cancelled': {
@@ -89,6 +96,21 @@ export class ShardmasterState {
       default:
         return unreachable(command)
     }
+  }
+
+  private reportJob(report: JobReport, place: Place): ShardmasterReply {
+    const { wallMs, rules } = place.applied
+    const detail = applyJobReport(place.transaction, report, {
+      wallMs,
+      jobsMax: rules.backupJobsMax,
+    })
+    if (detail === null) return this.backupRecorded(place)
+    return { type: 'refused', kind: 'bad-request', detail, latest: this.history.latest?.num ?? 0 }
+  }
+
+  private backupRecorded({ transaction, applied }: Place): ShardmasterReply {
+    this.lastBackup = readLastBackup(transaction)
+    return { type: 'backupRecorded', at: applied.wallMs }
   }
 
   /** Two leaders may each have proposed it, with different options: the first one counts. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { suite } from 'uvu'
-import { lastBackupOf } from '../../dashboard/model/backups.ts'
+import { lastBackupOf } from '../../ops/views/last-backup.ts'
 import { decodeStatus } from '../../ops/views/node-status.ts'
 import { MASTERS, simulated } from '../support/dashboard/simulated-asker.ts'
 

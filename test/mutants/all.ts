@@ -28,6 +28,7 @@ import type { Mutant } from './mutant.ts'
 import { OBSERVE_MUTANTS } from './observe.ts'
 import { OPERATOR_MUTANTS } from './operator.ts'
 import { OUTCOME_MUTANTS } from './outcomes.ts'
+import { OUTPUT_MUTANTS } from './output.ts'
 import { PAXOS_MUTANTS } from './paxos.ts'
 import { PLAIN_MUTANTS } from './plain.ts'
 import { QUEUE_MUTANTS } from './queue.ts'
@@ -87,6 +88,7 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...RULES_MUTANTS,
   ...CLIENT_MUTANTS,
   ...OUTCOME_MUTANTS,
+  ...OUTPUT_MUTANTS,
   ...PLAIN_MUTANTS,
   ...SOCKET_MUTANTS,
   ...TLS_MUTANTS,

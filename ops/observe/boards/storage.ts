@@ -283,7 +283,7 @@ const backups: readonly Panel[] = [
     kind: 'lines',
     title: 'Age of the last backup',
     description:
-      'Time since shardctl backup last reported a finished backup. No line: none was ever made.',
+      'Time since each job last reported a finished backup, and its deadline. No line: none was ever made.',
     unit: 'seconds',
     width: 12,
     page: '/overview',
@@ -291,10 +291,20 @@ const backups: readonly Panel[] = [
     queries: [
       {
         expr: `min(${inCluster('backup_age_seconds')} >= 0)`,
-        legend: 'age',
+        legend: 'any job',
         emptyWhile: 'no backup was made',
       },
-      { expr: `max(${inCluster('backup_alert_after_seconds')})`, legend: 'overdue after' },
+      {
+        expr: `min by (backup_job) (${inCluster('backup_job_age_seconds')})`,
+        legend: '{{backup_job}}',
+        emptyWhile: 'no backup was made',
+      },
+      {
+        expr: `max by (backup_job) (${inCluster('backup_job_alert_after_seconds')} > 0)`,
+        legend: '{{backup_job}} overdue after',
+        emptyWhile: 'no backup was made',
+      },
+      { expr: `max(${inCluster('backup_alert_after_seconds')})`, legend: 'first deadline' },
     ],
   },
   {

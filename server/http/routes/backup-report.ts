@@ -1,6 +1,8 @@
-// `POST /v1/last-backup`: tells the shardmasters that a backup was made. Only its maker knows that it is durable.
+// The routes that tell the shardmasters that a backup was made, or that a job will make no more. Only the maker of a
+// backup knows that it is durable.
 
 import * as z from 'zod'
+import { JOB_NAME, JOB_NAME_RULE } from '../../shardmaster/last-backup.ts'
 import type { ShardmasterRequest } from '../../shardmaster/operation.ts'
 import type { Answer, Exchange } from '../exchange.ts'
 import { CHANGE_BYTES_MAX } from '../gate/bounds.ts'
@@ -10,38 +12,80 @@ import { jsonWith, type Route } from '../route.ts'
 
 type Execute = (exchange: Exchange, request: ShardmasterRequest) => Promise<Answer | Problem>
 
-const REPORT = z.strictObject({ alertAfterMs: z.int().min(0) })
+const UNNAMED = z.strictObject({ alertAfterMs: z.int().min(0) })
+const JOB = z.strictObject({ job: z.string().regex(JOB_NAME, `must be ${JOB_NAME_RULE}`) })
+const NAMED = JOB.extend(UNNAMED.shape)
+
 const alertAfterMs = {
   type: 'integer',
   minimum: 0,
   description: 'when the next backup is overdue; 0: never',
 }
-const schema = { type: 'object', required: ['alertAfterMs'], properties: { alertAfterMs } }
+const job = { type: 'string', pattern: JOB_NAME.source }
+const RECORDED = {
+  description: 'recorded',
+  ...jsonWith({ at: { type: 'integer', description: 'ms since 1970' } }),
+}
 
-export function backupReportRoute(execute: Execute): Route {
-  return {
-    method: 'POST',
-    path: '/v1/last-backup',
-    role: 'backup',
-    doc: {
-      operationId: 'report-backup',
-      summary:
-        'Record that a backup was just made, for the alert on its age; used by shardctl backup',
-      requestBody: {
-        required: true,
-        content: { 'application/json': { schema, example: { alertAfterMs: 0 } } },
-      },
-      responses: {
-        200: {
-          description: 'recorded',
-          ...jsonWith({ at: { type: 'integer', description: 'ms since 1970' } }),
+export function backupReportRoutes(execute: Execute): readonly Route[] {
+  const handler =
+    <Body extends object>(schema: z.ZodType<Body>, requestOf: (body: Body) => ShardmasterRequest) =>
+    async (exchange: Exchange) => {
+      const body = await readJson(exchange, schema, CHANGE_BYTES_MAX)
+      return isProblem(body) ? body : execute(exchange, requestOf(body))
+    }
+  return [
+    {
+      method: 'POST',
+      path: '/v1/last-backup',
+      role: 'backup',
+      doc: {
+        operationId: 'report-backup',
+        summary: 'Record that a backup was just made, without naming its job',
+        requestBody: bodyOf({ alertAfterMs }, { alertAfterMs: 0 }),
+        responses: {
+          200: RECORDED,
+          409: { description: 'conflict: the cluster version is below 3' },
         },
-        409: { description: 'conflict: the cluster version is below 3' },
       },
+      handle: handler(UNNAMED, body => ({ type: 'backupMade', ...body })),
     },
-    handle: async exchange => {
-      const body = await readJson(exchange, REPORT, CHANGE_BYTES_MAX)
-      return isProblem(body) ? body : execute(exchange, { type: 'backupMade', ...body })
+    {
+      method: 'POST',
+      path: '/v1/backup-jobs',
+      role: 'backup',
+      doc: {
+        operationId: 'report-backup-job',
+        summary: 'Record that a job has just made a backup, for the alert on its age',
+        requestBody: bodyOf({ job, alertAfterMs }, { job: 'nightly', alertAfterMs: 93_600_000 }),
+        responses: {
+          200: RECORDED,
+          400: { description: 'bad-request: also if there are too many jobs' },
+          409: { description: 'conflict: the cluster version is below 4' },
+        },
+      },
+      handle: handler(NAMED, body => ({ type: 'backupJob', ...body })),
     },
-  }
+    {
+      method: 'POST',
+      path: '/v1/backup-jobs/retire',
+      role: 'admin',
+      doc: {
+        operationId: 'retire-backup-job',
+        summary: 'Stop expecting backups of a job',
+        requestBody: bodyOf({ job }, { job: 'nightly' }),
+        responses: {
+          200: RECORDED,
+          400: { description: 'bad-request: also if there is no such job' },
+          409: { description: 'conflict: the cluster version is below 4' },
+        },
+      },
+      handle: handler(JOB, body => ({ type: 'backupJob', ...body, alertAfterMs: null })),
+    },
+  ]
+}
+
+function bodyOf(properties: object, example: object) {
+  const schema = { type: 'object', required: Object.keys(properties), properties }
+  return { required: true, content: { 'application/json': { schema, example } } }
 }

@@ -45,7 +45,7 @@ import { AGAIN, FINAL, type Judgement, PERHAPS_RUN } from '../judgement.ts'
 import { PLACELESS } from '../request-trace.ts'
 import { jsonAnswer, type Route } from '../route.ts'
 import { acceptDataRoute } from './accept-data-route.ts'
-import { backupReportRoute } from './backup-report.ts'
+import { backupReportRoutes } from './backup-report.ts'
 import { type ConfigWatchOptions, configView, configWatch } from './config-watch.ts'
 import { rebuildRoutes } from './rebuild-routes.ts'
 import {
@@ -140,7 +140,7 @@ export function shardmasterRoutes(options: ShardmasterRoutesOptions): readonly R
       backup,
       version,
     })),
-    backupReportRoute((exchange, request) => execute(options, exchange, request)),
+    ...backupReportRoutes((exchange, request) => execute(options, exchange, request)),
     ...configRoutes(options),
     acceptDataRoute((exchange, change, reason) =>
       applyChange(options, exchange, { change, reason }),
@@ -447,6 +447,7 @@ function mayChange({ type }: ShardmasterRequest): boolean {
     type === 'change' ||
     type === 'finishUpgrade' ||
     type === 'backupMade' ||
+    type === 'backupJob' ||
     type === 'rebuild' ||
     type === 'tokens'
   )

@@ -1,6 +1,7 @@
 // Metrics of shards and handoffs, of configurations, and of the shardmasters.
 
 import { GROUPS_MAX, SHARD_EXACT_KEYS } from '../../base/limits.ts'
+import { RULES } from '../../base/rules.ts'
 import { RESET_REASONS } from '../../http/watch/reset.ts'
 import { SHARD_OUTCOMES, TRANSACTION_OUTCOMES } from '../../shardkv/recovery/event.ts'
 import {
@@ -16,6 +17,14 @@ import {
 
 const SHARD = { shard: SHARDS }
 const DIRECTION = { direction: ['in', 'out'] }
+
+/** Not `job`, which is Prometheus's own label. */
+const BACKUP_JOB = {
+  backup_job: {
+    bound: 'names given to backup --job',
+    max: Math.max(...RULES.map(({ backupJobsMax }) => backupJobsMax)),
+  },
+}
 
 export const SHARD_FAMILIES = {
   shards: gauge(GROUPS, 'Shards held here, by phase', {
@@ -107,6 +116,12 @@ export const SHARD_FAMILIES = {
   ),
   backup_age_seconds: gauge(MASTERS, 'Time since the last backup; -1 when none was ever made'),
   backup_alert_after_seconds: gauge(MASTERS, 'Age at which the next backup is overdue; 0: never'),
+  backup_job_age_seconds: gauge(MASTERS, "Time since a job's last backup", BACKUP_JOB),
+  backup_job_alert_after_seconds: gauge(
+    MASTERS,
+    "Age at which a job's next backup is overdue; 0: never",
+    BACKUP_JOB,
+  ),
   restore_in_progress: gauge(MASTERS, '1 while the cluster is restored and refuses clients'),
   master_groups: gauge(MASTERS, 'Groups in the latest configuration'),
   master_group_shards: gauge(

@@ -1,7 +1,7 @@
 // The sources of the metrics that only shardmasters have: configurations, changes and backups.
 
 import type { Config } from '../../shardmaster/config.ts'
-import type { LastBackup } from '../../shardmaster/last-backup.ts'
+import type { BackupJob, LastBackup } from '../../shardmaster/last-backup.ts'
 import { countShards } from '../../shardmaster/rebalance.ts'
 import { isRestoring } from '../../shardmaster/restore.ts'
 import { OWNER_SERIES_MAX } from './metric-family.ts'
@@ -20,6 +20,11 @@ export type ShardmasterNumbers = {
 
 export function shardmasterSources(numbers: ShardmasterNumbers): OwnSources {
   const { config, sessions, events } = numbers
+  const byJob = (read: (job: BackupJob) => number) => () =>
+    by(
+      'backup_job',
+      (numbers.lastBackup?.()?.jobs ?? []).map(job => [job.name, read(job) / 1000] as const),
+    )
   const sources: ShardmasterSources = {
     client_sessions: sessions,
     master_config_number: () => config()?.num ?? -1,
@@ -29,6 +34,8 @@ export function shardmasterSources(numbers: ShardmasterNumbers): OwnSources {
       return last === undefined ? -1 : Math.max(0, Date.now() - last.at) / 1000
     },
     backup_alert_after_seconds: () => (numbers.lastBackup?.()?.alertAfterMs ?? 0) / 1000,
+    backup_job_age_seconds: byJob(({ at }) => Math.max(0, Date.now() - at)),
+    backup_job_alert_after_seconds: byJob(({ alertAfterMs }) => alertAfterMs),
     restore_in_progress: () => Number(isRestoring(config())),
     master_groups: () => Object.keys(config()?.groups ?? {}).length,
     master_group_shards: () => {

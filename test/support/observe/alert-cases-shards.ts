@@ -10,6 +10,15 @@ const archive = { role: 'archive', group: 0 }
 
 const shardmaster = (replica = 0) => ({ role: 'shardmaster', group: 0, replica })
 const restoring = (values: string) => ({ [of('restore_in_progress', shardmaster())]: values })
+const backupJob = (name: string, ages: string, alertAfter: number) => ({
+  [of('backup_job_age_seconds', shardmaster(), `backup_job="${name}"`)]: ages,
+  [of('backup_job_alert_after_seconds', shardmaster(), `backup_job="${name}"`)]:
+    `${alertAfter}x100`,
+})
+const inOtherCluster = (series: Record<string, string>) =>
+  Object.fromEntries(
+    Object.entries(series).map(([name, values]) => [name.replace('"c"', '"other"'), values]),
+  )
 const backup = (ages: string, alertAfter: number, replica = 0) => ({
   [of('backup_age_seconds', shardmaster(replica))]: ages,
   [of('backup_alert_after_seconds', shardmaster(replica))]: `${alertAfter}x100`,
@@ -212,9 +221,24 @@ const stored = (values: string): Record<string, string> => ({
 export const TRACE_CASES: readonly AlertCase[] = [
   {
     alert: 'ShardglassBackupOverdue',
-    fires: { what: 'backups have stopped', series: backup('900+5x100', 900), at: '5m' },
+    fires: {
+      what: 'one job has stopped while another makes backups; so have those of an older cluster',
+      series: {
+        ...backup('900+5x100', 1),
+        ...backupJob('follow', '900+5x100', 900),
+        ...backupJob('nightly', '3x100', 93_600),
+        ...inOtherCluster(backup('900+5x100', 900)),
+      },
+      at: '5m',
+      firing: 2,
+    },
     spares: { what: 'none was ever made', series: backup('-1x100', 0), at: '5m' },
     sparesToo: [
+      {
+        what: 'only a job without a deadline is old',
+        series: { ...backupJob('follow', '3x100', 900), ...backupJob('manual', '99000+5x100', 0) },
+        at: '5m',
+      },
       { what: 'the alert is turned off', series: backup('900+5x100', 0), at: '5m' },
       {
         what: 'one shardmaster is behind',

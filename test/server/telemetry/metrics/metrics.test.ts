@@ -86,6 +86,9 @@ async function work(): Promise<void> {
   await settled()
   await masters.leave(2)
   await settled()
+  const headers = { authorization: `Bearer ${TOKEN}`, 'content-type': 'application/json' }
+  const report = { method: 'POST', headers, body: '{"job":"nightly","alertAfterMs":0}' }
+  assert.is((await fetch(`${cluster.shardmasterUrls[0]}/v1/backup-jobs`, report)).status, 200)
 }
 
 async function followerOf(gid: number): Promise<string> {

@@ -1,0 +1,109 @@
+import assert from 'node:assert/strict'
+import { suite } from 'uvu'
+import { jobOf, recordBackup } from '../../../ops/shardctl/backup-report.ts'
+import { RULES } from '../../../server/base/rules.ts'
+import { ShardglassError } from '../../../server/client/clerk.ts'
+import { shardmasterCalls } from '../../../server/shardmaster/calls.ts'
+import { Group } from './group.ts'
+
+const test = suite('backup jobs')
+
+const [MINUTE, HOUR] = [60_000, 3_600_000]
+
+function masters(version) {
+  const group = new Group({ replicas: 2 })
+  const upgrade = to => {
+    group.rules = { ...group.rules, current: RULES[to] }
+  }
+  upgrade(version)
+  group.begin()
+  const last = () => group.first.machine.status().lastBackup
+  return {
+    ...{ group, upgrade, last },
+    report: (job, alertAfterMs) => group.ask({ type: 'backupJob', job, alertAfterMs }),
+    unnamed: alertAfterMs => group.ask({ type: 'backupMade', alertAfterMs }),
+    /** job → ms until it is overdue. */
+    left: () =>
+      Object.fromEntries(
+        last().jobs.map(job => [job.name, job.at + job.alertAfterMs - group.wallMs]),
+      ),
+  }
+}
+
+test("one job's backup does not move the deadline of another", () => {
+  const { group, report, left, last } = masters(4)
+  report('follow', 15 * MINUTE)
+  group.wallMs += 10 * MINUTE
+  report('nightly', 26 * HOUR)
+  report('manual', 0)
+  assert.deepEqual(left(), { follow: 5 * MINUTE, manual: 0, nightly: 26 * HOUR })
+  assert.equal(
+    last().alertAfterMs,
+    5 * MINUTE,
+    'alert rules that know no jobs see the first deadline',
+  )
+  group.wallMs += 10 * MINUTE
+  report('nightly', 26 * HOUR)
+  assert.equal(last().alertAfterMs, 1)
+  assert.deepEqual(group.replicas[1].restart().machine.status().lastBackup, last())
+})
+
+test('a retired job has no deadline, and retiring is no backup', () => {
+  const { group, report, last } = masters(4)
+  const { at } = report('follow', MINUTE)
+  group.wallMs += HOUR
+  report('follow', null)
+  assert.deepEqual(last(), { at, alertAfterMs: 0, jobs: [] })
+  assert.match(report('follow', null).detail, /no backup job "follow"/)
+})
+
+test('the number of jobs is limited, and known ones still report at the limit', () => {
+  const { report } = masters(4)
+  for (let job = 0; job < 32; job++) report(`job-${job}`, HOUR)
+  assert.match(report('more', HOUR).detail, /32 backup jobs already/)
+  assert.equal(report('job-7', HOUR).type, 'backupRecorded')
+})
+
+test('version 3 logs and stores nothing of jobs, and its deadline survives the upgrade', () => {
+  const { group, upgrade, report, unnamed, left } = masters(3)
+  const slots = group.log.length
+  assert.deepEqual([report('nightly', HOUR).kind, group.log.length], ['conflict', slots])
+  assert.equal(shardmasterCalls.refusalAt(3, { type: 'backupJob' }).kind, 'conflict')
+  unnamed(15 * MINUTE)
+  assert.ok(!group.first.dump().some(entry => entry.includes('backupJobs')))
+  upgrade(4)
+  unnamed(26 * HOUR)
+  assert.deepEqual(left(), { follow: 15 * MINUTE, scheduled: 26 * HOUR })
+})
+
+test('a job is named by how it runs, and a manual one has no deadline unless it is given one', () => {
+  for (const [flags, isAtTerminal, expected] of [
+    [{}, false, ['scheduled', 26 * HOUR]],
+    [{}, true, ['manual', 0]],
+    [{ alertAfter: '8d' }, true, ['manual', 192 * HOUR]],
+    [{ follow: 'dir' }, true, ['follow', 15 * MINUTE]],
+    [{ job: 'nightly' }, true, ['nightly', 26 * HOUR]],
+    [{ job: 'nightly', alertAfter: 'never' }, false, ['nightly', 0]],
+  ]) {
+    const { job, alertAfterMs } = jobOf(flags, isAtTerminal)
+    assert.deepEqual([job, alertAfterMs], expected)
+  }
+  for (const job of ['', 'two words', 'x'.repeat(65)])
+    assert.throws(() => jobOf({ job }), /name of a job/)
+})
+
+test('an older cluster gets the report without the job, and a manual one keeps its alert on', async () => {
+  const session = { shardmasters: { members: async () => ({ 0: [] }) } }
+  for (const status of [404, 409]) {
+    const posted = []
+    const post = async (_, request) => {
+      const { path, body } = request()
+      if (path === '/v1/backup-jobs') throw new ShardglassError({ code: 'x', detail: '', status })
+      posted.push([path, JSON.parse(body)])
+    }
+    assert.equal(await recordBackup(session, { post }, jobOf({}, true)), false)
+    assert.deepEqual(posted, [['/v1/last-backup', { alertAfterMs: 26 * HOUR }]])
+  }
+})
+
+test.run()
