@@ -1,13 +1,13 @@
-// Sums of what comes with each shard, on the taker's leader. The giver asks for them when the shard is taken
-// over, and compares them with what it gave (departures.ts). A leader that has not seen all parts of a shard
-// can't tell.
+// The checksums of incoming shards, on the destination's leader. After a handoff, the source
+// requests the checksum and compares it with its own (departures.ts). A leader that has not applied
+// all chunks of a shard has no checksum for it.
 
 import type { ReceiveResult } from '../wire/message.ts'
 import { ShardSum } from './shard-checksum.ts'
 
 type Arrival = { readonly config: number; readonly sum: ShardSum }
 
-/** Of the newest; others were asked for long ago. */
+/** Only the newest checksums are kept; older ones were requested long ago. */
 const ARRIVALS_MAX = 1_000
 
 export class Arrivals {
@@ -17,7 +17,7 @@ export class Arrivals {
     this.arrivals.clear()
   }
 
-  /** To be given the next part of a shard; null: an earlier one was missed. */
+  /** The checksum to add the shard's next chunk to; null if this leader missed an earlier chunk. */
   sumFor(shard: number, config: number, isFirst: boolean): ShardSum | null {
     if (isFirst) {
       this.arrivals.delete(shard)
@@ -29,7 +29,7 @@ export class Arrivals {
     return arrival?.config === config ? arrival.sum : null
   }
 
-  /** The shard is served here since this configuration. */
+  /** The response for a shard that was installed in configuration `config`. */
   resultOf(shard: number, config: number): ReceiveResult {
     const arrival = this.arrivals.get(shard)
     if (arrival?.config !== config) return { type: 'installed' }

@@ -1,6 +1,7 @@
-// Cancelling moves, on the source's leader. It rules the handover out in its own log, and then
-// reports that to the shardmasters until a configuration records it (shardmaster/cancel.ts).
-// It goes by every configuration it has heard of: the move may keep it from adopting them.
+// Cancels moves, on the source's leader. The source first rules out the handoff in its own log, and
+// then reports that to the shardmasters until a configuration records it (shardmaster/cancel.ts).
+// It acts on all known configurations, adopted or not, because the move itself may block their
+// adoption.
 
 import { CANCEL_SHARDS_MAX, CONFIG_POLL_REPEAT_MS, HANDOFF_STALL_MS } from '../../base/limits.ts'
 import type { MachineContext } from '../../base/machine.ts'
@@ -24,14 +25,14 @@ const MS = 1000
 const NEVER = Number.POSITIVE_INFINITY
 
 export class Cancellations {
-  /** µs. */
+  /** When `tick` has something to do next, µs. */
   wakeAt = NEVER
   private readonly state: GroupState
   /** Destination → when it last made progress, or else when the wait for it began, µs. */
   private readonly progressAt = new Map<number, number>()
   /** Destination → a configuration whose moves it will never accept. */
   private readonly rejected = new Map<number, number>()
-  /** Commands in the log's queue. */
+  /** How many `cancel` commands are proposed and not yet applied. */
   private queued = 0
   private reported = { base: -1, at: 0 }
 
@@ -59,8 +60,9 @@ export class Cancellations {
   }
 
   /**
-   * `coming`: the configurations after the adopted one. True: the next must wait, because a request
-   * is forgotten once its configuration is adopted.
+   * Proposes or reports the cancellations that are due. `coming` holds the configurations after the
+   * adopted one. Returns true if adopting the next one must wait, because adoption forgets its
+   * cancel request.
    */
   tick(coming: ReadonlyMap<number, Config>, context: Context): boolean {
     this.wakeAt = NEVER
@@ -81,7 +83,7 @@ export class Cancellations {
   private due(adopted: Config, later: readonly Config[], micros: number): readonly Cancel[] {
     const sending = [...this.state.moving].filter(shard => isSending(this.state.shard(shard)))
     const stalled = this.stalled(new Set(sending.map(shard => this.state.shard(shard).gid)), micros)
-    // Before a recovery, the lost end of the log has acted on the requests; only what is recorded counts.
+    // Skip requests from before a forced recovery: the lost end of the log has acted on them.
     const requests = requestsIn(later.filter(({ num }) => num > this.state.recovery.config))
     const recorded = voidedIn(adopted.num, later)
     if (stalled.size + requests.length + recorded.size === 0) return []
@@ -102,7 +104,7 @@ export class Cancellations {
     })
   }
 
-  /** Those of the destinations that have made no progress for a while. */
+  /** The destinations that have made no progress for `HANDOFF_STALL_MS`. */
   private stalled(destinations: ReadonlySet<number>, micros: number): ReadonlySet<number> {
     for (const gid of this.progressAt.keys())
       if (!destinations.has(gid)) this.progressAt.delete(gid)

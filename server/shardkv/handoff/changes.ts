@@ -1,22 +1,22 @@
-// What changes in a shard while it is copied to its next owner: the copy has it as it was, and is owed
-// the rest. Each replica keeps the list from the slot on in which the copy began, in memory: it follows
-// from the log. One that was started later has no list, and as a leader begins the copy anew.
+// Tracks the keys that change while a shard is being copied, so that the source can send them
+// again. Every replica tracks them in memory, from the slot in which the copy began. A replica that
+// has restarted since has no list, and restarts the copy if it becomes leader.
 
 import type { ByteString } from '../../base/bytes.ts'
 
 type List = {
   /** The slot in which the copy began. */
   readonly copy: number
-  /** Changes so far; the last one's number. */
+  /** The number of changes so far, which is also the number of the latest. */
   count: number
-  /** Key relative to the shard → number of its last change, growing. */
+  /** Key relative to the shard → the number of its latest change. Ordered by that number. */
   last: Map<ByteString, number>
 }
 
 export class Changes {
   private readonly lists = new Map<number, List>()
 
-  /** Nothing of this life's past is known any more. */
+  /** Drops all lists, when the state is reloaded from the store. */
   clear(): void {
     this.lists.clear()
   }
@@ -29,7 +29,7 @@ export class Changes {
     this.lists.delete(shard)
   }
 
-  /** These keys, relative to the shard, are others now, or gone. */
+  /** Records that these keys, relative to the shard, were written or deleted. */
   note(shard: number, keys: readonly ByteString[]): void {
     const list = this.lists.get(shard)
     if (list === undefined) return
@@ -40,18 +40,20 @@ export class Changes {
     }
   }
 
-  /** The number of the last change; null: the list does not reach back to that copy's beginning. */
+  /**
+   * The number of the latest change; null if this replica has not tracked that copy from its start.
+   */
   countOf(shard: number, copy: number): number | null {
     const list = this.lists.get(shard)
     return list?.copy === copy ? list.count : null
   }
 
-  /** Keys that were changed after `upTo`, those that waited longest first, with their last change. */
+  /** The keys changed after change number `upTo`, oldest first, each with its latest change. */
   *after(shard: number, upTo: number): Generator<readonly [key: ByteString, change: number]> {
     for (const entry of this.lists.get(shard)?.last ?? []) if (entry[1] > upTo) yield entry
   }
 
-  /** The copy has all changes up to this one, for ever. */
+  /** Drops the changes up to number `upTo`, which the destination has logged. */
   forget(shard: number, upTo: number): void {
     const last = this.lists.get(shard)?.last ?? new Map<ByteString, number>()
     for (const [key, change] of last) {

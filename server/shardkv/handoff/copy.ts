@@ -1,5 +1,6 @@
-// One part of a shard that is copied while it is served: first what was changed behind the copy's cursor,
-// oldest first, then the keys that follow it. Read from the store as it is now: no view of it is held.
+// Reads one chunk of a live copy, that is, of a shard that is still being served. A chunk holds the
+// changes to keys already sent, oldest first, and then the keys after the cursor. It is read from
+// the current store, so no snapshot stays open.
 
 import type { ByteString } from '../../base/bytes.ts'
 import type { Store, StoreEntry } from '../../base/store.ts'
@@ -12,17 +13,17 @@ export type CopyPart = {
   readonly entries: readonly StoreEntry[]
   readonly deleted: readonly ByteString[]
   readonly bytes: number
-  /** Changes are left for the next part. */
+  /** Whether some changes did not fit into this chunk. */
   readonly isBehind: boolean
 }
 
-/** Of an entry in a message beside key and value, about. */
+/** The approximate overhead of an entry in a message. */
 const ENTRY_BYTES = 16
 
 /**
- * What follows `at` in the copy that was begun at slot `copy`: about `bytesMax`, or large values. However much was
- * changed, half as much of the keys that follow comes with it: else a shard that changes faster than it is sent would
- * never arrive.
+ * Reads the chunk that follows position `at` in copy number `copy`. Its size is about `bytesMax`,
+ * or more for large values. Even a chunk that is full of changes gets half of `bytesMax` in new
+ * keys; otherwise a shard that changes faster than it is sent would never arrive.
  */
 export function readCopyPart(
   of: { readonly shard: number; readonly copy: number; readonly at: CopyPosition },
@@ -31,12 +32,12 @@ export function readCopyPart(
 ): CopyPart {
   const { shard, copy, at } = of
   const { store, changes } = from
-  // Begun first: with it the store is given all that is held back.
+  // Open the range first: that makes the store write out its deferred state.
   const rest = store.range(shardRangeAfter(shard, at.cursor))[Symbol.iterator]()
   const part = new Part()
   let { upTo } = at
   for (const [key, change] of changes.after(shard, at.upTo)) {
-    if (key > at.cursor) continue // it comes with the keys that follow
+    if (key > at.cursor) continue // not sent yet: the cursor will reach it
     part.isBehind = part.bytes >= bytesMax
     if (part.isBehind) break
     part.add(key, store.get(shardPrefix(shard) + key) ?? null)
@@ -62,7 +63,7 @@ class Part {
   private readonly entries: StoreEntry[] = []
   private readonly deleted: ByteString[] = []
 
-  /** Null: the key is gone. */
+  /** A null value means that the key was deleted. */
   add(key: ByteString, value: Uint8Array | null): void {
     this.bytes += ENTRY_BYTES + key.length + (value?.length ?? 0)
     if (value === null) this.deleted.push(key)

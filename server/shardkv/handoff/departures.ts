@@ -1,6 +1,7 @@
-// Shards that were given away, on the giver's leader: before their data is deleted here, it is compared with
-// what arrived (arrivals.ts). Where they differ it stays, and somebody is told. A taker that can't tell, or
-// does not answer, holds nothing up; nor does a change of leaders.
+// Verifies released shards, on the source's leader. Before a shard's data is deleted, its checksum
+// is compared with the destination's (arrivals.ts). If they differ, the data is retained and an
+// event reports it. The check is skipped if the destination has no checksum or does not respond, or
+// if the leader changes.
 
 import type { ByteString } from '../../base/bytes.ts'
 import type { Address, Sender } from '../../base/contract.ts'
@@ -16,23 +17,23 @@ type Departure = {
   readonly config: number
   readonly to: Address
   readonly sum: ShardSum
-  /** The last key that is in the own sum; null: all are. */
+  /** The last key included in `sum`; null once the checksum is complete. */
   after: ByteString | null
   nextAt: number
-  /** Since when the taker is asked, µs; null: the own sum is not there yet. */
+  /** When the destination was first queried, µs; null until then. */
   askedAt: number | null
-  /** They differ: it is to be kept. */
+  /** Whether the checksums differed, so that the data must be retained. */
   isKept: boolean
 }
 
-/** Between two steps of the own sum, so that clients get their turn. */
+/** The pause between two steps of the checksum, so that clients are still served. */
 const SUM_PAUSE_MICROS = 20_000
 const IDLE_PAUSE_MICROS = 2_000
 const ASK_MICROS = 200_000
-/** A taker that is silent for so long is not waited for. */
+/** The check is skipped if the destination does not respond for this long. */
 const SILENCE_MICROS = 10_000_000
 
-/** No part: who has the shard answers so. */
+/** The fields of an empty `receiveShard`, which only asks for the destination's state. */
 export const QUESTION = { after: COPY_END, entries: [], total: null } as const
 
 export class Departures {
@@ -47,16 +48,16 @@ export class Departures {
     this.departures.clear()
   }
 
-  /** The shard was released just now. */
+  /** Starts the check of a shard that was just released. */
   begin(shard: number, config: number, to: Address, { now }: Context): void {
     const start = { after: '', nextAt: now.micros, askedAt: null, isKept: false }
     this.departures.set(shard, { config, to, sum: new ShardSum(), ...start })
   }
 
-  /** Does what is due. When to look again, µs; null: the shard's data may go. */
+  /** Runs the next step. Returns when to call again, µs, or null if the data may be deleted. */
   tick(shard: number, config: number, context: Context): number | null {
     const departure = this.departures.get(shard)
-    // One that was kept may come back, by a later configuration.
+    // An entry can be stale: a later configuration may have brought a retained shard back.
     if (departure?.config !== config) return null
     const { micros } = context.now
     if (micros < departure.nextAt) return departure.nextAt

@@ -1,7 +1,9 @@
-// The taking side of handoffs: parts of a shard come in, and each goes through this group's log
-// before it is acknowledged. A late or doubled part changes nothing: it names its move, and the place from
-// which it goes on. Parts of a shard that its giver has frozen: `receiveShard`; of one that it still serves,
-// `copyPart`, which may change what came before.
+// The destination's side of a handoff (source.ts describes the protocol). Each chunk goes through
+// this group's log before it is acknowledged. A chunk names its move and the position from which it
+// continues, so a late or duplicate chunk changes nothing.
+//
+// A frozen shard arrives in `receiveShard` messages, which only add keys. A live copy arrives in
+// `copyPart` messages, which can also overwrite and delete keys sent earlier.
 
 import { assert } from '../../base/assert.ts'
 import type { ByteString } from '../../base/bytes.ts'
@@ -31,7 +33,7 @@ type Part = Extract<ShardkvMessage, { type: 'receiveShard' }>
 type CopyPart = Extract<ShardkvMessage, { type: 'copyPart' }>
 type ReceiveCommand = Extract<Command, { type: 'receive' }>
 
-/** A part on its way into the store, with what is counted of it. */
+/** A chunk that is being applied, with the counts and the checksum that it updates. */
 type Taking = {
   readonly shard: number
   readonly counts: ShardState
@@ -39,7 +41,7 @@ type Taking = {
   readonly transaction: StoreTransaction
 }
 
-/** No log has so many slots: a copy with such a number comes from a recovered group (moves.ts). */
+/** No log has this many slots, so such a copy number comes from a recovered group (moves.ts). */
 const RECOVERED_COPY_MIN = 2 ** 40
 
 type Asking = { readonly from: Address; readonly config: number; readonly isCopy: boolean }
@@ -48,7 +50,7 @@ export class Taker {
   private readonly state: GroupState
   private readonly arrivals: Arrivals
   private readonly rest: Rest
-  /** Who waits for the part of this shard that is in the log's queue. */
+  /** For each shard with a command in the log's queue: the sender that awaits the response. */
   private readonly asking = new Map<number, Asking>()
   private readonly applied = new Set<number>()
 
@@ -69,11 +71,11 @@ export class Taker {
     const state = this.state.shard(part.shard)
     const { cursor, copy } = state
     const { config, shard, after, entries } = part
-    // From the log that the source's recovery has replaced.
+    // This chunk comes from a log that the source's forced recovery has replaced.
     if (copy >= RECOVERED_COPY_MIN) return
-    // What was copied while the shard was served lacks what has changed since, and no part will bring it.
+    // Discard a partial live copy: it lacks later changes, which `receiveShard` does not carry.
     if (isCopied(state)) {
-      // A late question from before the copy began: to clear for it would turn that copy away for ever.
+      // Ignore a late probe from before the copy began: discarding would reject that copy forever.
       if (after === COPY_END && part.total === null) return
       return this.log(from, part, { type: 'clear', config, shard, copy: copy + 1 }, context)
     }
@@ -92,24 +94,24 @@ export class Taker {
       return answer(from, part, { type: 'freezeFirst' }, context)
     }
     if (copy < state.copy) return answer(from, part, { type: 'notReady', config }, context)
-    // The giver has begun anew: keys that it has deleted since would stay here.
+    // The source has restarted the copy. Discard the old one, or keys deleted since would survive.
     if (copy > state.copy && state.cursor !== '') {
       return this.log(from, part, { type: 'clear', config, shard, copy }, context)
     }
     if (!isAt(state, part.at)) return answer(from, part, this.resultOf(state, context), context)
-    // A deposed leader's: it lacks changes that the copy counts already, and that nobody would send again.
+    // From a deposed leader: the chunk would undo changes that no later chunk would resend.
     if (part.next.upTo < part.at.upTo) return
     const total = this.timed(part.total, context)
     this.log(from, part, { ...part, type: 'take', total }, context)
   }
 
-  /** The shard's time goes on from now. */
+  /** Stamps the last chunk with this group's time, from which the shard's TTL clock resumes. */
   private timed(total: ShardTotal | null, { now }: Context): LoggedTotal | null {
     if (total?.time === undefined) return total
     return { ...total, now: this.state.time.at(now.micros) }
   }
 
-  /** Null: the shard is awaited from there. */
+  /** The response that ends the request early; null if the shard is awaited from this sender. */
   private refusalOf(
     from: Sender,
     { shard, config, rules: needed = 0 }: Pick<Part, 'shard' | 'config' | 'rules'>,
@@ -131,7 +133,10 @@ export class Taker {
     return isUnexpected ? { ...notReady, isUnexpected } : notReady
   }
 
-  /** Whoever asks is answered once the command was applied. One at a time: what it changes is not known yet. */
+  /**
+   * Proposes the command; `onApplied` sends the response. Only one command per shard is queued at a
+   * time, because the next one depends on its outcome.
+   */
   private log(
     from: Sender,
     { shard, config }: Pick<Part, 'shard' | 'config'>,
@@ -144,7 +149,7 @@ export class Taker {
     if (context.propose(encodeCommand(command), null) !== 'taken') this.asking.delete(shard)
   }
 
-  /** What was copied before is deleted first, in steps: a key may be gone where it came from. */
+  /** Applies `discardCopy`: sweeps then delete the partial copy, and the new copy starts empty. */
   clearCopy({ config, shard, copy }: Extract<Command, { type: 'clear' }>): void {
     this.applied.add(shard)
     const state = this.state.shard(shard)
@@ -152,6 +157,7 @@ export class Taker {
     this.state.setShard(shard, { ...state, phase: 'clearing', copy, cursor: '', upTo: 0 })
   }
 
+  /** Applies `storeCopyChunk`, and installs the shard if the chunk is the last. */
   take(
     command: TakeCommand,
     place: Applied,
@@ -173,7 +179,7 @@ export class Taker {
     this.tellPart(shard, state, { keys: entries.length + deleted.length, bytes }, context)
     if (total === null) return this.state.setShard(shard, taken)
     if (matchesTotal(taken, total)) return this.install(shard, taken, total, place, context)
-    // Something is missing, or too much: it stays with its giver, and is copied once more.
+    // The counts differ from the source's, which still has the shard: discard it and copy again.
     this.state.setShard(shard, { ...taken, phase: 'clearing', cursor: '', upTo: 0 })
     context.event({
       type: 'copyDiffers',
@@ -184,7 +190,7 @@ export class Taker {
     })
   }
 
-  /** Only a leader is asked for it. */
+  /** Only the leader computes a checksum, since only the leader is asked for it. */
   private sumFor(
     shard: number,
     { config, cursor }: ShardState,
@@ -202,7 +208,7 @@ export class Taker {
     const before = transaction.find(at)
     if (before !== undefined) sum?.remove(key, asBytes(before))
     if (value !== null) sum?.add(key, value)
-    // As a put's value does, it stays in the log's bytes until a round takes it.
+    // As for a put, the value refers to the log's bytes until the store is flushed.
     const data = value !== null && isData(key) ? decodeVersioned(value) : null
     if (value === null) transaction.delete(at)
     else transaction.put(at, data ?? value)
@@ -217,6 +223,7 @@ export class Taker {
     }
   }
 
+  /** Applies `storeChunk`, and installs the shard if the chunk is the last. */
   apply(
     command: ReceiveCommand,
     place: Applied,
@@ -255,7 +262,7 @@ export class Taker {
     event({ type: 'handoffChunk', config, shard, direction: 'in', peer, ...size, isLeader })
   }
 
-  /** All of it is here: from this slot on it is served here. */
+  /** The shard is complete: this group serves it from this slot on. */
   private install(
     shard: number,
     whole: ShardState,
@@ -279,7 +286,7 @@ export class Taker {
     event({ type: 'handoffInstalled', config, shard, ...held, isLeader })
   }
 
-  /** Tells the givers how far the log is now. */
+  /** Reports the new progress to the sources whose commands were just applied. */
   onApplied(context: Context): void {
     for (const shard of this.applied) {
       const asking = this.asking.get(shard)
@@ -306,7 +313,7 @@ export class Taker {
   }
 }
 
-/** It holds a part of the shard as it was served. */
+/** Whether the destination holds part of a live copy. */
 function isCopied({ copy, cursor }: ShardState): boolean {
   return copy > 0 && cursor !== ''
 }

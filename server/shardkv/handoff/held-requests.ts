@@ -1,26 +1,26 @@
-// Requests for a shard that was just given to its next owner, which has the rest of it in a moment. They
-// wait here, on the giver's leader, and are then sent on: asking again and again would take longer.
+// Parks requests, on the source's leader, for a shard that is frozen and about to be installed at
+// its destination. They are redirected as soon as it is, which is faster than having clients retry.
 
 import { HELD_REQUESTS_MAX, HELD_REQUESTS_MS } from '../../base/limits.ts'
 
 type Held = { readonly id: number; readonly shard: number; readonly until: number }
 
 export class HeldRequests {
-  /** In the order in which they came, and so in that of their ends. */
+  /** In order of arrival, which is also the order of their deadlines. */
   private held: Held[] = []
 
   get wakeAt(): number {
     return this.held[0]?.until ?? Number.POSITIVE_INFINITY
   }
 
-  /** False: there is no room. `micros` is now. */
+  /** Returns false if too many requests are parked. `micros` is the current time. */
   add(id: number, shard: number, micros: number): boolean {
     if (this.held.length >= HELD_REQUESTS_MAX) return false
     this.held.push({ id, shard, until: micros + HELD_REQUESTS_MS * 1000 })
     return true
   }
 
-  /** Takes out those whose shard has gone on, and those whose time is up. */
+  /** Removes and returns the requests that have timed out, or whose shard has moved on. */
   take(micros: number, isGone: (shard: number) => boolean): readonly Held[] {
     if (this.held.length === 0) return this.held
     const isOver = ({ shard, until }: Held) => until <= micros || isGone(shard)

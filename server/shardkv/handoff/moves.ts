@@ -1,5 +1,5 @@
-// What the log's commands do to where a shard stands: a configuration, and on the giver's side each step of
-// a move. The taker's: destination.ts.
+// Applies the log commands that change a shard's phase (shard.ts): adopting a configuration, the
+// source's steps of a handoff, and sweeps. destination.ts applies the destination's steps.
 
 import type { ByteString } from '../../base/bytes.ts'
 import type { Applied, MachineContext } from '../../base/machine.ts'
@@ -35,7 +35,9 @@ type Of<Type extends Command['type']> = Extract<Command, { type: Type }>
 export class Moves {
   private readonly state: GroupState
   private readonly changes: Changes
-  /** The last key that was deleted: there is nothing before it as long as the shard's state is this one. */
+  /**
+   * The last key that a sweep deleted. Keyed by the shard's record, so a new record starts over.
+   */
   private readonly sweptTo = new WeakMap<ShardState, ByteString>()
 
   constructor(state: GroupState, changes: Changes) {
@@ -43,7 +45,7 @@ export class Moves {
     this.changes = changes
   }
 
-  /** The next configuration, if it may be: the same decision on every replica. */
+  /** Adopts the next configuration if the shards allow it. Every replica decides alike. */
   adopt(
     command: Of<'config' | 'configExcept'>,
     applied: Applied,
@@ -60,7 +62,7 @@ export class Moves {
       this.changes.end(shard)
     }
     const { config: adopted } = this.state
-    // What the first one gives to this group is nowhere else: its data was lost.
+    // Before a group's first configuration, no shard has a source: any earlier data was lost.
     const before =
       adopted === null ? { ...next, shards: [], holders: [] } : withHolders(adopted, next)
     if (applied.rules.cancelsMoves) this.state.previousOwners.onConfig(before, next, transaction)
@@ -158,7 +160,10 @@ export class Moves {
     if (told !== null) context.event(told)
   }
 
-  /** A frozen shard may be installed at its destination already. If forced, it stays frozen until recorded. */
+  /**
+   * Applies `cancel`. A frozen shard may already be installed at its destination, so it needs
+   * `isForced`, and stays frozen until a configuration records the cancellation.
+   */
   cancel(command: Of<'cancel'>, applied: Applied, context: Context): void {
     const { config, shard, isRequested, isForced } = command
     const state = this.state.shard(shard)
@@ -180,7 +185,7 @@ export class Moves {
     event({ type: 'handoffCancelled', config, shard, ...ends, slot, loggedMs, isLeader })
   }
 
-  /** Also once more: a leader without a list of what has changed since has to begin anew. */
+  /** Applies `beginCopy`, which also restarts a copy whose changes the leader has not tracked. */
   copy({ config, shard }: Of<'copy'>, { slot }: Applied): void {
     const state = this.state.shard(shard)
     const isCopied = state.copy > 0 || state.isSuspended
@@ -188,13 +193,14 @@ export class Moves {
     const isToBegin = state.phase === 'serving' && isSending(state)
     if (state.config !== config || !(isGiving || isToBegin)) return
     const phase = isToBegin ? 'copying' : state.phase
-    // A recovered log reuses slots. Its copies must still replace those that the lost end began.
+    // A recovered log reuses slot numbers, so add the epoch to outrank copies from before.
     const { recovery } = this.state
     const copy = recovery.config > 0 ? recovery.epoch + slot : slot
     this.state.setShard(shard, { ...state, phase, copy })
     this.changes.begin(shard, copy)
   }
 
+  /** Applies `freeze`: this group stops serving the shard. */
   give({ config, shard, copy }: Of<'give'>, applied: Applied, context: Context): void {
     const state = this.state.shard(shard)
     if (state.cancelled !== 'no') return
@@ -211,6 +217,9 @@ export class Moves {
     })
   }
 
+  /**
+   * Applies `release`: the destination has installed the shard, so its data here may be deleted.
+   */
   release({ config, shard }: Of<'release'>, applied: Applied, context: Context): void {
     const state = this.state.shard(shard)
     if (state.phase !== 'leaving' || state.config !== config) return
@@ -225,14 +234,14 @@ export class Moves {
     this.rebase(shard, applied, context)
   }
 
-  /** Until a configuration brings the shard back. */
+  /** Applies `retain`: the data stays until a configuration brings the shard back. */
   keep({ config, shard }: Of<'keep'>): void {
     const state = this.state.shard(shard)
     if (state.phase !== 'releasing' || state.config !== config) return
     this.state.setShard(shard, { ...state, phase: 'kept' })
   }
 
-  /** Deletes the next keys of a shard that is released, or of a copy that is of no use. */
+  /** Deletes the next keys of a released shard or of a discarded copy. */
   sweep(
     shard: number,
     { slot, wallMs: loggedMs, rules }: Applied,

@@ -1,5 +1,7 @@
-// How a giver's last shards went over, for the forecasts of plans (shardmaster/forecast.ts). Copies rest for clients, so
-// one beside them says nothing of one without. Before the first, the time of the group's own slots says how long they will.
+// Estimates how fast this group hands off shards, for the forecasts of plans
+// (shardmaster/forecast.ts). Copies are throttled while there are clients, so busy and idle rates
+// are averaged separately. Until a shard has moved, the busy rate is derived from the group's
+// round-trip time for a slot.
 
 import { COPY_PART_BYTES, USUAL_PACES } from '../../base/limits.ts'
 import type { Pace } from '../wire/message.ts'
@@ -7,31 +9,33 @@ import { type Rest, restAfter } from './throttle.ts'
 
 type Mood = keyof typeof USUAL_PACES
 
-/** A part is read, sent, decided and applied in about the time of so many answers to a slot of puts. */
+/** Reading, sending, deciding and applying a chunk takes about this many round trips. */
 const ANSWERS_PER_PART = 4
-/** From the freeze to the taker's answer: a slot on either side, of which one is a part. */
+/**
+ * The time from the freeze to the destination's response, in chunk times: one slot on each side.
+ */
 const PARTS_PER_PAUSE = 2
-/** Of one look at the answers, in their mean: it knows the last few alone. */
+/** The weight of one sample in the mean round trip. A sample reflects only the last few slots. */
 const LOOK_WEIGHT = 0.1
 
 export class Paces {
   private readonly rest: Rest
   private readonly means = new Map<Mood, Pace>()
-  /** 0: not known. */
+  /** The mean round trip of a slot, µs; 0 if unknown. */
   private answerMicros = 0
 
   constructor(rest: Rest) {
     this.rest = rest
   }
 
-  /** Of a shard that would begin to move now. */
+  /** The expected rate of a handoff that starts now. */
   at(micros: number): Pace {
     const mood = this.moodAt(micros)
     const pace = this.means.get(mood) ?? this.expected(mood)
     return mood === 'idle' ? pace : { ...pace, hasClients: true }
   }
 
-  /** A shard has arrived. It counts for a third; null: for nothing. */
+  /** Adds a finished handoff's rate to the mean, with a weight of one third. Null is ignored. */
   note(micros: number, pace: Pace | null): void {
     if (pace === null) return
     const mood = this.moodAt(micros)
@@ -43,7 +47,10 @@ export class Paces {
     })
   }
 
-  /** See `MachineContext.answerMicros`. The mean is that of their logarithms: a stall says little of the next minutes. */
+  /**
+   * Adds a sample of the slots' round-trip time. The mean is geometric, because one stall says
+   * little about the next minutes.
+   */
   noteAnswers(micros: number): void {
     if (micros <= 0) return
     this.answerMicros ||= micros

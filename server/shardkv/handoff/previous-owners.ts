@@ -1,5 +1,5 @@
-// The last two groups that each shard was taken from. A source serves a shard until its destination
-// has it, so they are worth asking when the owner does not respond. Only a routing hint.
+// The last two previous owners of each shard, as a routing hint. A source serves a shard until the
+// destination has it, so a previous owner is worth trying when the owner does not respond.
 
 import { ByteReader, ByteWriter } from '../../base/bytes.ts'
 import type { StoreReader, StoreTransaction } from '../../base/store.ts'
@@ -16,7 +16,7 @@ export class PreviousOwners {
     while (reader.remaining > 0) this.owners.set(reader.uint(), [reader.uint(), reader.uint()])
   }
 
-  /** The most recent one that is not in `except`; null: none is known. */
+  /** The most recent previous owner that is not in `except`; null if there is none. */
   of(shard: number, except: readonly number[]): number | null {
     return this.owners.get(shard)?.find(gid => gid !== 0 && !except.includes(gid)) ?? null
   }

@@ -1,7 +1,8 @@
-// How a group joins a rebuilt history (shardmaster/rebuild/). It may skip any number of
-// configurations, so it goes by its shard records alone: whoever holds a shard sends it to the new
-// owner, and an owner without it awaits it from anybody. A shard that was frozen earlier may have
-// been installed: it stays frozen until its destination responds.
+// How a group adopts a configuration that the shardmasters have rebuilt (shardmaster/rebuild/). The
+// group may skip any number of configurations, so it relies on its shard records alone: a group
+// that holds a shard sends it to the new owner, and an owner without the shard accepts it from any
+// group. A shard that was frozen earlier may have been installed, so it stays frozen until its
+// destination responds.
 
 import { ByteReader, ByteWriter, DecodeError } from '../../base/bytes.ts'
 import type { StoreReader, StoreTransaction } from '../../base/store.ts'
@@ -14,7 +15,7 @@ export type RebaseStep =
   | ({ readonly type: 'reserve' } & Reservation)
   /** The destination has reached configuration `reached` without installing the frozen shard. */
   | ({ readonly type: 'reclaim'; readonly reached: number } & Move)
-  /** The shard that is awaited from anybody comes from this group. */
+  /** Names the source of a shard that was awaited from any group. */
   | ({ readonly type: 'source'; readonly gid: number } & Move)
 
 type Move = { readonly shard: number; readonly config: number }
@@ -50,18 +51,18 @@ export class Rebase {
     transaction.put(BASE_KEY, encodeConfig(config))
   }
 
-  /** A number is granted once. */
+  /** Reserves a configuration number for a rebuild. Each number is granted only once. */
   reserve({ num, by }: Reservation, transaction: StoreTransaction): void {
     if (num <= (this.reservation?.num ?? 0)) return
     this.reservation = { num, by }
     transaction.put(RESERVATION_KEY, new ByteWriter().uint(num).text(by).done())
   }
 
-  /** The record in the rebuilt history; the same object if nothing changes. */
+  /** The shard's record under the rebuilt configuration; the same object if nothing changes. */
   recordOf(shard: number, record: ShardState): ShardState {
     if (record.config >= this.num) return record
     if (isFrozenForHandoff(record) && record.cancelled === 'no') return record
-    // The lost end of a recovered log may have frozen it.
+    // The lost end of a recovered log may have frozen the shard.
     if (record.isSuspended && isSending(record)) return { ...record, phase: 'leaving' }
     if (isWhole(record)) return this.held(shard, record)
     const { phase, installed } = record
@@ -78,7 +79,7 @@ export class Rebase {
     return isFrozenForHandoff(record) && record.config < this.num && reached >= this.num
   }
 
-  /** The record of a shard that no other group can have. */
+  /** The record for a shard that this group holds and no other group can have installed. */
   held(shard: number, record: ShardState): ShardState {
     const owner = this.base?.shards[shard] ?? 0
     const kept = {

@@ -1,13 +1,13 @@
-// All that a shard holds, data and sessions, as one number, in whatever order it is looked at: so its taker
-// can make it of what comes, part by part, and its giver of its own store.
+// A checksum of a shard's data and sessions that does not depend on their order. The destination
+// can therefore compute it chunk by chunk, and the source from its store.
 
 import { type ByteString, fnv1a, fnv1aBytes } from '../../base/bytes.ts'
 import type { StoreReader } from '../../base/store.ts'
 import { relativeKey, shardRangeAfter } from '../keyspace.ts'
 
-/** Read in one step: two milliseconds' work. */
+/** The bytes read in one step: about two milliseconds of work. */
 const STEP_BYTES = 128 * 1024
-/** Spreads the bits of one entry over all of the sum. */
+/** A multiplier that spreads an entry's hash over all bits of the checksum. */
 const SPREAD = 0x9e3779b1
 
 export class ShardSum {
@@ -22,7 +22,10 @@ export class ShardSum {
     this.value = (this.value - weightOf(key, value)) >>> 0
   }
 
-  /** What follows `after`, up to the work of so many steps; returns where it ended, null at the end of the shard. */
+  /**
+   * Adds up to `steps` steps of entries after key `after`. Returns the last key added, or null at
+   * the end of the shard.
+   */
   addFrom(store: StoreReader, shard: number, after: ByteString, steps = 1): ByteString | null {
     let bytes = 0
     for (const [place, value] of store.range(shardRangeAfter(shard, after))) {

@@ -1,8 +1,19 @@
-// The giving side of handoffs, on the group's leader: sends each shard part by part to the group that owns
-// it next, has it frozen when next to nothing is missing there, and released in its own log, then deleted in
-// steps, when the other one's log holds it all. (By the rules of the first release it is frozen before.)
-// What is here is forgotten with the leadership: the next leader asks the receiver how far it is. Every
-// step may be repeated.
+// The source's side of a handoff, on its leader. The source copies a shard in chunks while it still
+// serves it, freezes it when the copy is nearly complete, and sends the remaining changes. Once the
+// destination has installed the shard, the source releases it and deletes its data. Each arrow is a
+// command in the source's log (moves.ts):
+//
+//   serving --beginCopy--> copying --freeze--> leaving --release--> releasing --sweep--> absent
+//      |                                          ^                     |
+//      +---------- freeze (small shard) ----------+                     +--retain--> kept
+//
+// At most one group serves a shard, because the destination installs it only with the last chunk,
+// which is sent only after the freeze. A small shard is frozen first and then sent whole, as is
+// every shard at cluster version 0. The data is retained if the two sides' checksums differ
+// (departures.ts).
+//
+// The state in this file is lost with the leadership, and the next leader asks the destination for
+// its progress. Every step is safe to repeat.
 
 import type { Address, Sender } from '../../base/contract.ts'
 import { GIVE_CHANGES_MAX, GIVE_PARTS_MAX } from '../../base/limits.ts'
@@ -40,7 +51,7 @@ export class Giver {
   readonly paces = new Paces(this.rest)
   private readonly departures = new Departures(this.rest)
   private readonly sweeps = new Sweeps(this.rest)
-  /** gid → the replica that took a part last: it leads there, and is asked first. */
+  /** gid → the destination's presumed leader: the replica that last responded as one. */
   private readonly takers = new Map<number, number>()
   private wake = Number.POSITIVE_INFINITY
 
@@ -49,7 +60,7 @@ export class Giver {
     this.changes = changes
   }
 
-  /** Nothing of it is known to another leader. */
+  /** Drops all state, on a change of leadership. */
   clear(): void {
     this.transfers.clear()
     this.departures.clear()
@@ -69,7 +80,9 @@ export class Giver {
     })
   }
 
-  /** Its next owner has said that it serves the shard, whatever this group's log knows. */
+  /**
+   * Whether the destination has reported the shard installed, even if `release` is not applied yet.
+   */
   hasArrived(shard: number): boolean {
     return this.transfers.get(shard)?.hasArrived ?? false
   }
@@ -103,8 +116,9 @@ export class Giver {
   }
 
   /**
-   * Null: others go to the same taker first. They come in the order of their configurations, and no newer one
-   * takes the place of an older: the taker may need that to follow the newer one. `begun`: how many, so far.
+   * The shard's transfer; null if too many others to the same destination are running. `running`
+   * counts them. Shards are visited in configuration order, so a newer move never displaces an
+   * older one, which the destination may need before it can adopt the newer configuration.
    */
   private transferOf(shard: number, begun: Map<string, number>, context: Context): Transfer | null {
     const state = this.state.shard(shard)
@@ -127,19 +141,21 @@ export class Giver {
     return transfer
   }
 
-  /** A step that goes through the log is proposed once, and nothing is sent until it was applied. */
+  /** Proposes the shard's next log command if one is due. Returns true while sending must wait. */
   private isAwaitingLog(shard: number, transfer: Transfer, context: Context): boolean {
     const state = this.state.shard(shard)
     const { phase, config, copy } = state
     if (transfer.proposed === 'release') return true
     if (copy !== transfer.copy) transfer.beginAnew(copy)
-    if (phase === 'leaving' && copy === 0 && !state.isSuspended) return false // it was frozen first
+    // frozen without a live copy
+    if (phase === 'leaving' && copy === 0 && !state.isSuspended) return false
     if (this.isSentWhole(state)) {
       if (!transfer.isAwaited) return false
       return this.propose(transfer, 'give', { type: 'give', config, shard, copy: 0 }, context)
     }
     const count = this.changes.countOf(shard, copy)
-    // A copy that is ahead of this log has it from a later leader, or from before a recovery.
+    // Begin the copy, or restart it if its changes are untracked or the destination is ahead of
+    // this log, which happens after a later leader or a forced recovery.
     if (phase === 'serving' || count === null || count < transfer.place.upTo) {
       return this.propose(transfer, 'copy', { type: 'copy', config, shard }, context)
     }
@@ -150,7 +166,10 @@ export class Giver {
     return this.propose(transfer, 'give', { type: 'give', config, shard, copy }, context)
   }
 
-  /** Only a numbered copy replaces the parts that the destination has from before a recovery. */
+  /**
+   * Whether to skip the live copy. A suspended shard needs one, since only a numbered copy replaces
+   * the chunks that the destination got before the recovery.
+   */
   private isSentWhole({ phase, bytes, isSuspended }: ShardState): boolean {
     if (isSuspended) return false
     return phase === 'serving' && bytes < this.state.settings.wholeShardBytes
@@ -260,7 +279,7 @@ export class Giver {
     event({ type: 'handoffChunk', config, shard, direction: 'out', peer, ...size, isLeader })
   }
 
-  /** The receiver's answer: how far its log is, or why not. */
+  /** Handles the destination's response: its progress, or a rejection. */
   onReply(
     from: Sender,
     message: Extract<ShardkvMessage, { type: 'receiveShardReply' }>,
@@ -273,7 +292,7 @@ export class Giver {
     if (result.type !== 'notLeader') this.takers.set(from.gid, from.replica)
     const isFound = result.type !== 'notLeader' && from.replica >= this.replicasOf(from.gid)
     if (isFound) transfer.replica = from.replica
-    // Only the answer to what is under way may send more: else each doubled one would send again.
+    // Only an awaited response or new progress sends the next chunk, or duplicates would multiply.
     const isAwaited = transfer.sentAt !== null && transfer.replica === from.replica
     if (isAwaited || transfer.isNews(result)) this.take(transfer, shard, result, context)
     this.tick(context)
@@ -300,7 +319,7 @@ export class Giver {
         if (result.hasClients === true) this.rest.onTakerAsked(micros)
         const isSameCopy = result.copy === this.state.shard(shard).copy
         const place = isSameCopy ? result.place : START
-        // Doubled, or the answer to a part that was doubled.
+        // A duplicate response, or the response to a duplicate chunk.
         if (isSameCopy && transfer.isAt(place)) return
         this.changes.forget(shard, place.upTo)
         const tookMicros = transfer.sentAt === null ? 0 : micros - transfer.sentAt
@@ -334,7 +353,7 @@ export class Giver {
     return this.state.servers.get(gid)?.length ?? 1
   }
 
-  /** One step at a time: the next is proposed when this one was applied. */
+  /** Verifies a released shard (departures.ts), and then deletes its data in steps (sweeps.ts). */
   private sweep(shard: number, context: Context): void {
     const { config } = this.state.shard(shard)
     const awaitsUntil =

@@ -1,5 +1,5 @@
-// Deleting what a shard left behind, in steps through the log. Clients are served meanwhile: the next step
-// waits for longer than the last one took, whichever shard it is for.
+// Proposes the `sweep` commands that delete a released shard or a discarded copy, a few keys at a
+// time. The steps of all shards share one throttle, so that clients are still served.
 
 import type { MachineContext } from '../../base/machine.ts'
 import { encodeCommand } from '../wire/command.ts'
@@ -9,7 +9,9 @@ import type { Rest } from './throttle.ts'
 type Context = MachineContext<ShardkvReply>
 
 export class Sweeps {
-  /** The shard whose steps are in the log's queue, since when, µs, and how many. */
+  /**
+   * The sweeps in the log's queue: their shard, when they were proposed (µs), and how many remain.
+   */
   private proposed: { readonly shard: number; readonly at: number; steps: number } | null = null
   private nextAt = 0
   private readonly rest: Rest
@@ -23,11 +25,14 @@ export class Sweeps {
     this.nextAt = 0
   }
 
-  /** Proposes the next step, if it is time. When to look again, µs; null: once that one was applied. */
+  /**
+   * Proposes the next steps when they are due. Returns when to call again, µs, or null to wait
+   * until they are applied.
+   */
   tick(shard: number, { now: { micros }, propose }: Context): number | null {
     if (this.proposed !== null) return null
     if (micros < this.nextAt) return this.nextAt
-    // One behind the last key does nothing.
+    // Extra steps are harmless: a sweep after the last key does nothing.
     const step = encodeCommand({ type: 'sweep', shard })
     let steps = 0
     while (steps < this.rest.stride(micros) && propose(step, null) === 'taken') steps += 1

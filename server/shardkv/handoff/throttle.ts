@@ -1,13 +1,17 @@
-// How long work that nobody waits for leaves the processors to clients: not at all where there are none.
-// A follower that does not keep up counts as a client: it is slowed down for, and never waited for.
+// Throttles the background work of handoffs while clients are active; an idle group runs it at full
+// speed. A follower that falls far behind counts as a client, so the work slows down for it but
+// never waits for it.
 
 import { IDLE_MS, IDLE_STRIDE, REST_MS_MAX, REST_SHARE } from '../../base/limits.ts'
 import type { MachineContext } from '../../base/machine.ts'
 
 export class Rest {
-  /** When a client asked the group for something last, or a follower straggled, µs. */
+  /** When a client last sent a request, or a follower was last seen straggling, µs. */
   private askedAt = Number.NEGATIVE_INFINITY
-  /** When a taker said last that it has clients. Not passed on: two that give to each other would never be idle. */
+  /**
+   * When a destination last reported clients, µs. This is not reported onwards, or two groups that
+   * exchange shards would keep each other throttled.
+   */
   private toldAt = Number.NEGATIVE_INFINITY
 
   onRequest(micros: number): void {
@@ -23,7 +27,7 @@ export class Rest {
     this.toldAt = micros
   }
 
-  /** This group itself. */
+  /** Whether this group itself has active clients. */
   hasClients(micros: number): boolean {
     return micros - this.askedAt < IDLE_MS * 1_000
   }
@@ -32,19 +36,19 @@ export class Rest {
     return micros - Math.max(this.askedAt, this.toldAt) >= IDLE_MS * 1_000
   }
 
-  /** How many of the steps that clients bear may be taken at once. */
+  /** How many steps may run at once: one while there are clients, more when idle. */
   stride(micros: number): number {
     return this.isIdle(micros) ? IDLE_STRIDE : 1
   }
 
-  /** When the next step is due, after one that has ended at `micros`. */
+  /** When the next step may start, after one that took `tookMicros` and ended at `micros`. */
   endsAt(micros: number, tookMicros: number): number {
     if (this.isIdle(micros)) return micros
     return micros + restAfter(tookMicros)
   }
 }
 
-/** Beside clients, µs. */
+/** The pause after a step while there are clients, µs. */
 export function restAfter(tookMicros: number): number {
   return Math.min(REST_SHARE * tookMicros, REST_MS_MAX * 1_000)
 }

@@ -1,5 +1,5 @@
-// One shard on its way, as the giver's leader knows it: whom it asks, how far the copy is there, and when
-// the next part is due.
+// The source leader's state for one outgoing shard: which destination replica it sends to, how far
+// the copy has come, and when the next chunk is due.
 
 import {
   COPY_PART_BYTES,
@@ -14,7 +14,7 @@ import {
 import type { CopyPosition, Pace, ReceiveResult } from '../wire/message.ts'
 
 const MS = 1000
-/** An answer is late after so many times the time of the one before. */
+/** The timeout is this multiple of the previous chunk's round trip. */
 const PATIENCE = 4
 const MISSES_MAX = 3
 export const START: CopyPosition = { cursor: '', upTo: 0 }
@@ -22,38 +22,41 @@ export const START: CopyPosition = { cursor: '', upTo: 0 }
 export class Transfer {
   readonly config: number
   readonly to: number
-  /** The replica of the receiving group that is asked. */
+  /** The destination replica that gets the next chunk. */
   replica: number
-  /** See CopyPlace; `upTo` is 0 for a shard that was frozen before it was copied. */
+  /** What the destination has logged. `upTo` is 0 for a shard sent without a live copy. */
   place = START
-  /** The copy that the place is of: a shard may be copied anew. */
+  /** The number of the copy that `position` refers to; it changes when the copy restarts. */
   copy = 0
-  /** Parts since the copy came behind the last key. */
+  /** The chunks sent since the cursor passed the last key. */
   partsAtEnd = 0
-  /** Of the next part of a copy. */
+  /** The size of the live copy's next chunk. */
   partBytes = COPY_PART_BYTES
-  /** The last part had no room for all that was changed. What stays behind would be sent while the shard is frozen. */
+  /**
+   * Whether changes did not fit into the last chunk. The next is then not throttled, because a
+   * backlog would have to be sent while the shard is frozen.
+   */
   isBehind = false
-  /** The taker has said that it awaits the shard: before, it is not frozen. */
+  /** Whether the destination has confirmed that it awaits the shard. The freeze waits for this. */
   isAwaited = false
-  /** The taker has said that it serves the shard. */
+  /** Whether the destination has reported that it serves the shard. */
   hasArrived = false
-  /** What was put into the log's queue last. */
+  /** The last command proposed for this transfer. */
   proposed: 'copy' | 'give' | 'release' | null = null
-  /** When the part under way was sent, µs; null: none is. */
+  /** When the chunk in flight was sent, µs; null if there is none. */
   sentAt: number | null = null
-  /** Not before this time, µs. */
+  /** The earliest time for the next chunk, µs. */
   nextAt: number
   sentKeys = 0
   sentBytes = 0
-  /** When the shard was to be frozen, µs; null: not yet. */
+  /** When the freeze was proposed, µs; null until then. */
   givenAt: number | null = null
   private readonly beganAt: number
-  /** For how long an answer is awaited, ms. */
+  /** The timeout for the chunk in flight, ms. */
   private patienceMs = HANDOFF_TIMEOUT_MIN_MS
-  /** Who was asked last without being named. */
+  /** The round-robin position among the destination's replicas, used when no leader is known. */
   private turn: number
-  /** So many were asked in vain since the last progress. */
+  /** How many replicas were tried without success since the last progress. */
   private misses = 0
   /** When a replica last said that it is not the leader. */
   private redirectedAt = Number.NEGATIVE_INFINITY
@@ -67,7 +70,7 @@ export class Transfer {
     this.beganAt = micros
   }
 
-  /** How it went; null for what was small, or frozen before this leader knew of it. */
+  /** The transfer's rate; null if the shard was small, or this leader did not freeze it. */
   paceAt(micros: number): Pace | null {
     if (this.givenAt === null || this.sentBytes < COPY_PART_BYTES) return null
     const seconds = Math.max(1, micros - this.beganAt) / 1e6
@@ -75,7 +78,7 @@ export class Transfer {
     return { bytesPerSecond, pauseMicros: Math.round(micros - this.givenAt) }
   }
 
-  /** The copy was begun anew, perhaps by an earlier leader's command. */
+  /** Starts over for a new copy, which an earlier leader's command may have begun. */
   beginAnew(copy: number): void {
     this.copy = copy
     this.place = START
@@ -84,25 +87,25 @@ export class Transfer {
     this.sentAt = null
   }
 
-  /** When what is under way is to be sent again; null: nothing is. */
+  /** When the chunk in flight times out, µs; null if there is none. */
   get repeatAt(): number | null {
     return this.sentAt === null ? null : this.sentAt + this.patienceMs * MS
   }
 
-  /** Several were silent, or knew no leader: the taker may have other replicas than the giver's configuration says. */
+  /** Whether so many tries have failed that the destination may have replicas unknown here. */
   get isLost(): boolean {
     return this.misses >= MISSES_MAX
   }
 
-  /** There was no answer in time: another of `replicas` is asked, with more patience. */
+  /** After a timeout: doubles it, and moves on to the next of the destination's `replicas`. */
   onSilence(replicas: number): void {
     this.patienceMs = Math.min(2 * this.patienceMs, HANDOFF_TIMEOUT_MS)
     this.askNext(replicas)
   }
 
-  /** The taker's log has the shard up to there. */
+  /** Notes that the destination has logged the shard up to `position`. */
   goOnAt(place: CopyPosition, micros: number): void {
-    // The same part once more does not help a slow disk.
+    // Scale the timeout with the round trip: resending a chunk does not help a slow disk.
     const patienceMs = this.sentAt === null ? 0 : (PATIENCE * (micros - this.sentAt)) / MS
     this.place = place
     this.isAwaited = true
@@ -112,7 +115,10 @@ export class Transfer {
     this.nextAt = micros
   }
 
-  /** The last part of a copy took so long. The taker's clients wait behind each: they are small where it is busy. */
+  /**
+   * Adapts the chunk size to how long the last chunk took. The destination's clients queue behind
+   * each chunk, so chunks stay small while it is busy.
+   */
   resize(tookMicros: number, isIdle: boolean): void {
     const isQuick = tookMicros < (isIdle ? COPY_PART_IDLE_MICROS : COPY_PART_MICROS)
     const wanted = isQuick ? this.partBytes * 2 : this.partBytes / 2
@@ -120,19 +126,19 @@ export class Transfer {
     this.partBytes = Math.min(Math.max(wanted, COPY_PART_BYTES), most)
   }
 
-  /** The shard is about to be frozen: its clients wait for what is missing, so that does not rest. */
+  /** The freeze is proposed. Clients will wait for the remaining chunks, so end any throttling. */
   onGive(micros: number): void {
     this.givenAt = micros
     this.nextAt = micros
   }
 
-  /** The taker is not there yet. */
+  /** Retries later: the destination is not ready for this move yet. */
   onNotReady(micros: number): void {
     this.sentAt = null
     this.nextAt = micros + HANDOFF_RETRY_MS * MS
   }
 
-  /** At once where a leader is named, but not back and forth between two that name each other. */
+  /** Follows a `notLeader` hint at once, but pauses if two replicas keep naming each other. */
   redirect(leader: number | null, replicas: number, micros: number): void {
     const pause = HANDOFF_RETRY_MS * MS
     const isAtOnce = leader !== null && micros - this.redirectedAt >= pause
@@ -143,7 +149,7 @@ export class Transfer {
     else this.replica = leader
   }
 
-  /** All get their turn: two that know no better may name each other for ever. */
+  /** Tries the replicas round-robin, since stale hints could alternate between two forever. */
   private askNext(replicas: number): void {
     this.misses += 1
     this.turn = (this.turn + 1) % replicas
@@ -151,8 +157,8 @@ export class Transfer {
   }
 
   /**
-   * What is in the receiver's log is so whoever tells it, and however late: a slow one may answer when
-   * another was asked meanwhile. It is new only once.
+   * Whether a response reports new progress. Logged progress holds whichever replica reports it and
+   * however late, so a slow replica's response counts even after another was tried.
    */
   isNews(result: ReceiveResult): boolean {
     if (result.type === 'copied') return !this.isAt(result.place)
@@ -161,8 +167,8 @@ export class Transfer {
   }
 
   /**
-   * A doubled answer to an earlier part says nothing new. But a taker that is further back when it is asked once more
-   * has cleared what it had.
+   * Whether a `progress` response is a duplicate for an earlier chunk. A lower cursor after a retry
+   * is no duplicate: the destination has discarded what it had.
    */
   isEcho(cursor: string): boolean {
     if (this.place.cursor === '') return false

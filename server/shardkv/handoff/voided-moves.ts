@@ -1,13 +1,13 @@
-// What a recorded cancellation means for every group. The shard never left its source, so all its
-// moves from the cancelled one up to the record are void. A group skips those it has not begun,
-// and undoes the others when it adopts the record.
+// The effect of a cancellation, once a configuration records it. The shard never left its source,
+// so all its moves from the cancelled one up to that configuration are void. A group skips the void
+// moves that it has not begun, and undoes the others when it adopts that configuration.
 
 import { cancelledIn } from '../../shardmaster/cancel.ts'
 import type { Config } from '../../shardmaster/config.ts'
 import { ABSENT, isAwaited, isOutgoing, isWhole, type ShardState } from '../shard.ts'
 import type { GroupState } from '../state.ts'
 
-/** The shards whose moves in configuration `num` are void, by the records in `heard`. */
+/** The shards whose moves in configuration `num` are void, according to the `known` ones. */
 export function voidedIn(num: number, heard: Iterable<Config>): ReadonlySet<number> {
   const shards = new Set<number>()
   for (const later of heard) {
@@ -18,7 +18,7 @@ export function voidedIn(num: number, heard: Iterable<Config>): ReadonlySet<numb
   return shards
 }
 
-/** shard → the record from which `next` starts, for the shards whose moves it undoes here. */
+/** For each shard whose move `next` undoes in this group: the shard's record after the undoing. */
 export function undoneBy(
   next: Config,
   state: GroupState,
@@ -42,7 +42,7 @@ function resumed(record: ShardState): ShardState | null {
 
 function dropped(record: ShardState, isDestination: boolean): ShardState | null {
   const { phase, cursor, config, installed } = record
-  // The destination of a forced cancellation has come back. What it wrote since is kept, unserved.
+  // This destination installed the shard despite a forced cancellation: keep its data, unserved.
   if (isWhole(record)) return { ...record, phase: 'kept' }
   if (!isAwaited(record)) return null
   if (phase === 'awaited' && cursor === '') return { ...ABSENT, config, installed }
