@@ -21,11 +21,11 @@ import { Backups } from './backup/backups.ts'
 import { type Component, Components, leaderWork, onEveryEvent } from './components.ts'
 import { Reporter } from './config/reporter.ts'
 import { ConfigTracker } from './config/tracker.ts'
-import { Arrivals } from './handoff/arrivals.ts'
-import { Changes } from './handoff/changes.ts'
-import { Taker } from './handoff/destination.ts'
+import { ArrivalChecksums } from './handoff/arrivals.ts'
+import { ChangeTracker } from './handoff/changes.ts'
+import { HandoffDestination } from './handoff/destination.ts'
 import { Moves } from './handoff/moves.ts'
-import { Giver } from './handoff/source.ts'
+import { HandoffSource } from './handoff/source.ts'
 import { admitsMessage } from './kv/admission.ts'
 import { DueKeys } from './kv/expiry.ts'
 import type { ShardkvRequest } from './kv/operation.ts'
@@ -56,8 +56,8 @@ type Context = MachineContext<ShardkvReply>
 const KEEPS_SESSIONS_OPEN: ReadonlySet<LoggedCommand['type']> = new Set<LoggedCommand['type']>([
   'write',
   'writes',
-  'take',
-  'copy',
+  'storeCopyChunk',
+  'beginCopy',
   'lapse',
   'task',
   'forget',
@@ -83,11 +83,11 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
   private readonly state: GroupState
   private readonly configs: ConfigTracker
   private readonly reporter: Reporter
-  readonly giver: Giver
-  private readonly taker: Taker
-  private readonly arrivals = new Arrivals()
+  readonly source: HandoffSource
+  private readonly destination: HandoffDestination
+  private readonly arrivals = new ArrivalChecksums()
   readonly loads = new Loads()
-  private readonly changes = new Changes()
+  private readonly changes = new ChangeTracker()
   private readonly moves: Moves
   private readonly requests: Requests
   private readonly recent: RecentChanges
@@ -112,16 +112,16 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
 
   constructor({ gid, shardmasters, settings, mayBeginEmpty }: ShardkvMachineOptions) {
     this.state = new GroupState(gid, settings)
-    this.giver = new Giver(this.state, this.changes)
+    this.source = new HandoffSource(this.state, this.changes)
     this.configs = new ConfigTracker(this.state, shardmasters, this, mayBeginEmpty)
     this.reporter = new Reporter(this.state, () => this.configs.newest)
     this.moves = new Moves(this.state, this.changes)
-    this.taker = new Taker(this.state, this.arrivals, this.giver.rest)
+    this.destination = new HandoffDestination(this.state, this.arrivals, this.source.throttle)
     this.sessionExpiry = new SessionExpiry(this.state)
     this.backups = new Backups(this.state, this.configs)
     this.recent = new RecentChanges(this.state.journal)
     this.feeds = new Feeds(this.state, this.recent)
-    const { state, sessions, changes, loads, recent, feeds, configs, giver } = this
+    const { state, sessions, changes, loads, recent, feeds, configs, source } = this
     this.reconciler = new Reconciler(state, configs)
     this.locator = new Locator(state, configs)
     this.held = new HeldKeys(state)
@@ -137,7 +137,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
     this.transactions = transactions
     this.lockWaits = new LockWaits(held)
     this.requests = new Requests({
-      ...{ state, sessions, loads, feeds, configs, giver, held, transactions },
+      ...{ state, sessions, loads, feeds, configs, source, held, transactions },
       waits: this.lockWaits,
       loader: this.loader,
       backups: this.backups,
@@ -147,7 +147,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
 
   /** The components and their hooks (components.ts), in the order in which they run. */
   private listComponents(): readonly Component[] {
-    const { state, sessions, changes, held, backups, reporter, configs, giver, taker } = this
+    const { state, sessions, changes, held, backups, reporter, configs, source, destination } = this
     const { arrivals, loader, reconciler, locator, sessionExpiry, dueKeys, lockWaits } = this
     const { tasks, transactions, requests, feeds } = this
     return [
@@ -163,8 +163,11 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
       },
       { tick: context => reporter.tick(context), wakeAt: () => reporter.wakeAt },
       { tick: context => configs.missing.tick(context), wakeAt: () => configs.missing.wakeAt },
-      { onAppliedAsLeader: context => giver.rest.onApplied(context) },
-      { reset: () => taker.clear(), onAppliedAsLeader: context => taker.onApplied(context) },
+      { onAppliedAsLeader: context => source.throttle.onApplied(context) },
+      {
+        reset: () => destination.clear(),
+        onAppliedAsLeader: context => destination.onApplied(context),
+      },
       { reset: () => arrivals.clear() },
       // `loader` and `configs` are listed twice: after an apply the order is loader, handoffs,
       // configs; on a tick it is the reverse.
@@ -177,11 +180,11 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
       {
         ...leaderWork(context => this.tickHandoffs(context)),
         reset: () => {
-          giver.clear()
+          source.clear()
           reconciler.clear()
           locator.clear()
         },
-        wakeAt: () => Math.min(giver.wakeAt(), locator.wakeAt),
+        wakeAt: () => Math.min(source.wakeAt(), locator.wakeAt),
       },
       { onAppliedAsLeader: context => configs.tick(context) },
       {
@@ -293,29 +296,29 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
       case 'rebase':
         this.moves.applyRebase(command.step, applied, transaction, context)
         return null
-      case 'receive':
-        this.taker.apply(command, applied, transaction, context)
+      case 'storeChunk':
+        this.destination.storeChunk(command, applied, transaction, context)
         return null
-      case 'take':
-        this.taker.take(command, applied, transaction, context)
+      case 'storeCopyChunk':
+        this.destination.storeCopyChunk(command, applied, transaction, context)
         return null
-      case 'clear':
-        this.taker.clearCopy(command)
+      case 'discardCopy':
+        this.destination.discardCopy(command)
         return null
-      case 'copy':
-        this.moves.copy(command, applied)
+      case 'beginCopy':
+        this.moves.beginCopy(command, applied)
         return null
-      case 'give':
-        this.moves.give(command, applied, context)
+      case 'freeze':
+        this.moves.freeze(command, applied, context)
         return null
-      case 'keep':
-        this.moves.keep(command)
+      case 'retain':
+        this.moves.retain(command)
         return null
       case 'release':
         this.moves.release(command, applied, context)
         return null
       case 'sweep':
-        this.giver.onSwept(command.shard, context)
+        this.source.onSwept(command.shard, context)
         this.moves.sweep(command.shard, applied, transaction, context)
         return null
       case 'expire':
@@ -368,10 +371,10 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
   private tickHandoffs(context: Context): void {
     this.reconciler.tick(context)
     if (this.reconciler.mayHandOver) {
-      this.giver.tick(context)
+      this.source.tick(context)
       this.locator.tick(context)
     } else {
-      this.giver.clear()
+      this.source.clear()
       this.locator.clear()
     }
   }
@@ -391,13 +394,13 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
     const { isLeader } = context
     switch (message.type) {
       case 'receiveShard':
-        return this.taker.onPart(from, message, context)
+        return this.destination.onChunk(from, message, context)
       case 'copyPart':
-        return this.taker.onCopyPart(from, message, context)
+        return this.destination.onCopyChunk(from, message, context)
       case 'receiveShardReply':
         if (!isLeader || !this.reconciler.mayHandOver) return
         this.configs.cancellations.onResponse(from.gid, message, context.now.micros)
-        this.giver.onReply(from, message, context)
+        this.source.onReply(from, message, context)
         return this.requests.respondToHeld(context)
       case 'task':
         return this.tasks.onTask(from, message.task, context)
@@ -462,7 +465,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
 
   status(): ShardkvStatus {
     return statusOf(this.state, {
-      handoffs: this.giver.progress(),
+      handoffs: this.source.progress(),
       shardmasterSilentMicros: this.configs.silentMicros,
       isDataMissing: this.configs.missing.isMissing,
       problem: this.configs.missing.problem,

@@ -12,7 +12,7 @@ import type { Backups } from './backup/backups.ts'
 import type { ConfigTracker } from './config/tracker.ts'
 import { VersionLag } from './config/version-lag.ts'
 import { HeldRequests } from './handoff/held-requests.ts'
-import type { Giver } from './handoff/source.ts'
+import type { HandoffSource } from './handoff/source.ts'
 import {
   addsData,
   admitsWrite,
@@ -55,7 +55,7 @@ type Dependencies = {
   readonly loader: RestoreLoader
   readonly backups: Backups
   readonly configs: ConfigTracker
-  readonly giver: Giver
+  readonly source: HandoffSource
   readonly held: HeldKeys
   readonly waits: LockWaits
   readonly transactions: Transactions
@@ -85,10 +85,10 @@ export class Requests {
         return this.dependencies.loader.onRequest(id, request, context)
       return context.reply(id, this.versionLag.refusal(context))
     }
-    const { state, feeds, giver } = this.dependencies
+    const { state, feeds, source } = this.dependencies
     if (state.isRestoring) return context.reply(id, { type: 'restoring' })
     if (request.type === 'changes') return feeds.onRequest(id, request, context)
-    giver.rest.onRequest(context.now.micros)
+    source.throttle.onRequest(context.now.micros)
     if (request.type === 'list') return onList(id, request, state, context)
     if (request.type === 'gets' || request.type === 'writes') {
       return this.onMany(id, request, context)
@@ -243,11 +243,11 @@ export class Requests {
   }
 
   private refusalIn(shard: number | null, { rules }: Context): RefusedReply | null {
-    const { state, configs, giver } = this.dependencies
+    const { state, configs, source } = this.dependencies
     // Another incarnation of the group is on record, so this replica's data may be abandoned.
     const mayBeAbandoned = configs.isDataMissing && state.config !== null
     if (mayBeAbandoned) return { type: 'notLeader', leader: null }
-    return state.refusal(shard, rules.current, shard !== null && giver.hasArrived(shard))
+    return state.refusal(shard, rules.current, shard !== null && source.hasArrived(shard))
   }
 
   /** Holds a request for a shard in transit until the shard has arrived. False: it is not held. */
@@ -263,8 +263,8 @@ export class Requests {
 
   /** The shard is frozen here, and the destination is not yet known to serve it. */
   private isInTransit(shard: number): boolean {
-    const { state, giver } = this.dependencies
-    return isFrozenForHandoff(state.shard(shard)) && !giver.hasArrived(shard)
+    const { state, source } = this.dependencies
+    return isFrozenForHandoff(state.shard(shard)) && !source.hasArrived(shard)
   }
 
   respondToHeld(context: Context): void {

@@ -1,6 +1,6 @@
 // The status of a group's state machine, for `/v1/status` and for metrics.
 
-import type { Giver } from './handoff/source.ts'
+import type { HandoffSource } from './handoff/source.ts'
 import type { RecoveryState } from './recovery/state.ts'
 import type { Phase } from './shard.ts'
 import type { GroupState } from './state.ts'
@@ -38,7 +38,7 @@ export type ShardkvStatus = {
     readonly unfinished?: number
   }[]
   readonly recovery: RecoveryState
-  readonly handoffs: ReturnType<Giver['progress']>
+  readonly handoffs: ReturnType<HandoffSource['progress']>
   /** The number of client sessions in all shards. */
   readonly sessions: number
   /** On the leader: the time since a shardmaster last responded, in µs. Otherwise 0. */

@@ -52,14 +52,14 @@ export const BULK_MUTANTS: readonly Mutant[] = [
   {
     name: 'copy-does-not-rest-for-its-taker',
     file: `${HANDOFF}/source.ts`,
-    find: 'if (result.hasClients === true) this.rest.onTakerAsked(micros)',
+    find: 'if (result.hasClients === true) this.throttle.onDestinationBusy(micros)',
     replace: '',
     by: rests('for the clients of its taker'),
   },
   {
     name: 'copy-outruns-a-follower',
     file: 'server/shardkv/machine.ts',
-    find: '{ onAppliedAsLeader: context => giver.rest.onApplied(context) },',
+    find: '{ onAppliedAsLeader: context => source.throttle.onApplied(context) },',
     replace: '',
     by: rests('beside a straggler'),
   },
@@ -115,7 +115,7 @@ export const BULK_MUTANTS: readonly Mutant[] = [
   {
     name: 'large-sums-beside-clients',
     file: `${HANDOFF}/departures.ts`,
-    find: 'const steps = this.rest.stride(micros)',
+    find: 'const steps = this.throttle.stride(micros)',
     replace: 'const steps = 4',
     by: rests('summed up in small steps'),
   },

@@ -106,7 +106,7 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
   {
     name: 'copy-that-differs-installed',
     file: RECEIVE,
-    find: 'if (matchesTotal(taken, total)) return',
+    find: 'if (matchesTotal(updated, total)) return',
     replace: 'if (total.keys >= 0) return',
     by: directly('a copy that comes to other counts'),
   },
@@ -168,8 +168,8 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
   {
     name: 'copy-rests-while-frozen',
     file: 'server/shardkv/handoff/transfer.ts',
-    find: 'this.givenAt = micros\n    this.nextAt = micros\n',
-    replace: 'this.givenAt = micros\n',
+    find: 'this.freezeAt = micros\n    this.nextAt = micros\n',
+    replace: 'this.freezeAt = micros\n',
     by: directly('after a slow part a copy rests'),
   },
   {
@@ -182,21 +182,21 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
   {
     name: 'copy-rests-while-changes-pile-up',
     file: HANDOFF,
-    find: 'transfer.isBehind = part.isBehind',
+    find: 'transfer.isBehind = chunk.isBehind',
     replace: '',
     by: { file: 'test/server/shardkv/handoff/copying.test.ts', test: 'more has changed than' },
   },
   {
     name: 'forecast-ignores-clients',
     file: 'server/shardkv/handoff/paces.ts',
-    find: "this.rest.isIdle(micros) ? 'idle' : 'busy'",
+    find: "this.throttle.isIdle(micros) ? 'idle' : 'busy'",
     replace: "'busy'",
     by: { file: 'test/server/shardkv/handoff/paces.test.ts', test: 'by their own kind' },
   },
   {
     name: 'copy-ignores-clients',
     file: 'server/shardkv/requests.ts',
-    find: 'giver.rest.onRequest(context.now.micros)',
+    find: 'source.throttle.onRequest(context.now.micros)',
     replace: '',
     by: { file: 'test/server/shardkv/handoff/copying.test.ts', test: 'rests only in a group' },
   },
@@ -217,7 +217,7 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
   {
     name: 'late-question-clears-copy',
     file: 'server/shardkv/handoff/destination.ts',
-    find: 'if (after === COPY_END && part.total === null) return',
+    find: 'if (after === COPY_END && chunk.total === null) return',
     replace: '',
     by: { file: 'test/server/shardkv/handoff/copying.test.ts', test: 'which comes late' },
   },
@@ -231,14 +231,14 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
   {
     name: 'copy-taken-from-a-deposed-giver',
     file: RECEIVE,
-    find: 'if (part.next.upTo < part.at.upTo) return',
+    find: 'if (chunk.next.upTo < chunk.at.upTo) return',
     replace: '',
     by: deposed('its part is refused'),
   },
   {
     name: 'deposed-giver-goes-on',
     file: HANDOFF,
-    find: ' || count < transfer.place.upTo',
+    find: ' || count < transfer.position.upTo',
     replace: '',
     by: deposed('it sends nothing'),
   },

@@ -183,7 +183,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     name: 'removed-takers-asked-for-ever',
     file: 'server/shardkv/handoff/transfer.ts',
     find: 'this.misses >= MISSES_MAX',
-    replace: 'this.patienceMs >= HANDOFF_TIMEOUT_MS',
+    replace: 'this.timeoutMs >= HANDOFF_TIMEOUT_MS',
     by: { file: 'test/server/shardkv/handoff/finding-takers.test.ts', test: 'know no leader' },
   },
   {

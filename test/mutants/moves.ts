@@ -18,8 +18,8 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
   {
     name: 'moved-shard-not-compared',
     file: DEPARTURES,
-    find: 'const isEqual = theirs === departure.sum.value',
-    replace: 'const isEqual = theirs >= 0',
+    find: 'const isEqual = remote === departure.sum.value',
+    replace: 'const isEqual = remote >= 0',
     by: compared('a shard that differs stays'),
   },
   {
@@ -39,8 +39,8 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
   {
     name: 'moved-shard-waits-for-a-silent-taker',
     file: DEPARTURES,
-    find: 'if (micros >= departure.askedAt + SILENCE_MICROS) {',
-    replace: 'if (micros < departure.askedAt) {',
+    find: 'if (micros >= departure.queriedAt + TIMEOUT_MICROS) {',
+    replace: 'if (micros < departure.queriedAt) {',
     by: compared('a taker that cannot tell'),
   },
   {
@@ -53,7 +53,7 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
   {
     name: 'later-small-shards-first',
     file: HANDOFF,
-    find: 'begun.get(way) ?? 0',
+    find: 'running.get(queue) ?? 0',
     replace: 'this.transfers.size',
     by: {
       file: 'test/server/shardkv/handoff/copying.test.ts',
@@ -119,7 +119,7 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
   {
     name: 'compared-with-another-replica',
     file: 'server/shardkv/handoff/source.ts',
-    find: 'const replica = this.takers.get(gid) ?? 0',
+    find: 'const replica = this.leaders.get(gid) ?? 0',
     replace: 'const replica = 1',
     by: {
       file: 'test/server/shardkv/handoff/finding-takers.test.ts',

@@ -131,7 +131,7 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'slow-receiver-not-believed',
     file: 'server/shardkv/handoff/transfer.ts',
-    find: "return result.type === 'progress' && result.cursor > this.place.cursor",
+    find: "return result.type === 'progress' && result.cursor > this.position.cursor",
     replace: 'return false',
     by: { file: 'test/server/shardkv/found.test.ts', test: 'slow receiver' },
   },
@@ -180,17 +180,17 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'installed-before-logged',
     file: 'server/shardkv/handoff/destination.ts',
-    find: "if (context.propose(encodeCommand(command), null) !== 'taken') this.asking.delete(shard)",
+    find: "if (context.propose(encodeCommand(command), null) !== 'taken') this.requesters.delete(shard)",
     replace:
-      "if (context.propose(encodeCommand(command), null) === 'taken') answer(from, { config, shard }, { type: 'installed' }, context)",
+      "if (context.propose(encodeCommand(command), null) === 'taken') respond(from, { config, shard }, { type: 'installed' }, context)",
     by: { file: HANDOFF, test: 'H4' },
   },
   {
     name: 'deleted-while-leaving',
     file: 'server/shardkv/handoff/moves.ts',
-    find: 'this.changeHands(shard, kind, { before, next, applied }, context)',
+    find: 'this.changeOwner(shard, kind, { before, next, applied }, context)',
     replace:
-      "this.changeHands(shard, kind, { before, next, applied }, context)\n      if (kind === 'leave') for (const [key] of [...transaction.range(shardRangeAfter(shard, ''))]) transaction.delete(key)",
+      "this.changeOwner(shard, kind, { before, next, applied }, context)\n      if (kind === 'leave') for (const [key] of [...transaction.range(shardRangeAfter(shard, ''))]) transaction.delete(key)",
     by: { file: HANDOFF, test: 'H4' },
   },
   {

@@ -16,17 +16,17 @@ const test = suite('one log, two builds')
 const SEEDS = Number(process.env.SEEDS ?? 10)
 const FIRST = Number(process.env.SEED ?? 1)
 const STEPS = 400
-const KINDS = ['config', 'expire', 'receive', 'release', 'sweep', 'write', 'writes']
+const KINDS = ['config', 'expire', 'storeChunk', 'release', 'sweep', 'write', 'writes']
 const MASTERS_KINDS = ['change', 'expire', 'init']
 
 const COPY_KINDS = [
   'config',
-  'copy',
+  'beginCopy',
   'expire',
-  'give',
+  'freeze',
   'release',
   'sweep',
-  'take',
+  'storeCopyChunk',
   'write',
   'writes',
 ]

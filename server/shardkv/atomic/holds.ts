@@ -6,7 +6,7 @@ import type { ByteString } from '../../base/bytes.ts'
 import type { Applied, MachineContext } from '../../base/machine.ts'
 import type { StoreReader, StoreTransaction } from '../../base/store.ts'
 import type { AbortReason, ShardkvEvent } from '../event.ts'
-import type { Changes } from '../handoff/changes.ts'
+import type { ChangeTracker } from '../handoff/changes.ts'
 import {
   dataKey,
   decodeVersioned,
@@ -52,7 +52,7 @@ type Told =
 type Accounts = {
   readonly state: GroupState
   readonly sessions: OpenSessions
-  readonly changes: Changes
+  readonly changes: ChangeTracker
   readonly loads: Loads
   readonly recent: RecentChanges
   readonly dueKeys: DueKeys

@@ -10,7 +10,7 @@ import { withHolders } from '../../shardmaster/cancel.ts'
 import { isPresent } from '../../shardmaster/change.ts'
 import type { Config } from '../../shardmaster/config.ts'
 import { Cancellations } from '../handoff/cancellations.ts'
-import type { Paces } from '../handoff/paces.ts'
+import type { RateEstimator } from '../handoff/paces.ts'
 import { undoneBy, voidedIn } from '../handoff/voided-moves.ts'
 import type { Loads } from '../load/loads.ts'
 import { isNewRecovery } from '../recovery/reconciler.ts'
@@ -32,7 +32,7 @@ const QUIET_POLLS = 8
 const LOST_MICROS = 2 * CONFIG_POLL_TIMEOUT_MS * MS
 
 /** The sources of the statistics that a poll carries beside the shard sizes. */
-type PollSources = { readonly loads: Loads; readonly giver: { readonly paces: Paces } }
+type PollSources = { readonly loads: Loads; readonly source: { readonly rates: RateEstimator } }
 
 export class ConfigTracker {
   readonly cancellations: Cancellations
@@ -200,10 +200,10 @@ export class ConfigTracker {
     after: number,
     { life, now, answerMicros }: MachineContext<ShardkvReply>,
   ): object {
-    const { paces } = this.sources.giver
-    paces.noteAnswers(answerMicros)
+    const { rates } = this.sources.source
+    rates.noteRoundTrip(answerMicros)
     return {
-      pace: paces.at(now.micros),
+      pace: rates.at(now.micros),
       ...(this.newest === null ? {} : { at: this.newest.at }),
       ...(life === null ? {} : { life }),
       ...(after <= 0 && this.mayBeginEmpty ? { isNew: true } : {}),

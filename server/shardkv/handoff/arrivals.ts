@@ -3,14 +3,14 @@
 // all chunks of a shard has no checksum for it.
 
 import type { ReceiveResult } from '../wire/message.ts'
-import { ShardSum } from './shard-checksum.ts'
+import { ShardChecksum } from './shard-checksum.ts'
 
-type Arrival = { readonly config: number; readonly sum: ShardSum }
+type Arrival = { readonly config: number; readonly sum: ShardChecksum }
 
 /** Only the newest checksums are kept; older ones were requested long ago. */
 const ARRIVALS_MAX = 1_000
 
-export class Arrivals {
+export class ArrivalChecksums {
   private readonly arrivals = new Map<number, Arrival>()
 
   clear(): void {
@@ -18,10 +18,10 @@ export class Arrivals {
   }
 
   /** The checksum to add the shard's next chunk to; null if this leader missed an earlier chunk. */
-  sumFor(shard: number, config: number, isFirst: boolean): ShardSum | null {
+  checksumFor(shard: number, config: number, isFirst: boolean): ShardChecksum | null {
     if (isFirst) {
       this.arrivals.delete(shard)
-      this.arrivals.set(shard, { config, sum: new ShardSum() })
+      this.arrivals.set(shard, { config, sum: new ShardChecksum() })
       const [oldest] = this.arrivals.keys()
       if (this.arrivals.size > ARRIVALS_MAX && oldest !== undefined) this.arrivals.delete(oldest)
     }

@@ -19,7 +19,7 @@ import { voidedIn } from './voided-moves.ts'
 type Context = MachineContext<ShardkvReply>
 type Cancel = Extract<Command, { type: 'cancel' }>
 type Response = Extract<ShardkvMessage, { type: 'receiveShardReply' }>
-type Request = { readonly force: boolean; readonly names: ReturnType<typeof selectionOf> }
+type Request = { readonly force: boolean; readonly selects: ReturnType<typeof selectionOf> }
 
 const MS = 1000
 const NEVER = Number.POSITIVE_INFINITY
@@ -93,7 +93,7 @@ export class Cancellations {
       const record = this.state.shard(shard)
       const { config, gid: to } = record
       const isReassigned = known.some(({ shards }) => shards[shard] !== to)
-      const matching = requests.filter(({ names }) => names(shard, to))
+      const matching = requests.filter(({ selects }) => selects(shard, to))
       const isRecorded = recorded.has(shard) && voidedIn(config, later).has(shard)
       const isForced = isRecorded || matching.some(({ force }) => force)
       // A group that has left cannot keep the shard: the same move would begin again.
@@ -146,6 +146,6 @@ export class Cancellations {
 
 function requestsIn(configs: readonly Config[]): readonly Request[] {
   return configs.flatMap(({ cause }) =>
-    cause.op === 'cancel' ? [{ force: cause.force, names: selectionOf(cause) }] : [],
+    cause.op === 'cancel' ? [{ force: cause.force, selects: selectionOf(cause) }] : [],
   )
 }

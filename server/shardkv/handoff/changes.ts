@@ -4,7 +4,7 @@
 
 import type { ByteString } from '../../base/bytes.ts'
 
-type List = {
+type ChangeList = {
   /** The slot in which the copy began. */
   readonly copy: number
   /** The number of changes so far, which is also the number of the latest. */
@@ -13,8 +13,8 @@ type List = {
   last: Map<ByteString, number>
 }
 
-export class Changes {
-  private readonly lists = new Map<number, List>()
+export class ChangeTracker {
+  private readonly lists = new Map<number, ChangeList>()
 
   /** Drops all lists, when the state is reloaded from the store. */
   clear(): void {

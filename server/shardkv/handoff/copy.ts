@@ -6,9 +6,9 @@ import type { ByteString } from '../../base/bytes.ts'
 import type { Store, StoreEntry } from '../../base/store.ts'
 import { relativeKey, shardPrefix, shardRangeAfter } from '../keyspace.ts'
 import { COPY_END, type CopyPosition } from '../wire/message.ts'
-import type { Changes } from './changes.ts'
+import type { ChangeTracker } from './changes.ts'
 
-export type CopyPart = {
+export type CopyChunk = {
   readonly next: CopyPosition
   readonly entries: readonly StoreEntry[]
   readonly deleted: readonly ByteString[]
@@ -25,39 +25,39 @@ const ENTRY_BYTES = 16
  * or more for large values. Even a chunk that is full of changes gets half of `bytesMax` in new
  * keys; otherwise a shard that changes faster than it is sent would never arrive.
  */
-export function readCopyPart(
-  of: { readonly shard: number; readonly copy: number; readonly at: CopyPosition },
-  from: { readonly store: Store; readonly changes: Changes },
+export function readCopyChunk(
+  request: { readonly shard: number; readonly copy: number; readonly at: CopyPosition },
+  inputs: { readonly store: Store; readonly changes: ChangeTracker },
   bytesMax: number,
-): CopyPart {
-  const { shard, copy, at } = of
-  const { store, changes } = from
+): CopyChunk {
+  const { shard, copy, at } = request
+  const { store, changes } = inputs
   // Open the range first: that makes the store write out its deferred state.
-  const rest = store.range(shardRangeAfter(shard, at.cursor))[Symbol.iterator]()
-  const part = new Part()
+  const unsent = store.range(shardRangeAfter(shard, at.cursor))[Symbol.iterator]()
+  const chunk = new ChunkBuilder()
   let { upTo } = at
   for (const [key, change] of changes.after(shard, at.upTo)) {
     if (key > at.cursor) continue // not sent yet: the cursor will reach it
-    part.isBehind = part.bytes >= bytesMax
-    if (part.isBehind) break
-    part.add(key, store.get(shardPrefix(shard) + key) ?? null)
+    chunk.isBehind = chunk.bytes >= bytesMax
+    if (chunk.isBehind) break
+    chunk.add(key, store.get(shardPrefix(shard) + key) ?? null)
     upTo = change
   }
-  if (!part.isBehind) upTo = changes.countOf(shard, copy) ?? upTo
-  if (at.cursor === COPY_END) return part.endingAt({ cursor: COPY_END, upTo })
+  if (!chunk.isBehind) upTo = changes.countOf(shard, copy) ?? upTo
+  if (at.cursor === COPY_END) return chunk.endingAt({ cursor: COPY_END, upTo })
   let { cursor } = at
-  const enough = Math.max(bytesMax, part.bytes + bytesMax / 2)
+  const enough = Math.max(bytesMax, chunk.bytes + bytesMax / 2)
   do {
-    const entry = rest.next()
-    if (entry.done === true) return part.endingAt({ cursor: COPY_END, upTo })
+    const entry = unsent.next()
+    if (entry.done === true) return chunk.endingAt({ cursor: COPY_END, upTo })
     cursor = relativeKey(entry.value[0])
-    part.add(cursor, entry.value[1])
-  } while (part.bytes < enough)
-  rest.return?.()
-  return part.endingAt({ cursor, upTo })
+    chunk.add(cursor, entry.value[1])
+  } while (chunk.bytes < enough)
+  unsent.return?.()
+  return chunk.endingAt({ cursor, upTo })
 }
 
-class Part {
+class ChunkBuilder {
   bytes = 0
   isBehind = false
   private readonly entries: StoreEntry[] = []
@@ -70,7 +70,7 @@ class Part {
     else this.entries.push([key, value])
   }
 
-  endingAt(next: CopyPosition): CopyPart {
+  endingAt(next: CopyPosition): CopyChunk {
     const { entries, deleted, bytes, isBehind } = this
     return { next, entries, deleted, bytes, isBehind }
   }

@@ -9,39 +9,39 @@ import type { MachineContext } from '../../base/machine.ts'
 import { encodeCommand } from '../wire/command.ts'
 import { COPY_END, type ReceiveResult } from '../wire/message.ts'
 import type { ShardkvReply } from '../wire/reply.ts'
-import { ShardSum } from './shard-checksum.ts'
-import type { Rest } from './throttle.ts'
+import { ShardChecksum } from './shard-checksum.ts'
+import type { Throttle } from './throttle.ts'
 
 type Context = MachineContext<ShardkvReply>
 type Departure = {
   readonly config: number
   readonly to: Address
-  readonly sum: ShardSum
+  readonly sum: ShardChecksum
   /** The last key included in `sum`; null once the checksum is complete. */
   after: ByteString | null
   nextAt: number
   /** When the destination was first queried, µs; null until then. */
-  askedAt: number | null
+  queriedAt: number | null
   /** Whether the checksums differed, so that the data must be retained. */
-  isKept: boolean
+  isRetained: boolean
 }
 
 /** The pause between two steps of the checksum, so that clients are still served. */
 const SUM_PAUSE_MICROS = 20_000
 const IDLE_PAUSE_MICROS = 2_000
-const ASK_MICROS = 200_000
+const RETRY_MICROS = 200_000
 /** The check is skipped if the destination does not respond for this long. */
-const SILENCE_MICROS = 10_000_000
+const TIMEOUT_MICROS = 10_000_000
 
 /** The fields of an empty `receiveShard`, which only asks for the destination's state. */
-export const QUESTION = { after: COPY_END, entries: [], total: null } as const
+export const PROBE = { after: COPY_END, entries: [], total: null } as const
 
-export class Departures {
+export class DepartureChecks {
   private readonly departures = new Map<number, Departure>()
-  private readonly rest: Rest
+  private readonly throttle: Throttle
 
-  constructor(rest: Rest) {
-    this.rest = rest
+  constructor(throttle: Throttle) {
+    this.throttle = throttle
   }
 
   clear(): void {
@@ -50,8 +50,8 @@ export class Departures {
 
   /** Starts the check of a shard that was just released. */
   begin(shard: number, config: number, to: Address, { now }: Context): void {
-    const start = { after: '', nextAt: now.micros, askedAt: null, isKept: false }
-    this.departures.set(shard, { config, to, sum: new ShardSum(), ...start })
+    const start = { after: '', nextAt: now.micros, queriedAt: null, isRetained: false }
+    this.departures.set(shard, { config, to, sum: new ShardChecksum(), ...start })
   }
 
   /** Runs the next step. Returns when to call again, µs, or null if the data may be deleted. */
@@ -61,19 +61,20 @@ export class Departures {
     if (departure?.config !== config) return null
     const { micros } = context.now
     if (micros < departure.nextAt) return departure.nextAt
-    if (departure.isKept) this.keep(shard, departure, context)
+    if (departure.isRetained) this.retain(shard, departure, context)
     else if (departure.after !== null) {
-      const steps = this.rest.stride(micros)
+      const steps = this.throttle.stride(micros)
       departure.after = departure.sum.addFrom(context.store, shard, departure.after, steps)
-      departure.nextAt = micros + (this.rest.isIdle(micros) ? IDLE_PAUSE_MICROS : SUM_PAUSE_MICROS)
+      departure.nextAt =
+        micros + (this.throttle.isIdle(micros) ? IDLE_PAUSE_MICROS : SUM_PAUSE_MICROS)
     } else {
-      departure.askedAt ??= micros
-      if (micros >= departure.askedAt + SILENCE_MICROS) {
+      departure.queriedAt ??= micros
+      if (micros >= departure.queriedAt + TIMEOUT_MICROS) {
         this.departures.delete(shard)
         return null
       }
-      context.send([departure.to], { type: 'receiveShard', config, shard, ...QUESTION })
-      departure.nextAt = micros + ASK_MICROS
+      context.send([departure.to], { type: 'receiveShard', config, shard, ...PROBE })
+      departure.nextAt = micros + RETRY_MICROS
     }
     return departure.nextAt
   }
@@ -84,23 +85,23 @@ export class Departures {
     context: Context,
   ): void {
     const departure = this.departures.get(shard)
-    if (departure === undefined || departure.after !== null || departure.isKept) return
+    if (departure === undefined || departure.after !== null || departure.isRetained) return
     if (departure.config !== config || departure.to.gid !== from.gid) return
-    const theirs = result.type === 'installed' ? result.sum : undefined
-    if (theirs !== undefined) {
-      const isEqual = theirs === departure.sum.value
-      const checksums = { source: departure.sum.value, destination: theirs }
+    const remote = result.type === 'installed' ? result.sum : undefined
+    if (remote !== undefined) {
+      const isEqual = remote === departure.sum.value
+      const checksums = { source: departure.sum.value, destination: remote }
       context.event({ type: 'shardCompared', config, shard, to: from.gid, isEqual, checksums })
       if (!isEqual) {
-        departure.isKept = true
-        return this.keep(shard, departure, context)
+        departure.isRetained = true
+        return this.retain(shard, departure, context)
       }
     }
     this.departures.delete(shard)
   }
 
-  private keep(shard: number, departure: Departure, { propose, now }: Context): void {
-    propose(encodeCommand({ type: 'keep', config: departure.config, shard }), null)
-    departure.nextAt = now.micros + ASK_MICROS
+  private retain(shard: number, departure: Departure, { propose, now }: Context): void {
+    propose(encodeCommand({ type: 'retain', config: departure.config, shard }), null)
+    departure.nextAt = now.micros + RETRY_MICROS
   }
 }

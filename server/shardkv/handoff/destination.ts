@@ -14,7 +14,12 @@ import { decodeVersioned, isData, isSession, isTransactionEntry, shardPrefix } f
 import { countChange, matchesTotal } from '../kv/shard-counts.ts'
 import type { ShardState } from '../shard.ts'
 import type { GroupState } from '../state.ts'
-import { type Command, encodeCommand, type LoggedTotal, type TakeCommand } from '../wire/command.ts'
+import {
+  type Command,
+  encodeCommand,
+  type LoggedTotal,
+  type StoreCopyChunkCommand,
+} from '../wire/command.ts'
 import {
   COPY_END,
   type CopyPosition,
@@ -23,98 +28,108 @@ import {
   type ShardTotal,
 } from '../wire/message.ts'
 import type { ShardkvReply } from '../wire/reply.ts'
-import type { Arrivals } from './arrivals.ts'
+import type { ArrivalChecksums } from './arrivals.ts'
 import { isAwaitedFromAnybody } from './rebase.ts'
-import type { ShardSum } from './shard-checksum.ts'
-import type { Rest } from './throttle.ts'
+import type { ShardChecksum } from './shard-checksum.ts'
+import type { Throttle } from './throttle.ts'
 
 type Context = MachineContext<ShardkvReply>
-type Part = Extract<ShardkvMessage, { type: 'receiveShard' }>
-type CopyPart = Extract<ShardkvMessage, { type: 'copyPart' }>
-type ReceiveCommand = Extract<Command, { type: 'receive' }>
+type Chunk = Extract<ShardkvMessage, { type: 'receiveShard' }>
+type CopyChunk = Extract<ShardkvMessage, { type: 'copyPart' }>
+type StoreChunkCommand = Extract<Command, { type: 'storeChunk' }>
 
 /** A chunk that is being applied, with the counts and the checksum that it updates. */
-type Taking = {
+type IncomingChunk = {
   readonly shard: number
   readonly counts: ShardState
-  readonly sum: ShardSum | null
+  readonly sum: ShardChecksum | null
   readonly transaction: StoreTransaction
 }
 
 /** No log has this many slots, so such a copy number comes from a recovered group (moves.ts). */
 const RECOVERED_COPY_MIN = 2 ** 40
 
-type Asking = { readonly from: Address; readonly config: number; readonly isCopy: boolean }
+type Requester = { readonly from: Address; readonly config: number; readonly isCopy: boolean }
 
-export class Taker {
+export class HandoffDestination {
   private readonly state: GroupState
-  private readonly arrivals: Arrivals
-  private readonly rest: Rest
+  private readonly arrivals: ArrivalChecksums
+  private readonly throttle: Throttle
   /** For each shard with a command in the log's queue: the sender that awaits the response. */
-  private readonly asking = new Map<number, Asking>()
+  private readonly requesters = new Map<number, Requester>()
   private readonly applied = new Set<number>()
 
-  constructor(state: GroupState, arrivals: Arrivals, rest: Rest) {
+  constructor(state: GroupState, arrivals: ArrivalChecksums, throttle: Throttle) {
     this.state = state
-    this.rest = rest
+    this.throttle = throttle
     this.arrivals = arrivals
   }
 
   clear(): void {
-    this.asking.clear()
+    this.requesters.clear()
     this.applied.clear()
   }
 
-  onPart(from: Sender, part: Part, context: Context): void {
-    const refusal = this.refusalOf(from, part, context)
-    if (refusal !== null) return answer(from, part, refusal, context)
-    const state = this.state.shard(part.shard)
+  onChunk(from: Sender, chunk: Chunk, context: Context): void {
+    const early = this.earlyResult(from, chunk, context)
+    if (early !== null) return respond(from, chunk, early, context)
+    const state = this.state.shard(chunk.shard)
     const { cursor, copy } = state
-    const { config, shard, after, entries } = part
+    const { config, shard, after, entries } = chunk
     // This chunk comes from a log that the source's forced recovery has replaced.
     if (copy >= RECOVERED_COPY_MIN) return
     // Discard a partial live copy: it lacks later changes, which `receiveShard` does not carry.
-    if (isCopied(state)) {
+    if (hasLiveCopy(state)) {
       // Ignore a late probe from before the copy began: discarding would reject that copy forever.
-      if (after === COPY_END && part.total === null) return
-      return this.log(from, part, { type: 'clear', config, shard, copy: copy + 1 }, context)
+      if (after === COPY_END && chunk.total === null) return
+      return this.proposeAndRespond(
+        from,
+        chunk,
+        { type: 'discardCopy', config, shard, copy: copy + 1 },
+        context,
+      )
     }
-    if (after !== cursor) return answer(from, part, { type: 'progress', cursor }, context)
-    const total = this.timed(part.total, context)
-    const command = { type: 'receive', config, shard, after, entries, total } as const
-    this.log(from, part, command, context)
+    if (after !== cursor) return respond(from, chunk, { type: 'progress', cursor }, context)
+    const total = this.withTime(chunk.total, context)
+    const command = { type: 'storeChunk', config, shard, after, entries, total } as const
+    this.proposeAndRespond(from, chunk, command, context)
   }
 
-  onCopyPart(from: Sender, part: CopyPart, context: Context): void {
-    const refusal = this.refusalOf(from, part, context)
-    if (refusal !== null) return answer(from, part, refusal, context)
-    const { config, shard, copy } = part
+  onCopyChunk(from: Sender, chunk: CopyChunk, context: Context): void {
+    const early = this.earlyResult(from, chunk, context)
+    if (early !== null) return respond(from, chunk, early, context)
+    const { config, shard, copy } = chunk
     const state = this.state.shard(shard)
     if (!context.rules.current.servesWhileCopied) {
-      return answer(from, part, { type: 'freezeFirst' }, context)
+      return respond(from, chunk, { type: 'freezeFirst' }, context)
     }
-    if (copy < state.copy) return answer(from, part, { type: 'notReady', config }, context)
+    if (copy < state.copy) return respond(from, chunk, { type: 'notReady', config }, context)
     // The source has restarted the copy. Discard the old one, or keys deleted since would survive.
     if (copy > state.copy && state.cursor !== '') {
-      return this.log(from, part, { type: 'clear', config, shard, copy }, context)
+      return this.proposeAndRespond(
+        from,
+        chunk,
+        { type: 'discardCopy', config, shard, copy },
+        context,
+      )
     }
-    if (!isAt(state, part.at)) return answer(from, part, this.resultOf(state, context), context)
+    if (!isAt(state, chunk.at)) return respond(from, chunk, this.resultOf(state, context), context)
     // From a deposed leader: the chunk would undo changes that no later chunk would resend.
-    if (part.next.upTo < part.at.upTo) return
-    const total = this.timed(part.total, context)
-    this.log(from, part, { ...part, type: 'take', total }, context)
+    if (chunk.next.upTo < chunk.at.upTo) return
+    const total = this.withTime(chunk.total, context)
+    this.proposeAndRespond(from, chunk, { ...chunk, type: 'storeCopyChunk', total }, context)
   }
 
   /** Stamps the last chunk with this group's time, from which the shard's TTL clock resumes. */
-  private timed(total: ShardTotal | null, { now }: Context): LoggedTotal | null {
+  private withTime(total: ShardTotal | null, { now }: Context): LoggedTotal | null {
     if (total?.time === undefined) return total
     return { ...total, now: this.state.time.at(now.micros) }
   }
 
   /** The response that ends the request early; null if the shard is awaited from this sender. */
-  private refusalOf(
+  private earlyResult(
     from: Sender,
-    { shard, config, rules: needed = 0 }: Pick<Part, 'shard' | 'config' | 'rules'>,
+    { shard, config, rules: needed = 0 }: Pick<Chunk, 'shard' | 'config' | 'rules'>,
     { propose, isLeader, leader, rules }: Context,
   ): ReceiveResult | null {
     if (!isLeader) return { type: 'notLeader', leader }
@@ -137,20 +152,20 @@ export class Taker {
    * Proposes the command; `onApplied` sends the response. Only one command per shard is queued at a
    * time, because the next one depends on its outcome.
    */
-  private log(
+  private proposeAndRespond(
     from: Sender,
-    { shard, config }: Pick<Part, 'shard' | 'config'>,
+    { shard, config }: Pick<Chunk, 'shard' | 'config'>,
     command: Command,
     context: Context,
   ): void {
-    const isQueued = this.asking.has(shard)
-    this.asking.set(shard, { from, config, isCopy: command.type !== 'receive' })
+    const isQueued = this.requesters.has(shard)
+    this.requesters.set(shard, { from, config, isCopy: command.type !== 'storeChunk' })
     if (isQueued) return
-    if (context.propose(encodeCommand(command), null) !== 'taken') this.asking.delete(shard)
+    if (context.propose(encodeCommand(command), null) !== 'taken') this.requesters.delete(shard)
   }
 
   /** Applies `discardCopy`: sweeps then delete the partial copy, and the new copy starts empty. */
-  clearCopy({ config, shard, copy }: Extract<Command, { type: 'clear' }>): void {
+  discardCopy({ config, shard, copy }: Extract<Command, { type: 'discardCopy' }>): void {
     this.applied.add(shard)
     const state = this.state.shard(shard)
     if (state.phase !== 'awaited' || state.config !== config || copy <= state.copy) return
@@ -158,9 +173,9 @@ export class Taker {
   }
 
   /** Applies `storeCopyChunk`, and installs the shard if the chunk is the last. */
-  take(
-    command: TakeCommand,
-    place: Applied,
+  storeCopyChunk(
+    command: StoreCopyChunkCommand,
+    applied: Applied,
     transaction: StoreTransaction,
     context: Context,
   ): void {
@@ -170,17 +185,17 @@ export class Taker {
     const isWanted = state.phase === 'awaited' && state.config === config && isAt(state, command.at)
     const isSameCopy = copy === state.copy || (copy > state.copy && state.cursor === '')
     if (!isWanted || !isSameCopy) return
-    const taken = { ...state, copy, ...next }
-    const sum = this.sumFor(shard, state, context)
-    const part = { shard, counts: taken, sum, transaction }
-    for (const [key, value] of entries) this.put(part, key, value)
-    for (const key of deleted) this.put(part, key, null)
+    const updated = { ...state, copy, ...next }
+    const sum = this.checksumFor(shard, state, context)
+    const chunk = { shard, counts: updated, sum, transaction }
+    for (const [key, value] of entries) this.put(chunk, key, value)
+    for (const key of deleted) this.put(chunk, key, null)
     const bytes = entries.reduce((sum, [key, value]) => sum + key.length + value.length, 0)
-    this.tellPart(shard, state, { keys: entries.length + deleted.length, bytes }, context)
-    if (total === null) return this.state.setShard(shard, taken)
-    if (matchesTotal(taken, total)) return this.install(shard, taken, total, place, context)
+    this.emitChunk(shard, state, { keys: entries.length + deleted.length, bytes }, context)
+    if (total === null) return this.state.setShard(shard, updated)
+    if (matchesTotal(updated, total)) return this.install(shard, updated, total, applied, context)
     // The counts differ from the source's, which still has the shard: discard it and copy again.
-    this.state.setShard(shard, { ...taken, phase: 'clearing', cursor: '', upTo: 0 })
+    this.state.setShard(shard, { ...updated, phase: 'clearing', cursor: '', upTo: 0 })
     context.event({
       type: 'copyDiffers',
       config,
@@ -191,16 +206,16 @@ export class Taker {
   }
 
   /** Only the leader computes a checksum, since only the leader is asked for it. */
-  private sumFor(
+  private checksumFor(
     shard: number,
     { config, cursor }: ShardState,
     { isLeader }: Context,
-  ): ShardSum | null {
-    return isLeader ? this.arrivals.sumFor(shard, config, cursor === '') : null
+  ): ShardChecksum | null {
+    return isLeader ? this.arrivals.checksumFor(shard, config, cursor === '') : null
   }
 
   private put(
-    { shard, counts, sum, transaction }: Taking,
+    { shard, counts, sum, transaction }: IncomingChunk,
     key: ByteString,
     value: Uint8Array | null,
   ): void {
@@ -224,9 +239,9 @@ export class Taker {
   }
 
   /** Applies `storeChunk`, and installs the shard if the chunk is the last. */
-  apply(
-    command: ReceiveCommand,
-    place: Applied,
+  storeChunk(
+    command: StoreChunkCommand,
+    applied: Applied,
     transaction: StoreTransaction,
     context: Context,
   ): void {
@@ -234,10 +249,10 @@ export class Taker {
     this.applied.add(shard)
     const state = this.state.shard(shard)
     if (state.phase !== 'awaited' || state.config !== config || state.cursor !== after) return
-    if (isCopied(state)) return
+    if (hasLiveCopy(state)) return
     const prefix = shardPrefix(shard)
     const next = { ...state, copy: 0, upTo: 0 }
-    const sum = this.sumFor(shard, state, context)
+    const sum = this.checksumFor(shard, state, context)
     for (const [key, value] of entries) {
       transaction.put(prefix + key, value)
       sum?.add(key, value)
@@ -247,13 +262,13 @@ export class Taker {
     this.state.sessions.add(shard, entries.filter(([key]) => isSession(key)).length)
     const cursor = entries.at(-1)?.[0] ?? state.cursor
     const bytes = entries.reduce((sum, [key, value]) => sum + key.length + value.length, 0)
-    this.tellPart(shard, state, { keys: entries.length, bytes }, context)
+    this.emitChunk(shard, state, { keys: entries.length, bytes }, context)
     if (total === null) return this.state.setShard(shard, { ...next, cursor })
     assert(matchesTotal(next, total), 'a shard comes in whole', shard)
-    this.install(shard, next, total, place, context)
+    this.install(shard, next, total, applied, context)
   }
 
-  private tellPart(
+  private emitChunk(
     shard: number,
     { config, gid: peer }: ShardState,
     size: { readonly keys: number; readonly bytes: number },
@@ -282,23 +297,23 @@ export class Taker {
       version,
       timeOffset,
     })
-    const held = { from, keys, bytes, slot, loggedMs, isFirst: false }
-    event({ type: 'handoffInstalled', config, shard, ...held, isLeader })
+    const fields = { from, keys, bytes, slot, loggedMs, isFirst: false }
+    event({ type: 'handoffInstalled', config, shard, ...fields, isLeader })
   }
 
   /** Reports the new progress to the sources whose commands were just applied. */
   onApplied(context: Context): void {
     for (const shard of this.applied) {
-      const asking = this.asking.get(shard)
-      if (asking === undefined) continue
-      this.asking.delete(shard)
+      const requester = this.requesters.get(shard)
+      if (requester === undefined) continue
+      this.requesters.delete(shard)
       const state = this.state.shard(shard)
-      const { from, config, isCopy } = asking
+      const { from, config, isCopy } = requester
       const progress = isCopy
         ? this.resultOf(state, context)
         : ({ type: 'progress', cursor: state.cursor } as const)
       const result = state.installed >= config ? this.arrivals.resultOf(shard, config) : progress
-      answer(from, { config, shard }, result, context)
+      respond(from, { config, shard }, result, context)
     }
     this.applied.clear()
   }
@@ -309,12 +324,12 @@ export class Taker {
   ): ReceiveResult {
     if (phase === 'clearing') return { type: 'notReady', config }
     const copied = { type: 'copied', copy, place: { cursor, upTo } } as const
-    return this.rest.hasClients(now.micros) ? { ...copied, hasClients: true } : copied
+    return this.throttle.hasClients(now.micros) ? { ...copied, hasClients: true } : copied
   }
 }
 
 /** Whether the destination holds part of a live copy. */
-function isCopied({ copy, cursor }: ShardState): boolean {
+function hasLiveCopy({ copy, cursor }: ShardState): boolean {
   return copy > 0 && cursor !== ''
 }
 
@@ -322,13 +337,13 @@ function isAt({ cursor, upTo }: CopyPosition, at: CopyPosition): boolean {
   return cursor === at.cursor && upTo === at.upTo
 }
 
-function answer(
+function respond(
   to: Address,
-  part: { config: number; shard: number },
+  chunk: { config: number; shard: number },
   result: ReceiveResult,
   context: Context,
 ): void {
-  const { config, shard } = part
+  const { config, shard } = chunk
   const address = { gid: to.gid, replica: to.replica }
   context.send([address], { type: 'receiveShardReply', config, shard, result })
 }

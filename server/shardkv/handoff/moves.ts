@@ -25,29 +25,29 @@ import {
 import type { GroupState } from '../state.ts'
 import type { Command } from '../wire/command.ts'
 import type { ShardkvReply } from '../wire/reply.ts'
-import type { Changes } from './changes.ts'
+import type { ChangeTracker } from './changes.ts'
 import { isAwaitedFromAnybody, type RebaseStep } from './rebase.ts'
 import { undoneBy } from './voided-moves.ts'
 
 type Context = MachineContext<ShardkvReply>
-type Of<Type extends Command['type']> = Extract<Command, { type: Type }>
+type CommandOf<Type extends Command['type']> = Extract<Command, { type: Type }>
 
 export class Moves {
   private readonly state: GroupState
-  private readonly changes: Changes
+  private readonly changes: ChangeTracker
   /**
    * The last key that a sweep deleted. Keyed by the shard's record, so a new record starts over.
    */
   private readonly sweptTo = new WeakMap<ShardState, ByteString>()
 
-  constructor(state: GroupState, changes: Changes) {
+  constructor(state: GroupState, changes: ChangeTracker) {
     this.state = state
     this.changes = changes
   }
 
   /** Adopts the next configuration if the shards allow it. Every replica decides alike. */
   adopt(
-    command: Of<'config' | 'configExcept'>,
+    command: CommandOf<'config' | 'configExcept'>,
     applied: Applied,
     transaction: StoreTransaction,
     context: Context,
@@ -57,7 +57,7 @@ export class Moves {
     if (!canAdopt(this.state, next, applied.rules, skipped)) return
     if (next.cause.op === 'rebuild') return this.adoptRebuilt(next, applied, transaction, context)
     for (const [shard, record] of undoneBy(next, this.state, skipped)) {
-      if (isAwaited(this.state.shard(shard))) this.tellCancelled(shard, applied, context)
+      if (isAwaited(this.state.shard(shard))) this.emitCancelled(shard, applied, context)
       this.state.setShard(shard, record)
       this.changes.end(shard)
     }
@@ -73,7 +73,7 @@ export class Moves {
       if (kind === 'none' || skipped.has(shard)) continue
       if (kind === 'leave' || kind === 'strand') lost += 1
       else gained += 1
-      this.changeHands(shard, kind, { before, next, applied }, context)
+      this.changeOwner(shard, kind, { before, next, applied }, context)
     }
     this.state.setConfig(next, transaction)
     reopenShards(this.state, next, context)
@@ -94,9 +94,16 @@ export class Moves {
     state.rebase.setBase(next, transaction)
     for (const shard of next.shards.keys()) this.rebase(shard, applied, context)
     state.setConfig(next, transaction)
-    const place = { slot: applied.slot, loggedMs: applied.wallMs, isLeader: context.isLeader }
+    const fields = { slot: applied.slot, loggedMs: applied.wallMs, isLeader: context.isLeader }
     const digest = digestOf(next)
-    context.event({ type: 'configAdopted', config: next.num, digest, gained: 0, lost: 0, ...place })
+    context.event({
+      type: 'configAdopted',
+      config: next.num,
+      digest,
+      gained: 0,
+      lost: 0,
+      ...fields,
+    })
   }
 
   applyRebase(
@@ -113,7 +120,7 @@ export class Moves {
       this.state.setShard(step.shard, { ...record, gid: step.gid })
     }
     if (step.type === 'reclaim' && rebase.canReclaim(record, step.reached)) {
-      this.setRebased(step.shard, rebase.held(step.shard, record), applied, context)
+      this.setRebased(step.shard, rebase.recordAsHolder(step.shard, record), applied, context)
     }
   }
 
@@ -128,17 +135,17 @@ export class Moves {
     this.changes.end(shard)
     this.state.setShard(shard, record)
     const { config, gid: to } = record
-    const place = { slot: applied.slot, loggedMs: applied.wallMs, isLeader: context.isLeader }
-    const tell = (kind: ReturnType<typeof changeOf>, from: number): void => {
-      const event = eventOf(kind, record, { config, shard, from, to, ...place })
+    const fields = { slot: applied.slot, loggedMs: applied.wallMs, isLeader: context.isLeader }
+    const emit = (kind: ReturnType<typeof changeOf>, from: number): void => {
+      const event = eventOf(kind, record, { config, shard, from, to, ...fields })
       if (event !== null) context.event(event)
     }
-    if (isServed(record) && !isServed(before)) tell('resume', this.state.gid)
-    if (isOutgoing(record)) tell('leave', this.state.gid)
-    if (isAwaited(record)) tell('await', 0)
+    if (isServed(record) && !isServed(before)) emit('resume', this.state.gid)
+    if (isOutgoing(record)) emit('leave', this.state.gid)
+    if (isAwaited(record)) emit('await', 0)
   }
 
-  private changeHands(
+  private changeOwner(
     shard: number,
     kind: ReturnType<typeof changeOf>,
     {
@@ -155,16 +162,16 @@ export class Moves {
     const state = change(this.state.shard(shard), kind, { config, from, to, isServedOn })
     this.state.setShard(shard, state)
     const { slot, wallMs: loggedMs } = applied
-    const place = { config, shard, from, to, slot, loggedMs, isLeader: context.isLeader }
-    const told = eventOf(kind, state, place)
-    if (told !== null) context.event(told)
+    const fields = { config, shard, from, to, slot, loggedMs, isLeader: context.isLeader }
+    const event = eventOf(kind, state, fields)
+    if (event !== null) context.event(event)
   }
 
   /**
    * Applies `cancel`. A frozen shard may already be installed at its destination, so it needs
    * `isForced`, and stays frozen until a configuration records the cancellation.
    */
-  cancel(command: Of<'cancel'>, applied: Applied, context: Context): void {
+  cancel(command: CommandOf<'cancel'>, applied: Applied, context: Context): void {
     const { config, shard, isRequested, isForced } = command
     const state = this.state.shard(shard)
     if (!isSending(state) || state.config !== config || !(isServed(state) || isForced)) return
@@ -172,11 +179,11 @@ export class Moves {
     const cancelled = isRequested ? 'requested' : 'automatic'
     this.state.setShard(shard, { ...state, phase, copy: 0, cancelled })
     this.changes.end(shard)
-    this.tellCancelled(shard, applied, context)
+    this.emitCancelled(shard, applied, context)
     this.rebase(shard, applied, context)
   }
 
-  private tellCancelled(shard: number, applied: Applied, { event, isLeader }: Context): void {
+  private emitCancelled(shard: number, applied: Applied, { event, isLeader }: Context): void {
     const record = this.state.shard(shard)
     const { config, gid: peer } = record
     const { gid } = this.state
@@ -186,13 +193,13 @@ export class Moves {
   }
 
   /** Applies `beginCopy`, which also restarts a copy whose changes the leader has not tracked. */
-  copy({ config, shard }: Of<'copy'>, { slot }: Applied): void {
+  beginCopy({ config, shard }: CommandOf<'beginCopy'>, { slot }: Applied): void {
     const state = this.state.shard(shard)
     const isCopied = state.copy > 0 || state.isSuspended
-    const isGiving = state.phase === 'copying' || (state.phase === 'leaving' && isCopied)
-    const isToBegin = state.phase === 'serving' && isSending(state)
-    if (state.config !== config || !(isGiving || isToBegin)) return
-    const phase = isToBegin ? 'copying' : state.phase
+    const isRestart = state.phase === 'copying' || (state.phase === 'leaving' && isCopied)
+    const isFirstCopy = state.phase === 'serving' && isSending(state)
+    if (state.config !== config || !(isRestart || isFirstCopy)) return
+    const phase = isFirstCopy ? 'copying' : state.phase
     // A recovered log reuses slot numbers, so add the epoch to outrank copies from before.
     const { recovery } = this.state
     const copy = recovery.config > 0 ? recovery.epoch + slot : slot
@@ -201,7 +208,7 @@ export class Moves {
   }
 
   /** Applies `freeze`: this group stops serving the shard. */
-  give({ config, shard, copy }: Of<'give'>, applied: Applied, context: Context): void {
+  freeze({ config, shard, copy }: CommandOf<'freeze'>, applied: Applied, context: Context): void {
     const state = this.state.shard(shard)
     if (state.cancelled !== 'no') return
     const isCurrent = copy === 0 || copy === state.copy
@@ -220,7 +227,7 @@ export class Moves {
   /**
    * Applies `release`: the destination has installed the shard, so its data here may be deleted.
    */
-  release({ config, shard }: Of<'release'>, applied: Applied, context: Context): void {
+  release({ config, shard }: CommandOf<'release'>, applied: Applied, context: Context): void {
     const state = this.state.shard(shard)
     if (state.phase !== 'leaving' || state.config !== config) return
     if (state.cancelled !== 'no') return
@@ -235,7 +242,7 @@ export class Moves {
   }
 
   /** Applies `retain`: the data stays until a configuration brings the shard back. */
-  keep({ config, shard }: Of<'keep'>): void {
+  retain({ config, shard }: CommandOf<'retain'>): void {
     const state = this.state.shard(shard)
     if (state.phase !== 'releasing' || state.config !== config) return
     this.state.setShard(shard, { ...state, phase: 'kept' })

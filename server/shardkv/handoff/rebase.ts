@@ -64,7 +64,7 @@ export class Rebase {
     if (isFrozenForHandoff(record) && record.cancelled === 'no') return record
     // The lost end of a recovered log may have frozen the shard.
     if (record.isSuspended && isSending(record)) return { ...record, phase: 'leaving' }
-    if (isWhole(record)) return this.held(shard, record)
+    if (isWhole(record)) return this.recordAsHolder(shard, record)
     const { phase, installed } = record
     const config = this.num
     if (this.base?.shards[shard] === this.gid) {
@@ -80,7 +80,7 @@ export class Rebase {
   }
 
   /** The record for a shard that this group holds and no other group can have installed. */
-  held(shard: number, record: ShardState): ShardState {
+  recordAsHolder(shard: number, record: ShardState): ShardState {
     const owner = this.base?.shards[shard] ?? 0
     const kept = {
       ...record,

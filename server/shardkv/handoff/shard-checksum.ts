@@ -10,16 +10,16 @@ const STEP_BYTES = 128 * 1024
 /** A multiplier that spreads an entry's hash over all bits of the checksum. */
 const SPREAD = 0x9e3779b1
 
-export class ShardSum {
+export class ShardChecksum {
   value = 0
 
   /** `key` is relative to the shard. */
   add(key: ByteString, value: Uint8Array): void {
-    this.value = (this.value + weightOf(key, value)) >>> 0
+    this.value = (this.value + entryHash(key, value)) >>> 0
   }
 
   remove(key: ByteString, value: Uint8Array): void {
-    this.value = (this.value - weightOf(key, value)) >>> 0
+    this.value = (this.value - entryHash(key, value)) >>> 0
   }
 
   /**
@@ -28,8 +28,8 @@ export class ShardSum {
    */
   addFrom(store: StoreReader, shard: number, after: ByteString, steps = 1): ByteString | null {
     let bytes = 0
-    for (const [place, value] of store.range(shardRangeAfter(shard, after))) {
-      const key = relativeKey(place)
+    for (const [storeKey, value] of store.range(shardRangeAfter(shard, after))) {
+      const key = relativeKey(storeKey)
       this.add(key, value)
       bytes += key.length + value.length
       if (bytes >= steps * STEP_BYTES) return key
@@ -38,6 +38,6 @@ export class ShardSum {
   }
 }
 
-function weightOf(key: ByteString, value: Uint8Array): number {
+function entryHash(key: ByteString, value: Uint8Array): number {
   return Math.imul(fnv1aBytes(value, fnv1a(key)), SPREAD)
 }

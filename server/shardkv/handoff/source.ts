@@ -33,29 +33,29 @@ import {
   type ShardTotal,
 } from '../wire/message.ts'
 import type { ShardkvReply } from '../wire/reply.ts'
-import type { Changes } from './changes.ts'
-import { readCopyPart } from './copy.ts'
-import { Departures, QUESTION } from './departures.ts'
-import { Paces } from './paces.ts'
+import type { ChangeTracker } from './changes.ts'
+import { readCopyChunk } from './copy.ts'
+import { DepartureChecks, PROBE } from './departures.ts'
+import { RateEstimator } from './paces.ts'
 import { Sweeps } from './sweeps.ts'
-import { Rest } from './throttle.ts'
+import { Throttle } from './throttle.ts'
 import { START, Transfer } from './transfer.ts'
 
 type Context = MachineContext<ShardkvReply>
 
-export class Giver {
+export class HandoffSource {
   private readonly state: GroupState
-  private readonly changes: Changes
+  private readonly changes: ChangeTracker
   private readonly transfers = new Map<number, Transfer>()
-  readonly rest = new Rest()
-  readonly paces = new Paces(this.rest)
-  private readonly departures = new Departures(this.rest)
-  private readonly sweeps = new Sweeps(this.rest)
+  readonly throttle = new Throttle()
+  readonly rates = new RateEstimator(this.throttle)
+  private readonly departures = new DepartureChecks(this.throttle)
+  private readonly sweeps = new Sweeps(this.throttle)
   /** gid → the destination's presumed leader: the replica that last responded as one. */
-  private readonly takers = new Map<number, number>()
+  private readonly leaders = new Map<number, number>()
   private wake = Number.POSITIVE_INFINITY
 
-  constructor(state: GroupState, changes: Changes) {
+  constructor(state: GroupState, changes: ChangeTracker) {
     this.state = state
     this.changes = changes
   }
@@ -65,7 +65,7 @@ export class Giver {
     this.transfers.clear()
     this.departures.clear()
     this.sweeps.clear()
-    this.takers.clear()
+    this.leaders.clear()
     this.wake = Number.POSITIVE_INFINITY
   }
 
@@ -91,14 +91,14 @@ export class Giver {
   tick(context: Context): void {
     this.wake = Number.POSITIVE_INFINITY
     this.dropFinished(context)
-    const begun = new Map<string, number>()
+    const running = new Map<string, number>()
     for (const shard of this.state.moving) {
       const state = this.state.shard(shard)
       if (state.phase === 'releasing' || state.phase === 'clearing') this.sweep(shard, context)
       if (!isSending(state)) continue
-      const transfer = this.transferOf(shard, begun, context)
+      const transfer = this.transferOf(shard, running, context)
       if (transfer === null || this.isAwaitingLog(shard, transfer, context)) continue
-      this.sendPart(shard, transfer, context)
+      this.sendChunk(shard, transfer, context)
     }
   }
 
@@ -108,7 +108,7 @@ export class Giver {
       if (isSending(state) && state.config === config) continue
       this.transfers.delete(shard)
       const isCompared = state.phase === 'releasing' && context.rules.current.servesWhileCopied
-      const replica = this.takers.get(gid) ?? 0
+      const replica = this.leaders.get(gid) ?? 0
       // A suspended copy may be older than what the destination got.
       if (isCompared && !state.isSuspended)
         this.departures.begin(shard, config, { gid, replica }, context)
@@ -120,23 +120,27 @@ export class Giver {
    * counts them. Shards are visited in configuration order, so a newer move never displaces an
    * older one, which the destination may need before it can adopt the newer configuration.
    */
-  private transferOf(shard: number, begun: Map<string, number>, context: Context): Transfer | null {
+  private transferOf(
+    shard: number,
+    running: Map<string, number>,
+    context: Context,
+  ): Transfer | null {
     const state = this.state.shard(shard)
     const { config, gid, phase, copy } = state
     const { copiesParallel, handoffsParallel } = this.state.settings
-    const isQuick = this.isSentWhole(state) || (phase === 'leaving' && copy === 0)
-    const way = `${gid} ${isQuick}`
-    const count = begun.get(way) ?? 0
+    const isWhole = this.isSentWhole(state) || (phase === 'leaving' && copy === 0)
+    const queue = `${gid} ${isWhole}`
+    const count = running.get(queue) ?? 0
     const known = this.transfers.get(shard)
     const isFrozen = known !== undefined && phase === 'leaving'
-    if (count >= (isQuick ? handoffsParallel : copiesParallel) && !isFrozen) {
+    if (count >= (isWhole ? handoffsParallel : copiesParallel) && !isFrozen) {
       this.transfers.delete(shard)
       return null
     }
-    begun.set(way, count + 1)
+    running.set(queue, count + 1)
     if (known !== undefined) return known
-    const of = { config, to: gid, replica: this.takers.get(gid) ?? 0 }
-    const transfer = new Transfer(of, context.now.micros)
+    const move = { config, to: gid, replica: this.leaders.get(gid) ?? 0 }
+    const transfer = new Transfer(move, context.now.micros)
     this.transfers.set(shard, transfer)
     return transfer
   }
@@ -146,24 +150,24 @@ export class Giver {
     const state = this.state.shard(shard)
     const { phase, config, copy } = state
     if (transfer.proposed === 'release') return true
-    if (copy !== transfer.copy) transfer.beginAnew(copy)
+    if (copy !== transfer.copy) transfer.restart(copy)
     // frozen without a live copy
     if (phase === 'leaving' && copy === 0 && !state.isSuspended) return false
     if (this.isSentWhole(state)) {
       if (!transfer.isAwaited) return false
-      return this.propose(transfer, 'give', { type: 'give', config, shard, copy: 0 }, context)
+      return this.propose(transfer, 'freeze', { type: 'freeze', config, shard, copy: 0 }, context)
     }
     const count = this.changes.countOf(shard, copy)
     // Begin the copy, or restart it if its changes are untracked or the destination is ahead of
     // this log, which happens after a later leader or a forced recovery.
-    if (phase === 'serving' || count === null || count < transfer.place.upTo) {
-      return this.propose(transfer, 'copy', { type: 'copy', config, shard }, context)
+    if (phase === 'serving' || count === null || count < transfer.position.upTo) {
+      return this.propose(transfer, 'beginCopy', { type: 'beginCopy', config, shard }, context)
     }
     if (phase === 'leaving') return false
-    const isNearlyWhole = count - transfer.place.upTo <= GIVE_CHANGES_MAX
-    const isAtEnd = transfer.place.cursor === COPY_END && transfer.sentAt === null
-    if (!isAtEnd || !(isNearlyWhole || transfer.partsAtEnd >= GIVE_PARTS_MAX)) return false
-    return this.propose(transfer, 'give', { type: 'give', config, shard, copy }, context)
+    const isNearlyWhole = count - transfer.position.upTo <= GIVE_CHANGES_MAX
+    const isAtEnd = transfer.position.cursor === COPY_END && transfer.sentAt === null
+    if (!isAtEnd || !(isNearlyWhole || transfer.chunksAtEnd >= GIVE_PARTS_MAX)) return false
+    return this.propose(transfer, 'freeze', { type: 'freeze', config, shard, copy }, context)
   }
 
   /**
@@ -183,26 +187,28 @@ export class Giver {
   ): true {
     if (transfer.proposed === step) return true
     if (context.propose(encodeCommand(command), null) === 'taken') transfer.proposed = step
-    if (step === 'give') transfer.onGive(context.now.micros)
+    if (step === 'freeze') transfer.onFreeze(context.now.micros)
     return true
   }
 
-  private sendPart(shard: number, transfer: Transfer, context: Context): void {
+  private sendChunk(shard: number, transfer: Transfer, context: Context): void {
     const { micros } = context.now
-    const { repeatAt, nextAt } = transfer
-    if (repeatAt !== null) {
-      if (micros < repeatAt) return this.wakeBy(repeatAt)
-      transfer.onSilence(this.replicasOf(transfer.to))
+    const { timeoutAt, nextAt } = transfer
+    if (timeoutAt !== null) {
+      if (micros < timeoutAt) return this.wakeBy(timeoutAt)
+      transfer.onTimeout(this.replicasOf(transfer.to))
     }
     if (micros < nextAt) return this.wakeBy(nextAt)
-    const part = this.nextMessage(shard, transfer, context)
+    const chunk = this.nextMessage(shard, transfer, context)
     const { cancelsMoves, number: rules } = context.rules.current
-    const message = cancelsMoves ? { ...part, rules } : part
+    const message = cancelsMoves ? { ...chunk, rules } : chunk
     const to: Address = { gid: transfer.to, replica: transfer.replica }
-    const unknown = transfer.isLost ? possibleReplicas(to.gid).slice(this.replicasOf(to.gid)) : []
+    const unknown = transfer.isUnreachable
+      ? possibleReplicas(to.gid).slice(this.replicasOf(to.gid))
+      : []
     context.send([to, ...unknown], message)
     transfer.sentAt = micros
-    this.wakeBy(transfer.repeatAt ?? micros)
+    this.wakeBy(transfer.timeoutAt ?? micros)
   }
 
   private nextMessage(
@@ -212,18 +218,18 @@ export class Giver {
   ): Extract<ShardkvMessage, { type: 'receiveShard' | 'copyPart' }> {
     const { phase, copy } = this.state.shard(shard)
     if (phase === 'serving')
-      return { type: 'receiveShard', shard, ...QUESTION, config: transfer.config }
-    if (copy > 0) return this.readCopyPart(shard, transfer, context)
-    return this.readPart(shard, transfer, context)
+      return { type: 'receiveShard', shard, ...PROBE, config: transfer.config }
+    if (copy > 0) return this.readCopyChunk(shard, transfer, context)
+    return this.readChunk(shard, transfer, context)
   }
 
-  private readPart(
+  private readChunk(
     shard: number,
     transfer: Transfer,
     context: Context,
   ): Extract<ShardkvMessage, { type: 'receiveShard' }> {
     const { config } = transfer
-    const { cursor } = transfer.place
+    const { cursor } = transfer.position
     const entries: StoreEntry[] = []
     let size = 0
     let isLast = true
@@ -236,25 +242,25 @@ export class Giver {
       size += key.length + value.length
     }
     const keys = entries.filter(([key]) => isData(key)).length
-    this.tellSent(shard, transfer, { keys, bytes: size }, context)
+    this.noteSent(shard, transfer, { keys, bytes: size }, context)
     const total = isLast ? this.totalOf(shard, context) : null
     return { type: 'receiveShard', config, shard, after: cursor, entries, total }
   }
 
-  private readCopyPart(
+  private readCopyChunk(
     shard: number,
     transfer: Transfer,
     context: Context,
   ): Extract<ShardkvMessage, { type: 'copyPart' }> {
-    const { config, place: at } = transfer
+    const { config, position: at } = transfer
     const { copy, phase } = this.state.shard(shard)
     const from = { store: context.store, changes: this.changes }
-    const most = this.state.settings.handoffChunkBytes * this.rest.stride(context.now.micros)
-    const part = readCopyPart({ shard, copy, at }, from, Math.min(transfer.partBytes, most))
-    const { next, entries, deleted, bytes } = part
-    transfer.isBehind = part.isBehind
-    if (at.cursor === COPY_END) transfer.partsAtEnd += 1
-    this.tellSent(shard, transfer, { keys: entries.length + deleted.length, bytes }, context)
+    const max = this.state.settings.handoffChunkBytes * this.throttle.stride(context.now.micros)
+    const chunk = readCopyChunk({ shard, copy, at }, from, Math.min(transfer.chunkBytes, max))
+    const { next, entries, deleted, bytes } = chunk
+    transfer.isBehind = chunk.isBehind
+    if (at.cursor === COPY_END) transfer.chunksAtEnd += 1
+    this.noteSent(shard, transfer, { keys: entries.length + deleted.length, bytes }, context)
     const isWhole = next.cursor === COPY_END && next.upTo === this.changes.countOf(shard, copy)
     const total = phase === 'leaving' && isWhole ? this.totalOf(shard, context) : null
     return { type: 'copyPart', config, shard, copy, at, next, entries, deleted, total }
@@ -267,7 +273,7 @@ export class Giver {
     return { ...total, time: this.state.timeAt(shard, now.micros), ...(isLost && { isLost }) }
   }
 
-  private tellSent(
+  private noteSent(
     shard: number,
     transfer: Transfer,
     size: { readonly keys: number; readonly bytes: number },
@@ -289,16 +295,21 @@ export class Giver {
     const transfer = this.transfers.get(shard)
     if (transfer === undefined) this.departures.onReply(from, message, context)
     if (transfer === undefined || transfer.config !== config || transfer.to !== from.gid) return
-    if (result.type !== 'notLeader') this.takers.set(from.gid, from.replica)
+    if (result.type !== 'notLeader') this.leaders.set(from.gid, from.replica)
     const isFound = result.type !== 'notLeader' && from.replica >= this.replicasOf(from.gid)
     if (isFound) transfer.replica = from.replica
     // Only an awaited response or new progress sends the next chunk, or duplicates would multiply.
     const isAwaited = transfer.sentAt !== null && transfer.replica === from.replica
-    if (isAwaited || transfer.isNews(result)) this.take(transfer, shard, result, context)
+    if (isAwaited || transfer.isProgress(result)) this.onResult(transfer, shard, result, context)
     this.tick(context)
   }
 
-  private take(transfer: Transfer, shard: number, result: ReceiveResult, context: Context): void {
+  private onResult(
+    transfer: Transfer,
+    shard: number,
+    result: ReceiveResult,
+    context: Context,
+  ): void {
     const { config } = transfer
     const { micros } = context.now
     switch (result.type) {
@@ -308,30 +319,30 @@ export class Giver {
           dropStaleCopy(shard, this.state.shard(shard), context)
         }
         transfer.hasArrived = true
-        this.paces.note(micros, transfer.paceAt(micros))
+        this.rates.note(micros, transfer.rateAt(micros))
         this.propose(transfer, 'release', { type: 'release', config, shard }, context)
         context.event({ type: 'handoffAcknowledged', config, shard })
         return
       case 'progress':
-        if (transfer.isEcho(result.cursor)) return
-        return this.goOnAt(transfer, { cursor: result.cursor, upTo: 0 }, micros)
+        if (transfer.isDuplicate(result.cursor)) return
+        return this.advanceTo(transfer, { cursor: result.cursor, upTo: 0 }, micros)
       case 'copied': {
-        if (result.hasClients === true) this.rest.onTakerAsked(micros)
+        if (result.hasClients === true) this.throttle.onDestinationBusy(micros)
         const isSameCopy = result.copy === this.state.shard(shard).copy
-        const place = isSameCopy ? result.place : START
+        const position = isSameCopy ? result.place : START
         // A duplicate response, or the response to a duplicate chunk.
-        if (isSameCopy && transfer.isAt(place)) return
-        this.changes.forget(shard, place.upTo)
+        if (isSameCopy && transfer.isAt(position)) return
+        this.changes.forget(shard, position.upTo)
         const tookMicros = transfer.sentAt === null ? 0 : micros - transfer.sentAt
-        this.goOnAt(transfer, place, micros)
+        this.advanceTo(transfer, position, micros)
         if (this.state.shard(shard).phase !== 'copying') return
-        if (!transfer.isBehind) transfer.nextAt = this.rest.endsAt(micros, tookMicros)
-        transfer.resize(tookMicros, this.rest.isIdle(micros))
+        if (!transfer.isBehind) transfer.nextAt = this.throttle.nextStepAt(micros, tookMicros)
+        transfer.resize(tookMicros, this.throttle.isIdle(micros))
         return
       }
       case 'freezeFirst':
         if (this.state.shard(shard).phase !== 'copying') return
-        this.propose(transfer, 'give', { type: 'give', config, shard, copy: 0 }, context)
+        this.propose(transfer, 'freeze', { type: 'freeze', config, shard, copy: 0 }, context)
         return
       case 'notReady':
         if (this.state.rebase.canReclaim(this.state.shard(shard), result.config)) {
@@ -344,9 +355,9 @@ export class Giver {
     }
   }
 
-  private goOnAt(transfer: Transfer, place: CopyPosition, micros: number): void {
-    transfer.goOnAt(place, micros)
-    transfer.replica = this.takers.get(transfer.to) ?? transfer.replica
+  private advanceTo(transfer: Transfer, position: CopyPosition, micros: number): void {
+    transfer.advanceTo(position, micros)
+    transfer.replica = this.leaders.get(transfer.to) ?? transfer.replica
   }
 
   private replicasOf(gid: number): number {

@@ -4,7 +4,7 @@
 import type { MachineContext } from '../../base/machine.ts'
 import { encodeCommand } from '../wire/command.ts'
 import type { ShardkvReply } from '../wire/reply.ts'
-import type { Rest } from './throttle.ts'
+import type { Throttle } from './throttle.ts'
 
 type Context = MachineContext<ShardkvReply>
 
@@ -14,10 +14,10 @@ export class Sweeps {
    */
   private proposed: { readonly shard: number; readonly at: number; steps: number } | null = null
   private nextAt = 0
-  private readonly rest: Rest
+  private readonly throttle: Throttle
 
-  constructor(rest: Rest) {
-    this.rest = rest
+  constructor(throttle: Throttle) {
+    this.throttle = throttle
   }
 
   clear(): void {
@@ -35,7 +35,7 @@ export class Sweeps {
     // Extra steps are harmless: a sweep after the last key does nothing.
     const step = encodeCommand({ type: 'sweep', shard })
     let steps = 0
-    while (steps < this.rest.stride(micros) && propose(step, null) === 'taken') steps += 1
+    while (steps < this.throttle.stride(micros) && propose(step, null) === 'taken') steps += 1
     if (steps > 0) this.proposed = { shard, at: micros, steps }
     return null
   }
@@ -44,7 +44,7 @@ export class Sweeps {
     if (this.proposed?.shard !== shard) return
     this.proposed.steps -= 1
     if (this.proposed.steps > 0) return
-    this.nextAt = this.rest.endsAt(micros, micros - this.proposed.at)
+    this.nextAt = this.throttle.nextStepAt(micros, micros - this.proposed.at)
     this.proposed = null
   }
 }

@@ -5,35 +5,35 @@
 import { IDLE_MS, IDLE_STRIDE, REST_MS_MAX, REST_SHARE } from '../../base/limits.ts'
 import type { MachineContext } from '../../base/machine.ts'
 
-export class Rest {
+export class Throttle {
   /** When a client last sent a request, or a follower was last seen straggling, µs. */
-  private askedAt = Number.NEGATIVE_INFINITY
+  private requestAt = Number.NEGATIVE_INFINITY
   /**
    * When a destination last reported clients, µs. This is not reported onwards, or two groups that
    * exchange shards would keep each other throttled.
    */
-  private toldAt = Number.NEGATIVE_INFINITY
+  private destinationBusyAt = Number.NEGATIVE_INFINITY
 
   onRequest(micros: number): void {
-    this.askedAt = micros
+    this.requestAt = micros
   }
 
   onApplied(context: Pick<MachineContext<unknown>, 'now' | 'hasStraggler'>): void {
     const { micros } = context.now
-    if (!this.hasClients(micros) && context.hasStraggler) this.askedAt = micros
+    if (!this.hasClients(micros) && context.hasStraggler) this.requestAt = micros
   }
 
-  onTakerAsked(micros: number): void {
-    this.toldAt = micros
+  onDestinationBusy(micros: number): void {
+    this.destinationBusyAt = micros
   }
 
   /** Whether this group itself has active clients. */
   hasClients(micros: number): boolean {
-    return micros - this.askedAt < IDLE_MS * 1_000
+    return micros - this.requestAt < IDLE_MS * 1_000
   }
 
   isIdle(micros: number): boolean {
-    return micros - Math.max(this.askedAt, this.toldAt) >= IDLE_MS * 1_000
+    return micros - Math.max(this.requestAt, this.destinationBusyAt) >= IDLE_MS * 1_000
   }
 
   /** How many steps may run at once: one while there are clients, more when idle. */
@@ -42,13 +42,13 @@ export class Rest {
   }
 
   /** When the next step may start, after one that took `tookMicros` and ended at `micros`. */
-  endsAt(micros: number, tookMicros: number): number {
+  nextStepAt(micros: number, tookMicros: number): number {
     if (this.isIdle(micros)) return micros
-    return micros + restAfter(tookMicros)
+    return micros + pauseAfter(tookMicros)
   }
 }
 
 /** The pause after a step while there are clients, µs. */
-export function restAfter(tookMicros: number): number {
+export function pauseAfter(tookMicros: number): number {
   return Math.min(REST_SHARE * tookMicros, REST_MS_MAX * 1_000)
 }

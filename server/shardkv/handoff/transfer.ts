@@ -15,7 +15,7 @@ import type { CopyPosition, Pace, ReceiveResult } from '../wire/message.ts'
 
 const MS = 1000
 /** The timeout is this multiple of the previous chunk's round trip. */
-const PATIENCE = 4
+const TIMEOUT_FACTOR = 4
 const MISSES_MAX = 3
 export const START: CopyPosition = { cursor: '', upTo: 0 }
 
@@ -25,13 +25,13 @@ export class Transfer {
   /** The destination replica that gets the next chunk. */
   replica: number
   /** What the destination has logged. `upTo` is 0 for a shard sent without a live copy. */
-  place = START
+  position = START
   /** The number of the copy that `position` refers to; it changes when the copy restarts. */
   copy = 0
   /** The chunks sent since the cursor passed the last key. */
-  partsAtEnd = 0
+  chunksAtEnd = 0
   /** The size of the live copy's next chunk. */
-  partBytes = COPY_PART_BYTES
+  chunkBytes = COPY_PART_BYTES
   /**
    * Whether changes did not fit into the last chunk. The next is then not throttled, because a
    * backlog would have to be sent while the shard is frozen.
@@ -42,7 +42,7 @@ export class Transfer {
   /** Whether the destination has reported that it serves the shard. */
   hasArrived = false
   /** The last command proposed for this transfer. */
-  proposed: 'copy' | 'give' | 'release' | null = null
+  proposed: 'beginCopy' | 'freeze' | 'release' | null = null
   /** When the chunk in flight was sent, µs; null if there is none. */
   sentAt: number | null = null
   /** The earliest time for the next chunk, µs. */
@@ -50,67 +50,67 @@ export class Transfer {
   sentKeys = 0
   sentBytes = 0
   /** When the freeze was proposed, µs; null until then. */
-  givenAt: number | null = null
+  freezeAt: number | null = null
   private readonly beganAt: number
   /** The timeout for the chunk in flight, ms. */
-  private patienceMs = HANDOFF_TIMEOUT_MIN_MS
+  private timeoutMs = HANDOFF_TIMEOUT_MIN_MS
   /** The round-robin position among the destination's replicas, used when no leader is known. */
-  private turn: number
+  private rotation: number
   /** How many replicas were tried without success since the last progress. */
   private misses = 0
   /** When a replica last said that it is not the leader. */
   private redirectedAt = Number.NEGATIVE_INFINITY
 
-  constructor(of: { config: number; to: number; replica: number }, micros: number) {
-    this.config = of.config
-    this.to = of.to
-    this.replica = of.replica
-    this.turn = of.replica
+  constructor(move: { config: number; to: number; replica: number }, micros: number) {
+    this.config = move.config
+    this.to = move.to
+    this.replica = move.replica
+    this.rotation = move.replica
     this.nextAt = micros
     this.beganAt = micros
   }
 
   /** The transfer's rate; null if the shard was small, or this leader did not freeze it. */
-  paceAt(micros: number): Pace | null {
-    if (this.givenAt === null || this.sentBytes < COPY_PART_BYTES) return null
+  rateAt(micros: number): Pace | null {
+    if (this.freezeAt === null || this.sentBytes < COPY_PART_BYTES) return null
     const seconds = Math.max(1, micros - this.beganAt) / 1e6
     const bytesPerSecond = Math.round(this.sentBytes / seconds)
-    return { bytesPerSecond, pauseMicros: Math.round(micros - this.givenAt) }
+    return { bytesPerSecond, pauseMicros: Math.round(micros - this.freezeAt) }
   }
 
   /** Starts over for a new copy, which an earlier leader's command may have begun. */
-  beginAnew(copy: number): void {
+  restart(copy: number): void {
     this.copy = copy
-    this.place = START
-    this.partsAtEnd = 0
+    this.position = START
+    this.chunksAtEnd = 0
     this.proposed = null
     this.sentAt = null
   }
 
   /** When the chunk in flight times out, µs; null if there is none. */
-  get repeatAt(): number | null {
-    return this.sentAt === null ? null : this.sentAt + this.patienceMs * MS
+  get timeoutAt(): number | null {
+    return this.sentAt === null ? null : this.sentAt + this.timeoutMs * MS
   }
 
   /** Whether so many tries have failed that the destination may have replicas unknown here. */
-  get isLost(): boolean {
+  get isUnreachable(): boolean {
     return this.misses >= MISSES_MAX
   }
 
   /** After a timeout: doubles it, and moves on to the next of the destination's `replicas`. */
-  onSilence(replicas: number): void {
-    this.patienceMs = Math.min(2 * this.patienceMs, HANDOFF_TIMEOUT_MS)
-    this.askNext(replicas)
+  onTimeout(replicas: number): void {
+    this.timeoutMs = Math.min(2 * this.timeoutMs, HANDOFF_TIMEOUT_MS)
+    this.tryNextReplica(replicas)
   }
 
   /** Notes that the destination has logged the shard up to `position`. */
-  goOnAt(place: CopyPosition, micros: number): void {
+  advanceTo(position: CopyPosition, micros: number): void {
     // Scale the timeout with the round trip: resending a chunk does not help a slow disk.
-    const patienceMs = this.sentAt === null ? 0 : (PATIENCE * (micros - this.sentAt)) / MS
-    this.place = place
+    const timeoutMs = this.sentAt === null ? 0 : (TIMEOUT_FACTOR * (micros - this.sentAt)) / MS
+    this.position = position
     this.isAwaited = true
     this.misses = 0
-    this.patienceMs = Math.min(HANDOFF_TIMEOUT_MS, Math.max(HANDOFF_TIMEOUT_MIN_MS, patienceMs))
+    this.timeoutMs = Math.min(HANDOFF_TIMEOUT_MS, Math.max(HANDOFF_TIMEOUT_MIN_MS, timeoutMs))
     this.sentAt = null
     this.nextAt = micros
   }
@@ -121,14 +121,14 @@ export class Transfer {
    */
   resize(tookMicros: number, isIdle: boolean): void {
     const isQuick = tookMicros < (isIdle ? COPY_PART_IDLE_MICROS : COPY_PART_MICROS)
-    const wanted = isQuick ? this.partBytes * 2 : this.partBytes / 2
-    const most = HANDOFF_CHUNK_BYTES * (isIdle ? IDLE_STRIDE : 1)
-    this.partBytes = Math.min(Math.max(wanted, COPY_PART_BYTES), most)
+    const wanted = isQuick ? this.chunkBytes * 2 : this.chunkBytes / 2
+    const max = HANDOFF_CHUNK_BYTES * (isIdle ? IDLE_STRIDE : 1)
+    this.chunkBytes = Math.min(Math.max(wanted, COPY_PART_BYTES), max)
   }
 
   /** The freeze is proposed. Clients will wait for the remaining chunks, so end any throttling. */
-  onGive(micros: number): void {
-    this.givenAt = micros
+  onFreeze(micros: number): void {
+    this.freezeAt = micros
     this.nextAt = micros
   }
 
@@ -145,37 +145,37 @@ export class Transfer {
     this.sentAt = null
     this.redirectedAt = micros
     this.nextAt = micros + (isAtOnce ? 0 : pause)
-    if (leader === null || leader === this.replica) this.askNext(replicas)
+    if (leader === null || leader === this.replica) this.tryNextReplica(replicas)
     else this.replica = leader
   }
 
   /** Tries the replicas round-robin, since stale hints could alternate between two forever. */
-  private askNext(replicas: number): void {
+  private tryNextReplica(replicas: number): void {
     this.misses += 1
-    this.turn = (this.turn + 1) % replicas
-    this.replica = this.turn
+    this.rotation = (this.rotation + 1) % replicas
+    this.replica = this.rotation
   }
 
   /**
    * Whether a response reports new progress. Logged progress holds whichever replica reports it and
    * however late, so a slow replica's response counts even after another was tried.
    */
-  isNews(result: ReceiveResult): boolean {
+  isProgress(result: ReceiveResult): boolean {
     if (result.type === 'copied') return !this.isAt(result.place)
     if (result.type === 'installed') return true
-    return result.type === 'progress' && result.cursor > this.place.cursor
+    return result.type === 'progress' && result.cursor > this.position.cursor
   }
 
   /**
    * Whether a `progress` response is a duplicate for an earlier chunk. A lower cursor after a retry
    * is no duplicate: the destination has discarded what it had.
    */
-  isEcho(cursor: string): boolean {
-    if (this.place.cursor === '') return false
-    return cursor === this.place.cursor || (cursor < this.place.cursor && this.misses === 0)
+  isDuplicate(cursor: string): boolean {
+    if (this.position.cursor === '') return false
+    return cursor === this.position.cursor || (cursor < this.position.cursor && this.misses === 0)
   }
 
   isAt({ cursor, upTo }: CopyPosition): boolean {
-    return cursor === this.place.cursor && upTo === this.place.upTo
+    return cursor === this.position.cursor && upTo === this.position.upTo
   }
 }

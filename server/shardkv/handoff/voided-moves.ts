@@ -8,9 +8,9 @@ import { ABSENT, isAwaited, isOutgoing, isWhole, type ShardState } from '../shar
 import type { GroupState } from '../state.ts'
 
 /** The shards whose moves in configuration `num` are void, according to the `known` ones. */
-export function voidedIn(num: number, heard: Iterable<Config>): ReadonlySet<number> {
+export function voidedIn(num: number, known: Iterable<Config>): ReadonlySet<number> {
   const shards = new Set<number>()
-  for (const later of heard) {
+  for (const later of known) {
     for (const { shard, config } of cancelledIn(later)?.handoffs ?? []) {
       if (config <= num && num < later.num) shards.add(shard)
     }

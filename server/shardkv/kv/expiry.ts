@@ -7,7 +7,7 @@ import type { ByteString } from '../../base/bytes.ts'
 import type { Applied, MachineContext } from '../../base/machine.ts'
 import type { StoreReader, StoreTransaction } from '../../base/store.ts'
 import type { HeldKeys } from '../atomic/held-keys.ts'
-import type { Changes } from '../handoff/changes.ts'
+import type { ChangeTracker } from '../handoff/changes.ts'
 import { dataKey, decodeVersioned, dueRange, readDueKey, relativeKey } from '../keyspace.ts'
 import { isServed } from '../shard.ts'
 import type { GroupState } from '../state.ts'
@@ -19,7 +19,7 @@ import { replace } from './value.ts'
 type Context = MachineContext<ShardkvReply>
 type Dependencies = {
   readonly recent: RecentChanges
-  readonly changes: Changes
+  readonly changes: ChangeTracker
   readonly held: HeldKeys
 }
 

@@ -5,7 +5,7 @@ import type { ByteString } from '../../base/bytes.ts'
 import type { Applied, MachineContext } from '../../base/machine.ts'
 import type { StoreTransaction } from '../../base/store.ts'
 import type { HeldKeys } from '../atomic/held-keys.ts'
-import type { Changes } from '../handoff/changes.ts'
+import type { ChangeTracker } from '../handoff/changes.ts'
 import type { Loads } from '../load/loads.ts'
 import type { OpenSessions } from '../sessions/open-sessions.ts'
 import type { GroupState } from '../state.ts'
@@ -20,7 +20,7 @@ type Context = MachineContext<ShardkvReply>
 type Dependencies = {
   readonly state: GroupState
   readonly sessions: OpenSessions
-  readonly changes: Changes
+  readonly changes: ChangeTracker
   readonly loads: Loads
   readonly recent: RecentChanges
   readonly dueKeys: DueKeys

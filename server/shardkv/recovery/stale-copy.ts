@@ -15,11 +15,11 @@ export function dropStaleCopy(
   context: Pick<MachineContext<never>, 'propose' | 'rules' | 'event' | 'isLeader'>,
 ): void {
   const { config, keys } = record
-  context.propose(encodeCommand({ type: 'give', config, shard, copy: 0 }), null)
+  context.propose(encodeCommand({ type: 'freeze', config, shard, copy: 0 }), null)
   context.propose(encodeCommand({ type: 'release', config, shard }), null)
   // Keep the data of a shard that was served until now: it may have writes that exist nowhere else.
   if (context.rules.current.recovers && isServed(record) && keys > 0) {
-    context.propose(encodeCommand({ type: 'keep', config, shard }), null)
+    context.propose(encodeCommand({ type: 'retain', config, shard }), null)
   }
   report('dropped', [shard], context)
 }

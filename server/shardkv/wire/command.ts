@@ -62,7 +62,7 @@ export type Command =
     }
   /** Destination: stores the chunk of a frozen shard that follows `after`. The last has `total`. */
   | {
-      readonly type: 'receive'
+      readonly type: 'storeChunk'
       readonly config: number
       readonly shard: number
       readonly after: ByteString
@@ -72,32 +72,32 @@ export type Command =
   /** Source: gives the shard up, because the destination has installed it. */
   | { readonly type: 'release'; readonly config: number; readonly shard: number }
   /** Source: keeps the data of a released shard, because the destination's copy may differ. */
-  | { readonly type: 'keep'; readonly config: number; readonly shard: number }
+  | { readonly type: 'retain'; readonly config: number; readonly shard: number }
   /** Source: deletes the next keys of a released shard. */
   | { readonly type: 'sweep'; readonly shard: number }
   /** Scans a shard's sessions after client `after`, and expires the idle ones. */
   | { readonly type: 'expire'; readonly shard: number; readonly after: ByteString }
   /** Source: starts or restarts the copy of a shard, and keeps serving the shard. */
-  | { readonly type: 'copy'; readonly config: number; readonly shard: number }
+  | { readonly type: 'beginCopy'; readonly config: number; readonly shard: number }
   /**
    * Source: freezes the shard, because the copy that began in slot `copy` is nearly complete.
    * `copy` is 0 if nothing was copied: the shard is small, or the destination needs it frozen
    * first.
    */
   | {
-      readonly type: 'give'
+      readonly type: 'freeze'
       readonly config: number
       readonly shard: number
       readonly copy: number
     }
   /** Destination: deletes the data of an outdated copy. */
   | {
-      readonly type: 'clear'
+      readonly type: 'discardCopy'
       readonly config: number
       readonly shard: number
       readonly copy: number
     }
-  | TakeCommand
+  | StoreCopyChunkCommand
   | RestoreCommand
   | BackupCommand
   | { readonly type: 'rebase'; readonly step: RebaseStep }
@@ -118,8 +118,8 @@ export type LoggedTotal = ShardTotal & { readonly now?: number }
  * Destination: stores a chunk, which advances the copy from position `at` to `next`. `total` is set
  * on the last chunk, which the source sends after it has frozen the shard.
  */
-export type TakeCommand = {
-  readonly type: 'take'
+export type StoreCopyChunkCommand = {
+  readonly type: 'storeCopyChunk'
   readonly config: number
   readonly shard: number
   readonly copy: number
@@ -143,17 +143,17 @@ export type LoggedCommand =
 const KINDS = [
   'plainWrite',
   'config',
-  'receive',
+  'storeChunk',
   'release',
   'sweep',
   'expire',
   'write',
   'writes',
-  'copy',
-  'give',
-  'clear',
-  'take',
-  'keep',
+  'beginCopy',
+  'freeze',
+  'discardCopy',
+  'storeCopyChunk',
+  'retain',
   'lapse',
   'task',
   'forget',
@@ -169,7 +169,7 @@ const KINDS = [
 /** The initial buffer size for a large command, which avoids copying as the buffer grows. */
 function estimatedBytes(command: Command): number {
   if (command.type === 'writes') return sizeOf(command.request)
-  if (command.type !== 'take' && command.type !== 'receive') return 0
+  if (command.type !== 'storeCopyChunk' && command.type !== 'storeChunk') return 0
   return command.entries.reduce((sum, [key, value]) => sum + key.length + value.length + 8, 256)
 }
 
@@ -191,11 +191,11 @@ export function encodeCommand(command: Command): Uint8Array {
     case 'cancel':
       writer.uint(command.config).uint(command.shard)
       return writer.u8(Number(command.isRequested)).u8(Number(command.isForced)).done()
-    case 'receive':
+    case 'storeChunk':
       writer.uint(command.config).uint(command.shard).byteString(command.after)
       writeEntries(writer, command.entries)
       return writeTotal(writer, command.total).done()
-    case 'take': {
+    case 'storeCopyChunk': {
       writer.uint(command.config).uint(command.shard).uint(command.copy)
       for (const { cursor, upTo } of [command.at, command.next])
         writer.byteString(cursor).uint(upTo)
@@ -203,11 +203,11 @@ export function encodeCommand(command: Command): Uint8Array {
       for (const key of command.deleted) writer.byteString(key)
       return writeTotal(writer, command.total).done()
     }
-    case 'give':
-    case 'clear':
+    case 'freeze':
+    case 'discardCopy':
       return writer.uint(command.config).uint(command.shard).uint(command.copy).done()
-    case 'copy':
-    case 'keep':
+    case 'beginCopy':
+    case 'retain':
     case 'release':
       return writer.uint(command.config).uint(command.shard).done()
     case 'recovery':
@@ -261,19 +261,19 @@ export function readCommand(reader: ByteReader): LoggedCommand {
       const move = { config: reader.uint(), shard: reader.uint() }
       return { type, ...move, isRequested: reader.u8() === 1, isForced: reader.u8() === 1 }
     }
-    case 'receive': {
+    case 'storeChunk': {
       const config = reader.uint()
       const shard = reader.uint()
       const after = reader.byteString()
       return { type, config, shard, after, entries: readEntries(reader), total: readTotal(reader) }
     }
-    case 'take':
+    case 'storeCopyChunk':
       return readTake(reader)
-    case 'give':
-    case 'clear':
+    case 'freeze':
+    case 'discardCopy':
       return { type, config: reader.uint(), shard: reader.uint(), copy: reader.uint() }
-    case 'copy':
-    case 'keep':
+    case 'beginCopy':
+    case 'retain':
     case 'release':
       return { type, config: reader.uint(), shard: reader.uint() }
     case 'recovery':
@@ -301,14 +301,14 @@ export function readCommand(reader: ByteReader): LoggedCommand {
   }
 }
 
-function readTake(reader: ByteReader): TakeCommand {
+function readTake(reader: ByteReader): StoreCopyChunkCommand {
   const of = { config: reader.uint(), shard: reader.uint(), copy: reader.uint() }
   const at = { cursor: reader.byteString(), upTo: reader.uint() }
   const next = { cursor: reader.byteString(), upTo: reader.uint() }
   const entries = readEntries(reader)
   const deleted: ByteString[] = []
   for (let left = reader.uint(); left > 0; left--) deleted.push(reader.byteString())
-  return { type: 'take', ...of, at, next, entries, deleted, total: readTotal(reader) }
+  return { type: 'storeCopyChunk', ...of, at, next, entries, deleted, total: readTotal(reader) }
 }
 
 function writeEntries(writer: ByteWriter, entries: readonly StoreEntry[]): ByteWriter {

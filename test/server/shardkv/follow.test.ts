@@ -11,8 +11,8 @@ import {
 import type { MachineContext } from '../../../server/base/machine.ts'
 import { RULES } from '../../../server/base/rules.ts'
 import { ConfigTracker } from '../../../server/shardkv/config/tracker.ts'
-import { Paces } from '../../../server/shardkv/handoff/paces.ts'
-import { Rest } from '../../../server/shardkv/handoff/throttle.ts'
+import { RateEstimator } from '../../../server/shardkv/handoff/paces.ts'
+import { Throttle } from '../../../server/shardkv/handoff/throttle.ts'
 import { Loads } from '../../../server/shardkv/load/loads.ts'
 import { GroupState } from '../../../server/shardkv/state.ts'
 import type { ShardkvReply } from '../../../server/shardkv/wire/reply.ts'
@@ -35,14 +35,14 @@ class Leader {
   private readonly context: MachineContext<ShardkvReply>
 
   constructor(config: Config, more: Partial<MachineContext<ShardkvReply>> = {}) {
-    const rest = new Rest()
+    const rest = new Throttle()
     rest.onRequest(0)
     const state = new GroupState(1)
     const store = new TinyStore()
     store.transact(transaction => state.setConfig(config, transaction))
     this.follow = new ConfigTracker(state, 3, {
       loads: new Loads(),
-      giver: { paces: new Paces(rest) },
+      source: { rates: new RateEstimator(rest) },
     })
     const leader = this
     this.context = {

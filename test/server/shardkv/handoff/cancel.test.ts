@@ -108,7 +108,7 @@ test('a late command of an earlier leader does not freeze a cancelled shard, eve
   world.decide(1, { type: 'cancel', ...move, isRequested: true, isForced: false })
   world.flush(1)
   world.restart(1)
-  world.decide(1, { type: 'copy', ...move }, { type: 'give', ...move, copy: 0 })
+  world.decide(1, { type: 'beginCopy', ...move }, { type: 'freeze', ...move, copy: 0 })
   assert.is(world.read(1, 'd'), 'ok(old)')
   world.areMastersSilent = false
   assertOnlyAt(world, 1)
@@ -119,7 +119,7 @@ test('a cancellation that loses the race against the handover has no effect', ()
   const move = { config: 2, shard: 0 }
   world.decide(
     1,
-    { type: 'give', ...move, copy: 0 },
+    { type: 'freeze', ...move, copy: 0 },
     { type: 'cancel', ...move, isRequested: true, isForced: false },
   )
   cancel(world)

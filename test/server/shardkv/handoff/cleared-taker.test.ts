@@ -16,7 +16,7 @@ test('a frozen shard arrives though its taker told of progress that was that of 
   const { num: config } = world.configure(2, 1, 2, 2)
   world.settle([2])
   world.settle([1])
-  world.decide(1, { type: 'give', config, shard: 0, copy: 0 })
+  world.decide(1, { type: 'freeze', config, shard: 0, copy: 0 })
   assert.is(world.deliver(ofKind('copyPart')).length, 1)
   assert.is(world.deliver(ofKind('receiveShard')).length, 1)
   world.pass(5_000)

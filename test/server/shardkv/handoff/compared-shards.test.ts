@@ -87,7 +87,7 @@ test('a write in the very step in which it arrives is in neither sum', () => {
   const session = { client: 'c', number: 1, acked: 0 }
   const write = { op: 'put', value: Buffer.from('new') } as const
   const request = { type: 'write', key: 'd', write, condition: { type: 'none' }, session } as const
-  world.decide(2, { ...last, type: 'take' }, { type: 'write', request })
+  world.decide(2, { ...last, type: 'storeCopyChunk' }, { type: 'write', request })
   world.pass(3_000)
   assert.equal(
     compared(world).map(({ isEqual }) => isEqual),

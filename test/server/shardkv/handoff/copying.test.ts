@@ -3,7 +3,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { RULES } from '../../../../server/base/rules.ts'
-import { QUESTION } from '../../../../server/shardkv/handoff/departures.ts'
+import { PROBE } from '../../../../server/shardkv/handoff/departures.ts'
 import { Transfer } from '../../../../server/shardkv/handoff/transfer.ts'
 import {
   DirectedShards,
@@ -141,7 +141,7 @@ test('a copy that is begun anew while the shard is to be given is made', () => {
   const world = settled()
   copied(world)
   const { num: config } = world.configs.at(-1) ?? { num: 0 }
-  world.life(1).machine.told.push({ type: 'copy', config, shard: 0 })
+  world.life(1).machine.told.push({ type: 'beginCopy', config, shard: 0 })
   world.step(1, { type: 'tick' })
   world.deliver(ofKind('receiveShardReply'))
   world.pass(1_000)
@@ -223,7 +223,7 @@ test('parts grow while they are taken at once, and shrink where they wait', () =
   const sizesAfter = (isIdle: boolean, ...times: readonly number[]): readonly number[] =>
     times.map(ms => {
       transfer.resize(ms * 1_000, isIdle)
-      return transfer.partBytes / 1024
+      return transfer.chunkBytes / 1024
     })
   assert.equal(sizesAfter(false, 1, 1, 1), [128, 256, 256])
   assert.equal(sizesAfter(false, 5, 5, 5), [128, 64, 64], 'clients wait behind them')
@@ -286,7 +286,7 @@ test('a shard that is frozen after all is sent from its beginning', () => {
   world.put(1, 'd', 'd new') // as long as before: no count tells them apart
   for (let turn = 0; turn < 2; turn++) world.sync(1)
   const { num: config } = world.configs.at(-1) ?? { num: 0 }
-  world.decide(1, { type: 'give', config, shard: 0, copy: 0 })
+  world.decide(1, { type: 'freeze', config, shard: 0, copy: 0 })
   world.pass(3_000)
   assertArrived(world)
   assert.is(world.read(2, 'd'), 'ok(d new)')
@@ -349,7 +349,7 @@ test('a question from when the shard was small, which comes late, does not end i
   const world = settled()
   copied(world)
   const from = { gid: 1, replica: 0, incarnation: 'giver' }
-  const message = { type: 'receiveShard', config: 2, shard: 0, ...QUESTION } as const
+  const message = { type: 'receiveShard', config: 2, shard: 0, ...PROBE } as const
   world.inject({ from, to: { gid: 2, replica: 0 }, message })
   world.pass(2_000)
   assertArrived(world)

@@ -84,13 +84,13 @@ test('a part that skips some is not taken', () => {
 
 test('older logs say only whether a total is that of a sample', () => {
   const total = { keys: 5, bytes: 6, version: 7, sample: 64 }
-  const part = { type: 'receive', config: 1, shard: 2, after: '', entries: [] } as const
+  const part = { type: 'storeChunk', config: 1, shard: 2, after: '', entries: [] } as const
   const bytes = encodeCommand({ ...part, total })
   const read = (end: readonly number[]) => {
     const command = readCommand(
       new ByteReader(Buffer.concat([bytes.subarray(0, -5), Buffer.from(end)])),
     )
-    return command.type === 'receive' ? command.total : null
+    return command.type === 'storeChunk' ? command.total : null
   }
   assert.equal(read([...bytes.subarray(-5)]), total)
   assert.equal(read([1, 5, 6, 7]), { ...total, sample: 1 })

@@ -31,10 +31,10 @@ function isMoved(world: DirectedShards): void {
 }
 
 /** The command that a part on the wire becomes. */
-function received({ message }: Passing): Extract<Command, { type: 'receive' }> {
+function received({ message }: Passing): Extract<Command, { type: 'storeChunk' }> {
   if (message.type !== 'receiveShard') throw new Error('no part of a shard')
   const { config, shard, after, entries, total } = message
-  return { type: 'receive', config, shard, after, entries, total }
+  return { type: 'storeChunk', config, shard, after, entries, total }
 }
 
 test('H1: a retry after the shard has moved gets the first answer, and runs once', () => {

@@ -3,15 +3,15 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { USUAL_PACES } from '../../../../server/base/limits.ts'
-import { Paces } from '../../../../server/shardkv/handoff/paces.ts'
-import { Rest } from '../../../../server/shardkv/handoff/throttle.ts'
+import { RateEstimator } from '../../../../server/shardkv/handoff/paces.ts'
+import { Throttle } from '../../../../server/shardkv/handoff/throttle.ts'
 
 const test = suite('paces of moves')
 const SECOND = 1e6
 
 test('moves beside clients and moves without are forecast each by their own kind', () => {
-  const rest = new Rest()
-  const paces = new Paces(rest)
+  const rest = new Throttle()
+  const paces = new RateEstimator(rest)
   assert.equal(paces.at(0), USUAL_PACES.idle)
   paces.note(0, { bytesPerSecond: 90_000_000, pauseMicros: 3_000 })
   rest.onRequest(SECOND)
@@ -23,11 +23,11 @@ test('moves beside clients and moves without are forecast each by their own kind
   assert.equal(paces.at(5 * SECOND), { bytesPerSecond: 90_000_000, pauseMicros: 3_000 })
 })
 
-function busyAfter(answers: readonly number[]): Paces {
-  const rest = new Rest()
+function busyAfter(answers: readonly number[]): RateEstimator {
+  const rest = new Throttle()
   rest.onRequest(0)
-  const paces = new Paces(rest)
-  for (const micros of answers) paces.noteAnswers(micros)
+  const paces = new RateEstimator(rest)
+  for (const micros of answers) paces.noteRoundTrip(micros)
   return paces
 }
 

@@ -4,7 +4,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { HANDOFF_CHUNK_BYTES, IDLE_STRIDE } from '../../../../server/base/limits.ts'
 import { RULES } from '../../../../server/base/rules.ts'
-import { Rest } from '../../../../server/shardkv/handoff/throttle.ts'
+import { Throttle } from '../../../../server/shardkv/handoff/throttle.ts'
 import { DirectedShards, ofKind } from '../../../support/core/directed-shards.ts'
 
 const test = suite('moves and clients')
@@ -101,8 +101,8 @@ test('beside clients, what was given away is summed up in small steps', () => {
 })
 
 test('that a taker has clients is not passed on, and forgotten when it stops saying so', () => {
-  const rest = new Rest()
-  rest.onTakerAsked(0)
+  const rest = new Throttle()
+  rest.onDestinationBusy(0)
   assert.equal([rest.isIdle(1), rest.hasClients(1)], [false, false])
   assert.ok(rest.isIdle(2e6))
 })
