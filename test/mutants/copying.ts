@@ -188,7 +188,7 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'forecast-ignores-clients',
-    file: 'server/shardkv/handoff/paces.ts',
+    file: 'server/shardkv/handoff/rate-estimator.ts',
     find: "this.throttle.isIdle(micros) ? 'idle' : 'busy'",
     replace: "'busy'",
     by: { file: 'test/server/shardkv/handoff/paces.test.ts', test: 'by their own kind' },

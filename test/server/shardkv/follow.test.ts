@@ -11,7 +11,7 @@ import {
 import type { MachineContext } from '../../../server/base/machine.ts'
 import { RULES } from '../../../server/base/rules.ts'
 import { ConfigTracker } from '../../../server/shardkv/config/tracker.ts'
-import { RateEstimator } from '../../../server/shardkv/handoff/paces.ts'
+import { RateEstimator } from '../../../server/shardkv/handoff/rate-estimator.ts'
 import { Throttle } from '../../../server/shardkv/handoff/throttle.ts'
 import { Loads } from '../../../server/shardkv/load/loads.ts'
 import { GroupState } from '../../../server/shardkv/state.ts'

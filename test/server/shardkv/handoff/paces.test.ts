@@ -3,7 +3,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { USUAL_PACES } from '../../../../server/base/limits.ts'
-import { RateEstimator } from '../../../../server/shardkv/handoff/paces.ts'
+import { RateEstimator } from '../../../../server/shardkv/handoff/rate-estimator.ts'
 import { Throttle } from '../../../../server/shardkv/handoff/throttle.ts'
 
 const test = suite('paces of moves')
