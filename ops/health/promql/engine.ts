@@ -120,8 +120,10 @@ export class Engine {
         return snapshot => histogramQuantile(Number(first?.text), input(snapshot))
       case 'floor':
         return snapshot => input(snapshot).map(one => ({ ...one, value: Math.floor(one.value) }))
-      case 'absent':
-        return snapshot => (input(snapshot).length === 0 ? [{ labels: {}, value: 1 }] : [])
+      case 'absent': {
+        const labels = requiredLabels(first)
+        return snapshot => (input(snapshot).length === 0 ? [{ labels, value: 1 }] : [])
+      }
       case 'label_replace': {
         const relabel = relabelling(rest.map(stringOf))
         return snapshot => input(snapshot).map(one => ({ ...one, labels: relabel(one.labels) }))
@@ -176,11 +178,23 @@ function matcherOf({ children: [label, operator, literal] }: Node): (labels: Lab
   }
 }
 
+/** The labels that a selector matches with `=`. */
+function requiredLabels(node: Node | undefined): Labels {
+  const matchers = node === undefined ? [] : childrenOf(node, 'LabelMatchers')
+  const required = matchers.filter(({ children }) => children[1]?.text === '=')
+  return Object.fromEntries(
+    required.map(({ children: [label, , literal] }) => [label?.text, stringOf(literal)]),
+  )
+}
+
 function relabelling(parameters: readonly string[]): (labels: Labels) => Labels {
   const [to = '', replacement = '', from = '', regex] = parameters
   const pattern = new RegExp(`^(?:${regex})$`)
   return labels => {
     const value = labels[from] ?? ''
-    return pattern.test(value) ? { ...labels, [to]: value.replace(pattern, replacement) } : labels
+    if (!pattern.test(value)) return labels
+    const { [to]: _, ...others } = labels
+    const replaced = value.replace(pattern, replacement)
+    return replaced === '' ? others : { ...others, [to]: replaced }
   }
 }

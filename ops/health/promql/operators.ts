@@ -29,8 +29,9 @@ const OPERATORS: Readonly<Record<string, Operator>> = {
 
 const AGGREGATIONS: Readonly<Record<string, (values: readonly number[]) => number>> = {
   sum: values => values.reduce((sum, value) => sum + value),
-  min: values => values.reduce((least, value) => Math.min(least, value)),
-  max: values => values.reduce((most, value) => Math.max(most, value)),
+  // NaN only if all values are.
+  min: values => values.reduce((min, value) => (value < min || Number.isNaN(min) ? value : min)),
+  max: values => values.reduce((max, value) => (value > max || Number.isNaN(max) ? value : max)),
   count: values => values.length,
 }
 
@@ -98,7 +99,14 @@ export function histogramQuantile(quantile: number, input: Vector): Vector {
       return { count: value, bound: le === '+Inf' ? Number.POSITIVE_INFINITY : Number(le) }
     })
     group.sort((one, other) => one.bound - other.bound)
-    const rank = quantile * (group.at(-1)?.count ?? 0)
+    if (group.at(-1)?.bound !== Number.POSITIVE_INFINITY) return { labels, value: Number.NaN }
+    // Buckets are cumulative, but their rates need not be: a restart may reset only some of them.
+    let total = 0
+    for (const bucket of group) {
+      total = Math.max(total, bucket.count)
+      bucket.count = total
+    }
+    const rank = quantile * total
     const index = group.findIndex(({ count }) => count >= rank)
     const [lower = { bound: 0, count: 0 }, upper] = [group[index - 1], group[index]]
     if (rank === 0 || upper === undefined) return { labels, value: Number.NaN }

@@ -1,93 +1,133 @@
-// PromQL's functions over time, without storing samples. Each series has a running total and about
-// ten checkpoints of it, so three days cost no more memory than a minute. A window may therefore be
-// a tenth too short. Unlike Prometheus, a rate is taken over the part of the window that was observed.
+// PromQL's functions over time, computed as Prometheus computes them. There is one difference: a window
+// is cut to the time that was observed, because `shardctl health` must judge a rate after two scrapes.
 
 import { unsupported } from './operators.ts'
 import { type Labels, type Series, signatureOf, type Vector } from './series.ts'
 
-const CHECKPOINTS = 10
 /** A trend of a few seconds says nothing about the next hours. */
 const TREND_SECONDS_MIN = 300
+/** A series that comes this close to an edge of the window, in sample intervals, is taken to reach it. */
+const EDGE_INTERVALS = 1.1
 
-type Checkpoint = { readonly at: number; readonly total: number }
-type History = {
-  readonly labels: Labels
-  readonly checkpoints: Checkpoint[]
-  latest: Checkpoint
-  value: number
-}
+/** The samples of one series, oldest first. Times are in ms. */
+type Samples = { readonly labels: Labels; readonly times: number[]; readonly values: number[] }
+type Bounds = { readonly start: number; readonly end: number }
 
-type RangeFunction = {
-  /** What a sample adds to the running total. */
-  readonly step: (previous: number, value: number, seconds: number) => number
-  readonly result: (growth: number, seconds: number, value: number, argument: number) => number
-}
-
-/** A counter that fell was reset by a restart. */
-const counted = (previous: number, value: number): number =>
-  value < previous ? value : value - previous
+/** NaN: no result. */
+type RangeFunction = (samples: Samples, bounds: Bounds, argument: number) => number
 
 const FUNCTIONS: Readonly<Record<string, RangeFunction>> = {
-  rate: { step: counted, result: (growth, seconds) => growth / seconds },
-  increase: { step: counted, result: growth => growth },
-  changes: { step: (previous, value) => Number(previous !== value), result: growth => growth },
-  avg_over_time: {
-    step: (_, value, seconds) => value * seconds,
-    result: (growth, seconds, value) => (seconds === 0 ? value : growth / seconds),
-  },
-  predict_linear: {
-    step: (previous, value) => value - previous,
-    result: (growth, seconds, value, ahead) =>
-      seconds < TREND_SECONDS_MIN ? value : value + (growth / seconds) * ahead,
-  },
+  rate: (samples, bounds) => increase(samples, bounds) / secondsOf(bounds),
+  increase,
+  changes: ({ values }) => sumOfSteps(values, (previous, value) => Number(previous !== value)),
+  avg_over_time: ({ values }) => meanOf(values),
+  predict_linear: (samples, bounds, secondsAhead) =>
+    secondsOf(bounds) < TREND_SECONDS_MIN
+      ? (samples.values.at(-1) ?? Number.NaN)
+      : predictLinear(samples, bounds.end + secondsAhead * 1000),
 }
 
 export class RangeWindow {
   private readonly function: RangeFunction
   private readonly rangeMs: number
-  private readonly histories = new Map<string, History>()
+  private readonly series = new Map<string, Samples>()
+  private observed: Bounds | null = null
 
-  /** The window always reaches back to the previous sample, even with a range of 0. */
+  /** The window always reaches back to the previous snapshot, even with a range of 0. */
   constructor(name: string, rangeMs: number) {
     this.function = FUNCTIONS[name] ?? unsupported(name)
     this.rangeMs = rangeMs
   }
 
   get isEmpty(): boolean {
-    return this.histories.size === 0
+    return this.series.size === 0
   }
 
   /** Adds the samples of `at` (ms), and gives the function's value for each series in the window. */
   advance(at: number, samples: Vector, argument: number): Vector {
+    const bounds = this.moveTo(at)
     for (const sample of samples) this.add(at, sample)
     const results: Series[] = []
-    for (const [key, { labels, checkpoints, latest, value }] of this.histories) {
-      const start = at - this.rangeMs
-      if (latest.at < start) {
-        this.histories.delete(key)
+    for (const [key, one] of this.series) {
+      while ((one.times[0] ?? at) < bounds.start) {
+        one.times.shift()
+        one.values.shift()
+      }
+      if (one.times.length === 0) {
+        this.series.delete(key)
         continue
       }
-      while (checkpoints.length > 1 && (checkpoints[0]?.at ?? at) < start) checkpoints.shift()
-      const [first = latest] = checkpoints
-      const seconds = (latest.at - first.at) / 1000
-      const result = this.function.result(latest.total - first.total, seconds, value, argument)
-      if (!Number.isNaN(result)) results.push({ labels, value: result })
+      const value = this.function(one, bounds, argument)
+      if (!Number.isNaN(value)) results.push({ labels: one.labels, value })
     }
     return results
   }
 
+  private moveTo(at: number): Bounds {
+    // Observation begins anew when the clock is set back.
+    if (this.observed === null || at < this.observed.end) {
+      this.series.clear()
+      this.observed = { start: at, end: at }
+    }
+    const { start: first, end: previous } = this.observed
+    this.observed = { start: first, end: at }
+    return { start: Math.max(first, Math.min(at - this.rangeMs, previous)), end: at }
+  }
+
   private add(at: number, { labels, value }: Series): void {
     const key = signatureOf(labels)
-    const history = this.histories.get(key)
-    if (history === undefined) {
-      this.histories.set(key, { labels, checkpoints: [], latest: { at, total: 0 }, value })
-      return
-    }
-    const { checkpoints, latest } = history
-    const spacing = latest.at - (checkpoints.at(-1)?.at ?? Number.NEGATIVE_INFINITY)
-    if (spacing >= this.rangeMs / CHECKPOINTS) checkpoints.push(latest)
-    const step = this.function.step(history.value, value, (at - latest.at) / 1000)
-    history.latest = { at, total: latest.total + step }
-    history.value = value
+    const samples = this.series.get(key) ?? { labels, times: [], values: [] }
+    this.series.set(key, samples)
+    samples.times.push(at)
+    samples.values.push(value)
   }
+}
+
+/** The growth of a counter, extrapolated to the edges of the window unless the series begins or ends inside it. */
+function increase({ times, values }: Samples, { start, end }: Bounds): number {
+  const [firstAt = end, lastAt = end, first = 0] = [times[0], times.at(-1), values[0]]
+  const sampledMs = lastAt - firstAt
+  if (sampledMs === 0) return Number.NaN
+  // A counter that fell was reset by a restart.
+  const growth = sumOfSteps(values, (previous, value) =>
+    value < previous ? value : value - previous,
+  )
+  const intervalMs = sampledMs / (times.length - 1)
+  const extension = (gapMs: number): number =>
+    gapMs < intervalMs * EDGE_INTERVALS ? gapMs : intervalMs / 2
+  // A counter was never below zero.
+  const sinceZeroMs = growth > 0 ? (sampledMs * first) / growth : Number.POSITIVE_INFINITY
+  const beforeMs = extension(Math.min(firstAt - start, sinceZeroMs))
+  return (growth * (beforeMs + sampledMs + extension(end - lastAt))) / sampledMs
+}
+
+/** The value of the least-squares line at `at`. */
+function predictLinear({ times, values }: Samples, at: number): number {
+  const [meanTime, meanValue] = [meanOf(times), meanOf(values)]
+  let [covariance, variance] = [0, 0]
+  for (const [index, time] of times.entries()) {
+    covariance += (time - meanTime) * ((values[index] ?? 0) - meanValue)
+    variance += (time - meanTime) ** 2
+  }
+  return meanValue + (covariance / variance) * (at - meanTime)
+}
+
+function sumOfSteps(
+  values: readonly number[],
+  step: (previous: number, value: number) => number,
+): number {
+  let [sum, previous] = [0, values[0] ?? 0]
+  for (const value of values) {
+    sum += step(previous, value)
+    previous = value
+  }
+  return sum
+}
+
+function meanOf(values: readonly number[]): number {
+  return values.reduce((sum, value) => sum + value) / values.length
+}
+
+function secondsOf({ start, end }: Bounds): number {
+  return (end - start) / 1000
 }

@@ -10,35 +10,21 @@ import { CAUSES } from '../../../ops/observe/inhibitions.ts'
 import { RECORDINGS } from '../../../ops/observe/recording-rules.ts'
 import { durationOf } from '../../../server/base/duration.ts'
 import { CASES } from '../../support/observe/alert-cases.ts'
+import { snapshotsOf } from '../../support/observe/promtool.ts'
 
 const test = suite('alert rules without Prometheus')
 const engine = () => new Engine(new Map(RECORDINGS.map(({ record, expr }) => [record, expr])))
 
-function expand(notation) {
-  return notation.split(' ').flatMap(part => {
-    const [, first, step = 0, count = 0] = /^(-?[\d.]+)([+-][\d.]+)?(?:x(\d+))?$/.exec(part)
-    return Array.from({ length: Number(count) + 1 }, (_, index) => Number(first) + index * step)
-  })
-}
-
 /** The series that have matched for `forSeconds` at the end. */
 function firing({ expr, forSeconds = 0 }, { series, at }, stepSeconds = 5) {
   const query = engine().compile(expr)
-  const inputs = Object.entries(series).map(([text, values]) => {
-    const labels = Object.fromEntries([...text.matchAll(/(\w+)="(.*?)"/g)].map(m => m.slice(1)))
-    return { name: text.split('{')[0], labels, values: expand(values) }
-  })
   const end = durationOf(at) / 1e6
   let holding = []
-  for (let now = 0; now <= end; now += stepSeconds) {
-    const metrics = new Map(inputs.map(({ name }) => [name, []]))
-    for (const { name, labels, values } of inputs) {
-      metrics.get(name).push({ labels, value: values[now / stepSeconds] ?? values.at(-1) })
-    }
+  for (const snapshot of snapshotsOf(series, stepSeconds, end)) {
     const since = new Map(holding.map(one => [signatureOf(one.labels), one.since]))
-    holding = query({ at: now * 1000, metrics }).map(one => ({
+    holding = query(snapshot).map(one => ({
       ...one,
-      since: since.get(signatureOf(one.labels)) ?? now,
+      since: since.get(signatureOf(one.labels)) ?? snapshot.at / 1000,
     }))
   }
   return holding.filter(({ since }) => end - since >= forSeconds)
