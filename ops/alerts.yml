@@ -40,7 +40,7 @@ groups:
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassonefailurefromloss"
       - alert: ShardglassQuorumLost
         expr: |
-          group:shardglass_failures_survived:min < 0 unless on (cluster, role, group) shardglass_paxos_is_ready == 1
+          group:shardglass_failures_survived:min < 0 unless on (cluster, role, group) (shardglass_paxos_is_ready unless on (cluster, role, group, replica, instance) up == 0) == 1
         for: 15s
         labels:
           severity: critical
@@ -52,7 +52,7 @@ groups:
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassquorumlost"
       - alert: ShardglassNoLeader
         expr: |
-          max by (cluster, role, group) (shardglass_paxos_is_leader) == 0 unless on (cluster, role, group) shardglass_paxos_is_ready == 1 unless on (cluster, role, group) group:shardglass_left:max
+          max by (cluster, role, group) ((shardglass_paxos_is_leader unless on (cluster, role, group, replica, instance) up == 0)) == 0 unless on (cluster, role, group) (shardglass_paxos_is_ready unless on (cluster, role, group, replica, instance) up == 0) == 1 unless on (cluster, role, group) group:shardglass_left:max
         for: 10s
         labels:
           severity: critical
@@ -64,7 +64,7 @@ groups:
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassnoleader"
       - alert: ShardglassTwoLeaders
         expr: |
-          sum by (cluster, role, group) (shardglass_paxos_is_leader) > 1
+          sum by (cluster, role, group) ((shardglass_paxos_is_leader unless on (cluster, role, group, replica, instance) up == 0)) > 1
         for: 30s
         labels:
           severity: warning
@@ -88,7 +88,7 @@ groups:
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassleaderflapping"
       - alert: ShardglassReplicaNotReady
         expr: |
-          shardglass_paxos_is_ready == 0 unless on (cluster, role, group) group:shardglass_left:max
+          (shardglass_paxos_is_ready unless on (cluster, role, group, replica, instance) up == 0) == 0 unless on (cluster, role, group) group:shardglass_left:max
         for: 60s
         labels:
           severity: warning
@@ -100,7 +100,7 @@ groups:
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassreplicanotready"
       - alert: ShardglassReplicaHasNoVote
         expr: |
-          (shardglass_paxos_is_voter or 0 * (up{role=~"shardmaster|shardkv"} == 1)) == 0 unless on (cluster, role, group) group:shardglass_left:max
+          ((shardglass_paxos_is_voter unless on (cluster, role, group, replica, instance) up == 0) or 0 * (up{role=~"shardmaster|shardkv"} == 1)) == 0 unless on (cluster, role, group) group:shardglass_left:max
         for: 300s
         labels:
           severity: warning
@@ -114,7 +114,7 @@ groups:
     rules:
       - alert: ShardglassReplicaCorrupt
         expr: |
-          count by (cluster, role, group, replica) (label_replace(max by (cluster, role, group, peer) (shardglass_state_is_diverged) == 1, "replica", "$1", "peer", "(.+)") or (shardglass_store_quarantine_age_seconds >= 0) < 86400)
+          count by (cluster, role, group, replica) (label_replace(max by (cluster, role, group, peer) ((shardglass_state_is_diverged unless on (cluster, role, group, replica, instance) up == 0)) == 1, "replica", "$1", "peer", "(.+)") or ((shardglass_store_quarantine_age_seconds unless on (cluster, role, group, replica, instance) up == 0) >= 0) < 86400)
         for: 0s
         labels:
           severity: critical
@@ -126,7 +126,7 @@ groups:
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassreplicacorrupt"
       - alert: ShardglassStatesDiffer
         expr: |
-          sum by (cluster, role, group) (increase(shardglass_state_comparisons_total{result!="equal"}[15m])) > 0 or min by (cluster, role, group) (shardglass_state_mismatch_age_seconds >= 0) < 900
+          sum by (cluster, role, group) (increase(shardglass_state_comparisons_total{result!="equal"}[15m])) > 0 or min by (cluster, role, group) ((shardglass_state_mismatch_age_seconds unless on (cluster, role, group, replica, instance) up == 0) >= 0) < 900
         for: 0s
         labels:
           severity: critical
@@ -138,7 +138,7 @@ groups:
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassstatesdiffer"
       - alert: ShardglassReplicaLagging
         expr: |
-          max by (cluster, role, group, peer) (shardglass_paxos_peer_lag_slots) > 1000 unless on (cluster, role, group) group:shardglass_left:max
+          max by (cluster, role, group, peer) ((shardglass_paxos_peer_lag_slots unless on (cluster, role, group, replica, instance) up == 0)) > 1000 unless on (cluster, role, group) group:shardglass_left:max
         for: 60s
         labels:
           severity: warning
@@ -150,7 +150,7 @@ groups:
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassreplicalagging"
       - alert: ShardglassReplicaSilent
         expr: |
-          max by (cluster, role, group, peer) (shardglass_paxos_peer_silence_seconds) > 10 unless on (cluster, role, group) group:shardglass_left:max
+          max by (cluster, role, group, peer) ((shardglass_paxos_peer_silence_seconds unless on (cluster, role, group, replica, instance) up == 0)) > 10 unless on (cluster, role, group) group:shardglass_left:max
         for: 60s
         labels:
           severity: warning
@@ -162,7 +162,7 @@ groups:
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassreplicasilent"
       - alert: ShardglassApplyBehind
         expr: |
-          shardglass_paxos_decided_slot - shardglass_paxos_applied_slot > 1000
+          (shardglass_paxos_decided_slot unless on (cluster, role, group, replica, instance) up == 0) - (shardglass_paxos_applied_slot unless on (cluster, role, group, replica, instance) up == 0) > 1000
         for: 30s
         labels:
           severity: warning
@@ -174,7 +174,7 @@ groups:
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassapplybehind"
       - alert: ShardglassPeerSlow
         expr: |
-          (histogram_quantile(0.99, sum by (cluster, role, group, peer, le) (rate(shardglass_paxos_peer_answer_seconds_bucket[5m]))) unless on (cluster, role, group, peer) label_replace(shardglass_paxos_is_leader == 1, "peer", "$1", "replica", "(.+)")) > 0.15 unless on (cluster, role, group) group:shardglass_left:max
+          (histogram_quantile(0.99, sum by (cluster, role, group, peer, le) (rate(shardglass_paxos_peer_answer_seconds_bucket[5m]))) unless on (cluster, role, group, peer) label_replace((shardglass_paxos_is_leader unless on (cluster, role, group, replica, instance) up == 0) == 1, "peer", "$1", "replica", "(.+)")) > 0.15 unless on (cluster, role, group) group:shardglass_left:max
         for: 300s
         labels:
           severity: warning
@@ -200,7 +200,7 @@ groups:
     rules:
       - alert: ShardglassReleasesDiffer
         expr: |
-          count by (cluster) (count by (cluster, version) (shardglass_build_info{role=~"shardmaster|shardkv"})) > 1 or max by (cluster) (shardglass_rules_newest) > min by (cluster) (shardglass_rules_newest) or count by (cluster) (shardglass_build_info{role=~"shardmaster|shardkv"}) > count by (cluster) (shardglass_rules_newest)
+          count by (cluster) (count by (cluster, version) ((shardglass_build_info{role=~"shardmaster|shardkv"} unless on (cluster, role, group, replica, instance) up == 0))) > 1 or max by (cluster) ((shardglass_rules_newest unless on (cluster, role, group, replica, instance) up == 0)) > min by (cluster) ((shardglass_rules_newest unless on (cluster, role, group, replica, instance) up == 0)) or count by (cluster) ((shardglass_build_info{role=~"shardmaster|shardkv"} unless on (cluster, role, group, replica, instance) up == 0)) > count by (cluster) ((shardglass_rules_newest unless on (cluster, role, group, replica, instance) up == 0))
         for: 86400s
         labels:
           severity: warning
@@ -212,7 +212,7 @@ groups:
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassreleasesdiffer"
       - alert: ShardglassReleaseTooOld
         expr: |
-          sum by (cluster) (increase(shardglass_transport_failures_total{reason="tooOld"}[10m])) > 0 or min by (cluster) (shardglass_rules_newest or 0 * shardglass_paxos_is_voter) < max by (cluster) (shardglass_rules_current)
+          sum by (cluster) (increase(shardglass_transport_failures_total{reason="tooOld"}[10m])) > 0 or min by (cluster) ((shardglass_rules_newest unless on (cluster, role, group, replica, instance) up == 0) or 0 * (shardglass_paxos_is_voter unless on (cluster, role, group, replica, instance) up == 0)) < max by (cluster) ((shardglass_rules_current unless on (cluster, role, group, replica, instance) up == 0))
         for: 0s
         labels:
           severity: warning
@@ -262,13 +262,13 @@ groups:
           runbook_url: "http://127.0.0.1:4400/runbook#shardglasserrorbudgetleaks"
       - alert: ShardglassSlowRequests
         expr: |
-          cluster_op:shardglass_request_duration_seconds:p99_rate5m{op=~"get|put|puthash|delete"} > 0.25
+          cluster_op:shardglass_request_duration_seconds:p99_rate5m{op!~"batch|list|restore"} > 0.25 or cluster_op:shardglass_request_duration_seconds:p99_rate5m > 2
         for: 300s
         labels:
           severity: warning
         annotations:
           summary: "The p99 latency of {{ $labels.op }} is {{ $value | humanizeDuration }}"
-          description: "The threshold is 0.25 s. Instance latency by phase shows whether the time goes to a disk, a peer or the queue."
+          description: "The threshold is 0.25 s, or 2 s for batches, lists and restores. Instance latency by phase shows whether the time goes to a disk, a peer or the queue."
           action: "Run shardctl trace slow to see where the time goes."
           panel: "overview: Latency by operation"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassslowrequests"
@@ -288,7 +288,7 @@ groups:
     rules:
       - alert: ShardglassProcessFrozen
         expr: |
-          shardglass_event_loop_frozen_ratio > 0.4 unless on (cluster, role, group) group:shardglass_left:max
+          (shardglass_event_loop_frozen_ratio unless on (cluster, role, group, replica, instance) up == 0) > 0.4 unless on (cluster, role, group) group:shardglass_left:max
         for: 30s
         labels:
           severity: warning
@@ -300,7 +300,7 @@ groups:
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassprocessfrozen"
       - alert: ShardglassEventLoopSaturated
         expr: |
-          shardglass_event_loop_utilization_ratio > 0.95
+          (shardglass_event_loop_utilization_ratio unless on (cluster, role, group, replica, instance) up == 0) > 0.95
         for: 120s
         labels:
           severity: warning
@@ -324,7 +324,7 @@ groups:
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassprocessorstarved"
       - alert: ShardglassRestarting
         expr: |
-          changes(process_start_time_seconds{role=~"shardmaster|shardkv|archive"}[15m]) >= 3
+          changes(process_start_time_seconds{role=~"shardmaster|shardkv|archive|dashboard"}[15m]) >= 3
         for: 0s
         labels:
           severity: critical
@@ -336,7 +336,7 @@ groups:
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassrestarting"
       - alert: ShardglassFileDescriptors
         expr: |
-          process_open_fds{role=~"shardmaster|shardkv|archive"} / process_max_fds > 0.8
+          (process_open_fds{role=~"shardmaster|shardkv|archive|dashboard"} unless on (cluster, role, group, replica, instance) up == 0) / (process_max_fds unless on (cluster, role, group, replica, instance) up == 0) > 0.8
         for: 300s
         labels:
           severity: warning
@@ -348,7 +348,7 @@ groups:
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassfiledescriptors"
       - alert: ShardglassCertificateExpiring
         expr: |
-          shardglass_tls_expiry_timestamp_seconds - time() < 14 * 86400
+          (shardglass_tls_expiry_timestamp_seconds unless on (cluster, role, group, replica, instance) up == 0) - time() < 14 * 86400
         for: 300s
         labels:
           severity: warning
@@ -362,8 +362,8 @@ groups:
     rules:
       - alert: ShardglassDiskSlow
         expr: |
-          shardglass_wal_sync_median_seconds > 0.1
-          unless on (cluster, role, group, replica) (max by (cluster, role, group, replica) (shardglass_wal_sync_median_seconds) < 2 * histogram_quantile(0.9, sum by (cluster, role, group, replica, le) (rate(shardglass_event_loop_lag_seconds_bucket[1m]))))
+          (shardglass_wal_sync_median_seconds unless on (cluster, role, group, replica, instance) up == 0) > 0.1
+          unless on (cluster, role, group, replica) (max by (cluster, role, group, replica) ((shardglass_wal_sync_median_seconds unless on (cluster, role, group, replica, instance) up == 0)) < 2 * histogram_quantile(0.9, sum by (cluster, role, group, replica, le) (rate(shardglass_event_loop_lag_seconds_bucket[1m]))))
           unless on (cluster, role, group) group:shardglass_left:max
         for: 30s
         labels:
@@ -390,7 +390,7 @@ groups:
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassfsyncslow"
       - alert: ShardglassDiskFull
         expr: |
-          shardglass_disk_is_full == 1 or shardglass_wal_is_full == 1 or (increase(shardglass_store_full_rounds_total[5m]) > 0 unless shardglass_disk_is_full)
+          (shardglass_disk_is_full unless on (cluster, role, group, replica, instance) up == 0) == 1 or (shardglass_wal_is_full unless on (cluster, role, group, replica, instance) up == 0) == 1 or (increase(shardglass_store_full_rounds_total[5m]) > 0 unless (shardglass_disk_is_full unless on (cluster, role, group, replica, instance) up == 0) unless up == 0)
         for: 0s
         labels:
           severity: critical
@@ -402,22 +402,22 @@ groups:
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassdiskfull"
       - alert: ShardglassWritesMayBeLost
         expr: |
-          shardglass_disk_lost_writes_directories > 0
+          (shardglass_disk_lost_writes_directories unless on (cluster, role, group, replica, instance) up == 0) > 0
         for: 0s
         labels:
           severity: critical
         annotations:
           summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} has quarantined acknowledged writes that its group may have lost"
-          description: "While this replica was away, its group continued with one that was restored from a snapshot. This replica has quarantined its data, which may hold the only copy of those writes."
+          description: "While this replica was away, its group was recovered without it, or continued with a replica that was restored from a snapshot. This replica has quarantined its data, which may hold the only copy of those writes."
           action: "Read the directory that shardctl status names with shardctl export --dir, then remove it."
           panel: "storage: Possibly lost writes"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglasswritesmaybelost"
       - alert: ShardglassDiskFilling
         expr: |
-          shardglass_disk_free_bytes / shardglass_disk_size_bytes < 0.1
+          (shardglass_disk_free_bytes unless on (cluster, role, group, replica, instance) up == 0) / (shardglass_disk_size_bytes unless on (cluster, role, group, replica, instance) up == 0) < 0.1
           or
           (
-            shardglass_disk_free_bytes / shardglass_disk_size_bytes < 0.4
+            (shardglass_disk_free_bytes unless on (cluster, role, group, replica, instance) up == 0) / (shardglass_disk_size_bytes unless on (cluster, role, group, replica, instance) up == 0) < 0.4
             and predict_linear(shardglass_disk_free_bytes[1h], 4 * 3600) < 0
           )
         for: 300s
@@ -431,7 +431,7 @@ groups:
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassdiskfilling"
       - alert: ShardglassStoreBehind
         expr: |
-          shardglass_paxos_applied_slot - shardglass_paxos_durable_slot > 100000
+          (shardglass_paxos_applied_slot unless on (cluster, role, group, replica, instance) up == 0) - (shardglass_paxos_durable_slot unless on (cluster, role, group, replica, instance) up == 0) > 100000
         for: 300s
         labels:
           severity: warning
@@ -445,7 +445,7 @@ groups:
     rules:
       - alert: ShardglassShardTwoOwners
         expr: |
-          count by (cluster, shard) (shardglass_shard_serving == 1 and on (cluster, role, group, replica) shardglass_paxos_is_leader == 1) > 1
+          count by (cluster, shard) ((shardglass_shard_serving unless on (cluster, role, group, replica, instance) up == 0) == 1 and on (cluster, role, group, replica) (shardglass_paxos_is_leader unless on (cluster, role, group, replica, instance) up == 0) == 1) > 1
         for: 60s
         labels:
           severity: critical
@@ -457,7 +457,7 @@ groups:
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassshardtwoowners"
       - alert: ShardglassShardNoOwner
         expr: |
-          max by (cluster, shard) (shardglass_shard_serving) == 0
+          max by (cluster, shard) ((shardglass_shard_serving unless on (cluster, role, group, replica, instance) up == 0)) == 0
         for: 60s
         labels:
           severity: critical
@@ -469,7 +469,7 @@ groups:
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassshardnoowner"
       - alert: ShardglassHandoffStuck
         expr: |
-          max by (cluster, group) (shardglass_handoff_oldest_age_seconds unless shardglass_paxos_is_leader == 0) > 20 unless on (cluster) ((shardglass_handoff_arrival_age_seconds >= 0) < 20 or sum by (cluster) (increase(shardglass_handoff_bytes_total{direction="in"}[1m]) unless on (cluster, group, replica) shardglass_handoff_arrival_age_seconds) > 0 or sum by (cluster) (increase(shardglass_handoffs_total{direction="in"}[1m]) unless on (cluster, group, replica) shardglass_handoff_arrival_age_seconds) > 0)
+          max by (cluster, group) ((shardglass_handoff_oldest_age_seconds unless on (cluster, role, group, replica, instance) up == 0) unless (shardglass_paxos_is_leader unless on (cluster, role, group, replica, instance) up == 0) == 0) > 20 unless on (cluster) (((shardglass_handoff_arrival_age_seconds unless on (cluster, role, group, replica, instance) up == 0) >= 0) < 20 or sum by (cluster) (increase(shardglass_handoff_bytes_total{direction="in"}[1m]) unless on (cluster, group, replica) (shardglass_handoff_arrival_age_seconds unless on (cluster, role, group, replica, instance) up == 0)) > 0 or sum by (cluster) (increase(shardglass_handoffs_total{direction="in"}[1m]) unless on (cluster, group, replica) (shardglass_handoff_arrival_age_seconds unless on (cluster, role, group, replica, instance) up == 0)) > 0)
         for: 40s
         labels:
           severity: critical
@@ -481,7 +481,7 @@ groups:
           runbook_url: "http://127.0.0.1:4400/runbook#shardglasshandoffstuck"
       - alert: ShardglassMovedShardDiffers
         expr: |
-          max by (cluster, group) (shardglass_shards{phase="kept"}) > 0
+          max by (cluster, group) ((shardglass_shards{phase="kept"} unless on (cluster, role, group, replica, instance) up == 0)) > 0
         for: 0s
         labels:
           severity: critical
@@ -493,7 +493,7 @@ groups:
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassmovedsharddiffers"
       - alert: ShardglassShardsLost
         expr: |
-          max by (cluster, group) (shardglass_recovery_shards{state="lost"}) > 0
+          max by (cluster, group) ((shardglass_recovery_shards{state="lost"} unless on (cluster, role, group, replica, instance) up == 0)) > 0
         for: 0s
         labels:
           severity: critical
@@ -505,7 +505,7 @@ groups:
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassshardslost"
       - alert: ShardglassRecoveryStuck
         expr: |
-          max by (cluster, group) (shardglass_recovery_shards{state="suspended"}) > 0
+          max by (cluster, group) ((shardglass_recovery_shards{state="suspended"} unless on (cluster, role, group, replica, instance) up == 0)) > 0
         for: 60s
         labels:
           severity: critical
@@ -517,7 +517,7 @@ groups:
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassrecoverystuck"
       - alert: ShardglassConfigBehind
         expr: |
-          max by (cluster) (shardglass_master_config_number) - on (cluster) group_right () max by (cluster, group) (shardglass_config_number) > 0 unless on (cluster, group) group:shardglass_left:max unless on (cluster) ((shardglass_handoff_arrival_age_seconds >= 0) < 20 or sum by (cluster) (increase(shardglass_handoff_bytes_total{direction="in"}[1m]) unless on (cluster, group, replica) shardglass_handoff_arrival_age_seconds) > 0 or sum by (cluster) (increase(shardglass_handoffs_total{direction="in"}[1m]) unless on (cluster, group, replica) shardglass_handoff_arrival_age_seconds) > 0)
+          max by (cluster) ((shardglass_master_config_number unless on (cluster, role, group, replica, instance) up == 0)) - on (cluster) group_right () max by (cluster, group) ((shardglass_config_number unless on (cluster, role, group, replica, instance) up == 0)) > 0 unless on (cluster, group) group:shardglass_left:max unless on (cluster) (((shardglass_handoff_arrival_age_seconds unless on (cluster, role, group, replica, instance) up == 0) >= 0) < 20 or sum by (cluster) (increase(shardglass_handoff_bytes_total{direction="in"}[1m]) unless on (cluster, group, replica) (shardglass_handoff_arrival_age_seconds unless on (cluster, role, group, replica, instance) up == 0)) > 0 or sum by (cluster) (increase(shardglass_handoffs_total{direction="in"}[1m]) unless on (cluster, group, replica) (shardglass_handoff_arrival_age_seconds unless on (cluster, role, group, replica, instance) up == 0)) > 0)
         for: 120s
         labels:
           severity: critical
@@ -529,7 +529,7 @@ groups:
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassconfigbehind"
       - alert: ShardglassDataMissing
         expr: |
-          max by (cluster, role, group) (shardglass_data_missing) > 0
+          max by (cluster, role, group) ((shardglass_data_missing unless on (cluster, role, group, replica, instance) up == 0)) > 0
         for: 15s
         labels:
           severity: critical
@@ -541,7 +541,7 @@ groups:
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassdatamissing"
       - alert: ShardglassMasterUnreachable
         expr: |
-          max by (cluster, group) (shardglass_config_poll_age_seconds) > 10 unless on (cluster, group) group:shardglass_left:max
+          max by (cluster, group) ((shardglass_config_poll_age_seconds unless on (cluster, role, group, replica, instance) up == 0)) > 10 unless on (cluster, group) group:shardglass_left:max
         for: 30s
         labels:
           severity: warning
@@ -553,7 +553,7 @@ groups:
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassmasterunreachable"
       - alert: ShardglassShardsUnassigned
         expr: |
-          max by (cluster) (shardglass_master_group_shards{owner="0"}) > 0 and on (cluster) max by (cluster) (shardglass_master_config_number) > 0
+          max by (cluster) ((shardglass_master_group_shards{owner="0"} unless on (cluster, role, group, replica, instance) up == 0)) > 0 and on (cluster) max by (cluster) ((shardglass_master_config_number unless on (cluster, role, group, replica, instance) up == 0)) > 0
         for: 60s
         labels:
           severity: critical
@@ -565,7 +565,7 @@ groups:
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassshardsunassigned"
       - alert: ShardglassUnbalanced
         expr: |
-          max by (cluster) (shardglass_master_shard_spread) > 1
+          max by (cluster) ((shardglass_master_shard_spread unless on (cluster, role, group, replica, instance) up == 0)) > 1
         for: 900s
         labels:
           severity: info
@@ -579,7 +579,7 @@ groups:
     rules:
       - alert: ShardglassContendedKey
         expr: |
-          max by (cluster, role, group) (shardglass_contended_key_shard and (shardglass_contended_key_conflicts_per_second >= 10 or shardglass_contended_key_waiters >= 2))
+          max by (cluster, role, group) ((shardglass_contended_key_shard unless on (cluster, role, group, replica, instance) up == 0) and ((shardglass_contended_key_conflicts_per_second unless on (cluster, role, group, replica, instance) up == 0) >= 10 or (shardglass_contended_key_waiters unless on (cluster, role, group, replica, instance) up == 0) >= 2))
         for: 300s
         labels:
           severity: warning
@@ -591,7 +591,7 @@ groups:
           runbook_url: "http://127.0.0.1:4400/runbook#shardglasscontendedkey"
       - alert: ShardglassHotKey
         expr: |
-          max by (cluster, role, group) (shardglass_hot_key_shard and shardglass_hot_key_operations_per_second >= 200 and shardglass_hot_key_load_ratio >= 0.5)
+          max by (cluster, role, group) ((shardglass_hot_key_shard unless on (cluster, role, group, replica, instance) up == 0) and (shardglass_hot_key_operations_per_second unless on (cluster, role, group, replica, instance) up == 0) >= 200 and (shardglass_hot_key_load_ratio unless on (cluster, role, group, replica, instance) up == 0) >= 0.5)
         for: 300s
         labels:
           severity: warning
@@ -605,7 +605,7 @@ groups:
     rules:
       - alert: ShardglassAuditViolation
         expr: |
-          sum by (cluster, check) (shardglass_audit_open_violations{check!~"state|handoff"}) > 0
+          sum by (cluster, check) ((shardglass_audit_open_violations{check!~"state|handoff"} unless on (cluster, role, group, replica, instance) up == 0)) > 0
         for: 0s
         labels:
           severity: critical
@@ -617,7 +617,7 @@ groups:
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassauditviolation"
       - alert: ShardglassProbeFailing
         expr: |
-          max by (cluster, group) (label_replace(shardglass_probe_failing_seconds, "group", "$1", "probed_group", "(.+)")) > 10
+          max by (cluster, group) (label_replace((shardglass_probe_failing_seconds unless on (cluster, role, group, replica, instance) up == 0), "group", "$1", "probed_group", "(.+)")) > 10
         for: 60s
         labels:
           severity: critical
@@ -629,7 +629,7 @@ groups:
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassprobefailing"
       - alert: ShardglassNotRecording
         expr: |
-          min by (cluster) (shardglass_recorder_is_recording) == 0
+          min by (cluster) ((shardglass_recorder_is_recording unless on (cluster, role, group, replica, instance) up == 0)) == 0
         for: 900s
         labels:
           severity: warning
@@ -643,7 +643,7 @@ groups:
     rules:
       - alert: ShardglassBackupOverdue
         expr: |
-          (min by (cluster, backup_job) (shardglass_backup_job_age_seconds) > max by (cluster, backup_job) (shardglass_backup_job_alert_after_seconds > 0)) or ((min by (cluster) (shardglass_backup_age_seconds >= 0) > max by (cluster) (shardglass_backup_alert_after_seconds > 0)) unless on (cluster) shardglass_backup_job_age_seconds)
+          (min by (cluster, backup_job) ((shardglass_backup_job_age_seconds unless on (cluster, role, group, replica, instance) up == 0)) > max by (cluster, backup_job) ((shardglass_backup_job_alert_after_seconds unless on (cluster, role, group, replica, instance) up == 0) > 0)) or ((min by (cluster) ((shardglass_backup_age_seconds unless on (cluster, role, group, replica, instance) up == 0) >= 0) > max by (cluster) ((shardglass_backup_alert_after_seconds unless on (cluster, role, group, replica, instance) up == 0) > 0)) unless on (cluster) (shardglass_backup_job_age_seconds unless on (cluster, role, group, replica, instance) up == 0))
         for: 60s
         labels:
           severity: warning
@@ -655,7 +655,7 @@ groups:
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassbackupoverdue"
       - alert: ShardglassRestoreUnfinished
         expr: |
-          min by (cluster) (shardglass_restore_in_progress) == 1
+          min by (cluster) ((shardglass_restore_in_progress unless on (cluster, role, group, replica, instance) up == 0)) == 1
         for: 1800s
         labels:
           severity: warning
@@ -693,7 +693,7 @@ groups:
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassarchivedown"
       - alert: ShardglassArchiveFull
         expr: |
-          shardglass_archive_is_full == 1
+          (shardglass_archive_is_full unless on (cluster, role, group, replica, instance) up == 0) == 1
         for: 60s
         labels:
           severity: warning

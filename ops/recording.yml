@@ -27,9 +27,9 @@ groups:
       - record: group:shardglass_configured:max
         expr: |
           max by (cluster, group) (label_replace(
-            shardglass_master_group_shards and on (cluster, replica) (
-              shardglass_master_config_number
-              == on (cluster) group_left () max by (cluster) (shardglass_master_config_number)
+            (shardglass_master_group_shards unless on (cluster, role, group, replica, instance) up == 0) and on (cluster, replica) (
+              (shardglass_master_config_number unless on (cluster, role, group, replica, instance) up == 0)
+              == on (cluster) group_left () max by (cluster) ((shardglass_master_config_number unless on (cluster, role, group, replica, instance) up == 0))
             ),
             "group", "$1", "owner", "(.+)"
           ))
@@ -39,7 +39,7 @@ groups:
           max by (cluster, role, group) (up{role="shardkv"})
           and on (cluster) group:shardglass_configured:max
           unless on (cluster, group) group:shardglass_configured:max
-          unless on (cluster, group) max by (cluster, group) (shardglass_shards) > 0
+          unless on (cluster, group) max by (cluster, group) ((shardglass_shards unless on (cluster, role, group, replica, instance) up == 0)) > 0
       # Replicas that a group should have.
       - record: group:shardglass_replicas:count
         expr: |
@@ -53,12 +53,12 @@ groups:
       # Voters that are up.
       - record: group:shardglass_voters:sum
         expr: |
-          sum by (cluster, role, group) (shardglass_paxos_is_voter or 0 * up{role=~"shardmaster|shardkv"})
+          sum by (cluster, role, group) ((shardglass_paxos_is_voter unless on (cluster, role, group, replica, instance) up == 0) or 0 * up{role=~"shardmaster|shardkv"})
           unless on (cluster, role, group) group:shardglass_left:max
       # Replicas that count towards quorum; newly added learners are excluded.
       - record: group:shardglass_members:min
         expr: |
-          max by (cluster, role, group) (shardglass_paxos_members > 0) < group:shardglass_replicas:count
+          max by (cluster, role, group) ((shardglass_paxos_members unless on (cluster, role, group, replica, instance) up == 0) > 0) < group:shardglass_replicas:count
           or group:shardglass_replicas:count
       # Voter failures the group can tolerate; negative once quorum is lost.
       - record: group:shardglass_failures_survived:min

@@ -1,6 +1,6 @@
 // Alerts on what clients feel, on the processes that serve them, and on their disks.
 
-import { LATENCY_ALERT_NAMES } from '../../server/base/operations.ts'
+import type { RequestOp } from '../../server/http/traffic.ts'
 import { diskFull } from '../health/explanations.ts'
 import type { Alert } from './alert.ts'
 import { NODE_FIGURES } from './node-figures.ts'
@@ -18,6 +18,12 @@ function burns(factor: number, long: string, short: string): string {
   }
   return `${over(long)} and ${over(short)}`
 }
+
+const LATENCY_P99 = 'cluster_op:shardglass_request_duration_seconds:p99_rate5m'
+/** Their latency grows with their size. Every other operation has the stricter threshold. */
+const BULK_OPS: readonly RequestOp[] = ['batch', 'list', 'restore']
+/** `process_` metrics have no prefix of ours, and other jobs of the same Prometheus export them too. */
+const OWN_PROCESSES = 'role=~"shardmaster|shardkv|archive|dashboard"'
 
 export const CLIENT_ALERTS: readonly Alert[] = [
   {
@@ -65,14 +71,14 @@ export const CLIENT_ALERTS: readonly Alert[] = [
   },
   {
     name: 'ShardglassSlowRequests',
-    expr: `cluster_op:shardglass_request_duration_seconds:p99_rate5m{op=~"${LATENCY_ALERT_NAMES.join('|')}"} > 0.25`,
+    expr: `${LATENCY_P99}{op!~"${BULK_OPS.join('|')}"} > 0.25 or ${LATENCY_P99} > 2`,
     forSeconds: 300,
     lingers: true,
     kind: 'symptom',
     severity: 'warning',
     summary: 'The p99 latency of {{ $labels.op }} is {{ $value | humanizeDuration }}',
     description:
-      'The threshold is 0.25 s. Instance latency by phase shows whether the time goes to a disk, a peer or the queue.',
+      'The threshold is 0.25 s, or 2 s for batches, lists and restores. Instance latency by phase shows whether the time goes to a disk, a peer or the queue.',
     action: 'Run shardctl trace slow to see where the time goes.',
     page: '/charts',
     panel: ['overview', 'Latency by operation'],
@@ -137,7 +143,7 @@ export const PROCESS_ALERTS: readonly Alert[] = [
   },
   {
     name: 'ShardglassRestarting',
-    expr: 'changes(process_start_time_seconds{role=~"shardmaster|shardkv|archive"}[15m]) >= 3',
+    expr: `changes(process_start_time_seconds{${OWN_PROCESSES}}[15m]) >= 3`,
     forSeconds: 0,
     kind: 'fault',
     severity: 'critical',
@@ -149,7 +155,7 @@ export const PROCESS_ALERTS: readonly Alert[] = [
   },
   {
     name: 'ShardglassFileDescriptors',
-    expr: 'process_open_fds{role=~"shardmaster|shardkv|archive"} / process_max_fds > 0.8',
+    expr: `process_open_fds{${OWN_PROCESSES}} / process_max_fds > 0.8`,
     forSeconds: 300,
     findingSeconds: 10,
     kind: 'capacity',
@@ -208,8 +214,8 @@ export const DISK_ALERTS: readonly Alert[] = [
   },
   {
     name: 'ShardglassDiskFull',
-    // The counter is for nodes of older releases, which lack the first gauge.
-    expr: 'shardglass_disk_is_full == 1 or shardglass_wal_is_full == 1 or (increase(shardglass_store_full_rounds_total[5m]) > 0 unless shardglass_disk_is_full)',
+    // The counter is for nodes of older releases, which lack the first gauge. So does a dead node.
+    expr: 'shardglass_disk_is_full == 1 or shardglass_wal_is_full == 1 or (increase(shardglass_store_full_rounds_total[5m]) > 0 unless shardglass_disk_is_full unless up == 0)',
     forSeconds: 0,
     kind: 'fault',
     severity: 'critical',
@@ -229,7 +235,7 @@ export const DISK_ALERTS: readonly Alert[] = [
     severity: 'critical',
     summary: `${WHO} has quarantined acknowledged writes that its group may have lost`,
     description:
-      'While this replica was away, its group continued with one that was restored from a snapshot. This replica has quarantined its data, which may hold the only copy of those writes.',
+      'While this replica was away, its group was recovered without it, or continued with a replica that was restored from a snapshot. This replica has quarantined its data, which may hold the only copy of those writes.',
     action:
       'Read the directory that shardctl status names with shardctl export --dir, then remove it.',
     panel: ['storage', 'Possibly lost writes'],

@@ -163,8 +163,8 @@ export const SERVICE_CASES: readonly AlertCase[] = [
       at: '12m',
     },
     spares: {
-      what: 'big batches do',
-      series: histogram('request_duration_seconds', '0.2', 5, 'op="batch"'),
+      what: 'big batches take a second',
+      series: histogram('request_duration_seconds', '1', 0, 'op="batch"'),
       at: '12m',
     },
   },
