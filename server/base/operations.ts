@@ -35,8 +35,8 @@ type OperationSpec = {
   readonly batchCode: Code
   /** Whether a compact batch can give it an expected version. */
   readonly takesBatchVersion: boolean
-  /** Whether the alert on slow requests covers it. */
-  readonly hasLatencyAlert: boolean
+  /** Whether its latency histogram is exported before its first request. */
+  readonly hasEagerHistogram: boolean
 }
 
 export const OPERATIONS = {
@@ -53,7 +53,7 @@ export const OPERATIONS = {
     transactionCode: null,
     batchCode: 0,
     takesBatchVersion: false,
-    hasLatencyAlert: true,
+    hasEagerHistogram: true,
   },
   /** Sets the value. Without a TTL or `keepTtl`, it removes the key's expiry. */
   put: {
@@ -69,7 +69,7 @@ export const OPERATIONS = {
     transactionCode: 1,
     batchCode: 1,
     takesBatchVersion: true,
-    hasLatencyAlert: true,
+    hasEagerHistogram: true,
   },
   /**
    * Sets the value to the 32-bit FNV-1a hash, in decimal, of the previous value and the operand.
@@ -87,7 +87,7 @@ export const OPERATIONS = {
     transactionCode: null,
     batchCode: 2,
     takesBatchVersion: false,
-    hasLatencyAlert: true,
+    hasEagerHistogram: true,
   },
   delete: {
     since: 0,
@@ -102,7 +102,7 @@ export const OPERATIONS = {
     transactionCode: 2,
     batchCode: 3,
     takesBatchVersion: true,
-    hasLatencyAlert: true,
+    hasEagerHistogram: true,
   },
   /** Sets the key's TTL. Its value and version stay. */
   touch: {
@@ -118,7 +118,7 @@ export const OPERATIONS = {
     transactionCode: null,
     batchCode: 4,
     takesBatchVersion: true,
-    hasLatencyAlert: false,
+    hasEagerHistogram: false,
   },
   /** Adds to a decimal counter. The TTL applies only if the key has no expiry yet. */
   add: {
@@ -134,7 +134,7 @@ export const OPERATIONS = {
     transactionCode: 3,
     batchCode: 5,
     takesBatchVersion: false,
-    hasLatencyAlert: false,
+    hasEagerHistogram: false,
   },
 } as const satisfies Readonly<Record<string, OperationSpec>>
 
@@ -149,7 +149,9 @@ export type WriteName = NameWith<{ logCode: Code }>
 export type TransactionalName = NameWith<{ transactionCode: Code }>
 
 export const OPERATION_NAMES = Object.keys(OPERATIONS) as readonly OperationName[]
-export const LATENCY_ALERT_NAMES = OPERATION_NAMES.filter(name => OPERATIONS[name].hasLatencyAlert)
+export const EAGER_HISTOGRAM_NAMES = OPERATION_NAMES.filter(
+  name => OPERATIONS[name].hasEagerHistogram,
+)
 
 export function isTransactional<Operation extends { readonly op: OperationName }>(
   operation: Operation,

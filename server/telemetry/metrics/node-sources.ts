@@ -1,7 +1,7 @@
 // The metric sources outside the core: requests, disk, transport, host and spans.
 
 import { Histogram, LATENCY_SECONDS } from '../../base/histogram.ts'
-import { LATENCY_ALERT_NAMES } from '../../base/operations.ts'
+import { EAGER_HISTOGRAM_NAMES } from '../../base/operations.ts'
 import type { TraceCounters } from '../traces/tracing.ts'
 import type { HealthName } from './health-signals.ts'
 import { by, type HistogramSeries, type Sample, type SourcesOf } from './metric-sources.ts'
@@ -21,7 +21,7 @@ export function requestSources(numbers: NodeNumbers): SourcesOf<RequestName> {
     request_duration_seconds: function* (): Iterable<HistogramSeries> {
       const isGroup = numbers.status().kind === 'shardkv'
       for (const [op, histogram] of traffic.durations) {
-        const isWanted = histogram.sum > 0 || (isGroup && ALERTED_OPS.has(op))
+        const isWanted = histogram.sum > 0 || (isGroup && EAGER_OPS.has(op))
         if (isWanted && isTimed(op)) yield { labels: { op }, histogram, traceOf }
       }
     },
@@ -35,8 +35,7 @@ export function requestSources(numbers: NodeNumbers): SourcesOf<RequestName> {
   }
 }
 
-/** Operations whose latency an alert watches, so their series exist before the first request. */
-const ALERTED_OPS: ReadonlySet<string> = new Set(LATENCY_ALERT_NAMES)
+const EAGER_OPS: ReadonlySet<string> = new Set(EAGER_HISTOGRAM_NAMES)
 
 /** A watch lasts as long as its client wants, and `other` mixes unrelated requests. */
 export function isTimed(op: string): boolean {
