@@ -6,13 +6,13 @@ import { localCluster } from '../ops/local/defaults.ts'
 import { ensureSecrets } from '../ops/local/setup.ts'
 import {
   formatHostPort,
+  listKind,
   parseBaseUrl,
-  parseList,
   parseUrl,
   path,
   valueKind,
 } from '../server/process/flag-values.ts'
-import { checkFlags, flag, readFlags, toggle } from '../server/process/flags.ts'
+import { checkFlags, flag, readFlags, toggle, type Warn } from '../server/process/flags.ts'
 import { SERVER_FLAGS } from '../server/process/server-flags.ts'
 import { schemeOf, type TlsOptions } from '../server/tls/tls-flags.ts'
 import type { KnownNode } from './model/cluster-reader.ts'
@@ -38,7 +38,7 @@ export type Options = TlsOptions & {
 
 const optionalUrl = valueKind('an http:// or https:// URL', parseUrl).nullable().default(null)
 
-const FLAGS = {
+export const DASHBOARD_FLAGS = {
   local: { ...toggle('serve the local cluster; replaces all other flags'), hasVariable: false },
   ...SERVER_FLAGS,
   advertise: flag(
@@ -49,7 +49,7 @@ const FLAGS = {
   shardmasters: flag(
     '<list>',
     'base URLs of the shardmasters',
-    valueKind('a list of http:// or https:// URLs', text => parseList(text, parseUrl)),
+    listKind('a list of http:// or https:// URLs', parseUrl),
   ),
   nodes: flag(
     '<list>',
@@ -75,10 +75,16 @@ const FLAGS = {
   ),
 }
 
-export function dashboardOptions(argv: readonly string[]): Options {
-  const given = readFlags('dashboard', FLAGS, argv)
-  if (given.has('local')) return local()
-  const options = checkFlags(FLAGS, given)
+export function dashboardOptions(argv: readonly string[], warn: Warn = console.error): Options {
+  const given = readFlags('dashboard', DASHBOARD_FLAGS, argv, warn)
+  if (given.has('local')) {
+    for (const [name, { source }] of given) {
+      const isIgnored = name !== 'local' && name in DASHBOARD_FLAGS && source !== 'SHARDGLASS_DATA'
+      if (isIgnored) warn(`${source} has no effect together with --local`)
+    }
+    return local()
+  }
+  const options = checkFlags(DASHBOARD_FLAGS, given)
   const advertise =
     options.advertise ?? new URL(`${schemeOf(options)}://${formatHostPort(options.listen)}`).origin
   return { ...options, advertise, linkFile: join(options.data, 'login.link') }

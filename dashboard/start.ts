@@ -18,7 +18,7 @@ const argv = process.argv.slice(2)
 const REQUESTS_MS = 500
 
 async function start(life: Life): Promise<Running> {
-  const options = dashboardOptions(argv)
+  const options = dashboardOptions(argv, text => life.log('warn', text))
   startTls(options, { isPeer: options.peerTokenFile !== null && options.tlsCa !== undefined }, life)
   const { peerTokenFile, readerTokenFile } = options
   const tokens = new AcceptedTokens(options.tokensFile, () => [], life)

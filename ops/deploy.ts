@@ -3,6 +3,7 @@
 import { describe, EXIT, Refusal } from '../server/process/lifecycle.ts'
 import { guardOutput } from '../server/process/standard-output.ts'
 import { add, init, remove, renew, replace } from './deploy/commands.ts'
+import { exportLines } from './deploy/machine-env.ts'
 import { run } from './deploy/run.ts'
 
 const COMMANDS = new Map(Object.entries({ init, add, replace, remove, renew }))
@@ -13,6 +14,7 @@ if (name !== 'run') guardOutput(detail => console.error(`shardglass ${name}: ${d
 try {
   const command = COMMANDS.get(name)
   if (name === 'run') process.exitCode = await run(argv)
+  else if (name === 'env') console.log(exportLines(process.cwd()).join('\n'))
   else if (command === undefined) throw new Refusal('there is no such command')
   else console.log((await command(argv)).join('\n'))
 } catch (error) {

@@ -8,8 +8,10 @@ import { guardOutput } from '../server/process/standard-output.ts'
 import { localCluster } from './local/defaults.ts'
 import { LOCAL_CLUSTER_FLAGS } from './local/flags.ts'
 import { answeringNodes } from './local/ports.ts'
+import { applyLocalEnv } from './local/variables.ts'
 
 async function main(): Promise<void> {
+  for (const warning of applyLocalEnv()) console.error(`reset: warning: ${warning}`)
   const { data } = parseFlags('reset', LOCAL_CLUSTER_FLAGS, process.argv.slice(2))
   if (typeof data === 'string') process.env.SHARDGLASS_DATA = data
   const cluster = localCluster()

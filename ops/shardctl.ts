@@ -14,6 +14,7 @@ import { type CancelFlags, cancel, cancelOf } from './shardctl/cancel.ts'
 import * as configs from './shardctl/config.ts'
 import { optionsInContext } from './shardctl/context.ts'
 import { addDefragCommand } from './shardctl/defrag.ts'
+import { checkInput } from './shardctl/input-check.ts'
 import { addKeyCommands } from './shardctl/key-commands.ts'
 import { addMaintenanceCommands } from './shardctl/maintenance-commands.ts'
 import * as memberships from './shardctl/members.ts'
@@ -27,6 +28,7 @@ import {
   reportAfterChange,
   reportFailure,
   type Session,
+  say,
   sayFailure,
   UsageError,
   wholeNumber,
@@ -237,6 +239,7 @@ addDefragCommand(program, run)
 addTraceCommands(program, run)
 addAuditCommands(program, run)
 
+checkInput(program, { argv: () => process.argv, warn })
 guardOutput(detail => sayFailure({ code: 'unwritten', outcome: 'unknown', detail }, isJson))
 await main()
 
@@ -282,6 +285,13 @@ function run<Parts extends readonly unknown[]>(
       await session?.close()
     }
   }
+}
+
+/** Under --json a failure is the only line on standard error, so a warning waits for success. */
+function warn(text: string): void {
+  const print = (): void => say(`shardctl: warning: ${text}`)
+  if (isJson) process.once('exit', code => code === CODE.ok && print())
+  else print()
 }
 
 /** Commander's words, with the way out. */
@@ -347,6 +357,7 @@ function move(text: string, gidText: string, { pin, unpin }: PinFlags): Change {
   const gid = wholeNumber(gidText, 'GID', 1)
   const shards = shardsIn([text], SHARDS_MAX)
   if (typeof shards === 'string') throw new UsageError(`SHARDS: ${shards}`)
+  if (pin === true && unpin === true) throw new UsageError('give --pin or --unpin, not both')
   const [shard, ...others] = shards
   const isPinned = pin === true || unpin === true
   if (shard !== undefined && others.length === 0 && !isPinned) return { op: 'move', shard, gid }

@@ -25,6 +25,14 @@ while [ -L "$self" ]; do
 done
 ops=$(cd "$(dirname "$self")" && pwd -P) || exit 1
 
+# systemd starts a process in its machine's folder, and misreads `export` and trailing comments in .env.
+# Read the file again, as `shardglass run` has done for the processes that it supervises.
+read_machine_env() {
+  [ -z "${SHARDGLASS_SUPERVISOR:-}" ] && [ -r .env ] && [ -f Procfile ] && [ -f systemd/shardglass.target ] || return 0
+  exports=$("${NODE:-node}" "$ops/../dist/ops/deploy.js" env) || exit
+  eval "$exports"
+}
+
 command=${1:-}
 [ $# -eq 0 ] || shift
 case $command in
@@ -43,8 +51,14 @@ case $command in
     shift
     exec sh "$ops/supervise.sh" "$name" sh "$ops/shardglass.sh" "$@"
     ;;
-  shardmaster | shardkv | archive) exec sh "$ops/node.sh" "$ops/../dist/ops/start-$command.js" "$@" ;;
-  dashboard) exec sh "$ops/node.sh" "$ops/../dist/dashboard/start.js" "$@" ;;
+  shardmaster | shardkv | archive)
+    read_machine_env
+    exec sh "$ops/node.sh" "$ops/../dist/ops/start-$command.js" "$@"
+    ;;
+  dashboard)
+    read_machine_env
+    exec sh "$ops/node.sh" "$ops/../dist/dashboard/start.js" "$@"
+    ;;
   help | --help | -h) echo "$usage" ;;
   --version | -V) exec "${NODE:-node}" "$ops/../dist/ops/shardctl.js" --version ;;
   *)

@@ -41,7 +41,7 @@ const argv = process.argv.slice(2)
 
 async function start(life: Life): Promise<Running> {
   const flags = expandLocal(argv)
-  const joining = joinOptions('shardkv', flags)
+  const joining = joinOptions('shardkv', flags, text => life.log('warn', text))
   const given = joining ?? shardkvOptions(flags)
   startTls(given, tlsRoleOf(given), life)
   const found = joining && (await life.unlessStopped(findGroup(joining.gid, joining, life.log)))

@@ -34,7 +34,7 @@ const SHARDS = 64
 
 async function start(life: Life): Promise<Running> {
   const flags = expandLocal(argv)
-  const joining = joinOptions('shardmaster', flags)
+  const joining = joinOptions('shardmaster', flags, text => life.log('warn', text))
   const given = joining ?? shardmasterOptions(flags)
   startTls(given, tlsRoleOf(given), life)
   const found = joining && (await life.unlessStopped(findGroup(0, joining, life.log)))

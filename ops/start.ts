@@ -14,6 +14,7 @@ import { refuseIfTaken } from './local/neighbours.ts'
 import type { OutputLine } from './local/output.ts'
 import { unreadyNodes } from './local/ports.ts'
 import { ensureSecrets } from './local/setup.ts'
+import { applyLocalEnv } from './local/variables.ts'
 
 /** On a slow machine, or where a group does not start, the others need not wait longer. */
 const LOADING_MS_MAX = 20_000
@@ -25,6 +26,7 @@ const COMMAND = SHARDGLASS_HOME === undefined ? 'npm start' : 'npx shardglass st
 
 async function main(): Promise<void> {
   process.chdir(SHARDGLASS_HOME ?? ROOT)
+  for (const warning of applyLocalEnv()) console.error(`${COMMAND}: warning: ${warning}`)
   const given = readFlags(COMMAND, START_FLAGS, process.argv.slice(2))
   const { data, logs } = checkFlags(START_FLAGS, given)
   const logSettings = logSettingsOf(given)

@@ -3,19 +3,19 @@
 import type * as z from 'zod'
 import {
   identifier,
+  listKind,
   numberWhere,
   oneOf,
-  parseList,
   parseUrl,
   path,
   valueKind,
 } from '../../server/process/flag-values.ts'
-import { flag, type OptionsOf, parseFlags } from '../../server/process/flags.ts'
+import { flag, type OptionsOf, parseFlags, type Warn } from '../../server/process/flags.ts'
 import { API_SERVER_FLAGS } from '../../server/process/server-flags.ts'
 import { BODY_BYTES_MAX } from '../../server/telemetry/otlp/otlp-span.ts'
 
 const GB = 1024 ** 3
-const UNITS: Readonly<Record<string, number>> = { KB: 1024, MB: 1024 ** 2, GB, TB: 1024 * GB }
+const UNITS: Readonly<Record<string, number>> = { K: 1024, M: 1024 ** 2, G: GB, T: 1024 * GB }
 
 /** A few of the largest batches. */
 const BYTES_MIN = 16 * 1024 ** 2
@@ -23,14 +23,14 @@ const BYTES_MIN = 16 * 1024 ** 2
 /** What Node keeps of a text in one piece is about twice that. */
 const BODY_BYTES_MOST = 256 * 1024 ** 2
 
-const FLAGS = {
+export const ARCHIVE_FLAGS = {
   ...API_SERVER_FLAGS,
   name: { ...API_SERVER_FLAGS.name, schema: identifier.default('archive') },
   peerTokenFile: flag('<path>', 'token with which nodes send their spans', path.optional()),
   shardmasters: flag(
     '<list>',
     "base URLs of the shardmasters, to follow the cluster's tokens; needs --peer-token-file",
-    valueKind('a list of http:// or https:// URLs', text => parseList(text, parseUrl)).default([]),
+    listKind('a list of http:// or https:// URLs', parseUrl).default([]),
   ),
   keepDays: flag(
     '<n>',
@@ -54,16 +54,18 @@ const FLAGS = {
   ),
 }
 
-export type ArchiveProcessOptions = OptionsOf<typeof FLAGS>
+export type ArchiveProcessOptions = OptionsOf<typeof ARCHIVE_FLAGS>
 
-export function archiveOptions(argv: readonly string[]): ArchiveProcessOptions {
-  return parseFlags('start-archive', FLAGS, argv)
+export function archiveOptions(argv: readonly string[], warn?: Warn): ArchiveProcessOptions {
+  return parseFlags('start-archive', ARCHIVE_FLAGS, argv, warn)
 }
 
 function size(expected: string, min: number, max = Number.POSITIVE_INFINITY): z.ZodType<number> {
   return valueKind(expected, text => {
-    const match = /^(\d{1,15})(KB|MB|GB|TB)?$/.exec(text)
-    const bytes = Number(match?.[1]) * (UNITS[match?.[2] ?? ''] ?? 1)
+    const match = /^(\d{1,15}(?:\.\d{1,3})?) *(?:([KMGT])(?:I?B|I)?)?$/.exec(
+      text.trim().toUpperCase(),
+    )
+    const bytes = Math.round(Number(match?.[1]) * (UNITS[match?.[2] ?? ''] ?? 1))
     return bytes >= min && bytes <= max ? bytes : null
   })
 }

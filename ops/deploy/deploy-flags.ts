@@ -5,27 +5,34 @@ import { SHARDS_MAX } from '../../server/base/limits.ts'
 import {
   identifier,
   integer,
+  listKind,
   oneOf,
-  parseList,
   path,
   valueKind,
 } from '../../server/process/flag-values.ts'
-import { flag, toggle } from '../../server/process/flags.ts'
+import { flag, repeated, toggle } from '../../server/process/flags.ts'
 import { CA_DAYS } from './openssl.ts'
 import { GROUPS_MAX, parseHost, REPLICAS_MAX } from './plan.ts'
 
 const host = valueKind('a host name or IP address, without a port', parseHost)
-const hosts = valueKind('a list of different host names or IP addresses, without ports', text =>
-  distinct(parseList(text, parseHost)),
+const hosts = listKind(
+  'a list of different host names or IP addresses, without ports',
+  parseHost,
+  areDistinct,
 )
-const gids = valueKind('a list of different group ids', text =>
-  distinct(parseList(text, item => (/^\d+$/.test(item) ? Number(item) : null))),
+const gids = listKind(
+  'a list of different group ids',
+  item => (/^\d+$/.test(item) ? Number(item) : null),
+  areDistinct,
 )
 const groupCount = integer(1, GROUPS_MAX).optional()
 const days = integer(1, CA_DAYS)
 
 const out = flag('<dir>', "the deployment's folder", path)
-const machines = flag('<list>', 'names or addresses at which the new machines are reached', hosts)
+const machines = repeated(
+  'all',
+  flag('<list>', 'names or addresses at which the new machines are reached', hosts),
+)
 const replicas = flag(
   '<n>',
   'replicas per new group (default: 3)',
@@ -63,18 +70,24 @@ export const ADD_FLAGS = {
   out,
   groups: flag('<n>', 'create this many new groups on the machines', groupCount),
   replicas,
-  extend: flag(
-    '<gids>',
-    'or add a replica to these groups; 0: the shardmasters (default: all)',
-    gids.optional(),
+  extend: repeated(
+    'all',
+    flag(
+      '<gids>',
+      'or add a replica to these groups; 0: the shardmasters (default: all)',
+      gids.optional(),
+    ),
   ),
 }
 
-export const REMOVE_FLAGS = { machine: flag('<host>', 'the machine that goes', host), out }
+export const REMOVE_FLAGS = {
+  machine: repeated('refused', flag('<host>', 'the machine that goes', host)),
+  out,
+}
 
 export const REPLACE_FLAGS = {
   ...REMOVE_FLAGS,
-  with: flag('<host>', 'its successor, which may have the same address', host),
+  with: repeated('refused', flag('<host>', 'its successor, which may have the same address', host)),
 }
 
 // Only the command line can ask for a secret to be replaced.
@@ -82,16 +95,16 @@ export const RENEW_FLAGS = {
   out,
   days: flag('<n>', 'validity of the certificates (default: as before)', days.optional()),
   newKeys: { ...toggle("replace the machines' private keys too"), hasVariable: false },
-  ca: {
+  ca: repeated('refused', {
     ...flag(
       '<step>',
       'replace the CA and its key: add, then switch, then drop',
       oneOf(['add', 'switch', 'drop']).optional(),
     ),
     hasVariable: false,
-  },
+  }),
 }
 
-function distinct<Item>(items: Item[] | null): Item[] | null {
-  return new Set(items).size === items?.length ? items : null
+function areDistinct(items: readonly unknown[]): boolean {
+  return new Set(items).size === items.length
 }

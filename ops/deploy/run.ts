@@ -1,7 +1,7 @@
 // `shardglass run DIR`: checks a machine's folder, and runs its Procfile under foreman.
 
 import { once } from 'node:events'
-import { existsSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { join, resolve } from 'node:path'
 import { Command } from 'commander'
@@ -11,6 +11,9 @@ import { EXIT, Refusal } from '../../server/process/lifecycle.ts'
 import { readTextFile } from '../../server/process/text-file.ts'
 import { TlsContext } from '../../server/tls/tls-context.ts'
 import { ROOT, startForeman, stopOnSignal } from '../local/foreman.ts'
+import { readMachineEnv } from './machine-env.ts'
+
+const PROCFILE_LINE = /^(?:$|#|[\w-]+:\s*\S)/
 
 /** Resolves with the exit code when all processes have stopped. */
 export async function run(argv: readonly string[]): Promise<number> {
@@ -19,7 +22,9 @@ export async function run(argv: readonly string[]): Promise<number> {
     .exitOverride(({ exitCode }) => process.exit(exitCode === 0 ? 0 : EXIT.refused))
     .parse(argv, { from: 'user' }).args
   await checkFolder(folder)
-  const env = { SHARDGLASS: join(ROOT, 'ops/shardglass.sh'), NODE: process.execPath }
+  const { variables, warnings } = readMachineEnv(folder)
+  for (const warning of warnings) console.error(`shardglass run: warning: ${warning}`)
+  const env = { SHARDGLASS: join(ROOT, 'ops/shardglass.sh'), NODE: process.execPath, ...variables }
   // npm passes no signal on, so behind npx the end of the parent has to count as one.
   const isDaemon = process.env.npm_command === undefined && !process.stdout.isTTY
   return await stopOnSignal(startForeman(resolve(folder), env), { isDaemon })
@@ -32,6 +37,15 @@ async function checkFolder(folder: string): Promise<void> {
     throw new Refusal(`${procfile} does not exist: name one machine's folder, such as DIR/10.0.0.1`)
   }
   const text = readTextFile(procfile).replace(/^#.*/gm, '')
+  // Foreman reads the bytes as UTF-8, and reports any line that it cannot parse as a missing file.
+  const bad = readFileSync(procfile, 'utf8')
+    .split('\n')
+    .findIndex(line => !PROCFILE_LINE.test(line))
+  if (bad >= 0) {
+    throw new Refusal(
+      `${procfile}:${bad + 1} must be NAME: COMMAND, a comment or empty, in UTF-8 without a byte-order mark`,
+    )
+  }
   const values = (flag: string): string[] =>
     [...text.matchAll(new RegExp(` --${flag} '?([^\\s']+)`, 'g'))].map(([, value = '']) => value)
   const paths = (flag: string): string[] => values(flag).map(path => resolve(folder, path))

@@ -2,6 +2,7 @@
 // on disk and its neighbours. One base port moves all, so that two clusters can run side by side.
 
 import { join } from 'node:path'
+import { expectedPath } from '../../server/process/path-mistakes.ts'
 
 export type LocalNode = {
   /** `sm1` … `sm3`, `kv1a` … `kv3c`. */
@@ -61,6 +62,9 @@ export const JOINING = new Set([1, 2])
 export function localCluster(env: NodeJS.ProcessEnv = process.env): LocalCluster {
   const base = basePort(env.SHARDGLASS_BASE_PORT)
   const folder = env.SHARDGLASS_DATA || 'data'
+  const expected = expectedPath(folder)
+  if (expected !== null)
+    throw new RangeError(`SHARDGLASS_DATA must be ${expected}, not "${folder}"`)
   const shardmasters = REPLICAS.map((_, replica) =>
     node({ name: `sm${replica + 1}`, kind: 'shardmaster', gid: 0, replica }, base + replica + 1),
   )

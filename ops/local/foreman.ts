@@ -28,6 +28,9 @@ export function startForeman(
     script,
     '--procfile',
     join(folder, 'Procfile'),
+    // Its reader misreads `export` and overrides our variables: `.env` has been applied already.
+    '--env',
+    '/dev/null',
     'start',
   ]
   const foreman = spawn(process.execPath, args, {

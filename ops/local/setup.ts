@@ -11,18 +11,20 @@ import {
   shownMode,
   whyNotMade,
 } from '../../server/node/access.ts'
+import { lastValue } from '../../server/process/arguments.ts'
 import { Refusal } from '../../server/process/lifecycle.ts'
 import { type LocalCluster, localCluster, localFlags } from './defaults.ts'
 
-/** Replaces `--local NAME` with that process's flags. The other flags follow, so they take precedence. */
+/** Adds the flags that `--local NAME` stands for, except those that are given. */
 export function expandLocal(argv: readonly string[]): readonly string[] {
-  const local = argv.indexOf('--local')
-  if (local < 0) return argv
-  const name = argv[local + 1] ?? ''
+  const name = lastValue(argv, '--local')
+  if (name === undefined) return argv
   const cluster = localCluster()
   const expanded = localFlags(cluster, name, ensureSecrets(cluster))
   if (expanded === null) throw new Refusal(`--local: no process "${name}" in the local cluster`)
-  return [...expanded, ...argv.toSpliced(local, 2)]
+  const isGiven = (word = ''): boolean =>
+    word.startsWith('--') && lastValue(argv, word) !== undefined
+  return [...expanded.filter((word, at) => !isGiven(word) && !isGiven(expanded[at - 1])), ...argv]
 }
 
 /** Makes what is missing. Returns the cluster's id. */

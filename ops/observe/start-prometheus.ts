@@ -9,6 +9,7 @@ import { readSecret } from '../../server/credentials/secrets.ts'
 import { type Life, live, Refusal, type Running } from '../../server/process/lifecycle.ts'
 import { type LocalCluster, localCluster } from '../local/defaults.ts'
 import { ensureSecrets } from '../local/setup.ts'
+import { applyLocalEnv } from '../local/variables.ts'
 import { ALERT_GROUPS } from './alert-rules.ts'
 import { INTERVAL_SECONDS, RULE_FILES, runningPlan } from './local-prometheus.ts'
 import { pagesIn } from './pages.ts'
@@ -31,6 +32,15 @@ async function start({ log, onFatal }: Life): Promise<Running> {
     const idle = setInterval(() => undefined, 60_000) // or the supervisor would try again and again
     return { stop: async () => clearInterval(idle) }
   }
+  const [argument] = process.argv.slice(2)
+  if (argument !== undefined) {
+    throw new Refusal(
+      `${argument}: observe takes no arguments; set SHARDGLASS_DATA for another folder`,
+    )
+  }
+  // Under a supervisor, the starter has applied it.
+  const warnings = process.env.SHARDGLASS_SUPERVISOR === undefined ? applyLocalEnv() : []
+  for (const warning of warnings) log('warn', warning)
   const cluster = localCluster()
   const address = `127.0.0.1:${cluster.ports.prometheus}`
   const place = writeConfig(cluster)

@@ -6,6 +6,7 @@ import { ambiguityOf, microsIn, SECOND } from '../../server/base/duration.ts'
 import { Clerk, ShardglassError, ShardmasterClient } from '../../server/client/clerk.ts'
 import { setTlsConnector } from '../../server/client/connect.ts'
 import { isCode, readSecret } from '../../server/credentials/secrets.ts'
+import { splitList } from '../../server/process/arguments.ts'
 import { escaped } from '../../server/process/log.ts'
 import { EXIT_UNWRITTEN } from '../../server/process/standard-output.ts'
 import { readCertificates, toPem } from '../../server/tls/certificates.ts'
@@ -206,7 +207,7 @@ function timeoutOf(text: string): number {
 
 function listOf(text: string | undefined, flag: string): readonly string[] | null {
   if (text === undefined || text.trim() === '') return null
-  const urls = text.split(',').map(url => url.trim().replace(/\/+$/, ''))
+  const urls = splitList(text).map(url => url.replace(/\/+$/, ''))
   const bad = urls.find(url => !/^https?:$/.test(URL.canParse(url) ? new URL(url).protocol : ''))
   if (bad === undefined) return urls
   throw new UsageError(`${flag} must be comma-separated http(s) addresses, not "${bad}"`)

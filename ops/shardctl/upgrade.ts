@@ -3,6 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ShardglassError } from '../../server/client/clerk.ts'
 import { isFinished, type UpgradeState } from '../../server/client/upgrade-state.ts'
+import { splitList } from '../../server/process/arguments.ts'
 import type { NodeView } from '../views/cluster-view.ts'
 import {
   NO_WAY_BACK,
@@ -27,7 +28,7 @@ export async function upgrade(session: Session): Promise<number> {
 
 export async function finish(session: Session, flags: FinishFlags): Promise<number> {
   const waitMs = microsOf(flags.waitSeconds, 1e6, '--wait-seconds must be seconds') / 1e3
-  const without = (flags.without ?? []).flatMap(names => names.split(',')).map(replicaName)
+  const without = (flags.without ?? []).flatMap(splitList).map(replicaName)
   const { state, views } = await look(session)
   if (isFinished(state)) {
     show(session, state, `the cluster is already at version ${state.rules}: nothing to do`)

@@ -1,5 +1,5 @@
-// What Node makes of a process's arguments: a byte that is no UTF-8 becomes U+FFFD, and so two different
-// names become the same one. Such an argument is refused before anything is done with it.
+// Helpers on a process's raw arguments. Node turns a byte that is no UTF-8 into U+FFFD, so two different
+// names become the same one: such an argument is refused before anything is done with it.
 
 import { isUtf8 } from 'node:buffer'
 import { readFileSync } from 'node:fs'
@@ -18,6 +18,12 @@ export function brokenArgument(
     return bytes === undefined ? text.includes(REPLACEMENT) : !isUtf8(bytes)
   })
   return broken ?? null
+}
+
+/** The value of the last `--flag value` or `--flag=value`, for what is needed before the flags are parsed. */
+export function lastValue(argv: readonly string[], flag: string): string | undefined {
+  const at = argv.findLastIndex(word => word === flag || word.startsWith(`${flag}=`))
+  return argv[at] === flag ? argv[at + 1] : argv[at]?.slice(flag.length + 1)
 }
 
 /** Node's own flags and the script come first. */
@@ -39,4 +45,15 @@ function ownCommandLine(): Buffer | null {
   } catch {
     return null
   }
+}
+
+/**
+ * Commas or white space separate items, and a final comma is allowed. An empty item elsewhere is kept: it is
+ * what an unset shell variable leaves.
+ */
+export function splitList(text: string): string[] {
+  return text
+    .replace(/,\s*$/, '')
+    .trim()
+    .split(/\s*,\s*|\s+/)
 }

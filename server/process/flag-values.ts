@@ -2,6 +2,8 @@
 
 import * as z from 'zod'
 import { BOOLEAN_WORDS, parseBoolean } from '../base/boolean.ts'
+import { splitList } from './arguments.ts'
+import { expectedPath } from './path-mistakes.ts'
 
 export type HostPort = { readonly host: string; readonly port: number }
 
@@ -41,7 +43,10 @@ export function integer(min: number, max: number): z.ZodType<number> {
 
 export const boolean = valueKind(BOOLEAN_WORDS, parseBoolean)
 
-export const path = valueKind('a path', text => text || null)
+export const path: z.ZodType<string, string> = z.string().superRefine((text, context) => {
+  const expected = expectedPath(text)
+  if (expected !== null) context.addIssue(expected)
+})
 
 export const identifier = valueKind('1 to 64 characters of A-Z a-z 0-9 . _ -', text =>
   /^[\w.-]{1,64}$/.test(text) ? text : null,
@@ -68,11 +73,26 @@ export function parseBaseUrl(text: string): string | null {
   return /[?#]/.test(text) ? null : parseUrl(text)
 }
 
-/** The items between commas, trimmed; null if one is invalid. */
+/** Null if an item is invalid. */
 export function parseList<Item>(
   text: string,
   parseItem: (text: string) => Item | null,
 ): Item[] | null {
-  const items = text.split(',').map(item => parseItem(item.trim()))
+  const items = splitList(text).map(parseItem)
   return items.every(item => item !== null) ? items : null
+}
+
+/** A list whose error names the item at fault, in `params.item`. `isValid` judges the list as a whole. */
+export function listKind<Item>(
+  expected: string,
+  parseItem: (text: string) => Item | null,
+  isValid: (items: readonly Item[]) => boolean = () => true,
+): z.ZodType<Item[], string> {
+  return z.string().transform((text, context) => {
+    const items = parseList(text, parseItem)
+    if (items !== null && isValid(items)) return items
+    const item = splitList(text).find(one => parseItem(one) === null)
+    context.addIssue({ code: 'custom', message: expected, params: { item } })
+    return z.NEVER
+  })
 }

@@ -5,6 +5,7 @@ import { Command, CommanderError } from 'commander'
 import type * as z from 'zod'
 import { BOOLEAN_WORDS } from '../base/boolean.ts'
 import { brokenArgument } from './arguments.ts'
+import { type Repetition, recordOptions, reviewOptions } from './command-line.ts'
 import { boolean, oneOf } from './flag-values.ts'
 import { Refusal } from './lifecycle.ts'
 import { LEVELS, LOG_FORMATS } from './log.ts'
@@ -17,7 +18,11 @@ export type Flag<Value = unknown> = {
   /** Parses the text, or `undefined` if there is none. */
   readonly schema: z.ZodType<Value>
   readonly hasVariable: boolean
+  /** Absent: `last`. */
+  readonly repetition?: Repetition
 }
+
+export type Warn = (text: string) => void
 
 export type FlagTable = Readonly<Record<string, Flag>>
 export type OptionsOf<Table extends FlagTable> = {
@@ -34,6 +39,11 @@ export function flag<Value>(
   schema: z.ZodType<Value>,
 ): Flag<Value> {
   return { placeholder, help, schema, hasVariable: true }
+}
+
+/** The same flag, with another meaning of being given twice. */
+export function repeated<Value>(repetition: Repetition, one: Flag<Value>): Flag<Value> {
+  return { ...one, repetition }
 }
 
 /** A flag without a value, off by default. */
@@ -56,14 +66,20 @@ export function parseFlags<Table extends FlagTable>(
   command: string,
   table: Table,
   argv: readonly string[],
+  warn?: Warn,
 ): OptionsOf<Table> {
-  return checkFlags(table, readFlags(command, table, argv))
+  return checkFlags(table, readFlags(command, table, argv, warn))
 }
 
 /** The first half of `parseFlags`, for programs in which one flag decides which others are required. */
-export function readFlags(command: string, table: FlagTable, argv: readonly string[]): GivenFlags {
+export function readFlags(
+  command: string,
+  table: FlagTable,
+  argv: readonly string[],
+  warn: Warn = text => console.error(`${command}: warning: ${text}`),
+): GivenFlags {
   const all: FlagTable = { ...table, ...LOG_FLAGS }
-  const passed = parseArguments(command, all, argv)
+  const passed = parseArguments(command, all, argv, warn)
   const given = new Map<string, { source: string; text: string }>()
   for (const [name, { hasVariable }] of Object.entries(all)) {
     const text = process.env[variableName(name)] ?? ''
@@ -87,19 +103,30 @@ export function checkFlags<Table extends FlagTable>(
     const result = schema.safeParse(input?.text)
     if (result.success) options[name] = result.data
     else if (input === undefined) mistakes.push(`${flagName(name)} is required`)
-    else {
-      const expected = result.error.issues[0]?.message
-      mistakes.push(`${input.source} must be ${expected}, not ${JSON.stringify(input.text)}`)
-    }
+    else mistakes.push(`${input.source} must be ${mistakeText(result.error.issues[0], input.text)}`)
   }
   if (mistakes.length > 0) throw new Refusal(mistakes.join('; '))
   return options as OptionsOf<Table>
+}
+
+/** Of all flags of the table that have one, the log flags included. */
+export function variableNames(table: FlagTable): readonly string[] {
+  const entries = Object.entries({ ...table, ...LOG_FLAGS })
+  return entries.filter(([, { hasVariable }]) => hasVariable).map(([name]) => variableName(name))
+}
+
+function mistakeText(issue: z.core.$ZodIssue | undefined, text: string): string {
+  const item: unknown = issue?.code === 'custom' ? issue.params?.item : undefined
+  if (item === undefined || item === text) return `${issue?.message}, not ${JSON.stringify(text)}`
+  const fault = item === '' ? 'an empty item' : `the item ${JSON.stringify(item)}`
+  return `${issue?.message}, but has ${fault}`
 }
 
 function parseArguments(
   command: string,
   table: FlagTable,
   argv: readonly string[],
+  warn: Warn,
 ): Readonly<Record<string, unknown>> {
   const broken = brokenArgument()
   if (broken !== null) throw new Refusal(`the argument "${broken}" is not UTF-8`)
@@ -109,13 +136,22 @@ function parseArguments(
     program.option(`${flagName(name)} ${placeholder}`.trim(), text)
   }
   program.version(versionText).addHelpText('after', VARIABLES_HELP)
+  const takeGiven = recordOptions(program)
   try {
-    return program.parse(argv, { from: 'user' }).opts()
+    program.parse(argv, { from: 'user' })
   } catch (error) {
     if (error instanceof CommanderError && error.exitCode === 0) process.exit(0)
     if (error instanceof CommanderError) throw new Refusal(error.message.replace(/^error: /, ''))
     throw error
   }
+  const { mistakes, warnings } = reviewOptions(
+    takeGiven(),
+    argv,
+    ({ option }) => table[option.attributeName()]?.repetition ?? 'last',
+  )
+  if (mistakes.length > 0) throw new Refusal(mistakes.join('; '))
+  for (const warning of warnings) warn(warning)
+  return program.opts()
 }
 
 function flagName(name: string): string {

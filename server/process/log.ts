@@ -2,6 +2,7 @@
 // (docs/on-call/logs.md). Signs that terminals and editors obey are escaped, so that no value can forge a line
 // or change a terminal. What comes in a burst is left out beyond a bound, and counted.
 
+import { lastValue } from './arguments.ts'
 import { LineBound } from './log-rate-limit.ts'
 
 /** From what must be looked at to what only a search for a fault needs. */
@@ -56,9 +57,7 @@ function given<Choice extends string>(
   argv: readonly string[],
 ): Choice | undefined {
   const flag = `--log-${what}`
-  const at = argv.lastIndexOf(flag)
-  const joined = argv.findLast(text => text.startsWith(`${flag}=`))?.slice(flag.length + 1)
-  const text = joined ?? (at < 0 ? env[`SHARDGLASS_LOG_${what.toUpperCase()}`] : argv[at + 1])
+  const text = lastValue(argv, flag) ?? env[`SHARDGLASS_LOG_${what.toUpperCase()}`]
   return choices.find(choice => choice === text)
 }
 

@@ -1,13 +1,11 @@
 // The flags that nodes, the archive and the dashboard have in common.
 
 import { TLS_FLAGS } from '../tls/tls-flags.ts'
-import { hostPort, identifier, parseList, path, valueKind } from './flag-values.ts'
-import { flag } from './flags.ts'
+import { hostPort, identifier, listKind, path } from './flag-values.ts'
+import { flag, repeated } from './flags.ts'
 
-const origins = valueKind('a list of origins such as https://app.example.org, or *', text =>
-  parseList(text, item =>
-    item === '*' || (URL.canParse(item) && new URL(item).origin === item) ? item : null,
-  ),
+const origins = listKind('a list of origins such as https://app.example.org, or *', item =>
+  item === '*' || (URL.canParse(item) && new URL(item).origin === item) ? item : null,
 )
 
 /** Of every program that serves HTTP. */
@@ -21,14 +19,14 @@ export const SERVER_FLAGS = {
 /** Of nodes and the archive. */
 export const API_SERVER_FLAGS = {
   // The entry points expand it before flags are parsed; it is here for --help.
-  local: {
+  local: repeated('refused', {
     ...flag(
       '<name>',
       'run as part of the local cluster: sm1 … sm3, kv1a … kv3c, archive',
       identifier.optional(),
     ),
     hasVariable: false,
-  },
+  }),
   ...SERVER_FLAGS,
   corsOrigin: flag(
     '<list>',

@@ -1,12 +1,14 @@
 // Flags of shardmaster and shardkv nodes.
 
 import { SHARDS_MAX } from '../base/limits.ts'
+import { lastValue, splitList } from '../process/arguments.ts'
 import {
   boolean,
   formatHostPort,
   hostPort,
   identifier,
   integer,
+  listKind,
   numberWhere,
   oneOf,
   parseBaseUrl,
@@ -21,6 +23,7 @@ import {
   parseFlags,
   readFlags,
   toggle,
+  type Warn,
 } from '../process/flags.ts'
 import { Refusal } from '../process/lifecycle.ts'
 import { API_SERVER_FLAGS } from '../process/server-flags.ts'
@@ -33,7 +36,7 @@ const URLS = `a list of up to ${REPLICAS_MAX} http:// or https:// URLs`
 const URLS_BY_ID = 'a list such as 0=http://…,1=http://… with each id once'
 
 const baseUrl = valueKind('an http:// or https:// URL without a query', parseBaseUrl)
-const baseUrls = valueKind(URLS, parseUrls)
+const baseUrls = listKind(URLS, parseBaseUrl, urls => urls.length <= REPLICAS_MAX)
 
 const NODE_FLAGS = {
   ...API_SERVER_FLAGS,
@@ -62,7 +65,8 @@ const NODE_FLAGS = {
   joinHosts: flag(
     '<list>',
     'hosts besides loopback on which new replicas are allowed; @FILE reads them from a file',
-    valueKind('a list of hosts', text => parseList(text, host => host)).default([]),
+    // Only at commas: the name of a file may have spaces.
+    valueKind('a list of hosts', text => text.split(',').map(host => host.trim())).default([]),
   ),
   storage: flag(
     '<kind>',
@@ -118,7 +122,7 @@ const NODE_FLAGS = {
   ),
 }
 
-const SHARDMASTER_FLAGS = {
+export const SHARDMASTER_FLAGS = {
   ...NODE_FLAGS,
   shards: flag(
     '<n>',
@@ -135,7 +139,7 @@ const SHARDMASTER_FLAGS = {
   ),
 }
 
-const SHARDKV_FLAGS = {
+export const SHARDKV_FLAGS = {
   ...NODE_FLAGS,
   gid: flag('<n>', 'group id, 1 or more', integer(1, GID_MAX)),
   shardmasters: flag(
@@ -165,23 +169,28 @@ export type ShardkvOptions = Checked<OptionsOf<typeof SHARDKV_FLAGS>>
 export type JoinOptions = OptionsOf<typeof JOIN_FLAGS>
 type Checked<T> = T & { readonly name: string; readonly advertise: string }
 
+/** A node parses its flags again with those that it has discovered; `joinOptions` comes first, and warns. */
+const warnedAlready: Warn = () => {}
+
 export function shardmasterOptions(argv: readonly string[]): ShardmasterOptions {
-  return checked(parseFlags('start-shardmaster', SHARDMASTER_FLAGS, argv))
+  return checked(parseFlags('start-shardmaster', SHARDMASTER_FLAGS, argv, warnedAlready))
 }
 
 export function shardkvOptions(argv: readonly string[]): ShardkvOptions {
-  return checked(parseFlags('start-shardkv', SHARDKV_FLAGS, argv))
+  return checked(parseFlags('start-shardkv', SHARDKV_FLAGS, argv, warnedAlready))
 }
 
 /** Null without --join. */
 export function joinOptions(
   kind: 'shardmaster' | 'shardkv',
   argv: readonly string[],
+  warn?: Warn,
 ): JoinOptions | null {
   const given = readFlags(
     `start-${kind}`,
     kind === 'shardkv' ? SHARDKV_FLAGS : SHARDMASTER_FLAGS,
     argv,
+    warn,
   )
   if (!given.has('join')) return null
   return checkFlags(
@@ -205,12 +214,8 @@ export function tlsRoleOf(options: JoinOptions | ShardmasterOptions | ShardkvOpt
 
 /** The name for log lines, known before the flags are checked. */
 export function nameOf(argv: readonly string[], otherwise: string): string {
-  const words = argv.flatMap(word => (word.startsWith('--name=') ? word.split('=') : word))
-  for (const name of ['--name', '--local']) {
-    const at = words.lastIndexOf(name)
-    if (at >= 0) return words[at + 1] ?? otherwise
-  }
-  return identifier.safeParse(process.env.SHARDGLASS_NAME).data ?? otherwise
+  const given = lastValue(argv, '--name') ?? lastValue(argv, '--local')
+  return given ?? identifier.safeParse(process.env.SHARDGLASS_NAME).data ?? otherwise
 }
 
 function checked<T extends OptionsOf<typeof NODE_FLAGS>>(options: T): Checked<T> {
@@ -246,8 +251,8 @@ function parseUrls(text: string): string[] | null {
 /** `0=http://…,2=http://…` → URLs by replica id, '' in the gaps. */
 function parseUrlsById(text: string): string[] | null {
   const urls: string[] = []
-  for (const item of text.split(',')) {
-    const [, id, rest = ''] = /^(\d)=(.+)$/.exec(item.trim()) ?? []
+  for (const item of splitList(text)) {
+    const [, id, rest = ''] = /^(\d)=(.+)$/.exec(item) ?? []
     const url = parseBaseUrl(rest)
     if (url === null || urls[Number(id)] !== undefined) return null
     urls[Number(id)] = url

@@ -5,9 +5,10 @@ import { join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { dashboardOptions } from '../../../dashboard/options.ts'
 import { archiveOptions } from '../../../ops/archive/archive-options.ts'
 import { localCluster, localFlags } from '../../../ops/local/defaults.ts'
-import { ensureSecrets } from '../../../ops/local/setup.ts'
+import { ensureSecrets, expandLocal } from '../../../ops/local/setup.ts'
 import { decodeTokens, hashToken } from '../../../server/http/gate/auth.ts'
 import { Refusal } from '../../../server/process/lifecycle.ts'
 import { createLog, escaped } from '../../../server/process/log.ts'
@@ -132,6 +133,25 @@ test('the name in log lines comes from either form of the flag, or from the vari
       ['a', 'b', 'c'],
     )
   })
+})
+
+test('a flag overrides what --local stands for without a warning; the dashboard names what it ignores', () => {
+  withVariable('SHARDGLASS_DATA', folder, () => {
+    const warnings = []
+    const argv = expandLocal(['--local=kv1a', '--listen=127.0.0.1:1', '--name', 'n'])
+    joinOptions('shardkv', argv, text => warnings.push(text))
+    const { listen, name, gid } = shardkvOptions(argv)
+    assert.equal([listen.port, name, gid, warnings], [1, 'n', 1, []])
+    dashboardOptions(['--local', '--grafana', 'http://g'], text => warnings.push(text))
+    assert.equal(warnings, ['--grafana has no effect together with --local'])
+  })
+})
+
+test('a size takes the usual spellings', () => {
+  const archive = localFlags(localCluster({}), 'archive', 'c')
+  for (const text of ['1536MB', '1.5GB', '1.5 gb', '1.5G', '1.5GiB', '1536Mi']) {
+    assert.is(archiveOptions([...archive, '--keep-bytes', text]).keepBytes, 1.5 * 1024 ** 3, text)
+  }
 })
 
 test('every mistake has its sentence', () => {

@@ -1,0 +1,70 @@
+// Checks the flags and arguments of every shardctl command before it runs. What a value is follows from
+// its placeholder, so a new command is covered without being listed here.
+
+import type { Command } from 'commander'
+import { ambiguityOf } from '../../server/base/duration.ts'
+import { splitList } from '../../server/process/arguments.ts'
+import {
+  type GivenOption,
+  type Repetition,
+  recordOptions,
+  reviewOptions,
+} from '../../server/process/command-line.ts'
+import { expectedPath, expectedSpelling } from '../../server/process/path-mistakes.ts'
+import type { GlobalOptions } from './session.ts'
+
+const PATHS = ['path', 'dir', 'file', 'backup']
+const DURATIONS = ['duration', 'time', 'seconds', 'ttl']
+
+/** They select keys, shards, a folder or rights: to drop one of two would act on the wrong set. */
+const SELECTORS =
+  '--prefix --key --from --to --if-version --role --shard --group --name --dir --follow'.split(' ')
+
+/** Call it once all commands are declared. `argv` returns the arguments that are being parsed. */
+export function checkInput(
+  program: Command,
+  { argv, warn }: { readonly argv: () => readonly string[]; readonly warn: (text: string) => void },
+): void {
+  const takeGiven = recordOptions(program)
+  program.hook('preAction', (_, command) => {
+    const given = takeGiven()
+    const { mistakes, warnings } = reviewOptions(given, argv(), repetitionOf)
+    for (const { option, texts } of given) {
+      const kind = /<(\w+)/.exec(option.flags)?.[1] ?? ''
+      mistakes.push(...texts.flatMap(text => valueMistake(option.long ?? '', kind, text) ?? []))
+    }
+    for (const [index, argument] of command.registeredArguments.entries()) {
+      const [kind, text] = [argument.name(), command.args[index]]
+      const mistake = text === undefined ? null : valueMistake(kind.toUpperCase(), kind, text)
+      if (mistake !== null) mistakes.push(mistake)
+    }
+    if (mistakes.length > 0) command.error(mistakes.join('; '))
+    for (const warning of [...warnings, ...ignoredInput(program)]) warn(warning)
+  })
+}
+
+function* ignoredInput(program: Command): Iterable<string> {
+  const { token, archive = '' } = program.opts<GlobalOptions>()
+  const isFlag = (name: string): boolean => program.getOptionValueSource(name) === 'cli'
+  // The flag --context discards the variable.
+  const hasToken = isFlag('token') || (token !== undefined && !isFlag('context'))
+  if (hasToken && isFlag('tokenFile')) {
+    yield `--token-file is ignored: ${isFlag('token') ? '--token' : 'SHARDGLASS_TOKEN'} is set`
+  }
+  if (splitList(archive).length > 1) yield '--archive takes one URL: only the first applies'
+}
+
+function repetitionOf({ option }: GivenOption): Repetition {
+  if (option.flags.endsWith('<shards>')) return 'all'
+  return SELECTORS.includes(option.long ?? '') ? 'refused' : 'last'
+}
+
+function valueMistake(name: string, kind: string, text: string): string | null {
+  const ambiguity = DURATIONS.includes(kind) ? ambiguityOf(text) : null
+  if (ambiguity !== null) return `${name} ${ambiguity}`
+  if (!PATHS.includes(kind)) return null
+  // For a remote backup or output file, the command itself names a way that works.
+  const hasAdvice = name === '--follow' || !name.startsWith('--')
+  const expected = hasAdvice ? expectedSpelling(text) : expectedPath(text)
+  return expected === null ? null : `${name} must be ${expected}, not "${text}"`
+}

@@ -1,0 +1,21 @@
+// Texts that would silently name a local file, although their author means another place.
+
+import { existsSync } from 'node:fs'
+
+/** s3://bucket, https://host/file, user@host:folder. */
+const REMOTE = /^(?:[a-z][a-z\d+.-]*:\/\/|[\w.-]+@[\w.-]+:)/i
+/** No shell expands these inside quotes or in a settings file, nor a ~ after `--flag=`. */
+const UNEXPANDED = /^~(?:\/|$)|^\$\{?\w/
+
+/** What the text should be instead; null if it is a path. One that exists is always taken as it is. */
+export function expectedPath(text: string): string | null {
+  return REMOTE.test(text) && !existsSync(text) ? 'a path on this machine' : expectedSpelling(text)
+}
+
+/** The same for callers that have their own advice on remote places. */
+export function expectedSpelling(text: string): string | null {
+  if (text.trim() === '') return 'a path'
+  return UNEXPANDED.test(text) && !existsSync(text)
+    ? 'a path with ~ and variables written out'
+    : null
+}
