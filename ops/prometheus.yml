@@ -3,6 +3,15 @@ global:
   scrape_interval: 5s
   scrape_timeout: 5s
   evaluation_interval: 5s
+# Exemplars link latencies to traces. Prometheus keeps them only with --enable-feature=exemplar-storage.
+storage:
+  exemplars:
+    max_exemplars: 100000
+# Alertmanager sends the notifications: run it with alertmanager.yml, and add your receivers there.
+alerting:
+  alertmanagers:
+    - static_configs:
+        - targets: ['127.0.0.1:9093']
 rule_files:
   - alerts.yml
   - recording.yml

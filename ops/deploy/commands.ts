@@ -2,6 +2,7 @@
 // cluster: each returns the lines that tell the operator what to do next.
 
 import { randomBytes } from 'node:crypto'
+import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { type ConfigView, ShardmasterClient } from '../../server/client/clerk.ts'
 import { readSecret } from '../../server/credentials/secrets.ts'
@@ -9,7 +10,8 @@ import { parseFlags } from '../../server/process/flags.ts'
 import { Refusal } from '../../server/process/lifecycle.ts'
 import { addNextCa, dropOldCas, readBundle, switchToNextCa } from './authority.ts'
 import { ADD_FLAGS, INIT_FLAGS, REMOVE_FLAGS, RENEW_FLAGS, REPLACE_FLAGS } from './deploy-flags.ts'
-import { DeploymentFolder } from './folder.ts'
+import { BACKUP_TOKEN_FILE, DeploymentFolder } from './folder.ts'
+import { quoted } from './machine-env.ts'
 import {
   groupUrls,
   machineOf,
@@ -43,6 +45,8 @@ export function init(argv: Lines): Lines {
     ...startLines(folder, plan, hosts),
     `Then: ${shardctl(folder)} status`,
     `Dashboard: ${serviceUrl(plan, 'dashboard')}, with the token in ${join(folder.admin, 'admin.token')}`,
+    `Backups: install ${join(folder.admin, 'backup')} on a machine outside the cluster.`,
+    `Alerts: add your receivers to ${join(folder.admin, 'prometheus/alertmanager.yml')}.`,
     `Keep ${folder.admin} safe and off the machines: it has the CA's key.`,
     ...changeLines(folder),
   ]
@@ -212,7 +216,8 @@ function startLines({ path }: DeploymentFolder, plan: Plan, hosts: Lines): Lines
   ]
 }
 
-function changeLines({ path, changed, warnings }: DeploymentFolder): Lines {
+function changeLines(folder: DeploymentFolder): Lines {
+  const { path, changed, warnings } = folder
   const lines = [...warnings].map(text => `warning: ${text}`)
   const hosts = changed.flatMap(file => /^(.*)\/Procfile$/.exec(file)?.[1] ?? [])
   if (hosts.length > 0) {
@@ -220,17 +225,21 @@ function changeLines({ path, changed, warnings }: DeploymentFolder): Lines {
       `Afterwards copy the new Procfile and units to ${hosts.join(', ')}, and restart one machine at a time.`,
     )
   }
-  for (const part of ['admin/prometheus', 'admin/grafana']) {
+  for (const part of ['admin/prometheus', 'admin/grafana', 'admin/backup']) {
     if (changed.some(file => file.startsWith(part)))
       lines.push(`${join(path, part)} has changed: install it again.`)
+  }
+  // Earlier releases wrote none, and the machines' tokens files are never changed.
+  const token = join(path, BACKUP_TOKEN_FILE)
+  if (!existsSync(token)) {
+    lines.push(
+      'The backup job needs a token. Once the cluster is upgraded, run:',
+      `  (umask 077; ${shardctl(folder)} token create backup --role backup > ${quoted(token)})`,
+    )
   }
   return lines
 }
 
 function shardctl({ admin }: DeploymentFolder): string {
   return `shardctl --context ${quoted(admin)}`
-}
-
-function quoted(word: string): string {
-  return /^[\w.:/-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`
 }

@@ -21,6 +21,13 @@ import { processesOf, supervisorFiles } from './processes.ts'
 export type Renewal = 'nothing' | 'certificates' | 'keys'
 
 const PLAN_FILE = 'admin/cluster.json'
+export const BACKUP_TOKEN_FILE = 'admin/backup/backup.token'
+/** Prometheus's file keeps the name that it had before there was a monitor role. */
+const TOKENS = [
+  { name: 'admin', role: 'admin', file: 'admin/admin.token' },
+  { name: 'prometheus', role: 'monitor', file: 'admin/prometheus/reader.token' },
+  { name: 'backup', role: 'backup', file: BACKUP_TOKEN_FILE },
+] as const
 const SECRET = /\.key$|\.token$|tokens\.json$|\.env$/
 const ENV =
   '# Settings for all processes of this machine, one per line.\nSHARDGLASS_LOG_LEVEL=info\n'
@@ -61,15 +68,13 @@ export class DeploymentFolder {
     mkdirSync(this.path, { recursive: true, mode: 0o700 })
     // Fails for the second of two concurrent runs.
     mkdirSync(this.admin, { mode: 0o700 })
-    const [admin, reader] = [newToken(), newToken()]
-    const tokens = [
-      { name: 'admin', role: 'admin', hash: hashToken(admin) },
-      { name: 'prometheus', role: 'reader', hash: hashToken(reader) },
-    ]
+    const tokens = TOKENS.map(({ file, ...grant }) => {
+      const token = newToken()
+      this.write(file, `${token}\n`)
+      return { ...grant, hash: hashToken(token) }
+    })
     this.write('admin/ca.key', ca.key)
     this.write('admin/ca.crt', ca.cert)
-    this.write('admin/admin.token', `${admin}\n`)
-    this.write('admin/prometheus/reader.token', `${reader}\n`)
     this.write('admin/peer.token', `${newToken()}\n`)
     this.write('admin/tokens.json', `${JSON.stringify(tokens, null, 2)}\n`)
     this.update(plan, plan)
@@ -82,7 +87,8 @@ export class DeploymentFolder {
     )
     const [before, after] = [derivedFiles(previous), derivedFiles(plan)]
     for (const [path, text] of credentials) this.write(path, text)
-    this.write('admin/prometheus/ca.crt', readBundle(this.admin))
+    for (const job of ['prometheus', 'backup'])
+      this.write(`admin/${job}/ca.crt`, readBundle(this.admin))
     for (const [path, text] of after) this.writeDerived(path, text, before.get(path))
     this.write(PLAN_FILE, `${JSON.stringify(PLAN.parse(plan), null, 2)}\n`)
   }
@@ -109,13 +115,27 @@ export class DeploymentFolder {
   /** An operator's edit stays until the plan changes that file, and is then kept beside it. */
   private writeDerived(path: string, text: string, previous: string | undefined): void {
     const stored = this.read(path)
-    if (stored !== undefined && (text === previous || text === stored)) return
+    if (text === stored) return
+    if (stored !== undefined && text === previous) return this.offer(path, text)
     if (stored !== undefined && stored !== previous) {
       const file = join(this.path, path)
       copyFileSync(file, `${file}.bak`)
-      this.warnings.add(`${file} had been edited: that version is now ${basename(file)}.bak`)
+      this.warnings.add(
+        `${file} was edited, or written by an earlier release: that version is now ${basename(file)}.bak`,
+      )
     }
     this.write(path, text)
+  }
+
+  /** An edit cannot be told from an earlier release's output, such as outdated alert rules: say so once. */
+  private offer(path: string, text: string): void {
+    if (!path.startsWith('admin/') || this.read(`${path}.new`) === text) return
+    const file = join(this.path, path)
+    writeWhole(dirname(file), `${basename(file)}.new`, text)
+    chmodSync(`${file}.new`, 0o644)
+    this.warnings.add(
+      `${file} was edited, or written by an earlier release: compare it with ${basename(file)}.new`,
+    )
   }
 
   private read(path: string): string | undefined {

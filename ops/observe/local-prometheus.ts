@@ -2,7 +2,7 @@
 
 import { join, resolve } from 'node:path'
 import type { LocalCluster } from '../local/defaults.ts'
-import type { ScrapePlan, ScrapeTarget } from './prometheus-config.ts'
+import { ALERTMANAGER, type ScrapePlan, type ScrapeTarget } from './prometheus-config.ts'
 
 /** In ops/, beside prometheus.yml. */
 export const RULE_FILES = ['alerts.yml', 'recording.yml']
@@ -13,7 +13,13 @@ const JOINING = new Set([0, 1, 2])
 /** For the committed ops/prometheus.yml: paths are relative to that file. */
 export function committedPlan(cluster: LocalCluster): ScrapePlan {
   const tokenFile = join('..', cluster.files.readerToken)
-  return { ...planOf(cluster), cluster: 'local', tokenFile, ruleFiles: RULE_FILES }
+  return {
+    ...planOf(cluster),
+    cluster: 'local',
+    tokenFile,
+    ruleFiles: RULE_FILES,
+    alertmanager: ALERTMANAGER,
+  }
 }
 
 /** For a running local cluster, wherever its ports and data are. */

@@ -11,12 +11,14 @@ export type ScrapePlan = {
   readonly targetFile?: string
   /** Nodes that no configuration may name: a spare group, the archive. */
   readonly others: readonly ScrapeTarget[]
-  /** A token of the reader role. */
+  /** A token of the monitor or reader role. */
   readonly tokenFile: string
   /** Set: all targets are scraped over TLS. */
   readonly caFile?: string
   readonly ruleFiles: readonly string[]
   readonly intervalSeconds: number
+  /** host:port. Absent: alerts are only shown on Prometheus's own page. */
+  readonly alertmanager?: string
 }
 
 export type ScrapeTarget = {
@@ -27,6 +29,9 @@ export type ScrapeTarget = {
   readonly replica: number
 }
 
+/** Alertmanager's default port, on Prometheus's machine. */
+export const ALERTMANAGER = '127.0.0.1:9093'
+
 export function prometheusConfig(plan: ScrapePlan): string {
   const { ruleFiles, intervalSeconds: seconds } = plan
   const scheme = plan.caFile === undefined ? '' : '    scheme: https\n'
@@ -35,7 +40,11 @@ global:
   scrape_interval: ${seconds}s
   scrape_timeout: ${Math.min(seconds, 5)}s
   evaluation_interval: ${seconds}s
-rule_files:
+# Exemplars link latencies to traces. Prometheus keeps them only with --enable-feature=exemplar-storage.
+storage:
+  exemplars:
+    max_exemplars: 100000
+${alerting(plan)}rule_files:
 ${ruleFiles.map(file => `  - ${file}\n`).join('')}scrape_configs:
   # A single job, so that a target discovered twice has identical labels and is scraped once.
   - job_name: shardglass
@@ -46,6 +55,16 @@ ${plan.others.map(target).join('')}    # Give every target the same cluster labe
     relabel_configs:
       - target_label: cluster
         replacement: ${plan.cluster}
+`
+}
+
+function alerting({ alertmanager }: ScrapePlan): string {
+  if (alertmanager === undefined) return ''
+  return `# Alertmanager sends the notifications: run it with alertmanager.yml, and add your receivers there.
+alerting:
+  alertmanagers:
+    - static_configs:
+        - targets: ['${alertmanager}']
 `
 }
 

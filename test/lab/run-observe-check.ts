@@ -38,8 +38,10 @@ async function watch(cluster: LocalProcesses): Promise<string> {
     ...{ path: targetFile, shardmasters, tokenFile: files.readerToken, intervalMs: LOOK_MS },
   })
   const plan = { ...runningPlan(cluster.cluster, 'checked', OPS), targetFile }
-  const alerting = `alerting:\n  alertmanagers:\n    - static_configs:\n        - targets: ['${alertmanager.address}']\n`
-  const prometheus = await Prometheus.start(cluster.folder, prometheusConfig(plan) + alerting)
+  const prometheus = await Prometheus.start(
+    cluster.folder,
+    prometheusConfig({ ...plan, alertmanager: alertmanager.address }),
+  )
   const urls = [1, 2].flatMap(gid => cluster.group(gid)).map(({ url }) => url)
   const load = new MixedLoad(cluster.connections, { urls, token: cluster.adminToken, clients: 2 })
   const look = async (): Promise<void> => {

@@ -9,6 +9,7 @@ import {
   renameSync,
   rmSync,
   statSync,
+  writeFileSync,
 } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -17,6 +18,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { groupUrls, parseHost, withGroups } from '../../../ops/deploy/plan.ts'
 import { optionsInContext } from '../../../ops/shardctl/context.ts'
+import { hashToken } from '../../../server/http/gate/auth.ts'
 import { issuersOf, readCertificates } from '../../../server/tls/certificates.ts'
 import { TlsContext } from '../../../server/tls/tls-context.ts'
 import { ROOT } from '../../support/cluster/child.ts'
@@ -86,6 +88,8 @@ test('what is not a host reaches no path, shell or certificate', () => {
 test('init names a mistake and writes nothing', () => {
   for (const [flags, cause, env] of [
     ['a,A,b', 'different host names'],
+    ['a,b:4100,c', 'the item "b:4100"'],
+    ['a,,b,c', 'an empty item'],
     ['a,b', 'need 3 machines'],
     ['a,b,admin', 'cannot be called admin'],
     ['a,b,c,d,e,f,g --groups 1', 'g would run nothing'],
@@ -101,9 +105,17 @@ test("machines get their own certificate, and neither the CA's key nor a client 
   for (const host of HOSTS) assertUsable(host)
   for (const name of Object.keys(secrets())) assert.is(statSync(at(name)).mode & 0o077, 0, name)
   const onMachines = Object.values(contents(/^(?!admin)/)).join()
-  for (const secret of Object.values(contents(/ca\.key|(admin|reader)\.token/)))
+  for (const secret of Object.values(contents(/ca\.key|(admin|reader|backup)\.token/)))
     assert.not.match(onMachines, secret.trim())
   assert.not.match(Object.values(contents(/^admin/)).join(), '127.0.0.1:4')
+})
+
+test('each job gets a token of its own role', () => {
+  const records = JSON.parse(contents()['::1/tokens.json'])
+  const roleOf = file =>
+    records.find(({ hash }) => hash === hashToken(contents()[file].trim())).role
+  const files = ['admin/admin.token', 'admin/prometheus/reader.token', 'admin/backup/backup.token']
+  assert.equal(files.map(roleOf), ['admin', 'monitor', 'backup'])
 })
 
 test('a refused command changes nothing', () => {
@@ -159,6 +171,37 @@ test('replacing the first machine moves the archive, and keeps secrets and edits
   assert.match(contents()['::1/Procfile.bak'], '# mine')
   assert.match(contents()['::1/Procfile'], '--archive https://db4.example:4300')
   assertUsable('db4.example')
+})
+
+test('a folder of an earlier release keeps its secrets and files, and is told what is new', () => {
+  const config = 'admin/prometheus/prometheus.yml'
+  const current = contents()[config]
+  const earlier = current.replace(/# Exemplars.*(?=rule_files)/s, '')
+  writeFileSync(at(config), earlier)
+  rmSync(at('admin/backup'), { recursive: true })
+  const before = secrets()
+  const output = shardglass('renew --out prod')
+  assert.match(output, 'compare it with prometheus.yml.new')
+  assert.match(output, 'token create backup --role backup > prod/admin/backup/backup.token')
+  assert.equal([contents()[config], contents()[`${config}.new`]], [earlier, current])
+  assert.equal(secrets(), before)
+  assert.ok(existsSync(at('admin/backup/shardglass-backup.service')))
+  assert.not.match(shardglass('renew --out prod'), 'warning')
+  shardglass('add --machines db5.example --out prod')
+  assert.match(
+    shardglass('replace --machine db4.example --with db6.example --out prod'),
+    'backup has changed',
+  )
+  assert.match(contents()[config], 'alerting:')
+  assert.match(contents()['admin/backup/context.json'], 'db6.example')
+})
+
+test('run names a Procfile that foreman cannot read', () => {
+  const procfile = contents()['::1/Procfile']
+  for (const text of [`\ufeff${procfile}`, `  --log-level debug\n${procfile}`]) {
+    writeFileSync(at('::1/Procfile'), text)
+    assert.match(shardglass('run prod/::1', 78), 'Procfile:1 must be NAME: COMMAND')
+  }
 })
 
 test('run names a wrong folder and an exposed key', () => {

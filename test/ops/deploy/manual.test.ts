@@ -3,9 +3,20 @@
 // in package.test.ts.
 
 import { execFileSync } from 'node:child_process'
-import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { once } from 'node:events'
+import {
+  cpSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs'
+import { createServer } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { json } from 'node:stream/consumers'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { freePorts, reservePort } from '../../../ops/local/ports.ts'
@@ -15,7 +26,9 @@ import { Child, ROOT } from '../../support/cluster/child.ts'
 import { freeBase, until } from '../../support/cluster/cluster.ts'
 import { prepare } from '../../support/prepare.ts'
 
-const missing = ['prometheus', 'systemd-analyze', 'curl'].filter(name => !hasProgram(name))
+const missing = ['prometheus', 'prometheus-alertmanager', 'systemd-analyze', 'curl'].filter(
+  name => !hasProgram(name),
+)
 if (missing.length > 0) console.log(`SKIPPED: the deployment page needs ${missing.join(', ')}`)
 const test = suite('the deployment page')
 const PAGE = readFileSync(join(ROOT, 'docs/operate/deploy.md'), 'utf8')
@@ -29,14 +42,25 @@ const running = new Map<number | string, Child>()
 let hasFailed = false
 let base = 0
 let prometheusAddress = ''
+let alertmanagerAddress = ''
+const notified = []
+const webhook = createServer(async (request, response) => {
+  notified.push(...(await json(request)).alerts)
+  response.end()
+})
 
 prepare(test, async () => {
   base = await freeBase()
-  prometheusAddress = `127.0.0.1:${(await freePorts(1))[0]}`
+  const addresses = (await freePorts(2)).map(port => `127.0.0.1:${port}`)
+  prometheusAddress = addresses[0]
+  alertmanagerAddress = addresses[1]
+  await once(webhook.listen(0, '127.0.0.1'), 'listening')
 })
 
 test.after(async () => {
   await Promise.all([...running.values()].map(child => child.kill('SIGTERM')))
+  webhook.closeAllConnections()
+  webhook.close()
   rmSync(folder, { recursive: true, force: true })
 })
 
@@ -89,6 +113,40 @@ function startMachine(number) {
   )
 }
 
+function edit(path, ...replacements) {
+  let text = readFileSync(join(folder, path), 'utf8')
+  for (const [pattern, replacement] of replacements) {
+    assert.match(text, pattern)
+    text = text.replace(pattern, replacement)
+  }
+  writeFileSync(join(folder, path), text)
+}
+
+/** As the page says, but on this test's ports, and without the delays before a notification. */
+function startMonitoring() {
+  const receivers = /```yaml\n(.*?)```/s
+    .exec(PAGE)[1]
+    .replace(/https:\S+/, `http://127.0.0.1:${webhook.address().port}/`)
+  edit(
+    'prod/admin/prometheus/alertmanager.yml',
+    ['receivers:\n  - name: people\n', receivers],
+    [/group_wait: \w+/, 'group_wait: 1s'],
+    [/group_interval: \w+/, 'group_interval: 1s'],
+  )
+  edit('prod/admin/prometheus/prometheus.yml', ['127.0.0.1:9093', alertmanagerAddress])
+  edit('prod/admin/prometheus/alerts.yml', [/(ShardglassReplicaDown\n.*?for:) \w+/s, '$1 0s'])
+  const [alertmanager, prometheus] = blocks('Monitor')
+  running.set(
+    'alertmanager',
+    start(`exec ${alertmanager.replace('127.0.0.1:9093', alertmanagerAddress)}`),
+  )
+  running.set('prometheus', start(`exec ${prometheus} --web.listen-address=${prometheusAddress}`))
+}
+
+function commandOf(unit) {
+  return /ExecStart=(.*?[^\\])\n/s.exec(readFileSync(unit, 'utf8'))[1]
+}
+
 function untilSeen(expression) {
   return until(expression, async () => {
     const url = `http://${prometheusAddress}/api/v1/query?query=${encodeURIComponent(expression)}`
@@ -110,10 +168,7 @@ step('the tarball installs, and three machines serve a key', async () => {
   const [create, , use] = blocks('Create the cluster')
   await sh(create)
   for (const number of [1, 2, 3]) startMachine(number)
-  running.set(
-    'prometheus',
-    start(`exec ${blocks('Monitor')[0]} --web.listen-address=${prometheusAddress}`),
-  )
+  startMonitoring()
   await untilSeen('count(up == 1) == 11')
   await until('both groups', async () => JSON.parse(await sh(`${CTL} config --json`)).num >= 2)
   assert.match(await sh(`curl() { command curl -fsS --retry 20 "$@"; }\n${use}`), /hello$/)
@@ -122,7 +177,10 @@ step('the tarball installs, and three machines serve a key', async () => {
 
 step('systemd-analyze accepts the units', async () => {
   assert.is(readdirSync(join(folder, 'prod', `${NET}1`, 'systemd')).length, 6)
-  assert.not.match(await sh('systemd-analyze verify prod/10.0.0.1/systemd/*'), 'shardglass')
+  assert.not.match(
+    await sh('systemd-analyze verify prod/10.0.0.1/systemd/* prod/admin/backup/*.service'),
+    'shardglass',
+  )
 })
 
 step('Prometheus scrapes everything over TLS, and spans reach the archive', async () => {
@@ -133,6 +191,30 @@ step('Prometheus scrapes everything over TLS, and spans reach the archive', asyn
   )
   await untilSeen('shardglass_archive_stored_spans > 0')
   await untilSeen('sum(shardglass_probe_success) == 3')
+})
+
+step('Prometheus keeps exemplars, and its token reads no keys', async () => {
+  const query = new URLSearchParams({ query: '{__name__=~"shardglass_.*_bucket"}' })
+  await until('an exemplar', async () => {
+    await sh(`${CTL} --traceparent 00-${'a'.repeat(32)}-${'b'.repeat(16)}-01 put traced x`)
+    const response = await fetch(`http://${prometheusAddress}/api/v1/query_exemplars?${query}`)
+    return (await response.json()).data.length > 0
+  })
+  await sh(`${CTL} --token-file prod/admin/prometheus/reader.token get greeting`, 4)
+})
+
+step("the backup unit's command backs up, with a token that cannot write", async () => {
+  const home = join(folder, 'backup')
+  cpSync(join(folder, 'prod/admin/backup'), home, { recursive: true })
+  const command = commandOf(join(home, 'shardglass-backup.service'))
+  running.set('backup', start(`BACKUP_FLAGS='--timeout 2min'; exec ${command}`, home))
+  await until('a backup', async () => {
+    assert.is(running.get('backup').ended, null)
+    return (await start('sleep 1; shardctl backup check backups', home).gone()) === 0
+  })
+  await running.get('backup').kill('SIGTERM')
+  assert.is(running.get('backup').ended, 'code 0')
+  await sh('shardctl --context backup --timeout 2min put greeting changed', 4)
 })
 
 step("the dashboard takes a cluster's token, and reads the nodes over TLS", async () => {
@@ -158,10 +240,20 @@ step('renewed certificates are in use without a restart', async () => {
   for (const { output } of running.values()) assert.not.match(output, 'restarting in')
 })
 
-step('a machine stops whole, and another replaces it', async () => {
+step('a machine stops whole, its alert reaches the webhook, and another replaces it', async () => {
+  const stoppedAt = Date.now()
   await running.get(3).kill('SIGTERM')
   assert.is(running.get(3).ended, 'code 0')
   await until('its port is free', () => reservePort(base + 101, `${NET}3`))
+  await until('a notification', async () =>
+    notified.some(
+      ({ status, startsAt, labels: { alertname, instance } }) =>
+        status === 'firing' &&
+        alertname === 'ShardglassReplicaDown' &&
+        instance.startsWith(`${NET}3:`) &&
+        Date.parse(startsAt) > stoppedAt - 10_000,
+    ),
+  )
   await sh(blocks('Replace a machine')[0])
   startMachine(4)
   await untilSeen(`count(up{instance=~"${NET}4:.*"} == 1) == 3`)
@@ -181,9 +273,15 @@ step('a machine is added and removed', async () => {
 step("a new group, started with its unit's command, receives shards", async () => {
   await sh('shardglass add --machines 10.0.0.6 --groups 1 --replicas 1 --out prod')
   const home = join(folder, 'prod', `${NET}6`)
-  const unit = readFileSync(join(home, 'systemd/shardglass-kv3.service'), 'utf8')
-  running.set(6, start(`exec ${/ExecStart=(.*?[^\\])\n/s.exec(unit)[1]}`, home))
+  const command = commandOf(join(home, 'systemd/shardglass-kv3.service'))
+  // systemd passes on a trailing comment, and drops a line with `export`.
+  writeFileSync(
+    join(home, '.env'),
+    'SHARDGLASS_LOG_LEVEL=info # why\nexport SHARDGLASS_LOG_FORMAT=json\n',
+  )
+  running.set(6, start(`export SHARDGLASS_LOG_LEVEL='info # why'; exec ${command}`, home))
   await untilSeen('up{group="3"} == 1')
+  assert.match(running.get(6).output, '"level":"info"')
   await sh(`${CTL} move 0-5 3 --wait`)
   assert.is(await sh(`${CTL} get greeting`), 'hello')
 })
