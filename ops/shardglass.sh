@@ -26,9 +26,9 @@ done
 ops=$(cd "$(dirname "$self")" && pwd -P) || exit 1
 
 # systemd starts a process in its machine's folder, and misreads `export` and trailing comments in .env.
-# Read the file again, as `shardglass run` has done for the processes that it supervises.
+# Read the file again, unless `shardglass run` has applied it.
 read_machine_env() {
-  [ -z "${SHARDGLASS_SUPERVISOR:-}" ] && [ -r .env ] && [ -f Procfile ] && [ -f systemd/shardglass.target ] || return 0
+  [ -z "${SHARDGLASS_ENV_APPLIED:-}" ] && [ -r .env ] && [ -f Procfile ] && [ -f systemd/shardglass.target ] || return 0
   exports=$("${NODE:-node}" "$ops/../dist/ops/deploy.js" env) || exit
   eval "$exports"
 }

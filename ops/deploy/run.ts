@@ -24,7 +24,12 @@ export async function run(argv: readonly string[]): Promise<number> {
   await checkFolder(folder)
   const { variables, warnings } = readMachineEnv(folder)
   for (const warning of warnings) console.error(`shardglass run: warning: ${warning}`)
-  const env = { SHARDGLASS: join(ROOT, 'ops/shardglass.sh'), NODE: process.execPath, ...variables }
+  const env = {
+    SHARDGLASS: join(ROOT, 'ops/shardglass.sh'),
+    NODE: process.execPath,
+    ...variables,
+    SHARDGLASS_ENV_APPLIED: 'yes',
+  }
   // npm passes no signal on, so behind npx the end of the parent has to count as one.
   const isDaemon = process.env.npm_command === undefined && !process.stdout.isTTY
   return await stopOnSignal(startForeman(resolve(folder), env), { isDaemon })

@@ -41,7 +41,9 @@ export function startForeman(
   })
   process.stdout.on('error', () => undefined) // the processes outlive a reader of the log
   for (const input of [foreman.stdout, foreman.stderr]) {
-    createInterface({ input }).on('line', line => onLine(parseOutput(line, new Date())))
+    createInterface({ input }).on('line', line => {
+      if (!line.includes('Loaded ENV /dev/null')) onLine(parseOutput(line, new Date()))
+    })
   }
   return foreman
 }

@@ -144,7 +144,8 @@ function* shardctlFlags() {
     const required = command.registeredArguments.filter(one => one.required)
     const words = [...path, ...required.map(({ argChoices }) => argChoices?.[0] ?? 'x')]
     for (const option of command.options.filter(one => one.required)) {
-      const value = () => command.getOptionValue(option.attributeName())
+      // A flag that a parent has too goes to the parent.
+      const value = () => command.optsWithGlobals()[option.attributeName()]
       const give = (...texts) => call(...words, ...texts.flatMap(text => [option.long, text]))
       yield { option, words, value, give, label: [...path, option.long].join(' ') }
     }
