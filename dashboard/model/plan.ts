@@ -5,16 +5,17 @@ import type { PlanView } from '../../server/client/clerk.ts'
 
 const size = z.number().nullable().catch(null)
 
+// Moves and warnings that are not understood must not be shown as none.
 const plan = z.object({
   base: z.number(),
   moves: z
     .array(
       z.object({ shard: z.number(), from: z.number(), to: z.number(), keys: size, bytes: size }),
     )
-    .catch([]),
+    .default([]),
   groups: z.array(z.object({ gid: z.number(), before: z.number(), after: z.number() })).catch([]),
   movesMin: z.number().catch(0),
-  warnings: z.array(z.string()).catch([]),
+  warnings: z.array(z.string()).default([]),
   explanation: z.array(z.string()).catch([]),
   forecast: z.object({ seconds: z.number(), pauseMs: z.number() }).nullish().catch(null),
   weights: z

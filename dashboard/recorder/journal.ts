@@ -94,7 +94,11 @@ export class Journal<T> {
   /** A segment at a time, so also records around the range. One that is gone is a gap. */
   async *read(from: number, to: number): AsyncIterable<readonly T[]> {
     for (const segment of this.overlapping(from, to)) {
-      yield this.parse(await readFile(this.pathOf(segment), 'utf8').catch(() => ''))
+      const text = await readFile(this.pathOf(segment), 'utf8').catch(error => {
+        if (!isCode(error, 'ENOENT')) this.problem = causeOf(error)
+        return ''
+      })
+      yield this.parse(text)
     }
   }
 

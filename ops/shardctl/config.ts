@@ -3,7 +3,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isRecord } from '../../server/base/json.ts'
-import type { ConfigView, PlanView } from '../../server/client/clerk.ts'
+import { type ConfigView, type PlanView, ShardglassError } from '../../server/client/clerk.ts'
 import { movesOfChange } from '../../server/client/config-decode.ts'
 import type { ChangeOptions } from '../../server/client/shardmaster-client.ts'
 import { escaped } from '../../server/process/log.ts'
@@ -121,10 +121,10 @@ export async function history(session: Session, flags: { limit: string }): Promi
 }
 
 export async function status(session: Session): Promise<number> {
-  const { latest, views: known } = await allNodes(session)
+  const { latest, failure, views: known } = await allNodes(session)
   const views = [...known, ...(await leaverViews(session, latest, known))]
   const isEmpty = views.some(({ status }) => status?.gid === 0 && status.machine.isDataMissing)
-  const unread = isEmpty ? 'the shardmasters have no configuration' : 'no shardmaster is reachable'
+  const unread = isEmpty ? 'the shardmasters have no configuration' : `the configuration cannot be read: ${failure}`
   const head = latest === null ? `${unread}\n` : `${configText(latest)}\n\n`
   const upgrade = upgradeLine(views)
   const last = upgrade === null ? '' : `\n\n${upgrade}`
@@ -136,12 +136,23 @@ export async function status(session: Session): Promise<number> {
 /** All that are known: given ones, the local cluster's, and those of the configuration. */
 export async function allNodes(
   session: Session,
-): Promise<{ readonly latest: ConfigView | null; readonly views: readonly NodeView[] }> {
-  const latest = await session.shardmasters.query().catch(() => null)
+): Promise<{
+  readonly latest: ConfigView | null
+  /** Why `latest` is null. */
+  readonly failure: string | null
+  readonly views: readonly NodeView[]
+}> {
+  const { latest, failure } = await session.shardmasters.query().then(
+    config => ({ latest: config, failure: null }),
+    error => {
+      if (!(error instanceof ShardglassError)) throw error
+      return { latest: null, failure: error.message }
+    },
+  )
   const members = latest === null ? [] : nodesOf(latest)
   const masters = latest?.addresses?.['0']?.filter(Boolean) ?? session.givenMasters
   const urls = [...new Set([...masters, ...session.knownNodes, ...members])]
-  return { latest, views: await nodeViews(urls, session.token) }
+  return { latest, failure, views: await nodeViews(urls, session.token) }
 }
 
 /** Of groups that have left, and from which shards are still awaited: they serve these. */

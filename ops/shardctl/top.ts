@@ -85,7 +85,12 @@ async function configOrNull(session: Session): Promise<ConfigView | null> {
 
 /** Includes groups that have left and still serve shards, where the token and the release can list those. */
 async function nodesToAsk(session: Session, config: ConfigView): Promise<readonly string[]> {
-  const pending = await session.shardmasters.handoffs().catch(() => [])
+  const pending = await session.shardmasters.handoffs().catch(error => {
+    if (!(error instanceof ShardglassError)) throw error
+    const isOutage = codeOf(error) === CODE.unavailable
+    if (isOutage && !session.isJson) say(`shardctl: groups that have left are not included: ${error.detail}`)
+    return []
+  })
   const members = Object.keys(config.groups).flatMap(gid => placesOf(config, Number(gid)) ?? [])
   const leavers = pending.flatMap(({ from, servers }) => (from in config.groups ? [] : servers))
   return [...new Set([...members, ...leavers])].filter(Boolean)

@@ -153,3 +153,7 @@ function unknownText(name: string, checks: OptionChecks): string {
   const hint = isCondition ? `; conditions are given as { condition: { ${name}: … } }` : ''
   return `there is no option ${JSON.stringify(name)} here, only ${known}${hint}`
 }
+
+export function isFunction(value: unknown): string | null {
+  return typeof value === 'function' ? null : 'a function'
+}

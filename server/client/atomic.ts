@@ -125,10 +125,11 @@ class Change {
     const request = { method: 'POST', path: '/v1/atomic', headers, body } as const
     const answer = await connections.exchange(target.base, request, { timeoutMs, signal })
     if (answer.type === 'answer') return this.judge(target, answer.status, answer.body, time)
+    const error = failure(answer, true, target.base)
+    if (answer.reason === 'aborted') return { type: 'failed', error }
     router.suspect(target)
     void router.refresh()
-    const error = failure(answer, true, target.base)
-    return { type: answer.reason === 'aborted' ? 'failed' : 'again', error }
+    return { type: 'again', error }
   }
 
   private committed({ base }: Target, body: Buffer): Attempt<AtomicResult> {
@@ -191,14 +192,22 @@ export async function transact<T>(
   const retryUntil = performance.now() + (timeoutMs ?? defaultMs)
   const left = () => (timeoutMs === undefined ? options : remaining(time))
   const commit: Commit = (checks, operations) => clerk.atomic(checks, operations, left())
+  const reads = new Set<Promise<unknown>>()
+  const get = (key: string) => {
+    const read = clerk.get(key, left())
+    reads.add(read)
+    return read.finally(() => reads.delete(read))
+  }
   const workInTime = async (transaction: Transaction): Promise<T> => {
     const done = await time.during(Promise.all([work(transaction)]))
-    if (done === null) throw notSent(time)
-    return done[0]
+    if (done !== null) return done[0]
+    // Pending reads have the same deadline and signal, and their errors name the cause.
+    await Promise.all(reads)
+    throw notSent(time)
   }
   try {
     for (let tries = 0; time.hasTime(); tries++) {
-      const transaction = new Transaction({ get: key => clerk.get(key, left()) })
+      const transaction = new Transaction({ get })
       const result = await attemptOnce(transaction, workInTime, commit)
       if (result.isDone) return result.value
       const pauseMs = backoffMs(tries, BACKOFF_MS_MAX)
@@ -236,8 +245,10 @@ async function attemptOnce<T>(
     const { checks } = transaction
     const isRequestFailure = error instanceof ShardglassError && error.code !== 'condition-failed'
     if (checks.length < 2 || isRequestFailure) throw error
-    const result = await commit(checks, []).catch(() => null)
-    if (result === null || result.isDone) throw error
+    const result = await commit(checks, []).catch(failed => {
+      throw unvalidated(failed, error)
+    })
+    if (result.isDone) throw error
     return result
   }
   const { checks, operations } = transaction
@@ -245,4 +256,12 @@ async function attemptOnce<T>(
   if (checks.length <= 1 && operations.length === 0) return { isDone: true, value }
   const result = await commit(checks, operations)
   return result.isDone ? { isDone: true, value } : result
+}
+
+/** The callback's error may rest on inconsistent reads, so it is only the cause of the failed validation. */
+function unvalidated(failed: unknown, thrown: unknown): unknown {
+  if (!(failed instanceof ShardglassError)) return failed
+  const { code, status } = failed
+  const detail = `the callback threw, and its reads could not be validated: ${failed.detail}`
+  return new ShardglassError({ code, status, detail, outcome: 'not_applied', cause: thrown })
 }

@@ -6,7 +6,7 @@ import { type Connections, failure } from './connections.ts'
 import { NodeQueue } from './node-queue.ts'
 import type { Numbering } from './numbering.ts'
 import { isResult, type Operation, type Result } from './operation.ts'
-import { errorOf, noGroup, notUnderstood, ShardglassError } from './problem.ts'
+import { errorOf, notUnderstood, ShardglassError } from './problem.ts'
 import { type Attempt, type CallOptions, untilDone } from './retry.ts'
 import type { Router, Target } from './router.ts'
 
@@ -36,8 +36,6 @@ const ATTEMPT_TIMEOUT_MS = 2_000
 /** A node may have used its whole deadline before it reports one of these. */
 const STALLING = new Set(['timeout', 'no-leader', 'shard-moving'])
 const RETRIED = new Set([408, 421, 429, 500, 502, 503, 504])
-
-const NO_GROUP = noGroup("no group owns the key's shard")
 
 export class Attempts {
   private readonly options: AttemptOptions
@@ -151,7 +149,7 @@ export class Attempts {
     if (target === null && trouble !== null && trouble.code !== 'timeout') {
       return { type: 'failed', error: trouble }
     }
-    const error = refusal ?? trouble ?? NO_GROUP
+    const error = refusal ?? trouble ?? router.whyNoTarget()
     return { type: 'again', error, isFree: target?.base !== refused?.base }
   }
 

@@ -161,7 +161,8 @@ export class Running {
   }
 
   private arm(): void {
-    const leftMs = this.endsAt() - performance.now()
+    // Newer versions of Node warn of a negative delay, in the application's output.
+    const leftMs = Math.max(1, this.endsAt() - performance.now())
     this.timer = setTimeout(() => this.onTimer(), Math.min(TIMER_MS_MAX, leftMs))
   }
 

@@ -7,6 +7,7 @@ import type { Connections, Exchange } from './connections.ts'
 import { eventsIn, type ServerEvent } from './events.ts'
 import { errorOf, readProblem, ShardglassError } from './problem.ts'
 import { backoffMs } from './retry.ts'
+import { TlsError } from './tls-error.ts'
 
 /** For the response to begin. It doubles when several nodes in a row miss it: the network is slow then. */
 const OPEN_MS_MIN = 500
@@ -17,6 +18,8 @@ const PING_SILENCE_MS = 2_500
 /** Nodes of earlier releases do not ping, and send something every 15 s. */
 const SILENCE_MS = 40_000
 const FAILURE_KEPT_MS = 600_000
+/** Attempts that fail for so long are a stall; anything shorter is an ordinary failover. */
+const STALL_MS = 2_000
 /** Watches are many: their return must not be a storm. */
 const BACKOFF_MS_MAX = 400
 
@@ -46,6 +49,12 @@ export class Failover {
   /** Responses in a row that did not begin in time. */
   private misses = 0
   private openMs = OPEN_MS_MIN
+  /** The latest attempt has received pings. A stream of configurations can be healthy without any event. */
+  private isAlive = false
+  private bases: readonly string[] = []
+  private readonly tlsFailures = new Set<string>()
+  /** When the first attempt since the last sign of life began, ms of `performance.now()`. */
+  private failingSince = performance.now()
 
   constructor(connections: Connections, signal: AbortSignal) {
     this.connections = connections
@@ -58,9 +67,28 @@ export class Failover {
     return this.signal.aborted || this.connections.isClosed
   }
 
+  get isStalled(): boolean {
+    return performance.now() - this.failingSince > STALL_MS
+  }
+
+  /**
+   * Throws if TLS has failed at every node, or at every shardmaster (`base` null), before the first event. A watch
+   * that has run keeps retrying: certificates may be in the middle of a renewal.
+   */
+  throwIfUntrusted(error: unknown, base: string | null): void {
+    if (this.eventCount > 0) return
+    if (base === null && error instanceof ShardglassError && error.code === 'tls') throw error
+    if (base === null || !(error instanceof TlsError)) return
+    this.tlsFailures.add(base)
+    if (!this.bases.every(one => this.tlsFailures.has(one))) return
+    const detail = `${base}: ${error.message}`
+    throw new ShardglassError({ code: 'tls', detail, outcome: 'not_applied', cause: error })
+  }
+
   /** The node whose last failure is longest ago, else the first: watches cost least where they share a node. */
   choose(bases: readonly string[]): string | null {
     const { failedAt } = this
+    this.bases = bases
     for (const [base, at] of failedAt)
       if (performance.now() - at > FAILURE_KEPT_MS) failedAt.delete(base)
     const doublings = Math.floor(this.misses / Math.min(bases.length, MISSES_PER_DOUBLING))
@@ -76,11 +104,17 @@ export class Failover {
 
   /** Throws a refusal as a ShardglassError, or why the stream broke. */
   async *events(base: string, request: Exchange): AsyncGenerator<ServerEvent> {
-    for await (const event of eventsIn(this.chunks(base, request))) {
-      if (this.isOver) return
-      this.tries = 0
-      this.eventCount += 1
-      yield event
+    const { eventCount } = this
+    this.isAlive = false
+    try {
+      for await (const event of eventsIn(this.chunks(base, request))) {
+        if (this.isOver) return
+        this.tries = 0
+        this.eventCount += 1
+        yield event
+      }
+    } finally {
+      if (this.eventCount > eventCount || this.isAlive) this.failingSince = performance.now()
     }
   }
 
@@ -109,6 +143,7 @@ export class Failover {
         if (next.done === true) return
         this.misses = 0
         hasPings ||= next.value.includes(': ping\n')
+        this.isAlive = hasPings
         silenceMs = hasPings ? PING_SILENCE_MS : SILENCE_MS
         yield next.value
       }

@@ -47,6 +47,8 @@ export type ListSources = {
   readonly timeoutMs: number
   /** For short lists: leave the first silent node after this long. It doubles with each attempt. */
   readonly silenceMs?: number
+  /** `nodes` names only the next node to try, so its failure says nothing about the others. */
+  readonly isPartial?: true
   /** Base URLs, the newest that are known. */
   nodes(options: NodesOptions): Promise<readonly string[]>
   /** One of them has failed: its group may have left. */

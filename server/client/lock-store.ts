@@ -6,7 +6,7 @@ import type { Clerk } from './clerk.ts'
 import { failure } from './connections.ts'
 import { type ListedKey, type ListSources, listKeys, queryOf } from './list.ts'
 import { keyBytes } from './operation.ts'
-import { errorOf, readProblem } from './problem.ts'
+import { errorOf, readProblem, ShardglassError } from './problem.ts'
 import type { Router, Target } from './router.ts'
 import { type KeyEvent, watchKeys } from './watch-keys.ts'
 
@@ -29,10 +29,12 @@ export function lockStore(
   let target: Target | null = null
   let shard: number | null = null
   let lookups = 0
+  const tlsFailures = new Set<string>()
   const routed: ListSources = {
     ...sources,
     // As for a write: `timeoutMs: 0` has one second to get past a frozen replica.
     silenceMs: router.patienceMs,
+    isPartial: true,
     async nodes(options) {
       await router.latest(options)
       target = router.target(keyBytes(name))
@@ -47,7 +49,16 @@ export function lockStore(
     const config = await router.latest({ signal })
     if (config !== null) return shardOf(keyBytes(name), config.partitioner, config.shards.length)
     const silenceMs = router.patienceMs * 2 ** lookups++
-    return lookUpShard(name, { ...routed, silenceMs }, signal)
+    return lookUpShard(name, { ...routed, silenceMs }, signal).catch(error => {
+      throw unlessOthersRemain(error)
+    })
+  }
+  /** One endpoint with a bad certificate is an outage, which the caller retries. */
+  function unlessOthersRemain(error: unknown): unknown {
+    if (!(error instanceof ShardglassError) || error.code !== 'tls' || target === null) return error
+    tlsFailures.add(target.base)
+    if (target.servers.every(url => tlsFailures.has(url))) return error
+    return new ShardglassError({ ...error, code: 'unreachable', cause: error })
   }
   return {
     clerk,

@@ -213,7 +213,12 @@ export class LockWaiter {
       try {
         return await read()
       } catch (error) {
-        if (signal.aborted) break
+        if (signal.aborted) {
+          // The read was still retrying, and the cause of its abort is its last failure.
+          const cause = error instanceof ShardglassError ? error.cause : null
+          if (cause instanceof ShardglassError) this.lastError = cause
+          break
+        }
         if (!isOutage(error)) throw error
         this.lastError = error
       }

@@ -3,7 +3,7 @@
 // This file has the caller's side: options, deadline and outcome.
 
 import { randomUUID } from 'node:crypto'
-import { clearTimeout, setTimeout } from 'node:timers'
+import { clearTimeout, setImmediate, setTimeout } from 'node:timers'
 import { CALL_OPTIONS, checkArgument, checkOptions, isText } from './arguments.ts'
 import { isTtl } from './build-operation.ts'
 import { TIMER_MS_MAX } from './deadline-list.ts'
@@ -125,7 +125,8 @@ class LockDeadline {
     this.timer = setTimeout(() => {
       this.wanted.abort()
       setTimeout(() => this.writing.abort(), CLEANUP_MS).unref()
-      onOver()
+      // First the aborted read reports why it was failing.
+      setImmediate(onOver)
     }, GRACE_MS)
   }
 

@@ -1,7 +1,9 @@
 // The shardmasters' routes for lost data, as `ShardmasterClient.recovery`. All need the admin role.
 
 import { type RebuildPlan, rebuildPlan } from '../shardmaster/rebuild/messages.ts'
+import { CALL_OPTIONS, checkOptions, NO_OPTIONS } from './arguments.ts'
 import { type ConfigView, decodeConfig, decodeOrNull } from './config-decode.ts'
+import type { CallOptions } from './retry.ts'
 import type { Call } from './token-calls.ts'
 
 /** The shardmasters wait several seconds for the groups. */
@@ -15,24 +17,27 @@ export class RecoveryCalls {
   }
 
   /** Repeat it until `isComplete`. */
-  planRebuild(): Promise<RebuildPlan> {
+  async planRebuild(options: CallOptions = NO_OPTIONS): Promise<RebuildPlan> {
+    checkOptions(options, CALL_OPTIONS)
     const request = { method: 'GET', path: '/v1/rebuild', headers: {} } as const
-    return this.call(request, {}, value => decodeOrNull(rebuildPlan, value))
+    return this.call(request, options, value => decodeOrNull(rebuildPlan, value))
   }
 
   /** `without`: the groups that are absent in the plan. */
-  rebuild(without: readonly number[], reason = ''): Promise<ConfigView> {
-    return this.post('/v1/rebuild', { without, reason })
+  rebuild(without: readonly number[], reason = '', options: CallOptions = NO_OPTIONS): Promise<ConfigView> {
+    return this.post('/v1/rebuild', { without, reason }, options)
   }
 
   /** The group continues with the directories of this formation, whether they are empty or not. */
-  acceptData(gid: number, formation: string, reason = ''): Promise<ConfigView> {
-    return this.post('/v1/config/recover', { gid, formation, reason })
+  acceptData(gid: number, formation: string, reason = '', options: CallOptions = NO_OPTIONS): Promise<ConfigView> {
+    return this.post('/v1/config/recover', { gid, formation, reason }, options)
   }
 
-  private post(path: string, body: object): Promise<ConfigView> {
+  private async post(path: string, body: object, options: CallOptions): Promise<ConfigView> {
+    checkOptions(options, CALL_OPTIONS)
     const headers = { 'content-type': 'application/json', 'idempotency-key': crypto.randomUUID() }
     const request = { method: 'POST', path, headers, body: JSON.stringify(body) } as const
-    return this.call(request, PATIENT, decodeConfig)
+    const { timeoutMs = PATIENT.timeoutMs } = options
+    return this.call(request, { ...options, ...PATIENT, timeoutMs }, decodeConfig)
   }
 }

@@ -128,7 +128,7 @@ export async function untilDone<T>(
       if (step.type === 'done') return step.value
       if (step.error.outcome === 'unknown') mayHaveRun = true
       if (step.type === 'failed') throw mayHaveRun ? step.error.asUnknown() : step.error
-      last = moreTelling(last, step.error)
+      last = moreTelling(last, step.error, time)
       time.retries ??= new RetryReport(time.startedAt)
       time.retries.add(step.error)
       if (step.isFree === true && free < FREE_MAX) {
@@ -147,9 +147,18 @@ export async function untilDone<T>(
   }
 }
 
-/** A TLS mistake says more than a later attempt that got no response, perhaps cut short by the deadline. */
-function moreTelling(earlier: ShardglassError | null, later: ShardglassError): ShardglassError {
-  return earlier?.code === 'tls' && later.status === null ? earlier : later
+/**
+ * A TLS mistake says more than a later attempt that got no response, and a failed connection more than an attempt
+ * that the deadline has cut short.
+ */
+export function moreTelling(
+  earlier: ShardglassError | null,
+  later: ShardglassError,
+  time: CallTime,
+): ShardglassError {
+  if (earlier === null || later.status !== null) return later
+  const isCutShort = later.code === 'timeout' && !time.hasTime()
+  return earlier.code === 'tls' || (earlier.code === 'unreachable' && isCutShort) ? earlier : later
 }
 
 /** Doubling, with jitter: those who failed together do not come back together. */

@@ -10,7 +10,7 @@ import type { ConfigView } from './config-decode.ts'
 import { TIMER_MS_MAX } from './deadline-list.ts'
 import { FormerOwners, type Owner, ownerIn } from './former-owners.ts'
 import { MoveSources } from './move-sources.ts'
-import { type Problem, ShardglassError } from './problem.ts'
+import { noGroup, type Problem, ShardglassError } from './problem.ts'
 import type { CallOptions } from './retry.ts'
 import type { ShardmasterClient } from './shardmaster-client.ts'
 
@@ -127,6 +127,14 @@ export class Router {
     const { gid, servers } = owner
     const base = servers[this.turnOf(owner)]
     return base === undefined ? null : { gid, servers, shard, base }
+  }
+
+  /** Why `target` is null. Without a configuration nothing is known about groups. */
+  whyNoTarget(): ShardglassError {
+    if (this.config !== null) return noGroup("no group owns the key's shard")
+    const detail = 'no shardmaster has responded yet'
+    const silence = { code: 'timeout', detail, outcome: 'not_applied' } as const
+    return this.shardmasters?.outage ?? new ShardglassError(silence)
   }
 
   private ownerOf(config: ConfigView, shard: number): Owner {

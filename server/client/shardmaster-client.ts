@@ -14,6 +14,7 @@ import {
   checkOptions,
   isBoolean,
   isCount,
+  isFunction,
   isObject,
   isSignal,
   isText,
@@ -34,13 +35,13 @@ import {
 } from './config-decode.ts'
 import { type Answer, Connections, type Exchange, failure } from './connections.ts'
 import { Numbering, sessionHeaders } from './numbering.ts'
-import { errorOf, notUnderstood, readProblem } from './problem.ts'
+import { errorOf, notUnderstood, readProblem, type ShardglassError } from './problem.ts'
 import { RecoveryCalls } from './recovery-calls.ts'
-import { type Attempt, type CallOptions, CallTime, untilDone } from './retry.ts'
+import { type Attempt, type CallOptions, CallTime, moreTelling, untilDone } from './retry.ts'
 import { Whereabouts } from './shardmaster-discovery.ts'
 import { TokenCalls } from './token-calls.ts'
 import { decodeUpgrade, type UpgradeState } from './upgrade-state.ts'
-import { watchConfigs } from './watch.ts'
+import { type ConfigWatchOptions, watchConfigs } from './watch.ts'
 
 export type ShardmasterClientOptions = {
   /** Base URLs of all shardmasters, or of some. */
@@ -68,6 +69,7 @@ export type ChangeOptions = CallOptions & {
 const ATTEMPT_TIMEOUT_MS = 2_500
 const UPGRADE_PATH = '/v1/upgrade'
 const BALANCE_OPTIONS = new Map([...CALL_OPTIONS, ['pin', isBoolean]])
+const WATCH_OPTIONS = new Map([['onStalled', isFunction]])
 const BALANCE_PATH = '/v1/config/balance'
 const MEMBERS_PATH = '/v1/members'
 /** The first release does not know them. */
@@ -84,6 +86,8 @@ export class ShardmasterClient {
   readonly tokens = new TokenCalls((request, options, decode) =>
     this.call(request, options, decode),
   )
+  /** Why attempts have been failing, also those of calls that still go on; null once a shardmaster responds. */
+  outage: ShardglassError | null = null
   private readonly options: ShardmasterClientOptions
   /** Of all requests. */
   private readonly headers: Readonly<Record<string, string>>
@@ -216,7 +220,12 @@ export class ShardmasterClient {
   }
 
   /** Every configuration after `after`, in order without gaps, until an abort or `close`. */
-  async *watch(after: number, signal: AbortSignal): AsyncGenerator<ConfigView> {
+  async *watch(
+    after: number,
+    signal: AbortSignal,
+    options: ConfigWatchOptions = NO_OPTIONS,
+  ): AsyncGenerator<ConfigView> {
+    checkOptions(options, WATCH_OPTIONS)
     checkArgument('after', after, isWhole)
     checkArgument('signal', signal, isSignal)
     const { connections, headers } = this
@@ -227,6 +236,7 @@ export class ShardmasterClient {
       headers,
       after,
       signal,
+      ...options,
     })) {
       yield this.followed(config)
     }
@@ -289,6 +299,8 @@ export class ShardmasterClient {
       const answer = await this.connections.exchange(base, { ...request, headers }, limits)
       const isNew = NEW_PATHS.some(path => request.path.startsWith(path))
       const step = judge(answer, { isWrite, isNew, base, decode })
+      if (step.type === 'again') this.outage = moreTelling(this.outage, step.error, time)
+      else if (answer.type === 'answer') this.outage = null
       if (step.type !== 'again') places.onAnswered()
       else if (places.onMissed(performance.now())) void this.findBy(places.nodes)
       if (step.type !== 'again' || step.error.code !== 'tls') return step

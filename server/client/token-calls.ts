@@ -3,6 +3,7 @@
 import { createHash, randomBytes } from 'node:crypto'
 import { isRecord } from '../base/json.ts'
 import type { Role, TokenEntry, TokenState } from '../base/tokens.ts'
+import { CALL_OPTIONS, checkOptions } from './arguments.ts'
 import type { Exchange } from './connections.ts'
 import type { CallOptions } from './retry.ts'
 
@@ -41,7 +42,8 @@ export class TokenCalls {
     this.call = call
   }
 
-  list(options: CallOptions = {}): Promise<readonly ListedToken[]> {
+  async list(options: CallOptions = {}): Promise<readonly ListedToken[]> {
+    checkOptions(options, CALL_OPTIONS)
     return this.call({ method: 'GET', path: '/v1/tokens', headers: {} }, options, value =>
       isRecord(value) && Array.isArray(value.tokens) ? value.tokens : null,
     )
@@ -65,7 +67,8 @@ export class TokenCalls {
     return this.post('/v1/tokens/revoke', { name, force }, options)
   }
 
-  private post(path: string, body: object, options: CallOptions): Promise<Delivery> {
+  private async post(path: string, body: object, options: CallOptions): Promise<Delivery> {
+    checkOptions(options, CALL_OPTIONS)
     const headers = { 'content-type': 'application/json' }
     const request = { method: 'POST', path, headers, body: JSON.stringify(body) } as const
     return this.call(request, { ...options, attemptMs: ATTEMPT_MS }, value => {

@@ -2,7 +2,7 @@
 // resumes from the last cursor.
 
 import { isRecord } from '../base/json.ts'
-import { checkOptions, isSignal, isText } from './arguments.ts'
+import { checkOptions, isFunction, isSignal, isText } from './arguments.ts'
 import type { Exchange } from './connections.ts'
 import type { ServerEvent } from './events.ts'
 import { Failover, throwIfFinal } from './failover.ts'
@@ -61,13 +61,11 @@ const OPTIONS = new Map([
   ['key', isText],
   ['after', isText],
   ['list', (value: unknown) => (typeof value === 'boolean' ? null : 'true or false')],
-  ['onStalled', (value: unknown) => (typeof value === 'function' ? null : 'a function')],
+  ['onStalled', isFunction],
   ['signal', isSignal],
 ])
 /** A longer URL may not pass a proxy, so the cursor is sent as a body. */
 const PATH_LENGTH_MAX = 4_000
-/** Attempts that fail for so long are a stall; anything shorter is an ordinary failover. */
-const STALL_MS = 2_000
 /** For finding the nodes: longer than one attempt at a frozen shardmaster. */
 const LOOKUP_MS = 4_000
 
@@ -82,6 +80,7 @@ export async function* watchKeys(
   const watch = new KeyWatch(options, sources)
   for await (const batch of watch.batches()) {
     for (const event of batch) {
+      if (watch.failover.isOver) return
       if (event.type === 'current') isStalled = false
       if (event.type !== 'stalled') yield event
       else if (!isStalled) {
@@ -96,7 +95,7 @@ class KeyWatch {
   private readonly options: KeyWatchOptions
   private readonly sources: ListSources
   private readonly signal: AbortSignal
-  private readonly failover: Failover
+  readonly failover: Failover
   /** Nodes of an earlier release that have refused a POST. */
   private readonly getOnly = new Set<string>()
   private after: string
@@ -111,11 +110,9 @@ class KeyWatch {
 
   async *batches(): AsyncGenerator<readonly (KeyEvent | Stall)[]> {
     const { failover, sources, signal } = this
-    let failingSince = performance.now()
     while (!failover.isOver) {
       let base: string | null = null
       let detail = 'the node ended the stream'
-      const { eventCount } = failover
       try {
         const timeoutMs = failover.tries === 0 ? LOOKUP_MS : Math.max(LOOKUP_MS, sources.timeoutMs)
         base = failover.choose(await sources.nodes({ signal, timeoutMs }))
@@ -125,8 +122,7 @@ class KeyWatch {
         detail = this.explain(error, base)
       }
       if (failover.isOver) return
-      if (failover.eventCount > eventCount) failingSince = performance.now()
-      if (performance.now() - failingSince > STALL_MS) {
+      if (failover.isStalled) {
         yield [{ type: 'stalled', detail: base === null ? detail : `${base}: ${detail}` }]
       }
       // The node may have left the cluster.
@@ -160,6 +156,7 @@ class KeyWatch {
 
   /** Why an attempt failed. Throws where no other attempt would do better. */
   private explain(error: unknown, base: string | null): string {
+    if (this.sources.isPartial !== true) this.failover.throwIfUntrusted(error, base)
     if (!(error instanceof ShardglassError))
       return error instanceof Error ? error.message : String(error)
     if (error.status === 405 && base !== null) this.getOnly.add(base)
@@ -188,7 +185,7 @@ function* keyEventsOf({ name, id, data }: ServerEvent): Generator<KeyEvent | Sta
   for (const [index, one] of list.entries()) {
     const cursor = index === list.length - 1 ? id : null
     const entry = decodeKey(one)
-    if (entry === null) continue
+    if (entry === null) throw new Error('the node sent an invalid event')
     const { key, version, value } = entry
     if (isRecord(one) && one.deleted === true) {
       yield { type: 'delete', key, version, isExpired: one.expired === true, cursor }

@@ -5,7 +5,12 @@ import { type ConfigView, decodeConfig } from './config-decode.ts'
 import type { Connections } from './connections.ts'
 import { Failover, throwIfFinal } from './failover.ts'
 
-export type WatchOptions = {
+export type ConfigWatchOptions = {
+  /** Called once per outage in which no shardmaster serves the watch. What it throws ends the watch. */
+  readonly onStalled?: (detail: string) => void
+}
+
+export type WatchOptions = ConfigWatchOptions & {
   readonly connections: Connections
   /** They may move. */
   readonly shardmasters: () => readonly string[]
@@ -19,9 +24,11 @@ export async function* watchConfigs(options: WatchOptions): AsyncGenerator<Confi
   const { connections, headers, signal } = options
   const failover = new Failover(connections, signal)
   let after = options.after
+  let wasStalled = false
   while (!failover.isOver) {
     const base = failover.choose(options.shardmasters()) ?? ''
     const path = `/v1/config/watch?after=${after}`
+    let detail = 'the shardmaster ended the stream'
     try {
       for await (const { data } of failover.events(base, { method: 'GET', path, headers })) {
         const config = decodeConfig(JSON.parse(data))
@@ -33,7 +40,13 @@ export async function* watchConfigs(options: WatchOptions): AsyncGenerator<Confi
       }
     } catch (error) {
       throwIfFinal(error)
+      failover.throwIfUntrusted(error, base)
+      detail = error instanceof Error ? error.message : String(error)
     }
+    if (failover.isOver) return
+    const { isStalled } = failover
+    if (isStalled && !wasStalled) options.onStalled?.(`${base}: ${detail}`)
+    wasStalled = isStalled
     await failover.backOff(base)
   }
 }

@@ -5,6 +5,7 @@
 import fs from 'node:fs'
 import path from 'node:path'
 import { isRecord } from '../base/json.ts'
+import { isCode } from '../credentials/secrets.ts'
 import type { KnownStart, StartCounts } from '../network/transport.ts'
 import { writeWhole } from './whole-file.ts'
 
@@ -47,7 +48,9 @@ function read(file: string): { readonly count: number; readonly peers: Map<strin
 function parsed(file: string): unknown {
   try {
     return JSON.parse(fs.readFileSync(file, 'utf8'))
-  } catch {
-    return null
+  } catch (error) {
+    // A file that merely cannot be read now must not be replaced by one that starts from zero.
+    if (error instanceof SyntaxError || isCode(error, 'ENOENT')) return null
+    throw error
   }
 }

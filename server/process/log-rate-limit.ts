@@ -33,7 +33,7 @@ export class LineBound<Kind extends string> {
     }
     window.leftOut += 1
     if (this.timer === null) {
-      this.timer = setTimeout(this.begin, this.since + WINDOW_MS - this.nowMs())
+      this.timer = setTimeout(this.begin, Math.max(1, this.since + WINDOW_MS - this.nowMs()))
       this.timer.unref()
       process.once('exit', this.begin) // the process may end before the timer
     }

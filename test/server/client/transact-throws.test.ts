@@ -3,6 +3,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { type AtomicResult, type Check, transact } from '../../../server/client/atomic.ts'
+import { ShardglassError } from '../../../server/client/problem.ts'
 
 const test = suite('a transaction whose work throws')
 
@@ -51,6 +52,18 @@ test('it begins anew where it has seen one key before a change and another after
 
 test('the caller gets what is thrown at a true state, and nothing is written', async () => {
   assert.equal([await order(11), written.length], ['Error: there is only 10', 0])
+})
+
+test('if the reads cannot be validated, that failure is thrown, with what the work threw as its cause', async () => {
+  const timeout = new ShardglassError({ code: 'timeout', detail: 'late', outcome: 'unknown' })
+  const clerk = { ...accounts(), atomic: () => Promise.reject(timeout) }
+  const missing = new Error('money is missing')
+  const audit = async transaction => {
+    if (Number(await transaction.get('a')) + Number(await transaction.get('b')) !== 10) throw missing
+  }
+  const error = await transact(clerk, audit, {}, 10_000).catch(thrown => thrown)
+  assert.equal([error.code, error.outcome], ['timeout', 'not_applied'])
+  assert.is(error.cause, missing)
 })
 
 test.run()
