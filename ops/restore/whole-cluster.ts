@@ -13,7 +13,7 @@ export type Restored = { readonly config: ConfigView; readonly isResumed: boolea
 export async function restoreCluster(
   target: Target,
   source: Source,
-  pace: Pace = {},
+  { onBegin, ...pace }: Pace & { readonly onBegin?: () => void } = {},
 ): Promise<Restored> {
   const step = (step: RestoreChange['step'], { num }: ConfigView): Promise<ConfigView> =>
     target.change(
@@ -21,6 +21,7 @@ export async function restoreCluster(
       { ifConfig: num, reason: `backup of ${isoOf(source.cut.at)}` },
     )
   const before = await checkTarget(target, source)
+  onBegin?.()
   const isResumed = isRestoring(before)
   const config = isResumed ? before : await step('begin', before)
   const since = config.restore?.since ?? 0

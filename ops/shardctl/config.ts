@@ -124,7 +124,9 @@ export async function status(session: Session): Promise<number> {
   const { latest, failure, views: known } = await allNodes(session)
   const views = [...known, ...(await leaverViews(session, latest, known))]
   const isEmpty = views.some(({ status }) => status?.gid === 0 && status.machine.isDataMissing)
-  const unread = isEmpty ? 'the shardmasters have no configuration' : `the configuration cannot be read: ${failure}`
+  const unread = isEmpty
+    ? 'the shardmasters have no configuration'
+    : `the configuration cannot be read: ${failure}`
   const head = latest === null ? `${unread}\n` : `${configText(latest)}\n\n`
   const upgrade = upgradeLine(views)
   const last = upgrade === null ? '' : `\n\n${upgrade}`
@@ -134,9 +136,7 @@ export async function status(session: Session): Promise<number> {
 }
 
 /** All that are known: given ones, the local cluster's, and those of the configuration. */
-export async function allNodes(
-  session: Session,
-): Promise<{
+export async function allNodes(session: Session): Promise<{
   readonly latest: ConfigView | null
   /** Why `latest` is null. */
   readonly failure: string | null

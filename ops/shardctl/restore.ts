@@ -119,11 +119,14 @@ async function restoreAll({
   }
   process.once('SIGINT', onSignal).once('SIGTERM', onSignal)
   const onRead = meter(progress, 'restoring', snapshot.bytes)
-  const { config, isResumed } = await restoreCluster(target, snapshot, { onRead, throttle }).catch(
-    async error => {
-      throw await explained(error, target, snapshot)
-    },
-  )
+  let hasBegun = false
+  const onBegin = (): void => {
+    hasBegun = true
+  }
+  const restoring = restoreCluster(target, snapshot, { onRead, throttle, onBegin })
+  const { config, isResumed } = await restoring.catch(async error => {
+    throw hasBegun ? await explained(error, target, snapshot) : error
+  })
   session.hasChanged = true
   const groups = (await statusesIn(target, config)).size
   progress.clear()
@@ -142,12 +145,17 @@ async function restoreAll({
   return CODE.ok
 }
 
-/** Says so if the failure has left the cluster closed. */
-async function explained(error: unknown, target: Target, snapshot: Snapshot): Promise<unknown> {
+/** Says so if the failure has left the cluster closed, or if nobody can tell. */
+export async function explained(
+  error: unknown,
+  target: Target,
+  snapshot: Snapshot,
+): Promise<unknown> {
   const config = await target.query().catch(() => null)
   const isClosed = isRestoring(config) && config?.restore?.backup === snapshot.id
-  if (!isClosed || !(error instanceof Error)) return error
-  const detail = `${error.message}; the cluster refuses clients ${wayOut(snapshot)}`
+  if ((config !== null && !isClosed) || !(error instanceof Error)) return error
+  const refuses = isClosed ? 'refuses' : 'may refuse'
+  const detail = `${error.message}; the cluster ${refuses} clients ${wayOut(snapshot)}`
   return new ShardglassError({ code: 'not-restored', outcome: 'unknown', detail })
 }
 

@@ -88,7 +88,8 @@ async function nodesToAsk(session: Session, config: ConfigView): Promise<readonl
   const pending = await session.shardmasters.handoffs().catch(error => {
     if (!(error instanceof ShardglassError)) throw error
     const isOutage = codeOf(error) === CODE.unavailable
-    if (isOutage && !session.isJson) say(`shardctl: groups that have left are not included: ${error.detail}`)
+    if (isOutage && !session.isJson)
+      say(`shardctl: groups that have left are not included: ${error.detail}`)
     return []
   })
   const members = Object.keys(config.groups).flatMap(gid => placesOf(config, Number(gid)) ?? [])

@@ -24,12 +24,21 @@ export class RecoveryCalls {
   }
 
   /** `without`: the groups that are absent in the plan. */
-  rebuild(without: readonly number[], reason = '', options: CallOptions = NO_OPTIONS): Promise<ConfigView> {
+  rebuild(
+    without: readonly number[],
+    reason = '',
+    options: CallOptions = NO_OPTIONS,
+  ): Promise<ConfigView> {
     return this.post('/v1/rebuild', { without, reason }, options)
   }
 
   /** The group continues with the directories of this formation, whether they are empty or not. */
-  acceptData(gid: number, formation: string, reason = '', options: CallOptions = NO_OPTIONS): Promise<ConfigView> {
+  acceptData(
+    gid: number,
+    formation: string,
+    reason = '',
+    options: CallOptions = NO_OPTIONS,
+  ): Promise<ConfigView> {
     return this.post('/v1/config/recover', { gid, formation, reason }, options)
   }
 

@@ -7,11 +7,12 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import * as overHttp from '../../docs/examples/http-lock.ts'
 import { Clerk } from '../../server/client/clerk.ts'
 import { hashToken } from '../../server/http/gate/auth.ts'
 import { shardOf } from '../../server/shardmaster/config.ts'
 import { benchmark } from '../support/benchmark.ts'
-import { TestCluster, until } from '../support/cluster/cluster.ts'
+import { TestCluster, TOKEN, until } from '../support/cluster/cluster.ts'
 import { joined } from '../support/cluster/joined.ts'
 import { prepare } from '../support/prepare.ts'
 import { importRelease } from '../support/releases/releases.ts'
@@ -113,6 +114,55 @@ test('Clerks of fa4d86b exclude and are excluded, and fencing tokens rise across
     [OldClerk, Clerk, OldClerk, Clerk].map(kind => count(closing(new kind(options)))),
   )
   assert.is(String((await clerk.get('sum')).value), '20')
+})
+
+/** The documented HTTP recipe, with `intercept` between it and a node that forwards its requests. */
+function httpLock(stem, intercept) {
+  const { fetch } = globalThis
+  globalThis.fetch = (url, request) => intercept(url, request, () => fetch(url, request))
+  cleanups.push(() => Object.assign(globalThis, { fetch }))
+  return { node: cluster.node('kv2-0').url, token: TOKEN, name: nameIn(1, stem), ttlSeconds: 120 }
+}
+
+test('the HTTP recipe gets a lock that is released before its watch begins, or after', async () => {
+  for (const moment of ['before', 'after']) {
+    const holder = await clerk.lock(nameIn(1, moment), LONG)
+    const lock = httpLock(moment, async (url, _, send) => {
+      if (!url.includes(`/watch?key=${moment}`)) return send()
+      if (moment === 'before') await holder.release()
+      const response = await send()
+      const transform = (chunk, controller) => {
+        controller.enqueue(chunk)
+        if (Buffer.from(chunk).includes('current')) return holder.release()
+      }
+      return new Response(response.body.pipeThrough(new TransformStream({ transform })))
+    })
+    const etag = await overHttp.acquire(lock)
+    assert.is(etag, `"${(await clerk.get(lock.name)).version}"`)
+    assert.ok(Number(JSON.parse(etag)) > holder.version)
+    await overHttp.release(lock, etag)
+    assert.is(await overHttp.renew(lock, etag), false)
+    await cleanups.pop()()
+  }
+})
+
+test('the HTTP recipe does not trust an acquire that is replayed after the key has gone', async () => {
+  const seen = []
+  let other = null
+  const lock = httpLock('replayed', async (url, { method }, send) => {
+    if (url.includes('/watch')) await other.release()
+    const response = await send()
+    if (method !== 'PUT' || response.status >= 500) return response
+    seen.push(`${response.status} ${response.headers.get('idempotent-replayed')}`)
+    if (other !== null) return response
+    // The response is lost, the key ends as by its TTL, and another client takes the lock.
+    await clerk.delete(lock.name)
+    other = await clerk.lock(lock.name, LONG)
+    return new Response(null, { status: 504 })
+  })
+  const etag = await overHttp.acquire(lock)
+  assert.equal([seen[1], seen[2].slice(0, 3), other.isHeld], ['204 true', '412', false])
+  assert.ok(Number(JSON.parse(etag)) > other.version)
 })
 
 test('the entries of dead waiters expire, and the queue moves on', async () => {

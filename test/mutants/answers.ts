@@ -3,6 +3,7 @@
 import type { Mutant } from './mutant.ts'
 
 const EXACT = 'test/server/shardkv/kv/exact-replies.test.ts'
+const CALLS = 'test/server/client/every-call.test.ts'
 
 export const ANSWER_MUTANTS: readonly Mutant[] = [
   {
@@ -49,5 +50,26 @@ export const ANSWER_MUTANTS: readonly Mutant[] = [
     find: 'lost.length === 0 || skipsLost',
     replace: 'true',
     by: { file: 'test/server/http/routes/kv-list.test.ts', test: 'a lost shard fails' },
+  },
+  {
+    name: 'outage-blamed-on-groups',
+    file: 'server/client/router.ts',
+    find: 'if (this.config !== null) return noGroup(',
+    replace: 'if (true) return noGroup(',
+    by: { file: CALLS, test: 'at its deadline' },
+  },
+  {
+    name: 'aborted-watch-goes-on',
+    file: 'server/client/watch-keys.ts',
+    find: 'if (watch.failover.isOver) return',
+    replace: '',
+    by: { file: CALLS, test: 'no more events' },
+  },
+  {
+    name: 'unvalidated-error-thrown',
+    file: 'server/client/atomic.ts',
+    find: 'throw unvalidated(failed, error)',
+    replace: 'throw error',
+    by: { file: 'test/server/client/transact-throws.test.ts', test: 'cannot be validated' },
   },
 ]

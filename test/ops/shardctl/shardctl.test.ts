@@ -103,6 +103,11 @@ test('a cluster that does not answer ends with 3, a wrong token with 4', async (
   assert.is((await shardctl(['leave', '99'])).code, 4)
 })
 
+test('status says why it cannot read the configuration', async () => {
+  const { out } = await shardctl(['status', '--token', 'not-a-token-of-this-cluster'])
+  assert.match(out.toString(), 'the configuration cannot be read: unauthorized')
+})
+
 test('a plan changes nothing; the change is what the plan said', async () => {
   const servers = cluster.group(2).map(({ url }) => url)
   const before = await json('config')

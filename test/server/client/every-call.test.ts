@@ -174,7 +174,11 @@ test('at its deadline a call says that no response came', () =>
 async function withOneAttempt(call) {
   for (let timeoutMs = 250; ; timeoutMs *= 2) {
     const error = await call({ timeoutMs })
-    if (timeoutMs > 10_000 || !/no response|responded yet|attempt timed out|respond in time|exceeded$/.test(error.detail)) return error
+    if (
+      timeoutMs > 10_000 ||
+      !/no response|responded yet|attempt timed out|respond in time|exceeded$/.test(error.detail)
+    )
+      return error
   }
 }
 
@@ -230,7 +234,11 @@ test('a lock passes an endpoint with a bad certificate', () =>
   }))
 
 test('a watch that is aborted or closed yields no more events of its batch', async () => {
-  const keys = Array.from({ length: 100 }, (_, index) => ({ key: `k${index}`, version: 1, value: '' }))
+  const keys = Array.from({ length: 100 }, (_, index) => ({
+    key: `k${index}`,
+    version: 1,
+    value: '',
+  }))
   const body = `event: keys\nid: c\ndata: ${JSON.stringify({ keys })}\n\n`
   const node = await scriptedNode(() => ({ status: 200, body }))
   const counts = []

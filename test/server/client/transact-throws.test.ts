@@ -59,7 +59,8 @@ test('if the reads cannot be validated, that failure is thrown, with what the wo
   const clerk = { ...accounts(), atomic: () => Promise.reject(timeout) }
   const missing = new Error('money is missing')
   const audit = async transaction => {
-    if (Number(await transaction.get('a')) + Number(await transaction.get('b')) !== 10) throw missing
+    if (Number(await transaction.get('a')) + Number(await transaction.get('b')) !== 10)
+      throw missing
   }
   const error = await transact(clerk, audit, {}, 10_000).catch(thrown => thrown)
   assert.equal([error.code, error.outcome], ['timeout', 'not_applied'])
