@@ -1,4 +1,5 @@
-// Which keys atomic changes hold, as the store has it: every write and every read asks, and nearly always there is none.
+// An in-memory index of the locks in the store. Every read and write checks it, and nearly always
+// finds no lock.
 
 import type { ByteString } from '../../base/bytes.ts'
 import type { StoreReader } from '../../base/store.ts'
@@ -9,7 +10,10 @@ import { decodeHold, type Hold } from './task.ts'
 
 export type Lock = Hold & {
   readonly shard: number
-  /** Where it was taken; 0 if that is not known, after a restart or a move. In memory only: commands never look at it. */
+  /**
+   * The slot that took the lock; 0 after a restart or a handoff. It is not replicated, so applying
+   * a command must not depend on it.
+   */
   readonly slot: number
 }
 
@@ -28,7 +32,7 @@ const NONE: ReadonlyMap<ByteString, Lock> = new Map()
 
 export class HeldKeys {
   private readonly state: GroupState
-  /** Of shards that are served here, since they came. */
+  /** The locks of each shard, loaded on first use and valid until the shard is installed again. */
   private readonly shards = new Map<number, Held>()
 
   constructor(state: GroupState) {
@@ -47,13 +51,13 @@ export class HeldKeys {
     return this.in(shard, store).get(key) ?? null
   }
 
-  /** False once it is released, or its shard has left. */
+  /** Whether the lock is still held: false once it is released or its shard has left. */
   has(lock: Lock, store: Ranges): boolean {
     const { shard, item } = lock
     return isServed(this.state.shard(shard)) && this.of(shard, item.key, store) === lock
   }
 
-  /** It is in the store, or about to be. */
+  /** Indexes a lock that the caller writes to the store. */
   add(shard: number, hold: Hold, store: Ranges): void {
     this.known(shard, store).set(hold.item.key, { ...hold, shard, slot: this.state.slot })
   }

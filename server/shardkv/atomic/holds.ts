@@ -1,5 +1,6 @@
-// What the tasks of atomic changes do to a shard (task.ts): each is one command in the log of the group that serves it.
-// A key that is held is changed by nobody else; who wants to waits, and so does who wants to read what will change.
+// Applies the tasks of two-phase commit (task.ts) to a shard, on every replica. Each task is one
+// command in the log of the group that serves the shard. Only its holder can change a locked key.
+// Other writes wait, and so do reads if the holder will write the key.
 
 import { unreachable } from '../../base/assert.ts'
 import type { ByteString } from '../../base/bytes.ts'
@@ -43,7 +44,7 @@ type Of<Type extends Task['type']> = Extract<Task, { type: Type }>
 type Context = MachineContext<ShardkvReply>
 
 type Teller = Pick<Context, 'event' | 'isLeader' | 'now'>
-/** What is told of a step; where, when and by whom is added. */
+/** An event's own fields; `emit` adds the transaction, shard and slot. */
 type Told =
   | Pick<Extract<ShardkvEvent, { type: 'atomicDecided' }>, 'type' | 'outcome' | 'others' | 'reason'>
   | Pick<Extract<ShardkvEvent, { type: 'atomicFinished' }>, 'type' | 'isDone'>
@@ -65,7 +66,7 @@ const BUSY: TaskResult = { type: 'busy' }
 const FINISHED: TaskResult = { type: 'finished' }
 const ELSEWHERE: TaskResult = { type: 'elsewhere', gid: null }
 
-/** One command as it is applied. */
+/** The command that is being applied: its place in the log, and the store transaction. */
 type Place = { readonly applied: Applied; readonly transaction: StoreTransaction }
 
 export class Holds {
@@ -77,12 +78,12 @@ export class Holds {
     this.inDoubt = new LocksInDoubt(accounts)
   }
 
-  /** Whether somebody else holds one of them. */
+  /** Whether another transaction has locked one of the items. */
   isBusy(txn: Txn, items: readonly Item[], store: Pick<StoreReader, 'range'>): boolean {
     return this.blockerOf(txn, items, store) !== null
   }
 
-  /** The first lock of another transaction on one of them. */
+  /** The first lock that another transaction has on one of the items. */
   blockerOf(txn: Txn, items: readonly Item[], store: Pick<StoreReader, 'range'>): Lock | null {
     for (const { key } of items) {
       const lock = this.accounts.held.of(this.shardOf(key), key, store)
@@ -129,7 +130,7 @@ export class Holds {
 
   private hold({ txn, shard, items }: Of<'hold'>, place: Place, teller: Teller): TaskResult {
     const known = this.lookUp(shard, txn, place)
-    // It was finished here already.
+    // The transaction has already finished in this shard.
     if (known.type === 'repeated') return { type: 'held' }
     if (known.type !== 'new') return refused(known.type)
     const { transaction } = place
@@ -193,11 +194,15 @@ export class Holds {
     return { type: 'decided', reply }
   }
 
-  /** What was held has all that is needed: its client may have gone on long ago. */
+  /**
+   * Commits or aborts a participant's part. The locks carry the writes, so this works even if the
+   * client's session has moved on.
+   */
   private finish({ txn, shard, isDone }: Of<'finish'>, place: Place, teller: Teller): TaskResult {
     const { slot } = place.applied
     const held = this.accounts.held.in(shard, place.transaction).values()
-    // In the order of their keys: a replica that began since has read them so, and the first gets the first version.
+    // Sort by key, the order in which a restarted replica loads locks, so versions match
+    // everywhere.
     const holds = [...held]
       .filter(hold => isSame(hold.txn, txn))
       .sort((one, other) => (one.item.key < other.item.key ? -1 : 1))
@@ -210,7 +215,8 @@ export class Holds {
     if (holds.some(lock => this.inDoubt.has(lock))) {
       reportResolved(isDone ? 'committed' : 'aborted', { txn, shard }, teller)
     }
-    // Held before it was decided: who knows nothing of it at all is not the one that held it.
+    // Locks precede a commit, so a shard with no trace of a committed transaction is the wrong
+    // copy.
     if (holds.length === 0) return isForgotten ? ELSEWHERE : FINISHED
     const results: WriteResult[] = []
     for (const { item } of holds) {
@@ -228,7 +234,7 @@ export class Holds {
     const decision = relativeDecisionKey(txn.client, txn.number)
     const stored = place.transaction.get(shardPrefix(shard) + decision)
     const isDone = stored !== undefined && isSame(decodeDecision(stored).txn, txn)
-    // Written down, so that a late decision finds it.
+    // Record the abort, so that a late `decide` cannot commit.
     if (!isDone && this.lookUp(shard, txn, place).type === 'new') {
       const { slot } = place.applied
       this.remember(shard, txn, { type: 'givenUp', slot }, place)
@@ -238,7 +244,10 @@ export class Holds {
     return { type: 'settled', isDone: isDone || this.hasCommitted(txn, place) }
   }
 
-  /** A recovered participant may ask after the decision was deleted. The client's session may still have it. */
+  /**
+   * Whether the client's session shows a commit. After a forced recovery, a participant may ask
+   * when the decision has already been deleted.
+   */
   private hasCommitted(txn: Txn, place: Place): boolean {
     if (this.accounts.state.recovery.epoch === 0) return false
     const known = this.lookUp(txn.home, txn, place)
@@ -248,11 +257,14 @@ export class Holds {
   private report({ txn, shard }: Of<'report'>, place: Place): TaskResult {
     const known = this.lookUp(shard, txn, place)
     if (known.type === 'repeated') return { type: 'decided', reply: known.reply }
-    // New: the commit has not been applied here yet.
+    // A new request means that the commit has not been applied here yet.
     return known.type === 'new' ? BUSY : refused(known.type)
   }
 
-  /** Only of shards that are served here: decisions move with them. */
+  /**
+   * Removes finished participants from their decisions, and deletes a decision when none is left.
+   * Shards that are not served here are skipped, since decisions move with their shard.
+   */
   forget(finished: readonly Finished[], place: Place): void {
     for (const { client, number, home, other } of finished) {
       const key = relativeDecisionKey(client, number)
@@ -269,7 +281,7 @@ export class Holds {
     }
   }
 
-  /** `whyNot`, with each key counted as load on its shard. */
+  /** Runs `failureOf`, and counts each key as load on its shard. */
   private check(items: readonly Item[], place: Place, teller: Teller): RunReply | null {
     const { loads } = this.accounts
     const reply = this.whyNot(items, place)
@@ -282,7 +294,7 @@ export class Holds {
     return reply
   }
 
-  /** What keeps it from happening; null: nothing. */
+  /** The first failed condition or invalid add among the items; null if they can commit. */
   private whyNot(items: readonly Item[], { applied, transaction }: Place): RunReply | null {
     const { slot } = applied
     for (const item of items) {
@@ -327,7 +339,7 @@ export class Holds {
     const dueAt = ttlMs === 0 ? 0 : state.timeOf(shard) + ttlMs
     if (ttlMs > 0) dueKeys.note(shard, state.time.latest + ttlMs)
     const next = valueAfter(contentOf(write), version, current, dueAt)
-    if (next === 'notNumber') return UNWRITTEN // it was looked at, and held since
+    if (next === 'notNumber') return UNWRITTEN // checked earlier, and locked since
     const changed: ByteString[] = []
     const place = { shard, applied, transaction, recent, changed }
     replace(place, record, key, { current, next, version })
@@ -342,7 +354,7 @@ export class Holds {
       .session.lookUp(txn, txn.fingerprint)
   }
 
-  /** Only what `lookUp` found to be new. */
+  /** Stores the reply in the client's session, unless the request is already known there. */
   private remember(shard: number, txn: Txn, reply: RunReply, place: Place): void {
     const { sessions, state } = this.accounts
     const { applied, transaction } = place
@@ -374,7 +386,7 @@ export class Holds {
     this.note(shard, [key])
   }
 
-  /** A copy that is on its way is owed it. */
+  /** Records the change for a running handoff. */
   private note(shard: number, keys: readonly ByteString[]): void {
     const { state, changes } = this.accounts
     if (state.shard(shard).phase === 'copying') changes.note(shard, keys)

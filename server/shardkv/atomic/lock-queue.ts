@@ -1,8 +1,9 @@
-// The order in which transactions get their locks: first come, first served for each key. A claim is a transaction's
-// place in the queues of its keys, from its reservation or first attempt until its command is applied.
+// The order in which transactions get their locks: first come, first served for each key. A claim
+// is a transaction's place in the queues of its keys, from its reservation or first attempt until
+// its command is applied.
 //
-// Claims exist only in the leader's memory, and commands never look at them. Losing one can delay or abort a
-// transaction, but isolation rests on the locks in the log alone.
+// Claims exist only in the leader's memory, and commands never look at them. Losing one can delay
+// or abort a transaction, but isolation rests on the locks in the log alone.
 
 import type { ByteString } from '../../base/bytes.ts'
 import type { Address } from '../../base/contract.ts'
@@ -15,24 +16,24 @@ import { type AnyTask, isSame, partsOf, type TaskOf, type TaskResult, type Txn }
 type Context = Pick<MachineContext<never>, 'now' | 'store'>
 type Keys = { readonly shard: number; readonly keys: readonly ByteString[] }
 
-/** `asker`: the coordinator, if it is in another group. */
+/** `requester` is the coordinator's leader; null if the coordinator is in this group. */
 export type Waiter = { readonly task: TaskOf<'hold' | 'decide'>; readonly asker: Address | null }
 
 type Claim = {
   readonly name: string
   readonly txn: Txn
-  /** From the highest shard down. Only a decision has several. */
+  /** The keys by shard, from the highest shard down. Only a `decide` has several shards. */
   readonly parts: readonly Keys[]
-  /** How many of them it is queued for. */
+  /** How many of `parts` the claim has queued for. */
   joined: number
   waiter: Waiter | null
-  /** µs, or PROPOSED. */
+  /** When the claim lapses, µs; `PROPOSED` once its task is in the log's queue. */
   expiresAt: number
 }
 
 /** Covers the coordinator's wait for its other reservations, and the transfer of the values. */
 const RESERVATION_MICROS = 1_000_000
-/** A waiting coordinator retries far more often; one that died must not be granted lock after lock. */
+/** A live coordinator retries far more often. A dead one's claim must lapse, not be granted. */
 const WAITER_MICROS = 500_000
 const PROPOSED = Number.POSITIVE_INFINITY
 const SWEEP_MICROS = 50_000
@@ -55,7 +56,9 @@ export class LockQueue {
     this.queues.clear()
   }
 
-  /** Never waits, so reservations may be made in any order. */
+  /**
+   * Reserves the keys if they are free. It never waits, so reservations may be made in any order.
+   */
   reserve(task: TaskOf<'reserve'>, context: Context): TaskResult {
     const known = this.claims.get(claimName(task))
     if (known?.expiresAt === PROPOSED || this.isLockedBy(task.txn, task, context)) {
@@ -70,7 +73,9 @@ export class LockQueue {
     return { type: 'busy' }
   }
 
-  /** True: the task must be proposed now. False: it waits, and `takeReady` returns it in its turn. */
+  /**
+   * Returns true if the task must be proposed now. Otherwise `takeReady` returns it in its turn.
+   */
   admit(waiter: Waiter, context: Context): boolean {
     const { task } = waiter
     const isIdle = this.claims.size === 0 && this.state.inTransactions.size === 0
@@ -98,13 +103,13 @@ export class LockQueue {
     if (claim !== undefined && claim.expiresAt !== PROPOSED) this.remove(claim)
   }
 
-  /** The locks, if it took any, stand in for the claim from here on. */
+  /** Removes the claim: from now on the task's locks, if it took any, block the keys. */
   onApplied(task: TaskOf<'hold'>): void {
     const claim = this.find(task)
     if (claim !== undefined) this.remove(claim)
   }
 
-  /** Needs no timer: it is called whenever a transaction retries. */
+  /** Removes lapsed claims. Needs no timer, because it is called whenever a transaction retries. */
   expire(micros: number): void {
     if (micros < this.sweepAt) return
     this.sweepAt = micros + SWEEP_MICROS
@@ -120,7 +125,10 @@ export class LockQueue {
     return true
   }
 
-  /** Queues for a shard only once it is first in all higher ones: the same order that keeps locks from deadlock. */
+  /**
+   * Returns whether the claim is first for all its keys. It queues for a shard only once it is
+   * first in all higher ones, the same order that keeps locks from deadlocking.
+   */
   private advance(claim: Claim, context: Context): boolean {
     return claim.parts.every((part, index) => {
       if (index === claim.joined) this.join(claim, part)
@@ -131,7 +139,7 @@ export class LockQueue {
   private isFirst(claim: Claim, part: Keys, context: Context): boolean {
     // The command will report that the shard has left.
     if (!isServed(this.state.shard(part.shard))) return true
-    // A retry must not queue behind those who wait for its own locks.
+    // A retry must not queue behind transactions that wait for its own locks.
     if (this.isLockedBy(claim.txn, part, context)) return true
     return part.keys.every(key => {
       const [first] = this.queues.get(key) ?? []
@@ -139,7 +147,7 @@ export class LockQueue {
     })
   }
 
-  /** A transaction locks all its keys of a shard at once. */
+  /** Checks one key only, since a transaction locks all its keys in a shard at once. */
   private isLockedBy(txn: Txn, { shard, keys: [key = ''] }: Keys, { store }: Context): boolean {
     const lock = this.held.of(shard, key, store)
     return lock !== null && isSame(lock.txn, txn)

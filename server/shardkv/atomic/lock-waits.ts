@@ -1,5 +1,5 @@
-// Requests that wait on the leader until transactions release their keys. A request waits only for the locks that it
-// met at first, so a steady stream of transactions cannot starve it.
+// Requests that wait on the leader until transactions release their keys. A request waits only for
+// the locks that it met at first, so a steady stream of transactions cannot starve it.
 
 import { LOCK_STUCK_MS, LOCK_WAIT_MS, LOCK_WAITS_MAX } from '../../base/limits.ts'
 import type { MachineContext } from '../../base/machine.ts'
@@ -36,7 +36,7 @@ export class LockWaits {
     return first?.until ?? Number.POSITIVE_INFINITY
   }
 
-  /** False: the request does not wait, and `resume` is never called. */
+  /** Returns false if the request does not wait; `resume` is then never called. */
   add(wait: Wait, { now: { micros } }: Context): boolean {
     for (const lock of wait.locks) if (!this.metAt.has(lock)) this.metAt.set(lock, micros)
     const isRecent = (lock: Lock) => micros - (this.metAt.get(lock) ?? 0) < LOCK_STUCK_MS * 1000
@@ -59,7 +59,7 @@ export class LockWaits {
   }
 }
 
-/** `remaining`: a lock that outlasted the wait. */
+/** Emits `lockWaited`. `remaining` is a lock that outlasted the wait. */
 function report(
   { waiter, locks, since }: Waiting,
   remaining: Lock | undefined,

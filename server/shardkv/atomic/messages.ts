@@ -1,4 +1,4 @@
-// What groups say to each other about atomic changes of keys.
+// The messages of two-phase commit between groups. task.ts explains the tasks and their results.
 
 import { ATOMIC_KEYS_MAX, KEY_BYTES_MAX } from '../../base/limits.ts'
 import {
@@ -51,11 +51,11 @@ const result = union<TaskResult, 'type'>('type', {
   notLeader: variant({ leader }),
 })
 
-/** A name has a client, and numbers beside it. */
+/** A task's name (`nameOf`) is a client's name and a few numbers. */
 const NAME_LENGTH_MAX = 200
 
 export const ATOMIC_MESSAGES = {
-  /** To a shard of another group, whoever leads there. It may come again: the outcome is the same. */
+  /** Asks another group's leader to run a task. A duplicate has the same outcome. */
   task: message({ task }, ['taskDone']),
   taskDone: message({ name: text(NAME_LENGTH_MAX), result }),
 }

@@ -1,9 +1,11 @@
-// The prepare phase of one transaction, on its coordinator: locks the participants' keys in as few log rounds as the
-// lock order allows. A transaction may wait for a shard only while it has nothing in lower ones, or two could deadlock.
+// The prepare phase of one transaction, on its coordinator: locks the participants' keys in as few
+// log rounds as the lock order allows. A transaction may wait for a shard only while it holds
+// nothing in lower shards, or two transactions could deadlock.
 //
-// So a round first reserves the remaining shards in their leaders' memory (lock-queue.ts), which costs no log write and
-// can be undone. It then locks, in parallel, all shards down to the first that it could not reserve, and withdraws the
-// reservations below. Without contention that is one round; below cluster version 3 each round has one shard.
+// So a round first reserves the remaining shards in their leaders' memory (lock-queue.ts), which
+// costs no log write and can be undone. It then locks, in parallel, all shards down to the first
+// that it could not reserve, and withdraws the reservations below. Without contention that is one
+// round; below cluster version 3 each round has one shard.
 
 import { ATOMIC_MS } from '../../base/limits.ts'
 import type { MachineContext } from '../../base/machine.ts'
@@ -17,15 +19,21 @@ type Done = (result: TaskResult, context: Context) => void
 type Round = {
   /** From the highest shard down. */
   readonly parts: readonly Part[]
-  /** Until when it may wait for a lock, µs. */
+  /** Until when the round may wait for a lock, µs. */
   readonly waitsUntil: number
-  /** Called once, unless it is cancelled: with `held`, or with the first other result. */
+  /** Called once, with `held` or with the first other result, unless the round is cancelled. */
   readonly done: Done
 }
 
-/** A shard that has not responded by then counts as contended: it may be moving, or have no leader. */
+/**
+ * A shard that has not responded after this long counts as contended: it may be moving, or have no
+ * leader.
+ */
 const RESERVE_MICROS = 400_000
-/** After a conflict a round tries twice the shards of the last, or this many: all would make the messages quadratic. */
+/**
+ * After a conflict, a round tries twice as many shards as the last one locked, and at least this
+ * many. Trying all of them each time would take a quadratic number of messages.
+ */
 const WIDTH_MIN = 64
 const NO_WAIT = 0
 
@@ -34,7 +42,7 @@ export class Prepare {
   locked = 0
   private readonly txn: Txn
   private readonly tasks: Tasks
-  /** Shards that may have locks. */
+  /** The shards in which this transaction may hold locks. */
   private readonly requested = new Set<number>()
   private readonly pending = new Set<AnyTask>()
   private width = Number.POSITIVE_INFINITY
@@ -44,7 +52,7 @@ export class Prepare {
     this.tasks = tasks
   }
 
-  /** Locks at least the first of the parts. */
+  /** Runs one round, which locks at least the first of its parts. */
   run(round: Round, context: Context): void {
     const parts = round.parts.slice(0, context.rules.current.queuesLocks ? this.width : 1)
     for (const { shard } of parts) this.tasks.drop({ type: 'withdraw', txn: this.txn, shard })
@@ -52,7 +60,7 @@ export class Prepare {
     else this.reserve({ ...round, parts }, context)
   }
 
-  /** Leaves the queues at once, so that no lock is granted to a transaction that is being aborted. */
+  /** Leaves the lock queues at once, so that an aborting transaction is granted no more locks. */
   cancel(context: Context): void {
     for (const task of this.pending) {
       this.tasks.drop(task)
@@ -61,7 +69,10 @@ export class Prepare {
     this.pending.clear()
   }
 
-  /** Only after the abort is logged. A shard that misses this asks the coordinator itself. */
+  /**
+   * Releases the locks; call it only after the abort is logged. A participant that misses the
+   * message queries the coordinator.
+   */
   unlock(context: Context): void {
     const deadlines = { expiresAt: context.now.micros + ATOMIC_MS * 1000 }
     for (const shard of this.requested) {
@@ -105,7 +116,8 @@ export class Prepare {
     for (const task of tasks) {
       if (!this.pending.has(task)) return // a local shard has refused at once
       this.requested.add(task.shard)
-      // The others are busy only if their reservation was lost, and a wait there would be out of order.
+      // Only the lowest shard may wait. Another is busy only if its reservation was lost, and
+      // waiting there would break the lock order.
       const waitsUntil = task === tasks.at(-1) ? round.waitsUntil : NO_WAIT
       const done: Done = (result, later) => this.onLockResult(round, task, result, later)
       this.tasks.ask(task, done, context, { waitsUntil })

@@ -1,6 +1,7 @@
-// Completes the response to a committed transaction that requests results. A shard's versions have no gaps, so a
-// participant assigns them only when it applies the commit; the coordinator asks it afterwards. The transaction has
-// happened by then: no response from here may say that it had no effect.
+// Completes the response to a committed transaction that requests results. A shard's versions have
+// no gaps, so a participant assigns them only when it applies the commit, and the coordinator
+// fetches them afterwards. The transaction has committed by then, so no response from here may say
+// that it had no effect.
 
 import { ATOMIC_MS } from '../../base/limits.ts'
 import type { MachineContext } from '../../base/machine.ts'
@@ -26,7 +27,7 @@ type Collection = {
   readonly commit: Commit
   readonly results: WriteResult[]
   readonly pending: Set<Task>
-  /** µs. */
+  /** The deadline for collecting the results, µs. */
   readonly until: number
 }
 

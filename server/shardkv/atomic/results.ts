@@ -1,5 +1,6 @@
-// The new versions and sums of a transaction's writes. Each shard stores those that it applied as the value of the
-// reply in the client's session, so they move with the shard and a retry finds them unchanged.
+// The results of a transaction's writes: new versions, and the sums of adds. Each shard stores the
+// results of its own writes in the client's session, so they move with the shard and a retry finds
+// them unchanged.
 
 import { ByteReader, ByteWriter } from '../../base/bytes.ts'
 
@@ -8,13 +9,13 @@ export type WriteResult = {
   readonly index: number
   /** The version that the write took; 0 for a delete of an absent key. */
   readonly version: number
-  /** Of an add, in digits; otherwise empty. */
+  /** The value after an add, in digits; empty for other writes. */
   readonly sum: Uint8Array
 }
 
 const NONE = new Uint8Array(0)
 
-/** No results take no bytes: the reply of a transaction that requests none is that of cluster version 2. */
+/** An empty list encodes as no bytes, so a reply without results matches cluster version 2. */
 export function encodeResults(results: readonly WriteResult[]): Uint8Array {
   if (results.length === 0) return NONE
   const writer = new ByteWriter().uint(results.length)

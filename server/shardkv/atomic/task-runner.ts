@@ -1,5 +1,6 @@
-// Runs tasks on the leader of the group that serves their shard, for coordinators here or elsewhere: keeps out of the
-// log what would have no effect yet, proposes the rest once, and responds when it is applied. In memory only.
+// Runs tasks on the leader of the group that serves their shard, for local and remote coordinators.
+// It holds back a task that would have no effect yet, proposes every other task once, and responds
+// when the task is applied. Its state is in memory only.
 
 import type { Address } from '../../base/contract.ts'
 import type { MachineContext } from '../../base/machine.ts'
@@ -26,7 +27,7 @@ export class TaskRunner {
   private readonly holds: Holds
   private readonly queue: LockQueue
   private readonly waits = new TransactionWaits()
-  /** Tasks that are not applied yet, with the other groups that wait for their result. */
+  /** The proposed tasks by name, each with the remote leaders that wait for its result. */
   private readonly proposed = new Map<string, Address[]>()
   private outcomes: Outcome[] = []
 
@@ -43,7 +44,10 @@ export class TaskRunner {
     this.outcomes = []
   }
 
-  /** Null: it is in the log. After `busy` it may still be proposed in its turn, unless it is withdrawn. */
+  /**
+   * Returns the result, or null if the task was proposed. After `busy` the task stays queued and
+   * may still be proposed in its turn, unless it is withdrawn.
+   */
   run(task: AnyTask, asker: Address | null, context: Context): TaskResult | null {
     this.queue.expire(context.now.micros)
     if (task.type === 'reserve') {
@@ -62,7 +66,8 @@ export class TaskRunner {
 
   private mustWait(task: Task, asker: Address | null, context: Context): boolean {
     const { rules, store } = context
-    // The coordinator's group may reach a cluster version first. Until this one has, a replica may not know the task.
+    // The coordinator's group may upgrade first. Until this group has, its replicas may not be able
+    // to decode the task.
     if (!rules.current.extendsWrites && isExtended(task)) return true
     if (task.type !== 'hold' && task.type !== 'decide') return false
     if (task.type === 'decide' && task.failure !== null) {
@@ -86,12 +91,15 @@ export class TaskRunner {
     context.propose(encodeCommand({ type: 'task', task, time }), null)
   }
 
-  /** A task was applied; on all replicas. */
+  /** Called on every replica when a task is applied; only the leader keeps the outcome. */
   note(task: Task, result: TaskResult, { isLeader }: Pick<Context, 'isLeader'>): void {
     if (isLeader) this.outcomes.push({ name: nameOf(task), task, result })
   }
 
-  /** Responds to other groups, and passes released keys on. Returns what was applied, for the coordinators here. */
+  /**
+   * Responds to other groups, and proposes the waiters whose keys are now free. Returns the
+   * outcomes, for the local coordinators.
+   */
   onApplied(context: Context): readonly Outcome[] {
     const { outcomes } = this
     if (outcomes.length === 0) return NONE
@@ -122,7 +130,9 @@ export class TaskRunner {
   }
 }
 
-/** An older coordinator does not abort on a refusal, but gives up on a participant that stays busy. */
+/**
+ * An older coordinator does not abort on `refused`, but gives up on a participant that stays busy.
+ */
 function noSpace(context: Context): TaskResult {
   const reply = diskFullReply(context)
   return reply.type === 'diskFull' ? { type: 'refused', reply } : BUSY

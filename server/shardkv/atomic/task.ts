@@ -1,8 +1,9 @@
-// Transactions use two-phase commit. The lowest shard, home, is the coordinator: the other shards lock their keys
-// (prepare.ts), home decides for all, and the others finish what it has decided.
+// The tasks of two-phase commit (transactions.ts describes the protocol), and the encodings of
+// tasks, locks and decisions. A task is one step that a shard is asked to perform. Tasks are
+// idempotent: a duplicate, a late one, or one from another leader has the same outcome.
 //
-// This is what is asked of each shard, and how it stands in a group's log. Each task may come again, late, or from
-// somebody else: the outcome is the same.
+// The names of tasks, results and their fields are on the wire. Among them, `home` is the
+// coordinator shard, `hold` takes locks, and `isDone` means committed.
 
 import {
   ByteReader,
@@ -16,18 +17,21 @@ import type { RequestId } from '../../replica/session.ts'
 import { bytesOf, CONDITIONS, conditionOf, type Item, keepsTtl, ttlOf } from '../kv/operation.ts'
 import { type RefusedReply, type RunReply, readRunReply, writeRunReply } from '../wire/reply.ts'
 
-/** The request of a client, by its number. */
+/** Identifies a transaction by its client's request. */
 export type Txn = Omit<RequestId, 'label'> & {
-  /** Of all its items. */
+  /** A hash of all the transaction's items. */
   readonly fingerprint: number
+  /** The coordinator: the lowest shard that the transaction touches. */
   readonly home: number
 }
 
 export type Task = { readonly txn: Txn; readonly shard: number } & (
+  /** Prepare, on a participant: checks the items' conditions and locks their keys. */
   | { readonly type: 'hold'; readonly items: readonly Item[] }
   /**
-   * At home, with all that the same group serves. `others`: shards that hold their keys. `failure`: why it will not
-   * happen; `slot` is that of this command then.
+   * On the coordinator: commits or aborts. `items` are those of the coordinator's own group, which
+   * need no locks. `others` are the participant shards. A `failure` makes it an abort with that
+   * reply, whose `slot` is set to this command's.
    */
   | {
       readonly type: 'decide'
@@ -35,14 +39,15 @@ export type Task = { readonly txn: Txn; readonly shard: number } & (
       readonly others: readonly number[]
       readonly failure: RunReply | null
     }
+  /** On a participant: releases the locks, and applies their writes if `isDone`. */
   | { readonly type: 'finish'; readonly isDone: boolean }
-  /** At home: whoever holds for too long asks what was decided. What was not is given up. */
+  /** On the coordinator: a participant's query for the decision. Aborts if there is none yet. */
   | { readonly type: 'settle' }
-  /** After the commit: the results of this shard's writes (results.ts). Changes nothing. */
+  /** After the commit: fetches the results of this shard's writes (results.ts). Changes nothing. */
   | { readonly type: 'report' }
 )
 
-/** Run in the leader's memory and never logged (lock-queue.ts). From cluster version 3. */
+/** Tasks that run in the leader's memory and are never logged (lock-queue.ts). From version 3. */
 type QueueTask = { readonly txn: Txn; readonly shard: number } & (
   | { readonly type: 'reserve'; readonly keys: readonly ByteString[] }
   | { readonly type: 'withdraw' }
@@ -55,24 +60,27 @@ export type TaskOf<Type extends AnyTask['type']> = Extract<AnyTask, { type: Type
 export type Part = { readonly shard: number; readonly items: readonly Item[] }
 
 export type TaskResult =
-  /** For `reserve`: an earlier attempt has locked the keys, or is about to. */
+  /** The keys are locked. For `reserve`: an earlier attempt has locked them, or is about to. */
   | { readonly type: 'held' }
   | { readonly type: 'reserved' }
-  /** What home has decided, now or before; for `report`, what the shard has recorded. */
+  /** The coordinator's decision, new or repeated; for `report`, the shard's stored reply. */
   | { readonly type: 'decided'; readonly reply: RunReply }
   | { readonly type: 'finished' }
   | { readonly type: 'settled'; readonly isDone: boolean }
-  /** It cannot happen: home is to say so. */
+  /** A check failed on a participant, so the coordinator must abort. */
   | { readonly type: 'failed'; readonly reply: RunReply }
-  /** Its client used the number for something else, or goes on without the answer. */
+  /** The request is rejected, for example because its number was reused or its session expired. */
   | { readonly type: 'refused'; readonly reply: RefusedReply }
-  /** Somebody else holds one of the keys, or is ahead in its queue. */
+  /** Another transaction has locked one of the keys, or is ahead in its queue. */
   | { readonly type: 'busy' }
-  /** The shard is served elsewhere, or on its way. */
+  /** The shard is served by another group (`gid`, if known), or is being handed off. */
   | { readonly type: 'elsewhere'; readonly gid: number | null }
   | { readonly type: 'notLeader'; readonly leader: number | null }
 
-/** What asks for the same has the same name; a number that was used for something else has another one. */
+/**
+ * Matches a task with its duplicates and its result. The fingerprint distinguishes transactions
+ * that reuse a request number.
+ */
 export function nameOf({ type, txn, shard }: AnyTask): string {
   return `${type} ${shard} ${txn.client}/${txn.number} ${txn.fingerprint}`
 }
@@ -82,7 +90,7 @@ export function isSame(one: Txn, other: Txn): boolean {
   return isNamedSo && one.fingerprint === other.fingerprint
 }
 
-/** In lock order: from the highest shard down. */
+/** Groups the items by shard, in lock order: from the highest shard down. */
 export function partsOf(
   items: readonly Item[],
   placement: { shardOfKey(key: ByteString): number | null },
@@ -97,7 +105,7 @@ export function partsOf(
   return [...parts.values()].sort((one, other) => other.shard - one.shard)
 }
 
-/** Shard `other` has finished what `home` has decided. */
+/** Participant shard `other` has applied the commit that coordinator shard `home` decided. */
 export type Finished = Pick<Txn, 'client' | 'number' | 'home'> & { readonly other: number }
 
 export function writeFinished(writer: ByteWriter, finished: readonly Finished[]): ByteWriter {
@@ -194,7 +202,7 @@ function readItems(reader: ByteReader): readonly Item[] {
   return Array.from({ length: reader.uint() }, () => readItem(reader))
 }
 
-/** The place of its operation is 0 where a key is only checked. */
+/** The operation's code is 0 for an item that only checks its key. */
 function writeItem(writer: ByteWriter, { key, condition, write, resultIndex }: Item): void {
   writer.byteString(key).u8(CONDITIONS.indexOf(condition.type))
   writer.uint(condition.type === 'ifVersion' ? condition.version : 0)
@@ -227,7 +235,7 @@ function readWrite(reader: ByteReader, kind: number): Item['write'] {
   return ttlMs > 0 ? { op, value, ttlMs } : { op, value }
 }
 
-/** A key that is held: by whom, and what is to become of it. */
+/** A lock as it is stored: the transaction that holds it, and the item to apply on commit. */
 export type Hold = { readonly txn: Txn; readonly item: Item }
 
 export function encodeHold({ txn, item }: Hold): Uint8Array {
@@ -242,7 +250,7 @@ export function decodeHold(bytes: Uint8Array): Hold {
   return { txn: readTxn(reader), item: readItem(reader) }
 }
 
-/** What home has decided, and which shards have not finished it. */
+/** A stored commit decision, with the participant shards that have not applied it yet. */
 export type Decision = { readonly txn: Txn; readonly others: readonly number[] }
 
 export function encodeDecision({ txn, others }: Decision): Uint8Array {

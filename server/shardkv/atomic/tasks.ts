@@ -1,5 +1,6 @@
-// Has shards do their tasks, here or in other groups, and repeats each until there is an outcome. On a group's leader,
-// and for others who ask it; what is here is forgotten with the leadership.
+// Sends each task to the group that serves its shard, which may be this one, and retries until it
+// has a result. Also receives the tasks of other groups, and passes them to task-runner.ts. Runs on
+// the leader; its state is lost with the leadership.
 
 import type { Address, Sender } from '../../base/contract.ts'
 import type { MachineContext } from '../../base/machine.ts'
@@ -13,56 +14,58 @@ import type { TaskRunner } from './task-runner.ts'
 type Context = MachineContext<ShardkvReply>
 type Done = (result: TaskResult, context: Context) => void
 
-/** When a task is given up with the result `busy`, µs. Absent: never. */
+/** When to give a task up with the result `busy`, µs. Without deadlines it is retried forever. */
 export type Deadlines = {
-  /** At the first `busy` from then on. */
+  /** Give up at the first `busy` response after this time. */
   readonly waitsUntil?: number
-  /** Also without a response. */
+  /** Give up at this time, even without a response. */
   readonly expiresAt?: number
 }
 
 type Asked = Required<Deadlines> & {
   readonly task: AnyTask
   readonly done: Done
-  /** Who is to have the shard, if not who has it by the configuration here. */
+  /** The group named by a redirect; null to follow this group's configuration. */
   gid: number | null
-  /** Who was asked and has said nothing; −1: nobody. */
+  /** The replica whose response is outstanding; −1 for none. */
   replica: number
-  /** The shard's previous owner, if it was asked as well. */
+  /** The shard's previous owner, if the task was also sent there. */
   source: number | null
-  /** Who was asked last without being named. */
+  /** The round-robin position among the group's replicas, used when no leader is known. */
   turn: number
   patience: number
-  /** How often it was said to be elsewhere. */
+  /** How many `elsewhere` responses the task has had. */
   detours: number
-  /** After which it is asked again for keys that somebody else holds. */
+  /** The delay before the next retry after `busy`, µs. */
   pause: number
-  /** When to ask again, µs; Infinity: it is in the own log. */
+  /** When to send the task again, µs; Infinity while it is in this group's log. */
   nextAt: number
 }
 
 const BUSY: TaskResult = { type: 'busy' }
 const NEVER = Number.POSITIVE_INFINITY
 const MS = 1000
-/** A key is held for about as long as a round through two groups takes. */
+/** The first retry delay after `busy`: about the time for which a lock is usually held. */
 const BUSY_MICROS = 4 * MS
-/** Many that wait for one key ask for it less often. */
+/** The delay doubles up to this limit, so that many waiters for one key retry less often. */
 const BUSY_MICROS_MAX = 32 * MS
 const ELSEWHERE_MICROS = 20 * MS
 const PATIENCE_MICROS = 100 * MS
 const PATIENCE_MICROS_MAX = 800 * MS
-/** After so many hints in vain another group is asked: those that lag may name each other, and not who serves. */
+/** After this many redirects, try another group: lagging groups may only name each other. */
 const DETOURS = 8
-/** A transaction without a response for this long, over three slow syncs, may be aborted by a participant. */
+/**
+ * A participant may abort a transaction that makes no progress for this long (three slow syncs).
+ */
 const STALLED_MICROS = 750 * MS
 
 export class Tasks {
   private readonly state: GroupState
   private readonly runner: TaskRunner
   private readonly asked = new Map<string, Asked>()
-  /** Of transactions that are coordinated here: the latest request for keys, or response, µs. */
+  /** For each transaction coordinated here: when it last requested locks or got a response, µs. */
   private readonly steps = new Map<string, number>()
-  /** gid → the replica that leads there, as far as is known. */
+  /** gid → that group's presumed leader. */
   private readonly leaders = new Map<number, number>()
   /** Shards whose last task was run by their previous owner. */
   private readonly atSource = new Set<number>()
@@ -85,8 +88,9 @@ export class Tasks {
   }
 
   /**
-   * `done` is told once, unless the leadership ends before; nobody, where the same is asked for already. Of shards
-   * that are not (all) where they were to be decided together, it is told that they are `elsewhere`.
+   * Submits a task. `done` is called once, unless the leadership ends first or the same task is
+   * already pending. A `decide` whose shards are no longer all served together ends with
+   * `elsewhere`.
    */
   ask(task: AnyTask, done: Done, context: Context, deadlines: Deadlines = {}): void {
     const name = nameOf(task)
@@ -99,7 +103,7 @@ export class Tasks {
     this.send(name, context)
   }
 
-  /** `done` is told nothing. */
+  /** Abandons the task without calling its `done`. */
   drop(task: AnyTask): void {
     this.asked.delete(nameOf(task))
   }
@@ -120,11 +124,11 @@ export class Tasks {
     }
     this.askSource(asked, gid, context)
     const leader = this.leaders.get(gid) ?? 0
-    // Silence: another one may lead by now.
+    // The presumed leader did not respond, so another replica may lead by now.
     const replica = asked.replica === leader ? nextOf(asked, count) : leader
     this.leaders.set(gid, replica)
     asked.replica = replica
-    // Long silence: the group may have other replicas by now, or have left and be gone.
+    // After a long silence, the group may have other replicas, or may have left the cluster.
     const isLost = asked.patience === PATIENCE_MICROS_MAX
     if (isLost) asked.gid = null
     context.send([{ gid, replica }, ...(isLost ? possibleReplicas(gid).slice(count) : [])], {
@@ -135,7 +139,10 @@ export class Tasks {
     asked.patience = Math.min(PATIENCE_MICROS_MAX, asked.patience * 2)
   }
 
-  /** A silent owner may never have received the shard. Only the group that serves it runs the task. */
+  /**
+   * Also sends the task to the shard's previous owner, since an unresponsive owner may never have
+   * received the shard. Only the group that serves the shard runs the task.
+   */
   private askSource(asked: Asked, owner: number, context: Context): void {
     const { task } = asked
     const { previousOwners, servers, gid: own } = this.state
@@ -160,7 +167,10 @@ export class Tasks {
     return isEarly ? BUSY : this.runner.run(task, asker, context)
   }
 
-  /** This leader is still taking its locks, and its participants respond. That can take longer than they wait. */
+  /**
+   * Whether this leader is still making progress on the transaction's locks. That can outlast a
+   * participant's timeout, and `settle` must not abort it meanwhile.
+   */
   private isAdvancing(txn: Txn, micros: number): boolean {
     const step = this.steps.get(stepName(txn))
     return step !== undefined && micros - step < STALLED_MICROS
@@ -171,7 +181,7 @@ export class Tasks {
     if (takesLocks) this.steps.set(stepName(txn), now.micros)
   }
 
-  /** This leader no longer coordinates it. */
+  /** Called when this leader no longer coordinates the transaction. */
   onEnded(txn: Txn): void {
     this.steps.delete(stepName(txn))
   }
@@ -208,17 +218,17 @@ export class Tasks {
   ): void {
     const asked = this.asked.get(name)
     if (asked === undefined || from.gid === this.state.gid) return
-    // A refusal by the previous owner says nothing about the owner, whose response is still due.
+    // A rejection by the previous owner says nothing about the owner, whose response is still due.
     const isRefusal = result.type === 'notLeader' || result.type === 'elsewhere'
     if (from.gid !== asked.source) this.atSource.delete(asked.task.shard)
     else if (isRefusal) return
     else this.atSource.add(asked.task.shard)
     if (result.type === 'notLeader') {
-      if (asked.replica !== from.replica) return // somebody else was asked meanwhile
+      if (asked.replica !== from.replica) return // another replica was tried meanwhile
       const count = this.state.servers.get(from.gid)?.length ?? 1
       this.leaders.set(from.gid, result.leader ?? nextOf(asked, count))
       asked.replica = -1
-      // Two may name each other for a while.
+      // Pause even with a hint: two replicas may name each other for a while.
       return this.later(asked, result.leader === null ? ELSEWHERE_MICROS : BUSY_MICROS, context)
     }
     this.leaders.set(from.gid, from.replica)
@@ -261,7 +271,10 @@ export class Tasks {
     done(result, context)
   }
 
-  /** Its shards may have come apart since: whoever asked has to see which of them are to be held now. */
+  /**
+   * Whether the task commits items of several shards. If one of them has moved, the coordinator
+   * must work out again which shards need locks.
+   */
   private isOfSeveral(task: AnyTask): boolean {
     if (task.type !== 'decide' || task.failure !== null) return false
     return task.items.some(({ key }) => this.state.shardOfKey(key) !== task.shard)
@@ -283,7 +296,7 @@ function stepName({ client, number }: Txn): string {
   return `${client}/${number}`
 }
 
-/** All get their turn: the neighbour of one that was of no help may name it again, for ever. */
+/** The next replica in round-robin order, since stale hints could alternate between two forever. */
 function nextOf(asked: Asked, count: number): number {
   asked.turn += (asked.turn + 1) % count === asked.replica ? 2 : 1
   return asked.turn % count

@@ -1,5 +1,6 @@
-// Measures how long transactions wait for each other's locks, on the leader of the group that has the key. A waiting
-// task is retried, so one wait is a series of checks that find a lock. Nothing in the protocol depends on this.
+// Measures how long transactions wait for each other's locks, on the leader of the group that
+// serves the key. A waiting task is retried, so one wait is a series of checks that find a lock.
+// Nothing in the protocol depends on this.
 
 import { LOCK_WAITS_MAX } from '../../base/limits.ts'
 import type { MachineContext } from '../../base/machine.ts'
@@ -26,7 +27,10 @@ export class TransactionWaits {
     this.waits.clear()
   }
 
-  /** `lock`: one that blocks the task; null: it is proposed now, and may still lose the key to another. */
+  /**
+   * Notes one check of a task. `lock` is the lock that blocks it, or null if the task is proposed
+   * now; it may still lose the key to another task.
+   */
   onChecked(task: Task, lock: Lock | null, { now: { micros } }: Context): void {
     if (lock === null && this.waits.size === 0) return
     const name = nameOf(task)

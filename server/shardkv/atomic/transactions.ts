@@ -1,5 +1,22 @@
-// Atomic changes, on the leader of their home: has the other shards lock their keys, has home decide, and tells
-// the others. What an earlier leader, or one in another group, has left half done is ended from what the shards hold.
+// The coordinator of two-phase commit. A transaction's lowest shard is its coordinator, driven by
+// the leader of the group that serves that shard. The other shards are participants, and lock their
+// keys first (prepare.ts). One `decide` command in the coordinator's log then commits or aborts,
+// and the participants apply the outcome and release their locks.
+//
+//   preparing ---- all participants have locked ----> deciding ----> committed
+//       |                                              |   |             | `finish` on every
+//       | a check fails, or a deadline passes          |   |             v participant
+//       v                                              |   |         forgotten
+//   aborting <----------- a deadline passes -----------+   |
+//       |                                                  | a check fails
+//       v                                                  |
+//   aborted <----------------------------------------------+
+//
+// Only the first `decide` in the log counts, so an abort can still find the transaction committed.
+//
+// Locks and decisions are in the store and move with their shard; the state in this file is lost
+// with the leadership. So every leader periodically scans its shards: it finishes stored decisions,
+// and asks the coordinator to `settle` the transactions behind old locks.
 
 import { ATOMIC_MS, ATOMIC_TOTAL_MS, ATOMICS_MAX } from '../../base/limits.ts'
 import type { MachineContext } from '../../base/machine.ts'
@@ -30,18 +47,18 @@ type Context = MachineContext<ShardkvReply>
 
 type Change = {
   readonly txn: Txn
-  /** Of each shard, from the highest to the lowest, which is home. */
+  /** The items by shard, from the highest shard down to the coordinator. */
   readonly parts: readonly Part[]
-  /** Requests that wait for it. */
+  /** The requests that wait for the outcome: the original and its retries. */
   readonly ids: number[]
   readonly prepare: Prepare
-  /** Why it will not happen; null: it may. */
+  /** The reason for aborting; null while the transaction may still commit. */
   failure: RunReply | null
-  /** The `decide` that is under way. */
+  /** The `decide` task in flight. */
   decision: Task | null
-  /** A decision was requested: it may commit even if it is taking locks again by now. */
+  /** A `decide` was submitted, so the transaction may commit even if it is taking locks again. */
   mayCommit?: true
-  /** It is being aborted because a group has no space for it. */
+  /** The transaction is being aborted because a group's disks are full. */
   isDiskFull?: true
   /** Deadline of the current round of locks, µs. Progress extends it, up to `endsAt`. */
   until: number
@@ -50,9 +67,14 @@ type Change = {
 
 const GIVEN_UP: RunReply = { type: 'givenUp', slot: 0 }
 const MS = 1000
-/** A transaction leaves a queue this long before its deadline, or a long queue would grant only locks that come too late. */
+/**
+ * A transaction stops waiting for locks this long before its deadline. Otherwise a long queue would
+ * grant only locks that come too late.
+ */
 const GRANT_MICROS = 1000 * MS
-/** Whoever holds keys for so long asks home what became of it: its leader may be gone. */
+/**
+ * After holding a lock this long, a participant queries the coordinator, whose leader may be gone.
+ */
 const PATIENCE_MICROS = 500 * MS
 const LOOK_MICROS = 250 * MS
 const FORGET_MICROS = 100 * MS
@@ -63,12 +85,12 @@ export class Transactions {
   private readonly tasks: Tasks
   private readonly collector: ResultCollector
   private readonly changes = new Map<string, Change>()
-  /** Of what is held here: since when, as far as this leader knows, µs. */
+  /** When this leader first saw each transaction's locks in a shard, µs. */
   private seen = new Map<string, number>()
-  /** Done in another shard, and still written down at home: many are forgotten together. */
+  /** Participants that have applied a commit. One `forget` command removes many from the store. */
   private readonly finished = new Map<string, Finished>()
   private forgetAt = Number.POSITIVE_INFINITY
-  /** When to look through what is held, µs; Infinity: this replica does not lead. */
+  /** When to scan the stored locks and decisions next, µs; Infinity on a follower. */
   private lookAt = Number.POSITIVE_INFINITY
 
   constructor({ state, held, tasks }: { state: GroupState; held: HeldKeys; tasks: Tasks }) {
@@ -83,7 +105,7 @@ export class Transactions {
     return Math.min(looksAt, this.forgetAt, this.tasks.wakeAt())
   }
 
-  /** The leadership is over, or begins: whoever waits has to ask the next leader. */
+  /** Resets on a change of leadership. Waiting clients must retry at the next leader. */
   clear(context: Context): void {
     for (const { ids, mayCommit } of this.changes.values()) {
       const type = mayCommit ? 'unknown' : 'notLeader'
@@ -100,7 +122,7 @@ export class Transactions {
     this.lookAt = context.isLeader ? 0 : Number.POSITIVE_INFINITY
   }
 
-  /** Home is served here, by this leader. */
+  /** Starts a transaction, or joins a retry to it. This leader must serve the coordinator shard. */
   take(id: number, request: AtomicRequest, context: Context): void {
     const name = `${request.session.client}/${request.session.number}`
     const fingerprint = fingerprintOfItems(request.items)
@@ -126,6 +148,7 @@ export class Transactions {
     this.goOn(change, context)
   }
 
+  /** Runs the next step: another round of locks, or the `decide`. */
   private goOn(change: Change, context: Context): void {
     const { txn, parts, prepare, failure } = change
     const others = parts.slice(0, parts.length - this.ownParts(parts, context))
@@ -146,7 +169,10 @@ export class Transactions {
     this.tasks.ask(change.decision, done, context, failure === null ? { waitsUntil } : {})
   }
 
-  /** The lowest shards that this group serves, without one of another between them: they need no holding. */
+  /**
+   * How many of the lowest shards in a row this group serves. The `decide` command checks and
+   * writes those itself, so they need no locks.
+   */
   private ownParts(parts: Change['parts'], { rules }: Context): number {
     const foreign = parts.findLastIndex(({ shard }) => {
       return this.state.refusal(shard, rules.current) !== null
@@ -176,12 +202,15 @@ export class Transactions {
     }
     const isDiskFull = change.isDiskFull && result.reply.type === 'givenUp'
     for (const id of ids) context.reply(id, isDiskFull ? { type: 'diskFull' } : result.reply)
-    // A refusal decides nothing: this may be a late repeat of what has happened. Who holds keys will ask home.
+    // A rejection decides nothing: the request may be a late retry of a committed transaction.
+    // Participants with locks will query the coordinator.
     if (result.type === 'refused') return
     change.prepare.unlock(context)
   }
 
-  /** Through home's log: nobody else can then decide otherwise, and the commit of an earlier attempt is found. */
+  /**
+   * Aborts through the coordinator's log, which rules out a later commit and finds an earlier one.
+   */
   private abort(change: Change, failure: RunReply, context: Context): void {
     if (change.decision !== null) this.tasks.drop(change.decision)
     change.prepare.cancel(context)
@@ -189,7 +218,10 @@ export class Transactions {
     this.goOn(change, context)
   }
 
-  /** From what home has written down. Another group may have it by now, and finishes it. */
+  /**
+   * Sends `finish` to the participants in the stored decision. If the coordinator shard has moved,
+   * its new owner does so.
+   */
   private finish({ client, number, home }: Txn, context: Context): void {
     const stored = context.store.get(shardPrefix(home) + relativeDecisionKey(client, number))
     if (stored !== undefined) this.finishIn(decodeDecision(stored), context)
@@ -207,7 +239,9 @@ export class Transactions {
     }
   }
 
-  /** Decisions of a shard that has left are its next owner's to forget. */
+  /**
+   * Proposes to drop finished participants from the decisions of shards that are still served here.
+   */
   private forget({ propose }: Context): void {
     const finished = [...this.finished.values()].filter(({ home }) =>
       isServed(this.state.shard(home)),
@@ -217,7 +251,7 @@ export class Transactions {
     if (finished.length > 0) propose(encodeCommand({ type: 'forget', finished }), null)
   }
 
-  /** Only on a leader. */
+  /** Runs the work that is due. Only on a leader. */
   tick(context: Context): void {
     this.tasks.tick(context)
     const { micros } = context.now
@@ -234,6 +268,7 @@ export class Transactions {
     }
   }
 
+  /** Finishes the stored decisions, and settles the transactions whose locks are overdue. */
   private look(context: Context): void {
     const { micros } = context.now
     this.lookAt = micros + LOOK_MICROS
@@ -258,7 +293,7 @@ export class Transactions {
     for (const { txn, shards } of overdue.values()) this.settle(txn, shards, context)
   }
 
-  /** One query serves all shards here. */
+  /** Queries the coordinator once, and passes its decision to all of this group's `shards`. */
   private settle(txn: Txn, shards: ReadonlySet<number>, context: Context): void {
     const onSettled = (result: TaskResult, now: Context) => {
       if (result.type !== 'settled') return
