@@ -11,11 +11,11 @@ import type { Part, PartAsked } from '../base/part.ts'
 import type { Rules } from '../base/rules.ts'
 import type { StoreReader, StoreTransaction } from '../base/store.ts'
 import { type Config, idsOf } from '../shardmaster/config.ts'
-import { HeldKeys } from './atomic/held-keys.ts'
-import { Holds } from './atomic/holds.ts'
+import { LockTable } from './atomic/held-keys.ts'
+import { TaskApplier } from './atomic/holds.ts'
 import { LockWaits } from './atomic/lock-waits.ts'
 import { TaskRunner } from './atomic/task-runner.ts'
-import { Tasks } from './atomic/tasks.ts'
+import { TaskDispatcher } from './atomic/tasks.ts'
 import { Transactions } from './atomic/transactions.ts'
 import { Backups } from './backup/backups.ts'
 import { type Component, Components, leaderWork, onEveryEvent } from './components.ts'
@@ -97,11 +97,11 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
   private readonly sessionExpiry: SessionExpiry
   readonly dueKeys: DueKeys
   private readonly loader: RestoreLoader
-  private readonly held: HeldKeys
-  private readonly holds: Holds
+  private readonly held: LockTable
+  private readonly applier: TaskApplier
   private readonly lockWaits: LockWaits
   private readonly runner: TaskRunner
-  private readonly tasks: Tasks
+  private readonly tasks: TaskDispatcher
   private readonly transactions: Transactions
   private readonly sessions = new OpenSessions()
   private readonly reconciler: Reconciler
@@ -124,15 +124,15 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
     const { state, sessions, changes, loads, recent, feeds, configs, source } = this
     this.reconciler = new Reconciler(state, configs)
     this.locator = new Locator(state, configs)
-    this.held = new HeldKeys(state)
+    this.held = new LockTable(state)
     const { held } = this
     this.dueKeys = new DueKeys(state, { recent, changes, held })
     const { dueKeys } = this
     this.loader = new RestoreLoader(state, dueKeys)
     this.writes = new Writes({ state, sessions, changes, loads, recent, dueKeys, held })
-    this.holds = new Holds({ state, sessions, changes, loads, recent, dueKeys, held })
-    this.runner = new TaskRunner(state, this.holds, held)
-    this.tasks = new Tasks(state, this.runner)
+    this.applier = new TaskApplier({ state, sessions, changes, loads, recent, dueKeys, held })
+    this.runner = new TaskRunner(state, this.applier, held)
+    this.tasks = new TaskDispatcher(state, this.runner)
     const transactions = new Transactions({ state, held, tasks: this.tasks })
     this.transactions = transactions
     this.lockWaits = new LockWaits(held)
@@ -284,7 +284,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
       case 'config':
       case 'configExcept':
         this.moves.adopt(command, applied, transaction, context)
-        this.holds.inDoubt.onConfig(command.config, transaction)
+        this.applier.inDoubt.onConfig(command.config, transaction)
         return null
       case 'recovery':
         this.applyRecovery(command.step, transaction, context)
@@ -328,13 +328,13 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
         const { task, time } = command
         this.runner.note(
           task,
-          this.holds.apply(task, time, { applied, transaction }, context),
+          this.applier.apply(task, time, { applied, transaction }, context),
           context,
         )
         return null
       }
       case 'forget':
-        this.holds.forget(command.finished, { applied, transaction })
+        this.applier.forget(command.finished, { applied, transaction })
         return null
       case 'restore':
       case 'discardRestore':
@@ -352,7 +352,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
     this.reconciler.clear()
     if (step.type !== 'begin') return
     this.changes.clear()
-    this.holds.inDoubt.onRecovery(this.state.gid, store)
+    this.applier.inDoubt.onRecovery(this.state.gid, store)
   }
 
   partOf(transaction: StoreTransaction, asked: PartAsked): Part {

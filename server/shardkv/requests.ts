@@ -5,7 +5,7 @@
 import { assert } from '../base/assert.ts'
 import type { ByteString } from '../base/bytes.ts'
 import type { GroupReply, MachineContext, Taken } from '../base/machine.ts'
-import type { HeldKeys, Lock } from './atomic/held-keys.ts'
+import type { Lock, LockTable } from './atomic/held-keys.ts'
 import type { LockWaits } from './atomic/lock-waits.ts'
 import type { Transactions } from './atomic/transactions.ts'
 import type { Backups } from './backup/backups.ts'
@@ -56,7 +56,7 @@ type Dependencies = {
   readonly backups: Backups
   readonly configs: ConfigTracker
   readonly source: HandoffSource
-  readonly held: HeldKeys
+  readonly held: LockTable
   readonly waits: LockWaits
   readonly transactions: Transactions
 }
@@ -143,7 +143,7 @@ export class Requests {
     const home = shards.includes(null) ? null : Math.min(...shards.map(Number))
     const refusal = this.refusalIn(home, context)
     if (refusal === null) {
-      if (context.isLeader) transactions.take(id, request, context)
+      if (context.isLeader) transactions.onRequest(id, request, context)
       else context.reply(id, notLeader(context))
       return
     }

@@ -50,21 +50,21 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
   {
     name: 'atomic-failed-check-unwritten',
     file: HOLDS,
-    find: 'this.remember(txn.home, txn, reply, place)',
+    find: 'this.remember(txn.home, txn, reply, applying)',
     replace: '',
     by: by('where one check fails'),
   },
   {
     name: 'atomic-give-up-unwritten',
     file: HOLDS,
-    find: "if (!isDone && this.lookUp(shard, txn, place).type === 'new') {",
-    replace: 'if (place.applied.slot < 0) {',
+    find: "if (!isDone && this.lookUp(shard, txn, applying).type === 'new') {",
+    replace: 'if (applying.applied.slot < 0) {',
     by: by('what nobody has decided'),
   },
   {
     name: 'atomic-released-without-asking',
     file: TRANSACTIONS,
-    find: "this.tasks.ask({ type: 'settle', txn, shard: txn.home }, onSettled, context)",
+    find: "this.tasks.submit({ type: 'settle', txn, shard: txn.home }, onSettled, context)",
     replace: "onSettled({ type: 'settled', isDone: false }, context)",
     by: by('what home has decided happens'),
   },
@@ -85,8 +85,8 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
   {
     name: 'atomic-move-leaves-holds',
     file: HOLDS,
-    find: 'this.accounts.state.countTransactionEntries(shard, 1)\n    this.note(shard, [key])',
-    replace: 'this.accounts.state.countTransactionEntries(shard, 1)',
+    find: 'this.dependencies.state.countTransactionEntries(shard, 1)\n    this.trackChange(shard, [key])',
+    replace: 'this.dependencies.state.countTransactionEntries(shard, 1)',
     by: by('a key that is held while its shard is copied'),
   },
   {
@@ -106,14 +106,14 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
   {
     name: 'atomic-followers-look-without-end',
     file: TRANSACTIONS,
-    find: 'this.lookAt = context.isLeader ? 0 : Number.POSITIVE_INFINITY',
-    replace: 'this.lookAt = 0',
+    find: 'this.scanAt = context.isLeader ? 0 : Number.POSITIVE_INFINITY',
+    replace: 'this.scanAt = 0',
     by: alone('who does not lead'),
   },
   {
     name: 'atomic-asks-a-silent-one-for-ever',
     file: 'server/shardkv/atomic/tasks.ts',
-    find: 'asked.replica === leader ? nextOf(asked, count) : leader',
+    find: 'pending.replica === leader ? nextReplica(pending, count) : leader',
     replace: 'leader',
     by: alone('who says nothing is not asked for ever'),
   },
@@ -127,7 +127,7 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
   {
     name: 'atomic-merged-for-ever',
     file: 'server/shardkv/atomic/tasks.ts',
-    find: 'if (this.isOfSeveral(asked.task)) return this.end(name, asked, result, context)',
+    find: 'if (this.spansShards(pending.task)) return this.end(name, pending, result, context)',
     replace: '',
     by: by('keys of one group that come apart'),
   },
@@ -151,7 +151,7 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
   {
     name: 'atomic-follows-hints-in-a-circle',
     file: 'server/shardkv/atomic/tasks.ts',
-    find: 'asked.detours % DETOURS !== 0',
+    find: 'pending.redirects % REDIRECTS_MAX !== 0',
     replace: 'true',
     by: {
       file: 'test/server/shardkv/atomic/atomic-finding.test.ts',
@@ -161,14 +161,14 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
   {
     name: 'atomic-asks-known-replicas-alone',
     file: 'server/shardkv/atomic/tasks.ts',
-    find: 'asked.patience === PATIENCE_MICROS_MAX',
+    find: 'pending.timeout === TIMEOUT_MICROS_MAX',
     replace: 'false',
     by: { file: 'test/server/shardkv/atomic/atomic-finding.test.ts', test: 'are gone' },
   },
   {
     name: 'task-asks-two-in-a-circle',
     file: 'server/shardkv/atomic/tasks.ts',
-    find: '?? nextOf(asked, count)',
+    find: '?? nextReplica(pending, count)',
     replace: '?? (from.replica + 1) % count',
     by: { file: 'test/server/shardkv/atomic/atomic-finding.test.ts', test: 'names its neighbour' },
   },

@@ -68,7 +68,7 @@ export const CANCEL_MUTANTS: readonly Mutant[] = [
   {
     name: 'transaction-ignores-the-source',
     file: 'server/shardkv/atomic/tasks.ts',
-    find: 'this.askSource(asked, gid, context)',
+    find: 'this.sendToPreviousOwner(pending, gid, context)',
     replace: '',
     by: inGroups('its transactions reach it'),
   },

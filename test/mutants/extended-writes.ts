@@ -36,8 +36,8 @@ export const EXTENDED_WRITE_MUTANTS: readonly Mutant[] = [
   {
     name: 'results-not-stored-by-participant',
     file: 'server/shardkv/atomic/holds.ts',
-    find: 'committed(results, slot), place)',
-    replace: 'committed([], slot), place)',
+    find: 'committed(results, slot), applying)',
+    replace: 'committed([], slot), applying)',
     by: by('a retry returns the first results'),
   },
   {
@@ -71,7 +71,7 @@ export const EXTENDED_WRITE_MUTANTS: readonly Mutant[] = [
   {
     name: 'deposed-coordinator-denies-effect',
     file: 'server/shardkv/atomic/transactions.ts',
-    find: 'change.mayCommit = true',
+    find: 'transaction.mayCommit = true',
     replace: '',
     by: {
       file: 'test/server/shardkv/atomic/deposed-coordinator.test.ts',

@@ -72,7 +72,7 @@ export const GROUP_RECOVERY_MUTANTS: readonly Mutant[] = [
   {
     name: 'recovery-aborts-a-commit',
     file: HOLDS,
-    find: 'isDone || this.hasCommitted(txn, place)',
+    find: 'isDone || this.hasCommitted(txn, applying)',
     replace: 'isDone',
     by: inGroups('forgotten a commit'),
   },

@@ -106,15 +106,15 @@ export const LOCK_QUEUE_MUTANTS: readonly Mutant[] = [
   {
     name: 'prepare-grants-too-late',
     file: TRANSACTIONS,
-    find: 'change.until - GRANT_MICROS',
-    replace: 'change.until',
+    find: 'transaction.until - GRANT_MICROS',
+    replace: 'transaction.until',
     by: wide('more waiters than'),
   },
   {
     name: 'prepare-progress-gains-no-time',
     file: TRANSACTIONS,
-    find: 'Math.min(context.now.micros + ATOMIC_MS * MS, change.endsAt)',
-    replace: 'change.until',
+    find: 'Math.min(context.now.micros + ATOMIC_MS * MS, transaction.endsAt)',
+    replace: 'transaction.until',
     by: wide('do not starve'),
   },
   {
@@ -127,7 +127,7 @@ export const LOCK_QUEUE_MUTANTS: readonly Mutant[] = [
   {
     name: 'prepare-waiter-counts-as-stalled',
     file: 'server/shardkv/atomic/tasks.ts',
-    find: 'this.noteStep(asked.task, context)',
+    find: 'this.noteProgress(pending.task, context)',
     replace: 'undefined',
     by: wide('do not starve'),
   },

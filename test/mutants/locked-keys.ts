@@ -55,7 +55,7 @@ export const LOCKED_KEY_MUTANTS: readonly Mutant[] = [
   {
     name: 'released-key-outlives-its-ttl',
     file: 'server/shardkv/atomic/holds.ts',
-    find: 'this.accounts.dueKeys.onReleased(shard)',
+    find: 'this.dependencies.dueKeys.onReleased(shard)',
     replace: '',
     by: by('an overdue key expires on release'),
   },

@@ -39,7 +39,7 @@ export const RESTORE_MUTANTS: readonly Mutant[] = [
   {
     name: 'restore-applies-late-transaction',
     file: 'server/shardkv/atomic/holds.ts',
-    find: 'if (this.accounts.state.isRestoring) return ELSEWHERE',
+    find: 'if (this.dependencies.state.isRestoring) return ELSEWHERE',
     replace: '',
     by: { file: WHOLE, test: 'before the group closed' },
   },

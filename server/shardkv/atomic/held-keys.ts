@@ -6,9 +6,9 @@ import type { StoreReader } from '../../base/store.ts'
 import { lockRange, relativeKey } from '../keyspace.ts'
 import { isServed } from '../shard.ts'
 import type { GroupState } from '../state.ts'
-import { decodeHold, type Hold } from './task.ts'
+import { decodeLock, type StoredLock } from './task.ts'
 
-export type Lock = Hold & {
+export type Lock = StoredLock & {
   readonly shard: number
   /**
    * The slot that took the lock; 0 after a restart or a handoff. It is not replicated, so applying
@@ -25,15 +25,15 @@ export function blocksRead({ item, slot }: Lock, asOf: number): boolean {
   return item.write !== null && slot <= asOf
 }
 
-type Held = { readonly installed: number; readonly keys: Map<ByteString, Lock> }
+type ShardLocks = { readonly installed: number; readonly keys: Map<ByteString, Lock> }
 type Ranges = Pick<StoreReader, 'range'>
 
 const NONE: ReadonlyMap<ByteString, Lock> = new Map()
 
-export class HeldKeys {
+export class LockTable {
   private readonly state: GroupState
   /** The locks of each shard, loaded on first use and valid until the shard is installed again. */
-  private readonly shards = new Map<number, Held>()
+  private readonly shards = new Map<number, ShardLocks>()
 
   constructor(state: GroupState) {
     this.state = state
@@ -44,7 +44,7 @@ export class HeldKeys {
   }
 
   in(shard: number, store: Ranges): ReadonlyMap<ByteString, Lock> {
-    return this.state.shard(shard).transactionEntries === 0 ? NONE : this.known(shard, store)
+    return this.state.shard(shard).transactionEntries === 0 ? NONE : this.locksOf(shard, store)
   }
 
   of(shard: number, key: ByteString, store: Ranges): Lock | null {
@@ -58,22 +58,22 @@ export class HeldKeys {
   }
 
   /** Indexes a lock that the caller writes to the store. */
-  add(shard: number, hold: Hold, store: Ranges): void {
-    this.known(shard, store).set(hold.item.key, { ...hold, shard, slot: this.state.slot })
+  add(shard: number, hold: StoredLock, store: Ranges): void {
+    this.locksOf(shard, store).set(hold.item.key, { ...hold, shard, slot: this.state.slot })
   }
 
   remove(shard: number, key: ByteString, store: Ranges): void {
-    this.known(shard, store).delete(key)
+    this.locksOf(shard, store).delete(key)
   }
 
-  private known(shard: number, store: Ranges): Map<ByteString, Lock> {
+  private locksOf(shard: number, store: Ranges): Map<ByteString, Lock> {
     const { installed, transactionEntries } = this.state.shard(shard)
-    const known = this.shards.get(shard)
-    if (known?.installed === installed) return known.keys
+    const cached = this.shards.get(shard)
+    if (cached?.installed === installed) return cached.keys
     const keys = new Map<ByteString, Lock>()
     const entries = transactionEntries === 0 ? [] : store.range(lockRange(shard))
     for (const [at, value] of entries) {
-      keys.set(relativeKey(at).slice(1), { ...decodeHold(value), shard, slot: 0 })
+      keys.set(relativeKey(at).slice(1), { ...decodeLock(value), shard, slot: 0 })
     }
     this.shards.set(shard, { installed, keys })
     return keys

@@ -27,37 +27,37 @@ import { isServed } from '../shard.ts'
 import type { GroupState } from '../state.ts'
 import type { RecentChanges } from '../watch/recent.ts'
 import { type RunReply, replayed, type ShardkvReply } from '../wire/reply.ts'
-import type { HeldKeys, Lock } from './held-keys.ts'
+import type { Lock, LockTable } from './held-keys.ts'
 import { encodeResults, type WriteResult } from './results.ts'
 import {
   decodeDecision,
   encodeDecision,
-  encodeHold,
+  encodeLock,
   type Finished,
-  isSame,
+  isSameTxn,
   type Task,
   type TaskResult,
   type Txn,
 } from './task.ts'
 
-type Of<Type extends Task['type']> = Extract<Task, { type: Type }>
+type TaskOfType<Type extends Task['type']> = Extract<Task, { type: Type }>
 type Context = MachineContext<ShardkvReply>
 
-type Teller = Pick<Context, 'event' | 'isLeader' | 'now'>
+type EventContext = Pick<Context, 'event' | 'isLeader' | 'now'>
 /** An event's own fields; `emit` adds the transaction, shard and slot. */
-type Told =
+type EventFields =
   | Pick<Extract<ShardkvEvent, { type: 'atomicDecided' }>, 'type' | 'outcome' | 'others' | 'reason'>
   | Pick<Extract<ShardkvEvent, { type: 'atomicFinished' }>, 'type' | 'isDone'>
   | { readonly type: 'atomicHeld' }
 
-type Accounts = {
+type Dependencies = {
   readonly state: GroupState
   readonly sessions: OpenSessions
   readonly changes: ChangeTracker
   readonly loads: Loads
   readonly recent: RecentChanges
   readonly dueKeys: DueKeys
-  readonly held: HeldKeys
+  readonly held: LockTable
 }
 
 const EMPTY = new Uint8Array(0)
@@ -67,15 +67,15 @@ const FINISHED: TaskResult = { type: 'finished' }
 const ELSEWHERE: TaskResult = { type: 'elsewhere', gid: null }
 
 /** The command that is being applied: its place in the log, and the store transaction. */
-type Place = { readonly applied: Applied; readonly transaction: StoreTransaction }
+type Applying = { readonly applied: Applied; readonly transaction: StoreTransaction }
 
-export class Holds {
+export class TaskApplier {
   readonly inDoubt: LocksInDoubt
-  private readonly accounts: Accounts
+  private readonly dependencies: Dependencies
 
-  constructor(accounts: Accounts) {
-    this.accounts = accounts
-    this.inDoubt = new LocksInDoubt(accounts)
+  constructor(dependencies: Dependencies) {
+    this.dependencies = dependencies
+    this.inDoubt = new LocksInDoubt(dependencies)
   }
 
   /** Whether another transaction has locked one of the items. */
@@ -86,77 +86,81 @@ export class Holds {
   /** The first lock that another transaction has on one of the items. */
   blockerOf(txn: Txn, items: readonly Item[], store: Pick<StoreReader, 'range'>): Lock | null {
     for (const { key } of items) {
-      const lock = this.accounts.held.of(this.shardOf(key), key, store)
-      if (lock !== null && !isSame(lock.txn, txn)) return lock
+      const lock = this.dependencies.held.of(this.shardOf(key), key, store)
+      if (lock !== null && !isSameTxn(lock.txn, txn)) return lock
     }
     return null
   }
 
   private shardOf(key: ByteString): number {
-    return this.accounts.state.shardOfKey(key) ?? 0
+    return this.dependencies.state.shardOfKey(key) ?? 0
   }
 
   apply(
     task: Task,
     time: number,
-    place: Place,
+    applying: Applying,
     context: Pick<Context, 'now' | 'isLeader' | 'event'>,
   ): TaskResult {
-    const record = this.accounts.state.shard(task.shard)
+    const record = this.dependencies.state.shard(task.shard)
     if (record.isLost && isServed(record)) return resultInLostShard(task, context)
     if (!this.isServed(task.shard)) return ELSEWHERE
-    if (this.accounts.state.isRestoring) return ELSEWHERE
-    if (time > 0) this.accounts.state.time.advance(time, context)
+    if (this.dependencies.state.isRestoring) return ELSEWHERE
+    if (time > 0) this.dependencies.state.time.advance(time, context)
     switch (task.type) {
       case 'hold':
-        return this.hold(task, place, context)
+        return this.hold(task, applying, context)
       case 'decide':
-        return this.decide(task, place, context)
+        return this.decide(task, applying, context)
       case 'finish':
-        return this.finish(task, place, context)
+        return this.finish(task, applying, context)
       case 'settle':
-        return this.settle(task, place, context)
+        return this.settle(task, applying, context)
       case 'report':
-        return this.report(task, place)
+        return this.report(task, applying)
       default:
         return unreachable(task)
     }
   }
 
   private isServed(shard: number): boolean {
-    const record = this.accounts.state.shard(shard)
+    const record = this.dependencies.state.shard(shard)
     return isServed(record) && !record.isLost
   }
 
-  private hold({ txn, shard, items }: Of<'hold'>, place: Place, teller: Teller): TaskResult {
-    const known = this.lookUp(shard, txn, place)
+  private hold(
+    { txn, shard, items }: TaskOfType<'hold'>,
+    applying: Applying,
+    context: EventContext,
+  ): TaskResult {
+    const known = this.lookUp(shard, txn, applying)
     // The transaction has already finished in this shard.
     if (known.type === 'repeated') return { type: 'held' }
     if (known.type !== 'new') return refused(known.type)
-    const { transaction } = place
+    const { transaction } = applying
     if (this.isBusy(txn, items, transaction)) return BUSY
-    const { held } = this.accounts
+    const { held } = this.dependencies
     const isHeld = items.some(({ key }) => held.of(shard, key, transaction) !== null)
     if (isHeld) return { type: 'held' }
-    const reply = this.check(items, place, teller)
+    const reply = this.check(items, applying, context)
     if (reply !== null) return { type: 'failed', reply }
     for (const item of items) {
       held.add(shard, { txn, item }, transaction)
-      this.put(shard, relativeLockKey(item.key), encodeHold({ txn, item }), place)
+      this.putEntry(shard, relativeLockKey(item.key), encodeLock({ txn, item }), applying)
     }
-    tell({ type: 'atomicHeld' }, { txn, shard }, place, teller)
+    emit({ type: 'atomicHeld' }, { txn, shard }, applying, context)
     return { type: 'held' }
   }
 
   private decide(
-    { txn, items, others, failure }: Of<'decide'>,
-    place: Place,
-    teller: Teller,
+    { txn, items, others, failure }: TaskOfType<'decide'>,
+    applying: Applying,
+    context: EventContext,
   ): TaskResult {
-    const { applied, transaction } = place
+    const { applied, transaction } = applying
     const { slot } = applied
     const at = { txn, shard: txn.home }
-    const known = this.lookUp(txn.home, txn, place)
+    const known = this.lookUp(txn.home, txn, applying)
     if (known.type === 'repeated') {
       return { type: 'decided', reply: replayed(known.reply, applied.rules) }
     }
@@ -166,31 +170,31 @@ export class Holds {
       if (!own.every(shard => this.isServed(shard))) return ELSEWHERE
       if (this.isBusy(txn, items, transaction)) return BUSY
     }
-    const reason = failure ?? this.check(items, place, teller)
+    const reason = failure ?? this.check(items, applying, context)
     if (reason !== null) {
       const reply = { ...reason, slot }
-      this.remember(txn.home, txn, reply, place)
+      this.remember(txn.home, txn, reply, applying)
       const outcome = reason.type === 'givenUp' ? 'late' : 'failed'
       const abort = { outcome, reason: abortReason(reason), others: others.length } as const
-      tell({ type: 'atomicDecided', ...abort }, at, place, teller)
+      emit({ type: 'atomicDecided', ...abort }, at, applying, context)
       return { type: 'decided', reply }
     }
     const results: WriteResult[] = []
     for (const item of items) {
       const shard = this.shardOf(item.key)
-      const hold = this.accounts.held.of(shard, item.key, transaction)
-      if (hold !== null) this.release(shard, item.key, place)
-      results.push(...this.run(shard, item, place))
+      const lock = this.dependencies.held.of(shard, item.key, transaction)
+      if (lock !== null) this.release(shard, item.key, applying)
+      results.push(...this.run(shard, item, applying))
     }
     const reply = committed(results, slot)
     for (const shard of own) {
-      this.remember(shard, txn, shard === txn.home ? reply : committed([], slot), place)
+      this.remember(shard, txn, shard === txn.home ? reply : committed([], slot), applying)
     }
     if (others.length > 0) {
       const decision = encodeDecision({ txn, others })
-      this.put(txn.home, relativeDecisionKey(txn.client, txn.number), decision, place)
+      this.putEntry(txn.home, relativeDecisionKey(txn.client, txn.number), decision, applying)
     }
-    tell({ type: 'atomicDecided', outcome: 'done', others: others.length }, at, place, teller)
+    emit({ type: 'atomicDecided', outcome: 'done', others: others.length }, at, applying, context)
     return { type: 'decided', reply }
   }
 
@@ -198,64 +202,72 @@ export class Holds {
    * Commits or aborts a participant's part. The locks carry the writes, so this works even if the
    * client's session has moved on.
    */
-  private finish({ txn, shard, isDone }: Of<'finish'>, place: Place, teller: Teller): TaskResult {
-    const { slot } = place.applied
-    const held = this.accounts.held.in(shard, place.transaction).values()
+  private finish(
+    { txn, shard, isDone }: TaskOfType<'finish'>,
+    applying: Applying,
+    context: EventContext,
+  ): TaskResult {
+    const { slot } = applying.applied
+    const held = this.dependencies.held.in(shard, applying.transaction).values()
     // Sort by key, the order in which a restarted replica loads locks, so versions match
     // everywhere.
-    const holds = [...held]
-      .filter(hold => isSame(hold.txn, txn))
+    const locks = [...held]
+      .filter(lock => isSameTxn(lock.txn, txn))
       .sort((one, other) => (one.item.key < other.item.key ? -1 : 1))
-    const known = this.lookUp(shard, txn, place)
-    const isForgotten = holds.length === 0 && isDone && known.type === 'new'
-    if (isForgotten && this.accounts.state.recovery.epoch > 0) {
-      reportResolved('missing', { txn, shard }, teller)
+    const known = this.lookUp(shard, txn, applying)
+    const isForgotten = locks.length === 0 && isDone && known.type === 'new'
+    if (isForgotten && this.dependencies.state.recovery.epoch > 0) {
+      reportResolved('missing', { txn, shard }, context)
       return FINISHED
     }
-    if (holds.some(lock => this.inDoubt.has(lock))) {
-      reportResolved(isDone ? 'committed' : 'aborted', { txn, shard }, teller)
+    if (locks.some(lock => this.inDoubt.has(lock))) {
+      reportResolved(isDone ? 'committed' : 'aborted', { txn, shard }, context)
     }
     // Locks precede a commit, so a shard with no trace of a committed transaction is the wrong
     // copy.
-    if (holds.length === 0) return isForgotten ? ELSEWHERE : FINISHED
+    if (locks.length === 0) return isForgotten ? ELSEWHERE : FINISHED
     const results: WriteResult[] = []
-    for (const { item } of holds) {
-      this.release(shard, item.key, place)
-      if (isDone) results.push(...this.run(shard, item, place))
+    for (const { item } of locks) {
+      this.release(shard, item.key, applying)
+      if (isDone) results.push(...this.run(shard, item, applying))
     }
     if (isDone && known.type === 'new') {
-      this.remember(shard, txn, committed(results, slot), place)
+      this.remember(shard, txn, committed(results, slot), applying)
     }
-    tell({ type: 'atomicFinished', isDone }, { txn, shard }, place, teller)
+    emit({ type: 'atomicFinished', isDone }, { txn, shard }, applying, context)
     return FINISHED
   }
 
-  private settle({ txn, shard }: Of<'settle'>, place: Place, teller: Teller): TaskResult {
+  private settle(
+    { txn, shard }: TaskOfType<'settle'>,
+    applying: Applying,
+    context: EventContext,
+  ): TaskResult {
     const decision = relativeDecisionKey(txn.client, txn.number)
-    const stored = place.transaction.get(shardPrefix(shard) + decision)
-    const isDone = stored !== undefined && isSame(decodeDecision(stored).txn, txn)
+    const stored = applying.transaction.get(shardPrefix(shard) + decision)
+    const isDone = stored !== undefined && isSameTxn(decodeDecision(stored).txn, txn)
     // Record the abort, so that a late `decide` cannot commit.
-    if (!isDone && this.lookUp(shard, txn, place).type === 'new') {
-      const { slot } = place.applied
-      this.remember(shard, txn, { type: 'givenUp', slot }, place)
+    if (!isDone && this.lookUp(shard, txn, applying).type === 'new') {
+      const { slot } = applying.applied
+      this.remember(shard, txn, { type: 'givenUp', slot }, applying)
       const abort = { outcome: 'late', reason: 'abandoned', others: 1 } as const
-      tell({ type: 'atomicDecided', ...abort }, { txn, shard }, place, teller)
+      emit({ type: 'atomicDecided', ...abort }, { txn, shard }, applying, context)
     }
-    return { type: 'settled', isDone: isDone || this.hasCommitted(txn, place) }
+    return { type: 'settled', isDone: isDone || this.hasCommitted(txn, applying) }
   }
 
   /**
    * Whether the client's session shows a commit. After a forced recovery, a participant may ask
    * when the decision has already been deleted.
    */
-  private hasCommitted(txn: Txn, place: Place): boolean {
-    if (this.accounts.state.recovery.epoch === 0) return false
-    const known = this.lookUp(txn.home, txn, place)
+  private hasCommitted(txn: Txn, applying: Applying): boolean {
+    if (this.dependencies.state.recovery.epoch === 0) return false
+    const known = this.lookUp(txn.home, txn, applying)
     return known.type === 'repeated' && known.reply.type === 'ok'
   }
 
-  private report({ txn, shard }: Of<'report'>, place: Place): TaskResult {
-    const known = this.lookUp(shard, txn, place)
+  private report({ txn, shard }: TaskOfType<'report'>, applying: Applying): TaskResult {
+    const known = this.lookUp(shard, txn, applying)
     if (known.type === 'repeated') return { type: 'decided', reply: known.reply }
     // A new request means that the commit has not been applied here yet.
     return known.type === 'new' ? BUSY : refused(known.type)
@@ -265,37 +277,41 @@ export class Holds {
    * Removes finished participants from their decisions, and deletes a decision when none is left.
    * Shards that are not served here are skipped, since decisions move with their shard.
    */
-  forget(finished: readonly Finished[], place: Place): void {
+  forget(finished: readonly Finished[], applying: Applying): void {
     for (const { client, number, home, other } of finished) {
       const key = relativeDecisionKey(client, number)
-      const stored = place.transaction.get(shardPrefix(home) + key)
+      const stored = applying.transaction.get(shardPrefix(home) + key)
       if (stored === undefined || !this.isServed(home)) continue
       const { txn, others } = decodeDecision(stored)
       const left = others.filter(one => one !== other)
       if (left.length === 0) {
-        this.drop(home, key, place)
+        this.deleteEntry(home, key, applying)
         continue
       }
-      place.transaction.put(shardPrefix(home) + key, encodeDecision({ txn, others: left }))
-      this.note(home, [key])
+      applying.transaction.put(shardPrefix(home) + key, encodeDecision({ txn, others: left }))
+      this.trackChange(home, [key])
     }
   }
 
   /** Runs `failureOf`, and counts each key as load on its shard. */
-  private check(items: readonly Item[], place: Place, teller: Teller): RunReply | null {
-    const { loads } = this.accounts
-    const reply = this.whyNot(items, place)
+  private check(
+    items: readonly Item[],
+    applying: Applying,
+    context: EventContext,
+  ): RunReply | null {
+    const { loads } = this.dependencies
+    const reply = this.failureOf(items, applying)
     for (const item of items) {
       const shard = this.shardOf(item.key)
-      loads.onApplied(shard, item.key, item.write !== null, teller)
+      loads.onApplied(shard, item.key, item.write !== null, context)
       const hasFailed = reply?.type === 'checkFailed' && reply.key === item.key
-      if (hasFailed) loads.onUnmet(shard, item, reply.version, teller)
+      if (hasFailed) loads.onUnmet(shard, item, reply.version, context)
     }
     return reply
   }
 
   /** The first failed condition or invalid add among the items; null if they can commit. */
-  private whyNot(items: readonly Item[], { applied, transaction }: Place): RunReply | null {
+  private failureOf(items: readonly Item[], { applied, transaction }: Applying): RunReply | null {
     const { slot } = applied
     for (const item of items) {
       const { key, condition, write } = item
@@ -319,18 +335,18 @@ export class Holds {
   }
 
   /** Returns the item's result, if it requests one. */
-  private run(shard: number, item: Item, place: Place): readonly WriteResult[] {
-    const written = this.write(shard, item, place)
+  private run(shard: number, item: Item, applying: Applying): readonly WriteResult[] {
+    const written = this.write(shard, item, applying)
     return item.resultIndex === undefined ? [] : [{ index: item.resultIndex, ...written }]
   }
 
   private write(
     shard: number,
     { key, write }: Item,
-    { applied, transaction }: Place,
+    { applied, transaction }: Applying,
   ): Omit<WriteResult, 'index'> {
     if (write === null) return UNWRITTEN
-    const { state, recent, dueKeys } = this.accounts
+    const { state, recent, dueKeys } = this.dependencies
     const current = this.valueOf(shard, key, transaction)
     if (write.op === 'delete' && current === null) return UNWRITTEN
     const record = state.shard(shard)
@@ -341,67 +357,72 @@ export class Holds {
     const next = valueAfter(contentOf(write), version, current, dueAt)
     if (next === 'notNumber') return UNWRITTEN // checked earlier, and locked since
     const changed: ByteString[] = []
-    const place = { shard, applied, transaction, recent, changed }
-    replace(place, record, key, { current, next, version })
+    const target = { shard, applied, transaction, recent, changed }
+    replace(target, record, key, { current, next, version })
     state.countChanged(shard)
-    this.note(shard, changed)
+    this.trackChange(shard, changed)
     return { version, sum: write.op === 'add' && next !== null ? next.value : EMPTY }
   }
 
-  private lookUp(shard: number, txn: Txn, { transaction }: Place) {
-    return this.accounts.sessions
+  private lookUp(shard: number, txn: Txn, { transaction }: Applying) {
+    return this.dependencies.sessions
       .at(shard, txn.client, transaction)
       .session.lookUp(txn, txn.fingerprint)
   }
 
   /** Stores the reply in the client's session, unless the request is already known there. */
-  private remember(shard: number, txn: Txn, reply: RunReply, place: Place): void {
-    const { sessions, state } = this.accounts
-    const { applied, transaction } = place
-    const held = sessions.at(shard, txn.client, transaction)
-    const { session } = held
+  private remember(shard: number, txn: Txn, reply: RunReply, applying: Applying): void {
+    const { sessions, state } = this.dependencies
+    const { applied, transaction } = applying
+    const open = sessions.at(shard, txn.client, transaction)
+    const { session } = open
     if (session.lookUp(txn, txn.fingerprint).type !== 'new') return
     if (session.isNew) state.sessions.add(shard, 1)
     const before = session.size
     session.remember(txn, { reply, at: applied.wallMs }, applied.rules.session)
-    sessions.markChanged(held, before, transaction)
-    this.note(shard, [relativeSessionKey(held.name)])
+    sessions.markChanged(open, before, transaction)
+    this.trackChange(shard, [relativeSessionKey(open.name)])
   }
 
-  private release(shard: number, key: ByteString, place: Place): void {
-    this.accounts.held.remove(shard, key, place.transaction)
-    this.drop(shard, relativeLockKey(key), place)
-    this.accounts.dueKeys.onReleased(shard)
+  private release(shard: number, key: ByteString, applying: Applying): void {
+    this.dependencies.held.remove(shard, key, applying.transaction)
+    this.deleteEntry(shard, relativeLockKey(key), applying)
+    this.dependencies.dueKeys.onReleased(shard)
   }
 
-  private put(shard: number, key: ByteString, value: Uint8Array, { transaction }: Place): void {
+  private putEntry(
+    shard: number,
+    key: ByteString,
+    value: Uint8Array,
+    { transaction }: Applying,
+  ): void {
     transaction.put(shardPrefix(shard) + key, value)
-    this.accounts.state.countTransactionEntries(shard, 1)
-    this.note(shard, [key])
+    this.dependencies.state.countTransactionEntries(shard, 1)
+    this.trackChange(shard, [key])
   }
 
-  private drop(shard: number, key: ByteString, { transaction }: Place): void {
+  private deleteEntry(shard: number, key: ByteString, { transaction }: Applying): void {
     transaction.delete(shardPrefix(shard) + key)
-    this.accounts.state.countTransactionEntries(shard, -1)
-    this.note(shard, [key])
+    this.dependencies.state.countTransactionEntries(shard, -1)
+    this.trackChange(shard, [key])
   }
 
   /** Records the change for a running handoff. */
-  private note(shard: number, keys: readonly ByteString[]): void {
-    const { state, changes } = this.accounts
+  private trackChange(shard: number, keys: readonly ByteString[]): void {
+    const { state, changes } = this.dependencies
     if (state.shard(shard).phase === 'copying') changes.note(shard, keys)
   }
 }
 
-function tell(
-  told: Told,
+function emit(
+  fields: EventFields,
   { txn, shard }: Pick<Task, 'txn' | 'shard'>,
-  { applied }: Place,
-  { event, isLeader }: Teller,
+  { applied }: Applying,
+  { event, isLeader }: EventContext,
 ): void {
   const { client, number } = txn
   const { slot, wallMs: loggedMs } = applied
-  event({ ...told, client, number, shard, slot, loggedMs, isLeader })
+  event({ ...fields, client, number, shard, slot, loggedMs, isLeader })
 }
 
 function abortReason({ type }: RunReply): AbortReason {

@@ -10,14 +10,17 @@ import type { Address } from '../../base/contract.ts'
 import type { MachineContext } from '../../base/machine.ts'
 import { isServed } from '../shard.ts'
 import type { GroupState } from '../state.ts'
-import type { HeldKeys } from './held-keys.ts'
-import { type AnyTask, isSame, partsOf, type TaskOf, type TaskResult, type Txn } from './task.ts'
+import type { LockTable } from './held-keys.ts'
+import { type AnyTask, isSameTxn, partsOf, type TaskOf, type TaskResult, type Txn } from './task.ts'
 
 type Context = Pick<MachineContext<never>, 'now' | 'store'>
 type Keys = { readonly shard: number; readonly keys: readonly ByteString[] }
 
 /** `requester` is the coordinator's leader; null if the coordinator is in this group. */
-export type Waiter = { readonly task: TaskOf<'hold' | 'decide'>; readonly asker: Address | null }
+export type Waiter = {
+  readonly task: TaskOf<'hold' | 'decide'>
+  readonly requester: Address | null
+}
 
 type Claim = {
   readonly name: string
@@ -40,13 +43,13 @@ const SWEEP_MICROS = 50_000
 
 export class LockQueue {
   private readonly state: GroupState
-  private readonly held: HeldKeys
+  private readonly held: LockTable
   /** In order of arrival, as is each queue. */
   private readonly claims = new Map<string, Claim>()
   private readonly queues = new Map<ByteString, Set<Claim>>()
   private sweepAt = 0
 
-  constructor(state: GroupState, held: HeldKeys) {
+  constructor(state: GroupState, held: LockTable) {
     this.state = state
     this.held = held
   }
@@ -150,7 +153,7 @@ export class LockQueue {
   /** Checks one key only, since a transaction locks all its keys in a shard at once. */
   private isLockedBy(txn: Txn, { shard, keys: [key = ''] }: Keys, { store }: Context): boolean {
     const lock = this.held.of(shard, key, store)
-    return lock !== null && isSame(lock.txn, txn)
+    return lock !== null && isSameTxn(lock.txn, txn)
   }
 
   private keysOf(task: Waiter['task']): readonly Keys[] {

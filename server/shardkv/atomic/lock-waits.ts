@@ -4,7 +4,7 @@
 import { LOCK_STUCK_MS, LOCK_WAIT_MS, LOCK_WAITS_MAX } from '../../base/limits.ts'
 import type { MachineContext } from '../../base/machine.ts'
 import type { ShardkvReply } from '../wire/reply.ts'
-import type { HeldKeys, Lock } from './held-keys.ts'
+import type { Lock, LockTable } from './held-keys.ts'
 
 type Context = MachineContext<ShardkvReply>
 
@@ -20,13 +20,13 @@ type Wait = {
 type Waiting = Wait & { readonly since: number; readonly until: number }
 
 export class LockWaits {
-  private readonly held: HeldKeys
+  private readonly held: LockTable
   /** In order of arrival, which is also the order of their deadlines. */
   private readonly waiting = new Set<Waiting>()
   /** When a request first met the lock, µs. */
   private readonly metAt = new WeakMap<Lock, number>()
 
-  constructor(held: HeldKeys) {
+  constructor(held: LockTable) {
     this.held = held
   }
 
@@ -67,7 +67,7 @@ function report(
 ): void {
   const lock = remaining ?? locks[0]
   if (lock === undefined) return
-  const place = { shard: lock.shard, key: lock.item.key, holder: lock.txn }
+  const fields = { shard: lock.shard, key: lock.item.key, holder: lock.txn }
   const end = { until: context.now.micros, isTimedOut: remaining !== undefined }
-  context.event({ type: 'lockWaited', waiter, since, ...end, ...place })
+  context.event({ type: 'lockWaited', waiter, since, ...end, ...fields })
 }

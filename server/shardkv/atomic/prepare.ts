@@ -11,7 +11,7 @@ import { ATOMIC_MS } from '../../base/limits.ts'
 import type { MachineContext } from '../../base/machine.ts'
 import type { ShardkvReply } from '../wire/reply.ts'
 import type { AnyTask, Part, TaskResult, Txn } from './task.ts'
-import type { Deadlines, Tasks } from './tasks.ts'
+import type { Deadlines, TaskDispatcher } from './tasks.ts'
 
 type Context = MachineContext<ShardkvReply>
 type Done = (result: TaskResult, context: Context) => void
@@ -41,13 +41,13 @@ export class Prepare {
   /** How many shards are locked, from the highest down. */
   locked = 0
   private readonly txn: Txn
-  private readonly tasks: Tasks
+  private readonly tasks: TaskDispatcher
   /** The shards in which this transaction may hold locks. */
   private readonly requested = new Set<number>()
   private readonly pending = new Set<AnyTask>()
   private width = Number.POSITIVE_INFINITY
 
-  constructor(txn: Txn, tasks: Tasks) {
+  constructor(txn: Txn, tasks: TaskDispatcher) {
     this.txn = txn
     this.tasks = tasks
   }
@@ -77,7 +77,7 @@ export class Prepare {
     const deadlines = { expiresAt: context.now.micros + ATOMIC_MS * 1000 }
     for (const shard of this.requested) {
       const task = { type: 'finish', txn: this.txn, shard, isDone: false } as const
-      this.tasks.ask(task, () => undefined, context, deadlines)
+      this.tasks.submit(task, () => undefined, context, deadlines)
     }
   }
 
@@ -93,7 +93,7 @@ export class Prepare {
         this.pending.delete(task)
         if (this.pending.size === 0) this.onReserved(round, outcomes, later)
       }
-      this.tasks.ask(task, done, context, briefly(context))
+      this.tasks.submit(task, done, context, shortDeadlines(context))
     }
   }
 
@@ -120,7 +120,7 @@ export class Prepare {
       // waiting there would break the lock order.
       const waitsUntil = task === tasks.at(-1) ? round.waitsUntil : NO_WAIT
       const done: Done = (result, later) => this.onLockResult(round, task, result, later)
-      this.tasks.ask(task, done, context, { waitsUntil })
+      this.tasks.submit(task, done, context, { waitsUntil })
     }
   }
 
@@ -136,10 +136,10 @@ export class Prepare {
   private withdraw(shard: number, context: Context): void {
     if (!context.rules.current.queuesLocks) return
     const task = { type: 'withdraw', txn: this.txn, shard } as const
-    this.tasks.ask(task, () => undefined, context, briefly(context))
+    this.tasks.submit(task, () => undefined, context, shortDeadlines(context))
   }
 }
 
-function briefly({ now }: Context): Deadlines {
+function shortDeadlines({ now }: Context): Deadlines {
   return { waitsUntil: NO_WAIT, expiresAt: now.micros + RESERVE_MICROS }
 }

@@ -9,7 +9,7 @@ import type { Item } from '../kv/operation.ts'
 import type { RunReply, ShardkvReply } from '../wire/reply.ts'
 import { decodeResults, encodeResults, type WriteResult } from './results.ts'
 import { nameOf, type Task, type TaskResult, type Txn } from './task.ts'
-import type { Tasks } from './tasks.ts'
+import type { TaskDispatcher } from './tasks.ts'
 
 type Context = MachineContext<ShardkvReply>
 type Commit = Extract<RunReply, { type: 'ok' }>
@@ -32,10 +32,10 @@ type Collection = {
 }
 
 export class ResultCollector {
-  private readonly tasks: Tasks
+  private readonly tasks: TaskDispatcher
   private readonly collections = new Map<string, Collection>()
 
-  constructor(tasks: Tasks) {
+  constructor(tasks: TaskDispatcher) {
     this.tasks = tasks
   }
 
@@ -62,7 +62,11 @@ export class ResultCollector {
     const collection = { name, ids: [...ids], commit, results, pending, until }
     this.collections.set(name, collection)
     for (const task of pending) {
-      this.tasks.ask(task, (result, now) => this.onReport(collection, task, result, now), context)
+      this.tasks.submit(
+        task,
+        (result, now) => this.onReport(collection, task, result, now),
+        context,
+      )
     }
   }
 

@@ -10,8 +10,8 @@ import { isServed } from '../shard.ts'
 import type { GroupState } from '../state.ts'
 import { encodeCommand } from '../wire/command.ts'
 import type { ShardkvReply } from '../wire/reply.ts'
-import type { HeldKeys } from './held-keys.ts'
-import type { Holds } from './holds.ts'
+import type { LockTable } from './held-keys.ts'
+import type { TaskApplier } from './holds.ts'
 import { LockQueue, type Waiter } from './lock-queue.ts'
 import { type AnyTask, nameOf, type Task, type TaskResult } from './task.ts'
 import { TransactionWaits } from './transaction-waits.ts'
@@ -24,16 +24,16 @@ const NONE: readonly Outcome[] = []
 
 export class TaskRunner {
   private readonly state: GroupState
-  private readonly holds: Holds
+  private readonly applier: TaskApplier
   private readonly queue: LockQueue
   private readonly waits = new TransactionWaits()
   /** The proposed tasks by name, each with the remote leaders that wait for its result. */
   private readonly proposed = new Map<string, Address[]>()
   private outcomes: Outcome[] = []
 
-  constructor(state: GroupState, holds: Holds, held: HeldKeys) {
+  constructor(state: GroupState, applier: TaskApplier, held: LockTable) {
     this.state = state
-    this.holds = holds
+    this.applier = applier
     this.queue = new LockQueue(state, held)
   }
 
@@ -48,7 +48,7 @@ export class TaskRunner {
    * Returns the result, or null if the task was proposed. After `busy` the task stays queued and
    * may still be proposed in its turn, unless it is withdrawn.
    */
-  run(task: AnyTask, asker: Address | null, context: Context): TaskResult | null {
+  run(task: AnyTask, requester: Address | null, context: Context): TaskResult | null {
     this.queue.expire(context.now.micros)
     if (task.type === 'reserve') {
       return context.rules.current.queuesLocks ? this.queue.reserve(task, context) : BUSY
@@ -59,12 +59,12 @@ export class TaskRunner {
     }
     if (!admitsTask(task, context)) return noSpace(context)
     const name = nameOf(task)
-    if (!this.proposed.has(name) && this.mustWait(task, asker, context)) return BUSY
-    this.propose(name, task, asker, context)
+    if (!this.proposed.has(name) && this.mustWait(task, requester, context)) return BUSY
+    this.propose(name, task, requester, context)
     return null
   }
 
-  private mustWait(task: Task, asker: Address | null, context: Context): boolean {
+  private mustWait(task: Task, requester: Address | null, context: Context): boolean {
     const { rules, store } = context
     // The coordinator's group may upgrade first. Until this group has, its replicas may not be able
     // to decode the task.
@@ -74,19 +74,19 @@ export class TaskRunner {
       this.queue.withdraw(task) // an abort needs no keys
       return false
     }
-    const lock = this.holds.blockerOf(task.txn, task.items, store)
+    const lock = this.applier.blockerOf(task.txn, task.items, store)
     const isBlocked = rules.current.queuesLocks
-      ? !this.queue.admit({ task, asker }, context)
+      ? !this.queue.admit({ task, requester }, context)
       : lock !== null
     if (lock !== null || !isBlocked) this.waits.onChecked(task, lock, context)
     return isBlocked
   }
 
-  private propose(name: string, task: Task, asker: Address | null, context: Context): void {
-    const askers = this.proposed.get(name)
-    if (asker !== null) askers?.push(asker)
-    if (askers !== undefined) return
-    this.proposed.set(name, asker === null ? [] : [asker])
+  private propose(name: string, task: Task, requester: Address | null, context: Context): void {
+    const requesters = this.proposed.get(name)
+    if (requester !== null) requesters?.push(requester)
+    if (requesters !== undefined) return
+    this.proposed.set(name, requester === null ? [] : [requester])
     const time = this.state.time.at(context.now.micros)
     context.propose(encodeCommand({ type: 'task', task, time }), null)
   }
@@ -105,11 +105,11 @@ export class TaskRunner {
     if (outcomes.length === 0) return NONE
     this.outcomes = []
     for (const { name, task, result } of outcomes) {
-      const askers = this.proposed.get(name) ?? []
+      const requesters = this.proposed.get(name) ?? []
       this.proposed.delete(name)
       if (task.type === 'hold') this.queue.onApplied(task)
       if (result.type !== 'busy') this.waits.end(name, context)
-      if (askers.length > 0) context.send(askers, { type: 'taskDone', name, result })
+      if (requesters.length > 0) context.send(requesters, { type: 'taskDone', name, result })
     }
     this.proposeWaiters(context)
     return outcomes
@@ -118,9 +118,9 @@ export class TaskRunner {
   private proposeWaiters(context: Context): void {
     const mayRun = ({ task }: Waiter) =>
       isServed(this.state.shard(task.shard)) && admitsTask(task, context)
-    for (const { task, asker } of this.queue.takeReady(mayRun, context)) {
+    for (const { task, requester } of this.queue.takeReady(mayRun, context)) {
       this.waits.onChecked(task, null, context)
-      this.propose(nameOf(task), task, asker, context)
+      this.propose(nameOf(task), task, requester, context)
     }
   }
 

@@ -25,8 +25,10 @@ export type Txn = Omit<RequestId, 'label'> & {
   readonly home: number
 }
 
-export type Task = { readonly txn: Txn; readonly shard: number } & (
-  /** Prepare, on a participant: checks the items' conditions and locks their keys. */
+export type Task = {
+  readonly txn: Txn
+  readonly shard: number
+} /** Prepare, on a participant: checks the items' conditions and locks their keys. */ & (
   | { readonly type: 'hold'; readonly items: readonly Item[] }
   /**
    * On the coordinator: commits or aborts. `items` are those of the coordinator's own group, which
@@ -85,9 +87,9 @@ export function nameOf({ type, txn, shard }: AnyTask): string {
   return `${type} ${shard} ${txn.client}/${txn.number} ${txn.fingerprint}`
 }
 
-export function isSame(one: Txn, other: Txn): boolean {
-  const isNamedSo = one.client === other.client && one.number === other.number
-  return isNamedSo && one.fingerprint === other.fingerprint
+export function isSameTxn(one: Txn, other: Txn): boolean {
+  const isSameRequest = one.client === other.client && one.number === other.number
+  return isSameRequest && one.fingerprint === other.fingerprint
 }
 
 /** Groups the items by shard, in lock order: from the highest shard down. */
@@ -158,26 +160,26 @@ export function writeTask(writer: ByteWriter, task: Task): ByteWriter {
 
 export function readTask(reader: ByteReader): Task {
   const type = TYPES[reader.u8()]
-  const of = { shard: reader.uint(), txn: readTxn(reader) }
+  const common = { shard: reader.uint(), txn: readTxn(reader) }
   switch (type) {
     case 'hold':
-      return { type, ...of, items: readItems(reader) }
+      return { type, ...common, items: readItems(reader) }
     case 'decide': {
       const items = readItems(reader)
       const others = Array.from({ length: reader.uint() }, () => reader.uint())
       return {
         type,
-        ...of,
+        ...common,
         items,
         others,
         failure: reader.u8() === 0 ? null : readRunReply(reader),
       }
     }
     case 'finish':
-      return { type, ...of, isDone: reader.u8() === 1 }
+      return { type, ...common, isDone: reader.u8() === 1 }
     case 'settle':
     case 'report':
-      return { type, ...of }
+      return { type, ...common }
     default:
       throw new DecodeError('task of an unknown type')
   }
@@ -217,12 +219,12 @@ function readItem(reader: ByteReader): Item {
   const key = reader.byteString()
   const type = CONDITIONS[reader.u8()]
   const version = reader.uint()
-  const place = reader.u8()
+  const code = reader.u8()
   if (type === undefined) throw new DecodeError('condition')
   const condition = conditionOf(type, version)
-  if (place === 0) return { key, condition, write: null }
-  const item = { key, condition, write: readWrite(reader, place) }
-  return place >= HAS_RESULT ? { ...item, resultIndex: reader.uint() } : item
+  if (code === 0) return { key, condition, write: null }
+  const item = { key, condition, write: readWrite(reader, code) }
+  return code >= HAS_RESULT ? { ...item, resultIndex: reader.uint() } : item
 }
 
 function readWrite(reader: ByteReader, kind: number): Item['write'] {
@@ -236,16 +238,16 @@ function readWrite(reader: ByteReader, kind: number): Item['write'] {
 }
 
 /** A lock as it is stored: the transaction that holds it, and the item to apply on commit. */
-export type Hold = { readonly txn: Txn; readonly item: Item }
+export type StoredLock = { readonly txn: Txn; readonly item: Item }
 
-export function encodeHold({ txn, item }: Hold): Uint8Array {
+export function encodeLock({ txn, item }: StoredLock): Uint8Array {
   const writer = new ByteWriter()
   writeTxn(writer, txn)
   writeItem(writer, item)
   return writer.done()
 }
 
-export function decodeHold(bytes: Uint8Array): Hold {
+export function decodeLock(bytes: Uint8Array): StoredLock {
   const reader = new ByteReader(bytes)
   return { txn: readTxn(reader), item: readItem(reader) }
 }

@@ -22,7 +22,7 @@ export type Deadlines = {
   readonly expiresAt?: number
 }
 
-type Asked = Required<Deadlines> & {
+type PendingTask = Required<Deadlines> & {
   readonly task: AnyTask
   readonly done: Done
   /** The group named by a redirect; null to follow this group's configuration. */
@@ -32,10 +32,10 @@ type Asked = Required<Deadlines> & {
   /** The shard's previous owner, if the task was also sent there. */
   source: number | null
   /** The round-robin position among the group's replicas, used when no leader is known. */
-  turn: number
-  patience: number
+  rotation: number
+  timeout: number
   /** How many `elsewhere` responses the task has had. */
-  detours: number
+  redirects: number
   /** The delay before the next retry after `busy`, µs. */
   pause: number
   /** When to send the task again, µs; Infinity while it is in this group's log. */
@@ -50,21 +50,21 @@ const BUSY_MICROS = 4 * MS
 /** The delay doubles up to this limit, so that many waiters for one key retry less often. */
 const BUSY_MICROS_MAX = 32 * MS
 const ELSEWHERE_MICROS = 20 * MS
-const PATIENCE_MICROS = 100 * MS
-const PATIENCE_MICROS_MAX = 800 * MS
+const TIMEOUT_MICROS = 100 * MS
+const TIMEOUT_MICROS_MAX = 800 * MS
 /** After this many redirects, try another group: lagging groups may only name each other. */
-const DETOURS = 8
+const REDIRECTS_MAX = 8
 /**
  * A participant may abort a transaction that makes no progress for this long (three slow syncs).
  */
 const STALLED_MICROS = 750 * MS
 
-export class Tasks {
+export class TaskDispatcher {
   private readonly state: GroupState
   private readonly runner: TaskRunner
-  private readonly asked = new Map<string, Asked>()
+  private readonly pendingTasks = new Map<string, PendingTask>()
   /** For each transaction coordinated here: when it last requested locks or got a response, µs. */
-  private readonly steps = new Map<string, number>()
+  private readonly progressAt = new Map<string, number>()
   /** gid → that group's presumed leader. */
   private readonly leaders = new Map<number, number>()
   /** Shards whose last task was run by their previous owner. */
@@ -77,8 +77,8 @@ export class Tasks {
   }
 
   clear(): void {
-    this.asked.clear()
-    this.steps.clear()
+    this.pendingTasks.clear()
+    this.progressAt.clear()
     this.runner.clear()
     this.wake = Number.POSITIVE_INFINITY
   }
@@ -92,79 +92,88 @@ export class Tasks {
    * already pending. A `decide` whose shards are no longer all served together ends with
    * `elsewhere`.
    */
-  ask(task: AnyTask, done: Done, context: Context, deadlines: Deadlines = {}): void {
+  submit(task: AnyTask, done: Done, context: Context, deadlines: Deadlines = {}): void {
     const name = nameOf(task)
-    if (this.asked.has(name)) return
-    this.noteStep(task, context)
+    if (this.pendingTasks.has(name)) return
+    this.noteProgress(task, context)
     const { waitsUntil = NEVER, expiresAt = NEVER } = deadlines
-    const pauses = { patience: PATIENCE_MICROS, pause: BUSY_MICROS }
-    const whom = { gid: null, source: null, replica: -1, turn: 0, detours: 0 }
-    this.asked.set(name, { task, done, waitsUntil, expiresAt, ...whom, ...pauses, nextAt: 0 })
+    const pauses = { timeout: TIMEOUT_MICROS, pause: BUSY_MICROS }
+    const routing = { gid: null, source: null, replica: -1, rotation: 0, redirects: 0 }
+    this.pendingTasks.set(name, {
+      task,
+      done,
+      waitsUntil,
+      expiresAt,
+      ...routing,
+      ...pauses,
+      nextAt: 0,
+    })
     this.send(name, context)
   }
 
   /** Abandons the task without calling its `done`. */
   drop(task: AnyTask): void {
-    this.asked.delete(nameOf(task))
+    this.pendingTasks.delete(nameOf(task))
   }
 
   private send(name: string, context: Context): void {
-    const asked = this.asked.get(name)
-    if (asked === undefined) return
-    if (context.now.micros >= asked.expiresAt) return this.end(name, asked, BUSY, context)
-    const { task } = asked
+    const pending = this.pendingTasks.get(name)
+    if (pending === undefined) return
+    if (context.now.micros >= pending.expiresAt) return this.end(name, pending, BUSY, context)
+    const { task } = pending
     const refusal = this.state.refusal(task.shard, context.rules.current)
-    if (refusal === null || refusal.type === 'shardLost') return this.runHere(name, asked, context)
+    if (refusal === null || refusal.type === 'shardLost')
+      return this.runHere(name, pending, context)
     const known = refusal.type === 'wrongGroup' ? refusal.gid : null
-    const gid = asked.gid ?? known
+    const gid = pending.gid ?? known
     const count = gid === null ? 0 : (this.state.servers.get(gid)?.length ?? 0)
     if (gid === null || count === 0) {
-      asked.gid = null
-      return this.later(asked, ELSEWHERE_MICROS, context)
+      pending.gid = null
+      return this.retryAfter(pending, ELSEWHERE_MICROS, context)
     }
-    this.askSource(asked, gid, context)
+    this.sendToPreviousOwner(pending, gid, context)
     const leader = this.leaders.get(gid) ?? 0
     // The presumed leader did not respond, so another replica may lead by now.
-    const replica = asked.replica === leader ? nextOf(asked, count) : leader
+    const replica = pending.replica === leader ? nextReplica(pending, count) : leader
     this.leaders.set(gid, replica)
-    asked.replica = replica
+    pending.replica = replica
     // After a long silence, the group may have other replicas, or may have left the cluster.
-    const isLost = asked.patience === PATIENCE_MICROS_MAX
-    if (isLost) asked.gid = null
-    context.send([{ gid, replica }, ...(isLost ? possibleReplicas(gid).slice(count) : [])], {
+    const isUnreachable = pending.timeout === TIMEOUT_MICROS_MAX
+    if (isUnreachable) pending.gid = null
+    context.send([{ gid, replica }, ...(isUnreachable ? possibleReplicas(gid).slice(count) : [])], {
       type: 'task',
       task,
     })
-    this.later(asked, asked.patience, context)
-    asked.patience = Math.min(PATIENCE_MICROS_MAX, asked.patience * 2)
+    this.retryAfter(pending, pending.timeout, context)
+    pending.timeout = Math.min(TIMEOUT_MICROS_MAX, pending.timeout * 2)
   }
 
   /**
    * Also sends the task to the shard's previous owner, since an unresponsive owner may never have
    * received the shard. Only the group that serves the shard runs the task.
    */
-  private askSource(asked: Asked, owner: number, context: Context): void {
-    const { task } = asked
+  private sendToPreviousOwner(pending: PendingTask, owner: number, context: Context): void {
+    const { task } = pending
     const { previousOwners, servers, gid: own } = this.state
-    const isDue = asked.replica !== -1 || this.atSource.has(task.shard)
-    asked.source = isDue ? previousOwners.of(task.shard, [own, owner]) : null
-    if (asked.source === null) return
-    const replicas = possibleReplicas(asked.source).slice(0, servers.get(asked.source)?.length)
+    const isDue = pending.replica !== -1 || this.atSource.has(task.shard)
+    pending.source = isDue ? previousOwners.of(task.shard, [own, owner]) : null
+    if (pending.source === null) return
+    const replicas = possibleReplicas(pending.source).slice(0, servers.get(pending.source)?.length)
     context.send(replicas, { type: 'task', task })
   }
 
-  private runHere(name: string, asked: Asked, context: Context): void {
-    asked.gid = null
-    asked.nextAt = Number.POSITIVE_INFINITY
+  private runHere(name: string, pending: PendingTask, context: Context): void {
+    pending.gid = null
+    pending.nextAt = Number.POSITIVE_INFINITY
     // Without a queue, only a retry finds a released key.
-    if (!context.rules.current.queuesLocks) asked.pause = BUSY_MICROS
-    const result = this.run(asked.task, null, context)
-    if (result !== null) this.take(name, result, context)
+    if (!context.rules.current.queuesLocks) pending.pause = BUSY_MICROS
+    const result = this.run(pending.task, null, context)
+    if (result !== null) this.onResult(name, result, context)
   }
 
-  private run(task: AnyTask, asker: Address | null, context: Context): TaskResult | null {
+  private run(task: AnyTask, requester: Address | null, context: Context): TaskResult | null {
     const isEarly = task.type === 'settle' && this.isAdvancing(task.txn, context.now.micros)
-    return isEarly ? BUSY : this.runner.run(task, asker, context)
+    return isEarly ? BUSY : this.runner.run(task, requester, context)
   }
 
   /**
@@ -172,43 +181,44 @@ export class Tasks {
    * participant's timeout, and `settle` must not abort it meanwhile.
    */
   private isAdvancing(txn: Txn, micros: number): boolean {
-    const step = this.steps.get(stepName(txn))
-    return step !== undefined && micros - step < STALLED_MICROS
+    const at = this.progressAt.get(txnName(txn))
+    return at !== undefined && micros - at < STALLED_MICROS
   }
 
-  private noteStep({ type, txn }: AnyTask, { now }: Context): void {
+  private noteProgress({ type, txn }: AnyTask, { now }: Context): void {
     const takesLocks = type === 'reserve' || type === 'hold' || type === 'decide'
-    if (takesLocks) this.steps.set(stepName(txn), now.micros)
+    if (takesLocks) this.progressAt.set(txnName(txn), now.micros)
   }
 
   /** Called when this leader no longer coordinates the transaction. */
   onEnded(txn: Txn): void {
-    this.steps.delete(stepName(txn))
+    this.progressAt.delete(txnName(txn))
   }
 
-  private later(asked: Asked, micros: number, { now }: Context): void {
-    asked.nextAt = Math.min(now.micros + micros, asked.expiresAt)
-    this.wake = Math.min(this.wake, asked.nextAt)
+  private retryAfter(pending: PendingTask, micros: number, { now }: Context): void {
+    pending.nextAt = Math.min(now.micros + micros, pending.expiresAt)
+    this.wake = Math.min(this.wake, pending.nextAt)
   }
 
   onApplied(context: Context): void {
-    for (const { name, result } of this.runner.onApplied(context)) this.take(name, result, context)
+    for (const { name, result } of this.runner.onApplied(context))
+      this.onResult(name, result, context)
   }
 
   onTask(from: Sender, task: AnyTask, context: Context): void {
     const name = nameOf(task)
     const to = { gid: from.gid, replica: from.replica }
-    const answer = (result: TaskResult) => context.send([to], { type: 'taskDone', name, result })
-    if (!context.isLeader) return answer({ type: 'notLeader', leader: context.leader })
+    const respond = (result: TaskResult) => context.send([to], { type: 'taskDone', name, result })
+    if (!context.isLeader) return respond({ type: 'notLeader', leader: context.leader })
     const refusal = this.state.refusal(task.shard, context.rules.current)
     if (refusal !== null && refusal.type !== 'shardLost') {
-      return answer({
+      return respond({
         type: 'elsewhere',
         gid: refusal.type === 'wrongGroup' ? refusal.gid : null,
       })
     }
     const result = this.run(task, to, context)
-    if (result !== null) answer(result)
+    if (result !== null) respond(result)
   }
 
   onDone(
@@ -216,58 +226,63 @@ export class Tasks {
     { name, result }: Extract<AtomicMessage, { type: 'taskDone' }>,
     context: Context,
   ): void {
-    const asked = this.asked.get(name)
-    if (asked === undefined || from.gid === this.state.gid) return
+    const pending = this.pendingTasks.get(name)
+    if (pending === undefined || from.gid === this.state.gid) return
     // A rejection by the previous owner says nothing about the owner, whose response is still due.
-    const isRefusal = result.type === 'notLeader' || result.type === 'elsewhere'
-    if (from.gid !== asked.source) this.atSource.delete(asked.task.shard)
-    else if (isRefusal) return
-    else this.atSource.add(asked.task.shard)
+    const isRejection = result.type === 'notLeader' || result.type === 'elsewhere'
+    if (from.gid !== pending.source) this.atSource.delete(pending.task.shard)
+    else if (isRejection) return
+    else this.atSource.add(pending.task.shard)
     if (result.type === 'notLeader') {
-      if (asked.replica !== from.replica) return // another replica was tried meanwhile
+      if (pending.replica !== from.replica) return // another replica was tried meanwhile
       const count = this.state.servers.get(from.gid)?.length ?? 1
-      this.leaders.set(from.gid, result.leader ?? nextOf(asked, count))
-      asked.replica = -1
+      this.leaders.set(from.gid, result.leader ?? nextReplica(pending, count))
+      pending.replica = -1
       // Pause even with a hint: two replicas may name each other for a while.
-      return this.later(asked, result.leader === null ? ELSEWHERE_MICROS : BUSY_MICROS, context)
+      return this.retryAfter(
+        pending,
+        result.leader === null ? ELSEWHERE_MICROS : BUSY_MICROS,
+        context,
+      )
     }
     this.leaders.set(from.gid, from.replica)
-    asked.replica = -1
-    asked.patience = PATIENCE_MICROS
-    this.take(name, result, context)
+    pending.replica = -1
+    pending.timeout = TIMEOUT_MICROS
+    this.onResult(name, result, context)
   }
 
-  private take(name: string, result: TaskResult, context: Context): void {
-    const asked = this.asked.get(name)
-    if (asked === undefined) return
-    if (result.type !== 'elsewhere') this.noteStep(asked.task, context)
+  private onResult(name: string, result: TaskResult, context: Context): void {
+    const pending = this.pendingTasks.get(name)
+    if (pending === undefined) return
+    if (result.type !== 'elsewhere') this.noteProgress(pending.task, context)
     switch (result.type) {
       case 'busy':
-        if (context.now.micros >= asked.waitsUntil) return this.end(name, asked, result, context)
-        this.later(asked, asked.pause, context)
-        asked.pause = Math.min(BUSY_MICROS_MAX, asked.pause * 2)
+        if (context.now.micros >= pending.waitsUntil)
+          return this.end(name, pending, result, context)
+        this.retryAfter(pending, pending.pause, context)
+        pending.pause = Math.min(BUSY_MICROS_MAX, pending.pause * 2)
         return
       case 'elsewhere':
-        if (this.isOfSeveral(asked.task)) return this.end(name, asked, result, context)
-        asked.gid = this.groupAfter(asked, result.gid)
-        return this.later(asked, ELSEWHERE_MICROS, context)
+        if (this.spansShards(pending.task)) return this.end(name, pending, result, context)
+        pending.gid = this.nextGroup(pending, result.gid)
+        return this.retryAfter(pending, ELSEWHERE_MICROS, context)
       default:
-        this.end(name, asked, result, context)
+        this.end(name, pending, result, context)
     }
   }
 
-  private groupAfter(asked: Asked, named: number | null): number | null {
+  private nextGroup(pending: PendingTask, named: number | null): number | null {
     const { gid: own, config } = this.state
-    asked.detours += 1
-    if (asked.detours % DETOURS !== 0) return named === own ? null : named
+    pending.redirects += 1
+    if (pending.redirects % REDIRECTS_MAX !== 0) return named === own ? null : named
     const others = Object.keys(config?.groups ?? {})
       .map(Number)
       .filter(gid => gid !== own)
-    return others[(asked.detours / DETOURS) % others.length] ?? null
+    return others[(pending.redirects / REDIRECTS_MAX) % others.length] ?? null
   }
 
-  private end(name: string, { done }: Asked, result: TaskResult, context: Context): void {
-    this.asked.delete(name)
+  private end(name: string, { done }: PendingTask, result: TaskResult, context: Context): void {
+    this.pendingTasks.delete(name)
     done(result, context)
   }
 
@@ -275,7 +290,7 @@ export class Tasks {
    * Whether the task commits items of several shards. If one of them has moved, the coordinator
    * must work out again which shards need locks.
    */
-  private isOfSeveral(task: AnyTask): boolean {
+  private spansShards(task: AnyTask): boolean {
     if (task.type !== 'decide' || task.failure !== null) return false
     return task.items.some(({ key }) => this.state.shardOfKey(key) !== task.shard)
   }
@@ -285,19 +300,19 @@ export class Tasks {
     const { micros } = context.now
     if (micros < this.wake) return
     this.wake = Number.POSITIVE_INFINITY
-    for (const [name, { nextAt }] of this.asked) {
+    for (const [name, { nextAt }] of this.pendingTasks) {
       if (nextAt <= micros) this.send(name, context)
       else this.wake = Math.min(this.wake, nextAt)
     }
   }
 }
 
-function stepName({ client, number }: Txn): string {
+function txnName({ client, number }: Txn): string {
   return `${client}/${number}`
 }
 
 /** The next replica in round-robin order, since stale hints could alternate between two forever. */
-function nextOf(asked: Asked, count: number): number {
-  asked.turn += (asked.turn + 1) % count === asked.replica ? 2 : 1
-  return asked.turn % count
+function nextReplica(pending: PendingTask, count: number): number {
+  pending.rotation += (pending.rotation + 1) % count === pending.replica ? 2 : 1
+  return pending.rotation % count
 }

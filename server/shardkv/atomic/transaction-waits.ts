@@ -55,7 +55,7 @@ export class TransactionWaits {
     if (wait === undefined) return
     this.waits.delete(name)
     const { txn, lock, since, checkedAt: until, isBlocked: isTimedOut } = wait
-    const place = { shard: lock.shard, key: lock.item.key, holder: lock.txn }
+    const fields = { shard: lock.shard, key: lock.item.key, holder: lock.txn }
     context.event({
       type: 'lockWaited',
       waiter: 'transaction',
@@ -63,7 +63,7 @@ export class TransactionWaits {
       since,
       until,
       isTimedOut,
-      ...place,
+      ...fields,
     })
   }
 

@@ -26,7 +26,7 @@ import { isServed } from '../shard.ts'
 import type { GroupState } from '../state.ts'
 import { encodeCommand } from '../wire/command.ts'
 import type { RunReply, ShardkvReply } from '../wire/reply.ts'
-import type { HeldKeys } from './held-keys.ts'
+import type { LockTable } from './held-keys.ts'
 import { Prepare } from './prepare.ts'
 import { ResultCollector } from './result-collector.ts'
 import {
@@ -41,11 +41,11 @@ import {
   type TaskResult,
   type Txn,
 } from './task.ts'
-import type { Tasks } from './tasks.ts'
+import type { TaskDispatcher } from './tasks.ts'
 
 type Context = MachineContext<ShardkvReply>
 
-type Change = {
+type Transaction = {
   readonly txn: Txn
   /** The items by shard, from the highest shard down to the coordinator. */
   readonly parts: readonly Part[]
@@ -75,25 +75,29 @@ const GRANT_MICROS = 1000 * MS
 /**
  * After holding a lock this long, a participant queries the coordinator, whose leader may be gone.
  */
-const PATIENCE_MICROS = 500 * MS
-const LOOK_MICROS = 250 * MS
+const SETTLE_AFTER_MICROS = 500 * MS
+const SCAN_MICROS = 250 * MS
 const FORGET_MICROS = 100 * MS
 
 export class Transactions {
   private readonly state: GroupState
-  private readonly held: HeldKeys
-  private readonly tasks: Tasks
+  private readonly held: LockTable
+  private readonly tasks: TaskDispatcher
   private readonly collector: ResultCollector
-  private readonly changes = new Map<string, Change>()
+  private readonly active = new Map<string, Transaction>()
   /** When this leader first saw each transaction's locks in a shard, µs. */
-  private seen = new Map<string, number>()
+  private firstSeenAt = new Map<string, number>()
   /** Participants that have applied a commit. One `forget` command removes many from the store. */
   private readonly finished = new Map<string, Finished>()
   private forgetAt = Number.POSITIVE_INFINITY
   /** When to scan the stored locks and decisions next, µs; Infinity on a follower. */
-  private lookAt = Number.POSITIVE_INFINITY
+  private scanAt = Number.POSITIVE_INFINITY
 
-  constructor({ state, held, tasks }: { state: GroupState; held: HeldKeys; tasks: Tasks }) {
+  constructor({
+    state,
+    held,
+    tasks,
+  }: { state: GroupState; held: LockTable; tasks: TaskDispatcher }) {
     this.state = state
     this.held = held
     this.tasks = tasks
@@ -101,38 +105,38 @@ export class Transactions {
   }
 
   wakeAt(): number {
-    const looksAt = this.state.inTransactions.size > 0 ? this.lookAt : Number.POSITIVE_INFINITY
-    return Math.min(looksAt, this.forgetAt, this.tasks.wakeAt())
+    const scanAt = this.state.inTransactions.size > 0 ? this.scanAt : Number.POSITIVE_INFINITY
+    return Math.min(scanAt, this.forgetAt, this.tasks.wakeAt())
   }
 
   /** Resets on a change of leadership. Waiting clients must retry at the next leader. */
   clear(context: Context): void {
-    for (const { ids, mayCommit } of this.changes.values()) {
+    for (const { ids, mayCommit } of this.active.values()) {
       const type = mayCommit ? 'unknown' : 'notLeader'
       for (const id of ids) {
         context.reply(id, type === 'unknown' ? { type } : { type, leader: context.leader })
       }
     }
-    this.changes.clear()
+    this.active.clear()
     this.collector.clear(context)
     this.tasks.clear()
-    this.seen.clear()
+    this.firstSeenAt.clear()
     this.finished.clear()
     this.forgetAt = Number.POSITIVE_INFINITY
-    this.lookAt = context.isLeader ? 0 : Number.POSITIVE_INFINITY
+    this.scanAt = context.isLeader ? 0 : Number.POSITIVE_INFINITY
   }
 
   /** Starts a transaction, or joins a retry to it. This leader must serve the coordinator shard. */
-  take(id: number, request: AtomicRequest, context: Context): void {
+  onRequest(id: number, request: AtomicRequest, context: Context): void {
     const name = `${request.session.client}/${request.session.number}`
     const fingerprint = fingerprintOfItems(request.items)
-    const known = this.changes.get(name)
+    const known = this.active.get(name)
     if (known !== undefined) {
       if (known.txn.fingerprint === fingerprint) known.ids.push(id)
       else context.reply(id, { type: 'requestMismatch' })
       return
     }
-    const running = this.changes.size + this.collector.size
+    const running = this.active.size + this.collector.size
     if (running >= ATOMICS_MAX) return context.reply(id, { type: 'overloaded' })
     const parts = partsOf(request.items, this.state)
     const home = parts.at(-1)?.shard ?? 0
@@ -140,24 +144,33 @@ export class Transactions {
     const until = context.now.micros + ATOMIC_MS * MS
     const endsAt = context.now.micros + ATOMIC_TOTAL_MS * MS
     const prepare = new Prepare(txn, this.tasks)
-    const change = { txn, parts, ids: [id], prepare, failure: null, decision: null, until, endsAt }
-    this.changes.set(name, change)
-    if (this.ownParts(parts, context) < parts.length) {
+    const transaction = {
+      txn,
+      parts,
+      ids: [id],
+      prepare,
+      failure: null,
+      decision: null,
+      until,
+      endsAt,
+    }
+    this.active.set(name, transaction)
+    if (this.localPartCount(parts, context) < parts.length) {
       context.event({ type: 'atomicBegun', client: txn.client, number: txn.number })
     }
-    this.goOn(change, context)
+    this.advance(transaction, context)
   }
 
   /** Runs the next step: another round of locks, or the `decide`. */
-  private goOn(change: Change, context: Context): void {
-    const { txn, parts, prepare, failure } = change
-    const others = parts.slice(0, parts.length - this.ownParts(parts, context))
-    const done = (result: TaskResult, later: Context) => this.onResult(change, result, later)
-    const waitsUntil = change.until - GRANT_MICROS
+  private advance(transaction: Transaction, context: Context): void {
+    const { txn, parts, prepare, failure } = transaction
+    const others = parts.slice(0, parts.length - this.localPartCount(parts, context))
+    const done = (result: TaskResult, later: Context) => this.onResult(transaction, result, later)
+    const waitsUntil = transaction.until - GRANT_MICROS
     if (failure === null && prepare.locked < others.length) {
       return prepare.run({ parts: others.slice(prepare.locked), waitsUntil, done }, context)
     }
-    change.decision = {
+    transaction.decision = {
       type: 'decide',
       txn,
       shard: txn.home,
@@ -165,57 +178,58 @@ export class Transactions {
       others: others.map(({ shard }) => shard),
       failure,
     }
-    change.mayCommit = true
-    this.tasks.ask(change.decision, done, context, failure === null ? { waitsUntil } : {})
+    transaction.mayCommit = true
+    this.tasks.submit(transaction.decision, done, context, failure === null ? { waitsUntil } : {})
   }
 
   /**
    * How many of the lowest shards in a row this group serves. The `decide` command checks and
    * writes those itself, so they need no locks.
    */
-  private ownParts(parts: Change['parts'], { rules }: Context): number {
+  private localPartCount(parts: Transaction['parts'], { rules }: Context): number {
     const foreign = parts.findLastIndex(({ shard }) => {
       return this.state.refusal(shard, rules.current) !== null
     })
     return Math.max(1, parts.length - 1 - foreign)
   }
 
-  private onResult(change: Change, result: TaskResult, context: Context): void {
-    change.decision = null
+  private onResult(transaction: Transaction, result: TaskResult, context: Context): void {
+    transaction.decision = null
     if (result.type === 'refused' && result.reply.type === 'diskFull') {
-      change.isDiskFull = true
-      return this.abort(change, GIVEN_UP, context)
+      transaction.isDiskFull = true
+      return this.abort(transaction, GIVEN_UP, context)
     }
-    if (result.type === 'busy') return this.abort(change, GIVEN_UP, context)
-    if (result.type === 'failed') return this.abort(change, result.reply, context)
+    if (result.type === 'busy') return this.abort(transaction, GIVEN_UP, context)
+    if (result.type === 'failed') return this.abort(transaction, result.reply, context)
     if (result.type === 'held') {
-      change.until = Math.min(context.now.micros + ATOMIC_MS * MS, change.endsAt)
+      transaction.until = Math.min(context.now.micros + ATOMIC_MS * MS, transaction.endsAt)
     }
-    if (result.type === 'held' || result.type === 'elsewhere') return this.goOn(change, context)
+    if (result.type === 'held' || result.type === 'elsewhere')
+      return this.advance(transaction, context)
     if (result.type !== 'decided' && result.type !== 'refused') return
-    const { txn, ids } = change
-    this.changes.delete(`${txn.client}/${txn.number}`)
+    const { txn, ids } = transaction
+    this.active.delete(`${txn.client}/${txn.number}`)
     this.tasks.onEnded(txn)
     if (result.reply.type === 'ok') {
       this.finish(txn, context)
-      return this.collector.respond(change, result.reply, context)
+      return this.collector.respond(transaction, result.reply, context)
     }
-    const isDiskFull = change.isDiskFull && result.reply.type === 'givenUp'
+    const isDiskFull = transaction.isDiskFull && result.reply.type === 'givenUp'
     for (const id of ids) context.reply(id, isDiskFull ? { type: 'diskFull' } : result.reply)
     // A rejection decides nothing: the request may be a late retry of a committed transaction.
     // Participants with locks will query the coordinator.
     if (result.type === 'refused') return
-    change.prepare.unlock(context)
+    transaction.prepare.unlock(context)
   }
 
   /**
    * Aborts through the coordinator's log, which rules out a later commit and finds an earlier one.
    */
-  private abort(change: Change, failure: RunReply, context: Context): void {
-    if (change.decision !== null) this.tasks.drop(change.decision)
-    change.prepare.cancel(context)
-    change.failure ??= failure
-    this.goOn(change, context)
+  private abort(transaction: Transaction, failure: RunReply, context: Context): void {
+    if (transaction.decision !== null) this.tasks.drop(transaction.decision)
+    transaction.prepare.cancel(context)
+    transaction.failure ??= failure
+    this.advance(transaction, context)
   }
 
   /**
@@ -224,10 +238,10 @@ export class Transactions {
    */
   private finish({ client, number, home }: Txn, context: Context): void {
     const stored = context.store.get(shardPrefix(home) + relativeDecisionKey(client, number))
-    if (stored !== undefined) this.finishIn(decodeDecision(stored), context)
+    if (stored !== undefined) this.finishParticipants(decodeDecision(stored), context)
   }
 
-  private finishIn({ txn, others }: Decision, context: Context): void {
+  private finishParticipants({ txn, others }: Decision, context: Context): void {
     for (const shard of others) {
       const name = `${txn.client}/${txn.number} ${shard}`
       if (this.finished.has(name)) continue
@@ -235,7 +249,7 @@ export class Transactions {
         if (this.finished.size === 0) this.forgetAt = now.micros + FORGET_MICROS
         this.finished.set(name, { ...txn, other: shard })
       }
-      this.tasks.ask({ type: 'finish', txn, shard, isDone: true }, onFinished, context)
+      this.tasks.submit({ type: 'finish', txn, shard, isDone: true }, onFinished, context)
     }
   }
 
@@ -255,41 +269,41 @@ export class Transactions {
   tick(context: Context): void {
     this.tasks.tick(context)
     const { micros } = context.now
-    if (this.changes.size > 0) this.giveUp(context)
+    if (this.active.size > 0) this.abortOverdue(context)
     if (this.collector.size > 0) this.collector.tick(context)
     if (micros >= this.forgetAt) this.forget(context)
-    if (this.state.inTransactions.size > 0 && micros >= this.lookAt) this.look(context)
+    if (this.state.inTransactions.size > 0 && micros >= this.scanAt) this.scan(context)
   }
 
-  private giveUp(context: Context): void {
-    for (const change of this.changes.values()) {
-      const isLate = context.now.micros >= change.until && change.failure === null
-      if (isLate) this.abort(change, GIVEN_UP, context)
+  private abortOverdue(context: Context): void {
+    for (const transaction of this.active.values()) {
+      const isLate = context.now.micros >= transaction.until && transaction.failure === null
+      if (isLate) this.abort(transaction, GIVEN_UP, context)
     }
   }
 
   /** Finishes the stored decisions, and settles the transactions whose locks are overdue. */
-  private look(context: Context): void {
+  private scan(context: Context): void {
     const { micros } = context.now
-    this.lookAt = micros + LOOK_MICROS
-    const seen = new Map<string, number>()
+    this.scanAt = micros + SCAN_MICROS
+    const firstSeenAt = new Map<string, number>()
     const overdue = new Map<string, { txn: Txn; shards: Set<number> }>()
     for (const shard of this.state.inTransactions) {
       if (!isServed(this.state.shard(shard))) continue
       for (const [, value] of context.store.range(decisionRange(shard))) {
-        this.finishIn(decodeDecision(value), context)
+        this.finishParticipants(decodeDecision(value), context)
       }
       for (const { txn } of this.held.in(shard, context.store).values()) {
         const name = `${txn.client}/${txn.number} ${shard}`
-        const since = this.seen.get(name) ?? micros
-        seen.set(name, since)
-        if (micros - since < PATIENCE_MICROS) continue
+        const since = this.firstSeenAt.get(name) ?? micros
+        firstSeenAt.set(name, since)
+        if (micros - since < SETTLE_AFTER_MICROS) continue
         const query = nameOf({ type: 'settle', txn, shard: txn.home })
         const shards = overdue.get(query)?.shards ?? new Set<number>()
         overdue.set(query, { txn, shards: shards.add(shard) })
       }
     }
-    this.seen = seen
+    this.firstSeenAt = firstSeenAt
     for (const { txn, shards } of overdue.values()) this.settle(txn, shards, context)
   }
 
@@ -299,9 +313,9 @@ export class Transactions {
       if (result.type !== 'settled') return
       const { isDone } = result
       for (const shard of shards) {
-        this.tasks.ask({ type: 'finish', txn, shard, isDone }, () => undefined, now)
+        this.tasks.submit({ type: 'finish', txn, shard, isDone }, () => undefined, now)
       }
     }
-    this.tasks.ask({ type: 'settle', txn, shard: txn.home }, onSettled, context)
+    this.tasks.submit({ type: 'settle', txn, shard: txn.home }, onSettled, context)
   }
 }

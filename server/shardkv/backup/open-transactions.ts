@@ -3,7 +3,7 @@
 
 import type { StoreReader } from '../../base/store.ts'
 import { contentOf } from '../atomic/holds.ts'
-import { decodeDecision, decodeHold, type Hold, type Txn } from '../atomic/task.ts'
+import { decodeDecision, decodeLock, type StoredLock, type Txn } from '../atomic/task.ts'
 import { dataKey, decisionRange, decodeVersioned, lockRange } from '../keyspace.ts'
 import { ttlOf } from '../kv/operation.ts'
 import { valueAfter } from '../kv/value.ts'
@@ -33,7 +33,7 @@ export function openTransactions(
     for (const [, stored] of store.range(lockRange(shard))) {
       bytes += stored.length + LOCK_OVERHEAD_BYTES
       if (bytes > LOCKED_BYTES_MAX) return null
-      const write = outcomeOf(decodeHold(stored), clock, store)
+      const write = outcomeOf(decodeLock(stored), clock, store)
       if (write !== null) locked.push(write)
     }
   }
@@ -46,7 +46,7 @@ function nameOf({ client, number, fingerprint }: Txn): string {
 
 /** Null if the key is only checked. */
 function outcomeOf(
-  { txn, item: { key, write } }: Hold,
+  { txn, item: { key, write } }: StoredLock,
   { shard, time }: { readonly shard: number; readonly time: number },
   store: StoreReader,
 ): LockedWrite | null {

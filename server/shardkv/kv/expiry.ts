@@ -6,7 +6,7 @@
 import type { ByteString } from '../../base/bytes.ts'
 import type { Applied, MachineContext } from '../../base/machine.ts'
 import type { StoreReader, StoreTransaction } from '../../base/store.ts'
-import type { HeldKeys } from '../atomic/held-keys.ts'
+import type { LockTable } from '../atomic/held-keys.ts'
 import type { ChangeTracker } from '../handoff/changes.ts'
 import { dataKey, decodeVersioned, dueRange, readDueKey, relativeKey } from '../keyspace.ts'
 import { isServed } from '../shard.ts'
@@ -20,7 +20,7 @@ type Context = MachineContext<ShardkvReply>
 type Dependencies = {
   readonly recent: RecentChanges
   readonly changes: ChangeTracker
-  readonly held: HeldKeys
+  readonly held: LockTable
 }
 
 /** Shards with keys that are past their TTL, and by how much the oldest of those keys is. */

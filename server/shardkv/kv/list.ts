@@ -6,7 +6,7 @@ import type { ByteString } from '../../base/bytes.ts'
 import { LIST_BYTES_MAX } from '../../base/limits.ts'
 import type { MachineContext } from '../../base/machine.ts'
 import { prefixRange, type StoreEntry, type StoreReader } from '../../base/store.ts'
-import { blocksRead, type HeldKeys, type Lock } from '../atomic/held-keys.ts'
+import { blocksRead, type Lock, type LockTable } from '../atomic/held-keys.ts'
 import { dataKey, decodeVersioned } from '../keyspace.ts'
 import { isAwaited, isServed } from '../shard.ts'
 import type { GroupState } from '../state.ts'
@@ -96,7 +96,7 @@ export function listIn(
 export function locksOnPage(
   { from, to, asOf }: Required<ListRequest>,
   { shards, entries, isWhole }: ListedReply,
-  held: HeldKeys,
+  held: LockTable,
   store: StoreReader,
 ): readonly Lock[] {
   const end = isWhole ? to : `${entries.at(-1)?.key}\0`

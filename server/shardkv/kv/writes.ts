@@ -4,7 +4,7 @@
 import type { ByteString } from '../../base/bytes.ts'
 import type { Applied, MachineContext } from '../../base/machine.ts'
 import type { StoreTransaction } from '../../base/store.ts'
-import type { HeldKeys } from '../atomic/held-keys.ts'
+import type { LockTable } from '../atomic/held-keys.ts'
 import type { ChangeTracker } from '../handoff/changes.ts'
 import type { Loads } from '../load/loads.ts'
 import type { OpenSessions } from '../sessions/open-sessions.ts'
@@ -24,7 +24,7 @@ type Dependencies = {
   readonly loads: Loads
   readonly recent: RecentChanges
   readonly dueKeys: DueKeys
-  readonly held: HeldKeys
+  readonly held: LockTable
 }
 
 export class Writes {

@@ -5,7 +5,7 @@
 import type { MachineContext } from '../../base/machine.ts'
 import type { StoreReader } from '../../base/store.ts'
 import type { Config } from '../../shardmaster/config.ts'
-import type { HeldKeys, Lock } from '../atomic/held-keys.ts'
+import type { Lock, LockTable } from '../atomic/held-keys.ts'
 import type { Task, TaskResult } from '../atomic/task.ts'
 import { isWhole } from '../shard.ts'
 import type { GroupState } from '../state.ts'
@@ -15,10 +15,10 @@ type Reporter = Pick<MachineContext<never>, 'event' | 'isLeader'>
 
 export class LocksInDoubt {
   private readonly state: GroupState
-  private readonly held: HeldKeys
+  private readonly held: LockTable
   private readonly locks = new WeakSet<Lock>()
 
-  constructor({ state, held }: { readonly state: GroupState; readonly held: HeldKeys }) {
+  constructor({ state, held }: { readonly state: GroupState; readonly held: LockTable }) {
     this.state = state
     this.held = held
   }

@@ -2,8 +2,9 @@
 // damaged or comes from a newer release. Either breaks an invariant, since every replica must run
 // the same commands.
 //
-// A handoff logs `copy`, `give`, `release`, perhaps `keep`, and `sweep` at the source. At the
-// destination it logs `take` or `receive`, and `clear` before a copy starts again.
+// A handoff logs `beginCopy`, `freeze`, `release`, perhaps `retain`, and `sweep` at the source. At
+// the destination it logs `storeCopyChunk` or `storeChunk`, and `discardCopy` before a copy starts
+// again.
 
 import { ByteReader, type ByteString, ByteWriter, DecodeError } from '../../base/bytes.ts'
 import type { StoreEntry } from '../../base/store.ts'
