@@ -5,7 +5,7 @@
 import { assert } from '../base/assert.ts'
 import type { ByteString } from '../base/bytes.ts'
 import type { GroupReply, MachineContext, Taken } from '../base/machine.ts'
-import type { Lock, LockTable } from './atomic/held-keys.ts'
+import type { Lock, LockTable } from './atomic/lock-table.ts'
 import type { LockWaits } from './atomic/lock-waits.ts'
 import type { Transactions } from './atomic/transactions.ts'
 import type { Backups } from './backup/backups.ts'

@@ -15,7 +15,7 @@ export const ANSWER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'add-rounds-in-a-transaction',
-    file: 'server/shardkv/atomic/holds.ts',
+    file: 'server/shardkv/atomic/task-applier.ts',
     find: 'rules.addsExactly &&',
     replace: 'rules.addsExactly && false &&',
     by: { file: EXACT, test: 'exact or refused' },

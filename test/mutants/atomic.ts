@@ -6,7 +6,7 @@ import type { Mutant } from './mutant.ts'
 
 const by = (test: string) => ({ file: 'test/server/shardkv/atomic/atomic.test.ts', test })
 const alone = (test: string) => ({ file: 'test/server/shardkv/atomic/atomic-alone.test.ts', test })
-const HOLDS = 'server/shardkv/atomic/holds.ts'
+const HOLDS = 'server/shardkv/atomic/task-applier.ts'
 const TRANSACTIONS = 'server/shardkv/atomic/transactions.ts'
 
 export const ATOMIC_MUTANTS: readonly Mutant[] = [
@@ -112,7 +112,7 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'atomic-asks-a-silent-one-for-ever',
-    file: 'server/shardkv/atomic/tasks.ts',
+    file: 'server/shardkv/atomic/task-dispatcher.ts',
     find: 'pending.replica === leader ? nextReplica(pending, count) : leader',
     replace: 'leader',
     by: alone('who says nothing is not asked for ever'),
@@ -126,7 +126,7 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'atomic-merged-for-ever',
-    file: 'server/shardkv/atomic/tasks.ts',
+    file: 'server/shardkv/atomic/task-dispatcher.ts',
     find: 'if (this.spansShards(pending.task)) return this.end(name, pending, result, context)',
     replace: '',
     by: by('keys of one group that come apart'),
@@ -150,7 +150,7 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'atomic-follows-hints-in-a-circle',
-    file: 'server/shardkv/atomic/tasks.ts',
+    file: 'server/shardkv/atomic/task-dispatcher.ts',
     find: 'pending.redirects % REDIRECTS_MAX !== 0',
     replace: 'true',
     by: {
@@ -160,14 +160,14 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'atomic-asks-known-replicas-alone',
-    file: 'server/shardkv/atomic/tasks.ts',
+    file: 'server/shardkv/atomic/task-dispatcher.ts',
     find: 'pending.timeout === TIMEOUT_MICROS_MAX',
     replace: 'false',
     by: { file: 'test/server/shardkv/atomic/atomic-finding.test.ts', test: 'are gone' },
   },
   {
     name: 'task-asks-two-in-a-circle',
-    file: 'server/shardkv/atomic/tasks.ts',
+    file: 'server/shardkv/atomic/task-dispatcher.ts',
     find: '?? nextReplica(pending, count)',
     replace: '?? (from.replica + 1) % count',
     by: { file: 'test/server/shardkv/atomic/atomic-finding.test.ts', test: 'names its neighbour' },

@@ -67,7 +67,7 @@ export const CANCEL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'transaction-ignores-the-source',
-    file: 'server/shardkv/atomic/tasks.ts',
+    file: 'server/shardkv/atomic/task-dispatcher.ts',
     find: 'this.sendToPreviousOwner(pending, gid, context)',
     replace: '',
     by: inGroups('its transactions reach it'),

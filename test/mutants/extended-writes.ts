@@ -35,7 +35,7 @@ export const EXTENDED_WRITE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'results-not-stored-by-participant',
-    file: 'server/shardkv/atomic/holds.ts',
+    file: 'server/shardkv/atomic/task-applier.ts',
     find: 'committed(results, slot), applying)',
     replace: 'committed([], slot), applying)',
     by: by('a retry returns the first results'),

@@ -4,7 +4,7 @@ import type { Mutant } from './mutant.ts'
 
 const APPLY = 'server/shardkv/recovery/apply.ts'
 const RECONCILER = 'server/shardkv/recovery/reconciler.ts'
-const HOLDS = 'server/shardkv/atomic/holds.ts'
+const HOLDS = 'server/shardkv/atomic/task-applier.ts'
 
 const inGroups = (test: string) => ({
   file: 'test/server/shardkv/recovery/reconcile.test.ts',

@@ -126,7 +126,7 @@ export const LOCK_QUEUE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'prepare-waiter-counts-as-stalled',
-    file: 'server/shardkv/atomic/tasks.ts',
+    file: 'server/shardkv/atomic/task-dispatcher.ts',
     find: 'this.noteProgress(pending.task, context)',
     replace: 'undefined',
     by: wide('do not starve'),

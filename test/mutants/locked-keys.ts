@@ -13,7 +13,7 @@ const LIST_IGNORES_LOCKS = {
 export const LOCKED_KEY_MUTANTS: readonly Mutant[] = [
   {
     name: 'advancing-transaction-aborted',
-    file: 'server/shardkv/atomic/tasks.ts',
+    file: 'server/shardkv/atomic/task-dispatcher.ts',
     find: 'this.isAdvancing(task.txn, context.now.micros)',
     replace: 'false',
     by: by('a slow transaction keeps'),
@@ -26,7 +26,7 @@ export const LOCKED_KEY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'list-ignores-locks-that-moved',
-    file: 'server/shardkv/atomic/held-keys.ts',
+    file: 'server/shardkv/atomic/lock-table.ts',
     find: 'slot: 0 }',
     replace: 'slot: this.state.slot }',
     by: by('locks that came with a shard'),
@@ -54,7 +54,7 @@ export const LOCKED_KEY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'released-key-outlives-its-ttl',
-    file: 'server/shardkv/atomic/holds.ts',
+    file: 'server/shardkv/atomic/task-applier.ts',
     find: 'this.dependencies.dueKeys.onReleased(shard)',
     replace: '',
     by: by('an overdue key expires on release'),

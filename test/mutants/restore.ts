@@ -38,7 +38,7 @@ export const RESTORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'restore-applies-late-transaction',
-    file: 'server/shardkv/atomic/holds.ts',
+    file: 'server/shardkv/atomic/task-applier.ts',
     find: 'if (this.dependencies.state.isRestoring) return ELSEWHERE',
     replace: '',
     by: { file: WHOLE, test: 'before the group closed' },

@@ -10,7 +10,7 @@ import type { Address } from '../../base/contract.ts'
 import type { MachineContext } from '../../base/machine.ts'
 import { isServed } from '../shard.ts'
 import type { GroupState } from '../state.ts'
-import type { LockTable } from './held-keys.ts'
+import type { LockTable } from './lock-table.ts'
 import { type AnyTask, isSameTxn, partsOf, type TaskOf, type TaskResult, type Txn } from './task.ts'
 
 type Context = Pick<MachineContext<never>, 'now' | 'store'>

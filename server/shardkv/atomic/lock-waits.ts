@@ -4,7 +4,7 @@
 import { LOCK_STUCK_MS, LOCK_WAIT_MS, LOCK_WAITS_MAX } from '../../base/limits.ts'
 import type { MachineContext } from '../../base/machine.ts'
 import type { ShardkvReply } from '../wire/reply.ts'
-import type { Lock, LockTable } from './held-keys.ts'
+import type { Lock, LockTable } from './lock-table.ts'
 
 type Context = MachineContext<ShardkvReply>
 

@@ -11,7 +11,7 @@ import { ATOMIC_MS } from '../../base/limits.ts'
 import type { MachineContext } from '../../base/machine.ts'
 import type { ShardkvReply } from '../wire/reply.ts'
 import type { AnyTask, Part, TaskResult, Txn } from './task.ts'
-import type { Deadlines, TaskDispatcher } from './tasks.ts'
+import type { Deadlines, TaskDispatcher } from './task-dispatcher.ts'
 
 type Context = MachineContext<ShardkvReply>
 type Done = (result: TaskResult, context: Context) => void

@@ -9,7 +9,7 @@ import type { Item } from '../kv/operation.ts'
 import type { RunReply, ShardkvReply } from '../wire/reply.ts'
 import { decodeResults, encodeResults, type WriteResult } from './results.ts'
 import { nameOf, type Task, type TaskResult, type Txn } from './task.ts'
-import type { TaskDispatcher } from './tasks.ts'
+import type { TaskDispatcher } from './task-dispatcher.ts'
 
 type Context = MachineContext<ShardkvReply>
 type Commit = Extract<RunReply, { type: 'ok' }>

@@ -10,10 +10,10 @@ import { isServed } from '../shard.ts'
 import type { GroupState } from '../state.ts'
 import { encodeCommand } from '../wire/command.ts'
 import type { ShardkvReply } from '../wire/reply.ts'
-import type { LockTable } from './held-keys.ts'
-import type { TaskApplier } from './holds.ts'
 import { LockQueue, type Waiter } from './lock-queue.ts'
+import type { LockTable } from './lock-table.ts'
 import { type AnyTask, nameOf, type Task, type TaskResult } from './task.ts'
+import type { TaskApplier } from './task-applier.ts'
 import { TransactionWaits } from './transaction-waits.ts'
 
 type Context = MachineContext<ShardkvReply>

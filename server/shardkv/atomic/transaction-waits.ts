@@ -4,7 +4,7 @@
 
 import { LOCK_WAITS_MAX } from '../../base/limits.ts'
 import type { MachineContext } from '../../base/machine.ts'
-import type { Lock } from './held-keys.ts'
+import type { Lock } from './lock-table.ts'
 import { nameOf, type Task, type Txn } from './task.ts'
 
 type Context = Pick<MachineContext<never>, 'now' | 'event'>

@@ -26,7 +26,7 @@ import { isServed } from '../shard.ts'
 import type { GroupState } from '../state.ts'
 import { encodeCommand } from '../wire/command.ts'
 import type { RunReply, ShardkvReply } from '../wire/reply.ts'
-import type { LockTable } from './held-keys.ts'
+import type { LockTable } from './lock-table.ts'
 import { Prepare } from './prepare.ts'
 import { ResultCollector } from './result-collector.ts'
 import {
@@ -41,7 +41,7 @@ import {
   type TaskResult,
   type Txn,
 } from './task.ts'
-import type { TaskDispatcher } from './tasks.ts'
+import type { TaskDispatcher } from './task-dispatcher.ts'
 
 type Context = MachineContext<ShardkvReply>
 

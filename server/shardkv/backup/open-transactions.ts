@@ -2,8 +2,8 @@
 // so a backup must match the locked writes of every group with the decisions of every coordinator.
 
 import type { StoreReader } from '../../base/store.ts'
-import { contentOf } from '../atomic/holds.ts'
 import { decodeDecision, decodeLock, type StoredLock, type Txn } from '../atomic/task.ts'
+import { contentOf } from '../atomic/task-applier.ts'
 import { dataKey, decisionRange, decodeVersioned, lockRange } from '../keyspace.ts'
 import { ttlOf } from '../kv/operation.ts'
 import { valueAfter } from '../kv/value.ts'

@@ -6,7 +6,7 @@
 import type { ByteString } from '../../base/bytes.ts'
 import type { Applied, MachineContext } from '../../base/machine.ts'
 import type { StoreReader, StoreTransaction } from '../../base/store.ts'
-import type { LockTable } from '../atomic/held-keys.ts'
+import type { LockTable } from '../atomic/lock-table.ts'
 import type { ChangeTracker } from '../handoff/changes.ts'
 import { dataKey, decodeVersioned, dueRange, readDueKey, relativeKey } from '../keyspace.ts'
 import { isServed } from '../shard.ts'

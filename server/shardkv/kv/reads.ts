@@ -4,7 +4,7 @@
 import type { ByteString } from '../../base/bytes.ts'
 import { GETS_BYTES_MAX } from '../../base/limits.ts'
 import type { MachineContext } from '../../base/machine.ts'
-import { blocksRead, type Lock, type LockTable } from '../atomic/held-keys.ts'
+import { blocksRead, type Lock, type LockTable } from '../atomic/lock-table.ts'
 import type { LockWaits } from '../atomic/lock-waits.ts'
 import { dataKey, decodeVersioned } from '../keyspace.ts'
 import type { Loads } from '../load/loads.ts'

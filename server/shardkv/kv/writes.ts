@@ -4,7 +4,7 @@
 import type { ByteString } from '../../base/bytes.ts'
 import type { Applied, MachineContext } from '../../base/machine.ts'
 import type { StoreTransaction } from '../../base/store.ts'
-import type { LockTable } from '../atomic/held-keys.ts'
+import type { LockTable } from '../atomic/lock-table.ts'
 import type { ChangeTracker } from '../handoff/changes.ts'
 import type { Loads } from '../load/loads.ts'
 import type { OpenSessions } from '../sessions/open-sessions.ts'

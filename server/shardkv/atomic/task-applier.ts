@@ -27,7 +27,7 @@ import { isServed } from '../shard.ts'
 import type { GroupState } from '../state.ts'
 import type { RecentChanges } from '../watch/recent.ts'
 import { type RunReply, replayed, type ShardkvReply } from '../wire/reply.ts'
-import type { Lock, LockTable } from './held-keys.ts'
+import type { Lock, LockTable } from './lock-table.ts'
 import { encodeResults, type WriteResult } from './results.ts'
 import {
   decodeDecision,
