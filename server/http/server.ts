@@ -18,6 +18,7 @@ import {
   HEADERS_MAX,
   HEADERS_TIMEOUT_MS,
 } from '../base/limits.ts'
+import { trust } from '../sockets/direct.ts'
 import { trySockets } from '../sockets/trial.ts'
 import { processTls } from '../tls/process-tls.ts'
 import type { TlsContext } from '../tls/tls-context.ts'
@@ -118,7 +119,7 @@ export async function startHttpServer(options: HttpServerOptions): Promise<HttpS
     )
   })
   const router = options.isPlainServed === false ? null : app.router
-  const isPlain = router !== null && (await trySockets()).type === 'trusted'
+  const isPlain = router !== null && ['trusted', 'undecided'].includes((await trySockets()).type)
   const plain = isPlain ? plainFirst(server, { router, shared, toNode, ...bounds }) : null
   const cutTls = serveTls(server, tls, { hasPeers, timeoutMs: bounds.headersTimeoutMs })
   await listening(server, host, port)
@@ -140,7 +141,10 @@ function ownListener(server: Server): (socket: Socket) => void {
 /** Connections come to Node's own listener only when there is more to them than plain requests. */
 function plainFirst(server: Server, options: PlainOptions): PlainConnections {
   const plain = new PlainConnections(options)
-  server.removeAllListeners('connection').on('connection', socket => plain.accept(socket))
+  server.removeAllListeners('connection').on('connection', socket => {
+    if (trust.isGiven) plain.accept(socket)
+    else options.toNode(socket)
+  })
   return plain
 }
 

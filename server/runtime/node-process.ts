@@ -74,6 +74,12 @@ export class NodeProcess {
   /** The slow part of the start: loads tracing and tests the fast socket path. */
   async prepare(): Promise<void> {
     const [sockets] = await Promise.all([trySockets(), this.startTracing()])
+    if (sockets.type === 'undecided') {
+      this.life.log(
+        'info',
+        'the self-test of the socket fast path timed out: retrying in the background',
+      )
+    }
     if (sockets.type !== 'failed') return
     const message =
       'the socket fast path is unavailable in this version of Node: requests will be slower'

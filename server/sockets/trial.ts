@@ -8,13 +8,16 @@ import { type AddressInfo, createServer, Socket, type SocketConstructorOpts } fr
 import { BOOLEAN_WORDS, parseBoolean } from '../base/boolean.ts'
 import { DirectWriter, readShared, SWITCH, trust } from './direct.ts'
 
-/** `off`: not wanted. */
+/** `off`: not wanted. `undecided`: it timed out, which a stalled machine causes as well as a fault. */
 export type Verdict =
-  | { readonly type: 'trusted' | 'off' }
+  | { readonly type: 'trusted' | 'off' | 'undecided' }
   | { readonly type: 'failed'; why: string }
 
 /** It takes 10 ms; many processes that start at once share a processor. */
 const TRIAL_MS = 5_000
+/** Doubles with each trial that times out. */
+const RETRY_MS = 1_000
+const RETRY_MS_MAX = 3_600_000
 const LENGTHS = [1, 300, 5_000, 100_000]
 /** No system holds so many times as much for somebody who does not read. */
 const MUCH = 1024 * 1024
@@ -25,9 +28,19 @@ const ROW = Buffer.from(Array.from({ length: PERIOD }, (_, at) => at))
 
 let verdict: Promise<Verdict> | null = null
 
-/** Made once in a process; before it has ended well, sockets are used as documented. */
-export function trySockets(): Promise<Verdict> {
-  verdict ??= judgeSockets()
+/**
+ * Resolves after the first trial of this process. An undecided one is repeated in the background. Until
+ * one has passed, sockets are used as documented.
+ */
+export function trySockets(trialMs = TRIAL_MS): Promise<Verdict> {
+  const attempt = async (retryMs: number): Promise<Verdict> => {
+    const found = await judgeSockets(trialMs)
+    if (found.type === 'undecided') {
+      setTimeout(() => attempt(Math.min(2 * retryMs, RETRY_MS_MAX)), retryMs).unref()
+    }
+    return found
+  }
+  verdict ??= attempt(RETRY_MS)
   return verdict
 }
 
@@ -38,10 +51,11 @@ export async function judgeSockets(trialMs = TRIAL_MS): Promise<Verdict> {
   const open: Socket[] = []
   let timer: NodeJS.Timeout | undefined
   try {
-    await new Promise<void>((resolve, reject) => {
-      timer = setTimeout(() => reject(new Error('bytes did not arrive')), trialMs)
-      holdTrial(open, reject).then(resolve, reject)
+    const hasPassed = await new Promise<boolean>((resolve, reject) => {
+      timer = setTimeout(() => resolve(false), trialMs)
+      holdTrial(open, reject).then(() => resolve(true), reject)
     })
+    if (!hasPassed) return { type: 'undecided' }
     trust.isGiven = true
     return { type: 'trusted' }
   } catch (error) {

@@ -51,6 +51,13 @@ export const SOCKET_MUTANTS: readonly Mutant[] = [
     by: { file: READING, test: 'made events again' },
   },
   {
+    name: 'stalled-trial-is-a-verdict',
+    file: 'server/sockets/trial.ts',
+    find: "if (!hasPassed) return { type: 'undecided' }",
+    replace: "if (!hasPassed) return { type: 'failed', why: 'timeout' }",
+    by: { file: 'test/server/sockets/stalled-trial.test.ts', test: 'is no verdict' },
+  },
+  {
     name: 'switch-for-documented-sockets-ignored',
     file: 'server/sockets/trial.ts',
     find: "if (!isWanted) return { type: 'off' }",
