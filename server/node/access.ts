@@ -91,6 +91,8 @@ export function accessProblem(file: string, rights = fs.constants.R_OK | fs.cons
 export function foreignFile(folder: string): string | null {
   const below = fs.readdirSync(folder, { withFileTypes: true })
   for (const entry of below) {
+    // Root's, at the top of every ext4 volume.
+    if (entry.name === 'lost+found') continue
     const file = path.join(folder, entry.name)
     const problem = accessProblem(file)
     if (problem !== null) return problem

@@ -145,6 +145,18 @@ if (process.getuid?.() === 0) {
     const { line } = await hold(dir, NOBODY)
     assert.match(line, /cannot be used: .*\/identity\.json belongs to root \(mode 0600\)/)
   })
+
+  test("root's lost+found does not keep another user from the volume", async () => {
+    const dir = fresh()
+    fs.mkdirSync(path.join(dir, 'lost+found'), { recursive: true, mode: 0o700 })
+    for (let above = dir; above !== os.tmpdir(); above = path.dirname(above)) {
+      fs.chmodSync(above, 0o755)
+    }
+    fs.chownSync(dir, Number(NOBODY), Number(NOBODY))
+    const { child, line } = await hold(dir, NOBODY)
+    child.kill('SIGKILL')
+    assert.match(line, /^open /)
+  })
 } else {
   console.log('SKIPPED: files of another user: only root can make them')
 }
