@@ -84,8 +84,13 @@ async function received(
     exchange.readBody(bodyBytesMax, resolve),
   )
   if (!Buffer.isBuffer(body)) return body
-  const isFromNode = exchange.grant === PEER_GRANT
-  const result = await archive.store({ encoding, isFromNode, isGzip: compression === 'gzip', body })
+  const { grant } = exchange
+  const isFromNode = grant === PEER_GRANT
+  const sender = isFromNode
+    ? undefined
+    : { name: grant?.name ?? '', mayForward: grant?.role === 'admin' }
+  const isGzip = compression === 'gzip'
+  const result = await archive.store({ encoding, isFromNode, sender, isGzip, body })
   return storeAnswer(result, encoding, archive.audit.stamp)
 }
 

@@ -6,6 +6,7 @@ import type { Evidence } from '../audit/evidence.ts'
 import type { Question } from './question.ts'
 import type { Readable } from './search.ts'
 import type { Bounds, SegmentView, Stored } from './segment-store.ts'
+import type { Sender } from './sender.ts'
 
 /**
  * Decoded spans that are held before they are written: what is sent is small, what comes out of it need not
@@ -20,6 +21,8 @@ export type Delivery = {
   readonly isGzip: boolean
   /** Sent with the peer token. Only such spans are evidence for the audit. */
   readonly isFromNode?: boolean
+  /** Of any other token. */
+  readonly sender?: Sender | undefined
   readonly body: Uint8Array
 }
 

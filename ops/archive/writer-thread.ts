@@ -8,6 +8,7 @@ import { evidenceIn } from '../audit/evidence.ts'
 import { decodeJsonSpans } from './otlp-json.ts'
 import { ProtobufDecoder } from './otlp-protobuf.ts'
 import { NoRoom, Shelf, type Stored } from './segment-store.ts'
+import { withSender } from './sender.ts'
 import {
   type Delivery,
   type DeliveryResult,
@@ -86,7 +87,7 @@ class Writer {
     post({ type: 'results', results, segments: this.shelf.segments(), seconds })
   }
 
-  private decoded({ id, encoding, isGzip, isFromNode, body }: Delivery): Decoded | Result {
+  private decoded({ id, encoding, isGzip, isFromNode, sender, body }: Delivery): Decoded | Result {
     try {
       const bytes = isGzip
         ? inflated(body, this.bodyBytesMax)
@@ -94,7 +95,8 @@ class Writer {
       const received = encoding === 'json' ? decodeJsonSpans(bytes) : this.protobuf.decode(bytes)
       // Before they are stored, so that the audit sees even spans whose times the store rejects.
       if (isFromNode) post({ type: 'evidence', evidence: evidenceIn(received.spans) })
-      return { id, received, bytes: bytes.length }
+      const spans = sender ? received.spans.map(span => withSender(span, sender)) : received.spans
+      return { id, received: { ...received, spans }, bytes: bytes.length }
     } catch (error) {
       if (!(error instanceof BadBody)) throw error
       const { isTooLarge, message: reason } = error

@@ -55,6 +55,8 @@ export const ATTR = {
   // service.namespace = cluster, service.instance.id = kv1a or host:port).
   group: 'shardglass.group',
   replica: 'shardglass.replica',
+  /** Set by the archive on a span that came without the peer token: the name of its token. */
+  sender: 'shardglass.sender',
   // Of instances.
   slot: 'shardglass.slot',
   /** `round.replica`. */

@@ -8,12 +8,14 @@ import { Archive } from '../../../ops/archive/archive.ts'
 import { createArchiveApp } from '../../../ops/archive/archive-app.ts'
 import { ArchiveMetrics } from '../../../ops/archive/archive-metrics.ts'
 import { ArchiveClient } from '../../../ops/archive/client.ts'
+import { redactSpan } from '../../../ops/report/redaction.ts'
 import type { HttpApp } from '../../../server/http/app.ts'
 import { createAuth, hashToken } from '../../../server/http/gate/auth.ts'
 import { type HttpServer, startHttpServer } from '../../../server/http/server.ts'
 import { PROCESS_FAMILIES } from '../../../server/telemetry/metrics/families-process.ts'
 import { PREFIX } from '../../../server/telemetry/metrics/metric-family.ts'
 import { metricsRoute } from '../../../server/telemetry/metrics/metrics-route.ts'
+import { ATTR, SPAN } from '../../../server/telemetry/otlp/span-model.ts'
 import { ask } from '../../support/http/web-exchange.ts'
 import { prepare } from '../../support/prepare.ts'
 import {
@@ -115,7 +117,7 @@ test('each route is for those who are named, and for nobody else', async () => {
     const may = async (token: string | null) => ![401, 403].includes((await ask(token)).status)
     const name = `${method} ${path}`
     assert.is(await may(null), role === 'public', name)
-    assert.is(await may(TOKENS.reader), role === 'public' || role === 'reader', name)
+    assert.is(await may(TOKENS.reader), ['public', 'monitor', 'reader'].includes(role), name)
     assert.is(await may(TOKENS.writer), role !== 'admin', name)
     assert.is(await may(TOKENS.admin), true, name)
     assert.is(await may(PEER), role === 'public' || path === '/v1/traces', name)
@@ -318,6 +320,35 @@ test('slow requests and scans name the parameter that they cannot read', async (
   }
   assert.equal((await client.slowRequests()).value.requests, [])
   assert.is((await client.scan({ class: 'rare' })).value.spans.length, 2)
+})
+
+test("no span from a writer token passes for a node's, whatever its name", async () => {
+  const startMicros = MICROS + 30e6
+  const spans = Object.values(SPAN).map((name, at) => {
+    const span = instanceSpan({ slot: 70_000 + at, startMicros })
+    return { ...span, name, attributes: { ...span.attributes, [ATTR.sender]: 'someone else' } }
+  })
+  assert.is((await exported(protobufBody(spans), {}, TOKENS.writer)).status, 200)
+  const sent = spans.map(({ name, spanContext }) => ({ name, traceId: spanContext().traceId }))
+  for (const { traceId, name } of sent) {
+    const [stored] = (await (await got(`/v1/traces/${traceId}`)).json()).spans
+    assert.equal([stored.name, stored.attributes[ATTR.sender]], [`external:${name}`, 'writer'])
+    assert.is(redactSpan(stored), null)
+  }
+  for (const list of ['instances', 'handoffs', 'timeline', 'slow-requests']) {
+    const response = await got(`/v1/${list}`)
+    const text = await response.text()
+    assert.is(response.status, 200, text)
+    for (const { traceId } of sent) assert.not.match(text, traceId, list)
+  }
+  assert.is((await got('/v1/instances/1/70000')).status, 404)
+})
+
+test("a collector with an admin token forwards a node's span under its name", async () => {
+  const span = instanceSpan({ slot: 71_000, startMicros: MICROS })
+  await exported(protobufBody([span]), {}, TOKENS.admin)
+  const [stored] = (await (await got('/v1/instances/1/71000')).json()).spans
+  assert.equal([stored.name, stored.attributes[ATTR.sender]], [SPAN.instance, 'admin'])
 })
 
 test.run()

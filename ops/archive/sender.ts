@@ -1,0 +1,23 @@
+// Marks the spans that did not come from a node. The mark is stored as part of the span, so every
+// query, export and earlier release sees it.
+
+import { ATTRIBUTES_MAX, type OtlpSpan } from '../../server/telemetry/otlp/otlp-span.ts'
+import { ATTR, SPAN } from '../../server/telemetry/otlp/span-model.ts'
+
+export type Sender = {
+  /** Of its token. */
+  readonly name: string
+  /** An admin token, with which a collector may forward the nodes' own spans. */
+  readonly mayForward: boolean
+}
+
+const NODE_NAMES: ReadonlySet<string> = new Set(Object.values(SPAN))
+/** All that treats a span as a node's goes by its name: lists, retention classes and the support report. */
+const EXTERNAL_PREFIX = 'external:'
+
+export function withSender(span: OtlpSpan, { name, mayForward }: Sender): OtlpSpan {
+  const others = span.attributes.filter((_, at, all) => all[at - (at % 2)] !== ATTR.sender)
+  const attributes = [ATTR.sender, name, ...others.slice(0, 2 * (ATTRIBUTES_MAX - 1))]
+  const isRenamed = !mayForward && NODE_NAMES.has(span.name)
+  return { ...span, attributes, name: isRenamed ? EXTERNAL_PREFIX + span.name : span.name }
+}
