@@ -4,6 +4,7 @@
 import { type Following, followCluster } from '../ops/views/follow-cluster.ts'
 import { AcceptedTokens } from '../server/credentials/accepted-tokens.ts'
 import { followPeerTokens } from '../server/credentials/peer-tokens.ts'
+import { reloadedFile } from '../server/credentials/reloaded-file.ts'
 import { readSecret } from '../server/credentials/secrets.ts'
 import { dashboardToken } from '../server/http/gate/auth.ts'
 import { startHttpServer } from '../server/http/server.ts'
@@ -19,7 +20,11 @@ const REQUESTS_MS = 500
 
 async function start(life: Life): Promise<Running> {
   const options = dashboardOptions(argv, text => life.log('warn', text))
-  startTls(options, { isPeer: options.peerTokenFile !== null && options.tlsCa !== undefined }, life)
+  await startTls(
+    options,
+    { isPeer: options.peerTokenFile !== null && options.tlsCa !== undefined },
+    life,
+  )
   const { peerTokenFile, readerTokenFile } = options
   const tokens = new AcceptedTokens(options.tokensFile, () => [], life)
   const peerTokens = peerTokenFile === null ? null : followPeerTokens(peerTokenFile, life)
@@ -76,23 +81,17 @@ async function start(life: Life): Promise<Running> {
 }
 
 /** Throws at first; later, a file that cannot be used leaves the previous token. */
-function followReaderToken(path: string, { log, onReread }: Life): () => string {
+function followReaderToken(path: string, { log }: Life): () => string {
   const read = (): string => {
     const text = readSecret(path)
     if (/^[\w.~+/=-]{1,512}$/.test(text)) return text
     throw new Refusal(`--reader-token-file: ${path} must contain one token and nothing else`)
   }
-  let token = read()
-  onReread(() => {
-    try {
-      token = read()
-    } catch (error) {
-      log('error', 'failed to reload the reader token: keeping the previous one', {
-        error: describe(error),
-      })
-    }
+  return reloadedFile(path, read, error => {
+    log('error', 'failed to reload the reader token: keeping the previous one', {
+      error: describe(error),
+    })
   })
-  return () => token
 }
 
 await live('dashboard', start)

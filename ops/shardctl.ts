@@ -85,6 +85,10 @@ const program = new Command('shardctl')
   .addOption(flag('--token <token>', 'bearer token'))
   .addOption(flag('--token-file <path>', 'file with the bearer token'))
   .addOption(flag('--tls-ca <path>', 'CAs to trust for https:// URLs (PEM)'))
+  .option(
+    '--allow-http',
+    'use learnt http:// addresses without TLS, though only https:// URLs are given',
+  )
   .addOption(flag('--context <dir>', 'take addresses, token and CA from an admin folder'))
   .addOption(
     new Option('--traceparent <value>', 'W3C trace context to send with requests').env(

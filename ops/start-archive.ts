@@ -43,7 +43,7 @@ function explained(error: unknown): never {
 async function start(life: Life): Promise<Running> {
   standBack(life) // before there are threads: they take it from this one
   const options = archiveOptions(expandLocal(argv), text => life.log('warn', text))
-  startTls(options, { isPeer: true }, life)
+  await startTls(options, { isPeer: true }, life)
   const { peerTokenFile, keepBytes, keepDays, sync, data, listen, bodyBytes } = options
   const peerTokens = peerTokenFile === undefined ? () => [] : followPeerTokens(peerTokenFile, life)
   if (options.shardmasters.length > 0 && peerTokenFile === undefined) {

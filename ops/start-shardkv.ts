@@ -43,7 +43,7 @@ async function start(life: Life): Promise<Running> {
   const flags = expandLocal(argv)
   const joining = joinOptions('shardkv', flags, text => life.log('warn', text))
   const given = joining ?? shardkvOptions(flags)
-  startTls(given, tlsRoleOf(given), life)
+  await startTls(given, tlsRoleOf(given), life)
   const found = joining && (await life.unlessStopped(findGroup(joining.gid, joining, life.log)))
   const options = shardkvOptions([...flags, ...(found?.flags ?? [])])
   const { cluster, gid, replica, shardmasters, peers } = options

@@ -36,7 +36,7 @@ async function start(life: Life): Promise<Running> {
   const flags = expandLocal(argv)
   const joining = joinOptions('shardmaster', flags, text => life.log('warn', text))
   const given = joining ?? shardmasterOptions(flags)
-  startTls(given, tlsRoleOf(given), life)
+  await startTls(given, tlsRoleOf(given), life)
   const found = joining && (await life.unlessStopped(findGroup(0, joining, life.log)))
   const options = shardmasterOptions([...flags, ...(found?.flags ?? [])])
   const { cluster, peers, joinHosts, holdUpgrade: isUpgradeHeld } = options

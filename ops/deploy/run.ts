@@ -57,7 +57,7 @@ async function checkFolder(folder: string): Promise<void> {
   for (const secret of new Set([...paths('peer-token-file'), ...paths('tokens-file')]))
     readSecret(secret)
   const [tlsCert, tlsKey, tlsCa] = ['tls-cert', 'tls-key', 'tls-ca'].map(flag => paths(flag)[0])
-  new TlsContext({ tlsCert, tlsKey, tlsCa }, { isPeer: true })
+  await TlsContext.open({ tlsCert, tlsKey, tlsCa }, { isPeer: true })
   for (const address of values('listen')) await checkAddress(address)
 }
 

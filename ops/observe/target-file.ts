@@ -4,17 +4,21 @@
 
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { callNode, jsonOf } from '../../server/client/call-node.ts'
+import { isPlainAllowed } from '../../server/client/connect.ts'
 import { CONFIG_HEADER, type TargetGroup } from '../../server/runtime/discovery/targets-route.ts'
 
 export type TargetFile = {
   readonly path: string
   /** Base URLs. */
   readonly shardmasters: readonly string[]
-  /** Of the reader role. */
+  /** Of the monitor role. */
   readonly token: () => string
   readonly intervalMs: number
+  /** Called when the file stops being updated, and with null when it is updated again. */
+  readonly onProblem?: (cause: string | null) => void
 }
 
+export const NO_TARGETS = 'no node listed its targets: check addresses, token and CA'
 const ASK_MS_MAX = 3_000
 const NODES_ASKED = 12
 
@@ -23,8 +27,14 @@ export function followTargets(options: TargetFile): { stop(): void } {
   if (!existsSync(options.path)) write(options.path, [])
   let timer: NodeJS.Timeout | undefined
   let isStopped = false
+  let problem: string | null = null
   const next = async (): Promise<void> => {
-    await updateTargets(options)
+    const cause = await updateTargets(options).then(
+      count => (count === null ? NO_TARGETS : null),
+      error => (error instanceof Error ? error.message : String(error)),
+    )
+    if (cause !== problem) options.onProblem?.(cause)
+    problem = cause
     if (!isStopped) timer = setTimeout(next, options.intervalMs)
   }
   void next()
@@ -42,8 +52,14 @@ export async function updateTargets(
 ): Promise<number | null> {
   const shardmasters = [...new Set([...options.shardmasters, ...nodesIn(options.path)])]
   const found = await newestTargets({ ...options, shardmasters })
-  if (found !== null) write(options.path, found)
+  if (found !== null) write(options.path, found.map(withSafeScheme))
   return found?.length ?? null
+}
+
+/** Prometheus must not send its token in clear text where this process would not. */
+function withSafeScheme(group: TargetGroup): TargetGroup {
+  const isAllowed = isPlainAllowed({ protocol: 'http:', host: group.targets[0] ?? '' })
+  return isAllowed ? group : { ...group, labels: { ...group.labels, __scheme__: 'https' } }
 }
 
 /** The file's first nodes, shardmasters first: the ones given may all have been replaced. */

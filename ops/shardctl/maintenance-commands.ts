@@ -2,13 +2,13 @@
 
 import { once } from 'node:events'
 import { Argument, type Command } from 'commander'
-import { followTargets, updateTargets } from '../observe/target-file.ts'
+import { followTargets, NO_TARGETS, updateTargets } from '../observe/target-file.ts'
 import { completionScript, SHELLS, type Shell } from './completion.ts'
 import { drain } from './drain.ts'
 import { health } from './health.ts'
 import { leader } from './leader.ts'
 import { refuseRemote } from './local-path.ts'
-import { CODE, type Run, type Session, show } from './session.ts'
+import { CODE, type Run, type Session, sayFailure, show } from './session.ts'
 
 const TARGETS_INTERVAL_MS = 5_000
 
@@ -48,10 +48,14 @@ async function targets(
   const shardmasters = [...session.givenMasters, ...session.knownNodes]
   const file = { path, shardmasters, token: () => session.token }
   const count = await updateTargets(file)
-  if (count === null) throw new Error('no node listed its targets: check addresses and token')
+  if (count === null) throw new Error(NO_TARGETS)
   show(session, { targets: count }, `wrote ${count} targets to ${path}`)
   if (flags.follow !== true) return CODE.ok
-  const following = followTargets({ ...file, intervalMs: TARGETS_INTERVAL_MS })
+  const onProblem = (cause: string | null): void => {
+    if (cause === null) show(session, { isCurrent: true }, `${path} is up to date again`)
+    else sayFailure({ code: 'retrying', detail: `${cause}; retrying` }, session.isJson)
+  }
+  const following = followTargets({ ...file, onProblem, intervalMs: TARGETS_INTERVAL_MS })
   await Promise.race([once(process, 'SIGINT'), once(process, 'SIGTERM')])
   following.stop()
   return CODE.ok

@@ -1,6 +1,7 @@
 // `shardctl members scheme https`: changes the scheme of every replica's address, and nothing else.
 
 import { placesOf } from '../../server/client/clerk.ts'
+import { ANY_PLAIN, setPlainRule } from '../../server/client/connect.ts'
 import { nodeViews } from '../views/cluster-view.ts'
 import { CODE, type Session, sayFailure, show, UsageError } from './session.ts'
 
@@ -17,6 +18,8 @@ export async function changeScheme(session: Session, scheme: string): Promise<nu
     return { gid, urls: urls.map(url => url && withScheme(url, scheme)) }
   })
   const all = groups.flatMap(({ urls }) => urls).filter(Boolean)
+  // The check must not pass over TLS, on a port that would refuse the new addresses.
+  if (scheme === 'http') setPlainRule(ANY_PLAIN)
   const silent = (await nodeViews(all, session.token)).filter(({ status }) => status === null)
   if (silent.length > 0) {
     const causes = silent.map(({ url, error, cause }) => `${url}: ${cause ?? error}`).join('; ')

@@ -4,7 +4,14 @@
 import { connect, createSecureContext } from 'node:tls'
 import { ambiguityOf, microsIn, SECOND } from '../../server/base/duration.ts'
 import { Clerk, ShardglassError, ShardmasterClient } from '../../server/client/clerk.ts'
-import { setTlsConnector } from '../../server/client/connect.ts'
+import {
+  ANY_PLAIN,
+  plainRuleFor,
+  setPlainRule,
+  setTlsConnector,
+} from '../../server/client/connect.ts'
+import { setProcessToken } from '../../server/client/connections.ts'
+import { reloadedFile } from '../../server/credentials/reloaded-file.ts'
 import { isCode, readSecret } from '../../server/credentials/secrets.ts'
 import { splitList } from '../../server/process/arguments.ts'
 import { escaped } from '../../server/process/log.ts'
@@ -33,6 +40,7 @@ export type GlobalOptions = {
   readonly token?: string
   readonly tokenFile?: string
   readonly tlsCa?: string
+  readonly allowHttp?: boolean
   readonly context?: string
   readonly traceparent?: string
   readonly timeout: string
@@ -78,12 +86,18 @@ export type Run = <Parts extends readonly unknown[]>(
 
 /** Opens nothing yet: connections are made when a command needs them. */
 export function openSession(options: GlobalOptions): Session {
-  if (options.tlsCa !== undefined) trustCa(options.tlsCa)
+  if (options.tlsCa !== undefined) trustCa(options.tlsCa, options.json === true)
   const local = localCluster()
   const endpoints = listOf(options.endpoints, '--endpoints')
   const given = listOf(options.shardmasters, '--shardmasters')
   const shardmasters = given ?? local.shardmasters
-  const token = tokenOf(options, local)
+  const archives = listOf(options.archive, '--archive') ?? []
+  const named = [...(given ?? []), ...(endpoints ?? [])]
+  setPlainRule(options.allowHttp === true ? ANY_PLAIN : plainRuleFor(named, archives))
+  // Commands such as watch, lock and backup --follow outlive a token.
+  const currentToken = tokenOf(options, local)
+  setProcessToken(currentToken)
+  const token = currentToken()
   const timeoutMs = timeoutOf(options.timeout)
   const trace = traceOf(options.traceparent)
   const usesEndpoints = endpoints !== null && given === null
@@ -109,12 +123,14 @@ export function openSession(options: GlobalOptions): Session {
     token,
     timeoutMs,
     isJson: options.json === true,
-    archiveUrl: listOf(options.archive, '--archive')?.[0] ?? local.archive.url,
+    archiveUrl: archives[0] ?? local.archive.url,
     givenMasters: shardmasters,
     isKnown: { shardmasters: !usesEndpoints, archive: isLocal || Boolean(options.archive?.trim()) },
     knownNodes: others,
     close: async () => {
       await Promise.all([clerk.close(), masters.close()])
+      setProcessToken(null)
+      setPlainRule(null)
     },
   }
 }
@@ -213,24 +229,36 @@ function listOf(text: string | undefined, flag: string): readonly string[] | nul
   throw new UsageError(`${flag} must be comma-separated http(s) addresses, not "${bad}"`)
 }
 
-/** For every connection of this process. */
-function trustCa(path: string): void {
+/** For every connection of this process, with the CAs that the file has when it is opened. */
+function trustCa(path: string, isJson: boolean): void {
   try {
-    const secureContext = createSecureContext({ ca: toPem(readCertificates(path)) })
+    const read = () => createSecureContext({ ca: toPem(readCertificates(path)) })
+    const current = reloadedFile(path, read, keepingPrevious('CAs', isJson))
     setTlsConnector({
       isEnforced: false,
-      connect: options => connect({ ...options, secureContext }).setNoDelay(true),
+      connect: options => connect({ ...options, secureContext: current() }).setNoDelay(true),
     })
   } catch (error) {
     throw new UsageError(`--tls-ca: ${error instanceof Error ? error.message : error}`)
   }
 }
 
-function tokenOf(options: GlobalOptions, local: LocalCluster): string {
-  if (options.token !== undefined) return sendable(options.token, '--token (or SHARDGLASS_TOKEN)')
+function keepingPrevious(what: string, isJson: boolean): (error: unknown) => void {
+  return error => {
+    const cause = error instanceof Error ? error.message : String(error)
+    sayFailure({ code: 'not-reloaded', detail: `keeping the previous ${what}: ${cause}` }, isJson)
+  }
+}
+
+function tokenOf(options: GlobalOptions, local: LocalCluster): () => string {
+  if (options.token !== undefined) {
+    const token = sendable(options.token, '--token (or SHARDGLASS_TOKEN)')
+    return () => token
+  }
   const path = options.tokenFile ?? local.files.adminToken
   try {
-    return sendable(readSecret(path), path)
+    const read = () => sendable(readSecret(path), path)
+    return reloadedFile(path, read, keepingPrevious('token', options.json === true))
   } catch (error) {
     if (error instanceof UsageError) throw error
     if (!isCode(error, 'ENOENT')) throw new UsageError(error instanceof Error ? error.message : '')

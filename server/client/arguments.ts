@@ -91,7 +91,7 @@ export const isPositiveMs: Check = value =>
 export type Ca = string | Uint8Array | readonly (string | Uint8Array)[]
 
 /** Node ignores what is not PEM, such as a path, and then trusts nobody. */
-const isCa: Check = value => {
+export const isCa: Check = value => {
   const items = [value].flat()
   return items.length > 0 && items.every(item => pemOf(item).includes('BEGIN CERTIFICATE'))
     ? null
@@ -118,12 +118,17 @@ export const CALL_OPTIONS: OptionChecks = new Map([
 /** What clients of all kinds are made with. */
 export const CLIENT_OPTIONS: OptionChecks = new Map([
   ['shardmasters', isUrls],
-  ['token', isToken],
-  ['ca', isCa],
+  ['token', value => isToken(resultOf(value))],
+  ['ca', value => isCa(resultOf(value))],
+  ['allowHttp', isBoolean],
   ['timeoutMs', isMs],
   ['attemptTimeoutMs', isPositiveMs],
   ['traceParent', isTraceParent],
 ])
+
+function resultOf(value: unknown): unknown {
+  return typeof value === 'function' ? value() : value
+}
 
 export function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
   return Object.prototype.toString.call(value) === '[object Object]'

@@ -6,13 +6,11 @@ import { REQUEST_TIMEOUT_MS } from '../base/limits.ts'
 import {
   ArgumentError,
   CALL_OPTIONS,
-  type Ca,
   CLIENT_OPTIONS,
   checkOptions,
   isPositiveMs,
   isUrls,
   NO_OPTIONS,
-  trusting,
 } from './arguments.ts'
 import {
   type AtomicOperation,
@@ -25,6 +23,7 @@ import {
 } from './atomic.ts'
 import { Attempts } from './attempts.ts'
 import { casOf, operationOf, operationOfBatch } from './build-operation.ts'
+import { type AccessOptions, accessOf } from './client-access.ts'
 import type { ConfigView } from './config-decode.ts'
 import { Connections } from './connections.ts'
 import {
@@ -71,14 +70,11 @@ export {
 export type { Entry } from './unwrap-result.ts'
 export type { KeyEvent, KeyWatchOptions } from './watch-keys.ts'
 
-export type ClerkOptions = {
+export type ClerkOptions = AccessOptions & {
   /** Base URLs of the shardmasters, all or some. */
   readonly shardmasters?: readonly string[]
   /** Without shardmasters: base URLs of any nodes, which pass requests on by themselves. */
   readonly endpoints?: readonly string[]
-  readonly token: string
-  /** The CAs to trust for https:// URLs, in place of the runtime's. */
-  readonly ca?: Ca
   /** Default for calls without one of their own, in ms. */
   readonly timeoutMs?: number
   /** One attempt at one node, in ms. */
@@ -106,7 +102,9 @@ const CLERK_OPTIONS = new Map([
 ])
 
 export class Clerk {
-  private readonly options: Omit<ClerkOptions, 'shardmasters' | 'endpoints' | 'refreshMs'>
+  private readonly options: Omit<ClerkOptions, 'shardmasters' | 'endpoints' | 'refreshMs'> & {
+    readonly token: string
+  }
   private readonly connections: Connections
   /** Lists and atomic changes share no requests, and may wait for seconds: calls on one key do not wait behind them. */
   private readonly unbatched: Connections
@@ -120,15 +118,14 @@ export class Clerk {
   constructor(options: ClerkOptions) {
     checkOptions(options, CLERK_OPTIONS)
     const { shardmasters, endpoints = [], refreshMs = REFRESH_MS, ...common } = options
-    if (common.token === undefined) throw new ArgumentError('no token was given')
-    this.options = { ...common, token: common.token.trim() }
-    const tls = trusting(options.ca)
-    this.connections = new Connections({ perNode: NODE_CONNECTIONS, tls })
-    this.unbatched = new Connections({ perNode: 64, tls })
+    const { token, settings } = accessOf(options, [...(shardmasters ?? []), ...endpoints])
+    this.options = { ...common, token }
+    this.connections = new Connections({ perNode: NODE_CONNECTIONS, ...settings })
+    this.unbatched = new Connections({ perNode: 64, ...settings })
     this.shardmasters =
       shardmasters === undefined
         ? null
-        : new ShardmasterClient({ ...this.options, shardmasters, endpoints })
+        : new ShardmasterClient({ ...common, shardmasters, endpoints })
     if (this.shardmasters === null && endpoints.length === 0) {
       throw new ArgumentError('no node was given')
     }

@@ -1,12 +1,22 @@
 // How every connection to a node or the archive is made: HTTP or HTTPS by the URL, name resolution
 // and TLS settings. It uses only Node's own client, which Bun and Deno have too.
 
+import { X509Certificate } from 'node:crypto'
 import { Agent, type AgentOptions, request as httpRequest } from 'node:http'
 import { Agent as HttpsAgent, request as httpsRequest } from 'node:https'
-import type { ConnectionOptions, SecureContextOptions, TLSSocket } from 'node:tls'
+import { isIPv6 } from 'node:net'
+import {
+  type ConnectionOptions,
+  checkServerIdentity,
+  connect,
+  type PeerCertificate,
+  type SecureContextOptions,
+  type TLSSocket,
+} from 'node:tls'
 import { lookupHost } from './host-lookup.ts'
 
 type Scheme = Pick<URL, 'protocol'>
+type Address = Pick<URL, 'protocol' | 'host'>
 type Pool = Pick<AgentOptions, 'keepAlive' | 'maxSockets' | 'timeout'>
 
 /** Opens TLS connections with the CAs and the certificate that the process has at that moment. */
@@ -16,6 +26,14 @@ export type TlsConnector = {
   connect(options: ConnectionOptions): TLSSocket
 }
 
+/** The CAs to trust and this side's certificate. A function is called for each new connection. */
+export type ClientTls = SecureContextOptions | (() => SecureContextOptions)
+
+/** Whether an http:// address may be reached without TLS. If not, TLS is used on the same port. */
+export type PlainRule = (address: Address) => boolean
+
+export const ANY_PLAIN: PlainRule = () => true
+
 /**
  * From when TCP is connected. A handshake costs the server milliseconds of CPU, so callers that give
  * up early and try again keep an overloaded server busy with handshakes that nobody waits for.
@@ -23,26 +41,65 @@ export type TlsConnector = {
 export const HANDSHAKE_TIMEOUT_MS = 8_000
 
 let connector: TlsConnector | null = null
+let processRule: PlainRule | null = null
 
 /** Applies to all agents that are created afterwards without TLS settings of their own. */
 export function setTlsConnector(given: TlsConnector | null): void {
   connector = given
 }
 
-/** `tls`: the CAs to trust and this side's certificate; null: the process's, or else the runtime's. */
+/** Applies to all agents that are created afterwards, in place of their own rule. */
+export function setPlainRule(rule: PlainRule | null): void {
+  processRule = rule
+}
+
+export function isPlainAllowed(address: Address): boolean {
+  return (processRule ?? ANY_PLAIN)(address)
+}
+
+/**
+ * A caller that was given only https:// URLs of a cluster must not send its token in clear text to an
+ * address that it learns later. `others`: URLs that it was given for something else, such as the archive.
+ */
+export function plainRuleFor(
+  cluster: readonly string[],
+  others: readonly string[] = [],
+): PlainRule {
+  const isPlain = (url: string): boolean => /^\s*http:/i.test(url)
+  if (cluster.length === 0 || cluster.some(isPlain)) return ANY_PLAIN
+  const hosts = new Set(others.filter(isPlain).map(url => new URL(url).host))
+  return ({ host }) => hosts.has(host)
+}
+
+/** `tls`: null for the process's settings, or else the runtime's. */
 export function createAgent(
-  { protocol }: Scheme,
+  address: Address,
   pool: Pool,
-  tls: SecureContextOptions | null,
+  tls: ClientTls | null,
+  mayBePlain: PlainRule = ANY_PLAIN,
 ): Agent {
-  const options = { ...pool, lookup: lookupHost }
-  const isHttps = protocol === 'https:'
-  const agent = isHttps ? new HttpsAgent({ ...options, ...tls }) : new Agent(options)
-  if (tls !== null || connector === null || !(isHttps || connector.isEnforced)) return agent
-  return Object.assign(agent, { createConnection: connector.connect.bind(connector) })
+  const options = { ...pool, lookup: lookupHost, checkServerIdentity: serverNameError }
+  const isHttps = address.protocol === 'https:'
+  const shared = tls === null ? connector : null
+  if (!isHttps && !shared?.isEnforced && (processRule ?? mayBePlain)(address)) {
+    return new Agent(options)
+  }
+  if (isHttps && shared === null && typeof tls !== 'function') {
+    return new HttpsAgent({ ...options, ...tls })
+  }
+  const createConnection = (given: ConnectionOptions): TLSSocket =>
+    shared?.connect(given) ??
+    connect({ ...given, ...(typeof tls === 'function' ? tls() : tls) }).setNoDelay(true)
+  return Object.assign(isHttps ? new HttpsAgent(options) : new Agent(options), { createConnection })
 }
 
 /** The `request` function that goes with this URL's agent. */
 export function requestFor({ protocol }: Scheme): typeof httpRequest {
   return protocol === 'https:' ? httpsRequest : httpRequest
+}
+
+/** Node's own check, except that some releases of Node (22.23.0, 24.17) match no IPv6 address. */
+export function serverNameError(host: string, certificate: PeerCertificate): Error | undefined {
+  const isForAddress = isIPv6(host) && new X509Certificate(certificate.raw).checkIP(host)
+  return isForAddress ? undefined : checkServerIdentity(host, certificate)
 }

@@ -3,8 +3,7 @@
 // refused or slow connect, a full queue) certainly had none.
 
 import type { Agent, ClientRequest, IncomingMessage, RequestOptions } from 'node:http'
-import type { SecureContextOptions } from 'node:tls'
-import { createAgent, requestFor } from './connect.ts'
+import { type ClientTls, createAgent, type PlainRule, requestFor } from './connect.ts'
 import { Running } from './exchange.ts'
 import { needsLookup } from './host-lookup.ts'
 import { ShardglassError } from './problem.ts'
@@ -65,7 +64,18 @@ export type ConnectionsOptions = {
   /** Exchanges under way at once; streams do not count. */
   readonly perNode: number
   /** For `https:` URLs: whom to trust, and this side's own certificate. */
-  readonly tls?: SecureContextOptions | null
+  readonly tls?: ClientTls | null
+  /** Default: every http:// URL is reached without TLS. */
+  readonly mayBePlain?: PlainRule
+  /** The current token, which replaces the one that a request was built with. */
+  readonly token?: () => string
+}
+
+let processToken: (() => string) | null = null
+
+/** For a process that has a single token: as the option `token` of all its connections. */
+export function setProcessToken(current: (() => string) | null): void {
+  processToken = current
 }
 
 /** Connections by base URL. */
@@ -146,7 +156,7 @@ export class Connections {
   }
 
   private lineIn(lines: Map<string, Line>, base: string, connectionsMax: number): Line {
-    const line = lines.get(base) ?? new Line(base, connectionsMax, this.options.tls ?? null)
+    const line = lines.get(base) ?? new Line(base, connectionsMax, this.options)
     lines.set(base, line)
     return line
   }
@@ -183,14 +193,16 @@ export class Line {
   private readonly send: (options: RequestOptions) => ClientRequest
   private readonly target: RequestOptions
   private readonly pathPrefix: string
+  private readonly token: ConnectionsOptions['token']
 
   /** `base`: an http or https URL; it may have a path (a proxy in front). Throws on what is no URL. */
-  constructor(base: string, connectionsMax: number, tls: SecureContextOptions | null) {
+  constructor(base: string, connectionsMax: number, options: ConnectionsOptions) {
     const url = new URL(base)
     const { protocol, hostname, port, pathname } = url
     this.needsLookup = needsLookup(url)
     const pool = { keepAlive: true, maxSockets: connectionsMax, timeout: KEEP_ALIVE_MS }
-    this.agent = createAgent(url, pool, tls)
+    this.agent = createAgent(url, pool, options.tls ?? null, options.mayBePlain)
+    this.token = options.token
     this.send = requestFor(url)
     this.pathPrefix = pathname.replace(/\/+$/, '')
     const host = hostname.replace(/^\[|\]$/g, '')
@@ -200,7 +212,9 @@ export class Line {
   /** Its body is still to come. Throws on what cannot be sent: a header with a line end. */
   request({ method, path, headers }: Omit<Exchange, 'body'>): ClientRequest {
     const { send, target, pathPrefix } = this
-    return send({ ...target, method, path: pathPrefix + path, headers })
+    const token = headers.authorization === undefined ? undefined : (this.token ?? processToken)?.()
+    const current = token ? { ...headers, authorization: `Bearer ${token.trim()}` } : headers
+    return send({ ...target, method, path: pathPrefix + path, headers: current })
   }
 
   /** When silence since `sinceMs` has lasted too long, ms of `performance.now()`. */

@@ -8,7 +8,6 @@ import type { Change } from '../shardmaster/operation.ts'
 import {
   ArgumentError,
   CALL_OPTIONS,
-  type Ca,
   CLIENT_OPTIONS,
   checkArgument,
   checkOptions,
@@ -22,8 +21,8 @@ import {
   isUrls,
   isWhole,
   NO_OPTIONS,
-  trusting,
 } from './arguments.ts'
+import { type AccessOptions, accessOf } from './client-access.ts'
 import {
   type ConfigView,
   decodeConfig,
@@ -43,12 +42,9 @@ import { TokenCalls } from './token-calls.ts'
 import { decodeUpgrade, type UpgradeState } from './upgrade-state.ts'
 import { type ConfigWatchOptions, watchConfigs } from './watch.ts'
 
-export type ShardmasterClientOptions = {
+export type ShardmasterClientOptions = AccessOptions & {
   /** Base URLs of all shardmasters, or of some. */
   readonly shardmasters: readonly string[]
-  readonly token: string
-  /** The CAs to trust for https:// URLs, in place of the runtime's. */
-  readonly ca?: Ca
   /** Default for calls without one of their own, in ms. */
   readonly timeoutMs?: number
   /** One attempt at one shardmaster, in ms: a silent one must not use up the call's time. */
@@ -97,15 +93,15 @@ export class ShardmasterClient {
 
   constructor(options: ShardmasterClientOptions) {
     checkOptions(options, new Map([...CLIENT_OPTIONS, ['endpoints', isUrls]]))
-    const { shardmasters = [], token, traceParent } = options
+    const { shardmasters = [], endpoints = [], traceParent } = options
     if (shardmasters.length === 0) throw new ArgumentError('no shardmaster was given')
-    if (token === undefined) throw new ArgumentError('no token was given')
+    const { token, settings } = accessOf(options, [...shardmasters, ...endpoints])
     this.options = { ...options, shardmasters: [...shardmasters] }
-    this.connections = new Connections({ perNode: 4, tls: trusting(options.ca) })
+    this.connections = new Connections({ perNode: 4, ...settings })
     this.places = new Whereabouts(this.options.shardmasters)
-    this.places.nodes = options.endpoints ?? []
+    this.places.nodes = endpoints
     const trace = traceParent === undefined ? {} : { traceparent: traceParent }
-    this.headers = { ...trace, authorization: `Bearer ${token.trim()}` }
+    this.headers = { ...trace, authorization: `Bearer ${token}` }
   }
 
   join(

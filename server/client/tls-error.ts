@@ -38,7 +38,10 @@ function causeOf({ code = '', message, host, cert }: ConnectError): string | nul
     return `the server's certificate is for ${cert?.subjectaltname ?? 'another name'}, not for ${host}`
   }
   if (/wrong.version.number|packet.length.too.long/i.test(message)) {
-    return 'the server does not speak TLS on this port: start it with --tls-cert, or use http://'
+    return (
+      'the server does not speak TLS on this port: start it with --tls-cert, or use http://. ' +
+      "An http:// address from the cluster's configuration needs --allow-http, or the client's option allowHttp"
+    )
   }
   const fault = certificateFault(code)
   const advice = UNTRUSTED.test(code) ? ": check --tls-ca, or the client's option ca" : ''

@@ -4,6 +4,7 @@
 
 import type { PeerTokens } from '../network/transport.ts'
 import { describe, type Life } from '../process/lifecycle.ts'
+import { stampOf } from './reloaded-file.ts'
 import { readSecret } from './secrets.ts'
 
 /** What a header can hold. Anything longer than two lines is another file, such as a key. */
@@ -13,6 +14,9 @@ const TOKENS = /^[\x21-\x7e]+(?:\s*\n\s*[\x21-\x7e]+)?$/
 const BEARER_TOKEN = /^[A-Za-z0-9._~+/=-]{1,512}$/
 const NOT_BEARER =
   'the peer token will not work for --join or the archive: use up to 512 letters, digits and -._~+/='
+
+const REPLACED = 'the peer token file has none of the tokens in use: send SIGHUP to apply it'
+const POLL_MS = 1_000
 
 /** Throws a sentence at first; from then on a file that cannot be used leaves the former tokens. */
 export function followPeerTokens(
@@ -24,10 +28,17 @@ export function followPeerTokens(
     if (!found.every(token => BEARER_TOKEN.test(token))) log('warn', NOT_BEARER, { path })
     return found
   }
+  let stamp = stampOf(path)
   let tokens = read()
-  onReread(() => {
+  const reload = (isRequested: boolean): void => {
     try {
-      tokens = read()
+      stamp = stampOf(path)
+      const next = read()
+      // A step of a rotation keeps one token. Any other change cuts this process off from those that lack it.
+      if (!isRequested && !next.some(token => tokens.includes(token))) {
+        return log('warn', REPLACED, { event: 'peerTokenReplaced', path })
+      }
+      tokens = next
       log('info', 'reloaded the peer token', { event: 'peerTokenRead', tokens: tokens.length })
     } catch (error) {
       log('error', 'failed to reload the peer token file: keeping the previous token', {
@@ -35,7 +46,9 @@ export function followPeerTokens(
         error: describe(error),
       })
     }
-  })
+  }
+  onReread(() => reload(true))
+  setInterval(() => stampOf(path) !== stamp && reload(false), POLL_MS).unref()
   return () => tokens
 }
 

@@ -8,7 +8,6 @@ import {
   fsyncSync,
   openSync,
   renameSync,
-  statSync,
   watch,
   writeFileSync,
 } from 'node:fs'
@@ -16,6 +15,7 @@ import { basename, dirname } from 'node:path'
 import { hasJobRole } from '../base/tokens.ts'
 import { type Auth, decodeTokens, type TokenRecord } from '../http/gate/auth.ts'
 import { describe, type Life } from '../process/lifecycle.ts'
+import { stampOf } from './reloaded-file.ts'
 import { readSecret } from './secrets.ts'
 
 /** Where no notice of changes comes (network file systems), it is looked at this often. */
@@ -135,15 +135,5 @@ function watching(path: string, look: () => void): FSWatcher | null {
     return watcher
   } catch {
     return null // no notices here (out of watches): the timer looks
-  }
-}
-
-/** Tells one state of the file from another; '' while it is not there. */
-function stampOf(path: string): string {
-  try {
-    const { ino, mtimeMs, size } = statSync(path)
-    return `${ino}/${mtimeMs}/${size}`
-  } catch {
-    return '' // missed while it is replaced by hand: the next look sees it
   }
 }

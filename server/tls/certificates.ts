@@ -1,8 +1,7 @@
-// Reads a certificate, its key and a CA bundle, and rejects what would fail later in a handshake.
-// OpenSSL decides whom to trust on a connection; these checks only find mistakes early.
+// Reads a certificate, its key and a CA bundle, and names the common mistakes in them. Whether they work
+// is decided by a handshake (self-handshake.ts).
 
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto'
-import { isIP } from 'node:net'
 import { isCode, readSecret } from '../credentials/secrets.ts'
 import { readTextFile } from '../process/text-file.ts'
 
@@ -66,12 +65,6 @@ export function validityFault(certificate: X509Certificate): string | null {
   const [from, to] = [new Date(certificate.validFrom), new Date(certificate.validTo)]
   if (Date.now() > to.getTime()) return `expired at ${to.toISOString()}`
   return Date.now() < from.getTime() ? `is not valid before ${from.toISOString()}` : null
-}
-
-export function nameFault(certificate: X509Certificate, host: string): string | null {
-  const bare = host.replace(/^\[|\]$/g, '')
-  if (isIP(bare) === 0 ? certificate.checkHost(bare) : certificate.checkIP(bare)) return null
-  return `is for ${certificate.subjectAltName ?? certificate.subject}, not for ${bare}`
 }
 
 export function usageFault(certificate: X509Certificate, use: keyof typeof USAGES): string | null {

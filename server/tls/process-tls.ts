@@ -1,7 +1,7 @@
 // TLS is a setting of the whole process. Once it is started, every listener and every outgoing
 // connection uses it, so that no caller can forget to.
 
-import { setTlsConnector } from '../client/connect.ts'
+import { ANY_PLAIN, plainRuleFor, setPlainRule, setTlsConnector } from '../client/connect.ts'
 import { describe, type Life } from '../process/lifecycle.ts'
 import { TlsContext, type TlsRole } from './tls-context.ts'
 import { checkTlsFlags, type TlsOptions } from './tls-flags.ts'
@@ -16,22 +16,41 @@ export function processTls(): TlsContext | null {
   return current
 }
 
-/** Call it before the first connection. Throws if the files cannot be used; later reloads only log that. */
-export function startTls(
-  options: TlsOptions,
+/** The flags with URLs, of whichever program has them. '' stands for a removed replica. */
+type GivenUrls = {
+  readonly join?: readonly string[] | undefined
+  readonly peers?: readonly string[]
+  readonly shardmasters?: readonly string[]
+  readonly nodes?: readonly { readonly url: string }[]
+  readonly archive?: string | null | undefined
+}
+
+function restrictPlainHttp(options: TlsOptions & GivenUrls): void {
+  const { join = [], peers = [], shardmasters = [], nodes = [], archive } = options
+  const cluster = [...join, ...peers, ...shardmasters, ...nodes.map(({ url }) => url)]
+  const isAllowed = options.allowHttp === true || options.tlsMode === 'allow'
+  setPlainRule(
+    isAllowed ? ANY_PLAIN : plainRuleFor(cluster.filter(Boolean), archive ? [archive] : []),
+  )
+}
+
+/** Await it before the first connection. Rejects if the files cannot be used; later reloads only log that. */
+export async function startTls(
+  options: TlsOptions & GivenUrls,
   role: TlsRole,
   { log, onReread }: Pick<Life, 'log' | 'onReread'>,
-): void {
+): Promise<void> {
   checkTlsFlags(options, role.isPeer)
+  restrictPlainHttp(options)
   if (options.tlsCert === undefined && options.tlsCa === undefined) return
-  const context = new TlsContext(options, role)
+  const context = await TlsContext.open(options, role)
   current = context
   setTlsConnector(context)
   if (options.tlsMode === 'allow') log('warn', 'accepting plain HTTP too: --tls-mode is allow')
   let lastError: string | null = null
-  const reload = (isRequested: boolean): void => {
+  const reload = async (isRequested: boolean): Promise<void> => {
     try {
-      if (context.reload() || isRequested || lastError !== null) {
+      if ((await context.reload()) || isRequested || lastError !== null) {
         const { own } = context.loaded.expiry
         const expiry = own === undefined ? {} : { expires: new Date(own).toISOString() }
         log('info', 'reloaded the TLS files', { event: 'tlsRead', ...expiry })

@@ -1,5 +1,6 @@
 // The certificate and CAs that a process uses at present, and their replacement while it runs.
 
+import type { X509Certificate } from 'node:crypto'
 import {
   type ConnectionOptions,
   connect,
@@ -9,17 +10,17 @@ import {
   type TLSSocket,
 } from 'node:tls'
 import type { TlsConnector } from '../client/connect.ts'
+import { describe } from '../process/lifecycle.ts'
 import {
-  type Certificates,
   expiryMs,
   issuersOf,
-  nameFault,
   readCertificates,
   readKeyPair,
   toPem,
   usageFault,
   validityFault,
 } from './certificates.ts'
+import { handshakeWithSelf } from './self-handshake.ts'
 import { checkTlsFlags, requiresTls, type TlsOptions } from './tls-flags.ts'
 
 export type TlsRole = {
@@ -32,6 +33,8 @@ export type TlsRole = {
 type Loaded = {
   readonly pem: SecureContextOptions
   readonly fingerprints: readonly string[]
+  /** Null without a certificate. */
+  readonly own: X509Certificate | null
   /** In ms since 1970: of its own certificate, and of the CA above it that expires first. */
   readonly expiry: { readonly own?: number; readonly ca?: number }
 }
@@ -44,21 +47,36 @@ export class TlsContext implements TlsConnector {
   private readonly role: TlsRole
   private secureContext: SecureContext
   private readonly verified = new Set<TLSSocket>()
+  private reloading: Promise<unknown> = Promise.resolve()
 
-  /** Throws an error that names the file and its mistake. */
-  constructor(options: TlsOptions, role: TlsRole) {
+  /** Rejects with an error that names the file and its mistake. */
+  static async open(options: TlsOptions, role: TlsRole): Promise<TlsContext> {
     checkTlsFlags(options, role.isPeer)
+    const loaded = load(options, role)
+    await verify(loaded, options, role)
+    return new TlsContext(options, role, loaded)
+  }
+
+  private constructor(options: TlsOptions, role: TlsRole, loaded: Loaded) {
     this.options = options
     this.role = role
     this.isEnforced = requiresTls(options) && options.tlsCa !== undefined
-    this.loaded = load(options, role)
+    this.loaded = loaded
     this.secureContext = createSecureContext(this.loaded.pem)
   }
 
-  /** Returns whether the files have changed. If it throws, the previous ones stay in use. */
-  reload(): boolean {
+  /** Resolves to whether the files have changed. If it rejects, the previous ones stay in use. */
+  reload(): Promise<boolean> {
+    // One at a time: an earlier reading must not overtake a later one.
+    const result = this.reloading.then(() => this.replace())
+    this.reloading = result.catch(() => undefined)
+    return result
+  }
+
+  private async replace(): Promise<boolean> {
     const [previous, next] = [this.loaded, load(this.options, this.role)]
     if (JSON.stringify(next.pem) === JSON.stringify(previous.pem)) return false
+    await verify(next, this.options, this.role)
     this.secureContext = createSecureContext(next.pem)
     this.loaded = next
     const hasLostCa = previous.fingerprints.some(one => !next.fingerprints.includes(one))
@@ -83,24 +101,43 @@ function load({ tlsCert, tlsKey, tlsCa }: TlsOptions, role: TlsRole): Loaded {
   const trusted = tlsCa === undefined ? [] : readCertificates(tlsCa)
   const fingerprints = trusted.map(({ fingerprint256 }) => fingerprint256)
   const trust = { minVersion: 'TLSv1.2', ...(tlsCa && { ca: toPem(trusted) }) } as const
-  if (tlsCert === undefined || tlsKey === undefined) return { pem: trust, fingerprints, expiry: {} }
+  if (tlsCert === undefined || tlsKey === undefined)
+    return { pem: trust, fingerprints, own: null, expiry: {} }
   const { chain, key } = readKeyPair({ cert: tlsCert, key: tlsKey })
   const issuers = issuersOf(chain, trusted)
   const isForeign = role.isPeer && issuers === null
-  const fault = isForeign ? `is not signed by a root CA in ${tlsCa}` : faultOf(chain, role)
+  const fault = isForeign ? `is not signed by a root CA in ${tlsCa}` : validityFault(chain[0])
   if (fault !== null) throw new Error(`the certificate ${tlsCert} ${fault}`)
   const issuerFault = issuers?.map(validityFault).find(Boolean)
   if (issuerFault) throw new Error(`the CA of the certificate ${tlsCert} ${issuerFault}`)
   const ca = issuers && { ca: Math.min(...issuers.map(expiryMs)) }
   const pem = { ...trust, cert: toPem(chain), key }
-  return { pem, fingerprints, expiry: { own: expiryMs(chain[0]), ...ca } }
+  return { pem, fingerprints, own: chain[0], expiry: { own: expiryMs(chain[0]), ...ca } }
 }
 
-function faultOf([own]: Certificates, { host, isPeer }: TlsRole): string | null {
+async function verify(loaded: Loaded, { tlsCert }: TlsOptions, role: TlsRole): Promise<void> {
+  const fault = await faultOf(loaded, role).catch(error => `cannot be used: ${describe(error)}`)
+  if (fault !== null) throw new Error(`the certificate ${tlsCert} ${fault}`)
+}
+
+async function faultOf(
+  { pem, own, expiry }: Loaded,
+  { host, isPeer }: TlsRole,
+): Promise<string | null> {
+  if (own === null) return null
+  const bare = host?.replace(/^\[|\]$/g, '')
+  const { asServer, asClient, isForHost } = await handshakeWithSelf(pem, bare)
+  if (!isForHost) return `is for ${own.subjectAltName ?? own.subject}, not for ${bare}`
+  // A certificate for browsers alone may be from a CA that this process does not know.
+  if (expiry.ca === undefined) return usageFault(own, 'serverAuth')
+  if (asServer !== null) return rejection(own, 'serverAuth', asServer)
+  return isPeer && asClient !== null ? rejection(own, 'clientAuth', asClient) : null
+}
+
+function rejection(own: X509Certificate, use: 'serverAuth' | 'clientAuth', code: string): string {
+  if (code !== 'INVALID_PURPOSE') return `is rejected in a handshake (${code})`
   return (
-    validityFault(own) ??
-    (host === undefined ? null : nameFault(own, host)) ??
-    usageFault(own, 'serverAuth') ??
-    (isPeer ? usageFault(own, 'clientAuth') : null)
+    usageFault(own, use) ??
+    `is not allowed for ${use} by its key usage, or by that of a CA above it`
   )
 }

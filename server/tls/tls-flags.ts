@@ -1,7 +1,7 @@
 // The TLS flags of every program that serves HTTP.
 
 import { oneOf, path } from '../process/flag-values.ts'
-import { flag, type OptionsOf } from '../process/flags.ts'
+import { flag, type OptionsOf, toggle } from '../process/flags.ts'
 import { Refusal } from '../process/lifecycle.ts'
 
 export const TLS_FLAGS = {
@@ -16,6 +16,9 @@ export const TLS_FLAGS = {
     '<kind>',
     'require, or allow to accept plain HTTP too during a migration (default: require)',
     oneOf(['require', 'allow']).optional(),
+  ),
+  allowHttp: toggle(
+    'use learnt http:// addresses without TLS, though only https:// URLs are given',
   ),
 }
 

@@ -1,5 +1,6 @@
 // The whole list, in the order of the layers.
 
+import { ACCESS_MUTANTS } from './access.ts'
 import { ADDRESS_MUTANTS } from './addresses.ts'
 import { ANSWER_MUTANTS } from './answers.ts'
 import { ARCHIVE_MUTANTS } from './archive.ts'
@@ -92,6 +93,7 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...PLAIN_MUTANTS,
   ...SOCKET_MUTANTS,
   ...TLS_MUTANTS,
+  ...ACCESS_MUTANTS,
   ...TRACE_MUTANTS,
   ...AUDIT_MUTANTS,
   ...WIRE_MUTANTS,

@@ -24,6 +24,7 @@ import { convertLegacyHttpOptions } from '@opentelemetry/otlp-exporter-base/node
 import { JsonTraceSerializer, ProtobufTraceSerializer } from '@opentelemetry/otlp-transformer'
 import { resources, tracing } from '@opentelemetry/sdk-node'
 import type { ReadableSpan } from '@opentelemetry/sdk-trace-base'
+import { stampOf } from '../../credentials/reloaded-file.ts'
 import { describe, type Life } from '../../process/lifecycle.ts'
 import type { Log } from '../../process/log.ts'
 import { postSpans } from '../otlp/otlp-post.ts'
@@ -53,9 +54,13 @@ export async function collectorSender(options: CollectorOptions): Promise<Sender
   const { protocol } = new URL(url)
   let agent = await found.agentFactory(protocol)
   if (protocol === 'https:') {
-    onReread(async () => {
+    let stamps = certificateStamps()
+    const reload = async (): Promise<void> => {
+      stamps = certificateStamps()
       agent = (await agentAgain(protocol, log)) ?? agent
-    })
+    }
+    onReread(reload)
+    setInterval(() => certificateStamps() !== stamps && reload(), CERTIFICATE_POLL_MS).unref()
   }
   const coding = compression === 'gzip' ? { 'Content-Encoding': 'gzip' } : {}
   const agentName = { 'User-Agent': `Shardglass-OTLP-Exporter-JavaScript/${resource.version}` }
@@ -66,6 +71,14 @@ export async function collectorSender(options: CollectorOptions): Promise<Sender
     const body = compression === 'gzip' ? inGzip(plain) : Promise.resolve(plain)
     return async () => postSpans({ url, agent, headers, body: await body, timeoutMs })
   }
+}
+
+const CERTIFICATE_POLL_MS = 5_000
+const CERTIFICATE_VARIABLE = /^OTEL_EXPORTER_OTLP_.*(CERTIFICATE|CLIENT_KEY)$/
+
+function certificateStamps(): string {
+  const variables = Object.entries(process.env).filter(([name]) => CERTIFICATE_VARIABLE.test(name))
+  return variables.map(([, path = '']) => stampOf(path)).join()
 }
 
 /** From the environment, and from the files with certificates that it names. */

@@ -49,7 +49,7 @@ try {
   const plain = await start()
   const ca = createCa()
   const { options, flags } = tlsFiles(folder, loopbackCertificate(ca), ca.cert)
-  setTlsConnector(new TlsContext(options, { isPeer: false }))
+  setTlsConnector(await TlsContext.open(options, { isPeer: false }))
   const secure = await start({ flags, proxy: async ({ port }) => `https://127.0.0.1:${port}` })
   for (const op of ['put', 'get'] as const) {
     const load = { target: 'shardglass', op, clients: Number(values.clients) } as const

@@ -46,11 +46,11 @@ function contents(pattern = /./) {
 
 const secrets = () => contents(/\.key$|\.token$|tokens.json$/)
 
-function assertUsable(host) {
+async function assertUsable(host) {
   const [tlsCert, tlsKey, tlsCa] = ['node.crt', 'node.key', 'ca.crt'].map(name =>
     at(host, 'tls', name),
   )
-  assert.not.throws(() => new TlsContext({ tlsCert, tlsKey, tlsCa }, { isPeer: true, host }))
+  await TlsContext.open({ tlsCert, tlsKey, tlsCa }, { isPeer: true, host })
 }
 
 test('replicas spread evenly, and no machine has two of one group', () => {
@@ -100,9 +100,9 @@ test('init names a mistake and writes nothing', () => {
   }
 })
 
-test("machines get their own certificate, and neither the CA's key nor a client token", () => {
+test("machines get their own certificate, and neither the CA's key nor a client token", async () => {
   shardglass('init --out prod --machines DB1.example,127.0.0.2,[0::1]')
-  for (const host of HOSTS) assertUsable(host)
+  for (const host of HOSTS) await assertUsable(host)
   for (const name of Object.keys(secrets())) assert.is(statSync(at(name)).mode & 0o077, 0, name)
   const onMachines = Object.values(contents(/^(?!admin)/)).join()
   for (const secret of Object.values(contents(/ca\.key|(admin|reader|backup)\.token/)))
@@ -135,7 +135,7 @@ test('a refused command changes nothing', () => {
   assert.equal(contents(), before)
 })
 
-test('renew replaces keys only on request', () => {
+test('renew replaces keys only on request', async () => {
   const changedBy = line => {
     const before = contents()
     shardglass(line)
@@ -146,7 +146,7 @@ test('renew replaces keys only on request', () => {
   const paths = (...names) => HOSTS.flatMap(host => names.map(name => `${host}/tls/${name}`)).sort()
   assert.equal(changedBy('renew --out prod'), paths('node.crt'))
   assert.equal(changedBy('renew --out prod --new-keys'), paths('node.crt', 'node.key'))
-  for (const host of HOSTS) assertUsable(host)
+  for (const host of HOSTS) await assertUsable(host)
 })
 
 test('in each step to a new CA, updated machines and the others trust each other', () => {
@@ -162,7 +162,7 @@ test('in each step to a new CA, updated machines and the others trust each other
   assert.is(issuersOf(first, read()[1]), null)
 })
 
-test('replacing the first machine moves the archive, and keeps secrets and edits', () => {
+test('replacing the first machine moves the archive, and keeps secrets and edits', async () => {
   appendFileSync(at('::1/Procfile'), '# mine\n')
   const before = secrets()
   const output = shardglass('replace --machine db1.example --with db4.example --out prod')
@@ -170,7 +170,7 @@ test('replacing the first machine moves the archive, and keeps secrets and edits
   assert.equal({ ...secrets(), ...before }, secrets())
   assert.match(contents()['::1/Procfile.bak'], '# mine')
   assert.match(contents()['::1/Procfile'], '--archive https://db4.example:4300')
-  assertUsable('db4.example')
+  await assertUsable('db4.example')
 })
 
 test('a folder of an earlier release keeps its secrets and files, and is told what is new', () => {

@@ -1,5 +1,6 @@
 import { dashboardToken } from '../../../server/http/gate/auth.ts'
 import '../../support/steady-clock.ts'
+import { rejects } from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
 import { once } from 'node:events'
 import { chmodSync, mkdtempSync, rmSync } from 'node:fs'
@@ -13,7 +14,7 @@ import * as assert from 'uvu/assert'
 import { createCa, issueCertificate, sign } from '../../../ops/deploy/openssl.ts'
 import { callNode } from '../../../server/client/call-node.ts'
 import { Clerk } from '../../../server/client/clerk.ts'
-import { setTlsConnector } from '../../../server/client/connect.ts'
+import { serverNameError, setTlsConnector } from '../../../server/client/connect.ts'
 import { jsonAnswer } from '../../../server/http/route.ts'
 import { Transport } from '../../../server/network/transport.ts'
 import { shardkvCalls } from '../../../server/shardkv/wire/calls.ts'
@@ -33,9 +34,9 @@ const FOR_PEERS = { method: 'GET', path: '/v1/members', role: 'reader', isForPee
 test.after.each(() => setTlsConnector(null))
 test.after(() => rmSync(folder, { recursive: true }))
 
-function context(more = {}) {
+async function context(more = {}) {
   const files = tlsFiles(folder, own, ca.cert)
-  return { files, tls: new TlsContext({ ...files.options, ...more }, PEER) }
+  return { files, tls: await TlsContext.open({ ...files.options, ...more }, PEER) }
 }
 
 function serving(tls, work, more = {}) {
@@ -62,7 +63,7 @@ async function exchange(port, request, options = {}) {
 }
 
 test('small, large and pipelined requests are served over TLS', async () => {
-  await serving(context().tls, async port => {
+  await serving((await context()).tls, async port => {
     const endpoints = [`https://127.0.0.1:${port}`]
     const clerk = new Clerk({
       endpoints,
@@ -85,7 +86,7 @@ test('plain HTTP is served only in the mode allow', async () => {
     [undefined, / 421 .*use https/s],
     ['allow', / 200 /],
   ]) {
-    await serving(context({ tlsMode }).tls, async port => {
+    await serving((await context({ tlsMode })).tls, async port => {
       assert.match(await rawExchange(port, head('GET /healthz')), expected)
       assert.match((await exchange(port, head('GET /healthz'))).text, ' 200 ')
     })
@@ -100,7 +101,7 @@ test('the peer token counts only with a certificate of the cluster', async () =>
     head('GET /v1/status', dashboardToken(TOKENS.peer)),
     head('GET /peer/channel', TOKENS.peer, upgrade),
   ]
-  await serving(context().tls, async port => {
+  await serving((await context()).tls, async port => {
     for (const request of requests) {
       const text = async options => (await exchange(port, request, options)).text
       assert.match(await text(own), /^HTTP\/1.1 (101|200|204)/)
@@ -113,7 +114,7 @@ test('the peer token counts only with a certificate of the cluster', async () =>
 })
 
 test('resuming a session does not replace a certificate', async () => {
-  await serving(context().tls, async port => {
+  await serving((await context()).tls, async port => {
     const { session } = await exchange(port, head('GET /healthz'))
     const { text, isResumed } = await exchange(port, head('POST /peer/hello'), { session })
     assert.ok(isResumed)
@@ -129,7 +130,7 @@ for (const [mistake, served, scheme, cause] of [
   ['https to an http port', null, 'https', 'does not speak TLS'],
 ]) {
   test(`a Clerk names ${mistake}`, async () => {
-    const { tls } = context()
+    const { tls } = await context()
     // Past the checks at startup, which would refuse these.
     tls.loaded = { ...tls.loaded, pem: served }
     await serving(served && tls, async port => {
@@ -154,10 +155,38 @@ test('a path in place of the CA is rejected', () => {
     assert.throws(() => new Clerk({ ...options, ca }), /contents of a PEM file/)
 })
 
+/** A good certificate from an intermediate CA with this extension. */
+function below(extension, isCa = 'TRUE') {
+  const extensions = [`basicConstraints = critical,CA:${isCa}`, extension]
+  const middle = sign(ca, { name: 'intermediate', days: 1, extensions })
+  const { cert, key } = loopbackCertificate(middle)
+  return { cert: cert + middle.cert, key }
+}
+
+test('a name with a final dot, an IPv6 address and a foreign certificate for browsers are accepted', async () => {
+  for (const [name, role, trusted] of [
+    ['db.example', { isPeer: true, host: 'DB.example.' }, ca],
+    ['::1', { isPeer: true, host: '[::1]' }, ca],
+    ['db.example', { isPeer: false }, otherCa],
+  ]) {
+    const issued = issueCertificate(ca, name, { days: 1 })
+    const tls = await TlsContext.open(tlsFiles(folder, issued, trusted.cert).options, role)
+    assert.is(tls.loaded.pem.cert, issued.cert)
+  }
+})
+
+test("an IPv6 address is matched even where Node's own check finds none", () => {
+  const { raw } = new X509Certificate(issueCertificate(ca, 'fd00::7', { days: 1 }).cert)
+  // Node's check reads only the parsed names, which are left out here.
+  const certificate = { raw, subject: {} }
+  assert.is(serverNameError('fd00:0:0::7', certificate), undefined)
+  assert.is(serverNameError('fd00::8', certificate).code, 'ERR_TLS_CERT_ALTNAME_INVALID')
+})
+
 test('a bad file is named at startup, and a reload of it keeps the old certificate', async () => {
   const extensions = ['extendedKeyUsage = serverAuth', 'subjectAltName = IP:127.0.0.1']
   const oldCa = createCa(null, -1)
-  const { tls, files } = context()
+  const { tls, files } = await context()
   await serving(tls, async port => {
     const serial = async () => (await exchange(port, head('GET /healthz'))).serial
     for (const [texts, cause] of [
@@ -167,6 +196,10 @@ test('a bad file is named at startup, and a reload of it keeps the old certifica
       [foreign, /is not signed by a root CA in/],
       [{ ...loopbackCertificate(oldCa), ca: oldCa.cert }, /the CA of .* expired at/],
       [sign(ca, { name: 'web', days: 1, extensions }), /lacks the extended key usage clientAuth/],
+      [below('extendedKeyUsage = serverAuth'), /not allowed for clientAuth .* a CA above it/],
+      [below('extendedKeyUsage = clientAuth'), /not allowed for serverAuth .* a CA above it/],
+      [below('nameConstraints = excluded;IP:127.0.0.0/255.0.0.0'), /is rejected in a handshake/],
+      [below('subjectAltName = DNS:no-ca', 'FALSE'), /rejected in a handshake|not allowed for/],
       [{ ca: ca.cert + otherCa.cert.slice(0, 200) }, /certificate 2 in \S+ is damaged/],
       [{ ca: '' }, /contains no certificate/],
       [{ cert: new X509Certificate(own.cert).raw }, /is binary/],
@@ -174,25 +207,25 @@ test('a bad file is named at startup, and a reload of it keeps the old certifica
       [{ key: own.key.replaceAll('PRIVATE', 'ENCRYPTED PRIVATE') }, /has a passphrase/],
     ]) {
       files.write({ ...own, ca: ca.cert, ...texts })
-      assert.throws(() => new TlsContext(files.options, PEER), cause)
-      assert.throws(() => tls.reload(), cause)
+      await rejects(TlsContext.open(files.options, PEER), cause)
+      await rejects(tls.reload(), cause)
       assert.is(await serial(), new X509Certificate(own.cert).serialNumber)
     }
     files.write({ ...foreign, ca: `# new\n${otherCa.cert}`.replaceAll('\n', '\r\n') })
-    assert.equal([tls.reload(), tls.reload()], [true, false])
+    assert.equal([await tls.reload(), await tls.reload()], [true, false])
     assert.is(await serial(), new X509Certificate(foreign.cert).serialNumber)
   })
   chmodSync(files.options.tlsKey, 0o644)
-  assert.throws(() => tls.reload(), /can be read by other users/)
-  assert.throws(() => context({ tlsCa: undefined }), /needs --tls-ca/)
-  assert.throws(() => context({ tlsKey: undefined }), /needs --tls-key/)
-  assert.throws(() => context({ tlsCert: join(folder, 'none') }), /none does not exist/)
+  await rejects(tls.reload(), /can be read by other users/)
+  await rejects(context({ tlsCa: undefined }), /needs --tls-ca/)
+  await rejects(context({ tlsKey: undefined }), /needs --tls-key/)
+  await rejects(context({ tlsCert: join(folder, 'none') }), /none does not exist/)
 })
 
 test('a chain with an intermediate CA works, also for an http:// URL', async () => {
   const middle = createCa(ca, 5)
   const { cert, key } = loopbackCertificate(middle)
-  const tls = new TlsContext(
+  const tls = await TlsContext.open(
     tlsFiles(folder, { cert: cert + middle.cert, key }, ca.cert).options,
     PEER,
   )
@@ -207,9 +240,9 @@ test('a chain with an intermediate CA works, also for an http:// URL', async () 
 })
 
 test('removing a CA ends the connections and sessions of its peers', async () => {
-  const { tls, files } = context()
+  const { tls, files } = await context()
   files.write({ ca: ca.cert + otherCa.cert })
-  tls.reload()
+  await tls.reload()
   await serving(tls, async port => {
     const request = head('POST /peer/hello')
     const { session } = await exchange(port, request, foreign)
@@ -217,7 +250,7 @@ test('removing a CA ends the connections and sessions of its peers', async () =>
     socket.write(head('POST /peer/hello', TOKENS.peer, 'Accept: */*'))
     assert.match(String(await once(socket, 'data')), ' 204 ')
     files.write({ ca: ca.cert })
-    tls.reload()
+    await tls.reload()
     socket.on('error', () => {}).write(request)
     const isServed = await new Promise(done =>
       socket.on('data', () => done(true)).on('close', () => done(false)),
@@ -235,7 +268,7 @@ test('a silent connection, half a handshake and TLS 1.1 are closed', async () =>
     const error = await exchange(port, '', old).catch(thrown => thrown)
     assert.match(error.code, /ALERT_PROTOCOL_VERSION|ECONNRESET/)
   }
-  await serving(context().tls, work, { bounds: { headersTimeoutMs: 200 } })
+  await serving((await context()).tls, work, { bounds: { headersTimeoutMs: 200 } })
 })
 
 test('an unfinished handshake does not keep the server from closing', async () => {
@@ -248,12 +281,14 @@ test('an unfinished handshake does not keep the server from closing', async () =
     socket.write(Buffer.from([0x16]))
     assert.match((await exchange(port, head('GET /healthz'))).text, ' 200 ')
   }
-  await serving(context().tls, work, { bounds: { headersTimeoutMs: 1e8, bodyTimeoutMs: 1e8 } })
+  await serving((await context()).tls, work, {
+    bounds: { headersTimeoutMs: 1e8, bodyTimeoutMs: 1e8 },
+  })
   await closed
 })
 
 test('a server that is slow to shake hands gets one connection from a dial, and one from polls', async () => {
-  const { tls } = context()
+  const { tls } = await context()
   setTlsConnector(tls)
   await serving(tls, async port => {
     const accepted = []

@@ -65,6 +65,9 @@ test('roles include those below, and a prefix only its keys', () => {
   assert.is(roleProblem(grant, 'reader'), null)
   assert.is(roleProblem(grant, 'writer'), null)
   assert.is(roleProblem(grant, 'admin')?.code, 'forbidden')
+  for (const role of ['monitor', 'backup'] as const) {
+    assert.is(roleProblem({ ...grant, role }, 'reader')?.code, 'forbidden')
+  }
   assert.is(keyProblem(grant, 'tenant/a'), null)
   assert.is(keyProblem(grant, 'tenant')?.code, 'forbidden')
   assert.is(keyProblem(grant, 'other/tenant/a')?.code, 'forbidden')
