@@ -146,10 +146,10 @@ test('certificates are read again; one that cannot be used leaves the former', a
     OTEL_EXPORTER_OTLP_ENDPOINT: `https://127.0.0.1:${port}`,
     OTEL_EXPORTER_OTLP_CERTIFICATE: file,
   })
-  const reread = async (text: string): Promise<void> => {
+  const reread = async (text: string, signalled = readers): Promise<void> => {
     writeFileSync(file, text)
     lines = []
-    for (const read of readers) read()
+    for (const read of signalled) read()
     await until('a line', () => lines.length > 0)
   }
   try {
@@ -164,7 +164,7 @@ test('certificates are read again; one that cannot be used leaves the former', a
     await until('the second batch', () => taken.length === 2)
     server.setSecureContext(second)
     server.closeAllConnections()
-    await reread(second.cert)
+    await reread(second.cert, []) // a change is also noticed without a signal
     assert.equal(lines, ["reloaded the collector's certificates certificatesRead"])
     end(out)
     await until('the third batch', () => taken.length === 3)
