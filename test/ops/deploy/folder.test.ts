@@ -3,6 +3,7 @@ import {
   appendFileSync,
   chmodSync,
   existsSync,
+  mkdirSync,
   mkdtempSync,
   readdirSync,
   readFileSync,
@@ -201,6 +202,28 @@ test('run names a Procfile that foreman cannot read', () => {
   for (const text of [`\ufeff${procfile}`, `  --log-level debug\n${procfile}`]) {
     writeFileSync(at('::1/Procfile'), text)
     assert.match(shardglass('run prod/::1', 78), 'Procfile:1 must be NAME: COMMAND')
+  }
+})
+
+test('a process gets the same .env under run and under systemd, with the same warnings', () => {
+  const home = join(folder, 'machine')
+  mkdirSync(join(home, 'systemd'), { recursive: true })
+  const files = {
+    '.env': `export TZ="it's # here" # why\nSHARDGLASS_DATA=/big/disk\n`,
+    Procfile: 'kv1: echo "zone: $TZ" --data d\n',
+    'systemd/shardglass.target': '',
+    // Stands in for a node, and passes on what else Node is asked to run.
+    node: `#!/bin/sh\n[ "$2" = env ] && exec '${process.execPath}' "$@"\necho "zone: $TZ"\n`,
+  }
+  for (const [name, text] of Object.entries(files))
+    writeFileSync(join(home, name), text, { mode: 0o700 })
+  const unit = spawnSync('sh', [join(ROOT, 'ops/shardglass.sh'), 'shardkv'], {
+    cwd: home,
+    env: { ...process.env, NODE: join(home, 'node') },
+  })
+  for (const output of [shardglass('run machine', 1), `${unit.stdout}${unit.stderr}`]) {
+    assert.match(output, "zone: it's # here")
+    assert.match(output, '.env:2: SHARDGLASS_DATA has no effect on kv1')
   }
 })
 
