@@ -1,12 +1,12 @@
-// Where a replica's events go: to those who make metrics and spans of them, in the order given. What
-// fails in there is a fault of the program, and ends the process like any other.
+// Passes a replica's events to the sinks that make metrics, spans and log lines, in order. An
+// exception in a sink is a bug, and ends the process like any other.
 
 import type { Event, Now } from '../base/contract.ts'
 
-/** Gets the events of one step, with the time of that step. Called between two steps: be quick. */
+/** Receives the events and the time of one step. It runs between steps, so it must be fast. */
 export type EventSink = (events: readonly Event[], now: Now) => void
 
-/** One sink that gives what it gets to all of these. */
+/** Combines several sinks into one. */
 export function fanOut(sinks: readonly EventSink[]): EventSink {
   const [only] = sinks
   if (sinks.length === 1 && only !== undefined) return only

@@ -1,6 +1,6 @@
-// The names in Shardglass's traces: what nodes write, the archive indexes, and pages and commands read.
-// Conventions for consensus do not exist; so they are our own, below `shardglass.`, dotted lower case.
-// Keys and values are never in a span; a shard's number is.
+// The names and ids in Shardglass's traces, shared by nodes, the archive, the dashboard and
+// shardctl. OpenTelemetry has no conventions for consensus, so the names are our own, under
+// `shardglass.`. Spans never contain keys or values, only shard numbers and keyed hashes.
 
 import * as crypto from 'node:crypto'
 import { withoutLabel } from '../../replica/session-label.ts'
@@ -9,24 +9,32 @@ import { withoutLabel } from '../../replica/session-label.ts'
 export const SPAN = {
   /** One Paxos instance, written by the leader that proposed in its slot; root of its own trace. */
   instance: 'paxos.instance',
-  /** An acceptor's own view of one instance: refused, slow, sampled or asked for. */
+  /**
+   * An acceptor's view of one instance, written if it rejected or was slow, or during a deep trace.
+   */
   accept: 'paxos.accept',
   election: 'paxos.election',
-  /** One leader's time, from its election until it stepped down; in the trace of the election. */
+  /** One leadership, from its election until the leader stepped down; in the election's trace. */
   leadership: 'paxos.leadership',
-  /** Others vote in a group: from the proposal until it holds, by the leader that brought it about. */
+  /**
+   * A membership change, from its proposal until it takes effect; written by the proposing leader.
+   */
   members: 'paxos.members',
   /** A replica learned slots from another one's log. */
   catchUp: 'paxos.catch_up',
-  /** A replica took over another one's store. */
+  /** A snapshot transfer between two replicas. */
   snapshot: 'paxos.snapshot',
   /** A replica's start: log read, store opened, until it is ready. */
   recovery: 'node.recovery',
-  /** One group's way through one configuration: heard of, in its log, all shards settled. */
+  /**
+   * One group's progress through one configuration: received, logged, and all handoffs complete.
+   */
   reconfiguration: 'shardkv.reconfiguration',
-  /** One shard's move; `shardglass.side` tells giver from taker. Both are in one trace. */
+  /** One side of a shard's handoff, named by `shardglass.side`. Both sides are in one trace. */
   handoff: 'shardkv.handoff',
-  /** A change of keys in several groups; `shardglass.side` tells home from the others. All are in one trace. */
+  /**
+   * One shard's part of a transaction across groups. Coordinator and participants are in one trace.
+   */
   atomic: 'shardkv.atomic',
   /** A join, leave or move, on the shardmaster that decided it. */
   change: 'shardmaster.change',
@@ -44,20 +52,23 @@ export const SPAN = {
 
 export const AUDIT_CHECKS = ['quorum', 'ownership', 'configuration', 'state', 'handoff'] as const
 
-/** Of the archive's response to an export: the audit's logical time (traces/ownership-reports.ts). */
+/**
+ * A header of the archive's response to an export: the audit's logical time
+ * (traces/ownership-reports.ts).
+ */
 export const AUDIT_STAMP_HEADER = 'Shardglass-Audit-Stamp'
 
 export type SpanName = (typeof SPAN)[keyof typeof SPAN]
 
 /** Attributes. Times in µs, sizes in bytes, unless the name says otherwise. */
 export const ATTR = {
-  // Of the resource: which process wrote it (with service.name = shardkv | shardmaster,
-  // service.namespace = cluster, service.instance.id = kv1a or host:port).
+  // Resource attributes, which identify the writing process. Beside them are service.name (shardkv
+  // or shardmaster), service.namespace (the cluster) and service.instance.id (kv1a or host:port).
   group: 'shardglass.group',
   replica: 'shardglass.replica',
   /** Set by the archive on a span that came without the peer token: the name of its token. */
   sender: 'shardglass.sender',
-  // Of instances.
+  // Attributes of instances.
   slot: 'shardglass.slot',
   /** `round.replica`. */
   ballot: 'shardglass.ballot',
@@ -69,31 +80,34 @@ export const ATTR = {
   bytes: 'shardglass.batch.bytes',
   quorum: 'shardglass.quorum',
   members: 'shardglass.members',
-  // Of an `accepted` event, and of paxos.accept.
+  // Attributes of an `accepted` event, and of paxos.accept.
   acceptor: 'shardglass.acceptor',
-  /** How long after the proposal it was asked, where that was later. */
+  /** The delay between the proposal and the accept to this acceptor, if it was sent later. */
   asked: 'shardglass.asked_us',
   /** From receipt to the durable record, on the acceptor's clock. */
   durable: 'shardglass.durable_us',
-  /** From receipt until the answer left, on the acceptor's clock. */
+  /** From receipt until the response was sent, on the acceptor's clock. */
   answered: 'shardglass.answered_us',
   isQuorum: 'shardglass.made_quorum',
-  /** What a refusing acceptor had promised. */
+  /** The ballot that a rejecting acceptor had promised. */
   promised: 'shardglass.promised',
   /** ok | a reason in words (ballot, lease, behind, noQuorum, …). */
   outcome: 'shardglass.outcome',
   reason: 'shardglass.reason',
-  // Of handoffs and configurations.
+  // Attributes of handoffs and configurations.
   shard: 'shardglass.shard',
   config: 'shardglass.config',
-  /** giver | taker; of an atomic change home | other. */
+  /**
+   * Handoffs: giver (source) or taker (destination). Transactions: home (coordinator), other or
+   * waiter.
+   */
   side: 'shardglass.side',
   from: 'shardglass.from_group',
   to: 'shardglass.to_group',
   keys: 'shardglass.keys',
   shardBytes: 'shardglass.shard.bytes',
   chunks: 'shardglass.chunks',
-  /** Of what every replica of a group sees: whether the one that wrote the span led then. */
+  /** Whether the writing replica was the leader, for events that every replica sees. */
   isLeader: 'shardglass.is_leader',
   gained: 'shardglass.shards.gained',
   lost: 'shardglass.shards.lost',
@@ -102,9 +116,12 @@ export const ATTR = {
   actor: 'shardglass.actor',
   moved: 'shardglass.shards.moved',
   groups: 'shardglass.groups',
-  // Of requests. The key is there as a keyed hash only.
+  // Attributes of requests. A key appears only as a keyed hash.
   keyHash: 'shardglass.key_hash',
-  /** Of a slow or failed batch or transaction, comma-separated. Absent if there are too many. */
+  /**
+   * The keys of a slow or failed batch or transaction, comma-separated. Absent if there are too
+   * many.
+   */
   keyHashes: 'shardglass.key_hashes',
   shards: 'shardglass.shards',
   /** The group that should have served a request that has no slot. */
@@ -115,26 +132,26 @@ export const ATTR = {
   /** quorum | lease | stale | log. */
   readPath: 'shardglass.read_path',
   attempts: 'shardglass.attempts',
-  /** Of an attempt. */
+  /** The duration of one attempt. */
   took: 'shardglass.took_us',
-  /** The group and slot that decided a write; of a read, up to where it saw. */
+  /** The group and slot that decided a write, or the last slot that a read saw. */
   decidedGroup: 'shardglass.decided.group',
   decidedSlot: 'shardglass.decided.slot',
-  // Of a thinned instance, in place of its events: `replica:arrived after start/durable/answered` in
-  // µs, and where it was asked later `/asked`, comma-separated, and the other times after the start.
+  // A thinned instance has these instead of events. `acceptors` is a comma-separated list of
+  // `replica:arrival/durable/answered[/asked]` in µs. All times are relative to the span's start.
   acceptors: 'shardglass.acceptors',
   proposedAfter: 'shardglass.proposed_us',
   decidedAfter: 'shardglass.decided_us',
   appliedAfter: 'shardglass.applied_us',
   /**
-   * Between nodes and the archive alone, in place of the events of an instance that has no others than
-   * these: µs from its start until it was queued, proposed, decided, applied, each plus one, 0 for
-   * never; then for each `accepted` event its acceptor, µs from the start, and durable_us,
-   * answered_us, asked_us. Whoever asks the archive gets the events.
+   * A compact form of an ordinary instance's events, sent only to the archive, which unpacks it.
+   * First come the µs from the start until queued, proposed, decided and applied, each plus one, or
+   * 0 for never. Then, for each `accepted` event: its acceptor, µs from the start, durable_us,
+   * answered_us and asked_us.
    */
   packed: 'shardglass.events',
-  // Of elections, members, catch-ups, snapshots, recoveries.
-  /** Replicas that vote, and that did before: `0, 1, 3`. */
+  // Attributes of elections, membership changes, catch-ups, snapshots and recoveries.
+  /** The voters after and before a membership change: `0, 1, 3`. */
   voters: 'shardglass.voters',
   votersBefore: 'shardglass.voters.before',
   /** log | snapshot. */
@@ -148,8 +165,8 @@ export const ATTR = {
   leaderBefore: 'shardglass.leader.before',
   slotFrom: 'shardglass.slot.from',
   slotTo: 'shardglass.slot.to',
-  // Of the audit's evidence.
-  /** The id of the group's formation, which a forced recovery changes. */
+  // Attributes of the audit's evidence.
+  /** The id of the group's log, which a forced recovery changes. */
   log: 'shardglass.log',
   digest: 'shardglass.config.digest',
   /** Counts the ownership reports of one process. */
@@ -168,29 +185,34 @@ export const ATTR = {
 
 /** Events inside spans, each with its own time. */
 export const EVENT = {
-  /** Instance: the oldest command of the batch came in; accepts left; a quorum; run here. */
+  /**
+   * Instance: `queued` is the arrival of the batch's oldest command, and `proposed` the sending of
+   * its accepts.
+   */
   queued: 'queued',
   proposed: 'proposed',
-  /** With acceptor, asked_us, durable_us, answered_us; the time is the leader's, at the answer's arrival. */
+  /** An acceptor's response, timed by the leader at its arrival. */
   accepted: 'accepted',
   refused: 'refused',
   resent: 'resent',
-  /** The leader ceased to lead: what is decided there, the next one tells. */
+  /** The leader stepped down before the decision. The next leader's span has the outcome. */
   abandoned: 'abandoned',
   decided: 'decided',
   applied: 'applied',
-  /** Election: the leader was missed; votes; won, lost. */
+  /** Election: from the leader's timeout, through the promises, to the result. */
   suspected: 'suspected',
   prepare: 'prepare',
   promise: 'promise',
   won: 'won',
   lost: 'lost',
-  /** Configuration: known to the leader, in this group's log, every shard where it belongs. */
+  /** Configuration: received by the leader, logged by the group, and all its handoffs complete. */
   heard: 'heard',
   adopted: 'adopted',
   settled: 'settled',
-  /** Handoff: on the giver planned, chunk…, frozen, chunk…, acknowledged, released, swept; on the taker
-   * awaited, chunk…, installed. */
+  /**
+   * Handoff. Source: planned, chunk…, frozen, chunk…, acknowledged, released, swept. Destination:
+   * awaited, chunk…, installed.
+   */
   planned: 'planned',
   frozen: 'frozen',
   awaited: 'awaited',
@@ -200,12 +222,15 @@ export const EVENT = {
   released: 'released',
   cancelled: 'cancelled',
   swept: 'swept',
-  /** Atomic change: another shard holds its keys for it, and has done or undone its part. */
+  /** Transaction: a participant has locked its keys, and later committed or aborted its part. */
   held: 'held',
   finished: 'finished',
-  /** Request: passed on, asked again. */
+  /** Request: one attempt at a replica, local or forwarded. */
   attempt: 'attempt',
-  /** Recovery: log and store were read; all that is decided is applied, and a leader known. */
+  /**
+   * Recovery: the log and store were read; then all decided slots are applied and a leader is
+   * known.
+   */
   recovered: 'recovered',
   ready: 'ready',
   /** Ownership: shards served without a break since the previous report, and the other served ones. */
@@ -216,34 +241,36 @@ export const EVENT = {
 export type TraceIds = { readonly traceId: string; readonly spanId: string }
 
 /**
- * Ids of an instance's trace, which anyone can compute: the log is named by its group's formation.
- * Each leader that proposes in the slot writes its own span there, told apart by the ballot.
+ * The ids of an instance's span, which any process can compute from the log and the slot. Each
+ * leader that proposes in the slot writes its own span into that trace, identified by its ballot.
  */
 export function instanceIds(log: LogName, slot: number, ballot: string): TraceIds {
   const traceId = instanceTraceId(log, slot)
   return { traceId, spanId: spanIdOf(`${traceId}/${ballot}`) }
 }
 
-/** A group's log: another formation of the same group is another log. */
+/**
+ * Identifies a group's log. `formation` changes when the group is recovered or bootstrapped anew.
+ */
 export type LogName = {
   readonly cluster: string
   readonly gid: number
   readonly formation: string
 }
 
-/** An election's trace; the leader's time is in it too. */
+/** The trace of an election, which also holds the span of the resulting leadership. */
 export function electionTraceId(log: LogName, ballot: string): string {
   return digest('election', log.cluster, log.gid, log.formation, ballot).slice(0, 32)
 }
 
-/** `number`: of the change among all of the group's members. */
+/** `number` counts the membership changes of the log. */
 export function membersTraceId(log: LogName, number: number): string {
   return digest('members', log.cluster, log.gid, log.formation, number).slice(0, 32)
 }
 
 /**
- * Begins with 16 bits of the log and 32 of the slot: neighbours in a log are neighbours in an index,
- * which then grows at its end and is not written all over. The rest is as good as drawn.
+ * The id begins with 16 bits for the log and 32 for the slot, so that consecutive slots are
+ * adjacent in the archive's index and inserts append to it. The rest is a hash.
  */
 export function instanceTraceId(log: LogName, slot: number): string {
   const { cluster, gid, formation } = log
@@ -253,7 +280,7 @@ export function instanceTraceId(log: LogName, slot: number): string {
 
 let latest: { readonly log: LogName; readonly mark: string } | null = null
 
-/** Of the log that was asked for last it is known: a node asks for its own, slot after slot. */
+/** Caches the last log's prefix, since a node requests its own for every slot. */
 function logMark(log: LogName): string {
   if (latest?.log !== log) {
     latest = { log, mark: digest('log', log.cluster, log.gid, log.formation).slice(0, 4) }
@@ -266,7 +293,10 @@ export function handoffTraceId(cluster: string, config: number, shard: number): 
   return digest('handoff', cluster, config, shard).slice(0, 32)
 }
 
-/** One trace for a change of keys in several groups, by the request that asked for it; the span is that of home. */
+/**
+ * One trace for a transaction across groups, derived from its request id. The span id is the
+ * coordinator's.
+ */
 export function atomicIds(
   cluster: string,
   { client, number }: { readonly client: string; readonly number: number },
@@ -275,7 +305,7 @@ export function atomicIds(
   return { traceId, spanId: spanIdOf(`atomic/${traceId}`) }
 }
 
-/** One trace for a configuration: the change that made it, and each group's way through it. */
+/** One trace for a configuration: the change that made it, and each group's progress through it. */
 export function configTraceId(cluster: string, config: number): string {
   return digest('config', cluster, config).slice(0, 32)
 }
@@ -285,7 +315,7 @@ export function auditTraceId(cluster: string, ...subject: readonly (string | num
   return digest('audit', cluster, ...subject).slice(0, 32)
 }
 
-/** The span of that name and author inside a computed trace. */
+/** A span id derived from a name that is unique within its trace. */
 export function spanIdOf(name: string): string {
   return sha256(name).slice(0, 16)
 }
@@ -294,7 +324,7 @@ function digest(...parts: readonly (string | number)[]): string {
   return sha256(parts.join('/'))
 }
 
-/** Half the time where Node has it in one call (from 20.12 on). */
+/** `crypto.hash` (Node 20.12 and later) takes half the time. */
 function sha256(text: string): string {
   if (typeof crypto.hash === 'function') return crypto.hash('sha256', text, 'hex')
   return crypto.createHash('sha256').update(text).digest('hex')

@@ -1,5 +1,5 @@
-// An acceptor's own spans: of instances that it refused or was slow in, and of all while somebody wants
-// to look deeper. Otherwise its timings ride in its answers, and the leader's span has them.
+// An acceptor's own spans, written for rejected or slow accepts, and for all during a deep trace.
+// Otherwise its timings travel in its responses, and appear in the leader's span.
 
 import { type Ballot, formatBallot } from '../../paxos/ballot.ts'
 import type { PaxosEvent } from '../../paxos/event.ts'
@@ -9,11 +9,11 @@ import type { SpanContext } from './span-context.ts'
 
 type Of<T extends PaxosEvent['type']> = Extract<PaxosEvent, { type: T }>
 
-/** From receipt to answer; a disk that works takes a few ms. */
+/** The time from receipt to response that counts as slow. A healthy disk takes a few ms. */
 const SLOW_MICROS = 50_000
 
 export class Acceptances {
-  /** Until then, monotonic µs, every answer is a span. */
+  /** Until this time in monotonic µs, every response gets a span. */
   deepUntil = Number.NEGATIVE_INFINITY
   private readonly context: SpanContext
 
@@ -44,7 +44,7 @@ export class Acceptances {
     })
   }
 
-  /** `acceptor`: not this replica, but one of whose answer this leader tells. */
+  /** `acceptor` is set when a leader writes the span for another replica's late response. */
   tell(told: {
     readonly slot: number
     readonly acceptor?: number

@@ -1,6 +1,5 @@
-// The way of batches to the archive: one request of OTLP/HTTP in protobuf, with the nodes' own
-// credential. Spans are encoded straight from what the node keeps of them, a few in each turn of the
-// event loop: clients do not wait for a batch.
+// Sends batches of spans to the archive, as OTLP/HTTP in protobuf with the peer token. A batch is
+// encoded directly from the node's records, in slices, so that requests are served in between.
 
 import type { IncomingHttpHeaders } from 'node:http'
 import { setImmediate as nextTurn } from 'node:timers/promises'
@@ -24,7 +23,7 @@ export type OnStamp = (stamp: string) => void
 
 const SEND_MS_MAX = 3_000
 
-/** Encoding so many instances takes 0.3 ms. */
+/** Encoding this many instances takes 0.3 ms. */
 const SLICE_SPANS = 64
 
 export function archiveSender(
@@ -44,7 +43,7 @@ export function archiveSender(
   }
 }
 
-/** Messages of protobuf, one after the other, are one that has the fields of all. */
+/** Concatenated protobuf messages form one message with the fields of all. */
 async function encoded(batch: readonly Queued[], encoder: SpanEncoder): Promise<Uint8Array> {
   const parts: Uint8Array[] = []
   for (let from = 0; from < batch.length; from += SLICE_SPANS) {

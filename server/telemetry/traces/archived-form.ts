@@ -1,4 +1,4 @@
-// A node's own spans in the shape in which the archive answers: who reads one can read the other.
+// Converts a node's spans to the shape of the archive's responses, so that one client reads both.
 
 import type { z } from 'zod'
 import type { archivedSpan, instanceLine } from '../otlp/archive-responses.ts'

@@ -1,5 +1,5 @@
-// How a replica comes to know what it missed: its start, slots from others' logs, snapshots of others'
-// stores. A catch-up is one span however many questions it took.
+// The spans of a replica's startup, of catching up from another replica's log, and of snapshots. A
+// catch-up is one span, however many fetches it takes.
 
 import type { PaxosEvent } from '../../paxos/event.ts'
 import { ATTR, EVENT, SPAN, type SpanName } from '../otlp/span-model.ts'
@@ -14,9 +14,9 @@ type Told = {
   readonly events: readonly SpanEvent[]
 }
 
-/** A catch-up that went on longer is told in parts. */
+/** A catch-up with more chunks is split into several spans. */
 const CHUNKS_MAX = 100
-/** No part for so long: it is over, for the leader's own messages filled the rest. */
+/** A catch-up without a chunk for this long is over: the leader's accepts have filled the rest. */
 const QUIET_MICROS = 5_000_000
 
 type CatchUp = {
@@ -34,7 +34,7 @@ export class CatchingUp {
   private opened: SpanEvent[] = []
   private readonly startedAt: number
 
-  /** `startedAt`: when the process began, monotonic µs. */
+  /** `startedAt` is the start of the process, in monotonic µs. */
   constructor(context: SpanContext, startedAt: number) {
     this.context = context
     this.startedAt = startedAt
@@ -85,7 +85,7 @@ export class CatchingUp {
     if (event.isLevel || catchUp.chunks.length >= CHUNKS_MAX) this.end(catchUp)
   }
 
-  /** After the events of a step. */
+  /** Call after the events of each step. */
   settle(): void {
     const { catchUp } = this
     if (catchUp !== null && this.context.now - catchUp.lastAt > QUIET_MICROS) this.end(catchUp)

@@ -1,5 +1,5 @@
-// A configuration's trace: the change that made it, on the shardmaster, and each group's way through it.
-// The trace is computed from its number, so all write into the same one without a message.
+// The trace of a configuration: the change on the shardmaster, and each group's progress through
+// it. The trace id is computed from the configuration's number, so no context has to be propagated.
 
 import type { ShardkvEvent } from '../../shardkv/event.ts'
 import type { Cause } from '../../shardmaster/config.ts'
@@ -22,14 +22,14 @@ type Of<T extends (ShardkvEvent | ShardmasterEvent)['type']> = Extract<
   { type: T }
 >
 
-/** Configurations that were heard of and are not settled; more wait only where much is wrong. */
+/** Bounds the unsettled configurations that are tracked. A healthy cluster has far fewer. */
 const OPEN_MAX = 256
 
 export class Configurations {
   private readonly context: SpanContext
   private readonly held: HeldSpans
   private readonly instances: Instances
-  /** config → when it was heard of. */
+  /** Configuration number → when the leader received it. */
   private readonly heard = new Map<number, number>()
   private readonly adopted = new Map<number, { readonly event: Of<'configAdopted'>; at: number }>()
 
@@ -48,7 +48,7 @@ export class Configurations {
     this.adopted.set(event.config, { event, at: this.context.timeOf(event.loggedMs) })
   }
 
-  /** All that was adopted up to there is settled. */
+  /** Ends the spans of all adopted configurations up to this one. */
   onSettled({ config, isLeader }: Of<'configSettled'>): void {
     for (const [num, { event, at }] of this.adopted) {
       if (num <= config) this.tellSettled(event, at, isLeader)

@@ -1,5 +1,6 @@
-// Elections, leaders, and who votes. The trace of an election is computed from its ballot, so the time of the leader
-// that it made is in it too, and every candidate has one of its own.
+// The spans of elections, leaderships and membership changes. An election's trace id is computed
+// from its ballot, so each candidate has its own trace, which also holds the leadership that
+// follows.
 
 import { type Ballot, formatBallot } from '../../paxos/ballot.ts'
 import type { PaxosEvent, PromiseTiming } from '../../paxos/event.ts'
@@ -11,7 +12,7 @@ import type { SpanContext } from './span-context.ts'
 type Of<T extends PaxosEvent['type']> = Extract<PaxosEvent, { type: T }>
 type Ended = Of<'electionWon'> | Of<'electionLost'>
 
-/** A replica that is cut off tries for ever: of its vain attempts one is told in so long. */
+/** A partitioned replica retries for ever, so its timeouts get only one span per this interval. */
 const VAIN_MICROS = 10_000_000
 
 export class Elections {
@@ -50,7 +51,7 @@ export class Elections {
   onLost(event: Of<'electionLost'>): void {
     const { context } = this
     const { reason, preparedAt } = event
-    // Nobody promised anything: it only asked whether it might.
+    // It timed out before sending prepares, while it was still asking for support.
     const isVain = preparedAt === 0 && reason === 'timeout'
     if (isVain) {
       this.vain += 1
@@ -85,7 +86,7 @@ export class Elections {
     )
   }
 
-  /** One span for each change, however many replicas see it. */
+  /** Only the proposing leader writes the span, although every replica sees the change. */
   onMembers({ slot, formation, before, proposedAt }: Of<'membersChanged'>): void {
     const { context } = this
     if (proposedAt === null) return
@@ -112,12 +113,15 @@ export class Elections {
     )
   }
 
-  /** Of the one that was won; leaderships are below it. */
+  /** The span id of the won election, which is the parent of the leadership. */
   private spanId(traceId: string): string {
     return spanIdOf(`election/${traceId}/${this.context.author}`)
   }
 
-  /** Who lost may ask again with the same ballot: one span would pass for the other sent again. */
+  /**
+   * A loser may retry with the same ballot. With equal ids, the archive would drop the second span
+   * as a duplicate.
+   */
   private lostSpanId(traceId: string, startedAt: number): string {
     return spanIdOf(`election/${traceId}/${this.context.author}/${startedAt}`)
   }

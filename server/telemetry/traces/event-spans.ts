@@ -1,5 +1,5 @@
-// The switch from what the core tells to spans. Every event is here: one that nobody thought of does
-// not compile.
+// Dispatches the core's events to the classes that make spans. The switches are exhaustive, so a
+// new event does not compile until it is traced or explicitly ignored.
 
 import { unreachable } from '../../base/assert.ts'
 import type { Event, Now } from '../../base/contract.ts'
@@ -16,7 +16,7 @@ import { OwnershipReports } from './ownership-reports.ts'
 import type { SpanContext } from './span-context.ts'
 import { AtomicChanges } from './transactions.ts'
 
-/** Told for each slot; looked at first. */
+/** The events of every slot, which are dispatched first. */
 type Frequent =
   | 'acceptAnswered'
   | 'applied'
@@ -30,9 +30,9 @@ export class EventSpans {
   readonly instances: Instances
   readonly acceptances: Acceptances
   readonly ownership: OwnershipReports
-  /** µs of the core's clock. Until then nothing is kept of what is told for each slot. */
+  /** Until this time in µs of the core's clock, the events of single slots are not traced. */
   pausedUntil = Number.NEGATIVE_INFINITY
-  /** Instances that ended in pauses. */
+  /** The instances that ended while tracing was paused. */
   missed = 0
   private readonly context: SpanContext
   private readonly elections: Elections
@@ -43,7 +43,7 @@ export class EventSpans {
   private readonly audit: AuditSpans
   private readonly held: HeldSpans
 
-  /** `startedAt`: when the process began, monotonic µs. */
+  /** `startedAt` is the start of the process, in monotonic µs. */
   constructor(context: SpanContext, startedAt: number) {
     this.context = context
     this.held = new HeldSpans(context)
@@ -70,7 +70,7 @@ export class EventSpans {
     this.catchingUp.settle()
   }
 
-  /** Tells what is still open as it stands. */
+  /** Emits the open spans as they are. */
   stop(): void {
     this.instances.stop()
     this.handoffs.stop()
@@ -135,7 +135,7 @@ export class EventSpans {
       case 'formed':
         return this.context.formed(event.formation)
       case 'recovered':
-        // In the same step comes what the log makes the replica apply again.
+        // The rest of this step's events come from replaying the log.
         this.context.isReplay = true
         if (event.formation !== null) this.context.formed(event.formation)
         return this.catchingUp.onRecovered(event)
@@ -150,7 +150,7 @@ export class EventSpans {
       case 'membersChanged':
         this.context.onMembers(event)
         return this.elections.onMembers(event)
-      // In the span of the election or the instance; the rest is for metrics alone.
+      // These are part of an election's or an instance's span, or only for metrics.
       case 'electionStarted':
       case 'outdated':
       case 'resent':

@@ -1,5 +1,6 @@
-// Each side of a shard's move, as its group sees it: from the configuration on, the giver until the shard is
-// deleted, the taker until it serves. Both write into one computed trace.
+// The spans of a handoff, one for each side, in one computed trace. Both begin at the
+// configuration. The source's (`giver`) ends when the shard is deleted, and the destination's
+// (`taker`) when it serves.
 
 import type { ShardkvEvent } from '../../shardkv/event.ts'
 import { ATTR, EVENT, handoffTraceId, SPAN, spanIdOf } from '../otlp/span-model.ts'
@@ -24,17 +25,17 @@ type Move = {
   isReleased: boolean
 }
 
-/** Of more parts, only the count is told. */
+/** Further chunks are only counted. */
 const CHUNK_EVENTS_MAX = 64
-/** Shards on the move here at once, and those whose end was never seen. */
+/** Bounds the open handoffs, including those whose end was never seen. */
 const MOVES_MAX = 4096
-/** A large shard takes long to delete: its span does not wait for it. */
+/** How long a span waits for the shard's deletion, which is slow for a large shard. */
 const SWEEP_MS_MAX = 2_000
 
 export class Handoffs {
   private readonly context: SpanContext
   private readonly held: HeldSpans
-  /** `side/config/shard` → what is known of it. */
+  /** The open handoffs, keyed by `side/config/shard`. */
   private readonly moves = new Map<string, Move>()
   private readonly sweeping = new Set<NodeJS.Timeout>()
 
@@ -55,7 +56,7 @@ export class Handoffs {
     move.keys = keys
     move.bytes = bytes
     this.add(move, EVENT.frozen, this.at(event), { [ATTR.slot]: slot })
-    // All groups left: it stays here, and the configuration that moves it on begins anew.
+    // All groups have left. The shard stays here until a later configuration starts a new handoff.
     if (to === 0) this.end(move, { outcome: 'stranded', isOld: this.isOld(event), isLeader })
   }
 
@@ -121,7 +122,7 @@ export class Handoffs {
     this.end(move, { outcome: 'ok', isOld: this.isOld(event), isLeader: event.isLeader })
   }
 
-  /** What was released and is still being deleted is told as it is. */
+  /** Ends the spans of released shards without waiting for their deletion. */
   stop(): void {
     for (const timer of this.sweeping) clearTimeout(timer)
     this.sweeping.clear()

@@ -1,11 +1,14 @@
-// Spans of what every replica of a group sees alike: its leader writes them. A follower holds its own
-// for a while, and writes them if it becomes the leader meanwhile: the one before may have died, or
-// may have lost the leadership, with the span unwritten. Written twice they have two authors.
+// Spans for events that every replica of a group sees; only the leader writes them. A follower
+// holds its copies briefly, and writes them if it becomes leader, since its predecessor may have
+// died first. A span that is written twice has two different authors.
 
 import type { SpanSource } from './span.ts'
 import type { SpanContext } from './span-context.ts'
 
-/** An election takes a second at most; older news was written by whoever led then. */
+/**
+ * An election takes about a second at most, so older spans were written by the leader of their
+ * time.
+ */
 export const HELD_MICROS = 10_000_000
 export const HELD_MAX = 1_000
 
@@ -21,12 +24,12 @@ export class HeldSpans {
     const { context } = this
     if (context.leading !== null) return context.spans(source)
     this.forget()
-    // The newest are those that are likeliest to be unwritten.
+    // Drop the oldest: the newest are the most likely to be unwritten.
     if (this.held.length >= HELD_MAX) this.held.shift()
     this.held.push({ at: context.now, source })
   }
 
-  /** This replica leads now. */
+  /** Writes the held spans, once this replica leads. */
   release(): void {
     this.forget()
     for (const { source } of this.held) this.context.spans(source)

@@ -1,5 +1,5 @@
-// One proposed slot, from the leader's point of view: kept as the core told it, and made a span of only
-// when it is exported or asked for. Times are µs of the core's clock until then.
+// The leader's record of one proposed slot. It keeps the core's event as it is, and becomes a span
+// only when it is exported or requested. Times are µs of the core's clock until then.
 
 import { formatBallot } from '../../paxos/ballot.ts'
 import type { AcceptorTiming, PromiseTiming, ProposalStats } from '../../paxos/event.ts'
@@ -13,7 +13,7 @@ import {
   type SpanSource,
 } from './span.ts'
 
-/** Phase 1, for what a new leader inherited. */
+/** The timings of phase 1, for a slot that a new leader inherited. */
 export type Phase1 = {
   readonly preparedAt: number
   readonly promises: readonly PromiseTiming[]
@@ -26,13 +26,13 @@ export type GroupFacts = {
   readonly log: LogName
   readonly quorum: number
   readonly members: number
-  /** Their ids: `0, 1, 3`. */
+  /** The voters' ids: `0, 1, 3`. */
   readonly voters: string
-  /** From the core's µs to µs since 1970. */
+  /** Added to the core's µs to get µs since 1970. */
   readonly offset: number
 }
 
-/** What is slower than this is not ordinary, µs. */
+/** A slower instance is not ordinary, and is never thinned. */
 const SLOW_MICROS = 50_000
 
 export class InstanceRecord implements SpanSource {
@@ -41,13 +41,13 @@ export class InstanceRecord implements SpanSource {
   readonly group: GroupFacts
   readonly phase1: Phase1 | null
   readonly abandoned: Abandoned | null
-  /** 0: not decided as far as this replica saw. */
+  /** 0 if this replica did not see the decision. */
   readonly decidedAt: number
   readonly isLearned: boolean
   /** When this record was made. */
   readonly toldAt: number
   appliedAt = 0
-  /** It was handed on: what comes later is not in the span. */
+  /** The record was passed to the exporters, so later responses are not part of its span. */
   isClosed = false
   private late: AcceptorTiming[] | null = null
   private knownIds: TraceIds | null = null
@@ -74,7 +74,7 @@ export class InstanceRecord implements SpanSource {
     return this.facts.slot
   }
 
-  /** False: a repeated answer, which changes nothing. */
+  /** Adds a response that came after the decision. Returns false for a duplicate. */
   addLate(timing: AcceptorTiming): boolean {
     if (this.facts.acceptors.some(({ replica }) => replica === timing.replica)) return false
     if (this.late?.some(({ replica }) => replica === timing.replica)) return false
@@ -83,7 +83,7 @@ export class InstanceRecord implements SpanSource {
     return true
   }
 
-  /** Nothing more can come: every member answered, and it was applied. */
+  /** Whether every member has responded and the slot is applied, so that nothing can be added. */
   get isComplete(): boolean {
     const answers = this.facts.acceptors.length + (this.late?.length ?? 0)
     return this.appliedAt !== 0 && answers >= this.group.members
@@ -96,7 +96,7 @@ export class InstanceRecord implements SpanSource {
     return this.decidedAt - proposedAt < SLOW_MICROS
   }
 
-  /** Asked for by each kept request that it decided, too. */
+  /** Cached, since each traced request of this slot links to them. */
   get ids(): TraceIds {
     const { slot, ballot } = this.facts
     this.knownIds ??= instanceIds(this.group.log, slot, formatBallot(ballot))
@@ -126,7 +126,7 @@ export class InstanceRecord implements SpanSource {
     return this.abandoned === null ? 'ok' : 'unset'
   }
 
-  /** Attributes and events into whatever form is wanted; returns the end, µs since 1970. */
+  /** Writes the attributes and events to `form`. Returns the span's end in µs since 1970. */
   tell(form: SpanForm, isThin: boolean): number {
     const moments = this.moments()
     this.tellAttributes(form)
@@ -135,12 +135,15 @@ export class InstanceRecord implements SpanSource {
     return Math.max(this.start, this.wall(this.endAmong(moments)))
   }
 
-  /** Whether all its events have a place among the packed ones, as nearly always. */
+  /** Whether ATTR.packed can represent all its events, which is nearly always so. */
   get isPackable(): boolean {
     return this.phase1 === null && this.abandoned === null && this.facts.resends.length === 0
   }
 
-  /** As `tell`, with the events as one list of numbers (ATTR.packed): for the archive alone. */
+  /**
+   * Like `write`, with the events as one list of numbers (ATTR.packed). Only the archive reads
+   * that.
+   */
   tellPacked(form: PackedForm): number {
     const { facts, start, decidedAt, appliedAt } = this
     const after = (at: number): number => (at === 0 ? 0 : this.wall(at) - start + 1)
@@ -157,7 +160,10 @@ export class InstanceRecord implements SpanSource {
     return Math.max(start, this.wall(end))
   }
 
-  /** Who was asked later held nobody up: its answer may come after the end. */
+  /**
+   * The span ends with its last event, ignoring acceptors that got the accept late: they delayed
+   * nothing.
+   */
   private endAmong(moments: readonly Moment[]): number {
     for (let index = moments.length - 1; index >= 0; index--) {
       const moment = moments[index]
@@ -195,7 +201,7 @@ export class InstanceRecord implements SpanSource {
     return this.late === null ? acceptors : [...acceptors, ...this.late]
   }
 
-  /** In order of time; what happened at once, in the order of the protocol. */
+  /** The events in order of time, and simultaneous ones in the order of the protocol. */
   private moments(): readonly Moment[] {
     const { facts, phase1 } = this
     const moments: Moment[] = []
@@ -243,12 +249,12 @@ export class InstanceRecord implements SpanSource {
     }
   }
 
-  /** µs after the proposal. */
+  /** How many µs after the proposal the accept was sent to this acceptor. */
   private askedAfter({ askedAt }: AcceptorTiming): number {
     return askedAt - this.facts.proposedAt
   }
 
-  /** What the events would have said, in as little as can be. */
+  /** Summarizes the events in a few attributes, for a thinned span. */
   private tellGist(form: SpanForm): void {
     const { facts, decidedAt, appliedAt, start } = this
     const after = (at: number): number => this.wall(at) - start
@@ -278,7 +284,7 @@ type Moment = {
   readonly name: string
   /** µs of the core's clock. */
   readonly at: number
-  /** Of an acceptor, the `place`-th that came. */
+  /** For an `accepted` event, the response; `rank` is its position in order of arrival. */
   readonly answer: AcceptorTiming | null
   readonly place: number
   readonly more: Attributes
@@ -288,7 +294,7 @@ function moment(name: string, at: number, more: Attributes = NONE): Moment {
   return { name, at, answer: null, place: 0, more }
 }
 
-/** Sorted in place: nearly in order already, which Array.sort makes no use of for so few. */
+/** An insertion sort in place, which beats Array.sort for a few nearly sorted items. */
 function inOrder(moments: Moment[]): readonly Moment[] {
   for (let from = 1; from < moments.length; from++) {
     const one = moments[from]

@@ -1,6 +1,6 @@
-// The leader's instances. Each stays open after its decision until every member answered and it was
-// applied, or for a bound: then it goes to the exporters. The last ones are kept besides, for a look at
-// a node whose archive is away. Slots come in order, so a ring finds them without a map.
+// The leader's instances. Each stays open after its decision until all members have responded and
+// it is applied, or until a timeout, and then goes to the exporters. The latest are also kept in a
+// ring, so that a node can show them while the archive is down.
 
 import { compareBallots } from '../../paxos/ballot.ts'
 import type { AcceptorTiming, PaxosEvent, ProposalStats } from '../../paxos/event.ts'
@@ -12,17 +12,17 @@ import type { SpanContext } from './span-context.ts'
 
 type Of<T extends PaxosEvent['type']> = Extract<PaxosEvent, { type: T }>
 
-/** A follower that has not answered by then is down, or as good as. */
+/** A follower that has not responded by then counts as down. */
 const OPEN_MICROS_MAX = 500_000
 /** A power of two. */
 const RING_SLOTS = 1024
-/** So many closed ones are forgotten at once. */
+/** Closed records are removed from the open list in batches of this size. */
 const PLACES_LEFT = 256
 
 export class Instances {
   private readonly context: SpanContext
   private readonly acceptances: Acceptances
-  /** Slot modulo its length → the newest record of a slot there. */
+  /** Slot modulo RING_SLOTS → the newest record of such a slot. */
   private readonly ring: (InstanceRecord | null)[] = new Array(RING_SLOTS).fill(null)
   /** Not closed yet, oldest first, from `first` on. */
   private open: InstanceRecord[] = []
@@ -68,7 +68,7 @@ export class Instances {
     else if (record.isComplete) this.close(record)
   }
 
-  /** Most replicas follow, and have nothing open. */
+  /** Returns at once on followers, which have no open records. */
   onApplied({ from, to }: Of<'applied'>): void {
     if (this.first === this.open.length) return
     for (let slot = Math.max(from, to - RING_SLOTS + 1); slot <= to; slot++) {
@@ -79,7 +79,7 @@ export class Instances {
     }
   }
 
-  /** Closes what was told before this time, in µs; forgets what is closed. */
+  /** Closes the records that were made before this time in µs, and drops closed ones. */
   sweep(before: number): void {
     for (; this.first < this.open.length; this.first++) {
       const record = this.open[this.first]
@@ -92,7 +92,7 @@ export class Instances {
     this.first = 0
   }
 
-  /** After the events of a step. */
+  /** Call after the events of each step. */
   settle(): void {
     if (this.first < this.open.length) this.sweep(this.context.now - OPEN_MICROS_MAX)
   }
@@ -161,14 +161,14 @@ export class Instances {
     return this.group
   }
 
-  /** Only what was proposed in its election went through phase 1 for itself. */
+  /** Only slots that the election itself proposed went through phase 1. */
   private phase1Of({ slot, ballot, origin }: ProposalStats): Phase1 | null {
     const { won } = this
     if (origin === 'own' || won === null || slot >= won.barrier) return null
     return compareBallots(won.ballot, ballot) === 0 ? won : null
   }
 
-  /** An acceptor that was away answers what was proposed meanwhile: the instance's span has left. */
+  /** A response that comes after the instance's span was exported gets a span of its own. */
   private onAnswerTo({ facts }: InstanceRecord, timing: AcceptorTiming): void {
     const { time } = this.context
     const { slot, ballot, proposedAt } = facts
@@ -193,7 +193,7 @@ export class Instances {
     this.context.spans(record)
   }
 
-  /** One timer while something is open; an idle replica is not woken. */
+  /** One timer runs while any record is open, so an idle replica is not woken. */
   private arm(): void {
     if (this.timer !== null) return
     this.timer = setTimeout(() => {

@@ -1,7 +1,7 @@
-// The OpenTelemetry side: the only file that knows the SDK. A span of ours becomes one of the SDK's,
-// with the ids and times that it has already, and its serializers make the request. Loaded where a
-// collector is named, for it costs each start time and the process memory; the archive gets the same
-// spans in bytes of our own making (span-encoder.ts).
+// The only file that uses the OpenTelemetry SDK. It converts spans to the SDK's, with their
+// existing ids and times, and lets its serializers build the request. It is loaded only if a
+// collector is configured, since the SDK costs startup time and memory. The archive gets the same
+// spans from span-encoder.ts.
 
 import { X509Certificate } from 'node:crypto'
 import type { Agent } from 'node:http'
@@ -44,7 +44,7 @@ export type CollectorOptions = {
   readonly onReread: Life['onReread']
 }
 
-/** The way to whatever collector OTEL_EXPORTER_OTLP_* names. */
+/** A sender to the collector that OTEL_EXPORTER_OTLP_* names. */
 export async function collectorSender(options: CollectorOptions): Promise<Sender> {
   const { resource, encoding, log, onReread } = options
   const warn = (text: string): void => log('warn', text)
@@ -81,15 +81,15 @@ function certificateStamps(): string {
   return variables.map(([, path = '']) => stampOf(path)).join()
 }
 
-/** From the environment, and from the files with certificates that it names. */
+/** Reads the exporter's options from the environment, and the certificate files that it names. */
 function optionsNow(warn: (text: string) => void, headers: Readonly<Record<string, string>> = {}) {
-  // What its packages find wrong there.
+  // Report the SDK's own warnings about these options.
   const logger = { error: warn, warn, info() {}, debug() {}, verbose() {} }
   diag.setLogger(logger, { logLevel: DiagLogLevel.WARN, suppressOverrideMessage: true })
   return convertLegacyHttpOptions({}, 'TRACES', 'v1/traces', headers)
 }
 
-/** With the certificates that the files hold now; null where they cannot be used. */
+/** A new agent with the current certificate files, or null if they are unusable. */
 async function agentAgain(protocol: string, log: Log): Promise<Agent | null> {
   const problems: string[] = []
   const agent = await optionsNow(text => problems.push(text)).agentFactory(protocol)
@@ -109,7 +109,9 @@ async function agentAgain(protocol: string, log: Log): Promise<Agent | null> {
   return null
 }
 
-/** Throws for certificates or a key that are none. Whom to trust is not looked at by TLS itself. */
+/**
+ * Throws on an invalid certificate or key. `createSecureContext` does not validate the CAs itself.
+ */
 function refuseWrong(options: SecureContextOptions): void {
   createSecureContext(options)
   for (const trusted of [options.ca ?? []].flat()) new X509Certificate(trusted)
@@ -124,7 +126,7 @@ function spanMaker(resource: Resource): SpanMaker {
       .resourceFromAttributes(resourceAttributes(resource))
       .merge(resources.detectResources({ detectors: [resources.envDetector] })),
     idGenerator: maker,
-    // What comes here was chosen already.
+    // Sampling has already happened.
     sampler: new tracing.AlwaysOnSampler(),
     spanLimits: { eventCountLimit: 512, linkCountLimit: 1_024 },
     spanProcessors: [maker],
@@ -145,7 +147,9 @@ const STATUS = {
   error: SpanStatusCode.ERROR,
 } as const
 
-/** Makes SDK spans with given ids: it is the generator that the SDK asks, and the one told of the end. */
+/**
+ * Makes SDK spans with given ids, by acting as both the SDK's id generator and its span processor.
+ */
 class SpanMaker {
   tracer: Tracer | null = null
   private next: Span | null = null

@@ -1,10 +1,10 @@
-// What the environment says about a collector, in the variables that OpenTelemetry's specification names.
-// An empty one is as one that is not set; a value that is not known is left out, with a warning. Those
-// that the SDK's own packages read (headers, timeout, compression, certificates) are only checked here.
+// Reads a collector's settings from OpenTelemetry's standard environment variables. An empty
+// variable counts as unset, and an unknown value is ignored with a warning. The variables that the
+// SDK reads itself (headers, timeout, compression, certificates) are only checked here.
 
 import { validateHeaderName, validateHeaderValue } from 'node:http'
 
-/** Of the bodies that go there. */
+/** The encoding of requests to the collector. */
 export type Encoding = 'json' | 'protobuf'
 type Environment = Readonly<Record<string, string | undefined>>
 type Warn = (text: string) => void
@@ -17,14 +17,14 @@ export function isDisabled(env: Environment, warn: Warn): boolean {
   return value === 'true'
 }
 
-/** Null: the environment names no collector. */
+/** The collector's encoding, or null if the environment configures no collector. */
 export function collectorIn(env: Environment, warn: Warn): Encoding | null {
   const exporter = exporterIn(env, warn)
   if (exporter === 'none') return null
   const name = ['OTEL_EXPORTER_OTLP_TRACES_ENDPOINT', 'OTEL_EXPORTER_OTLP_ENDPOINT'].find(
     variable => read(env, variable) !== undefined,
   )
-  // The specification has an address for whoever asks for the exporter and names none.
+  // With an exporter but no endpoint, the specification's default endpoint applies.
   if (name === undefined && exporter === null) return null
   if (name !== undefined && !isAddress(read(env, name) ?? '')) {
     warn(`${name} must begin with http:// or https://: no collector gets traces`)
@@ -33,7 +33,7 @@ export function collectorIn(env: Environment, warn: Warn): Encoding | null {
   return encodingIn(env, warn)
 }
 
-/** `OTEL_TRACES_EXPORTER`, a list; null where it names none that is known. */
+/** Reads the list in `OTEL_TRACES_EXPORTER`. Returns null if it has no known name. */
 function exporterIn(env: Environment, warn: Warn): 'otlp' | 'none' | null {
   const names = (read(env, 'OTEL_TRACES_EXPORTER') ?? '').toLowerCase().split(',')
   const wanted = names.map(name => name.trim()).filter(name => name !== '')
@@ -63,7 +63,10 @@ function encodingIn(env: Environment, warn: Warn): Encoding {
   }
 }
 
-/** Says which entries of `OTEL_EXPORTER_OTLP_HEADERS` are not as they should be; values are secret. */
+/**
+ * Warns about malformed entries of `OTEL_EXPORTER_OTLP_HEADERS` by position, since values are
+ * secret.
+ */
 export function checkHeaders(env: Environment, warn: Warn): void {
   for (const name of ['OTEL_EXPORTER_OTLP_HEADERS', 'OTEL_EXPORTER_OTLP_TRACES_HEADERS']) {
     const entries = (read(env, name) ?? '').split(',').filter(entry => entry.trim() !== '')
@@ -83,7 +86,7 @@ function isDecodable(text: string): boolean {
   }
 }
 
-/** Without those that HTTP does not allow, for which each request would fail. */
+/** Drops headers that HTTP does not allow, which would make every request fail. */
 export function allowedHeaders(
   headers: Readonly<Record<string, string>>,
   warn: Warn,

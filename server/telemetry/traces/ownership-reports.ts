@@ -9,9 +9,9 @@ import { randomTraceId, type SpanEvent } from './span.ts'
 import type { SpanContext } from './span-context.ts'
 
 export const OWNERSHIP_TICK_MS = 1_000
-/** After a change this many ticks in a row report; later one in this many does. */
+/** After a change, this many consecutive ticks report; afterwards one in this many does. */
 const TICKS = 5
-/** More than arrive between two heartbeats. */
+/** Bounds the kept stamps. Fewer arrive between two heartbeats. */
 const STAMPS_MAX = 16
 /** The archive cuts texts at 2,048 characters. */
 const RANGES_PER_EVENT = 150
@@ -32,7 +32,7 @@ export class OwnershipReports {
     this.stamps = [{ stamp, at: this.context.clock() }, ...this.stamps].slice(0, STAMPS_MAX)
   }
 
-  /** The leader or the served shards may have changed. */
+  /** Call when the leader or the served shards may have changed. */
   onChange(): void {
     this.ticks = 0
   }

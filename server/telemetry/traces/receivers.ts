@@ -1,5 +1,5 @@
-// Who gets a node's spans: the archive, and whatever collector the environment names. Each has a queue of
-// its own, so that one that is away or refuses holds up no other.
+// The receivers of a node's spans: the archive, and a collector from the environment. Each has its
+// own queue, so that one which is down does not delay the other.
 
 import type { PeerTokens } from '../../network/transport.ts'
 import type { Life } from '../../process/lifecycle.ts'
@@ -11,11 +11,11 @@ import { type ExportOptions, type Sender, SpanExport } from './span-export.ts'
 
 export type Receiver =
   | ArchiveReceiver
-  /** Whatever OTEL_EXPORTER_OTLP_* says. */
+  /** The collector that OTEL_EXPORTER_OTLP_* names. */
   | { readonly type: 'environment'; readonly encoding: Encoding }
 
 export type ReceiverOptions = {
-  /** Base URL of the archive; null: none. */
+  /** The archive's base URL, or null without one. */
   readonly archive: string | null
   readonly peerTokens: PeerTokens
   readonly log: Log
@@ -37,9 +37,9 @@ export function receiversOf(options: ReceiverOptions): readonly Receiver[] {
   ]
 }
 
-/** Making a request takes 5 ms for so many, for which all else has to wait. */
+/** Serializing this many spans blocks the event loop for 5 ms. */
 const COLLECTOR_BATCH_SPANS = 128
-/** At its usual timeout of 10 s: a minute and a half of one batch, then the next one has its turn. */
+/** With the default timeout of 10 s, a batch is dropped after about 90 s. */
 const COLLECTOR_SILENCES_MAX = 8
 
 export function openExports(
@@ -67,7 +67,7 @@ async function senderTo(
   return collectorSender({ resource, encoding: receiver.encoding, log, onReread })
 }
 
-/** Who refuses one batch refuses most: of each kind one line an hour; metrics count them all. */
+/** Rejections tend to repeat, so each kind is logged once an hour. Metrics count them all. */
 const REFUSED_AGAIN_MS = 3_600_000
 
 function notesOn(log: Log, to: string): Pick<ExportOptions, 'onAway' | 'onRefused'> {

@@ -1,5 +1,5 @@
-// Requests that leave a trace: one in so many, by draw; those that were slow or failed; and those whose
-// caller keeps its own part. All others cost one look at the clock and one draw.
+// The spans of requests. A request is traced if it is sampled at random, slow or failed, or sampled
+// by its caller. Any other costs one clock reading and one random number.
 
 import { createHmac } from 'node:crypto'
 import {
@@ -25,42 +25,50 @@ import type { SpanContext } from './span-context.ts'
 export type RequestSpanOptions = {
   readonly context: SpanContext
   readonly instances: Instances
-  /** 0 … 1 of all requests. */
+  /** The share of requests to sample, from 0 to 1. */
   readonly ratio: number
   /** Requests that took longer are always kept. */
   readonly slowMs: number
   /** How linearizable reads are confirmed. */
   readonly reads: 'quorum' | 'lease'
-  /** Of the cluster alone: without it nobody can try keys against their hashes. */
+  /**
+   * The cluster's secret for key hashes. Without it, guessed keys cannot be checked against a
+   * trace.
+   */
   readonly keySecret: () => string
   readonly random?: () => number
 }
 
-/** Slow and failed requests that are kept; the first of a second, and the draw, stand for the rest. */
+/** Bounds the traced slow and failed requests. Beyond it, only random sampling applies. */
 const TROUBLED_PER_SECOND = 100
 
-/** A client repeats them several times per second, and may give up after any of them. */
+/** A client retries several times per second, and may give up after any attempt. */
 const REFUSED_RETRIES_PER_SECOND = 2
-/** Of the keys in batches and transactions: a few milliseconds of work per second. */
+/** Bounds the hashing of keys in batches and transactions to a few ms per second. */
 const HASHES_PER_SECOND = 1_000
-/** In one span. */
+/** Limits per span. */
 const HASHES_MAX = 128
 const SHARDS_MAX = 256
 
-/** Between drawn ones, where not all are wanted: a busy node's say the same of it, each at its price. */
+/**
+ * The least time between randomly sampled requests, unless all are. More would cost a busy node CPU
+ * and show nothing new.
+ */
 const DRAWN_APART_MS = 50
 
 /** `00-<trace>-<span>-<flags>`. */
 const TRACE_PARENT = /^[0-9a-f]{2}-([0-9a-f]{32})-([0-9a-f]{16})-/
 
 export class RequestSpans implements RequestTrace {
-  /** By `now`: until then none is kept. */
+  /** No request is traced before this time of `now`. */
   pausedUntil = Number.NEGATIVE_INFINITY
   private readonly options: RequestSpanOptions
   private readonly random: () => number
-  /** Where all requests are slow, a span for each would make them slower. */
+  /** When all requests are slow, a span for each would make them slower still. */
   private readonly troubled = new Budget(TROUBLED_PER_SECOND)
-  /** Apart, or the failures during an outage would crowd out the retries that end it. */
+  /**
+   * A separate budget, so that the failures of an outage do not crowd out the retries that succeed.
+   */
   private readonly servedRetries = new Budget(TROUBLED_PER_SECOND)
   private readonly refusedRetries = new Budget(REFUSED_RETRIES_PER_SECOND)
   private readonly hashes = new Budget(HASHES_PER_SECOND)
@@ -107,7 +115,7 @@ export class RequestSpans implements RequestTrace {
     const startedAt = endedAt - tookMs * 1000
     const isTroubled = request.isFailed || tookMs > this.options.slowMs
     const ofKeys = keys !== undefined && isTroubled ? this.keyAttributes(keys()) : {}
-    // The instance that it is linked to is told at the end of this turn at the latest.
+    // Build the span lazily: the linked instance may be recorded only at the end of this turn.
     const span = (): Span =>
       this.span(request, { traceId, spanId, parentSpanId, startedAt, endedAt }, ofKeys)
     const source: SpanSource = { name: SPAN.request, isOrdinary: false, span }
@@ -136,7 +144,7 @@ export class RequestSpans implements RequestTrace {
       traceId,
       spanId,
       parentSpanId,
-      // It belongs to the caller's trace, and so to none that begins here.
+      // The caller's tracestate applies only if the span continues the caller's trace.
       ...(parentSpanId !== null && request.traceState ? { traceState: request.traceState } : {}),
       start,
       end: time.of(endedAt),
@@ -147,14 +155,14 @@ export class RequestSpans implements RequestTrace {
     }
   }
 
-  /** To the instance that decided a write, where this group did, or to what groups tell of an atomic change. */
+  /** Links to the instance that decided a write in this group, or to the trace of a transaction. */
   private links({ gid, slot, read, atomic }: AnsweredRequest): Span['links'] {
     const { context, instances } = this.options
     if (atomic !== undefined) return [atomicIds(context.cluster, atomic)]
     if (read !== null || slot === null || gid !== context.gid) return []
     const record = instances.of(slot)
     if (record !== null) return [record.ids]
-    // Passed on to the leader of this group: its span has its ballot.
+    // The request was forwarded to this group's leader, whose span id depends on its ballot.
     const { leader, log } = context
     return leader === null ? [] : [instanceIds(log, slot, formatBallot(leader))]
   }
@@ -201,13 +209,13 @@ export class RequestSpans implements RequestTrace {
   }
 }
 
-/** A redirect is no failure, unless the client has been sent around before. */
+/** A first redirect is normal. One after earlier attempts counts as a failure. */
 function isRefusedRetry({ retried, reason, outcome }: AnsweredRequest): boolean {
   if (!retried) return false
   return reason !== undefined || outcome === 'notLeader' || outcome === 'wrongGroup'
 }
 
-/** So many per second. */
+/** A rate limit with fixed windows of one second. */
 class Budget {
   private readonly perSecond: number
   private left = 0
@@ -241,7 +249,7 @@ function eventOf(start: number, { afterMs, tookMs, gid, replica, outcome }: Atte
   }
 }
 
-/** A key of the cluster's own, which nobody gets by knowing what it is for. */
+/** Derives the secret for key hashes from the peer token, without revealing the token. */
 export function keySecretOf(peerToken: string): string {
   return createHmac('sha256', peerToken)
     .update('shardglass: hashes of keys in traces')

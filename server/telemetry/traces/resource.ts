@@ -1,4 +1,4 @@
-// Who a node's spans are of, by the names of the OpenTelemetry conventions, and ours.
+// The OpenTelemetry resource of a node: the attributes that identify it in all its spans.
 
 import type { Attributes } from './span.ts'
 

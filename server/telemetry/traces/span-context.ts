@@ -1,4 +1,4 @@
-// What all makers of spans need to know of the replica that they watch.
+// The state of a replica that all classes which make spans share.
 
 import { monotonicMicros } from '../../node/clock.ts'
 import type { Ballot } from '../../paxos/ballot.ts'
@@ -8,7 +8,10 @@ import type { LogName } from '../otlp/span-model.ts'
 import type { Spans } from './span.ts'
 import { WallTime } from './wall-time.ts'
 
-/** Clocks of replicas differ, and a command may wait for its application. */
+/**
+ * An event older than this gets no span. The margin covers clock skew and the delay until it is
+ * applied.
+ */
 const OLD_MS = 10_000
 
 /** `members` vote from `slot` on. */
@@ -26,14 +29,16 @@ export class SpanContext {
   /** Monotonic µs, the clock of the core. */
   readonly clock: () => number
   readonly time = new WallTime()
-  /** Of the step whose events are being looked at: µs, monotonic, and wall time, ms. */
+  /**
+   * The monotonic time in µs, and the wall time in ms, of the step whose events are being handled.
+   */
   now = 0
   wallMs = 0
-  /** The ballot of the leader that was heard of last. */
+  /** The ballot of the last known leader. */
   leader: Ballot | null = null
   /** The ballot under which this replica leads. */
   leading: Ballot | null = null
-  /** These events are of commands that a restarted replica applies again. */
+  /** True while the events come from a restarted replica replaying its log. */
   isReplay = false
   log: LogName
   private voters: Voters = { slot: 0, before: [], members: [] }
@@ -68,7 +73,9 @@ export class SpanContext {
     return slot < this.voters.slot ? this.voters.before : this.voters.members
   }
 
-  /** Whether a command that was logged then is old news: whoever led then has told of it. */
+  /**
+   * Whether a command logged at that time is old, so that the leader of that time has traced it.
+   */
   isOld(loggedMs: number): boolean {
     return this.isReplay || Math.abs(this.wallMs - loggedMs) > OLD_MS
   }
@@ -78,7 +85,7 @@ export class SpanContext {
     return this.isOld(loggedMs) ? loggedMs * 1000 : this.time.of(this.now)
   }
 
-  /** Names this replica, and with it the author of a span, in computed ids. */
+  /** Identifies this replica as the author of a span, in computed span ids. */
   get author(): string {
     return `${this.gid}/${this.replica}`
   }

@@ -1,5 +1,5 @@
-// Batches of spans as an ExportTraceServiceRequest of OTLP in protobuf, straight from what nodes keep of
-// them. Field numbers are those of opentelemetry-proto.
+// Encodes batches of spans as OTLP's ExportTraceServiceRequest in protobuf, directly from a node's
+// records. The field numbers are those of opentelemetry-proto.
 
 import { SPAN_FIELDS } from '../otlp/otlp-fields.ts'
 import { ProtobufWriter } from '../otlp/otlp-writer.ts'
@@ -19,7 +19,9 @@ const STATUS = { code: 3 } as const
 
 const KINDS = { internal: 1, server: 2, client: 3 } as const
 const CODES = { unset: 0, ok: 1, error: 2 } as const
-/** Sampled; and it is known whether the parent is of another process, which with us each one is. */
+/**
+ * Span flags: sampled, and "whether the parent is remote is known". Every parent here is remote.
+ */
 const FLAGS = 0x101
 const FLAGS_BELOW_ANOTHER = 0x301
 
@@ -34,7 +36,7 @@ export type Described = {
 export class SpanEncoder implements PackedForm {
   private readonly described: Described
   private readonly writer = new ProtobufWriter(BYTES_FIRST)
-  /** Where the event begins that attributes belong to; 0: they are the span's. */
+  /** The offset of the open event, which gets the next attributes; 0 while they go to the span. */
   private eventStart = 0
 
   constructor(described: Described) {

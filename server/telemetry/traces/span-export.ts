@@ -1,18 +1,21 @@
-// The way of spans to one receiver: they wait a moment, so that many go together, and are sent one
-// batch at a time. While the receiver is away the batch is kept and sent again, ever more rarely, and
-// the queue fills. Spans are made right before they are sent: what waits stays small.
+// Exports spans to one receiver, one batch at a time, after a short delay that lets batches fill.
+// While the receiver is unavailable, the batch is retried with backoff and the queue grows. Spans
+// are built just before sending, which keeps the queue small.
 
 import { Histogram, LATENCY_SECONDS } from '../../base/histogram.ts'
 import type { SpanSource } from './span.ts'
 import { QUEUE_BOUNDS, type QueueBounds, type Queued, SpanQueue } from './span-queue.ts'
 
-/** What became of one sending of a batch. */
+/** The outcome of one attempt to send a batch. */
 export type Sent =
-  /** The receiver has it, but for so many spans; it does not say which. `reason`: what it tells people. */
+  /** Accepted, except for `rejected` unnamed spans. `reason` is the receiver's message. */
   | { readonly type: 'sent'; readonly rejected: number; readonly reason: string }
-  /** Sending it again would not help. */
+  /** Rejected permanently. */
   | { readonly type: 'refused'; readonly reason: string }
-  /** Another time. `isSilent`: it was reached, and said nothing. `retryMs`: as long as it asks for. */
+  /**
+   * Retry later. `isSilent`: it accepted the connection but did not respond. `retryMs`: its
+   * Retry-After.
+   */
   | {
       readonly type: 'away'
       readonly reason: string
@@ -20,46 +23,52 @@ export type Sent =
       readonly retryMs: number | null
     }
 
-/** Turns a batch into what goes over the network, once; the result may be called again and again. */
+/** Encodes a batch once, and returns a function that sends it and may be called for each retry. */
 export type Sender = (batch: readonly Queued[]) => () => Promise<Sent>
 
 export type ExportOptions = {
   readonly send: Sender
-  /** The receiver went away, with the reason; null: it is back. */
+  /** The receiver became unavailable, for this reason; null when it is back. */
   readonly onAway?: (reason: string | null) => void
-  /** Of a batch it has so many spans not, and will not have them; 0: it only has something to say. */
+  /** The receiver permanently rejected this many spans of a batch; 0 for a mere warning. */
   readonly onRefused?: (reason: string, spans: number) => void
-  /** A batch that meets nothing but silence so often is given up: it may be what the receiver dies of. */
+  /**
+   * A batch is dropped after this many attempts without a response, since it may be what crashes
+   * the receiver.
+   */
   readonly silencesMax?: number
   readonly bounds?: QueueBounds
   readonly batchSpans?: number
   readonly delayMs?: number
   readonly retryMsMin?: number
-  /** So long it may be away before that is told. */
+  /** How long the receiver may be unavailable before `onAway` is called. */
   readonly quietMs?: number
 }
 
-/** What a process that is killed may lose. Each batch is a request, and a transaction of the archive. */
+/**
+ * The batching delay, and so what a killed process may lose. Each batch costs the archive a
+ * transaction.
+ */
 const DELAY_MS = 500
 const BATCH_SPANS = 512
 const RETRY_MS_MIN = 500
 const RETRY_MS_MAX = 5_000
-/** Who is started at the same time, or again, is there by then; nothing is lost meanwhile. */
+/** Long enough for a receiver to start or restart. The queue loses nothing meanwhile. */
 const QUIET_MS = 30_000
 
 export class SpanExport {
   readonly queue: SpanQueue
-  /** How long each sending of a batch took, in vain or not, in seconds. */
+  /** The duration of each attempt to send a batch, successful or not, in seconds. */
   readonly sendings = new Histogram(LATENCY_SECONDS)
   private readonly options: ExportOptions
   private readonly batchSpans: number
   private timer: NodeJS.Timeout | null = null
   private sending: Promise<void> | null = null
   private underWay: readonly Queued[] = []
-  /** Ends the wait that is under way. */
+  /** Interrupts the current wait. */
   private hurry: () => void = () => undefined
   private retryMs: number
-  /** When it was first missed, ms; null: it answers. */
+  /** When the receiver became unavailable, in ms; null while it responds. */
   private awaySince: number | null = null
   private isAwayTold = false
   private isStopping = false
@@ -84,8 +93,8 @@ export class SpanExport {
   }
 
   /**
-   * Sends what waits, for up to `graceMs`; what is left then is counted as dropped. Whatever was
-   * being waited for, the batch under way is tried once more at once: receivers know doubles.
+   * Sends the queued spans for up to `graceMs`, and counts the rest as dropped. The batch in flight
+   * is retried once at once; receivers ignore duplicates.
    */
   async stop(graceMs: number): Promise<void> {
     this.isStopping = true
@@ -147,13 +156,16 @@ export class SpanExport {
     const { length } = this.underWay
     const refused = sent.type === 'refused' ? length : Math.min(sent.rejected, length)
     if (refused > 0 || sent.reason !== '') this.options.onRefused?.(sent.reason, refused)
-    // Which ones it refused nobody knows: the last stand for them.
+    // The receiver does not say which spans it rejected, so the last ones are counted.
     this.queue.count(this.underWay.slice(length - refused), 'failed')
     this.underWay = this.underWay.slice(0, length - refused)
     this.end('sent')
   }
 
-  /** Not by a race with one promise for all waits: it would keep something of each for ever. */
+  /**
+   * Makes a wait interruptible. Racing one long-lived promise instead would leak a reaction per
+   * wait.
+   */
   private orHurry<Value>(waitedFor: Promise<Value>): Promise<Value | 'hurry'> {
     return new Promise((resolve, reject) => {
       this.hurry = () => resolve('hurry')
@@ -162,7 +174,7 @@ export class SpanExport {
     })
   }
 
-  /** Counts the batch under way, once. */
+  /** Counts the batch in flight, once. */
   private end(fate: 'sent' | 'dropped'): void {
     this.queue.count(this.underWay, fate)
     this.underWay = []
@@ -180,7 +192,10 @@ export class SpanExport {
     onAway?.(reason)
   }
 
-  /** As long as the receiver asks for, or with jitter: all nodes lost the same one at the same time. */
+  /**
+   * Waits for Retry-After, or for the backoff with jitter, since all nodes lose the receiver at
+   * once.
+   */
   private pause(askedMs: number | null): Promise<void> {
     const waitMs = askedMs ?? this.retryMs * (0.75 + Math.random() / 2)
     return new Promise(resolve => setTimeout(resolve, waitMs).unref())

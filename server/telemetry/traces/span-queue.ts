@@ -1,19 +1,19 @@
-// What waits for export. Bounded: above the high-water mark ordinary instances lose their details, at
-// the mark of all instances, acceptances and requests are dropped, at the end everything is; each is
-// counted. The OpenTelemetry SDK's own queue drops in silence, and holds ten times the memory.
+// The bounded queue of spans for export. As it fills, ordinary instances are first thinned, then
+// frequent spans are dropped, and finally all; each case is counted. The OpenTelemetry SDK's queue
+// drops spans silently and takes ten times the memory.
 
 import { SPAN, type SpanName } from '../otlp/span-model.ts'
 import type { SpanSource } from './span.ts'
 
-/** What became of finished spans. Each is counted once. */
+/** The outcomes of finished spans. Each span is counted once. */
 export type SpanFates = {
-  /** The receiver has it. */
+  /** Delivered whole. */
   exported: number
-  /** The receiver has it, without its details. */
+  /** Delivered without its events. */
   thinned: number
-  /** There was no room, or no time before the process stopped. */
+  /** The queue was full, or the process stopped first. */
   dropped: number
-  /** The receiver refused it for good. */
+  /** The receiver rejected it permanently. */
   failed: number
 }
 
@@ -22,9 +22,9 @@ export type SpanCounters = Readonly<Record<SpanName, SpanFates>>
 export type Queued = { readonly source: SpanSource; readonly isThin: boolean }
 
 export type QueueBounds = {
-  /** Spans; from here on ordinary instances are thinned. */
+  /** The queue length from which ordinary instances are thinned. */
   readonly thinFrom: number
-  /** No further instances, acceptances and requests. */
+  /** The queue length from which frequent spans are dropped. */
   readonly many: number
   readonly max: number
 }
@@ -32,7 +32,7 @@ export type QueueBounds = {
 /** About 0.5 KB each: 16 MB at the most, or half a minute of a busy leader. */
 export const QUEUE_BOUNDS: QueueBounds = { thinFrom: 8_192, many: 32_768, max: 34_816 }
 
-/** Their number grows with the load or with time: they may not fill the places of the rare ones. */
+/** Spans whose number grows with load or time. They must not crowd out the rare ones. */
 export const MANY: ReadonlySet<SpanName> = new Set([
   SPAN.instance,
   SPAN.accept,
@@ -66,7 +66,7 @@ export class SpanQueue {
     this.items.push({ source, isThin: size >= thinFrom && source.isOrdinary })
   }
 
-  /** The oldest ones, which are out of the queue then. */
+  /** Removes and returns the oldest spans. */
   take(countMax: number): readonly Queued[] {
     const end = Math.min(this.items.length, this.first + countMax)
     const taken = this.items.slice(this.first, end)
@@ -88,7 +88,7 @@ export class SpanQueue {
   }
 }
 
-/** So many taken ones are forgotten at once. */
+/** Taken spans are removed from the array in batches of this size. */
 const PLACES_LEFT = 1_024
 
 export function noFates(): SpanCounters {

@@ -1,5 +1,5 @@
-// A finished span in plain fields, before the OpenTelemetry SDK makes one of its own of it. Times are
-// whole µs since 1970.
+// A finished span as plain data, independent of the OpenTelemetry SDK. Times are whole µs since
+// 1970.
 
 import { randomBytes } from 'node:crypto'
 import type { SpanName } from '../otlp/span-model.ts'
@@ -31,8 +31,9 @@ export type Span = {
 }
 
 /**
- * What a span is told to, bit by bit: who wants bytes has no use for objects. Attributes are the span's
- * until the first event, and then those of the event before them; events come in order of time.
+ * Receives a span piece by piece, so that an encoder needs no intermediate objects. Attributes
+ * belong to the span until the first event, and then to the latest event. Events come in order of
+ * time.
  */
 export interface SpanForm {
   attribute(name: string, value: AttributeValue): void
@@ -40,12 +41,12 @@ export interface SpanForm {
   event(name: string, at: number): void
 }
 
-/** One that takes lists of whole numbers from 0 on, too. */
+/** A writer that also takes lists of non-negative integers. */
 export interface PackedForm extends SpanForm {
   numbers(name: string, values: readonly number[]): void
 }
 
-/** Into plain fields. */
+/** Collects a span as plain data. */
 export class PlainForm implements SpanForm {
   readonly attributes: Record<string, AttributeValue> = {}
   readonly events: SpanEvent[] = []
@@ -61,26 +62,26 @@ export class PlainForm implements SpanForm {
   }
 }
 
-/** Something that a span is made of when it is needed, and not before. */
+/** Builds a span lazily, when it is exported. */
 export interface SpanSource {
   readonly name: SpanName
-  /** Nobody misses the details: nothing in it was slow, refused or sent again. */
+  /** Nothing in it was slow, rejected or resent, so its details may be dropped under load. */
   readonly isOrdinary: boolean
-  /** `isThin`: without events, their gist in attributes instead. */
+  /** With `isThin`, the events are summarized in attributes. */
   span(isThin: boolean): Span
 }
 
-/** A span that is made already. */
+/** Wraps a span that is already built. */
 export function made(span: Span): SpanSource {
   return { name: span.name, isOrdinary: false, span: () => span }
 }
 
-/** Takes what is finished. */
+/** Receives finished spans. */
 export type Spans = (source: SpanSource) => void
 
 /**
- * 48 bits of the time in µs, and 80 that are drawn: neighbours in time are neighbours in the archive's
- * index, which would have to write a page of its own for nearly each of them otherwise.
+ * 48 bits of the time in µs, then 80 random bits. Traces of the same time are then adjacent in the
+ * archive's index; otherwise nearly every insert would write its own page.
  */
 export function randomTraceId(): string {
   const micros = Math.floor((performance.timeOrigin + performance.now()) * 1000)
@@ -91,7 +92,7 @@ export function randomSpanId(): string {
   return randomHex(8)
 }
 
-/** Drawn from the system many at a time: each draw costs as much as the rest of a small span. */
+/** Random bytes are fetched in bulk, since one call costs as much as the rest of a small span. */
 let pool = Buffer.alloc(0)
 let used = 0
 const POOL_BYTES = 4_096

@@ -1,5 +1,5 @@
-// What a node shows of its own traces, archive or not: the last instances that it led, and switches for
-// a deeper look and for none at all.
+// A node's own trace routes, which work without an archive: the last instances that it led, deep
+// tracing, and pausing.
 
 import type { Exchange } from '../../http/exchange.ts'
 import { problem } from '../../http/gate/problem.ts'
@@ -34,9 +34,9 @@ export type TraceRoutesOptions = {
   readonly events: EventSpans
   readonly resource: Resource
   readonly hashKey: (key: string) => string
-  /** Every acceptance is told for so long. */
+  /** Traces every response of this acceptor for that time. */
   readonly lookDeep: (seconds: number) => void
-  /** No instance and no request is told for so long; 0 ends it. */
+  /** Stops tracing instances and requests for that time; 0 resumes. */
   readonly pause: (seconds: number) => void
 }
 

@@ -1,5 +1,5 @@
-// Traces of one node, put together: events and requests become spans, spans go to the archive and to
-// whatever collector the environment names, and the last instances are kept here as well.
+// Assembles the tracing of one node: events and requests become spans, which go to the archive and
+// to a configured collector.
 
 import type { Histogram } from '../../base/histogram.ts'
 import type { Attestation } from '../../base/ownership.ts'
@@ -24,24 +24,24 @@ import { traceRoutes } from './trace-routes.ts'
 export type TracingOptions = {
   readonly resource: Resource
   readonly peerTokens: PeerTokens
-  /** Base URL of the archive; null: none. */
+  /** The archive's base URL, or null without one. */
   readonly archive: string | null
-  /** Of requests, 0 … 1. */
+  /** The share of requests to sample, from 0 to 1. */
   readonly ratio: number
   readonly slowMs: number
   readonly reads: 'quorum' | 'lease'
-  /** Every acceptor's answer is a span. */
+  /** Gives every response of the acceptor a span. */
   readonly isDeep: boolean
   readonly log: Log
   readonly onReread?: Life['onReread']
   readonly env?: NodeJS.ProcessEnv
 }
 
-/** Plain figures for metrics; with several receivers, all together. */
+/** Counters for metrics, summed over all receivers. */
 export type TraceCounters = {
   readonly spans: SpanCounters
   readonly queued: number
-  /** Per receiver: how long each sending took, in seconds. */
+  /** Per receiver: the duration of each export, in seconds. */
   readonly sendings: readonly Histogram[]
 }
 
@@ -52,7 +52,7 @@ export type Tracing = {
   counters(): TraceCounters
   /** Starts the periodic reports for the audit, if there is an archive. */
   reportOwnership(attest: () => Attestation | null): void
-  /** Sends what is there, for so long at most. */
+  /** Sends the queued spans, for at most `graceMs`. */
   stop(graceMs: number): Promise<void>
 }
 
@@ -101,7 +101,7 @@ export async function startTracing(options: TracingOptions): Promise<Tracing> {
   }
 }
 
-/** `missed`: instances that ended while tracing paused. */
+/** `missed` counts the instances that ended while tracing was paused. */
 function countersOf(exports: readonly SpanExport[], missed: number): TraceCounters {
   const spans = noFates()
   spans[SPAN.instance].dropped = missed

@@ -1,5 +1,5 @@
-// A change of keys in several groups, as each shard sees it: home from the request until it has decided, each other
-// one while it holds its keys. All write into one computed trace.
+// The spans of a transaction across groups, in one computed trace. The coordinator's (`home`) lasts
+// from the request to the decision, and each participant's while it holds its locks.
 
 import type { ShardkvEvent } from '../../shardkv/event.ts'
 import { ATTR, atomicIds, EVENT, SPAN, spanIdOf } from '../otlp/span-model.ts'
@@ -13,15 +13,15 @@ type Step = Of<'atomicHeld' | 'atomicDecided' | 'atomicFinished'>
 /** `at`: µs since 1970. */
 type Moment = { readonly name: string; readonly at: number; readonly slot: number }
 
-/** Under way here at once, and those whose end was never seen. */
+/** Bounds the open transactions, including those whose end was never seen. */
 const OPEN_MAX = 4_096
 
 export class AtomicChanges {
   private readonly context: SpanContext
   private readonly instances: Instances
-  /** There may be very many: they are not to crowd out what is told of configurations. */
+  /** A separate buffer, so that many transactions cannot crowd out the spans of configurations. */
   private readonly spans: HeldSpans
-  /** When home's leader took it up, µs since 1970. */
+  /** Request id → when the coordinator's leader began the transaction, in µs since 1970. */
   private readonly begun = new Map<string, number>()
   private readonly holding = new Map<string, Moment>()
 
@@ -31,7 +31,7 @@ export class AtomicChanges {
     this.spans = new HeldSpans(context)
   }
 
-  /** This replica leads now. */
+  /** Writes the held spans, once this replica leads. */
   release(): void {
     this.spans.release()
   }

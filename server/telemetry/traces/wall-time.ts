@@ -1,13 +1,13 @@
-// From the monotonic µs of the core to µs since 1970. Wall time comes in whole ms, always cut off and
-// never rounded up: of many pairs, the one with the largest difference is nearest to the truth. A new
-// window begins now and then, so that a clock that was set is followed.
+// Converts the core's monotonic µs to µs since 1970. Wall time comes truncated to whole ms, so the
+// largest observed difference between the two clocks is the most accurate. The estimate restarts
+// every minute, to follow a clock that was set.
 
 import type { Now } from '../../base/contract.ts'
 
 const WINDOW_MICROS = 60_000_000
 
 export class WallTime {
-  /** µs since 1970 less the monotonic µs. */
+  /** Wall time minus monotonic time, in µs. */
   offset = Number.NEGATIVE_INFINITY
   private nextOffset = Number.NEGATIVE_INFINITY
   private windowEnd = Number.NEGATIVE_INFINITY
