@@ -27,8 +27,8 @@ export const TRACE_MUTANTS: readonly Mutant[] = [
   {
     name: 'busy-node-draws-one-in-a-hundred',
     file: REQUESTS,
-    find: 'this.nextDrawAt = now + DRAWN_APART_MS',
-    replace: 'this.nextDrawAt = now',
+    find: 'this.nextSampleAt = now + SAMPLE_INTERVAL_MS',
+    replace: 'this.nextSampleAt = now',
     by: { file: DRAWING, test: 'a busy node draws' },
   },
   {
@@ -76,8 +76,8 @@ export const TRACE_MUTANTS: readonly Mutant[] = [
   {
     name: 'batch-under-way-lost-at-the-stop',
     file: 'server/telemetry/traces/span-export.ts',
-    find: "      if (sent === 'hurry') continue",
-    replace: "      if (sent === 'hurry') return",
+    find: "      if (sent === 'interrupted') continue",
+    replace: "      if (sent === 'interrupted') return",
     by: { file: EXPORT, test: 'an attempt that hangs' },
   },
   {

@@ -28,14 +28,14 @@ export class Acceptances {
     const attributes = { [ATTR.durable]: durableMicros, [ATTR.answered]: answeredMicros }
     const events = [{ name: EVENT.accepted, at: time.of(receivedAt + answeredMicros), attributes }]
     const outcome = { [ATTR.outcome]: 'ok', ...attributes }
-    this.tell({ slot, ballot, start: time.of(receivedAt), events, outcome })
+    this.emit({ slot, ballot, start: time.of(receivedAt), events, outcome })
   }
 
   onRefused({ phase, slot, ballot, promised, reason }: Of<'refused'>): void {
     if (phase !== 'accept') return
     const at = this.context.time.of(this.context.now)
     const outcome = { [ATTR.outcome]: reason, [ATTR.promised]: formatBallot(promised) }
-    this.tell({
+    this.emit({
       slot,
       ballot,
       start: at,
@@ -45,7 +45,7 @@ export class Acceptances {
   }
 
   /** `acceptor` is set when a leader writes the span for another replica's late response. */
-  tell(told: {
+  emit(fields: {
     readonly slot: number
     readonly acceptor?: number
     readonly ballot: Ballot
@@ -54,8 +54,8 @@ export class Acceptances {
     readonly outcome: Attributes
   }): void {
     const { context } = this
-    const { slot, start, events, acceptor = context.replica } = told
-    const ballot = formatBallot(told.ballot)
+    const { slot, start, events, acceptor = context.replica } = fields
+    const ballot = formatBallot(fields.ballot)
     const { traceId, spanId: parentSpanId } = instanceIds(context.log, slot, ballot)
     const own = { [ATTR.slot]: slot, [ATTR.ballot]: ballot, [ATTR.acceptor]: acceptor }
     context.spans(
@@ -67,8 +67,8 @@ export class Acceptances {
         parentSpanId,
         start,
         end: events.at(-1)?.at ?? start,
-        status: told.outcome[ATTR.outcome] === 'ok' ? 'ok' : 'unset',
-        attributes: { ...own, ...told.outcome },
+        status: fields.outcome[ATTR.outcome] === 'ok' ? 'ok' : 'unset',
+        attributes: { ...own, ...fields.outcome },
         events,
         links: [],
       }),

@@ -58,7 +58,7 @@ function postTo(
   onStamp?: OnStamp,
 ): (body: Uint8Array) => Promise<Sent> {
   const agent = createAgent(new URL(url), { keepAlive: true, maxSockets: 1 }, null)
-  const place = `${url.replace(/\/+$/, '')}/v1/traces`
+  const endpoint = `${url.replace(/\/+$/, '')}/v1/traces`
   const onHeaders = (headers: IncomingHttpHeaders): void => {
     const stamp = headers[AUDIT_STAMP_HEADER.toLowerCase()]
     if (typeof stamp === 'string') onStamp?.(stamp)
@@ -68,6 +68,6 @@ function postTo(
       Authorization: `Bearer ${peerTokens()[0]}`,
       'Content-Type': 'application/x-protobuf',
     }
-    return postSpans({ url: place, agent, headers, body, onHeaders, timeoutMs: SEND_MS_MAX })
+    return postSpans({ url: endpoint, agent, headers, body, onHeaders, timeoutMs: SEND_MS_MAX })
   }
 }

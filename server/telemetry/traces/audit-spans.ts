@@ -29,7 +29,7 @@ export class AuditSpans {
 
   onConfig(config: number, { digest, slot }: Of<'configAdopted' | 'configDecided'>): void {
     const { context } = this
-    this.held.tell(
+    this.held.emit(
       auditSpan(context, {
         name: SPAN.configuration,
         traceId: auditTraceId(context.cluster, 'configuration', config),

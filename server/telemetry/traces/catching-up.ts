@@ -7,7 +7,7 @@ import { type Attributes, made, randomSpanId, randomTraceId, type SpanEvent } fr
 import type { SpanContext } from './span-context.ts'
 
 type Of<T extends PaxosEvent['type']> = Extract<PaxosEvent, { type: T }>
-type Told = {
+type SpanFields = {
   readonly name: SpanName
   readonly startedAt: number
   readonly attributes: Attributes
@@ -52,7 +52,7 @@ export class CatchingUp {
     if (recovered === null) return
     const { applied, decided, entries } = recovered
     const at = this.context.time.of(this.context.now)
-    this.tell({
+    this.emit({
       name: SPAN.recovery,
       startedAt: this.startedAt,
       attributes: {
@@ -93,16 +93,16 @@ export class CatchingUp {
 
   onSent({ slot, to, startedAt, chunks, keys, bytes }: Of<'snapshotSent'>): void {
     const about = { [ATTR.side]: 'giver', [ATTR.peer]: to, [ATTR.slot]: slot }
-    this.tellSnapshot(startedAt, { ...about, ...sizes({ chunks, keys, bytes }) })
+    this.emitSnapshot(startedAt, { ...about, ...sizes({ chunks, keys, bytes }) })
   }
 
   onInstalled({ slot, replica, startedAt, chunks, keys, bytes }: Of<'snapshotInstalled'>): void {
     const about = { [ATTR.side]: 'taker', [ATTR.peer]: replica, [ATTR.slot]: slot }
-    this.tellSnapshot(startedAt, { ...about, ...sizes({ chunks, keys, bytes }) })
+    this.emitSnapshot(startedAt, { ...about, ...sizes({ chunks, keys, bytes }) })
   }
 
-  private tellSnapshot(startedAt: number, attributes: Attributes): void {
-    this.tell({
+  private emitSnapshot(startedAt: number, attributes: Attributes): void {
+    this.emit({
       name: SPAN.snapshot,
       startedAt,
       attributes: { ...attributes, [ATTR.outcome]: 'ok' },
@@ -121,10 +121,10 @@ export class CatchingUp {
       [ATTR.source]: last.source,
       [ATTR.outcome]: last.isLevel ? 'ok' : 'partial',
     }
-    this.tell({ name: SPAN.catchUp, startedAt: first.behindSince, attributes, events: chunks })
+    this.emit({ name: SPAN.catchUp, startedAt: first.behindSince, attributes, events: chunks })
   }
 
-  private tell({ name, startedAt, attributes, events }: Told): void {
+  private emit({ name, startedAt, attributes, events }: SpanFields): void {
     const { time, now, spans } = this.context
     spans(
       made({

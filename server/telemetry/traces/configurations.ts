@@ -51,14 +51,14 @@ export class Configurations {
   /** Ends the spans of all adopted configurations up to this one. */
   onSettled({ config, isLeader }: Of<'configSettled'>): void {
     for (const [num, { event, at }] of this.adopted) {
-      if (num <= config) this.tellSettled(event, at, isLeader)
+      if (num <= config) this.emitSettled(event, at, isLeader)
     }
     for (const map of [this.heard, this.adopted]) {
       for (const num of map.keys()) if (num <= config) map.delete(num)
     }
   }
 
-  private tellSettled(event: Of<'configAdopted'>, at: number, isLeader: boolean): void {
+  private emitSettled(event: Of<'configAdopted'>, at: number, isLeader: boolean): void {
     const { context } = this
     const { config, slot, gained, lost } = event
     const heardAt = this.heard.get(config)
@@ -69,7 +69,7 @@ export class Configurations {
     ]
     if (heardAt !== undefined) events.unshift({ name: EVENT.heard, at: heardAt, attributes: {} })
     const traceId = configTraceId(context.cluster, config)
-    this.held.tell(
+    this.held.emit(
       made({
         name: SPAN.reconfiguration,
         kind: 'internal',
@@ -96,7 +96,7 @@ export class Configurations {
     if (this.context.isOld(event.loggedMs)) return
     const { num, cause, movedShards, groups, slot, isLeader } = event
     const traceId = configTraceId(this.context.cluster, num)
-    this.tellChange(event, {
+    this.emitChange(event, {
       traceId,
       spanId: changeSpanId(traceId),
       attributes: {
@@ -114,7 +114,7 @@ export class Configurations {
   onRefused(event: Of<'changeRefused'>): void {
     if (this.context.isOld(event.loggedMs)) return
     const { op, kind, actor, reason, config, slot, isLeader } = event
-    this.tellChange(event, {
+    this.emitChange(event, {
       traceId: randomTraceId(),
       spanId: randomSpanId(),
       attributes: {
@@ -129,17 +129,17 @@ export class Configurations {
     })
   }
 
-  private tellChange(
+  private emitChange(
     event: { readonly slot: number; readonly loggedMs: number },
-    told: { readonly traceId: string; readonly spanId: string; readonly attributes: Attributes },
+    fields: { readonly traceId: string; readonly spanId: string; readonly attributes: Attributes },
   ): void {
     const { context } = this
     const end = context.timeOf(event.loggedMs)
     const instance = this.instances.of(event.slot)
     const start = Math.min(instance?.start ?? end, end)
-    this.held.tell(
+    this.held.emit(
       made({
-        ...told,
+        ...fields,
         name: SPAN.change,
         kind: 'server',
         parentSpanId: null,

@@ -13,13 +13,13 @@ type Of<T extends PaxosEvent['type']> = Extract<PaxosEvent, { type: T }>
 type Ended = Of<'electionWon'> | Of<'electionLost'>
 
 /** A partitioned replica retries for ever, so its timeouts get only one span per this interval. */
-const VAIN_MICROS = 10_000_000
+const TIMEOUTS_SPAN_MICROS = 10_000_000
 
 export class Elections {
   private readonly context: SpanContext
   private suspected: { readonly at: number; readonly leader: Ballot } | null = null
-  private vain = 0
-  private vainToldAt = Number.NEGATIVE_INFINITY
+  private timeouts = 0
+  private timeoutsTracedAt = Number.NEGATIVE_INFINITY
   private leadingSince = 0
 
   constructor(context: SpanContext) {
@@ -44,7 +44,7 @@ export class Elections {
   onWon(event: Of<'electionWon'>): void {
     const { inherited, noops } = event
     const counts = { [ATTR.inherited]: inherited, [ATTR.noops]: noops }
-    this.tell(event, EVENT.won, { [ATTR.outcome]: 'won', ...counts })
+    this.emit(event, EVENT.won, { [ATTR.outcome]: 'won', ...counts })
     this.suspected = null
   }
 
@@ -52,15 +52,15 @@ export class Elections {
     const { context } = this
     const { reason, preparedAt } = event
     // It timed out before sending prepares, while it was still asking for support.
-    const isVain = preparedAt === 0 && reason === 'timeout'
-    if (isVain) {
-      this.vain += 1
-      if (context.now - this.vainToldAt < VAIN_MICROS) return
-      this.vainToldAt = context.now
+    const isUnanswered = preparedAt === 0 && reason === 'timeout'
+    if (isUnanswered) {
+      this.timeouts += 1
+      if (context.now - this.timeoutsTracedAt < TIMEOUTS_SPAN_MICROS) return
+      this.timeoutsTracedAt = context.now
     }
-    const attempts = isVain ? { [ATTR.attempts]: this.vain } : {}
-    if (isVain) this.vain = 0
-    this.tell(event, EVENT.lost, { [ATTR.outcome]: reason, ...attempts })
+    const attempts = isUnanswered ? { [ATTR.attempts]: this.timeouts } : {}
+    if (isUnanswered) this.timeouts = 0
+    this.emit(event, EVENT.lost, { [ATTR.outcome]: reason, ...attempts })
   }
 
   onSteppedDown({ ballot, reason }: Of<'steppedDown'>): void {
@@ -126,7 +126,7 @@ export class Elections {
     return spanIdOf(`election/${traceId}/${this.context.author}/${startedAt}`)
   }
 
-  private tell(event: Ended, end: string, outcome: Record<string, AttributeValue>): void {
+  private emit(event: Ended, end: string, outcome: Record<string, AttributeValue>): void {
     const { context, suspected } = this
     const { time, now } = context
     const ballot = formatBallot(event.ballot)

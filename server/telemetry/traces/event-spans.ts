@@ -14,7 +14,7 @@ import { HeldSpans } from './held-spans.ts'
 import { Instances } from './instances.ts'
 import { OwnershipReports } from './ownership-reports.ts'
 import type { SpanContext } from './span-context.ts'
-import { AtomicChanges } from './transactions.ts'
+import { TransactionSpans } from './transactions.ts'
 
 /** The events of every slot, which are dispatched first. */
 type Frequent =
@@ -39,7 +39,7 @@ export class EventSpans {
   private readonly catchingUp: CatchingUp
   private readonly handoffs: Handoffs
   private readonly configurations: Configurations
-  private readonly atomics: AtomicChanges
+  private readonly transactions: TransactionSpans
   private readonly audit: AuditSpans
   private readonly held: HeldSpans
 
@@ -55,7 +55,7 @@ export class EventSpans {
     this.catchingUp = new CatchingUp(context, startedAt)
     this.handoffs = new Handoffs(context, this.held)
     this.configurations = new Configurations(context, this.held, this.instances)
-    this.atomics = new AtomicChanges(context, this.instances)
+    this.transactions = new TransactionSpans(context, this.instances)
   }
 
   onEvents(events: readonly Event[], now: Now): void {
@@ -129,7 +129,7 @@ export class EventSpans {
         this.ownership.onChange()
         this.audit.onLeading()
         this.held.release()
-        return this.atomics.release()
+        return this.transactions.release()
       case 'steppedDown':
         return this.elections.onSteppedDown(event)
       case 'formed':
@@ -178,15 +178,15 @@ export class EventSpans {
       case 'changeRefused':
         return this.configurations.onRefused(event)
       case 'atomicBegun':
-        return this.atomics.onBegun(event)
+        return this.transactions.onBegun(event)
       case 'atomicHeld':
-        return this.atomics.onHeld(event)
+        return this.transactions.onHeld(event)
       case 'atomicDecided':
-        return this.atomics.onDecided(event)
+        return this.transactions.onDecided(event)
       case 'atomicFinished':
-        return this.atomics.onFinished(event)
+        return this.transactions.onFinished(event)
       case 'lockWaited':
-        return this.atomics.onWaited(event)
+        return this.transactions.onWaited(event)
       case 'statesCompared':
         return this.audit.onStatesCompared(event)
       case 'shardCompared':

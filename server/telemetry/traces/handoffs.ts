@@ -171,7 +171,7 @@ export class Handoffs {
     const { context } = this
     const { side, config, shard, start, events } = move
     const traceId = handoffTraceId(context.cluster, config, shard)
-    this.held.tell(
+    this.held.emit(
       made({
         name: SPAN.handoff,
         kind: side === 'giver' ? 'client' : 'server',

@@ -20,7 +20,7 @@ export class HeldSpans {
     this.context = context
   }
 
-  tell(source: SpanSource): void {
+  emit(source: SpanSource): void {
     const { context } = this
     if (context.leading !== null) return context.spans(source)
     this.forget()

@@ -6,11 +6,11 @@ import type { AcceptorTiming, PromiseTiming, ProposalStats } from '../../paxos/e
 import { ATTR, EVENT, instanceIds, type LogName, SPAN, type TraceIds } from '../otlp/span-model.ts'
 import {
   type Attributes,
-  type PackedForm,
-  PlainForm,
+  type PackedSpanWriter,
+  PlainSpanWriter,
   type Span,
-  type SpanForm,
   type SpanSource,
+  type SpanWriter,
 } from './span.ts'
 
 /** The timings of phase 1, for a slot that a new leader inherited. */
@@ -22,7 +22,7 @@ export type Phase1 = {
 /** Why a proposal's outcome was not seen here. */
 export type Abandoned = { readonly reason: string; readonly refusedBy: number | null }
 
-export type GroupFacts = {
+export type GroupInfo = {
   readonly log: LogName
   readonly quorum: number
   readonly members: number
@@ -38,14 +38,14 @@ const SLOW_MICROS = 50_000
 export class InstanceRecord implements SpanSource {
   readonly name = SPAN.instance
   readonly facts: ProposalStats
-  readonly group: GroupFacts
+  readonly group: GroupInfo
   readonly phase1: Phase1 | null
   readonly abandoned: Abandoned | null
   /** 0 if this replica did not see the decision. */
   readonly decidedAt: number
   readonly isLearned: boolean
   /** When this record was made. */
-  readonly toldAt: number
+  readonly recordedAt: number
   appliedAt = 0
   /** The record was passed to the exporters, so later responses are not part of its span. */
   isClosed = false
@@ -54,12 +54,12 @@ export class InstanceRecord implements SpanSource {
 
   constructor(options: {
     readonly facts: ProposalStats
-    readonly group: GroupFacts
+    readonly group: GroupInfo
     readonly phase1: Phase1 | null
     readonly abandoned: Abandoned | null
     readonly decidedAt: number
     readonly isLearned: boolean
-    readonly toldAt: number
+    readonly recordedAt: number
   }) {
     this.facts = options.facts
     this.group = options.group
@@ -67,7 +67,7 @@ export class InstanceRecord implements SpanSource {
     this.abandoned = options.abandoned
     this.decidedAt = options.decidedAt
     this.isLearned = options.isLearned
-    this.toldAt = options.toldAt
+    this.recordedAt = options.recordedAt
   }
 
   get slot(): number {
@@ -104,8 +104,8 @@ export class InstanceRecord implements SpanSource {
   }
 
   span(isThin: boolean): Span {
-    const form = new PlainForm()
-    const end = this.tell(form, isThin)
+    const form = new PlainSpanWriter()
+    const end = this.write(form, isThin)
     const { traceId, spanId } = this.ids
     return {
       traceId,
@@ -127,11 +127,11 @@ export class InstanceRecord implements SpanSource {
   }
 
   /** Writes the attributes and events to `form`. Returns the span's end in µs since 1970. */
-  tell(form: SpanForm, isThin: boolean): number {
+  write(form: SpanWriter, isThin: boolean): number {
     const moments = this.moments()
-    this.tellAttributes(form)
-    if (isThin) this.tellGist(form)
-    else for (const moment of moments) this.tellMoment(form, moment)
+    this.writeAttributes(form)
+    if (isThin) this.writeSummary(form)
+    else for (const moment of moments) this.writeMoment(form, moment)
     return Math.max(this.start, this.wall(this.endAmong(moments)))
   }
 
@@ -144,7 +144,7 @@ export class InstanceRecord implements SpanSource {
    * Like `write`, with the events as one list of numbers (ATTR.packed). Only the archive reads
    * that.
    */
-  tellPacked(form: PackedForm): number {
+  writePacked(form: PackedSpanWriter): number {
     const { facts, start, decidedAt, appliedAt } = this
     const after = (at: number): number => (at === 0 ? 0 : this.wall(at) - start + 1)
     const packed = [facts.queuedAt, facts.proposedAt, decidedAt, appliedAt].map(after)
@@ -155,7 +155,7 @@ export class InstanceRecord implements SpanSource {
       if (asked === 0) end = Math.max(end, at)
       packed.push(replica, this.wall(at) - start, durableMicros, answeredMicros, asked)
     }
-    this.tellAttributes(form)
+    this.writeAttributes(form)
     form.numbers(ATTR.packed, packed)
     return Math.max(start, this.wall(end))
   }
@@ -181,7 +181,7 @@ export class InstanceRecord implements SpanSource {
     return this.wall(first)
   }
 
-  private tellAttributes(form: SpanForm): void {
+  private writeAttributes(form: SpanWriter): void {
     const { facts, group, abandoned } = this
     form.attribute(ATTR.slot, facts.slot)
     form.attribute(ATTR.ballot, formatBallot(facts.ballot))
@@ -217,10 +217,10 @@ export class InstanceRecord implements SpanSource {
     for (const { to, at } of facts.resends) {
       moments.push(moment(EVENT.resent, at, { [ATTR.acceptor]: to }))
     }
-    let place = 0
+    let rank = 0
     for (const answer of this.answers()) {
-      place += 1
-      moments.push({ name: EVENT.accepted, at: answer.at, answer, place, more: NONE })
+      rank += 1
+      moments.push({ name: EVENT.accepted, at: answer.at, answer, rank, more: NONE })
     }
     if (this.decidedAt !== 0) moments.push(moment(EVENT.decided, this.decidedAt))
     if (this.appliedAt !== 0) moments.push(moment(EVENT.applied, this.appliedAt))
@@ -231,11 +231,11 @@ export class InstanceRecord implements SpanSource {
   private endOf({ reason, refusedBy }: Abandoned): Moment {
     const why = { [ATTR.reason]: reason }
     return refusedBy === null
-      ? moment(EVENT.abandoned, this.toldAt, why)
-      : moment(EVENT.refused, this.toldAt, { ...why, [ATTR.acceptor]: refusedBy })
+      ? moment(EVENT.abandoned, this.recordedAt, why)
+      : moment(EVENT.refused, this.recordedAt, { ...why, [ATTR.acceptor]: refusedBy })
   }
 
-  private tellMoment(form: SpanForm, { name, at, answer, place, more }: Moment): void {
+  private writeMoment(form: SpanWriter, { name, at, answer, rank, more }: Moment): void {
     form.event(name, this.wall(at))
     if (answer !== null) {
       const asked = this.askedAfter(answer)
@@ -243,7 +243,7 @@ export class InstanceRecord implements SpanSource {
       if (asked > 0) form.attribute(ATTR.asked, asked)
       form.attribute(ATTR.durable, answer.durableMicros)
       form.attribute(ATTR.answered, answer.answeredMicros)
-      form.attribute(ATTR.isQuorum, place === this.group.quorum)
+      form.attribute(ATTR.isQuorum, rank === this.group.quorum)
     } else if (more !== NONE) {
       for (const [key, value] of Object.entries(more)) form.attribute(key, value)
     }
@@ -255,7 +255,7 @@ export class InstanceRecord implements SpanSource {
   }
 
   /** Summarizes the events in a few attributes, for a thinned span. */
-  private tellGist(form: SpanForm): void {
+  private writeSummary(form: SpanWriter): void {
     const { facts, decidedAt, appliedAt, start } = this
     const after = (at: number): number => this.wall(at) - start
     const acceptors = this.answers()
@@ -286,12 +286,12 @@ type Moment = {
   readonly at: number
   /** For an `accepted` event, the response; `rank` is its position in order of arrival. */
   readonly answer: AcceptorTiming | null
-  readonly place: number
+  readonly rank: number
   readonly more: Attributes
 }
 
 function moment(name: string, at: number, more: Attributes = NONE): Moment {
-  return { name, at, answer: null, place: 0, more }
+  return { name, at, answer: null, rank: 0, more }
 }
 
 /** An insertion sort in place, which beats Array.sort for a few nearly sorted items. */

@@ -7,7 +7,7 @@ import type { AcceptorTiming, PaxosEvent, ProposalStats } from '../../paxos/even
 import type { Member } from '../../paxos/message.ts'
 import { ATTR, EVENT } from '../otlp/span-model.ts'
 import type { Acceptances } from './acceptances.ts'
-import { type Abandoned, type GroupFacts, InstanceRecord, type Phase1 } from './instance-record.ts'
+import { type Abandoned, type GroupInfo, InstanceRecord, type Phase1 } from './instance-record.ts'
 import type { SpanContext } from './span-context.ts'
 
 type Of<T extends PaxosEvent['type']> = Extract<PaxosEvent, { type: T }>
@@ -17,7 +17,7 @@ const OPEN_MICROS_MAX = 500_000
 /** A power of two. */
 const RING_SLOTS = 1024
 /** Closed records are removed from the open list in batches of this size. */
-const PLACES_LEFT = 256
+const COMPACTION_BATCH = 256
 
 export class Instances {
   private readonly context: SpanContext
@@ -28,7 +28,7 @@ export class Instances {
   private open: InstanceRecord[] = []
   private first = 0
   private newest = 0
-  private group: GroupFacts | null = null
+  private group: GroupInfo | null = null
   private voters: readonly Member[] = []
   private won: Of<'electionWon'> | null = null
   private rejected: Of<'rejected'> | null = null
@@ -84,10 +84,10 @@ export class Instances {
     for (; this.first < this.open.length; this.first++) {
       const record = this.open[this.first]
       if (record === undefined || record.isClosed) continue
-      if (record.toldAt >= before) break
+      if (record.recordedAt >= before) break
       this.close(record)
     }
-    if (this.first < PLACES_LEFT && this.first < this.open.length) return
+    if (this.first < COMPACTION_BATCH && this.first < this.open.length) return
     this.open = this.open.slice(this.first)
     this.first = 0
   }
@@ -128,13 +128,13 @@ export class Instances {
     },
   ): InstanceRecord {
     const { context } = this
-    const toldAt = context.now
+    const recordedAt = context.now
     const phase1 = this.phase1Of(facts)
     const record = new InstanceRecord({
       facts,
-      group: this.groupFacts(facts.slot),
+      group: this.groupInfo(facts.slot),
       phase1,
-      toldAt,
+      recordedAt,
       ...outcome,
     })
     this.ring[facts.slot & (RING_SLOTS - 1)] = record
@@ -145,7 +145,7 @@ export class Instances {
   }
 
   /** Shared by all instances for as long as nothing in it changes. */
-  private groupFacts(slot: number): GroupFacts {
+  private groupInfo(slot: number): GroupInfo {
     const { group, context } = this
     const { log, time } = context
     const voters = context.votersAt(slot)
@@ -173,7 +173,7 @@ export class Instances {
     const { time } = this.context
     const { slot, ballot, proposedAt } = facts
     const { replica: acceptor, askedAt, at, durableMicros, answeredMicros } = timing
-    this.acceptances.tell({
+    this.acceptances.emit({
       slot,
       ballot,
       acceptor,

@@ -57,7 +57,7 @@ export async function collectorSender(options: CollectorOptions): Promise<Sender
     let stamps = certificateStamps()
     const reload = async (): Promise<void> => {
       stamps = certificateStamps()
-      agent = (await agentAgain(protocol, log)) ?? agent
+      agent = (await reloadAgent(protocol, log)) ?? agent
     }
     onReread(reload)
     setInterval(() => certificateStamps() !== stamps && reload(), CERTIFICATE_POLL_MS).unref()
@@ -68,7 +68,7 @@ export async function collectorSender(options: CollectorOptions): Promise<Sender
   const maker = spanMaker(resource)
   return batch => {
     const plain = SERIALIZERS[encoding].serializeRequest(maker.makeAll(batch)) ?? new Uint8Array()
-    const body = compression === 'gzip' ? inGzip(plain) : Promise.resolve(plain)
+    const body = compression === 'gzip' ? compress(plain) : Promise.resolve(plain)
     return async () => postSpans({ url, agent, headers, body: await body, timeoutMs })
   }
 }
@@ -90,11 +90,11 @@ function optionsNow(warn: (text: string) => void, headers: Readonly<Record<strin
 }
 
 /** A new agent with the current certificate files, or null if they are unusable. */
-async function agentAgain(protocol: string, log: Log): Promise<Agent | null> {
+async function reloadAgent(protocol: string, log: Log): Promise<Agent | null> {
   const problems: string[] = []
   const agent = await optionsNow(text => problems.push(text)).agentFactory(protocol)
   try {
-    if (agent instanceof HttpsAgent) refuseWrong(agent.options)
+    if (agent instanceof HttpsAgent) validateCertificates(agent.options)
   } catch (error) {
     problems.push(describe(error))
   }
@@ -112,12 +112,12 @@ async function agentAgain(protocol: string, log: Log): Promise<Agent | null> {
 /**
  * Throws on an invalid certificate or key. `createSecureContext` does not validate the CAs itself.
  */
-function refuseWrong(options: SecureContextOptions): void {
+function validateCertificates(options: SecureContextOptions): void {
   createSecureContext(options)
   for (const trusted of [options.ca ?? []].flat()) new X509Certificate(trusted)
 }
 
-const inGzip = promisify(gzip)
+const compress = promisify(gzip)
 
 function spanMaker(resource: Resource): SpanMaker {
   const maker = new SpanMaker()

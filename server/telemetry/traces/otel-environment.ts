@@ -37,8 +37,8 @@ export function collectorIn(env: Environment, warn: Warn): Encoding | null {
 function exporterIn(env: Environment, warn: Warn): 'otlp' | 'none' | null {
   const names = (read(env, 'OTEL_TRACES_EXPORTER') ?? '').toLowerCase().split(',')
   const wanted = names.map(name => name.trim()).filter(name => name !== '')
-  const isStrange = wanted.some(name => name !== 'otlp' && name !== 'none')
-  if (isStrange) warn('OTEL_TRACES_EXPORTER must be otlp or none: ignoring other names')
+  const hasUnknown = wanted.some(name => name !== 'otlp' && name !== 'none')
+  if (hasUnknown) warn('OTEL_TRACES_EXPORTER must be otlp or none: ignoring other names')
   if (wanted.includes('otlp')) return 'otlp'
   return wanted.includes('none') ? 'none' : null
 }

@@ -49,10 +49,10 @@ export function openExports(
   const exports = receiversOf(options).map(async receiver => {
     const to = receiver.type === 'archive' ? receiver.url : 'the collector of OTEL_EXPORTER_OTLP_*'
     const send = await senderTo(receiver, resource, options)
-    const told = { ...notesOn(log, to), ...waits }
-    if (receiver.type === 'archive') return new SpanExport({ send, ...told })
+    const callbacks = { ...notesOn(log, to), ...waits }
+    if (receiver.type === 'archive') return new SpanExport({ send, ...callbacks })
     const bounds = { batchSpans: COLLECTOR_BATCH_SPANS, silencesMax: COLLECTOR_SILENCES_MAX }
-    return new SpanExport({ send, ...told, ...bounds })
+    return new SpanExport({ send, ...callbacks, ...bounds })
   })
   return Promise.all(exports)
 }

@@ -54,7 +54,7 @@ const SHARDS_MAX = 256
  * The least time between randomly sampled requests, unless all are. More would cost a busy node CPU
  * and show nothing new.
  */
-const DRAWN_APART_MS = 50
+const SAMPLE_INTERVAL_MS = 50
 
 /** `00-<trace>-<span>-<flags>`. */
 const TRACE_PARENT = /^[0-9a-f]{2}-([0-9a-f]{32})-([0-9a-f]{16})-/
@@ -72,7 +72,7 @@ export class RequestSpans implements RequestTrace {
   private readonly servedRetries = new Budget(TROUBLED_PER_SECOND)
   private readonly refusedRetries = new Budget(REFUSED_RETRIES_PER_SECOND)
   private readonly hashes = new Budget(HASHES_PER_SECOND)
-  private nextDrawAt = Number.NEGATIVE_INFINITY
+  private nextSampleAt = Number.NEGATIVE_INFINITY
 
   constructor(options: RequestSpanOptions) {
     this.options = options
@@ -85,17 +85,17 @@ export class RequestSpans implements RequestTrace {
 
   isKept(startedAt: number, now: number, isFailed: boolean, traceParent: string | null): boolean {
     if (now < this.pausedUntil) return false
-    if (this.isDrawn(now)) return true
+    if (this.isSampled(now)) return true
     if (traceParent !== null && isSampledByCaller(traceParent)) return true
     return (isFailed || now - startedAt > this.options.slowMs) && this.troubled.take(1, now)
   }
 
-  private isDrawn(now: number): boolean {
+  private isSampled(now: number): boolean {
     const { ratio } = this.options
     if (this.random() >= ratio) return false
     if (ratio === 1) return true
-    if (now < this.nextDrawAt) return false
-    this.nextDrawAt = now + DRAWN_APART_MS
+    if (now < this.nextSampleAt) return false
+    this.nextSampleAt = now + SAMPLE_INTERVAL_MS
     return true
   }
 

@@ -5,7 +5,7 @@ import { SPAN_FIELDS } from '../otlp/otlp-fields.ts'
 import { ProtobufWriter } from '../otlp/otlp-writer.ts'
 import type { TraceIds } from '../otlp/span-model.ts'
 import { InstanceRecord } from './instance-record.ts'
-import type { Attributes, AttributeValue, PackedForm, Span } from './span.ts'
+import type { Attributes, AttributeValue, PackedSpanWriter, Span } from './span.ts'
 import type { Queued } from './span-queue.ts'
 
 const REQUEST = { resourceSpans: 1 } as const
@@ -23,7 +23,7 @@ const CODES = { unset: 0, ok: 1, error: 2 } as const
  * Span flags: sampled, and "whether the parent is remote is known". Every parent here is remote.
  */
 const FLAGS = 0x101
-const FLAGS_BELOW_ANOTHER = 0x301
+const FLAGS_REMOTE_PARENT = 0x301
 
 const BYTES_FIRST = 64 * 1024
 
@@ -33,7 +33,7 @@ export type Described = {
   readonly version: string
 }
 
-export class SpanEncoder implements PackedForm {
+export class SpanEncoder implements PackedSpanWriter {
   private readonly described: Described
   private readonly writer = new ProtobufWriter(BYTES_FIRST)
   /** The offset of the open event, which gets the next attributes; 0 while they go to the span. */
@@ -93,7 +93,7 @@ export class SpanEncoder implements PackedForm {
     this.ids(ids, null)
     this.head(name, 'internal', status)
     const isPacked = !isThin && record.isPackable
-    const end = isPacked ? record.tellPacked(this) : record.tell(this, isThin)
+    const end = isPacked ? record.writePacked(this) : record.write(this, isThin)
     this.endEvent()
     this.times(start, end)
   }
@@ -124,7 +124,7 @@ export class SpanEncoder implements PackedForm {
     writer.hex(SPAN_FIELDS.traceId, traceId)
     writer.hex(SPAN_FIELDS.spanId, spanId)
     if (parentSpanId !== null) writer.hex(SPAN_FIELDS.parentSpanId, parentSpanId)
-    writer.fixed32(SPAN_FIELDS.flags, parentSpanId === null ? FLAGS : FLAGS_BELOW_ANOTHER)
+    writer.fixed32(SPAN_FIELDS.flags, parentSpanId === null ? FLAGS : FLAGS_REMOTE_PARENT)
   }
 
   private head(name: string, kind: Span['kind'], status: Span['status']): void {

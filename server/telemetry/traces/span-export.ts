@@ -64,13 +64,13 @@ export class SpanExport {
   private readonly batchSpans: number
   private timer: NodeJS.Timeout | null = null
   private sending: Promise<void> | null = null
-  private underWay: readonly Queued[] = []
+  private inFlight: readonly Queued[] = []
   /** Interrupts the current wait. */
-  private hurry: () => void = () => undefined
+  private interrupt: () => void = () => undefined
   private retryMs: number
   /** When the receiver became unavailable, in ms; null while it responds. */
-  private awaySince: number | null = null
-  private isAwayTold = false
+  private unavailableSince: number | null = null
+  private isOutageReported = false
   private isStopping = false
 
   constructor(options: ExportOptions) {
@@ -82,13 +82,13 @@ export class SpanExport {
 
   /** Spans that are not sent yet. */
   get waiting(): number {
-    return this.queue.size + this.underWay.length
+    return this.queue.size + this.inFlight.length
   }
 
   add(source: SpanSource): void {
     this.queue.add(source)
     if (this.sending !== null) return
-    if (this.queue.size >= this.batchSpans && this.awaySince === null) this.begin()
+    if (this.queue.size >= this.batchSpans && this.unavailableSince === null) this.begin()
     else this.arm(this.options.delayMs ?? DELAY_MS)
   }
 
@@ -98,7 +98,7 @@ export class SpanExport {
    */
   async stop(graceMs: number): Promise<void> {
     this.isStopping = true
-    this.hurry()
+    this.interrupt()
     const end = new Promise<'over'>(resolve => setTimeout(() => resolve('over'), graceMs))
     while (this.sending !== null || this.queue.size > 0) {
       if (this.sending === null) this.begin()
@@ -133,13 +133,13 @@ export class SpanExport {
   private async sendBatch(batch: readonly Queued[]): Promise<void> {
     const { silencesMax = Number.POSITIVE_INFINITY } = this.options
     let silences = 0
-    this.underWay = batch
+    this.inFlight = batch
     const send = this.options.send(batch)
-    while (this.underWay === batch) {
+    while (this.inFlight === batch) {
       const isLast = this.isStopping
       const startedAt = performance.now()
-      const sent = await (isLast ? send() : this.orHurry(send()))
-      if (sent === 'hurry') continue
+      const sent = await (isLast ? send() : this.interruptible(send()))
+      if (sent === 'interrupted') continue
       this.sendings.add((performance.now() - startedAt) / 1000)
       this.noteAway(sent.type === 'away' ? sent.reason : null)
       if (sent.type !== 'away') this.finish(sent)
@@ -147,18 +147,18 @@ export class SpanExport {
       else {
         silences += Number(sent.isSilent)
         if (silences >= silencesMax) this.finish({ type: 'refused', reason: sent.reason })
-        else await this.orHurry(this.pause(sent.retryMs))
+        else await this.interruptible(this.pause(sent.retryMs))
       }
     }
   }
 
   private finish(sent: Exclude<Sent, { readonly type: 'away' }>): void {
-    const { length } = this.underWay
+    const { length } = this.inFlight
     const refused = sent.type === 'refused' ? length : Math.min(sent.rejected, length)
     if (refused > 0 || sent.reason !== '') this.options.onRefused?.(sent.reason, refused)
     // The receiver does not say which spans it rejected, so the last ones are counted.
-    this.queue.count(this.underWay.slice(length - refused), 'failed')
-    this.underWay = this.underWay.slice(0, length - refused)
+    this.queue.count(this.inFlight.slice(length - refused), 'failed')
+    this.inFlight = this.inFlight.slice(0, length - refused)
     this.end('sent')
   }
 
@@ -166,18 +166,18 @@ export class SpanExport {
    * Makes a wait interruptible. Racing one long-lived promise instead would leak a reaction per
    * wait.
    */
-  private orHurry<Value>(waitedFor: Promise<Value>): Promise<Value | 'hurry'> {
+  private interruptible<Value>(waitedFor: Promise<Value>): Promise<Value | 'interrupted'> {
     return new Promise((resolve, reject) => {
-      this.hurry = () => resolve('hurry')
-      if (this.isStopping) this.hurry()
+      this.interrupt = () => resolve('interrupted')
+      if (this.isStopping) this.interrupt()
       waitedFor.then(resolve, reject)
     })
   }
 
   /** Counts the batch in flight, once. */
-  private end(fate: 'sent' | 'dropped'): void {
-    this.queue.count(this.underWay, fate)
-    this.underWay = []
+  private end(result: 'sent' | 'dropped'): void {
+    this.queue.count(this.inFlight, result)
+    this.inFlight = []
   }
 
   private noteAway(reason: string | null): void {
@@ -185,10 +185,10 @@ export class SpanExport {
     const now = performance.now()
     const isBack = reason === null
     this.retryMs = isBack ? retryMsMin : Math.min(RETRY_MS_MAX, 2 * this.retryMs)
-    this.awaySince = isBack ? null : (this.awaySince ?? now)
-    const isLong = this.awaySince !== null && now - this.awaySince >= quietMs
-    if (isBack ? !this.isAwayTold : this.isAwayTold || !isLong) return
-    this.isAwayTold = !isBack
+    this.unavailableSince = isBack ? null : (this.unavailableSince ?? now)
+    const isLong = this.unavailableSince !== null && now - this.unavailableSince >= quietMs
+    if (isBack ? !this.isOutageReported : this.isOutageReported || !isLong) return
+    this.isOutageReported = !isBack
     onAway?.(reason)
   }
 

@@ -6,7 +6,7 @@ import { SPAN, type SpanName } from '../otlp/span-model.ts'
 import type { SpanSource } from './span.ts'
 
 /** The outcomes of finished spans. Each span is counted once. */
-export type SpanFates = {
+export type SpanResults = {
   /** Delivered whole. */
   exported: number
   /** Delivered without its events. */
@@ -17,7 +17,7 @@ export type SpanFates = {
   failed: number
 }
 
-export type SpanCounters = Readonly<Record<SpanName, SpanFates>>
+export type SpanCounters = Readonly<Record<SpanName, SpanResults>>
 
 export type Queued = { readonly source: SpanSource; readonly isThin: boolean }
 
@@ -49,7 +49,7 @@ export class SpanQueue {
 
   constructor(bounds: QueueBounds = QUEUE_BOUNDS) {
     this.bounds = bounds
-    this.counters = noFates()
+    this.counters = emptySpanCounters()
   }
 
   get size(): number {
@@ -71,28 +71,28 @@ export class SpanQueue {
     const end = Math.min(this.items.length, this.first + countMax)
     const taken = this.items.slice(this.first, end)
     this.first = end
-    if (this.first === this.items.length || this.first >= PLACES_LEFT) {
+    if (this.first === this.items.length || this.first >= COMPACTION_BATCH) {
       this.items = this.items.slice(this.first)
       this.first = 0
     }
     return taken
   }
 
-  count(queued: readonly Queued[], fate: 'sent' | 'dropped' | 'failed'): void {
+  count(queued: readonly Queued[], result: 'sent' | 'dropped' | 'failed'): void {
     for (const { source, isThin } of queued) {
-      const fates = this.counters[source.name]
-      if (fate !== 'sent') fates[fate] += 1
-      else if (isThin) fates.thinned += 1
-      else fates.exported += 1
+      const results = this.counters[source.name]
+      if (result !== 'sent') results[result] += 1
+      else if (isThin) results.thinned += 1
+      else results.exported += 1
     }
   }
 }
 
 /** Taken spans are removed from the array in batches of this size. */
-const PLACES_LEFT = 1_024
+const COMPACTION_BATCH = 1_024
 
-export function noFates(): SpanCounters {
-  const none = (): SpanFates => ({ exported: 0, thinned: 0, dropped: 0, failed: 0 })
+export function emptySpanCounters(): SpanCounters {
+  const none = (): SpanResults => ({ exported: 0, thinned: 0, dropped: 0, failed: 0 })
   return {
     [SPAN.instance]: none(),
     [SPAN.accept]: none(),

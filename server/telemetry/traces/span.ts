@@ -35,19 +35,19 @@ export type Span = {
  * belong to the span until the first event, and then to the latest event. Events come in order of
  * time.
  */
-export interface SpanForm {
+export interface SpanWriter {
   attribute(name: string, value: AttributeValue): void
   /** `at`: µs since 1970. */
   event(name: string, at: number): void
 }
 
 /** A writer that also takes lists of non-negative integers. */
-export interface PackedForm extends SpanForm {
+export interface PackedSpanWriter extends SpanWriter {
   numbers(name: string, values: readonly number[]): void
 }
 
 /** Collects a span as plain data. */
-export class PlainForm implements SpanForm {
+export class PlainSpanWriter implements SpanWriter {
   readonly attributes: Record<string, AttributeValue> = {}
   readonly events: SpanEvent[] = []
   private latest = this.attributes

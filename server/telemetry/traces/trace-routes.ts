@@ -35,7 +35,7 @@ export type TraceRoutesOptions = {
   readonly resource: Resource
   readonly hashKey: (key: string) => string
   /** Traces every response of this acceptor for that time. */
-  readonly lookDeep: (seconds: number) => void
+  readonly startDeepTrace: (seconds: number) => void
   /** Stops tracing instances and requests for that time; 0 resumes. */
   readonly pause: (seconds: number) => void
 }
@@ -89,7 +89,7 @@ export function traceRoutes(options: TraceRoutesOptions): readonly Route[] {
         'Temporarily record a span for every response of this acceptor',
         UNTIL,
       ),
-      handle: exchange => forSeconds(exchange, 1, options.lookDeep),
+      handle: exchange => forSeconds(exchange, 1, options.startDeepTrace),
     },
     {
       ...switched,

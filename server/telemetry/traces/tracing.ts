@@ -18,7 +18,7 @@ import { keySecretOf, RequestSpans } from './request-spans.ts'
 import type { Resource } from './resource.ts'
 import { SpanContext } from './span-context.ts'
 import type { SpanExport } from './span-export.ts'
-import { noFates, type SpanCounters } from './span-queue.ts'
+import { emptySpanCounters, type SpanCounters } from './span-queue.ts'
 import { traceRoutes } from './trace-routes.ts'
 
 export type TracingOptions = {
@@ -73,7 +73,7 @@ export async function startTracing(options: TracingOptions): Promise<Tracing> {
   const { instances, acceptances, ownership } = events
   if (options.isDeep) acceptances.deepUntil = Number.POSITIVE_INFINITY
   const keySecret = (): string => keySecretOf(options.peerTokens()[0])
-  const lookDeep = (seconds: number): void => {
+  const startDeepTrace = (seconds: number): void => {
     acceptances.deepUntil = Math.max(acceptances.deepUntil, context.clock() + seconds * 1e6)
   }
   const requests = new RequestSpans({ context, instances, ratio, slowMs, reads, keySecret })
@@ -85,9 +85,15 @@ export async function startTracing(options: TracingOptions): Promise<Tracing> {
   }
   let reporting: NodeJS.Timeout | undefined
   return {
-    onEvents: (told, now) => events.onEvents(told, now),
+    onEvents: (stepEvents, now) => events.onEvents(stepEvents, now),
     requests,
-    routes: traceRoutes({ events, resource, lookDeep, pause, hashKey: key => requests.hash(key) }),
+    routes: traceRoutes({
+      events,
+      resource,
+      startDeepTrace,
+      pause,
+      hashKey: key => requests.hash(key),
+    }),
     counters: () => countersOf(exports, events.missed),
     reportOwnership: attest => {
       if (options.archive === null) return
@@ -103,7 +109,7 @@ export async function startTracing(options: TracingOptions): Promise<Tracing> {
 
 /** `missed` counts the instances that ended while tracing was paused. */
 function countersOf(exports: readonly SpanExport[], missed: number): TraceCounters {
-  const spans = noFates()
+  const spans = emptySpanCounters()
   spans[SPAN.instance].dropped = missed
   for (const { queue } of exports) {
     for (const name of Object.values(SPAN)) {

@@ -16,7 +16,7 @@ type Moment = { readonly name: string; readonly at: number; readonly slot: numbe
 /** Bounds the open transactions, including those whose end was never seen. */
 const OPEN_MAX = 4_096
 
-export class AtomicChanges {
+export class TransactionSpans {
   private readonly context: SpanContext
   private readonly instances: Instances
   /** A separate buffer, so that many transactions cannot crowd out the spans of configurations. */
@@ -69,7 +69,7 @@ export class AtomicChanges {
         links: [atomicIds(context.cluster, holder)],
       }
     }
-    this.spans.tell({ name: SPAN.atomic, isOrdinary: false, span })
+    this.spans.emit({ name: SPAN.atomic, isOrdinary: false, span })
   }
 
   onDecided(event: Of<'atomicDecided'>): void {
@@ -78,7 +78,7 @@ export class AtomicChanges {
     this.begun.delete(name)
     if (event.others === 0) return
     const decided = this.moment(EVENT.decided, event)
-    this.tell(event, { start: begunAt ?? decided.at, moments: [decided], outcome: event.outcome })
+    this.emit(event, { start: begunAt ?? decided.at, moments: [decided], outcome: event.outcome })
   }
 
   onFinished(event: Of<'atomicFinished'>): void {
@@ -87,21 +87,21 @@ export class AtomicChanges {
     const finished = this.moment(EVENT.finished, event)
     const moments = held === undefined ? [finished] : [held, finished]
     const outcome = event.isDone ? 'done' : 'undone'
-    this.tell(event, { start: (held ?? finished).at, moments, outcome })
+    this.emit(event, { start: (held ?? finished).at, moments, outcome })
   }
 
   private moment(name: string, { slot, loggedMs }: Step): Moment {
     return { name, slot, at: this.context.timeOf(loggedMs) }
   }
 
-  private tell(
+  private emit(
     step: Step,
     of: { readonly start: number; readonly moments: readonly Moment[]; readonly outcome: string },
   ): void {
     if (this.context.isOld(step.loggedMs)) return
     const links = of.moments.flatMap(({ slot }) => this.instances.of(slot)?.ids ?? [])
     const span = (): Span => this.span(step, { ...of, links })
-    this.spans.tell({ name: SPAN.atomic, isOrdinary: false, span })
+    this.spans.emit({ name: SPAN.atomic, isOrdinary: false, span })
   }
 
   private span(
@@ -116,20 +116,22 @@ export class AtomicChanges {
     const { context } = this
     const { start, moments, outcome, links } = of
     const { type, shard, slot, isLeader } = step
-    const { traceId, spanId: homeId } = atomicIds(context.cluster, step)
-    const isHome = type === 'atomicDecided'
+    const { traceId, spanId: coordinatorId } = atomicIds(context.cluster, step)
+    const isCoordinator = type === 'atomicDecided'
     return {
       name: SPAN.atomic,
-      kind: isHome ? 'client' : 'server',
+      kind: isCoordinator ? 'client' : 'server',
       traceId,
-      spanId: isHome ? homeId : spanIdOf(`atomic/${traceId}/${shard}/${context.author}`),
-      parentSpanId: isHome ? null : homeId,
+      spanId: isCoordinator
+        ? coordinatorId
+        : spanIdOf(`atomic/${traceId}/${shard}/${context.author}`),
+      parentSpanId: isCoordinator ? null : coordinatorId,
       start,
       end: Math.max(start, moments.at(-1)?.at ?? start),
       status: 'ok',
       attributes: {
         [ATTR.shard]: shard,
-        [ATTR.side]: isHome ? 'home' : 'other',
+        [ATTR.side]: isCoordinator ? 'home' : 'other',
         [ATTR.slot]: slot,
         [ATTR.isLeader]: isLeader,
         [ATTR.outcome]: outcome,

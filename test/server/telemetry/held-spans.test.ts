@@ -21,7 +21,7 @@ function holding(count: number): { context: SpanContext; held: HeldSpans; writte
   const held = new HeldSpans(context)
   for (let at = 1; at <= count; at++) {
     context.now = at
-    held.tell(made(spanAt(at)))
+    held.emit(made(spanAt(at)))
   }
   return { context, held, written }
 }

@@ -7,10 +7,7 @@ import { ProtobufDecoder } from '../../../ops/archive/otlp-protobuf.ts'
 import type { ProposalStats } from '../../../server/paxos/event.ts'
 import { ATTR } from '../../../server/telemetry/otlp/span-model.ts'
 import { archivedForm } from '../../../server/telemetry/traces/archived-form.ts'
-import {
-  type GroupFacts,
-  InstanceRecord,
-} from '../../../server/telemetry/traces/instance-record.ts'
+import { type GroupInfo, InstanceRecord } from '../../../server/telemetry/traces/instance-record.ts'
 import { SpanEncoder } from '../../../server/telemetry/traces/span-encoder.ts'
 
 const test = suite('packed events')
@@ -19,7 +16,7 @@ const RESOURCE = {
   ...{ cluster: 'c', name: 'kv1a', gid: 1, replica: 2, version: '1' },
   kind: 'shardkv',
 } as const
-const GROUP: GroupFacts = {
+const GROUP: GroupInfo = {
   log: { cluster: 'c', gid: 1, formation: 'f' },
   ...{ quorum: 2, members: 3, voters: '0, 1, 2', offset: 1_790_000_000_000_000 },
 }
@@ -35,7 +32,13 @@ const FACTS: ProposalStats = {
 }
 
 function record(more: Partial<ProposalStats>, appliedAt = 1_000): InstanceRecord {
-  const ends = { decidedAt: 900, isLearned: false, toldAt: 1_000, phase1: null, abandoned: null }
+  const ends = {
+    decidedAt: 900,
+    isLearned: false,
+    recordedAt: 1_000,
+    phase1: null,
+    abandoned: null,
+  }
   const made = new InstanceRecord({ facts: { ...FACTS, ...more }, group: GROUP, ...ends })
   made.appliedAt = appliedAt
   return made

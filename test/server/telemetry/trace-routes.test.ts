@@ -43,7 +43,7 @@ function node(ratio = 0) {
   const members = [0, 1, 2].map(replica => ({ replica, incarnation: `a${replica}` }))
   context.formed({ id: 'f', members })
   const deep: number[] = []
-  const lookDeep = (seconds: number) => deep.push(seconds)
+  const startDeepTrace = (seconds: number) => deep.push(seconds)
   const paused: number[] = []
   const pause = (seconds: number) => paused.push(seconds)
   const trace = new RequestSpans({
@@ -54,7 +54,7 @@ function node(ratio = 0) {
     reads: 'quorum',
     keySecret: () => 's',
   })
-  const moreRoutes = traceRoutes({ events, resource: RESOURCE, lookDeep, pause })
+  const moreRoutes = traceRoutes({ events, resource: RESOURCE, startDeepTrace, pause })
   return { collector, deep, paused, kv: new KvNode({ moreRoutes, trace }) }
 }
 

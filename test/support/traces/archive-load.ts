@@ -57,7 +57,13 @@ export class LeadersBatches {
     const times = { queuedAt: at, proposedAt: at + 50, acceptors, resends: [] }
     const facts: ProposalStats = { slot, ballot, origin: 'own', ...size, ...times }
     const decidedAt = at + 600 + spread
-    const ends = { phase1: null, abandoned: null, decidedAt, isLearned: false, toldAt: decidedAt }
+    const ends = {
+      phase1: null,
+      abandoned: null,
+      decidedAt,
+      isLearned: false,
+      recordedAt: decidedAt,
+    }
     const record = new InstanceRecord({ facts, group, ...ends })
     record.appliedAt = decidedAt + 90
     return record
