@@ -1,10 +1,10 @@
 // Tracks which replicas vote in which slot.
 //
-// A membership change is a value in the log. Decided in slot s, it takes effect in slot s +
-// `membersWindow`. No leader proposes more than `membersWindow` slots beyond the decided watermark,
-// so a proposer always knows the voters of its slot. When a change takes effect, the leader seeks
-// re-election by the new voters (election.ts). A change that is decided while another is pending
-// has no effect. promotion.ts chooses the changes.
+// A membership change is a value in the log. It takes effect `membersWindow` slots after its own.
+// No leader proposes further than that beyond the decided watermark, so a proposer always knows the
+// voters of its slot. When a change takes effect, the leader seeks re-election by the new voters
+// (election.ts). A change that is decided while another is pending has no effect. promotion.ts
+// chooses the changes.
 
 import type { ByteString } from '../base/bytes.ts'
 import { ByteReader, ByteWriter } from '../base/bytes.ts'

@@ -1,6 +1,7 @@
-// Whether a group has space for more data. Each replica reports a full disk to the others. The leader
-// stops growth when the reachable voters with space are no majority, so one full disk of three is
-// tolerated like any other failure. Nothing here is logged: it only decides what is proposed.
+// Tracks whether a group has disk space for more data. Each replica reports a full disk to the
+// others. The leader stops growth when the reachable voters with space are no majority, so one full
+// disk of three is tolerated like any other failure. Nothing here is logged: it only decides what
+// is proposed.
 
 import type { ReplicaStatus, Sender, Slot } from '../base/contract.ts'
 import type { Space } from '../base/machine.ts'

@@ -6,7 +6,7 @@ import { DEFAULT_SETTINGS, type Settings } from '../../server/paxos/settings.ts'
 import { DEFAULT_SHARDKV_SETTINGS, type ShardkvSettings } from '../../server/shardkv/settings.ts'
 import { Random } from '../support/random.ts'
 
-/** Draws one of the values for a setting of this name. */
+/** Draws one of the values. The name seeds the draw, so it stays when a setting is renamed. */
 type Draw = <T>(name: string, values: readonly T[]) => T
 
 function drawFrom(seed: number): Draw {

@@ -18,8 +18,9 @@ export type Lock = StoredLock & {
 }
 
 /**
- * Whether a read that was confirmed at slot `asOf` must wait. The transaction may have committed and been acknowledged
- * already, unless it took the lock later: then it commits after the read began, and the read can be ordered first.
+ * Whether a read that was confirmed at slot `asOf` must wait. The transaction may have committed
+ * and been acknowledged already, unless it took the lock later: then it commits after the read
+ * began, and the read can be ordered first.
  */
 export function blocksRead({ item, slot }: Lock, asOf: number): boolean {
   return item.write !== null && slot <= asOf

@@ -36,11 +36,11 @@ import {
   type Finished,
   isSameTxn,
   type Task,
+  type TaskOf,
   type TaskResult,
   type Txn,
 } from './task.ts'
 
-type TaskOfType<Type extends Task['type']> = Extract<Task, { type: Type }>
 type Context = MachineContext<ShardkvReply>
 
 type EventContext = Pick<Context, 'event' | 'isLeader' | 'now'>
@@ -129,7 +129,7 @@ export class TaskApplier {
   }
 
   private hold(
-    { txn, shard, items }: TaskOfType<'hold'>,
+    { txn, shard, items }: TaskOf<'hold'>,
     applying: Applying,
     context: EventContext,
   ): TaskResult {
@@ -153,7 +153,7 @@ export class TaskApplier {
   }
 
   private decide(
-    { txn, items, others, failure }: TaskOfType<'decide'>,
+    { txn, items, others, failure }: TaskOf<'decide'>,
     applying: Applying,
     context: EventContext,
   ): TaskResult {
@@ -203,7 +203,7 @@ export class TaskApplier {
    * client's session has moved on.
    */
   private finish(
-    { txn, shard, isDone }: TaskOfType<'finish'>,
+    { txn, shard, isDone }: TaskOf<'finish'>,
     applying: Applying,
     context: EventContext,
   ): TaskResult {
@@ -239,7 +239,7 @@ export class TaskApplier {
   }
 
   private settle(
-    { txn, shard }: TaskOfType<'settle'>,
+    { txn, shard }: TaskOf<'settle'>,
     applying: Applying,
     context: EventContext,
   ): TaskResult {
@@ -266,7 +266,7 @@ export class TaskApplier {
     return known.type === 'repeated' && known.reply.type === 'ok'
   }
 
-  private report({ txn, shard }: TaskOfType<'report'>, applying: Applying): TaskResult {
+  private report({ txn, shard }: TaskOf<'report'>, applying: Applying): TaskResult {
     const known = this.lookUp(shard, txn, applying)
     if (known.type === 'repeated') return { type: 'decided', reply: known.reply }
     // A new request means that the commit has not been applied here yet.
