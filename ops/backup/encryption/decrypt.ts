@@ -50,8 +50,8 @@ export async function* decrypted(
   try {
     yield* await decrypter.decrypt(ciphertext)
   } catch (error) {
-    // One with a code is ours, or the file system's.
-    if (!(error instanceof Error) || 'code' in error) throw error
+    // One with a named code is ours, or the file system's.
+    if (!(error instanceof Error) || typeof Reflect.get(error, 'code') === 'string') throw error
     throw new BackupError('backup-damaged', `${input.name} is damaged: age says "${error.message}"`)
   }
 }
