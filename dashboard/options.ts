@@ -4,6 +4,7 @@
 import { join } from 'node:path'
 import { localCluster } from '../ops/local/defaults.ts'
 import { ensureSecrets } from '../ops/local/setup.ts'
+import { SERVER_FLAGS } from '../server/http/server-flags.ts'
 import {
   formatHostPort,
   listKind,
@@ -13,7 +14,6 @@ import {
   valueKind,
 } from '../server/process/flag-values.ts'
 import { checkFlags, flag, readFlags, toggle, type Warn } from '../server/process/flags.ts'
-import { SERVER_FLAGS } from '../server/process/server-flags.ts'
 import { schemeOf, type TlsOptions } from '../server/tls/tls-flags.ts'
 import type { KnownNode } from './model/cluster-reader.ts'
 

@@ -2,12 +2,12 @@
 // environment variables: see --help.
 
 import { type Following, followCluster } from '../ops/views/follow-cluster.ts'
-import { AcceptedTokens } from '../server/credentials/accepted-tokens.ts'
 import { followPeerTokens } from '../server/credentials/peer-tokens.ts'
 import { reloadedFile } from '../server/credentials/reloaded-file.ts'
 import { readSecret } from '../server/credentials/secrets.ts'
 import { dashboardToken } from '../server/http/gate/auth.ts'
 import { startHttpServer } from '../server/http/server.ts'
+import { AcceptedTokens } from '../server/http/tokens/accepted-tokens.ts'
 import { describe, type Life, live, Refusal, type Running } from '../server/process/lifecycle.ts'
 import { startTls } from '../server/tls/process-tls.ts'
 import { createDashboard } from './assembly.ts'

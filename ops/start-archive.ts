@@ -1,9 +1,9 @@
 // The archive of traces. Everything is configured by flags or environment variables: see --help.
 
 import { constants, setPriority } from 'node:os'
-import { AcceptedTokens } from '../server/credentials/accepted-tokens.ts'
 import { followPeerTokens } from '../server/credentials/peer-tokens.ts'
 import { startHttpServer } from '../server/http/server.ts'
+import { AcceptedTokens } from '../server/http/tokens/accepted-tokens.ts'
 import { describe, type Life, live, Refusal, type Running } from '../server/process/lifecycle.ts'
 import { version } from '../server/process/version.ts'
 import { nameOf } from '../server/runtime/options.ts'

@@ -1,6 +1,7 @@
 // Flags of the archive: like those of the nodes, each with its environment variable.
 
 import type * as z from 'zod'
+import { API_SERVER_FLAGS } from '../../server/http/server-flags.ts'
 import {
   identifier,
   listKind,
@@ -11,7 +12,6 @@ import {
   valueKind,
 } from '../../server/process/flag-values.ts'
 import { flag, type OptionsOf, parseFlags, type Warn } from '../../server/process/flags.ts'
-import { API_SERVER_FLAGS } from '../../server/process/server-flags.ts'
 import { BODY_BYTES_MAX } from '../../server/telemetry/otlp/otlp-span.ts'
 
 const GB = 1024 ** 3

@@ -4,14 +4,14 @@
 import { createHash, randomBytes } from 'node:crypto'
 import { mkdirSync, statSync } from 'node:fs'
 import { createOnce } from '../../server/credentials/secrets.ts'
+import { lastValue } from '../../server/process/arguments.ts'
 import {
   accessProblem,
   foreignFile,
   isWritableByOthers,
   shownMode,
   whyNotMade,
-} from '../../server/node/access.ts'
-import { lastValue } from '../../server/process/arguments.ts'
+} from '../../server/process/file-access.ts'
 import { Refusal } from '../../server/process/lifecycle.ts'
 import { type LocalCluster, localCluster, localFlags } from './defaults.ts'
 

@@ -5,9 +5,9 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import * as z from 'zod'
 import { callNode, jsonOf } from '../../server/client/call-node.ts'
-import { writeWhole } from '../../server/node/whole-file.ts'
 import { describe } from '../../server/process/lifecycle.ts'
 import type { Log } from '../../server/process/log.ts'
+import { writeWhole } from '../../server/storage/atomic-file.ts'
 
 export type AddressBookOptions = {
   readonly folder: string

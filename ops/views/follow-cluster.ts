@@ -1,7 +1,7 @@
 // Keeps the archive or the dashboard up to date with the cluster's addresses and tokens.
 
-import type { AcceptedTokens } from '../../server/credentials/accepted-tokens.ts'
-import { TokenFollower } from '../../server/credentials/token-follower.ts'
+import type { AcceptedTokens } from '../../server/http/tokens/accepted-tokens.ts'
+import { TokenFollower } from '../../server/http/tokens/token-follower.ts'
 import { AddressBook, type AddressBookOptions } from './address-book.ts'
 
 export type Following = { shardmasters(): readonly string[]; stop(): void }

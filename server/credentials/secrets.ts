@@ -12,7 +12,7 @@ import {
   unlinkSync,
   writeFileSync,
 } from 'node:fs'
-import { accessProblem, isExposed } from '../node/access.ts'
+import { accessProblem, isExposed } from '../process/file-access.ts'
 import { readTextFile } from '../process/text-file.ts'
 
 /** What a secret's file holds, without white space around it; throws when others can read it. */

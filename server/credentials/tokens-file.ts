@@ -12,11 +12,12 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { basename, dirname } from 'node:path'
-import { hasJobRole } from '../base/tokens.ts'
-import { type Auth, decodeTokens, type TokenRecord } from '../http/gate/auth.ts'
+import * as z from 'zod'
+import { hasJobRole, type TokenRecord } from '../base/tokens.ts'
 import { describe, type Life } from '../process/lifecycle.ts'
 import { stampOf } from './reloaded-file.ts'
 import { readSecret } from './secrets.ts'
+import { TOKEN_RECORD } from './token-sync.ts'
 
 /** Where no notice of changes comes (network file systems), it is looked at this often. */
 const LOOK_MS = 10_000
@@ -25,7 +26,7 @@ const SHAPE = '[{"name": "…", "role": "reader", "hash": "SHA-256 of the token 
 /** Keeps `auth` at what the file says, also since it was read for `auth`, until it is stopped. */
 export function followTokens(
   path: string,
-  auth: Pick<Auth, 'replaceTokens'>,
+  auth: { replaceTokens(tokens: readonly TokenRecord[]): void },
   { log, onReread }: Pick<Life, 'log' | 'onReread'>,
 ): { stop(): void } {
   let known: string | null = null
@@ -77,6 +78,15 @@ export function readTokens(path: string, warn?: (text: string) => void): readonl
     const mistake = message.endsWith('is not valid JSON') ? 'not valid JSON' : message
     throw new Error(`${path} is not a list of tokens: ${mistake}; expected ${SHAPE}`)
   }
+}
+
+const TOKEN_RECORDS = z.array(TOKEN_RECORD)
+
+/** Reads a token file: a JSON array of records. Throws an Error that names the first fault. */
+export function decodeTokens(text: string): readonly TokenRecord[] {
+  const found = TOKEN_RECORDS.safeParse(JSON.parse(text))
+  if (found.success) return found.data
+  throw new Error(`token file: ${z.prettifyError(found.error)}`)
 }
 
 /** Earlier releases accepted these mistakes, so they must not stop a node from starting. */

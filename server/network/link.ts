@@ -13,7 +13,7 @@ import {
   PEER_QUEUE_FRAMES_MAX,
   PEER_WINDOW_BYTES,
 } from '../base/limits.ts'
-import { monotonicMicros } from '../node/clock.ts'
+import { monotonicMicros } from '../process/clock.ts'
 import { readShared } from '../sockets/direct.ts'
 import type { PeerFailure } from './counters.ts'
 import { FrameReader } from './frame.ts'

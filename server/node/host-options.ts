@@ -5,7 +5,7 @@ import type { Event, Now, Replica } from '../base/contract.ts'
 import type { Transport } from '../network/transport.ts'
 import type { Slot } from '../paxos/message.ts'
 import type { LogRecord } from '../paxos/record.ts'
-import type { Clock } from './clock.ts'
+import type { Clock } from '../process/clock.ts'
 
 /** The write-ahead log, as far as the host uses it (log-writer.ts). */
 export type HostLog = {

@@ -17,7 +17,7 @@ import {
 import { machineProblem } from '../base/machine-problem.ts'
 import type { Slot } from '../paxos/message.ts'
 import type { LogRecord } from '../paxos/record.ts'
-import { Alarm } from './clock.ts'
+import { Alarm } from '../process/clock.ts'
 import type { HostOptions } from './host-options.ts'
 import { Succession } from './succession.ts'
 import { Waiters } from './waiters.ts'

@@ -7,7 +7,6 @@ import fs from 'node:fs'
 import path from 'node:path'
 import { isRecord } from '../base/json.ts'
 import type { StartCounts } from '../network/transport.ts'
-import { syncDirectory } from '../storage/log/files.ts'
 import {
   accessProblem,
   foreignFile,
@@ -15,11 +14,12 @@ import {
   ownAccount,
   shownMode,
   whyNotMade,
-} from './access.ts'
+} from '../process/file-access.ts'
+import { writeWhole } from '../storage/atomic-file.ts'
+import { syncDirectory } from '../storage/log/files.ts'
 import { lockFolder } from './identity-lock.ts'
 import { openStartCounts, STARTS_FILE } from './start-counts.ts'
 import { VOTES_FILE } from './vote-file.ts'
-import { writeWhole } from './whole-file.ts'
 
 /** What a data directory was made for. `incarnation`: 16 hex digits, new for each directory. */
 export type Identity = {

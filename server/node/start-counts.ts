@@ -7,7 +7,7 @@ import path from 'node:path'
 import { isRecord } from '../base/json.ts'
 import { isCode } from '../credentials/secrets.ts'
 import type { KnownStart, StartCounts } from '../network/transport.ts'
-import { writeWhole } from './whole-file.ts'
+import { writeWhole } from '../storage/atomic-file.ts'
 
 const FORMAT = 1
 export const STARTS_FILE = 'starts.json'

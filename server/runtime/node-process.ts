@@ -1,14 +1,13 @@
 // What belongs to a node's process rather than to its replica (hosted-replica.ts): credentials,
 // telemetry and the listening ports.
 
-import { AcceptedTokens } from '../credentials/accepted-tokens.ts'
 import { followPeerTokens } from '../credentials/peer-tokens.ts'
-import { TokenFollower } from '../credentials/token-follower.ts'
 import type { AppOptions } from '../http/app.ts'
 import type { HttpServer, HttpServerOptions } from '../http/server.ts'
+import { AcceptedTokens } from '../http/tokens/accepted-tokens.ts'
+import { TokenFollower } from '../http/tokens/token-follower.ts'
 import { type PeerTokens, refusedNote } from '../network/transport.ts'
 import type { Life } from '../process/lifecycle.ts'
-import { listen } from '../process/listen.ts'
 import { version } from '../process/version.ts'
 import { trySockets } from '../sockets/trial.ts'
 import { type PeerLines, peerLines } from '../telemetry/logs/peer-lines.ts'
@@ -16,6 +15,7 @@ import type { MetricRegistry } from '../telemetry/metrics/metric-registry.ts'
 import { openScrapes } from '../telemetry/metrics/scrape-listener.ts'
 import { NodeTelemetry } from '../telemetry/node-telemetry.ts'
 import { startTracing, type Tracing } from '../telemetry/traces/tracing.ts'
+import { listen } from './listen.ts'
 import type { NodeParts } from './node-parts.ts'
 
 /** The handlers behind the process's ports. */

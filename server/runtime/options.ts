@@ -1,6 +1,7 @@
 // Flags of shardmaster and shardkv nodes.
 
 import { SHARDS_MAX } from '../base/limits.ts'
+import { API_SERVER_FLAGS } from '../http/server-flags.ts'
 import { lastValue, splitList } from '../process/arguments.ts'
 import {
   boolean,
@@ -26,7 +27,6 @@ import {
   type Warn,
 } from '../process/flags.ts'
 import { Refusal } from '../process/lifecycle.ts'
-import { API_SERVER_FLAGS } from '../process/server-flags.ts'
 import type { TlsRole } from '../tls/tls-context.ts'
 import { requiresTls, schemeOf, TLS_FLAGS, type TlsOptions } from '../tls/tls-flags.ts'
 

@@ -3,7 +3,7 @@
 
 import { Histogram, ROUND_TRIP_SECONDS } from '../base/histogram.ts'
 import { Traffic } from '../http/traffic.ts'
-import { systemClock } from '../node/clock.ts'
+import { systemClock } from '../process/clock.ts'
 import { version } from '../process/version.ts'
 import { EventMetrics } from './metrics/event-metrics.ts'
 import type { MetricRegistry } from './metrics/metric-registry.ts'

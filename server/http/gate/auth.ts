@@ -3,9 +3,7 @@
 // of their own: a client's token opens no peer route, and a peer's no other.
 
 import { createHash, createHmac, randomBytes, timingSafeEqual } from 'node:crypto'
-import * as z from 'zod'
 import { includesRole, type Role, type TokenRecord } from '../../base/tokens.ts'
-import { TOKEN_RECORD } from '../../credentials/token-sync.ts'
 import { REFUSAL_ADDRESSES_MAX, REFUSALS_PER_MINUTE } from './bounds.ts'
 import { type Problem, problem } from './problem.ts'
 
@@ -43,15 +41,6 @@ export type AuthOptions = {
   /** Credentials with which peers are let in; none where there are no peers. */
   readonly peerTokens: () => readonly string[]
   readonly nowMs?: () => number
-}
-
-const TOKEN_RECORDS = z.array(TOKEN_RECORD)
-
-/** Reads a token file: a JSON array of records. Throws an Error that names the first fault. */
-export function decodeTokens(text: string): readonly TokenRecord[] {
-  const found = TOKEN_RECORDS.safeParse(JSON.parse(text))
-  if (found.success) return found.data
-  throw new Error(`token file: ${z.prettifyError(found.error)}`)
 }
 
 /** 256 random bits, in characters that need no escaping anywhere. */

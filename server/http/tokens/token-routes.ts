@@ -10,7 +10,6 @@ import {
   tokenState,
   withoutJobRoles,
 } from '../../base/tokens.ts'
-import { COPY_FILE } from '../../credentials/accepted-tokens.ts'
 import {
   SYNC_HOLD_MS,
   SYNC_PATH,
@@ -26,6 +25,7 @@ import { readJson } from '../gate/json.ts'
 import { isProblem, type Problem, problem } from '../gate/problem.ts'
 import { contentHeaders, jsonAnswer, type Route } from '../route.ts'
 import type { ShardmasterGateway } from '../routes/shardmaster-routes.ts'
+import { COPY_FILE } from './accepted-tokens.ts'
 import type { Roster } from './roster.ts'
 import * as docs from './token-docs.ts'
 

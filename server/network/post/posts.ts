@@ -13,7 +13,7 @@ import {
 } from '../../base/limits.ts'
 import { object, type Schema } from '../../base/schema.ts'
 import { type Answer, Connections } from '../../client/connections.ts'
-import { monotonicMicros } from '../../node/clock.ts'
+import { monotonicMicros } from '../../process/clock.ts'
 import { countReceived, countSent, type PeerFailure, skippingOf } from '../counters.ts'
 import { decodeJson, encodeJson } from '../frame.ts'
 import { addressKey, peerHeaders, senderSchema, versionsOf } from '../identity.ts'

@@ -5,11 +5,11 @@ import { statfsSync } from 'node:fs'
 import type { DiskStatus } from '../../base/backend.ts'
 import type { Message } from '../../base/contract.ts'
 import { isCode } from '../../credentials/secrets.ts'
-import { growReserve, reservedBytes, shrinkReserve } from '../../node/reserve-file.ts'
 import type { Log } from '../../process/log.ts'
 import type { LmdbStore } from '../../storage/lmdb/lmdb-store.ts'
 import { isOutOfRoom } from '../../storage/log/files.ts'
 import type { Wal } from '../../storage/log/log-writer.ts'
+import { growReserve, reservedBytes, shrinkReserve } from '../../storage/reserve-file.ts'
 import { SpaceGauge } from './space-gauge.ts'
 
 const MIB = 1024 * 1024

@@ -11,9 +11,9 @@ import {
   SNAPSHOT_IDLE_MS,
 } from '../../base/limits.ts'
 import type { PeerAnswer } from '../../http/peer-endpoint.ts'
-import { systemClock } from '../../node/clock.ts'
 import type { HostCounters } from '../../node/host.ts'
 import { encodeRecord } from '../../paxos/record.ts'
+import { systemClock } from '../../process/clock.ts'
 import { FILE_FORM, type FileImage, type LmdbStore } from '../../storage/lmdb/lmdb-store.ts'
 import {
   BEGIN,

@@ -1,9 +1,9 @@
 // The state of a replica that all classes which make spans share.
 
-import { monotonicMicros } from '../../node/clock.ts'
 import type { Ballot } from '../../paxos/ballot.ts'
 import type { PaxosEvent } from '../../paxos/event.ts'
 import type { Member, Membership } from '../../paxos/message.ts'
+import { monotonicMicros } from '../../process/clock.ts'
 import type { LogName } from '../otlp/span-model.ts'
 import type { Spans } from './span.ts'
 import { WallTime } from './wall-time.ts'

@@ -7,7 +7,6 @@ import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Now } from '../../../server/base/contract.ts'
 import type { GroupReply } from '../../../server/base/machine.ts'
-import { monotonicMicros } from '../../../server/node/clock.ts'
 import { Host } from '../../../server/node/host.ts'
 import { openDataDirectory } from '../../../server/node/identity.ts'
 import {
@@ -18,6 +17,7 @@ import {
   tailOf,
 } from '../../../server/paxos/record.ts'
 import { DEFAULT_SETTINGS } from '../../../server/paxos/settings.ts'
+import { monotonicMicros } from '../../../server/process/clock.ts'
 import { createReplica, type GroupReplica } from '../../../server/replica/replica.ts'
 import { readApplied } from '../../../server/replica/store-meta.ts'
 import type { Config } from '../../../server/shardmaster/config.ts'

@@ -9,7 +9,7 @@ import { accessOf } from '../../../server/client/client-access.ts'
 import { followPeerTokens } from '../../../server/credentials/peer-tokens.ts'
 import { reloadedFile } from '../../../server/credentials/reloaded-file.ts'
 import { readSecret } from '../../../server/credentials/secrets.ts'
-import { writeWhole } from '../../../server/node/whole-file.ts'
+import { writeWhole } from '../../../server/storage/atomic-file.ts'
 import { until } from '../../support/cluster/cluster.ts'
 
 const test = suite('reloaded files')

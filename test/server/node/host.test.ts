@@ -9,7 +9,7 @@ import {
   STORE_FLUSH_MS,
   WAITERS_MAX,
 } from '../../../server/base/limits.ts'
-import { systemClock } from '../../../server/node/clock.ts'
+import { systemClock } from '../../../server/process/clock.ts'
 import {
   BEAT,
   countTimers,

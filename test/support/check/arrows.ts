@@ -1,4 +1,5 @@
-// Who may import whom: parts of the house stand on others, and each library is entered by its doors alone.
+// The import rules: the order of the folders of server/, what the other top-level folders may use,
+// and the files through which each library is entered.
 
 import { dirname, join } from 'node:path'
 
@@ -8,9 +9,10 @@ type Source = { readonly path: string; readonly text: string }
  * What the dashboard shares with the nodes: tokens are judged by the same code, and its pages are
  * served under the same bounds. A second server or judge would have its own mistakes.
  */
-const SERVED = ['exchange', 'gate/auth', 'gate/problem', 'listener', 'server'].map(
-  name => `server/http/${name}.ts`,
-)
+const SERVED = [
+  ...['exchange', 'gate/auth', 'gate/problem', 'listener', 'server', 'server-flags'],
+  ...['tokens/accepted-tokens', 'tokens/token-follower'],
+].map(name => `server/http/${name}.ts`)
 
 /** What every process uses, node or not. */
 const PROCESS = ['server/process/', 'server/credentials/', 'server/tls/', 'server/telemetry/']
@@ -25,17 +27,24 @@ const SURVIVAL = 'server/shardmaster/survival.ts'
 /** What every part may stand on. */
 const GROUND = ['server/base/', 'server/replica/']
 
+/**
+ * Every folder of server/, lowest first. A folder imports only from itself and from earlier ones,
+ * types included. ARCHITECTURE.md shows the same order.
+ */
+export const SERVER_ORDER: readonly string[] = [
+  ...['base', 'paxos', 'replica', 'shardmaster', 'shardkv'],
+  ...['storage', 'sockets', 'client', 'process', 'network', 'credentials', 'tls'],
+  ...['node', 'http', 'telemetry', 'runtime'],
+]
+
+const SERVER_FOLDERS = SERVER_ORDER.map(name => `server/${name}/`)
+
 /** Folder (or file) → prefixes of what it may import from the project. First match counts. */
 const ARROWS: readonly (readonly [string, readonly string[]])[] = [
-  ['server/base/', ['server/base/']],
-  ['server/paxos/', ['server/paxos/', 'server/base/']],
-  ['server/replica/', ['server/replica/', 'server/paxos/', 'server/base/']],
-  ['server/shardmaster/', ['server/shardmaster/', 'server/paxos/', ...GROUND]],
-  ['server/shardkv/', ['server/shardkv/', 'server/shardmaster/', 'server/paxos/', ...GROUND]],
+  // These two use less than their place in the order would allow.
   ['server/storage/', ['server/storage/', 'server/base/']],
-  ['server/http/', ['server/']],
   ['server/client/', ['server/client/', 'server/shardmaster/', 'server/shardkv/', ...GROUND]],
-  ['server/', ['server/']],
+  ...SERVER_FOLDERS.map((folder, at) => [folder, SERVER_FOLDERS.slice(0, at + 1)] as const),
   ...NODE_FILES.map(file => [file, ['server/', ...LOCAL_DEFAULTS]] as const),
   ['ops/', ['ops/', 'server/']],
   ['docs/examples/', ['docs/examples/']],
@@ -57,6 +66,9 @@ const DOORS: readonly (readonly [string, readonly string[]])[] = [
 ]
 
 export function arrowFindings({ path, text }: Source): readonly string[] {
+  if (path.startsWith('server/') && !SERVER_FOLDERS.some(folder => path.startsWith(folder))) {
+    return [`${path}: its folder has no place in SERVER_ORDER (test/support/check/arrows.ts)`]
+  }
   const allowed = ARROWS.find(([prefix]) => path.startsWith(prefix))?.[1] ?? []
   const targets = importsOf(text)
     .filter(name => name.startsWith('.'))

@@ -1,6 +1,8 @@
+import { readFileSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { resultOf } from '../../run.ts'
+import { SERVER_ORDER } from './arrows.ts'
 import { findings, type Source } from './tidy.ts'
 
 const test = suite('tidy')
@@ -72,6 +74,28 @@ test('arrows between folders hold', () => {
   for (const [path, target, count] of cases) {
     assert.is(found(path, `import { b } from '${target}'\n`).length, count, `${path} ${target}`)
   }
+})
+
+test('no folder of server/ may import from a later one, not even a type', () => {
+  for (const [at, lower] of SERVER_ORDER.entries()) {
+    for (const upper of SERVER_ORDER.slice(at + 1)) {
+      assert.equal(found(`server/${lower}/a.ts`, `import type { B } from '../${upper}/b.ts'\n`), [
+        `server/${lower}/a.ts: may not import server/${upper}/b.ts`,
+      ])
+    }
+  }
+})
+
+test('a file of server/ outside the ordered folders is found, even without imports', () => {
+  assert.equal(found('server/runtime/new/a.ts', ''), [])
+  for (const path of ['server/cache/a.ts', 'server/nodes/a.ts', 'server/a.ts']) {
+    assert.match(found(path, '').join(), 'has no place in SERVER_ORDER')
+  }
+})
+
+test('ARCHITECTURE.md shows the order that is checked', () => {
+  const page = readFileSync(new URL('../../../ARCHITECTURE.md', import.meta.url), 'utf8')
+  assert.equal(/^base <[^`]*/m.exec(page)?.[0].match(/\w+/g), SERVER_ORDER)
 })
 
 test('a ring of imports is found, and one of types is none', () => {

@@ -2,10 +2,10 @@
 
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { Input, Message, Now, Output, Replica, Sender } from '../../../server/base/contract.ts'
-import { systemClock } from '../../../server/node/clock.ts'
 import { Host } from '../../../server/node/host.ts'
 import type { HostLog, HostOptions, HostStore } from '../../../server/node/host-options.ts'
 import type { LogRecord } from '../../../server/paxos/record.ts'
+import { systemClock } from '../../../server/process/clock.ts'
 
 export type Reply = { readonly type: string }
 export type Step = { readonly now: Now; readonly inputs: readonly Input<string>[] }

@@ -3,7 +3,7 @@
 import { mkdtempSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Issued, issueCertificate } from '../../../ops/deploy/openssl.ts'
-import { writeWhole } from '../../../server/node/whole-file.ts'
+import { writeWhole } from '../../../server/storage/atomic-file.ts'
 
 export function loopbackCertificate(ca: Issued, days = 30): Issued {
   return issueCertificate(ca, '127.0.0.1', { days })

@@ -1,8 +1,8 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { decodeTokens } from '../../../../server/credentials/tokens-file.ts'
 import {
   createAuth,
-  decodeTokens,
   hashToken,
   keyProblem,
   newToken,

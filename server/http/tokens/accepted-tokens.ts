@@ -11,12 +11,12 @@ import {
   type TokenRecord,
   tokenState,
   withFileTokens,
-} from '../base/tokens.ts'
-import { type Auth, createAuth } from '../http/gate/auth.ts'
-import { writeWhole } from '../node/whole-file.ts'
-import { describe, type Life, Refusal } from '../process/lifecycle.ts'
-import { TOKEN_LIST } from './token-sync.ts'
-import { followTokens, readTokens } from './tokens-file.ts'
+} from '../../base/tokens.ts'
+import { TOKEN_LIST } from '../../credentials/token-sync.ts'
+import { followTokens, readTokens } from '../../credentials/tokens-file.ts'
+import { describe, type Life, Refusal } from '../../process/lifecycle.ts'
+import { writeWhole } from '../../storage/atomic-file.ts'
+import { type Auth, createAuth } from '../gate/auth.ts'
 
 export const COPY_FILE = 'cluster-tokens.json'
 const COPY = z.object({ format: z.literal(1), cluster: z.string(), tokens: TOKEN_LIST })

@@ -2,7 +2,7 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { isExposed, isWritableByOthers } from '../../../server/node/access.ts'
+import { isExposed, isWritableByOthers } from '../../../server/process/file-access.ts'
 
 const test = suite('access')
 const SELF = { uid: 1000, groups: [1000, 2000] }

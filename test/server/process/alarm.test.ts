@@ -1,7 +1,7 @@
 import '../../support/steady-clock.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { Alarm } from '../../../server/node/clock.ts'
+import { Alarm } from '../../../server/process/clock.ts'
 
 const test = suite('alarm')
 

@@ -1,19 +1,19 @@
 // The process's side of token-sync.ts: one polling loop for each shardmaster.
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { hasJobRole, newsFor, TOKEN_BATCH_MAX } from '../base/tokens.ts'
-import { jsonOf } from '../client/call-node.ts'
-import { type Answer, Connections } from '../client/connections.ts'
-import { readProblem } from '../client/problem.ts'
-import type { Log } from '../process/log.ts'
-import type { AcceptedTokens } from './accepted-tokens.ts'
+import { hasJobRole, newsFor, TOKEN_BATCH_MAX } from '../../base/tokens.ts'
+import { jsonOf } from '../../client/call-node.ts'
+import { type Answer, Connections } from '../../client/connections.ts'
+import { readProblem } from '../../client/problem.ts'
 import {
   REPORTED_TOKENS_MAX,
   SYNC_HOLD_MS,
   SYNC_PATH,
   SYNC_RESPONSE,
   type SyncRequest,
-} from './token-sync.ts'
+} from '../../credentials/token-sync.ts'
+import type { Log } from '../../process/log.ts'
+import type { AcceptedTokens } from './accepted-tokens.ts'
 
 export type FollowerOptions = Pick<SyncRequest, 'process' | 'cluster' | 'usesArchive'> & {
   readonly tokens: AcceptedTokens

@@ -1,8 +1,8 @@
 // The flags that nodes, the archive and the dashboard have in common.
 
+import { hostPort, identifier, listKind, path } from '../process/flag-values.ts'
+import { flag, repeated } from '../process/flags.ts'
 import { TLS_FLAGS } from '../tls/tls-flags.ts'
-import { hostPort, identifier, listKind, path } from './flag-values.ts'
-import { flag, repeated } from './flags.ts'
 
 const origins = listKind('a list of origins such as https://app.example.org, or *', item =>
   item === '*' || (URL.canParse(item) && new URL(item).origin === item) ? item : null,

@@ -2,7 +2,7 @@
 
 import fs from 'node:fs'
 import path from 'node:path'
-import { isOutOfRoom } from '../storage/log/files.ts'
+import { isOutOfRoom } from './log/files.ts'
 import { reservedBytes, shrinkReserve } from './reserve-file.ts'
 
 /** Taken from the reserve file per attempt, so that a node can start on a full disk. */

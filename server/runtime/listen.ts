@@ -1,7 +1,7 @@
 // A node's HTTP server, or the sentence why there is none.
 
 import { type HttpServer, type HttpServerOptions, startHttpServer } from '../http/server.ts'
-import { Refusal } from './lifecycle.ts'
+import { Refusal } from '../process/lifecycle.ts'
 
 export async function listen(options: HttpServerOptions): Promise<HttpServer> {
   try {
