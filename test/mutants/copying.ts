@@ -37,7 +37,7 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
     name: 'copy-gets-no-further-while-keys-change',
     file: COPY,
     find: 'if (at.cursor === COPY_END) return',
-    replace: 'if (isFull || at.cursor === COPY_END) return',
+    replace: 'if (chunk.isBehind || at.cursor === COPY_END) return',
     by: directly('a shard arrives though some of its keys change'),
   },
   {
