@@ -96,7 +96,7 @@ test('shardctl does not say not_applied when a step after its change fails', asy
     const groups = [{ gid: 0, rules: 2, members: [] }]
     const state = {
       rules: 2,
-      newest: 4,
+      newest: 3,
       groups,
       waitsFor: [],
       without: [],
