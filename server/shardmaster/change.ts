@@ -292,7 +292,11 @@ function readdress(
 }
 
 /** Also checked before the change is logged: an older shardmaster could not read the command. */
-export function whyNotYet({ op }: AnyChange, { cancelsMoves, restores }: Rules): string | null {
+export function whyNotYet(change: AnyChange, rules: Rules): string | null {
+  const { op } = change
+  const { cancelsMoves, restores } = rules
+  if (change.op === 'restore' && change.source !== undefined && !rules.hasIdentity)
+    return 'naming the source of a restore needs cluster version 4: see shardctl upgrade'
   if (op === 'restore' && !restores)
     return 'restoring needs cluster version 3: see shardctl upgrade'
   if (op !== 'cancel' || cancelsMoves) return null
@@ -302,6 +306,8 @@ export function whyNotYet({ op }: AnyChange, { cancelsMoves, restores }: Rules):
 function restore(latest: Config, change: RestoreChange, facts: ChangeFacts): ChangeResult {
   const step = whyNotYet(change, facts.rules) ?? restoreStep(latest, change, facts.at)
   if (typeof step === 'string') return refuse('conflict', step)
+  if (change.source !== undefined && latest.identity === undefined)
+    return refuse('conflict', 'only a cluster with an identity records the source of a restore')
   const { groups, shards } = latest
   const made = { groups, shards, cause: { ...change, ...by(facts) }, at: facts.at }
   return { type: 'config', config: following({ ...latest, ...step }, made) }
@@ -374,6 +380,7 @@ function following(
     ...(latest.restore && { restore: latest.restore }),
     ...(latest.epoch !== undefined && { epoch: latest.epoch }),
     ...(latest.abandoned && { abandoned: latest.abandoned }),
+    ...(latest.identity && { identity: latest.identity }),
   }
 }
 

@@ -10,6 +10,7 @@ import type { RefusalKind } from './change.ts'
 import type { Config, Partitioner } from './config.ts'
 import { cancelledHandoffs, fromJson, partitioner } from './config-schema.ts'
 import { decodeChange, decodeConfig, encodeConfig, record, text } from './decode.ts'
+import { type ClusterIdentity, identitySchema } from './identity.ts'
 import type { JobReport } from './last-backup.ts'
 import type { AnyChange } from './operation.ts'
 import { type TokenAction, tokenAction } from './tokens.ts'
@@ -27,6 +28,8 @@ export type Command =
       readonly lastLeaveKeys: number | null
       readonly isSettled: boolean
       readonly session: RequestId
+      /** For the configuration that it makes, unless the cluster has one by then. */
+      readonly identity?: ClusterIdentity
     }
   | { readonly type: 'tokens'; readonly action: TokenAction }
   | { readonly type: 'backupMade'; readonly alertAfterMs: number }
@@ -98,11 +101,12 @@ export function encodeCommand(command: Command): Uint8Array {
     case 'init':
       return writer.uint(command.shardCount).text(command.partitioner).done()
     case 'change': {
-      const { session, change, actor, reason, isSettled } = command
+      const { session, change, actor, reason, isSettled, identity } = command
       writer.byteString(session.client).uint(session.number).uint(session.acked)
       writeMaybe(writer, command.ifConfig)
       writeMaybe(writer, command.lastLeaveKeys)
-      return writer.json({ change, actor, reason, ...(isSettled ? { isSettled } : {}) }).done()
+      const optional = { ...(isSettled && { isSettled }), ...(identity && { identity }) }
+      return writer.json({ change, actor, reason, ...optional }).done()
     }
     case 'expire':
       writer.byteString(command.after).uint(command.limit)
@@ -219,7 +223,9 @@ function readCommand(reader: ByteReader, type: Command['type']): Command {
       const lastLeaveKeys = readMaybe(reader)
       const json = record(reader.json())
       const isSettled = json.isSettled === true
-      const asked = { actor: text(json.actor), reason: text(json.reason), isSettled }
+      const identity =
+        json.identity === undefined ? {} : { identity: fromJson(identitySchema, json.identity) }
+      const asked = { actor: text(json.actor), reason: text(json.reason), isSettled, ...identity }
       return { type, change: decodeChange(json.change), ...asked, ifConfig, lastLeaveKeys, session }
     }
     case 'expire': {

@@ -21,6 +21,7 @@ import {
 import type { CancelledHandoff } from './cancel.ts'
 import type { Cause, Config, ShardMove } from './config.ts'
 import type { PendingHandoff } from './holdings.ts'
+import { identitySchema } from './identity.ts'
 import { RECOVERY_FIELDS } from './recovery-change.ts'
 import { restoreChangeFields, restoreSchema } from './restore.ts'
 
@@ -83,6 +84,7 @@ const placementFields = {
   restore: optional(restoreSchema),
   epoch: optional(uint),
   abandoned: optional(abandoned),
+  identity: optional(identitySchema),
 }
 
 export const placement = object<Placement>(placementFields)

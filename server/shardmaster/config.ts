@@ -4,6 +4,7 @@
 
 import { type ByteString, fnv1a } from '../base/bytes.ts'
 import type { CancelChange, Cancelled } from './cancel.ts'
+import type { ClusterIdentity } from './identity.ts'
 import type { RecoveryChange } from './recovery-change.ts'
 import type { Restore, RestoreChange } from './restore.ts'
 
@@ -82,6 +83,8 @@ export type Config = {
   readonly abandoned?: Readonly<Record<string, number>>
   /** Missing: no restore of the cluster was ever begun. */
   readonly restore?: Restore
+  /** Missing until the first change at cluster version 4. */
+  readonly identity?: ClusterIdentity
   readonly cause: Cause
   /** Wall time of the decision, in ms since 1970, as logged by the leader. */
   readonly at: number

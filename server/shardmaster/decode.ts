@@ -12,6 +12,7 @@ import {
   gids,
   placement,
 } from './config-schema.ts'
+import { identitySchema } from './identity.ts'
 import type { AnyChange, ShardmasterRequest } from './operation.ts'
 import { isRecoveryChange, recoveryChange } from './recovery-change.ts'
 import { restoreChange, restoreSchema } from './restore.ts'
@@ -48,6 +49,7 @@ export function decodeConfig(bytes: Uint8Array): Config {
     ...(json.restore !== undefined && { restore: fromJson(restoreSchema, json.restore) }),
     ...(json.epoch !== undefined && { epoch: whole(json.epoch) }),
     ...(json.abandoned !== undefined && { abandoned: fromJson(abandoned, json.abandoned) }),
+    ...(json.identity !== undefined && { identity: fromJson(identitySchema, json.identity) }),
   }
 }
 

@@ -29,6 +29,7 @@ import { isReadRequest, type ReadRequest } from './decode.ts'
 import { Duties } from './duties.ts'
 import { EmptyStarts } from './empty-start.ts'
 import { Holdings, type PendingHandoff } from './holdings.ts'
+import { type ClusterIdentity, newIdentity } from './identity.ts'
 import { Callers, isOther } from './incarnations.ts'
 import { jobOfUnnamed, NO_JOBS_YET } from './last-backup.ts'
 import { Leavers } from './leavers.ts'
@@ -354,8 +355,16 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
     const { op } = request.change
     const lastLeaveKeys = op === 'leave' ? this.sizes.keys() : null
     const isSettled = op === 'join' && this.sizes.isSettled(latest)
-    const taken = context.propose(encodeCommand({ ...request, lastLeaveKeys, isSettled }), id)
-    refuseUnlessTaken(id, taken, context)
+    const identity = this.identityToPropose(latest, context)
+    const command = { ...request, lastLeaveKeys, isSettled, ...(identity && { identity }) }
+    refuseUnlessTaken(id, context.propose(encodeCommand(command), id), context)
+  }
+
+  /** Not while a group lags in the upgrade: it could adopt no further configuration, not even one that repairs it. */
+  private identityToPropose(latest: Config, context: Context): ClusterIdentity | null {
+    if (latest.identity !== undefined || context.life === null) return null
+    if (!this.upgrade.isEverywhere('hasIdentity', context)) return null
+    return newIdentity(context.life, context.now.wallMs, latest.num === 0)
   }
 
   /** No configuration has told yet how many shardmasters there are. */

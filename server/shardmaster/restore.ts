@@ -1,7 +1,8 @@
 // A restore of the whole cluster is framed by two configurations. Groups that have adopted the first refuse all
 // clients; the second makes everything visible, or has the groups discard it. No shard moves in between.
 
-import { integer, object, oneOf, text, uint } from '../base/schema.ts'
+import { MESSAGE_TEXT_MAX } from '../base/limits.ts'
+import { integer, object, oneOf, optional, text, uint } from '../base/schema.ts'
 import { nextEpoch } from './epoch.ts'
 
 export const RESTORE_STEPS = ['begin', 'finish', 'abandon'] as const
@@ -17,6 +18,8 @@ export type Restore = {
   /** The configuration that began it. */
   readonly since: number
   readonly phase: (typeof RESTORE_PHASES)[number]
+  /** The cluster that was backed up: its identity, or else its name. From cluster version 4. */
+  readonly source?: string
 }
 
 export type RestoreChange = {
@@ -25,18 +28,23 @@ export type RestoreChange = {
   readonly backup: string
   /** The highest version in the backup. */
   readonly version: number
+  /** As in Restore; the step `begin` records it. */
+  readonly source?: string | undefined
 }
 
 const backup = text(64, BACKUP_ID)
+const source = optional(text(MESSAGE_TEXT_MAX))
 export const restoreSchema = object<Restore>({
   backup,
   since: uint,
   phase: oneOf(...RESTORE_PHASES),
+  source,
 })
 export const restoreChangeFields = {
   step: oneOf(...RESTORE_STEPS),
   backup,
   version: integer(0, BACKUP_VERSION_MAX),
+  source,
 }
 export const restoreChange = object<RestoreChange>({ op: oneOf('restore'), ...restoreChangeFields })
 
@@ -63,7 +71,7 @@ export function joinMustWait(latest: Latest, gid: number): boolean {
 /** What the step sets in the next configuration, or why it is refused. Each step resets all watches. */
 export function restoreStep(
   latest: Latest,
-  { step, backup, version }: RestoreChange,
+  { step, backup, version, source }: RestoreChange,
   wallMs: number,
 ): Required<Pick<Latest, 'epoch' | 'restore'>> | string {
   const epoch = nextEpoch(Math.max(latest.epoch ?? 0, version), wallMs)
@@ -71,7 +79,8 @@ export function restoreStep(
   if (step === 'begin') {
     if (isRestoring(latest)) return RESTORE_IN_PROGRESS
     if (latest.shards.includes(0)) return 'no group has joined'
-    return { epoch, restore: { backup, since: latest.num + 1, phase: 'loading' } }
+    const begun = { backup, since: latest.num + 1, phase: 'loading' } as const
+    return { epoch, restore: source === undefined ? begun : { ...begun, source } }
   }
   if (restore?.phase !== 'loading') return 'no restore is in progress'
   if (restore.backup !== backup) return 'the restore in progress is of another backup'

@@ -175,7 +175,9 @@ export class ShardmasterState {
       tellRefused(command, result.kind, latest, place)
       return { ...result, latest: latest.num }
     }
-    if (result.type === 'config') this.append(result.config, place)
+    const identity = latest.identity ?? command.identity
+    if (result.type === 'config')
+      this.append({ ...result.config, ...(identity && { identity }) }, place)
     return { type: 'config', num: result.config.num, isNew: result.type === 'config' }
   }
 

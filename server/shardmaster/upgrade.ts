@@ -5,6 +5,7 @@
 import type { Address, Sender } from '../base/contract.ts'
 import { RULES_ASK_MS, UPGRADE_WAIT_MS } from '../base/limits.ts'
 import type { MachineContext, MemberRules } from '../base/machine.ts'
+import { RULES, type Rules } from '../base/rules.ts'
 import type { ConfigHistory } from './history.ts'
 import type { UpgradeMessage } from './message.ts'
 import type { GroupUpgrade, ShardmasterReply, UpgradeView } from './operation.ts'
@@ -121,6 +122,13 @@ export class Upgrade {
       isHeld: this.isHeld,
       startsInMs: leftMicros === NEVER ? null : Math.max(0, Math.round(leftMicros / 1000)),
     }
+  }
+
+  /** Whether the shardmasters and all joined groups are known to be at a version with this feature. */
+  isEverywhere(feature: keyof Rules, context: Context): boolean {
+    return this.groups(context).every(
+      ({ rules }) => rules !== null && RULES[rules]?.[feature] === true,
+    )
   }
 
   private groups(context: Context): readonly GroupUpgrade[] {

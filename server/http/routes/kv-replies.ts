@@ -48,6 +48,7 @@ export type ClusterPlaces = {
   readonly sourceOf?: (shard: number) => number | null
   /** Versions of different epochs cannot be compared: a change resets all watches and cursors. Default 0. */
   readonly epoch?: number
+  readonly identity?: Config['identity']
 }
 
 /** Where a key lives, as far as this replica knows. */
@@ -98,8 +99,8 @@ export class KeyPlaces {
   }
 
   cluster(): ClusterPlaces {
-    const { shards, groups, epoch = 0 } = this.config() ?? { shards: [], groups: {} }
-    return { shards: shards.length, gids: gidsOf(groups), owners: shards, epoch }
+    const { shards, groups, epoch = 0, identity } = this.config() ?? { shards: [], groups: {} }
+    return { shards: shards.length, gids: gidsOf(groups), owners: shards, epoch, identity }
   }
 
   of(key: ByteString): KeyPlace {

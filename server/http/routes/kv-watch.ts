@@ -52,7 +52,7 @@ class Watches {
   private readonly pagePermits = new Permits(PAGES_MAX)
   private readonly keyPermits = permitsByNumber(KEY_READS_MAX)
   private count = 0
-  private cluster: string | null = null
+  private name: string | null = null
   private rules = 0
   private rulesReadAt = Number.NEGATIVE_INFINITY
 
@@ -84,11 +84,11 @@ class Watches {
     const { options, feed } = this
     const { watchResets } = options.traffic
     const shardOf = (key: ByteString): number => options.describe(key).shard
-    this.cluster ??= clusterTag(options.status().cluster)
+    this.name ??= options.status().cluster
     return {
       feed,
       shardOf,
-      cluster: this.cluster,
+      cluster: clusterTag(this.name, options.cluster().identity),
       page: after => (isExact ? pageOfKey : pageOfPrefix)(options, prefix, after),
       permits: isExact ? this.keyPermits(shardOf(prefix)) : this.pagePermits,
       hasOldNodes: () => this.hasOldNodes(),

@@ -248,6 +248,10 @@ const CONFIG = {
       ...whole,
       description: 'all new versions are higher; rises with each recovery and restore',
     },
+    identity: {
+      ...object({ id: text, bornAt: whole }),
+      description: 'tells this cluster from others of the same name; from cluster version 4',
+    },
     abandoned: {
       type: 'object',
       additionalProperties: whole,

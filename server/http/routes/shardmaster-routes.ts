@@ -7,6 +7,7 @@ import {
   BASE_URL_LENGTH_MAX,
   GROUP_SERVERS_MAX,
   HISTORY_MAX,
+  MESSAGE_TEXT_MAX,
   REASON_LENGTH_MAX,
 } from '../../base/limits.ts'
 import type { Numbering } from '../../client/numbering.ts'
@@ -91,6 +92,7 @@ export const CHANGE_SCHEMAS = {
     step: z.enum(RESTORE_STEPS),
     backup: z.string().regex(BACKUP_ID),
     version: z.int().min(0).max(BACKUP_VERSION_MAX),
+    source: z.string().max(MESSAGE_TEXT_MAX).optional(),
     reason,
   }),
   reopen: z.strictObject({ shards: z.array(z.int().min(0)).min(1), reason }),

@@ -7,6 +7,7 @@ import { createHash } from 'node:crypto'
 import { constants, deflateRawSync, inflateRawSync } from 'node:zlib'
 import { ByteReader, type ByteString, ByteWriter } from '../../base/bytes.ts'
 import { KEY_BYTES_MAX, WATCH_SHARDS_MAX } from '../../base/limits.ts'
+import type { ClusterIdentity } from '../../shardmaster/identity.ts'
 
 /** The history that versions belong to. Versions of different origins cannot be compared. */
 export type Origin = {
@@ -65,8 +66,12 @@ export class Place {
   }
 }
 
-/** A short stand-in for the cluster's id, which would otherwise be repeated in every event. */
-export function clusterTag(id: string): string {
+/**
+ * A short stand-in for the cluster's identity, which would otherwise be repeated in every event. A cluster that got
+ * its identity in an upgrade keeps the tag of its name, so that its cursors stay valid.
+ */
+export function clusterTag(name: string, identity?: ClusterIdentity): string {
+  const id = identity?.bornAt ? identity.id : name
   return createHash('sha256').update(id).digest('base64url').slice(0, 8)
 }
 

@@ -294,8 +294,9 @@ export function canAdopt(
   const { config, gid } = state
   const isCancellation = next.cause.op === 'cancel' || next.cause.op === 'cancelled'
   if (isCancellation && !rules.cancelsMoves) return false
-  // A replica of an older release would ignore the epoch.
+  // A replica of an older release would ignore the epoch, and would not store the identity.
   if (next.epoch !== undefined && !rules.recovers) return false
+  if (next.identity !== undefined && !rules.hasIdentity) return false
   if (state.recovery.isFenced || (config !== null && isNewRecovery(state, next))) return false
   if (state.isDiscardingRestore) return false
   if (next.cause.op === 'rebuild') return rules.rebuildsHistory && next.num > (config?.num ?? -1)
