@@ -96,6 +96,7 @@ async function start(life: Life): Promise<Running> {
             cluster,
             roster,
             gateway,
+            config,
             clusterVersion: () => parts.status().rules.current,
           }),
         ]

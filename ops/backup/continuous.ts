@@ -1,52 +1,78 @@
 // Continuous backup into a folder (folder.ts). A chain gets a file for each cut. From time to time a new chain begins
-// with a full scan, and the old one goes on until that has its first cut, so no moment is left uncovered.
+// with a full scan, and the old one goes on until that has its first cut, so no moment is left uncovered. A chain is
+// of one cluster: if another appears at the same addresses, the chain ends and that cluster gets its own.
 
+import { existsSync } from 'node:fs'
 import { rmdir } from 'node:fs/promises'
+import { NO_TOKENS, type TokenList } from '../../server/base/tokens.ts'
 import { Capture, type CaptureOptions, type TakenCut } from './capture/capture.ts'
-import { CaptureError, type Port } from './capture/port.ts'
-import type { Written } from './file-writer.ts'
-import { ChainWriter, pruneFolder } from './folder.ts'
+import { CaptureError, ClusterReplaced, type Port } from './capture/port.ts'
+import { ChainWriter, chainsIn } from './folder.ts'
+import { inspectChains, type KnownChain } from './inspection.ts'
+import { clusterText, isStill } from './origin.ts'
+import { pruneFolder, removeAbandonedFiles } from './pruning.ts'
 import type { Origin } from './records.ts'
+import { Contents, type Description, type FinishedFile, type SourceCluster } from './source.ts'
 
 /** Without changes, a cut only shows that the backup is alive. */
 const IDLE_CUT_MS = 60_000
 const PRUNE_EVERY_MS = 60_000
 const RETRY_MS = 1_000
+/** The last cut waits this long for the tokens: the shardmasters may have been stopped first. */
+const LAST_TOKENS_MS = 2_000
+/** A folder's last cut that is further ahead of the cluster's clock is reported. */
+const AHEAD_MS = 60_000
 
-export type FinishedFile = {
-  readonly cut: TakenCut
-  readonly written: Written
-  readonly isFull: boolean
-}
-
-export type ContinuousOptions = Omit<CaptureOptions, 'port' | 'write'> & {
+export type ContinuousOptions = Omit<CaptureOptions, 'port' | 'write' | 'config'> & {
   readonly folder: string
-  readonly origin: Origin
+  readonly cluster: SourceCluster
   /** Public age keys to encrypt to. */
   readonly recipients?: readonly string[]
   readonly cutEveryMs: number
   readonly fullEveryMs: number
   readonly keepMs: number
+  /** Asks for one more cut, and then the end. */
+  readonly finishing: AbortSignal
+  /** Ends the backup at once. */
   readonly signal: AbortSignal
   readonly portWith: (signal: AbortSignal) => Port
   readonly onScan: (capture: Capture) => void
   readonly onFile: (file: FinishedFile) => void
   /** The backup goes on trying. */
-  readonly onObstacle: (error: CaptureError) => void
+  readonly onObstacle: (error: Error) => void
+  readonly onWarning: (text: string) => void
+  readonly onChainDeleted: (chain: KnownChain) => void
+  readonly onPartialDeleted: (path: string) => void
 }
 
-/** Runs until the signal. Rejects if files cannot be written, or if not even the first cut can be made. */
-export async function backUpContinuously(options: ContinuousOptions): Promise<void> {
+/**
+ * Resolves to whether the newest cut was begun after `finishing`. Rejects if files cannot be written, or if not even
+ * the first cut can be made.
+ */
+export async function backUpContinuously(options: ContinuousOptions): Promise<boolean> {
   const chains = new Chains(options)
   options.signal.addEventListener('abort', () => chains.stopAllBut(null), { once: true })
-  await chains.run()
+  options.finishing.addEventListener('abort', () => chains.stopScans(), { once: true })
+  return chains.run()
 }
+
+/** One chain that is being written. */
+type Run = Description & {
+  readonly port: Port
+  readonly signal: AbortSignal
+  readonly contents: Contents
+}
+
+type LastCut = { readonly origin: Origin; readonly at: number; readonly tokens: TokenList }
 
 class Chains {
   private readonly options: ContinuousOptions
   private readonly running = new Map<AbortController, Promise<void>>()
   private readonly failures: unknown[] = []
-  private hasCut = false
+  /** The chain that has made the newest full backup. */
+  private current: AbortSignal | null = null
+  private lastCut: LastCut | null = null
+  private hasFinalCut = false
   private pruneAt = 0
   private pruning: Promise<void> | null = null
 
@@ -54,16 +80,25 @@ class Chains {
     this.options = options
   }
 
-  async run(): Promise<void> {
+  async run(): Promise<boolean> {
+    const { folder, onPartialDeleted } = this.options
+    if (existsSync(folder))
+      for (const path of await removeAbandonedFiles(folder)) onPartialDeleted(path)
     this.start()
     // The iterator also yields the chains that start meanwhile.
     for (const ended of this.running.values()) await ended
     await this.pruning
     if (this.failures.length > 0) throw this.failures[0]
+    return this.hasFinalCut
   }
 
   stopAllBut(kept: AbortSignal | null): void {
     for (const stop of this.running.keys()) if (stop.signal !== kept) stop.abort()
+  }
+
+  /** A full scan may take hours, which nobody who stops the backup waits for. */
+  stopScans(): void {
+    this.stopAllBut(this.current)
   }
 
   private fail(error: unknown): void {
@@ -72,38 +107,75 @@ class Chains {
   }
 
   private start(): void {
-    if (this.options.signal.aborted) return
+    const { signal, finishing } = this.options
+    if (signal.aborted || finishing.aborted || this.failures.length > 0) return
     const stop = new AbortController()
-    const ended = this.writeChain(stop.signal)
+    const ended = this.runChain(stop.signal)
       .catch(error => (stop.signal.aborted ? undefined : this.fail(error)))
-      .finally(() => this.running.delete(stop))
+      .finally(() => {
+        stop.abort()
+        this.running.delete(stop)
+      })
     this.running.set(stop, ended)
   }
 
-  private async writeChain(signal: AbortSignal): Promise<void> {
-    const { folder, origin, fullEveryMs, onScan, onFile } = this.options
+  private async runChain(signal: AbortSignal): Promise<void> {
     const port = this.options.portWith(signal)
-    const chain = new ChainWriter(folder, origin, this.options.recipients)
+    const description = await this.describe(port, signal)
+    // Before the first write: outdated chains may be what fills the disk.
+    await this.prune(description.origin, port)
+    try {
+      await this.writeChain({ ...description, port, signal, contents: new Contents() })
+    } catch (error) {
+      if (!(error instanceof ClusterReplaced)) throw error
+      this.options.onWarning(`${error.message}: a new chain begins, and the earlier ones stay`)
+      await port.sleep(RETRY_MS)
+      this.start()
+    }
+  }
+
+  private async writeChain(run: Run): Promise<void> {
+    const { origin, config, port, signal, contents } = run
+    const { folder, recipients, fullEveryMs, finishing, onScan, onFile } = this.options
+    contents.addTokens(this.lastCutOf(origin)?.tokens ?? NO_TOKENS)
+    // Each cut is dated after those before it, whatever the clocks do, or a restore would prefer an older one.
+    let floor = Math.max(await this.lastCutInFolder(run), this.lastCutOf(origin)?.at ?? 0)
+    const chain = new ChainWriter(folder, origin, { recipients, at: port.wallMs() })
     let successorAt = port.now() + fullEveryMs
     let isFull = true
     let file = await chain.next()
-    const write: CaptureOptions['write'] = records => {
+    const confirm = this.confirmation(run)
+    const write: CaptureOptions['write'] = async records => {
       if (isFull) onScan(capture)
-      return file.write(records)
+      await Promise.all([contents.write(file, records), confirm(capture.restarts)])
     }
-    const capture: Capture = new Capture({ ...this.options, port, write })
+    const capture: Capture = new Capture({ ...this.options, config, port, write })
+    const refreshTokens = this.tokenReader(run)
     try {
       for (;;) {
-        const cut = await this.nextCut(capture)
-        onFile({ cut, written: await file.finish(cut), isFull })
-        if (isFull) this.stopAllBut(signal)
-        if (isFull || port.now() >= this.pruneAt) this.prune(port)
+        const isFinal = finishing.aborted
+        if (isFinal) await Promise.race([refreshTokens(true), port.sleep(LAST_TOKENS_MS)])
+        const taken = await this.nextCut(capture)
+        if (isFull) await refreshTokens(true)
+        const cut = { ...taken, at: Math.max(taken.at, floor + 1) }
+        onFile({ origin, cut, written: await contents.finish(file, cut), isFull })
+        floor = Math.max(cut.at, this.lastCutOf(origin)?.at ?? 0)
+        this.lastCut = { origin, at: floor, tokens: contents.tokens }
+        this.hasFinalCut ||= isFinal
+        if (isFinal) return
+        if (isFull && !signal.aborted) {
+          this.current = signal
+          this.stopAllBut(signal)
+        }
+        if (isFull || port.now() >= this.pruneAt) void this.prune(origin, port)
         isFull = false
-        this.hasCut = true
         file = await chain.next()
-        const idleCutAt = port.now() + IDLE_CUT_MS
-        do await capture.follow(this.options.cutEveryMs)
-        while (!capture.hasChanges && port.now() < Math.min(idleCutAt, successorAt))
+        const dueAt = Math.min(port.now() + IDLE_CUT_MS, successorAt)
+        const isIdle = () => !capture.hasChanges && !contents.hasNewTokens && !finishing.aborted
+        do {
+          void refreshTokens(false)
+          await capture.follow(this.options.cutEveryMs, finishing)
+        } while (isIdle() && port.now() < dueAt)
         signal.throwIfAborted()
         if (port.now() < successorAt) continue
         successorAt = Number.POSITIVE_INFINITY
@@ -121,22 +193,108 @@ class Chains {
       try {
         return await capture.cut()
       } catch (error) {
-        if (!(error instanceof CaptureError && this.hasCut)) throw error
+        if (!(error instanceof CaptureError && this.lastCut !== null)) throw error
         this.options.onObstacle(error)
         await capture.follow(RETRY_MS)
       }
     }
   }
 
-  /** Beside the cuts: a chain may have tens of thousands of files. */
-  private prune(port: Port): void {
-    const { folder, keepMs } = this.options
+  private async describe(port: Port, signal: AbortSignal): Promise<Description> {
+    for (;;) {
+      try {
+        return await this.options.cluster.describe(signal)
+      } catch (error) {
+        if (!(error instanceof CaptureError && this.lastCut !== null)) throw error
+        this.options.onObstacle(error)
+        await port.sleep(RETRY_MS)
+      }
+    }
+  }
+
+  /**
+   * Another cluster's groups have other logs, so the capture restarts on them. The result takes the count of those
+   * restarts, and rejects unless the shardmasters have confirmed the cluster after the last one.
+   */
+  private confirmation({ origin, port, signal }: Run): (restarts: number) => Promise<void> {
+    let latest = { restarts: 0, confirmed: Promise.resolve() }
+    const confirm = async (): Promise<void> => {
+      const { origin: now } = await this.describe(port, signal)
+      if (!isStill(origin, now)) {
+        throw new ClusterReplaced(
+          `the cluster is now ${clusterText(now)}, not ${clusterText(origin)}`,
+        )
+      }
+      if (now.restoredFrom !== origin.restoredFrom) {
+        throw new ClusterReplaced(`the cluster was restored from ${now.restoredFrom}`)
+      }
+    }
+    return restarts => {
+      if (restarts !== latest.restarts) latest = { restarts, confirmed: confirm() }
+      return latest.confirmed
+    }
+  }
+
+  /** Cuts go on while the shardmasters are down. `isFresh`: a request that is already in flight does not count. */
+  private tokenReader({ origin, signal, contents }: Run): (isFresh: boolean) => Promise<void> {
+    let pending: Promise<void> | null = null
+    let isFailing = false
+    const read = async (): Promise<void> => {
+      try {
+        contents.addTokens(await this.options.cluster.tokens(origin, signal))
+        isFailing = false
+      } catch (error) {
+        const cause = error instanceof Error ? error.message : error
+        if (!isFailing && !signal.aborted)
+          this.options.onWarning(`changes of tokens are not backed up for now: ${cause}`)
+        isFailing = true
+      }
+      pending = null
+    }
+    return isFresh => {
+      if (isFresh || pending === null) pending = read()
+      return pending
+    }
+  }
+
+  /** What this process has written last, if it is of this cluster. */
+  private lastCutOf(origin: Origin): LastCut | null {
+    const { lastCut } = this
+    return lastCut !== null && isStill(lastCut.origin, origin) ? lastCut : null
+  }
+
+  /** Of this cluster and the one that it was restored from. Chains without an identity may have a local clock's times. */
+  private async lastCutInFolder({ origin, port }: Run): Promise<number> {
+    const { folder, onWarning } = this.options
+    const ids = [origin.identity?.id, origin.restoredFrom]
+    const chains = existsSync(folder) ? await inspectChains(await chainsIn(folder)) : []
+    const own = chains.filter(
+      chain => chain.origin?.identity && ids.includes(chain.origin.identity.id),
+    )
+    const last = own.sort((one, other) => one.lastAt - other.lastAt).at(-1)
+    if (last === undefined) return 0
+    if (last.lastAt > port.wallMs() + AHEAD_MS) {
+      const at = new Date(last.lastAt).toISOString()
+      onWarning(
+        `${last.path} ends at ${at}, ahead of the cluster's clock: new cuts are dated after it`,
+      )
+    }
+    return last.lastAt
+  }
+
+  /** Runs beside the cuts: a chain may have tens of thousands of files. Never rejects. */
+  private prune(origin: Origin, port: Port): Promise<void> {
+    const { folder, keepMs, onChainDeleted: onDeleted } = this.options
+    if (!existsSync(folder)) return Promise.resolve()
     this.pruneAt = port.now() + PRUNE_EVERY_MS
-    this.pruning ??= pruneFolder(folder, port.wallMs() - keepMs).then(
+    // A chain must be outdated by the cluster's clock and by this machine's: either may be ahead.
+    const keepFromMs = Math.min(port.wallMs(), Date.now()) - keepMs
+    this.pruning ??= pruneFolder(folder, { origin, keepFromMs, onDeleted }).then(
       () => {
         this.pruning = null
       },
       error => this.fail(error),
     )
+    return this.pruning
   }
 }

@@ -12,10 +12,12 @@ import {
   nullable,
   object,
   oneOf,
+  optional,
   type Schema,
   text,
   uint,
 } from '../../server/base/schema.ts'
+import { identitySchema } from '../../server/shardmaster/identity.ts'
 import { plural } from '../archive/figures.ts'
 import { decrypted, payloadOf } from './encryption/decrypt.ts'
 import {
@@ -70,6 +72,8 @@ const HEADER = object<Header>({
   cluster: text(MESSAGE_TEXT_MAX),
   shards: integer(1, SHARDS_MAX),
   partitioner: oneOf('hash', 'first-byte'),
+  identity: optional(identitySchema),
+  restoredFrom: optional(text(MESSAGE_TEXT_MAX)),
 })
 const shardTime = integer(Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER)
 const CUT = object<Cut>({
@@ -77,6 +81,8 @@ const CUT = object<Cut>({
   config: uint,
   version: uint,
   times: list(shardTime, SHARDS_MAX),
+  puts: optional(uint),
+  tokensAt: optional(uint),
 })
 
 const SUMMARY = object<Summary>({

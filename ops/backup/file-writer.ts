@@ -44,8 +44,7 @@ export class BackupWriter {
   private written: Promise<void>
 
   constructor(sink: Sink, origin: Origin, { previous = null, recipients = [] }: Writing = {}) {
-    const { cluster, shards, partitioner } = origin
-    const header: Header = { id: randomUUID(), previous, cluster, shards, partitioner }
+    const header: Header = { id: randomUUID(), previous, ...origin }
     this.sink = sink
     this.header = header
     this.encryption = recipients.length === 0 ? null : new Encryption(sink, header, recipients)
@@ -74,9 +73,13 @@ export class BackupWriter {
 
   /** The cut is the end mark: without it, readers refuse the file. */
   async finish(cut: Cut): Promise<Written> {
-    const { at, config, version, times } = cut
+    const { at, config, version, times, puts, tokensAt } = cut
     if (this.block.size > 0) this.closeBlock()
-    const stored = { at, config, version, times }
+    const optional = {
+      ...(puts !== undefined && { puts }),
+      ...(tokensAt !== undefined && { tokensAt }),
+    }
+    const stored = { at, config, version, times, ...optional }
     this.enqueue(FRAME.cut, Buffer.from(JSON.stringify(stored)))
     await this.written
     const checksum = this.checksum.toString('hex')

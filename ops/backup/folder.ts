@@ -1,13 +1,13 @@
 // A folder of continuous backups. Each subdirectory is a chain: a full backup, then one file of changes for each later
 // cut. Files never change once they have their names, so any tool that copies files can carry the folder.
 
-import { randomBytes } from 'node:crypto'
-import { mkdir, readdir, rm, rmdir } from 'node:fs/promises'
-import { join } from 'node:path'
-import { isCode } from '../../server/credentials/secrets.ts'
+import { createHash, randomBytes } from 'node:crypto'
+import { mkdir, readdir } from 'node:fs/promises'
+import { hostname } from 'node:os'
+import { basename, join } from 'node:path'
 import { BackupWriter } from './file-writer.ts'
 import type { Cut, Origin } from './records.ts'
-import { fileSink, PARTIAL_SUFFIX, syncDirectory } from './sink.ts'
+import { fileSink, syncDirectory } from './sink.ts'
 
 /** `at`: of its cut, ms since 1970. */
 export type ChainFile = { readonly path: string; readonly sequence: number; readonly at: number }
@@ -16,6 +16,14 @@ export type Chain = { readonly path: string; readonly files: readonly ChainFile[
 
 const CHAIN_NAME = /^\d{8}T\d{6}\.\d{3}Z-[\da-f]{8}$/
 const FILE_NAME = /^(\d{8})-(\d{4})(\d\d)(\d\dT\d\d)(\d\d)(\d\d\.\d{3}Z)\.backup$/
+const WRITER = /^\d{8}\.([\da-f]{8})-(\d+)\./
+
+type Naming = {
+  /** Public age keys to encrypt to. */
+  readonly recipients?: readonly string[] | undefined
+  /** For the name of the directory, on which nothing depends. */
+  readonly at?: number
+}
 
 export class ChainWriter {
   readonly path: string
@@ -25,11 +33,11 @@ export class ChainWriter {
   private sequence = 0
   private previous: string | null = null
 
-  constructor(folder: string, origin: Origin, recipients: readonly string[] = []) {
+  constructor(folder: string, origin: Origin, { recipients = [], at = Date.now() }: Naming = {}) {
     this.folder = folder
     this.recipients = recipients
     this.origin = origin
-    this.path = join(folder, `${stampOf(Date.now())}-${randomBytes(4).toString('hex')}`)
+    this.path = join(folder, `${stampOf(at)}-${randomBytes(4).toString('hex')}`)
   }
 
   /** The file that follows the last finished one. Only one may be open at a time. */
@@ -39,7 +47,10 @@ export class ChainWriter {
       await syncDirectory(this.folder)
     }
     const start = join(this.path, String(this.sequence).padStart(8, '0'))
-    const file = await fileSink(start, ({ at }) => `${start}-${stampOf(at)}.backup`)
+    const file = await fileSink(
+      `${start}.${hostTag()}-${process.pid}`,
+      ({ at }) => `${start}-${stampOf(at)}.backup`,
+    )
     const commit = async (cut: Cut, checksum: string): Promise<void> => {
       await file.commit(cut, checksum)
       this.sequence += 1
@@ -50,7 +61,7 @@ export class ChainWriter {
   }
 }
 
-/** Oldest first, by their names alone. Files and directories with other names are ignored. */
+/** Ordered by name. Files and directories with other names are ignored. */
 export async function chainsIn(folder: string): Promise<readonly Chain[]> {
   const chains: Chain[] = []
   for (const name of (await readdir(folder)).sort()) {
@@ -70,33 +81,17 @@ export async function chainAt(path: string): Promise<Chain> {
   return { path, files }
 }
 
-/** Removes the chains that no moment from `keepFromMs` on needs. Returns how many. */
-export async function pruneFolder(folder: string, keepFromMs: number): Promise<number> {
-  const chains = await chainsIn(folder)
-  const oldestNeeded = chains.findLastIndex(
-    ({ files: [first] }) => first?.sequence === 0 && first.at <= keepFromMs,
-  )
-  const outdated = chains
-    .slice(0, Math.max(0, oldestNeeded))
-    .filter(({ files }) => files.every(({ at }) => at <= keepFromMs))
-  for (const chain of outdated) await removeChain(chain)
-  return outdated.length
+/** The process that a `*.partial` file belongs to; null if a release before 0.4.0 wrote it. */
+export function writerOf(path: string): { readonly isLocal: boolean; readonly pid: number } | null {
+  const [, host, pid] = WRITER.exec(basename(path)) ?? []
+  return host === undefined ? null : { isLocal: host === hostTag(), pid: Number(pid) }
 }
 
-/** Newest file first: what an interruption leaves is still a valid chain. */
-async function removeChain({ path, files }: Chain): Promise<void> {
-  for (const file of files.toReversed()) await rm(file.path, { force: true })
-  for (const name of await readdir(path)) {
-    if (name.endsWith(PARTIAL_SUFFIX)) await rm(join(path, name), { force: true })
-  }
-  try {
-    await rmdir(path)
-  } catch (error) {
-    if (!isCode(error, 'ENOTEMPTY')) throw error
-  }
+function hostTag(): string {
+  return createHash('sha256').update(hostname()).digest('hex').slice(0, 8)
 }
 
 /** ISO 8601 without colons, which some file systems forbid. */
-function stampOf(ms: number): string {
+export function stampOf(ms: number): string {
   return new Date(ms).toISOString().replace(/[-:]/g, '')
 }

@@ -8,24 +8,36 @@ import {
   DecodeError,
 } from '../../server/base/bytes.ts'
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from '../../server/base/limits.ts'
+import { list, object, uint } from '../../server/base/schema.ts'
+import { type TokenList, tokenEntry } from '../../server/base/tokens.ts'
 import type { Partitioner } from '../../server/shardmaster/config.ts'
+import { fromJson } from '../../server/shardmaster/config-schema.ts'
+import type { ClusterIdentity } from '../../server/shardmaster/identity.ts'
 
 /** The cluster that was backed up. */
 export type Origin = {
   readonly cluster: string
   readonly shards: number
   readonly partitioner: Partitioner
+  /** Missing if the cluster had none, or shardctl was older than 0.4.0. */
+  readonly identity?: ClusterIdentity
+  /** The cluster whose backup was restored into this one: see `clusterKey`. */
+  readonly restoredFrom?: string
 }
 
 /** One instant of the whole cluster. */
 export type Cut = {
-  /** Wall time, ms since 1970. */
+  /** The cluster's wall time, ms since 1970. */
   readonly at: number
   readonly config: number
   /** The highest version of any shard. */
   readonly version: number
   /** shard → its own time at the cut, in the ms of `dueAt`. */
   readonly times: readonly number[]
+  /** Put records in this file and the earlier ones of its chain. Missing before 0.4.0. */
+  readonly puts?: number
+  /** The cut of the chain's last file with a `tokens` record so far. */
+  readonly tokensAt?: number
 }
 
 export type KeyRecord = {
@@ -45,11 +57,20 @@ export type BackupRecord =
   | KeyRecord
   /** All earlier records of the shard are void, also those of earlier files. */
   | { readonly type: 'rescan'; readonly shard: number }
+  /** All of the cluster's token hashes and revocations. */
+  | { readonly type: 'tokens'; readonly tokens: TokenList }
 
-const KINDS = ['put', 'delete', 'rescan'] as const
+const KINDS = ['put', 'delete', 'rescan', 'tokens'] as const
+/** The size of a frame limits the entries. */
+const TOKENS = object<TokenList>({
+  entries: list(tokenEntry, Number.MAX_SAFE_INTEGER),
+  forgottenUpTo: uint,
+})
 
 export function writeRecord(writer: ByteWriter, record: BackupRecord): void {
-  writer.u8(KINDS.indexOf(record.type)).uint(record.shard)
+  writer.u8(KINDS.indexOf(record.type))
+  if (record.type === 'tokens') return void writer.json(record.tokens)
+  writer.uint(record.shard)
   if (record.type !== 'rescan') writer.byteString(record.key)
   if (record.type === 'put') writer.uint(record.dueAt).bytes(record.value)
 }
@@ -66,6 +87,7 @@ export function readRecord(reader: ByteReader, shards: number): BackupRecord {
   const kind = reader.u8()
   const type = KINDS[kind]
   if (type === undefined) throw new DecodeError(`a record of the unknown kind ${kind}`)
+  if (type === 'tokens') return { type, tokens: fromJson(TOKENS, reader.json()) }
   const shard = reader.uint()
   if (shard >= shards) throw new DecodeError(`a record of shard ${shard}, of only ${shards}`)
   if (type === 'rescan') return { type, shard }

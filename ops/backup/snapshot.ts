@@ -3,10 +3,14 @@
 
 import { createReadStream } from 'node:fs'
 import { stat } from 'node:fs/promises'
+import { mergeTokens, NO_TOKENS, type TokenList } from '../../server/base/tokens.ts'
 import { type Reading, readBackup } from './file-reader.ts'
 import { type Chain, chainAt, chainsIn } from './folder.ts'
 import { BackupError, type Header } from './frames.ts'
+import { cutOf, firstReadable, hasKeys, inspectChains, type KnownChain } from './inspection.ts'
+import { chooseCluster, type Wanted } from './lineage.ts'
 import type { Cut, KeyRecord, Origin } from './records.ts'
+import { tokensAfter } from './saved-tokens.ts'
 
 export type BackupFile = {
   readonly name: string
@@ -24,6 +28,10 @@ export type Snapshot = {
   readonly files: number
   readonly bytes: number
   readonly records: number
+  /** As of the cut. */
+  readonly tokens: TokenList
+  /** Reads those of the folder's newest cut, if that is a later one. */
+  laterTokens(): Promise<TokenList>
   /** Reads the files again. The last record of a key is its state at the cut. */
   writes(onRead?: OnRead): AsyncIterable<readonly KeyRecord[]>
 }
@@ -39,25 +47,71 @@ type Index = {
   readonly rescans: Map<number, number>
 }
 
+/** `filledAt`: the last cut at which any put record counted; null if there is none. */
+type Verified = { readonly snapshot: Snapshot; readonly filledAt: number | null }
+type Read = (files: readonly BackupFile[]) => Promise<Verified>
+
 const READ_BYTES = 256 * 1024
 
+type Opening = Partial<Wanted> & { readonly onRead?: OnRead; readonly reading?: Reading }
+
 /** Of a file, or of a folder's last cut that is not after `at`. */
-export async function openSnapshot(
-  path: string,
-  {
-    at = Number.POSITIVE_INFINITY,
-    onRead,
-    reading = {},
-  }: { readonly at?: number; readonly onRead?: OnRead; readonly reading?: Reading } = {},
-): Promise<Snapshot> {
-  const isFolder = (await stat(path)).isDirectory()
-  const files = isFolder ? filesUpTo(await usableChains(path), at) : [fileAt(path)]
-  return notAfter(
-    at,
-    await verify(
+export async function openSnapshot(path: string, opening: Opening = {}): Promise<Snapshot> {
+  const { at = Number.POSITIVE_INFINITY, fromCluster, onRead, reading = {} } = opening
+  const read: Read = files =>
+    readAll(
       files.map(file => ({ ...file, reading })),
       onRead,
-    ),
+    )
+  if (!(await stat(path)).isDirectory()) return notAfter(at, (await read([fileAt(path)])).snapshot)
+  const known = await inspectChains(await usableChains(path))
+  const choice = await chooseCluster(known, { at, fromCluster })
+  const isLatest = !Number.isFinite(at)
+  const chains = isLatest ? await withoutMisdated(choice.chains) : choice.chains
+  const found = await read(filesUpTo(chains, at))
+  if (isLatest) await refuseIfEmptied(found, chains, read)
+  const { snapshot } = found
+  const laterTokens = () => tokensAfter(choice.lineage, snapshot.cut.at, reading)
+  return notAfter(at, { ...snapshot, laterTokens })
+}
+
+/**
+ * Before 0.4.0 a cut had the time of the machine that made the backup. A chain from a clock that was ahead must not
+ * win over one that has newer data, which its versions show.
+ */
+async function withoutMisdated(chains: readonly KnownChain[]): Promise<readonly KnownChain[]> {
+  const isSuspect = ({ origin, lastAt }: KnownChain) =>
+    origin?.identity === undefined && lastAt > Date.now()
+  const others = chains.filter(chain => !isSuspect(chain))
+  const newest = others.toSorted((one, other) => one.lastAt - other.lastAt).at(-1)
+  if (newest === undefined || others.length === chains.length) return chains
+  const versionOf = async ({ files }: Chain) =>
+    (await firstReadable(files.toReversed(), cutOf))?.version ?? 0
+  const version = await versionOf(newest)
+  for (const chain of chains.filter(isSuspect)) {
+    if ((await versionOf(chain)) > version) others.push(chain)
+  }
+  return others
+}
+
+/** Without an identity, an empty backup may be of a cluster that was rebuilt, and must not displace one with keys. */
+async function refuseIfEmptied(
+  found: Verified,
+  chains: readonly KnownChain[],
+  read: Read,
+): Promise<void> {
+  const { origin, cut } = found.snapshot
+  if (origin.identity?.bornAt || found.filledAt === cut.at) return
+  let { filledAt } = found
+  for (const chain of chains.toReversed()) {
+    if (filledAt === null && (await hasKeys(chain)))
+      filledAt = (await read(filesOf(chain))).filledAt
+  }
+  if (filledAt === null) return
+  const choice = `give --at ${isoOf(filledAt)} for the last one with keys, or --at ${isoOf(cut.at)}`
+  throw new BackupError(
+    'no-backup',
+    `the newest cut is empty, as after a rebuild of the cluster: ${choice}`,
   )
 }
 
@@ -98,8 +152,15 @@ export function fileAt(path: string): BackupFile {
 
 /** Reads each file once. They must be a full backup and the files that follow it. */
 export async function verify(files: readonly BackupFile[], onRead?: OnRead): Promise<Snapshot> {
+  return (await readAll(files, onRead)).snapshot
+}
+
+async function readAll(files: readonly BackupFile[], onRead?: OnRead): Promise<Verified> {
   const index: Index = { ids: [], rescans: new Map() }
   const totals = { files: files.length, bytes: 0, records: 0 }
+  const filledShards = new Set<number>()
+  let filledAt: number | null = null
+  let tokens = NO_TOKENS
   let origin: Origin | null = null
   let last: { readonly id: string; readonly cut: Cut } | null = null
   try {
@@ -111,11 +172,17 @@ export async function verify(files: readonly BackupFile[], onRead?: OnRead): Pro
         if (part.type === 'header') {
           origin = originOf(file, part.header, last?.id ?? null)
           index.ids.push(part.header.id)
-        } else if (part.type === 'cut') last = { id: part.checksum, cut: asNamed(file, part.cut) }
-        else {
-          for (const { type, shard } of part.records) {
+        } else if (part.type === 'cut') {
+          last = { id: part.checksum, cut: asNamed(file, part.cut) }
+          if (filledShards.size > 0) filledAt = part.cut.at
+        } else {
+          for (const record of part.records) {
             totals.records += 1
-            if (type === 'rescan') index.rescans.set(shard, totals.records)
+            if (record.type === 'put') filledShards.add(record.shard)
+            if (record.type === 'tokens') tokens = mergeTokens(tokens, record.tokens)
+            if (record.type !== 'rescan') continue
+            index.rescans.set(record.shard, totals.records)
+            filledShards.delete(record.shard)
           }
         }
       }
@@ -126,12 +193,14 @@ export async function verify(files: readonly BackupFile[], onRead?: OnRead): Pro
     throw new BackupError(error.code, `${error.message}; ${hint}`)
   }
   if (origin === null || last === null) throw new BackupError('no-backup', 'there is no file')
-  return { ...last, ...totals, origin, writes: onAgain => writesIn(files, index, onAgain) }
+  const writes: Snapshot['writes'] = onAgain => writesIn(files, index, onAgain)
+  const laterTokens = () => Promise.resolve(NO_TOKENS)
+  return { snapshot: { ...last, ...totals, origin, tokens, laterTokens, writes }, filledAt }
 }
 
 function originOf({ name }: BackupFile, header: Header, previous: string | null): Origin {
-  const { cluster, shards, partitioner } = header
-  if (header.previous === previous) return { cluster, shards, partitioner }
+  const { id: _id, previous: _previous, ...origin } = header
+  if (header.previous === previous) return origin
   const cause =
     previous === null
       ? `${name} holds only changes: it needs its folder, with the full backup 00000000-….backup`
@@ -163,7 +232,8 @@ async function* writesIn(
       const writes: KeyRecord[] = []
       for (const record of part.records) {
         number += 1
-        if (record.type === 'rescan' || number < (rescans.get(record.shard) ?? 0)) continue
+        if (record.type === 'rescan' || record.type === 'tokens') continue
+        if (number < (rescans.get(record.shard) ?? 0)) continue
         writes.push(record)
       }
       yield writes

@@ -9,7 +9,8 @@ import { entryOf, type Source } from './replay.ts'
 import { SortedEntries } from './sorted-entries.ts'
 
 export type Selection = {
-  readonly prefix: string
+  /** A key is selected if it has any of these. '' selects all. */
+  readonly prefixes: readonly string[]
   /** Numbered as in the live cluster, whose configuration this is. Null: all. */
   readonly shards: {
     readonly config: ConfigView
@@ -19,7 +20,7 @@ export type Selection = {
   } | null
 }
 
-/** `expiresAt`: ms since 1970, null for never. */
+/** `expiresAt`: the cluster's wall time, null for never. */
 type Saved = { readonly value: Uint8Array; readonly expiresAt: number | null }
 
 /** `version`: of the key in the cluster. */
@@ -40,25 +41,32 @@ export class Comparison {
   private readonly source: Source
   private readonly selection: Selection
   private readonly saved = new SortedEntries()
+  private readonly now: () => number
   private readonly cutAt: number
+  /** Those of the selection that no key of the backup has. Complete after `differences` has run. */
+  readonly unmatched: Set<string>
 
-  constructor(clerk: Pick<Clerk, 'list'>, source: Source, selection: Selection) {
+  /** `now`: the cluster's wall time. */
+  constructor(clerk: Pick<Clerk, 'list'>, source: Source, selection: Selection, now: () => number) {
     this.clerk = clerk
     this.source = source
     this.selection = selection
-    this.cutAt = Math.min(source.cut.at, Date.now())
+    this.now = now
+    this.cutAt = Math.min(source.cut.at, now())
+    this.unmatched = new Set(selection.prefixes.filter(Boolean))
   }
 
   /** Reads the selected keys from the backup. Lock queues are left out, as they are from lists. */
   async load(onRead?: (bytes: number) => void): Promise<void> {
     const { shards } = this.selection
-    const prefix = bytesOf(this.selection.prefix)
+    const prefixes = outermost(this.selection.prefixes).map(bytesOf)
     const selected = new Set(shards?.selected ?? [0])
     for await (const records of this.source.writes(onRead)) {
       const entries: RestoreEntry[] = []
       for (const record of records) {
         const { key } = record
-        if (!key.startsWith(prefix) || isHiddenEntry(key, prefix)) continue
+        if (!prefixes.some(prefix => key.startsWith(prefix) && !isHiddenEntry(key, prefix)))
+          continue
         const shard = shards
           ? shardOf(key, shards.config.partitioner, shards.config.shards.length)
           : 0
@@ -89,8 +97,9 @@ export class Comparison {
 
   private compare(sorted: ByteString, saved: Saved, listed: ListedKey | null): Difference {
     const key = textOf(sorted.slice(SHARD_DIGITS))
+    for (const prefix of this.unmatched) if (key.startsWith(prefix)) this.unmatched.delete(prefix)
     // Also if it is in the cluster: somebody has renewed it, as with a lock or a session.
-    if (saved.expiresAt !== null && saved.expiresAt <= Date.now()) return { type: 'expired', key }
+    if (saved.expiresAt !== null && saved.expiresAt <= this.now()) return { type: 'expired', key }
     const shard = Number(sorted.slice(0, SHARD_DIGITS))
     if (this.selection.shards?.lost.has(shard)) return { type: 'lost', key }
     if (listed === null) return { type: 'missing', key, saved }
@@ -102,18 +111,27 @@ export class Comparison {
   }
 
   private async *liveKeys(): AsyncGenerator<readonly [sorted: ByteString, ListedKey], void> {
-    const { prefix, shards } = this.selection
+    const { prefixes, shards } = this.selection
     for (const shard of shards?.selected ?? [0]) {
       if (shards?.lost.has(shard)) continue
-      for await (const listed of this.clerk.list({
-        prefix,
-        values: true,
-        ...(shards && { shard }),
-      })) {
-        yield [sortKey(shard, bytesOf(listed.key)), listed]
+      for (const prefix of outermost(prefixes)) {
+        for await (const listed of this.clerk.list({
+          prefix,
+          values: true,
+          ...(shards && { shard }),
+        })) {
+          yield [sortKey(shard, bytesOf(listed.key)), listed]
+        }
       }
     }
   }
+}
+
+/** Without those that another includes, in the order of their keys. */
+function outermost(prefixes: readonly string[]): readonly string[] {
+  return [...new Set(prefixes)]
+    .filter(prefix => !prefixes.some(other => other !== prefix && prefix.startsWith(other)))
+    .sort((one, other) => (bytesOf(one) < bytesOf(other) ? -1 : 1))
 }
 
 function extra({ key, version }: ListedKey): Difference {

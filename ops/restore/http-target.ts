@@ -3,6 +3,7 @@
 import { randomUUID } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ByteWriter } from '../../server/base/bytes.ts'
+import type { TokenEntry } from '../../server/base/tokens.ts'
 import {
   type ConfigView,
   placesOf,
@@ -10,6 +11,7 @@ import {
   type ShardmasterClient,
 } from '../../server/client/clerk.ts'
 import { decodeConfig } from '../../server/client/config-decode.ts'
+import { Connections } from '../../server/client/connections.ts'
 import { notUnderstood } from '../../server/client/problem.ts'
 import {
   type RestoreBatch,
@@ -18,18 +20,38 @@ import {
   writeBatch,
 } from '../../server/shardkv/restore/batch.ts'
 import { fromJson } from '../../server/shardmaster/config-schema.ts'
+import { ClusterClock } from '../backup/cluster-clock.ts'
 import { AdminCalls, type Credentials, jsonPost, type Post } from './admin-calls.ts'
 import type { Target } from './target.ts'
 
 export class HttpTarget implements Target {
-  readonly now = Date.now
+  readonly clock = new ClusterClock()
+  private readonly timeoutMs: number
   private readonly shardmasters: ShardmasterClient
   private readonly calls: AdminCalls
   private config: ConfigView | null = null
 
   constructor(access: Credentials & { readonly shardmasters: ShardmasterClient }) {
     this.shardmasters = access.shardmasters
+    this.timeoutMs = access.timeoutMs
     this.calls = new AdminCalls(access)
+  }
+
+  now(): number {
+    return this.clock.now()
+  }
+
+  /** To be called before `now` is used. */
+  async measureClock(): Promise<void> {
+    const { 0: masters = [], ...groups } = await this.shardmasters.members()
+    const connections = new Connections({ perNode: 1 })
+    const urls = [...masters, ...Object.values(groups).flat()]
+    await this.clock.measure(connections, urls, this.timeoutMs).finally(() => connections.close())
+  }
+
+  async importTokens(entries: readonly TokenEntry[]): Promise<void> {
+    const { 0: urls = [] } = await this.shardmasters.members()
+    await this.calls.post(urls, () => jsonPost('/v1/tokens/import', { entries }))
   }
 
   async query(): Promise<ConfigView> {

@@ -4,6 +4,7 @@
 import type { Clerk, Operation } from '../../server/client/clerk.ts'
 import type { Difference } from './differences.ts'
 import type { Pace } from './replay.ts'
+import type { Target } from './target.ts'
 
 export type Policy = {
   /** Keys that exist keep their values. */
@@ -20,14 +21,18 @@ const BATCH_KEYS = 500
 const BATCH_BYTES = 512 * 1024
 
 /** Null: the key stays as it is. */
-export function operationFor(difference: Difference, policy: Policy): Operation | null {
+export function operationFor(
+  difference: Difference,
+  policy: Policy,
+  nowMs: number,
+): Operation | null {
   const { type, key } = difference
   if (type === 'extra' && policy.deleteExtra) {
     return { op: 'delete', key, condition: { ifVersion: difference.version } }
   }
   if (type !== 'missing' && (type !== 'changed' || policy.onlyMissing)) return null
   const { value, expiresAt } = difference.saved
-  const ttlMs = expiresAt === null ? undefined : expiresAt - Date.now()
+  const ttlMs = expiresAt === null ? undefined : expiresAt - nowMs
   if (ttlMs !== undefined && ttlMs <= 0) return null
   const condition =
     type === 'missing' ? ({ ifAbsent: true } as const) : { ifVersion: difference.version }
@@ -37,7 +42,7 @@ export function operationFor(difference: Difference, policy: Policy): Operation 
 export async function applyDifferences(
   clerk: Pick<Clerk, 'batch'>,
   differences: AsyncIterable<Difference>,
-  options: Policy & Pick<Pace, 'throttle'>,
+  options: Policy & Pick<Pace, 'throttle'> & Pick<Target, 'now'>,
 ): Promise<Readonly<Applied>> {
   const applied: Applied = { written: 0, deleted: 0, skipped: 0 }
   const batch: Difference[] = []
@@ -46,7 +51,9 @@ export async function applyDifferences(
     await options.throttle?.(bytes)
     bytes = 0
     // Made only now, so that the wait counts against their TTLs.
-    const operations = batch.splice(0).flatMap(one => operationFor(one, options) ?? [])
+    const operations = batch
+      .splice(0)
+      .flatMap(one => operationFor(one, options, options.now()) ?? [])
     for (const [index, result] of (await clerk.batch(operations)).entries()) {
       if (result.type === 'failed') throw result.error
       if (result.type !== 'written') applied.skipped += 1
@@ -54,7 +61,7 @@ export async function applyDifferences(
     }
   }
   for await (const difference of differences) {
-    if (operationFor(difference, options) === null) continue
+    if (operationFor(difference, options, options.now()) === null) continue
     bytes += difference.key.length + ('saved' in difference ? difference.saved.value.length : 0)
     if (batch.push(difference) >= BATCH_KEYS || bytes >= BATCH_BYTES) await flush()
   }

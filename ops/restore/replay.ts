@@ -18,13 +18,15 @@ import type { Cut, KeyRecord } from '../backup/records.ts'
 import type { Snapshot } from '../backup/snapshot.ts'
 import { byGroup, RestoreError, type Target } from './target.ts'
 
-export type Source = Pick<Snapshot, 'id' | 'cut' | 'writes'>
+export type Source = Pick<Snapshot, 'id' | 'origin' | 'cut' | 'writes'>
 
 export type Pace = {
   /** Is told how many more bytes of the backup were read. */
   readonly onRead?: (bytes: number) => void
   /** Is awaited before these bytes are sent. */
   readonly throttle?: (bytes: number) => Promise<void>
+  /** Is told of each record that counts, also of those that an interrupted run has sent. */
+  readonly onRecord?: (isExpired: boolean) => void
 }
 
 type Plan = Pace & {
@@ -52,11 +54,13 @@ export async function replay(
   for (const gid of plan.positions.keys())
     senders.set(gid, new GroupSender(target, gid, source.cut, plan))
   for await (const records of source.writes(plan.onRead)) {
+    const elapsedMs = target.now() - source.cut.at
     for (const record of records) {
       const shard = shardOf(record.key, config.partitioner, config.shards.length)
       if (shards?.has(shard) === false) continue
       const sender = senders.get(config.shards[shard] ?? 0)
       if (sender === undefined) throw new RestoreError('conflict', `shard ${shard} has no group`)
+      plan.onRecord?.(hasExpired(record, source.cut, elapsedMs))
       sender.add(record)
       if (sender.isFull) await sender.flush()
     }
@@ -100,6 +104,11 @@ export function entryOf(record: KeyRecord, { times }: Cut): RestoreEntry {
   if (record.dueAt === 0) return { key, value: record.value, ttlMs: 0 }
   const ttlMs = Math.min(record.dueAt - (times[record.shard] ?? 0), TTL_MS_MAX)
   return ttlMs > 0 ? { key, value: record.value, ttlMs } : { key, value: null, ttlMs: 0 }
+}
+
+function hasExpired(record: KeyRecord, cut: Cut, elapsedMs: number): boolean {
+  if (record.type === 'delete' || record.dueAt === 0) return false
+  return entryOf(record, cut).ttlMs <= Math.max(0, elapsedMs)
 }
 
 class GroupSender {

@@ -14,7 +14,7 @@ export type Target = {
   ): Promise<ConfigView>
   /** Retries until the group's leader has responded; `batch` is called for each attempt. */
   send(gid: number, batch: () => RestoreBatch): Promise<RestoreStatus>
-  /** ms since 1970. */
+  /** The cluster's wall time, ms since 1970. */
   now(): number
   sleep(ms: number): Promise<void>
 }

@@ -4,6 +4,7 @@
 import type { ConfigView } from '../../server/client/clerk.ts'
 import type { RestoreStatus } from '../../server/shardkv/restore/batch.ts'
 import { isRestoring, type RestoreChange } from '../../server/shardmaster/restore.ts'
+import { clusterKey } from '../backup/origin.ts'
 import { isoOf } from '../backup/snapshot.ts'
 import { confirmed, type Pace, replay, type Source } from './replay.ts'
 import { byGroup, RestoreError, settledStatus, type Target } from './target.ts'
@@ -15,9 +16,16 @@ export async function restoreCluster(
   source: Source,
   { onBegin, ...pace }: Pace & { readonly onBegin?: () => void } = {},
 ): Promise<Restored> {
-  const step = (step: RestoreChange['step'], { num }: ConfigView): Promise<ConfigView> =>
+  const step = (step: RestoreChange['step'], { num, identity }: ConfigView): Promise<ConfigView> =>
     target.change(
-      { op: 'restore', step, backup: source.id, version: source.cut.version },
+      {
+        op: 'restore',
+        step,
+        backup: source.id,
+        version: source.cut.version,
+        // Shardmasters below cluster version 4 refuse the member.
+        ...(step === 'begin' && identity && { source: clusterKey(source.origin) }),
+      },
       { ifConfig: num, reason: `backup of ${isoOf(source.cut.at)}` },
     )
   const before = await checkTarget(target, source)

@@ -7,6 +7,7 @@ import { bytesText, durationText } from '../archive/figures.ts'
 import { identitiesOf } from '../backup/encryption/keys.ts'
 import type { Reading } from '../backup/file-reader.ts'
 import { BackupError } from '../backup/frames.ts'
+import { clusterText } from '../backup/origin.ts'
 import { type BackupFile, fileAt, isoOf, type Snapshot } from '../backup/snapshot.ts'
 import type { ScratchFile } from '../restore/scratch-file.ts'
 import { refuseRemote } from './local-path.ts'
@@ -38,13 +39,15 @@ export async function readingOf(
   const onWarning = (detail: string): void => {
     if (warned.has(detail)) return
     warned.add(detail)
-    say(
-      isJson
-        ? JSON.stringify({ type: 'warning', detail })
-        : `shardctl: warning: ${escaped(detail)}`,
-    )
+    sayWarning({ isJson }, detail)
   }
   return { identities: await identitiesOf(identityFiles), onWarning }
+}
+
+export function sayWarning({ isJson }: Output, detail: string): void {
+  say(
+    isJson ? JSON.stringify({ type: 'warning', detail }) : `shardctl: warning: ${escaped(detail)}`,
+  )
 }
 
 /** The first reading keeps a copy for the later ones. */
@@ -79,7 +82,7 @@ export function backupJson({ id, origin, cut, files, bytes, records }: Snapshot)
 export function backupText({ origin, cut }: Snapshot): string {
   const ageMs = Date.now() - cut.at
   const age = `${durationText(1000 * Math.abs(ageMs))} ${ageMs < 0 ? 'ahead of this clock' : 'ago'}`
-  return `backup of cluster ${escaped(origin.cluster)} as of ${isoOf(cut.at)} (${age})`
+  return `backup of cluster ${escaped(clusterText(origin))} as of ${isoOf(cut.at)} (${age})`
 }
 
 /** Reports a backup that cannot be used, and rethrows any other error. */

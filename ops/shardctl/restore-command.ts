@@ -14,13 +14,19 @@ Examples:
   shardctl restore backups --shard 32-39`
 
 export function addRestoreCommand(program: Command, run: Run): void {
-  const others = ['at', 'prefix', 'shard', 'onlyMissing', 'deleteExtra', 'dryRun']
+  const others = ['at', 'prefix', 'shard', 'onlyMissing', 'deleteExtra', 'dryRun', 'fromCluster']
   program
     .command('restore [backup]')
     .description('restore a backup file or folder, or - for standard input, into an empty cluster')
     .option('--at <time>', 'the last cut up to this time, such as "14:02 UTC" or "10min ago"')
-    .option('--prefix <text>', 'only keys with this prefix, into a live cluster')
-    .option('--shard <shards>', 'only these shards of a live cluster: 17, or 3,5-7')
+    .option('--from-cluster <identity>', 'which cluster, if the folder has backups of several')
+    .option('--no-tokens', "do not restore the backup's tokens and revocations")
+    .option(
+      '--prefix <text>',
+      'only keys with this prefix, into a live cluster; may be repeated',
+      collect,
+    )
+    .option('--shard <shards>', 'only these shards of a live cluster: 17, or 3,5-7', collect)
     .option('--only-missing', 'with --prefix or --shard: do not overwrite existing keys')
     .option('--delete-extra', 'with --prefix or --shard: delete keys that the backup does not have')
     .option('--yes', 'with --prefix or --shard: do not ask after the preview')
@@ -54,5 +60,9 @@ function identityOption(): Option {
   return new Option(
     '--identity <file>',
     'age private keys that open an encrypted backup; may be repeated',
-  ).argParser((file, earlier: string[] = []) => [...earlier, file])
+  ).argParser(collect)
+}
+
+function collect(value: string, earlier: readonly string[] = []): readonly string[] {
+  return [...earlier, value]
 }

@@ -10,6 +10,7 @@ import { ranges } from '../../server/telemetry/logs/move-lines.ts'
 import { plural } from '../archive/figures.ts'
 import type { Snapshot } from '../backup/snapshot.ts'
 import { Comparison, type Difference, type Selection } from '../restore/differences.ts'
+import type { HttpTarget } from '../restore/http-target.ts'
 import { type Applied, applyDifferences, type Policy } from '../restore/live-keys.ts'
 import { lostAmong, restoreLostShards } from '../restore/lost-shards.ts'
 import { RestoreError, type Target } from '../restore/target.ts'
@@ -20,15 +21,15 @@ import type { Progress } from './progress.ts'
 import { CODE, type Session, show, UsageError } from './session.ts'
 
 export type PartFlags = Policy & {
-  readonly prefix?: string
-  readonly shard?: string
+  readonly prefix?: readonly string[]
+  readonly shard?: readonly string[]
   readonly yes?: boolean
   readonly dryRun?: boolean
 }
 
 export type RestoreJob = {
   readonly session: Session
-  readonly target: Target
+  readonly target: HttpTarget
   readonly snapshot: Snapshot
   readonly progress: Progress
   readonly throttle: (bytes: number) => Promise<void>
@@ -43,15 +44,15 @@ const EXAMPLES = 3
 
 /** Null: the whole cluster. */
 export async function selectionOf(target: Target, flags: PartFlags): Promise<Selection | null> {
-  const { prefix = '', shard } = flags
-  if (flags.prefix === '') throw new UsageError('--prefix must not be empty')
-  if (prefix === '' && shard === undefined) {
+  const { prefix: prefixes = [''], shard } = flags
+  if (flags.prefix?.includes('')) throw new UsageError('--prefix must not be empty')
+  if (flags.prefix === undefined && shard === undefined) {
     if (!flags.onlyMissing && !flags.deleteExtra) return null
     throw new UsageError('--only-missing and --delete-extra need --prefix or --shard')
   }
-  const selected = shard === undefined ? null : shardsIn([shard], SHARDS_MAX)
+  const selected = shard === undefined ? null : shardsIn(shard, SHARDS_MAX)
   if (typeof selected === 'string')
-    throw new UsageError(`--shard must be like 17 or 3,5-7, not "${shard}"`)
+    throw new UsageError(`--shard must be like 17 or 3,5-7, not "${shard?.join()}"`)
   const config = await target.query()
   const { length, 0: gid = 0 } = config.shards
   if (isRestoring(config)) throw new RestoreError('conflict', RESTORE_IN_PROGRESS)
@@ -59,14 +60,14 @@ export async function selectionOf(target: Target, flags: PartFlags): Promise<Sel
   if (selected === null) {
     // Refuses a token that is not an admin's, as every other kind of restore does.
     await target.send(gid, () => probe(0))
-    return { prefix, shards: null }
+    return { prefixes, shards: null }
   }
   if (selected.some(one => one >= length))
     throw new UsageError(`--shard: the cluster has shards 0 to ${length - 1}`)
   const lost = await lostAmong(target, config, selected)
-  if (lost.size > 0 && prefix !== '')
+  if (lost.size > 0 && flags.prefix !== undefined)
     throw new UsageError('lost shards are restored whole: leave out --prefix')
-  return { prefix, shards: { config, selected, lost } }
+  return { prefixes, shards: { config, selected, lost } }
 }
 
 export async function restorePart(
@@ -74,20 +75,21 @@ export async function restorePart(
   selection: Selection,
   flags: PartFlags,
 ): Promise<number> {
-  const { session, snapshot, progress } = job
-  const comparison = new Comparison(session.clerk, snapshot, selection)
+  const { session, target, snapshot, progress } = job
+  const comparison = new Comparison(session.clerk, snapshot, selection, () => target.now())
   const lost = selection.shards?.lost ?? new Set<number>()
   try {
     await comparison.load(meter(progress, 'reading', snapshot.bytes))
     const preview = await previewOf(counted(comparison, progress, 'comparing'), flags)
     const result = { backup: backupJson(snapshot), preview, lostShards: [...lost] }
     if (!session.isJson) show(session, null, previewText(snapshot, preview, lost))
-    const isInBackup = Object.entries(preview).some(
-      ([type, { keys }]) => type !== 'extra' && keys > 0,
-    )
-    if (!isInBackup && selection.prefix !== '') {
+    const [unmatched] = comparison.unmatched
+    if (unmatched !== undefined) {
       const hint = 'check its spelling, or choose an earlier backup or --at'
-      throw new RestoreError('conflict', `the backup has no key with this prefix: ${hint}`)
+      throw new RestoreError(
+        'conflict',
+        `the backup has no key with this prefix, "${unmatched}": ${hint}`,
+      )
     }
     if (flags.dryRun || !(flags.yes || (await isConfirmed(session)))) {
       show(session, { restored: false, ...result }, 'nothing was changed')
@@ -114,7 +116,8 @@ async function apply(
     const onRead = meter(progress, 'restoring lost shards', snapshot.bytes)
     if (lost.size > 0) await restoreLostShards(target, snapshot, lost, { onRead, throttle })
     const differences = counted(comparison, progress, 'restoring')
-    return await applyDifferences(session.clerk, differences, { ...policy, throttle })
+    const now = (): number => target.now()
+    return await applyDifferences(session.clerk, differences, { ...policy, throttle, now })
   } catch (cause) {
     const reason = cause instanceof Error ? cause.message : String(cause)
     const detail = `${reason}; some keys may be restored, and the same command restores the rest`

@@ -3,18 +3,22 @@
 import { ShardglassError } from '../../server/client/clerk.ts'
 import { isRestoring } from '../../server/shardmaster/restore.ts'
 import { durationText, plural } from '../archive/figures.ts'
+import { isNamedBy } from '../backup/lineage.ts'
+import { clusterText } from '../backup/origin.ts'
 import { RateLimit } from '../backup/rate-limit.ts'
 import { isoOf, notAfter, openSnapshot, type Snapshot, verify } from '../backup/snapshot.ts'
 import { HttpTarget } from '../restore/http-target.ts'
 import { momentOf } from '../restore/moment.ts'
 import { ScratchFile } from '../restore/scratch-file.ts'
 import { RestoreError, type Target } from '../restore/target.ts'
+import { NO_TOKEN_PLAN, type TokenPlan } from '../restore/tokens.ts'
 import {
   abandonRestore,
   checkTarget,
   restoreCluster,
   statusesIn,
 } from '../restore/whole-cluster.ts'
+import { skewText } from './backup-job.ts'
 import {
   backupJson,
   backupText,
@@ -23,16 +27,21 @@ import {
   readingOf,
   refuseBackup,
   rereadable,
+  sayWarning,
 } from './backup-source.ts'
 import { exitCodeOfSignal } from './job.ts'
 import { Progress } from './progress.ts'
 import { type PartFlags, type RestoreJob, restorePart, selectionOf } from './restore-part.ts'
+import { importTokens, tokenPlanOf, tokensJson, tokensText } from './restore-tokens.ts'
 import { CODE, type Session, say, sayFailure, show, UsageError } from './session.ts'
 
 export type RestoreFlags = PartFlags & {
   readonly at?: string
   readonly rate?: string
   readonly identity?: readonly string[]
+  readonly fromCluster?: string
+  /** False: `--no-tokens`. */
+  readonly tokens?: boolean
   readonly abandon?: boolean
 }
 
@@ -64,31 +73,61 @@ export async function restore(
 
 async function restoreFrom(
   session: Session,
-  target: Target,
+  target: HttpTarget,
   path: string,
   flags: RestoreFlags,
 ): Promise<number> {
-  const at = flags.at === undefined ? Number.POSITIVE_INFINITY : momentOf(flags.at, Date.now())
+  const momentAt = (nowMs: number): number =>
+    flags.at === undefined ? Number.POSITIVE_INFINITY : momentOf(flags.at, nowMs)
   const rate = new RateLimit(flags.rate)
   const pipe = pipeAt(path)
   const reading = await readingOf(session, flags.identity)
   const selection = await selectionOf(target, flags)
+  // A mistake in --at is named even if the cluster is down.
+  await target.measureClock().catch(error => {
+    momentAt(Date.now())
+    throw error
+  })
+  const at = momentAt(target.now())
+  if (target.clock.skewMs !== 0) sayWarning(session, skewText(target.clock.skewMs))
   const progress = new Progress(session)
   const copy = new ScratchFile()
   try {
     const onRead = meter(progress, 'verifying')
     const snapshot = pipe
       ? notAfter(at, await verify([{ ...rereadable(pipe, copy), reading }], onRead))
-      : await openSnapshot(path, { at, onRead, reading })
+      : await openSnapshot(path, { at, fromCluster: flags.fromCluster, onRead, reading })
     progress.clear()
+    refuseOtherCluster(snapshot, flags.fromCluster)
     if (!session.isJson) noteGap(at, snapshot)
     const job = { session, target, snapshot, progress, throttle: rate.take.bind(rate) }
-    if (selection !== null) return await restorePart(job, selection, flags)
-    return await (flags.dryRun ? previewAll(job) : restoreAll(job))
+    if (selection !== null) {
+      await warnIfUnrelated(job)
+      return await restorePart(job, selection, flags)
+    }
+    const tokens =
+      flags.tokens === false
+        ? NO_TOKEN_PLAN
+        : await tokenPlanOf(snapshot, session, target.now(), text => sayWarning(session, text))
+    return await (flags.dryRun ? previewAll(job, tokens) : restoreAll(job, tokens))
   } finally {
     progress.clear()
     await copy.close()
   }
+}
+
+/** For a single file or a pipe, `--from-cluster` is a check. */
+function refuseOtherCluster({ origin }: Snapshot, fromCluster: string | undefined): void {
+  if (fromCluster === undefined || origin.identity === undefined || isNamedBy(origin, fromCluster))
+    return
+  throw new UsageError(`the backup is of cluster ${clusterText(origin)}, not of ${fromCluster}`)
+}
+
+async function warnIfUnrelated({ session, target, snapshot }: RestoreJob): Promise<void> {
+  const { identity, restore } = await target.query()
+  const source = snapshot.origin.identity?.id
+  if (source === undefined || source === identity?.id || source === restore?.source) return
+  sayWarning(session, `the backup is of another cluster, ${clusterText(snapshot.origin)}`)
 }
 
 function noteGap(at: number, { cut }: Snapshot): void {
@@ -97,20 +136,24 @@ function noteGap(at: number, { cut }: Snapshot): void {
   say(`shardctl: note: ${gap}: changes in between are not in this backup`)
 }
 
-async function previewAll({ session, target, snapshot }: RestoreJob): Promise<number> {
+async function previewAll(
+  { session, target, snapshot }: RestoreJob,
+  tokens: TokenPlan,
+): Promise<number> {
   await checkTarget(target, snapshot)
-  const result = { restored: false, backup: backupJson(snapshot) }
-  show(session, result, `would restore the ${backupText(snapshot)}`)
+  const result = { restored: false, ...tokensJson(tokens), backup: backupJson(snapshot) }
+  show(session, result, `would restore the ${backupText(snapshot)}${tokensText(tokens)}`)
   return CODE.ok
 }
 
-async function restoreAll({
-  session,
-  target,
-  snapshot,
-  progress,
-  throttle,
-}: RestoreJob): Promise<number> {
+async function restoreAll(
+  { session, target, snapshot, progress, throttle }: RestoreJob,
+  tokens: TokenPlan,
+): Promise<number> {
+  if (tokens.others.length > 0) {
+    await checkTarget(target, snapshot)
+    await importTokens(target, tokens.others)
+  }
   const onSignal = (signal: NodeJS.Signals): void => {
     progress.clear()
     const detail = `interrupted; the cluster may refuse clients ${wayOut(snapshot)}`
@@ -119,28 +162,38 @@ async function restoreAll({
   }
   process.once('SIGINT', onSignal).once('SIGTERM', onSignal)
   const onRead = meter(progress, 'restoring', snapshot.bytes)
+  const counts = { records: 0, expired: 0 }
+  const onRecord = (isExpired: boolean): void => {
+    counts[isExpired ? 'expired' : 'records'] += 1
+  }
   let hasBegun = false
   const onBegin = (): void => {
     hasBegun = true
   }
-  const restoring = restoreCluster(target, snapshot, { onRead, throttle, onBegin })
+  const restoring = restoreCluster(target, snapshot, { onRead, throttle, onRecord, onBegin })
   const { config, isResumed } = await restoring.catch(async error => {
     throw hasBegun ? await explained(error, target, snapshot) : error
   })
   session.hasChanged = true
-  const groups = (await statusesIn(target, config)).size
+  // The revocation goes last, but also if a group is slow to open: running the restore again would be refused.
+  const { size: groups } = await statusesIn(target, config).finally(() =>
+    importTokens(target, tokens.own ? [tokens.own] : []),
+  )
+  const expired = counts.expired === 0 ? '' : `; ${counts.expired} more had expired`
   progress.clear()
   const shape = `${plural(config.shards.length, 'shard')} in ${plural(groups, 'group')}`
   const result = {
     restored: true,
     resumed: isResumed,
     config: config.num,
+    ...counts,
+    ...tokensJson(tokens),
     backup: backupJson(snapshot),
   }
   show(
     session,
     result,
-    `restored the ${backupText(snapshot)}: ${plural(snapshot.records, 'record')} into ${shape}`,
+    `restored the ${backupText(snapshot)}: ${plural(counts.records, 'record')} into ${shape}${tokensText(tokens)}${expired}`,
   )
   return CODE.ok
 }

@@ -46,6 +46,8 @@ export type TakenCut = Cut & {
 export class Capture {
   /** As the groups estimate it. */
   expectedKeys = 0
+  /** How often it began to read a group's journal anew, as it must on a log that it has not seen. */
+  restarts = 0
   private readonly options: CaptureOptions
   private readonly surveyor: Surveyor
   private readonly copies = new ShardCopies()
@@ -96,10 +98,10 @@ export class Capture {
   }
 
   /** Writes the changes of the next `ms`, and pauses nobody. Obstacles are left to the next cut. */
-  async follow(ms: number): Promise<void> {
+  async follow(ms: number, stop?: { readonly aborted: boolean }): Promise<void> {
     const { port } = this.options
     const until = port.now() + ms
-    while (port.now() < until) {
+    while (port.now() < until && !stop?.aborted) {
       if (port.now() >= this.surveyAt) await this.survey()
       const obstacle = await this.reader.read({ groups: this.groups })
       if (obstacle !== null) this.recordsAtCut = -1
@@ -145,6 +147,7 @@ export class Capture {
       if (group.epoch === report.epoch) continue
       this.copies.dropAllOf(group.gid)
       this.recordsAtCut = -1
+      this.restarts += 1
       group.restart(report)
     }
     return survey

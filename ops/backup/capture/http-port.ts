@@ -6,6 +6,7 @@ import { errorOf, readProblem } from '../../../server/client/problem.ts'
 import type { ShardmasterClient } from '../../../server/client/shardmaster-client.ts'
 import { BACKUP_PATH, decodeResult } from '../../../server/shardkv/backup/protocol.ts'
 import { randomTraceId } from '../../../server/telemetry/traces/span.ts'
+import type { ClusterClock } from '../cluster-clock.ts'
 import type { Response } from './group.ts'
 import type { Port } from './port.ts'
 
@@ -17,11 +18,12 @@ type Options = {
   readonly connections: Connections
   readonly shardmasters: Pick<ShardmasterClient, 'query'>
   readonly token: string
+  readonly clock: ClusterClock
   /** Ends the capture, though not between a fence and its release. */
   readonly signal: AbortSignal
 }
 
-export function httpPort({ connections, shardmasters, token, signal }: Options): Port {
+export function httpPort({ connections, shardmasters, token, clock, signal }: Options): Port {
   const always = { authorization: `Bearer ${token}`, 'content-type': 'application/json' }
   return {
     async call({ url }, { gid, step }, silenceMs) {
@@ -29,17 +31,19 @@ export function httpPort({ connections, shardmasters, token, signal }: Options):
       if (!isOfCut) signal.throwIfAborted()
       const trace = isOfCut ? { traceparent: `00-${step.cut}-${step.cut.slice(16)}-01` } : {}
       const body = JSON.stringify({ gid, step })
+      const sentAt = performance.now()
       const answer = await connections.exchange(
         url,
         { method: 'POST', path: BACKUP_PATH, headers: { ...always, ...trace }, body },
         { timeoutMs: RESPONSE_MS_MAX, silenceMs, signal: isOfCut ? undefined : signal },
       )
+      if (step.op === 'track') clock.observe(url, answer, sentAt)
       return responseOf(url, answer)
     },
     config: () => shardmasters.query(-1, { timeoutMs: CONFIG_MS }).catch(() => null),
     sleep: ms => sleep(ms, undefined, { signal }),
     now: () => performance.now(),
-    wallMs: () => Date.now(),
+    wallMs: () => clock.now(),
     newCutId: randomTraceId,
   }
 }

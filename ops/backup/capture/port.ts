@@ -17,6 +17,7 @@ export type Port = {
   sleep(ms: number): Promise<void>
   /** Monotonic, ms. */
   now(): number
+  /** The cluster's wall time. */
   wallMs(): number
   /** Unique; also the id of the cut's trace. */
   newCutId(): string
@@ -25,4 +26,9 @@ export type Port = {
 /** The cluster does not allow a backup now. A capture that has thrown it can be continued later. */
 export class CaptureError extends Error {
   override readonly name = 'CaptureError'
+}
+
+/** Another cluster responds than the one that the backup began with. The capture cannot be continued. */
+export class ClusterReplaced extends Error {
+  override readonly name = 'ClusterReplaced'
 }

@@ -5,7 +5,7 @@ import type { GroupReport } from '../../../server/shardkv/backup/protocol.ts'
 import type { Config } from '../../../server/shardmaster/config.ts'
 import { Group } from './group.ts'
 import { type Holders, holdersOf } from './holders.ts'
-import type { Port } from './port.ts'
+import { ClusterReplaced, type Port } from './port.ts'
 
 export type Survey = {
   /** Of the groups that responded. */
@@ -43,9 +43,7 @@ export class Surveyor {
       const response = await group.ask({ op: 'track' }, silenceMs)
       if (response.type !== 'tracked') return void failures.push(group.explain(response))
       if (response.report.shardCount !== config.shards.length) {
-        throw new Error(
-          `group ${group.gid} now has another number of shards: start the backup again`,
-        )
+        throw new ClusterReplaced(`group ${group.gid} now has another number of shards`)
       }
       reports.set(group, response.report)
       // A group that has left is in no configuration, but may still hold shards.

@@ -1,8 +1,8 @@
 // Request bodies and OpenAPI descriptions of the token routes.
 
 import * as z from 'zod'
-import { ROLES, TOKEN_NAME } from '../../base/tokens.ts'
-import { SYNC_RESPONSE, TOKEN_RECORD } from '../../credentials/token-sync.ts'
+import { ROLES, TOKEN_BATCH_MAX, TOKEN_NAME } from '../../base/tokens.ts'
+import { SYNC_RESPONSE, TOKEN_LIST, TOKEN_RECORD } from '../../credentials/token-sync.ts'
 import { jsonWith, type OperationDoc } from '../route.ts'
 
 const TEN_YEARS_MS = 3_653 * 86_400_000
@@ -23,6 +23,10 @@ export const CREATE_BODY = z.strictObject({
 })
 
 export const REVOKE_BODY = z.strictObject({ name, force: z.boolean().optional() })
+
+export const IMPORT_BODY = z.strictObject({
+  entries: TOKEN_LIST.shape.entries.max(TOKEN_BATCH_MAX),
+})
 
 function json(shape: z.ZodType, more: object = {}) {
   const { $schema: _, ...schema } = z.toJSONSchema(shape)
@@ -86,6 +90,32 @@ export const REVOKE_DOC: OperationDoc = {
   responses: {
     200: { description: 'the token is revoked', ...jsonWith(delivery) },
     409: { description: 'conflict: it is the last admin token, and `force` is not set' },
+  },
+}
+
+export const EXPORT_DOC: OperationDoc = {
+  operationId: 'export-tokens',
+  summary: "The cluster's token hashes and revocations; used by shardctl backup",
+  responses: {
+    200: {
+      description: 'the tokens, and the cluster that they belong to',
+      ...jsonWith({
+        cluster: string,
+        identity: { type: ['object', 'null'] },
+        tokens: { type: 'object' },
+      }),
+    },
+  },
+}
+
+export const IMPORT_DOC: OperationDoc = {
+  operationId: 'import-tokens',
+  summary: 'Merge exported token hashes and revocations; used by shardctl restore',
+  description: 'Safe to retry. A token that is revoked here stays revoked.',
+  requestBody: { required: true, ...json(IMPORT_BODY, { example: { entries: [] } }) },
+  responses: {
+    200: { description: 'the entries are merged', ...jsonWith(delivery) },
+    409: { description: 'conflict: the cluster version is too low' },
   },
 }
 

@@ -16,6 +16,7 @@ import {
   SYNC_REQUEST,
   type SyncRequest,
 } from '../../credentials/token-sync.ts'
+import type { Config } from '../../shardmaster/config.ts'
 import { isFullAdmin, JOB_ROLES_REFUSAL, type TokenAction } from '../../shardmaster/tokens.ts'
 import type { Answer, Exchange } from '../exchange.ts'
 import { hashToken, newToken } from '../gate/auth.ts'
@@ -33,6 +34,7 @@ export type TokenRoutesOptions = {
   readonly cluster: string
   readonly roster: Roster
   readonly gateway: ShardmasterGateway
+  readonly config: () => Config | null
   readonly clusterVersion: () => number
 }
 
@@ -41,6 +43,7 @@ type Handler = (options: TokenRoutesOptions, exchange: Exchange) => Promise<Answ
 const DELIVERY_MS = 2_000
 /** Entries that a process reports as missing have usually just not been applied here yet. */
 const LAG_MS = 1_000
+const IMPORT_BYTES_MAX = 1024 * 1024
 const SYNC_BYTES_MAX = 16 * 1024 * 1024
 
 export function tokenRoutes(options: TokenRoutesOptions): readonly Route[] {
@@ -52,6 +55,8 @@ export function tokenRoutes(options: TokenRoutesOptions): readonly Route[] {
     { method: 'GET', path: '/v1/tokens', doc: docs.LIST_DOC, ...by(list) },
     { method: 'POST', path: '/v1/tokens', doc: docs.CREATE_DOC, ...by(create) },
     { method: 'POST', path: '/v1/tokens/revoke', doc: docs.REVOKE_DOC, ...by(revoke) },
+    { method: 'POST', path: '/v1/tokens/export', doc: docs.EXPORT_DOC, ...by(exportAll), role: 'backup' },
+    { method: 'POST', path: '/v1/tokens/import', doc: docs.IMPORT_DOC, ...by(importSome) },
     { method: 'POST', path: SYNC_PATH, doc: docs.SYNC_DOC, isForPeers: true, ...by(sync) },
   ]
 }
@@ -110,6 +115,18 @@ const revoke: Handler = async (options, exchange) => {
     force: body.force === true,
     actor: actorOf(exchange),
   })
+}
+
+const exportAll: Handler = async (options, exchange) => {
+  const failure = await catchUp(options, exchange)
+  if (failure !== null) return failure
+  const { cluster, config, roster } = options
+  return jsonAnswer({ cluster, identity: config()?.identity ?? null, tokens: roster.table.list() })
+}
+
+const importSome: Handler = async (options, exchange) => {
+  const body = await readJson(exchange, docs.IMPORT_BODY, IMPORT_BYTES_MAX)
+  return isProblem(body) ? body : change(options, exchange, { op: 'merge', entries: body.entries })
 }
 
 const sync: Handler = async (options, exchange) => {

@@ -34,6 +34,7 @@ export class Replay {
 
   apply(records: readonly BackupRecord[]): void {
     for (const record of records) {
+      if (record.type === 'tokens') continue
       if (record.type === 'rescan') this.forget(record.shard)
       else if (record.type === 'delete') this.keys.delete(record.key)
       else

@@ -58,7 +58,7 @@ function saved(name, content) {
 for (const write of [toFile, toPipe]) {
   test(`${write.name}: the key gives the records; without it, all else but the shards' clocks`, async () => {
     const { written, bytes } = await write(RECORDS)
-    const { writes, ...facts } = await opened(WITH_KEY, bytes)
+    const { writes, tokens, laterTokens, ...facts } = await opened(WITH_KEY, bytes)
     assert.deepEqual(await stateOf({ writes }), STATE)
     assert.deepEqual(
       [facts.id, facts.origin, facts.cut, facts.records, facts.bytes, written.bytes],
@@ -159,7 +159,7 @@ test('bytes after a backup are ignored with a warning, unless they are another b
 })
 
 test('an encrypted chain restores to each cut, and a gap in it is found without the key', async () => {
-  const writer = new ChainWriter(dir, ORIGIN, [PUBLIC])
+  const writer = new ChainWriter(dir, ORIGIN, { recipients: [PUBLIC] })
   const cuts = { 1000: [put('a', '1')], 2000: [del('a')], 3000: [put('b', '1')] }
   for (const [at, records] of Object.entries(cuts)) await fill(await writer.next(), records, +at)
   const stateAt = async at => stateOf(await openSnapshot(dir, { at, reading: WITH_KEY }))

@@ -5,7 +5,8 @@ import { join } from 'node:path'
 import { Readable, Writable } from 'node:stream'
 import { suite } from 'uvu'
 import { BackupWriter } from '../../../ops/backup/file-writer.ts'
-import { ChainWriter, chainsIn, pruneFolder } from '../../../ops/backup/folder.ts'
+import { ChainWriter, chainsIn } from '../../../ops/backup/folder.ts'
+import { pruneFolder } from '../../../ops/backup/pruning.ts'
 import { rateOf } from '../../../ops/backup/rate-limit.ts'
 import { openSnapshot, verify } from '../../../ops/backup/snapshot.ts'
 import { cutAt, del, fill, ORIGIN, put, stateOf, writeBackup } from '../../support/backup-files.ts'
@@ -27,8 +28,6 @@ const stateAt = async at => stateOf(await openSnapshot(dir, { at }))
 async function chain(cuts) {
   const writer = new ChainWriter(dir, ORIGIN)
   for (const [at, records] of Object.entries(cuts)) await fill(await writer.next(), records, +at)
-  // Chains are ordered by the millisecond in their names.
-  for (const now = Date.now(); Date.now() === now; ) await new Promise(setImmediate)
 }
 
 test('records of all sizes come back in the order of the calls, also of overlapping ones', async () => {
@@ -37,7 +36,7 @@ test('records of all sizes come back in the order of the calls, also of overlapp
   const writer = await BackupWriter.toFile(file, ORIGIN)
   await Promise.all(records.map(record => writer.write([record])))
   const { checksum, bytes } = await writer.finish(cutAt(1000))
-  const { writes, ...facts } = await openSnapshot(file)
+  const { writes, tokens, laterTokens, ...facts } = await openSnapshot(file)
   assert.deepEqual(facts, {
     id: checksum,
     origin: ORIGIN,
@@ -137,10 +136,10 @@ test('pruning keeps every moment of the retention, and files of others', async (
   await chain({ 1000: [put('a', '1')], 2000: [] })
   await chain({ 3000: [put('a', '3')] })
   await (await new ChainWriter(dir, ORIGIN).next()).abort()
-  const [{ path }] = await chainsIn(dir)
+  const { path } = (await chainsIn(dir)).find(({ files }) => files.length === 2)
   fs.writeFileSync(join(path, 'notes.txt'), '')
-  assert.equal(await pruneFolder(dir, 2999), 0)
-  assert.equal(await pruneFolder(dir, Date.now()), 1)
+  assert.equal(await pruneFolder(dir, { origin: ORIGIN, keepFromMs: 2999 }), 0)
+  assert.equal(await pruneFolder(dir, { origin: ORIGIN, keepFromMs: Date.now() }), 1)
   assert.deepEqual([fs.readdirSync(path), await stateAt(3000)], [['notes.txt'], { a: '3' }])
 })
 

@@ -198,10 +198,11 @@ test('what a client writes after the comparison is not overwritten', async () =>
   const path = await writeBackup(`${file}2`, [put('r/changed', 'old'), put('r/missing', 'old')])
   const write = (value, ...keys) => Promise.all(keys.map(key => clerk.put(`r/${key}`, value)))
   await write('new', 'changed', 'extra')
-  const comparison = new Comparison(clerk, await openSnapshot(path), { prefix: 'r/', shards: null })
+  const comparison = new Comparison(clerk, await openSnapshot(path), { prefixes: ['r/'], shards: null }, Date.now)
   await comparison.load()
   const options = {
     deleteExtra: true,
+    now: Date.now,
     throttle: () => write('newer', 'changed', 'extra', 'missing'),
   }
   const applied = await applyDifferences(clerk, comparison.differences(), options)

@@ -67,7 +67,7 @@ test('a new cluster continues above all tokens of the old one, and resets its cu
     code: 'condition-failed',
   })
   for await (const { type, reason } of after.watch({ after: cursor })) {
-    assert.deepEqual([type, reason], ['reset', 'other-epoch'])
+    assert.deepEqual([type, reason], ['reset', 'other-cluster'])
     break
   }
 })

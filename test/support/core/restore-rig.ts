@@ -8,7 +8,7 @@ import type { ShardkvRequest } from '../../../server/shardkv/kv/operation.ts'
 import type { RestoreBatch } from '../../../server/shardkv/restore/batch.ts'
 import { applyChange } from '../../../server/shardmaster/change.ts'
 import type { AnyChange } from '../../../server/shardmaster/operation.ts'
-import { cutAt } from '../backup-files.ts'
+import { cutAt, ORIGIN } from '../backup-files.ts'
 import { DirectedShards } from './directed-shards.ts'
 
 export class RestoreRig extends DirectedShards implements Target {
@@ -30,7 +30,7 @@ export class RestoreRig extends DirectedShards implements Target {
     async function* writes() {
       yield records
     }
-    return { id: id.repeat(64), cut: cutAt(this.wallMs), writes }
+    return { id: id.repeat(64), origin: ORIGIN, cut: cutAt(this.wallMs), writes }
   }
 
   async query() {

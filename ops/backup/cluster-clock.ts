@@ -1,0 +1,67 @@
+// The cluster's wall clock, as the `Date` headers of its nodes show it. Backups and restores go by it, so that a wrong
+// clock on the machine that runs them neither dates a cut nor expires a key.
+
+import type { Answer, Connections } from '../../server/client/connections.ts'
+
+/** The node's wall time minus this process's monotonic time lies between `low` and `high`. `at`: monotonic. */
+type Sample = { readonly low: number; readonly high: number; readonly at: number }
+
+/** `Date` has whole seconds. */
+const RESOLUTION_MS = 1_000
+/** Servers cache the header, and renew it late when they are busy. */
+const TOLERANCE_MS = 2_000
+/** A node's sample stops counting once another is this much newer. */
+const SAMPLE_AGE_MS = 60_000
+const NODES_MAX = 9
+const MEASURE_MS = 2_000
+
+export class ClusterClock {
+  private readonly samples = new Map<string, Sample>()
+
+  /** ms since 1970. The local clock, which is finer, while at least half of the nodes agree with it. */
+  now(): number {
+    return Date.now() - this.skewMs
+  }
+
+  /** How far the local clock is ahead of the cluster's; 0 if they agree, or if no node has responded. */
+  get skewMs(): number {
+    const local = Date.now() - performance.now()
+    const samples = [...this.samples.values()]
+    const agreeing = samples.filter(
+      ({ low, high }) => local >= low - TOLERANCE_MS && local <= high + TOLERANCE_MS,
+    )
+    if (2 * agreeing.length >= samples.length) return 0
+    const offsets = samples.map(({ low, high }) => (low + high) / 2).sort((a, b) => a - b)
+    return Math.round(local - (offsets[(offsets.length - 1) >> 1] ?? local))
+  }
+
+  /** `sentAt`: monotonic time of the request. */
+  observe(url: string, answer: Answer, sentAt: number): void {
+    const date = answer.type === 'failed' ? Number.NaN : Date.parse(String(answer.headers.date))
+    if (Number.isNaN(date)) return
+    const at = performance.now()
+    this.samples.set(url, { low: date - at, high: date + RESOLUTION_MS - sentAt, at })
+    for (const [node, sample] of this.samples) {
+      if (at - sample.at > SAMPLE_AGE_MS) this.samples.delete(node)
+    }
+  }
+
+  /** Asks the first few of these nodes. Resolves to whether any clock is known afterwards. */
+  async measure(
+    connections: Connections,
+    urls: readonly string[],
+    timeoutMs: number,
+  ): Promise<boolean> {
+    const request = { method: 'GET', path: '/healthz', headers: {} } as const
+    const nodes = [...new Set(urls)].filter(Boolean).slice(0, NODES_MAX)
+    const round = (timeoutMs: number) =>
+      nodes.map(async url => {
+        const sentAt = performance.now()
+        this.observe(url, await connections.exchange(url, request, { timeoutMs }), sentAt)
+      })
+    // A frozen node costs only the short round, unless no node is fast enough for that.
+    await Promise.all(round(Math.min(MEASURE_MS, timeoutMs)))
+    if (this.samples.size === 0) await Promise.all(round(timeoutMs))
+    return this.samples.size > 0
+  }
+}

@@ -1,0 +1,85 @@
+// What the guards, pruning and the choice of a chain learn from backup files. None of it needs the key of an encrypted
+// file: the header and the cut are readable without it.
+
+import { createReadStream } from 'node:fs'
+import { type FilePart, type Reading, readBackup } from './file-reader.ts'
+import type { Chain } from './folder.ts'
+import { BackupError, type Header } from './frames.ts'
+import type { Cut } from './records.ts'
+
+/** A chain with at least one file. `at`: of its first cut. `origin`: null if no file has a readable header. */
+export type KnownChain = Chain & {
+  readonly origin: Header | null
+  readonly at: number
+  readonly lastAt: number
+}
+
+export function partsOf(
+  path: string,
+  reading: Reading = { acceptsSummary: true },
+): AsyncGenerator<FilePart> {
+  return readBackup(createReadStream(path), path, reading)
+}
+
+/** Reads only the start of the file. */
+export async function headerOf(path: string): Promise<Header> {
+  for await (const part of partsOf(path)) if (part.type === 'header') return part.header
+  throw new BackupError('backup-damaged', `${path} has no header`)
+}
+
+/** Reads the whole file. For a release that did not write `puts`, it counts those of this file. */
+export async function cutOf(path: string): Promise<Cut & { readonly puts: number }> {
+  let puts = 0
+  for await (const part of partsOf(path)) {
+    if (part.type === 'records') puts += part.records.filter(({ type }) => type === 'put').length
+    if (part.type === 'cut')
+      return { ...part.cut, puts: part.cut.puts ?? puts + (part.unreadRecords ?? 0) }
+  }
+  throw new BackupError('backup-damaged', `${path} has no end mark`)
+}
+
+/** Leaves out the chains without a finished file. Ordered by their first cuts. */
+export async function inspectChains(chains: readonly Chain[]): Promise<readonly KnownChain[]> {
+  const known: KnownChain[] = []
+  for (const chain of chains) {
+    const { 0: first } = chain.files
+    if (first === undefined) continue
+    const origin = await firstReadable(chain.files, headerOf)
+    known.push({ ...chain, origin, at: first.at, lastAt: chain.files.at(-1)?.at ?? first.at })
+  }
+  return known.sort((one, other) => one.at - other.at)
+}
+
+/** Whether any key was ever written to the chain. Null if damage hides that. */
+export async function hasKeys({ files }: Chain): Promise<boolean | null> {
+  try {
+    for (const { path } of files) {
+      for await (const part of partsOf(path)) {
+        if (part.type === 'records' && part.records.some(({ type }) => type === 'put')) return true
+        if (part.type !== 'cut') continue
+        if (part.cut.puts === undefined) {
+          if (part.unreadRecords) return true
+        } else return part.cut.puts > 0 || (await cutOf(files.at(-1)?.path ?? path)).puts > 0
+      }
+    }
+    return false
+  } catch (error) {
+    if (error instanceof BackupError) return null
+    throw error
+  }
+}
+
+/** What `read` gives for the first file that is not damaged; null if all are. */
+export async function firstReadable<T>(
+  files: Chain['files'],
+  read: (path: string) => Promise<T>,
+): Promise<T | null> {
+  for (const { path } of files) {
+    try {
+      return await read(path)
+    } catch (error) {
+      if (!(error instanceof BackupError)) throw error
+    }
+  }
+  return null
+}

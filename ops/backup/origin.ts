@@ -1,0 +1,47 @@
+// Which cluster a backup is of. People reuse a cluster's name and addresses, so its identity decides
+// (server/shardmaster/identity.ts), and the name only where there is none.
+
+import type { ConfigView } from '../../server/client/clerk.ts'
+import type { Origin } from './records.ts'
+
+export function originOf(cluster: string, config: ConfigView): Origin {
+  const { shards, partitioner, identity, restore } = config
+  const restoredFrom = restore?.phase === 'finished' ? restore.source : undefined
+  return {
+    cluster,
+    shards: shards.length,
+    partitioner,
+    ...(identity && { identity }),
+    ...(restoredFrom !== undefined && { restoredFrom }),
+  }
+}
+
+/** What `restoredFrom` and `restore --from-cluster` call the cluster. */
+export function clusterKey({ cluster, identity }: Pick<Origin, 'cluster' | 'identity'>): string {
+  return identity?.id ?? cluster
+}
+
+export function clusterText({ cluster, identity }: Origin): string {
+  return identity === undefined ? cluster : `${cluster} (${identity.id})`
+}
+
+/**
+ * Whether a backup with this origin, made at `at`, is of `cluster`. One without an identity may predate the cluster's
+ * upgrade or come from an older shardctl, but it cannot predate the cluster's birth.
+ */
+export function isBackupOf(
+  backup: { readonly origin: Pick<Origin, 'cluster' | 'identity'>; readonly at: number },
+  cluster: Pick<Origin, 'cluster' | 'identity'>,
+): boolean {
+  const { origin, at } = backup
+  if (origin.identity !== undefined) return origin.identity.id === cluster.identity?.id
+  return origin.cluster === cluster.cluster && at >= (cluster.identity?.bornAt ?? 0)
+}
+
+/** Whether the cluster that was `before` is still the same one. It may have got its identity meanwhile. */
+export function isStill(
+  before: Pick<Origin, 'cluster' | 'identity'>,
+  now: Pick<Origin, 'cluster' | 'identity'>,
+): boolean {
+  return isBackupOf({ origin: before, at: 0 }, now)
+}

@@ -1,0 +1,99 @@
+// What a continuous backup deletes from its folder: its own cluster's outdated chains, and files that a killed process
+// has left unfinished.
+
+import { readdir, rm, rmdir, stat } from 'node:fs/promises'
+import { join } from 'node:path'
+import { isCode } from '../../server/credentials/secrets.ts'
+import { type Chain, chainsIn, writerOf } from './folder.ts'
+import { hasKeys, inspectChains, type KnownChain } from './inspection.ts'
+import { isBackupOf } from './origin.ts'
+import type { Origin } from './records.ts'
+import { PARTIAL_SUFFIX } from './sink.ts'
+
+export type Pruning = {
+  /** The cluster that is being backed up. Chains of any other stay. */
+  readonly origin: Origin
+  /** Every moment from here on stays restorable, ms since 1970. */
+  readonly keepFromMs: number
+  readonly onDeleted?: (chain: KnownChain) => void
+}
+
+/** A process on another host, of which nothing else is known, has written to its file within this time. */
+const ABANDONED_MS = 3_600_000
+
+/** Removes the chains that no moment from `keepFromMs` on needs. Returns how many. */
+export async function pruneFolder(folder: string, pruning: Pruning): Promise<number> {
+  const { origin: own, keepFromMs, onDeleted } = pruning
+  const chains = (await inspectChains(await chainsIn(folder))).filter(
+    ({ origin, at }) => origin !== null && isBackupOf({ origin, at }, own),
+  )
+  const oldestNeeded = chains.findLast(
+    ({ files, at }) => files[0]?.sequence === 0 && at <= keepFromMs,
+  )
+  if (oldestNeeded === undefined) return 0
+  const outdated = chains
+    .slice(0, chains.indexOf(oldestNeeded))
+    .filter(({ files }) => files.every(({ at }) => at <= keepFromMs))
+  if (outdated.length === 0) return 0
+  const isCovered = (await hasKeys(oldestNeeded)) === true
+  let count = 0
+  for (const chain of outdated) {
+    // An empty chain never displaces one with keys: without an identity, it may be of a cluster that was rebuilt.
+    if (!isCovered && (await hasKeys(chain)) !== false) continue
+    await removeChain(chain)
+    onDeleted?.(chain)
+    count += 1
+  }
+  return count
+}
+
+/** To be called before this process writes into the folder. Returns the paths that it removed. */
+export async function removeAbandonedFiles(folder: string): Promise<readonly string[]> {
+  const removed: string[] = []
+  for (const chain of await chainsIn(folder)) {
+    for (const path of await partialFilesOf(chain)) {
+      if (!(await isAbandoned(path))) continue
+      await rm(path, { force: true })
+      removed.push(path)
+      await removeIfEmpty(chain.path)
+    }
+  }
+  return removed
+}
+
+/** Not the file of a second process that writes into the folder, or the two would keep failing each other. */
+async function isAbandoned(path: string): Promise<boolean> {
+  const writer = writerOf(path)
+  if (writer === null) return true
+  if (writer.isLocal) return writer.pid === process.pid || !isRunning(writer.pid)
+  const stats = await stat(path).catch(() => null)
+  return stats !== null && Date.now() - stats.mtimeMs > ABANDONED_MS
+}
+
+function isRunning(pid: number): boolean {
+  try {
+    return process.kill(pid, 0)
+  } catch (error) {
+    return isCode(error, 'EPERM')
+  }
+}
+
+/** Newest file first: what an interruption leaves is still a valid chain. */
+async function removeChain(chain: Chain): Promise<void> {
+  for (const file of chain.files.toReversed()) await rm(file.path, { force: true })
+  for (const path of await partialFilesOf(chain)) await rm(path, { force: true })
+  await removeIfEmpty(chain.path)
+}
+
+async function partialFilesOf({ path }: Chain): Promise<readonly string[]> {
+  const names = await readdir(path)
+  return names.filter(name => name.endsWith(PARTIAL_SUFFIX)).map(name => join(path, name))
+}
+
+async function removeIfEmpty(directory: string): Promise<void> {
+  try {
+    await rmdir(directory)
+  } catch (error) {
+    if (!isCode(error, 'ENOTEMPTY')) throw error
+  }
+}

@@ -1,0 +1,54 @@
+// The guard of `shardctl backup FILE`. After a disaster the nightly job backs up the new, empty cluster, to the name
+// of the one file that can restore the old.
+
+import { existsSync, realpathSync, statSync } from 'node:fs'
+import { link, rename } from 'node:fs/promises'
+import { dirname, format, parse } from 'node:path'
+import { stampOf } from './folder.ts'
+import { BackupError } from './frames.ts'
+import { cutOf, headerOf } from './inspection.ts'
+import { clusterText, isBackupOf } from './origin.ts'
+import type { Origin } from './records.ts'
+import { syncDirectory } from './sink.ts'
+
+/** `reason` continues a sentence that begins with the file. */
+export type Kept = { readonly path: string; readonly reason: string }
+
+type Successor = { readonly origin: Origin; readonly puts: number }
+
+/** Gives the backup at `path` a second name, unless the successor may replace it. */
+export async function keepIfIrreplaceable(
+  path: string,
+  successor: Successor,
+): Promise<Kept | null> {
+  const stats = statSync(path, { throwIfNoEntry: false })
+  if (stats === undefined || !stats.isFile() || stats.size === 0) return null
+  const reason = await whyIrreplaceable(path, successor)
+  if (reason === null) return null
+  const file = realpathSync(path)
+  const { dir, name, ext } = parse(file)
+  const nameOf = (suffix: string): string =>
+    format({ dir, name: `${name}.kept-${stampOf(stats.mtimeMs)}${suffix}`, ext })
+  let kept = nameOf('')
+  for (let count = 2; existsSync(kept); count++) kept = nameOf(`-${count}`)
+  // A link leaves the file in place if the new backup fails after all. FAT and some network file systems have none.
+  await link(file, kept).catch(() => rename(file, kept))
+  await syncDirectory(dirname(file))
+  return { path: kept, reason }
+}
+
+async function whyIrreplaceable(path: string, { origin, puts }: Successor): Promise<string | null> {
+  try {
+    const earlier = await headerOf(path)
+    const needsCut =
+      puts === 0 || (earlier.identity === undefined && Boolean(origin.identity?.bornAt))
+    const cut = needsCut ? await cutOf(path) : null
+    if (!isBackupOf({ origin: earlier, at: cut?.at ?? 0 }, origin)) {
+      return `is of another cluster, ${clusterText(earlier)}, and this is ${clusterText(origin)}`
+    }
+    return puts === 0 && cut?.puts !== 0 ? 'has keys, and the cluster has none now' : null
+  } catch (error) {
+    if (error instanceof BackupError && error.code === 'not-a-backup') return null
+    return `cannot be checked (${error instanceof Error ? error.message : error})`
+  }
+}

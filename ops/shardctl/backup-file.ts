@@ -1,0 +1,71 @@
+// `shardctl backup FILE`: one backup into a file or a pipe.
+
+import { Capture } from '../backup/capture/capture.ts'
+import { ClusterReplaced } from '../backup/capture/port.ts'
+import { BackupWriter } from '../backup/file-writer.ts'
+import { clusterText, isStill } from '../backup/origin.ts'
+import type { Origin } from '../backup/records.ts'
+import { keepIfIrreplaceable } from '../backup/replacement.ts'
+import { Contents } from '../backup/source.ts'
+import { type BackupJob, resultOf, textOf } from './backup-job.ts'
+import { CODE, say, show } from './session.ts'
+
+export async function toFile(job: BackupJob, path: string): Promise<number> {
+  const { session, source, interrupted: signal } = job
+  const { origin, config } = await source.cluster.describe(signal)
+  const contents = new Contents()
+  contents.addTokens(await source.cluster.tokens(origin, signal))
+  const isPiped = path === '-'
+  // Other commands end quietly when their reader leaves. Here the failed write must fail the backup.
+  if (isPiped) process.stdout.removeAllListeners('error').on('error', () => undefined)
+  const writing = { ...source, signal }
+  const file = isPiped
+    ? BackupWriter.toStream(process.stdout, origin, writing)
+    : await BackupWriter.toFile(path, origin, writing)
+  const capture: Capture = new Capture({
+    ...source,
+    config,
+    port: source.portWith(signal),
+    write: records => {
+      source.onScan(capture)
+      return contents.write(file, records)
+    },
+  })
+  try {
+    const cut = await capture.cut()
+    await lookAgain(job, origin, contents)
+    const kept = isPiped ? null : await keepIfIrreplaceable(path, { origin, puts: contents.puts })
+    if (kept !== null)
+      source.onWarning(`the earlier ${path} ${kept.reason}: it is kept as ${kept.path}`)
+    const finished = { origin, cut, written: await contents.finish(file, cut), isFull: true }
+    job.onFinished()
+    const result = {
+      file: path,
+      ...resultOf(finished),
+      ...capture.counts,
+      ...(kept && { kept: kept.path }),
+    }
+    if (isPiped) say(session.isJson ? JSON.stringify(result) : textOf(finished))
+    else show(session, result, textOf(finished))
+    return CODE.ok
+  } finally {
+    await file.abort()
+  }
+}
+
+/** A scan may take hours. If the shardmasters have gone down meanwhile, the backup is still good. */
+async function lookAgain(job: BackupJob, origin: Origin, contents: Contents): Promise<void> {
+  const { source, interrupted: signal } = job
+  try {
+    const { origin: now } = await source.cluster.describe(signal)
+    if (!isStill(origin, now)) {
+      throw new ClusterReplaced(
+        `the cluster became ${clusterText(now)} during the backup: start it again`,
+      )
+    }
+    contents.addTokens(await source.cluster.tokens(origin, signal))
+  } catch (error) {
+    if (error instanceof ClusterReplaced || !(error instanceof Error) || signal.aborted) throw error
+    source.onWarning(`the tokens are as of the start of the backup: ${error.message}`)
+  }
+}

@@ -1,0 +1,67 @@
+// `shardctl backup --follow`: runs a continuous backup, and prints what it writes and deletes.
+
+import { durationText, plural } from '../archive/figures.ts'
+import { backUpContinuously, type ContinuousOptions } from '../backup/continuous.ts'
+import { isoOf } from '../backup/snapshot.ts'
+import { type BackupJob, resultOf, textOf } from './backup-job.ts'
+import { exitCodeOfSignal } from './job.ts'
+import { CODE, say, sayFailure, show } from './session.ts'
+
+export type Folder = Pick<ContinuousOptions, 'folder' | 'cutEveryMs' | 'fullEveryMs' | 'keepMs'>
+
+/** Prints every cut as JSON. As text, only full backups, the first cut after an obstacle, and the last. */
+export async function toFolder(job: BackupJob, folder: Folder): Promise<number> {
+  const { session, progress, interrupted, source } = job
+  const note = (value: object, text: string): void => {
+    progress.clear()
+    say(session.isJson ? JSON.stringify(value) : `shardctl: ${text}`)
+  }
+  const { keepMs } = folder
+  const retention = `restores can go back ${durationText(1000 * keepMs)}: older chains of this cluster are deleted from ${folder.folder}`
+  note({ type: 'retention', keepMs }, retention)
+  let obstacle: string | null = null
+  let lastAt: string | null = null
+  const hasFinalCut = await backUpContinuously({
+    ...source,
+    ...folder,
+    finishing: interrupted,
+    signal: deadlineOfFinalCut(job),
+    onFile(finished) {
+      job.onFinished()
+      lastAt = isoOf(finished.cut.at)
+      const isNews = session.isJson || finished.isFull || obstacle !== null || interrupted.aborted
+      if (isNews) show(session, resultOf(finished), textOf(finished))
+      else progress.show(`latest restore point: ${lastAt}`)
+      obstacle = null
+    },
+    onObstacle({ message }) {
+      if (message === obstacle) return
+      obstacle = message
+      progress.clear()
+      sayFailure({ code: 'retrying', detail: `${message}; retrying` }, session.isJson)
+    },
+    onChainDeleted({ path, files, at, lastAt: to }) {
+      const deleted = { path, files: files.length, from: isoOf(at), to: isoOf(to) }
+      const text = `deleted ${path}: ${plural(files.length, 'cut')} from ${deleted.from} to ${deleted.to}`
+      note({ type: 'deleted', ...deleted }, text)
+    },
+    onPartialDeleted: path =>
+      note({ type: 'deleted', path }, `deleted the unfinished file ${path}`),
+  })
+  progress.clear()
+  if (hasFinalCut) return CODE.ok
+  const detail =
+    lastAt === null
+      ? 'interrupted: no backup was made'
+      : `stopped without a last cut: changes after ${lastAt} are not backed up`
+  sayFailure({ code: 'aborted', detail }, session.isJson)
+  return lastAt === null ? exitCodeOfSignal(interrupted.reason) : CODE.unavailable
+}
+
+/** Aborted by a second signal, or `--timeout` after the first. */
+function deadlineOfFinalCut({ session, interrupted, interruptedAgain }: BackupJob): AbortSignal {
+  const overdue = new AbortController()
+  const start = (): void => void setTimeout(() => overdue.abort(), session.timeoutMs).unref()
+  interrupted.addEventListener('abort', start, { once: true })
+  return AbortSignal.any([overdue.signal, interruptedAgain])
+}

@@ -1,0 +1,51 @@
+// What single and continuous backups share: their access to the cluster, and how a finished file is shown.
+
+import { bytesText, durationText, plural } from '../archive/figures.ts'
+import type { ContinuousOptions } from '../backup/continuous.ts'
+import { isoOf } from '../backup/snapshot.ts'
+import type { FinishedFile } from '../backup/source.ts'
+import type { Progress } from './progress.ts'
+import type { Session } from './session.ts'
+
+export type BackupJob = {
+  readonly session: Session
+  readonly progress: Progress
+  readonly source: Pick<
+    ContinuousOptions,
+    | 'cluster'
+    | 'recipients'
+    | 'scanBytesPerSecond'
+    | 'allowsLost'
+    | 'silenceMs'
+    | 'patienceMs'
+    | 'portWith'
+    | 'onScan'
+    | 'onWarning'
+  >
+  /** Aborted by the first SIGINT or SIGTERM, whose name is the reason, and by the second. */
+  readonly interrupted: AbortSignal
+  readonly interruptedAgain: AbortSignal
+  /** To be called for each file that is durable. */
+  readonly onFinished: () => void
+}
+
+export function resultOf({ origin, cut, written, isFull }: FinishedFile) {
+  const { config, id: trace, lost: lostShards } = cut
+  const identity = origin.identity?.id ?? null
+  const cutMs = Math.ceil(cut.tookMs)
+  return { at: isoOf(cut.at), identity, config, isFull, ...written, cutMs, trace, lostShards }
+}
+
+export function textOf(finished: FinishedFile): string {
+  const { at, isFull, records, bytes, cutMs, trace, lostShards } = resultOf(finished)
+  const lost = lostShards.length === 0 ? '' : `; lost shards are empty: ${lostShards.join(', ')}`
+  const size = `${plural(records, 'record')}, ${bytesText(bytes)}`
+  return `backed up ${isFull ? 'the cluster' : 'changes'} as of ${at}: ${size}${lost}
+the cut took ${cutMs} ms: shardctl trace request ${trace}`
+}
+
+/** `skewMs`: see ClusterClock. */
+export function skewText(skewMs: number): string {
+  const skew = `${durationText(1000 * Math.abs(skewMs))} ${skewMs > 0 ? 'ahead of' : 'behind'}`
+  return `this machine's clock is ${skew} the cluster's, whose time is used`
+}
