@@ -18,6 +18,7 @@ import { EXPIRY_MUTANTS } from './expiry.ts'
 import { EXTENDED_WRITE_MUTANTS } from './extended-writes.ts'
 import { FORWARDING_MUTANTS } from './forwarding.ts'
 import { GROUP_RECOVERY_MUTANTS } from './group-recovery.ts'
+import { IDENTITY_MUTANTS } from './identity.ts'
 import { LIST_MUTANTS } from './lists.ts'
 import { LIFE_MUTANTS } from './lives.ts'
 import { LOCK_MUTANTS } from './locks.ts'
@@ -80,6 +81,7 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...ANSWER_MUTANTS,
   ...WATCH_MUTANTS,
   ...RESTORE_MUTANTS,
+  ...IDENTITY_MUTANTS,
   ...EXPIRY_MUTANTS,
   ...EXTENDED_WRITE_MUTANTS,
   ...LOCK_MUTANTS,

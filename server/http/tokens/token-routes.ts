@@ -55,7 +55,13 @@ export function tokenRoutes(options: TokenRoutesOptions): readonly Route[] {
     { method: 'GET', path: '/v1/tokens', doc: docs.LIST_DOC, ...by(list) },
     { method: 'POST', path: '/v1/tokens', doc: docs.CREATE_DOC, ...by(create) },
     { method: 'POST', path: '/v1/tokens/revoke', doc: docs.REVOKE_DOC, ...by(revoke) },
-    { method: 'POST', path: '/v1/tokens/export', doc: docs.EXPORT_DOC, ...by(exportAll), role: 'backup' },
+    {
+      method: 'POST',
+      path: '/v1/tokens/export',
+      doc: docs.EXPORT_DOC,
+      ...by(exportAll),
+      role: 'backup',
+    },
     { method: 'POST', path: '/v1/tokens/import', doc: docs.IMPORT_DOC, ...by(importSome) },
     { method: 'POST', path: SYNC_PATH, doc: docs.SYNC_DOC, isForPeers: true, ...by(sync) },
   ]

@@ -64,7 +64,12 @@ for (const write of [toFile, toPipe]) {
       [facts.id, facts.origin, facts.cut, facts.records, facts.bytes, written.bytes],
       [written.checksum, ORIGIN, cutAt(1000), 2, bytes.length, bytes.length],
     )
-    const { writes: locked, ...outline } = await opened(WITHOUT_KEY, bytes)
+    const {
+      writes: locked,
+      tokens: _tokens,
+      laterTokens: _later,
+      ...outline
+    } = await opened(WITHOUT_KEY, bytes)
     assert.deepEqual(outline, { ...facts, cut: { ...facts.cut, times: [] } })
     await assert.rejects(locked().next(), { code: 'backup-encrypted' })
     assert.ok(!bytes.includes(LARGE.subarray(1000, 1032)))

@@ -198,7 +198,12 @@ test('what a client writes after the comparison is not overwritten', async () =>
   const path = await writeBackup(`${file}2`, [put('r/changed', 'old'), put('r/missing', 'old')])
   const write = (value, ...keys) => Promise.all(keys.map(key => clerk.put(`r/${key}`, value)))
   await write('new', 'changed', 'extra')
-  const comparison = new Comparison(clerk, await openSnapshot(path), { prefixes: ['r/'], shards: null }, Date.now)
+  const comparison = new Comparison(
+    clerk,
+    await openSnapshot(path),
+    { prefixes: ['r/'], shards: null },
+    Date.now,
+  )
   await comparison.load()
   const options = {
     deleteExtra: true,

@@ -34,7 +34,7 @@ const ACCESS = {
     ...['kv', 'puthash', 'touch', 'add'].flatMap(op => [`/v1/${op}`, `/v1/${op}/{key}`]),
     '/v1/traces',
   ],
-  backup: ['/v1/backup/step', '/v1/last-backup', '/v1/backup-jobs'],
+  backup: ['/v1/backup/step', '/v1/last-backup', '/v1/backup-jobs', '/v1/tokens/export'],
 }
 const MONITOR_PAGES =
   /^\/(overview|timeline|charts|nodes|upgrade|runbook.*|configs.*|groups(\/\{gid\})?)$/
