@@ -81,6 +81,7 @@ const CUT = object<Cut>({
   config: uint,
   version: uint,
   times: list(shardTime, SHARDS_MAX),
+  localAt: optional(uint),
   puts: optional(uint),
   tokensAt: optional(uint),
 })

@@ -73,9 +73,10 @@ export class BackupWriter {
 
   /** The cut is the end mark: without it, readers refuse the file. */
   async finish(cut: Cut): Promise<Written> {
-    const { at, config, version, times, puts, tokensAt } = cut
+    const { at, config, version, times, localAt, puts, tokensAt } = cut
     if (this.block.size > 0) this.closeBlock()
     const optional = {
+      ...(localAt !== undefined && { localAt }),
       ...(puts !== undefined && { puts }),
       ...(tokensAt !== undefined && { tokensAt }),
     }

@@ -29,6 +29,8 @@ export type Origin = {
 export type Cut = {
   /** The cluster's wall time, ms since 1970. */
   readonly at: number
+  /** The same instant by the clock of the machine that made the backup, for diagnosis. Missing before 0.4.0. */
+  readonly localAt?: number
   readonly config: number
   /** The highest version of any shard. */
   readonly version: number

@@ -16,8 +16,6 @@ export async function toFile(job: BackupJob, path: string): Promise<number> {
   const contents = new Contents()
   contents.addTokens(await source.cluster.tokens(origin, signal))
   const isPiped = path === '-'
-  // Other commands end quietly when their reader leaves. Here the failed write must fail the backup.
-  if (isPiped) process.stdout.removeAllListeners('error').on('error', () => undefined)
   const writing = { ...source, signal }
   const file = isPiped
     ? BackupWriter.toStream(process.stdout, origin, writing)

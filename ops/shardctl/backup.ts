@@ -34,6 +34,8 @@ const DURATION_MS_MIN = 100
 /** A replica gets this share of `--timeout` before the next one is tried. */
 const SILENCE_SHARE = 0.2
 const SIGNALS = ['SIGINT', 'SIGTERM'] as const
+/** Wrappers such as npx forward a signal that the whole process group has already got. */
+const ECHO_MS = 1_000
 
 export async function backup(
   session: Session,
@@ -97,8 +99,13 @@ export async function backup(
 /** The listeners stay, so that a second signal also works for PID 1, which has no default action. */
 function interruptions(): Pick<BackupJob, 'interrupted' | 'interruptedAgain'> {
   const [first, second] = [new AbortController(), new AbortController()]
-  for (const name of SIGNALS)
-    process.on(name, () => (first.signal.aborted ? second : first).abort(name))
+  let firstAt = Number.POSITIVE_INFINITY
+  const onSignal = (name: NodeJS.Signals): void => {
+    if (performance.now() - firstAt > ECHO_MS) second.abort(name)
+    firstAt = Math.min(firstAt, performance.now())
+    first.abort(name)
+  }
+  for (const name of SIGNALS) process.on(name, onSignal)
   return { interrupted: first.signal, interruptedAgain: second.signal }
 }
 

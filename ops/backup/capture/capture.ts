@@ -216,9 +216,18 @@ export class Capture {
     const lost = this.lostIn(holders)
     await this.options.write(committedWrites(instant, holders))
     this.recordsAtCut = this.reader.recordsRead
-    const { id, at, tookMs } = instant
+    const { id, at, localAt, tookMs } = instant
     const config = Math.max(...[...reports.values()].map(report => report.config))
     const version = rows.reduce((highest, row) => Math.max(highest, row?.version ?? 0), 0)
-    return { id, at, tookMs, lost, config, version, times: rows.map(row => row?.time ?? 0) }
+    return {
+      id,
+      at,
+      localAt,
+      tookMs,
+      lost,
+      config,
+      version,
+      times: rows.map(row => row?.time ?? 0),
+    }
   }
 }

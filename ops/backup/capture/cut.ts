@@ -12,6 +12,7 @@ export type Instant = {
   readonly id: string
   /** Wall time at which all groups stood still. */
   readonly at: number
+  readonly localAt: number
   /** From the first fence sent to the last release confirmed: no group paused for longer. */
   readonly tookMs: number
   readonly byGid: ReadonlyMap<number, Released>
@@ -35,6 +36,7 @@ export async function fenceAndRelease(
   }
   const fences = await Promise.all(groups.map(fence))
   const at = port.wallMs()
+  const localAt = port.localWallMs?.() ?? at
   const releases = await Promise.all(fences.map(release))
   // A slow group lets the fences of the others expire, and is the one to name.
   const slow = releases.find(({ slot }) => slot === 0)
@@ -46,7 +48,7 @@ export async function fenceAndRelease(
     // The writes that waited may share the slot of the release.
     byGid.set(group.gid, { ...response, report: { ...response.report, slot } })
   }
-  return { id: cut, at, tookMs: port.now() - startedAt, byGid }
+  return { id: cut, at, localAt, tookMs: port.now() - startedAt, byGid }
 }
 
 /** They also hold for later cuts: nothing else can change these keys before the participants apply the same writes. */

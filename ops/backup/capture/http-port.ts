@@ -44,6 +44,7 @@ export function httpPort({ connections, shardmasters, token, clock, signal }: Op
     sleep: ms => sleep(ms, undefined, { signal }),
     now: () => performance.now(),
     wallMs: () => clock.now(),
+    localWallMs: () => Date.now(),
     newCutId: randomTraceId,
   }
 }

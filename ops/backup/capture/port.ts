@@ -19,6 +19,8 @@ export type Port = {
   now(): number
   /** The cluster's wall time. */
   wallMs(): number
+  /** This machine's, if it has its own. */
+  localWallMs?(): number
   /** Unique; also the id of the cut's trace. */
   newCutId(): string
 }

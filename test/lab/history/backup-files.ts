@@ -5,7 +5,7 @@ import { readBackup } from '../../../ops/backup/file-reader.ts'
 import { chainsIn } from '../../../ops/backup/folder.ts'
 import { type Contents, Replay } from './backups.ts'
 
-/** `at`: wall time, ms. */
+/** `at`: this machine's wall time, ms. */
 export type CutInFile = { readonly path: string; readonly at: number; readonly contents: Contents }
 
 /** Of a full backup and the files that continue it. Throws unless all are whole. */
@@ -16,7 +16,11 @@ export async function cutsInFiles(paths: readonly string[]): Promise<CutInFile[]
     for await (const part of readBackup(createReadStream(path), path)) {
       if (part.type === 'records') replay.apply(part.records)
       if (part.type === 'cut')
-        cuts.push({ path, at: part.cut.at, contents: replay.contentsAt(part.cut) })
+        cuts.push({
+          path,
+          at: part.cut.localAt ?? part.cut.at,
+          contents: replay.contentsAt(part.cut),
+        })
     }
   }
   return cuts

@@ -325,11 +325,13 @@ test("a restored revocation of a file's token blocks its hash, and not its name"
 
 /** File → how often it reads this machine's wall clock, and why that is safe. */
 const LOCAL_CLOCK = {
+  'ops/backup/capture/http-port.ts': [1, 'stored for diagnosis'],
   'ops/backup/cluster-clock.ts': [2, 'compared with the nodes'],
   'ops/backup/continuous.ts': [1, 'can only delay pruning'],
   'ops/backup/folder.ts': [1, 'names a directory'],
   'ops/backup/pruning.ts': [1, "the age of another host's unfinished file"],
   'ops/backup/snapshot.ts': [1, 'versions decide'],
+  'ops/shardctl/backup-jobs.ts': [1, 'only printed'],
   'ops/shardctl/backup-source.ts': [1, 'only printed'],
   'ops/shardctl/restore.ts': [1, 'checks the form of --at'],
 }
