@@ -23,9 +23,11 @@ export const CAPTURE_MUTANTS: readonly Mutant[] = [
     [
       `const fences = await Promise.all(groups.map(fence))
   const at = port.wallMs()
+  const localAt = port.localWallMs?.() ?? at
   const releases = await Promise.all(fences.map(release))`,
       `const releases = []
   let at = 0
+  const localAt = 0
   for (const group of groups) {
     const fenced = await fence(group)
     at = port.wallMs()

@@ -12,11 +12,11 @@ export const IDENTITY_MUTANTS: readonly Mutant[] = [
     file: 'server/shardmaster/decode.ts',
     find: 'json.identity !== undefined &&',
     replace: 'json.identity === null &&',
-    by: { file: CORE, test: 'survives a restart' },
+    by: { file: CORE, test: 'created again' },
   },
   {
     name: 'identity-stored-early',
-    file: 'server/shardkv/config/follow.ts',
+    file: 'server/shardkv/config/tracker.ts',
     find: 'next.identity !== undefined && !rules.hasIdentity',
     replace: 'false',
     by: { file: CORE, test: 'stores no identity' },
@@ -61,7 +61,7 @@ export const IDENTITY_MUTANTS: readonly Mutant[] = [
     file: 'ops/backup/pruning.ts',
     find: 'isBackupOf({ origin, at }, own)',
     replace: 'true',
-    by: { file: GUARDS, test: "keeps an earlier cluster's chain" },
+    by: { file: GUARDS, test: "an earlier cluster's chain" },
   },
   {
     name: 'backup-pruned-for-empty',
