@@ -136,12 +136,18 @@ export function shardmasterRoutes(options: ShardmasterRoutesOptions): readonly R
       doc: HANDOFFS_DOC,
       handle: exchange => execute(options, exchange, { type: 'handoffs' }),
     },
-    changeRoute(options, 'restore', CHANGE_SCHEMAS.restore, ({ step, backup, version }) => ({
-      op: 'restore',
-      step,
-      backup,
-      version,
-    })),
+    changeRoute(
+      options,
+      'restore',
+      CHANGE_SCHEMAS.restore,
+      ({ step, backup, version, source }) => ({
+        op: 'restore',
+        step,
+        backup,
+        version,
+        ...(source !== undefined && { source }),
+      }),
+    ),
     ...backupReportRoutes((exchange, request) => execute(options, exchange, request)),
     ...configRoutes(options),
     acceptDataRoute((exchange, change, reason) =>

@@ -33,8 +33,13 @@ const env = (token = TOKEN) => ({
 const clockAhead = ms => ({
   NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(`const{now}=Date;Date.now=()=>now()+${ms}`)}`,
 })
-const follow = (path, flags = [], more = {}) =>
-  new RunningShardctl(['backup', '--json', '--follow', path, ...flags], { ...env(JOB), ...more })
+function follow(path, flags = [], more = {}) {
+  follower?.child.kill('SIGKILL')
+  return new RunningShardctl(['backup', '--json', '--follow', path, ...flags], {
+    ...env(JOB),
+    ...more,
+  })
+}
 const stateIn = async path => stateOf(await openSnapshot(path))
 
 async function ctl(args, more = {}, code = 0) {
