@@ -69,7 +69,7 @@ class Chains {
   private readonly options: ContinuousOptions
   private readonly running = new Map<AbortController, Promise<void>>()
   private readonly failures: unknown[] = []
-  /** The chain that has made the newest full backup. */
+  /** The chain that has finished the newest full scan. */
   private current: AbortSignal | null = null
   private lastCut: LastCut | null = null
   private hasFinalCut = false
@@ -156,6 +156,7 @@ class Chains {
         const isFinal = finishing.aborted
         if (isFinal) await Promise.race([refreshTokens(true), port.sleep(LAST_TOKENS_MS)])
         const taken = await this.nextCut(capture)
+        if (isFull && !signal.aborted) this.current = signal
         if (isFull) await refreshTokens(true)
         const cut = { ...taken, at: Math.max(taken.at, floor + 1) }
         onFile({ origin, cut, written: await contents.finish(file, cut), isFull })
@@ -163,10 +164,7 @@ class Chains {
         this.lastCut = { origin, at: floor, tokens: contents.tokens }
         this.hasFinalCut ||= isFinal
         if (isFinal) return
-        if (isFull && !signal.aborted) {
-          this.current = signal
-          this.stopAllBut(signal)
-        }
+        if (isFull && !signal.aborted) this.stopAllBut(signal)
         if (isFull || port.now() >= this.pruneAt) void this.prune(origin, port)
         isFull = false
         file = await chain.next()
