@@ -1,5 +1,6 @@
-// The apps of the two kinds of node: the table of routes on Hono, and the one gate before all of them.
-// In the order of the gate: target, origin, token, role, query, whole body; then the handler.
+// Builds the HTTP app of a node: the route table on Hono, behind the gate that checks every
+// request. The gate checks the target, origin, token, role, query and body headers, in that order,
+// and then calls the route's handler.
 
 import type { RequestListener } from 'node:http'
 import type { HttpBindings } from '@hono/node-server'
@@ -34,33 +35,33 @@ import {
 import { peerCertificateProblem } from './tls-listener.ts'
 import { Traffic } from './traffic.ts'
 
-/** Of any app behind the gate. */
+/** Options common to all apps that use the gate. */
 export type GateOptions = SharedOptions & {
   /** Hosts, as in a Host header, that an absolute request target may name. */
   readonly ownHosts?: readonly string[]
-  /** Routes of other parts of the node, such as metrics; they name their roles as well. */
+  /** Routes contributed by other parts of the node, such as metrics. */
   readonly moreRoutes?: readonly Route[]
 }
 
 export type AppOptions = GateOptions & StatusRoutesOptions
 
-/** What a server needs to know of an app. */
+/** The app as the HTTP server sees it. */
 export type HttpApp = {
   readonly routes: readonly Route[]
   readonly shared: ExchangeShared
-  /** Serves requests that Node's parser took. */
+  /** Serves the requests that Node's parser has read. */
   readonly listener: RequestListener
   /** Ends the event streams, which would keep a closing server waiting. */
   endStreams(): void
-  /** Null where a framework answers (dashboard/). */
+  /** Null if the app does its own routing, as the dashboard does. Disables the fast path. */
   readonly router: Router | null
 }
 
-/** The way of a request through the table of routes, whatever it came on. */
+/** Routing for both kinds of request: those from Node's parser and those from the fast path. */
 export type Router = {
-  /** Null: there is none. */
+  /** Returns null if no route matches. */
   find(exchange: Pick<Exchange, 'method' | 'path'>): Route | null
-  /** Answers it, now or later. `route`: as found. */
+  /** Runs the gate and the handler, and responds now or later. `route` is the result of `find`. */
   serve(exchange: Exchange, route: Route | null): void
 }
 
@@ -80,7 +81,7 @@ export function createShardmasterApp(given: MasterOptions): HttpApp {
   return nodeApp(options, shardmasterRoutes(options), { title, schemas: SHARDMASTER_SCHEMAS })
 }
 
-/** With what all nodes have: status, and the description of all of it. */
+/** Adds the routes that every node has: health, status and the API description. */
 function nodeApp(
   options: AppOptions,
   own: readonly Route[],
@@ -91,7 +92,7 @@ function nodeApp(
   return createApp(options, routes)
 }
 
-/** An app of any routes behind the same gate. */
+/** Builds an app that serves the given routes behind the gate. */
 export function createApp(options: GateOptions, routes: readonly Route[]): HttpApp {
   const shared = newShared(options)
   const isOwnHost = ownHost(options.ownHosts ?? [])
@@ -131,7 +132,7 @@ export function createApp(options: GateOptions, routes: readonly Route[]): HttpA
 
 type Env = { Bindings: HttpBindings }
 
-/** The routes on Hono, for requests that Node's parser took. Answers leave by the exchange. */
+/** Registers the routes with Hono. Hono only routes: the exchange writes the response. */
 function honoOf(
   places: readonly Place[],
   shared: ExchangeShared,
@@ -139,7 +140,7 @@ function honoOf(
 ): Hono<Env> {
   const hono = new Hono<Env>({
     strict: true,
-    // The raw path: decoding or normalising it here would take a key to another route.
+    // Use the raw path: decoding or normalising could send a key to another route.
     getPath: (_, given) => splitTarget(given?.env?.incoming.url ?? '/').path,
   })
   const servedBy = (route: Route | null) => {
@@ -155,10 +156,10 @@ function honoOf(
   return hono
 }
 
-/** Where a route is: at this path, or at all that begin with it. */
+/** Matches the path `start` exactly or, if `isPrefix`, every path that begins with it. */
 type Place = { readonly route: Route; readonly start: string; readonly isOpen: boolean }
 
-/** Those of one path come first: `/v1/config/watch` is no number of a configuration. */
+/** Exact paths come first, so that `/v1/config/watch` does not match `/v1/config/{num}`. */
 function placesOf(routes: readonly Route[]): readonly Place[] {
   const places = routes.map(route => {
     const brace = route.path.indexOf('{')
@@ -168,7 +169,7 @@ function placesOf(routes: readonly Route[]): readonly Place[] {
   return places.sort((one, other) => Number(one.isOpen) - Number(other.isOpen))
 }
 
-/** `/v1/traces` alone names a trace that does not exist. */
+/** Also matches a prefix without its last slash: `/v1/traces` names a nonexistent trace. */
 function leadsTo(place: Place, path: string): boolean {
   return isAt(place, path) || (path.length < place.start.length && place.start === `${path}/`)
 }
@@ -177,7 +178,7 @@ function isAt({ start, isOpen }: Place, path: string): boolean {
   return isOpen ? path.startsWith(start) : path === start
 }
 
-/** Why a request is not let in; null once it is, with who asks for what. */
+/** Returns why the request is rejected, or null after setting the exchange's grant and query. */
 function entryProblem(shared: ExchangeShared, route: Route, exchange: Exchange): Problem | null {
   const foreign = exchange.mayChange ? originProblem(shared, exchange) : null
   if (foreign !== null) return foreign
@@ -192,7 +193,7 @@ function entryProblem(shared: ExchangeShared, route: Route, exchange: Exchange):
 
 export const PEER_GRANT: Grant = { name: 'peer', role: 'reader', keyPrefix: '' }
 
-/** Null on public routes, where no token is looked at. */
+/** Authenticates and authorizes the request. Returns null on public routes, which ignore tokens. */
 function grantFor(
   { auth }: ExchangeShared,
   route: Route,
@@ -204,7 +205,7 @@ function grantFor(
   }
   const grant = auth.authenticate(exchange)
   if (isProblem(grant)) return grant
-  // Like the peer token from which it derives, it is of no use without the cluster's certificate.
+  // The dashboard token derives from the peer token, so it needs the cluster's certificate too.
   const uncertified = grant === DASHBOARD_GRANT ? peerCertificateProblem(exchange.connection) : null
   if (uncertified !== null) return uncertified
   if (route.scope !== 'key' && grant.keyPrefix !== '') {
@@ -213,7 +214,7 @@ function grantFor(
   return admits(route, grant.role) ? grant : (roleProblem(grant, route.role) ?? grant)
 }
 
-/** A browser page of elsewhere has no business here, even if it came by a token. */
+/** Rejects a browser's request from an origin that is not allowed, even with a valid token. */
 function originProblem({ cors }: ExchangeShared, exchange: Exchange): Problem | null {
   const site = exchange.header('sec-fetch-site')
   if (site === undefined || site === 'same-origin' || site === 'none') return null
@@ -222,7 +223,7 @@ function originProblem({ cors }: ExchangeShared, exchange: Exchange): Problem | 
   return problem('forbidden', 'cross-origin requests are not allowed: see --cors-origin')
 }
 
-/** The answer where no route is: what else the path knows, if anything. */
+/** Responds to a request that matches no route: an OPTIONS response, 405 or 404. */
 function withoutRoute(
   { cors }: ExchangeShared,
   places: readonly Place[],
@@ -249,7 +250,7 @@ function methodsAt(places: readonly Place[], path: string): string {
   return methodsOf(places.filter(place => isAt(place, path)))
 }
 
-/** As `Allow` has them; '' for none. */
+/** Formats the methods for an `Allow` header; '' if there are none. */
 function methodsOf(places: readonly Place[]): string {
   const methods = new Set<string>(places.map(({ route }) => route.method))
   if (methods.has('GET')) methods.add('HEAD')

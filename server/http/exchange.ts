@@ -1,5 +1,6 @@
-// One request and its one answer, as the gate and the routes see them: on Node's own objects, or on a bare
-// socket (fast/). Answers are plain values; an answer's body may be a stream.
+// An exchange is one request and its response, as the gate and the routes see them. Subclasses
+// implement it on Node's HTTP objects (node-exchange.ts) and on a bare socket (fast/). A response
+// is a plain value whose body may be a stream.
 
 import { STATUS_CODES } from 'node:http'
 import { parseRetried, RETRIED_HEADER } from '../client/retry-report.ts'
@@ -21,19 +22,19 @@ import { type RequestOp, Traffic } from './traffic.ts'
 
 export type Answer = {
   readonly status: number
-  /** More headers, before the others. */
+  /** Precomputed headers, written before `headers`. */
   readonly common?: HeaderBlock
   /** Flat list of names and values. */
   readonly headers: readonly string[]
   readonly body: string | Uint8Array | null | EventStream
-  /** Set where it is the answer of a problem. */
+  /** The error code, if the response reports a problem. */
   readonly problem?: ProblemCode
-  /** Of a write that was run: the slot that decided it, in the log of `group`. */
+  /** For a write that ran: the slot that decided it, in the log of `group`. */
   readonly slot?: number
   readonly group?: number
 }
 
-/** Headers that many answers have alike: as a flat list, and as they are written. */
+/** Headers shared by many responses, both as a flat list and in wire format. */
 export type HeaderBlock = { readonly list: readonly string[]; readonly text: string }
 
 /** Server-sent events or lines, already formatted; ends soon after the signal is aborted. */
@@ -46,7 +47,7 @@ export type EventStream = {
 export const EMPTY = Buffer.alloc(0)
 const NO_HEADERS: readonly string[] = []
 
-/** What failed unexpectedly may have had its effect before. */
+/** The outcome is unknown because the request may have taken effect before the error. */
 const FAULT = problem('internal', "an unexpected error; see the node's log", {
   outcome: 'unknown',
 })
@@ -58,17 +59,17 @@ export abstract class Exchange implements Caller {
   /** The request target as it was received: nothing decoded, nothing normalised. */
   readonly target: string
   readonly path: string
-  /** What stands behind its path, as received. */
+  /** The query string as received, without the `?`. */
   readonly search: string
-  /** Once it was let in: its parameters, and who asks. Nobody is asked for on public routes. */
+  /** The gate sets `query` and `grant`. The grant stays null on public routes. */
   query: Query = NO_QUERY
   grant: Grant | null = null
-  /** What it is counted as. */
+  /** The operation under which metrics count the request. */
   op: RequestOp = 'other'
-  /** ms of `performance.now()`: when it began, and when its body was there. */
+  /** When the request began and when its body was complete, in ms of `performance.now()`. */
   startedAt = 0
   protected wholeAt = 0
-  /** Bytes of its body that are counted until it is answered. */
+  /** Bytes of the request body that count against BODIES_BYTES_MAX until the response. */
   heldBytes = 0
   protected readonly shared: ExchangeShared
   private route: Route | null = null
@@ -83,26 +84,26 @@ export abstract class Exchange implements Caller {
     this.search = query
   }
 
-  /** Value of a header given in lower case. */
+  /** Returns a header's value. `name` must be in lower case. */
   abstract header(name: string): string | undefined
   /**
-   * `done` gets the whole body or why it is refused; never called when the client went away. What it throws
-   * is answered like a handler's error.
+   * Passes the whole body, or the reason for rejecting it, to `done`. `done` is not called if the
+   * client disconnects. An exception from `done` is treated like a handler's.
    */
   abstract readBody(bytesMax: number, done: (body: Buffer | Problem) => void): void
-  /** Gives the answer to the client, exactly once. */
+  /** Writes the response to the client. Called exactly once. */
   protected abstract send(answer: Answer): void
 
   get authorization(): string | undefined {
     return this.header('authorization')
   }
 
-  /** Whether it could change something: then errors say the outcome. */
+  /** Whether the method can change state. Error responses then include an `outcome`. */
   get mayChange(): boolean {
     return this.method !== 'GET' && this.method !== 'HEAD'
   }
 
-  /** Counts it from here on, until its answer. */
+  /** Counts the request as in flight until its response. */
   begin(route: Route | null): void {
     this.route = route
     this.op = route?.op ?? 'other'
@@ -112,7 +113,7 @@ export abstract class Exchange implements Caller {
     this.shared.traffic.begun += 1
   }
 
-  /** Exactly once. */
+  /** Sends the response, adding CORS headers. Must be called exactly once. */
   answer(found: Answer | Problem): void {
     const answer = 'code' in found ? this.answerOf(found) : found
     const origin = this.header('origin')
@@ -127,7 +128,7 @@ export abstract class Exchange implements Caller {
     return this.route?.problemAnswer?.(shown, this) ?? problemAnswer(shown, this.mayChange)
   }
 
-  /** Runs a part that is called back later: what it throws is answered like a handler's error. */
+  /** Runs a handler's callback, and turns an exception into a 500 response. */
   attempt(work: () => void): void {
     try {
       work()
@@ -142,8 +143,9 @@ export abstract class Exchange implements Caller {
   }
 
   /**
-   * The headers that join its answer to a trace: of its own span where that is kept, else as they came.
-   * `tell` is called only for those and for retries; `isAlways`: it is one of them in any case.
+   * Offers the request to the tracer and returns the trace headers for the response: those of the
+   * request's span if the span is kept, otherwise those received. `summarize` is called only for
+   * kept requests and for retries. `isAlways` forces the span to be kept.
    */
   traced(isFailed: boolean, tell: () => Told, isAlways = false): readonly string[] {
     const { trace } = this.shared
@@ -169,7 +171,7 @@ export abstract class Exchange implements Caller {
     return ['traceparent', traceParent, ...state]
   }
 
-  /** Whether its token would let it in now as it did: a stream outlasts many changes of tokens. */
+  /** Whether the token still grants the same access. A stream can outlive its token. */
   protected isStillGranted(): boolean {
     const { grant, shared } = this
     if (grant === null) return true
@@ -180,7 +182,7 @@ export abstract class Exchange implements Caller {
     )
   }
 
-  /** Why a body of so many bytes is not taken; those that are held already are among them. */
+  /** Returns why a body of `length` bytes is rejected, or null. `length` includes `heldBytes`. */
   protected bodyProblem(length: number, bytesMax: number): Problem | null {
     if (length > bytesMax) return problem('too-large', `the body exceeds ${bytesMax} bytes`)
     if (this.shared.bodyBytes + length - this.heldBytes <= BODIES_BYTES_MAX) return null
@@ -197,14 +199,14 @@ export abstract class Exchange implements Caller {
     this.heldBytes = 0
   }
 
-  /** Its answer is known, with a body of so many bytes. */
+  /** Records the response in the metrics and releases the request body. */
   protected end(answer: Answer, bytesOut: number): void {
     if (this.isCounted) this.shared.traffic.end(this, answer, bytesOut)
     this.isCounted = false
     this.release()
   }
 
-  /** The client went away in the middle of its body: there will be no answer. */
+  /** The client disconnected while sending the body, so there will be no response. */
   protected leave(): void {
     if (this.isCounted) this.shared.traffic.ended += 1
     this.isCounted = false
@@ -212,30 +214,30 @@ export abstract class Exchange implements Caller {
   }
 }
 
-/** What the exchanges of one app share. */
+/** State shared by all exchanges of one app. */
 export type ExchangeShared = {
   readonly auth: Auth
-  /** Told of errors that no handler expected; a broken invariant is to end the process. */
+  /** Receives errors that no handler expected. Must end the process on a broken invariant. */
   readonly onFault: (error: unknown) => void
   readonly cors: Cors
-  /** Absent: no request leaves a trace. */
+  /** Undefined if requests are not traced. */
   readonly trace: RequestTrace | undefined
   readonly traffic: Traffic
-  /** No stream may begin any more. */
+  /** The server is shutting down: new streams end at once, and connections are not kept alive. */
   isClosing: boolean
-  /** An answer that the client does not read for so long ends its connection, ms. */
+  /** A connection is closed if its client does not read the response for this long. */
   readonly answerTimeoutMs: number
-  /** Bytes of bodies whose requests are not answered yet. */
+  /** Total size of the bodies of requests in flight. */
   bodyBytes: number
 }
 
 export type SharedOptions = Pick<ExchangeShared, 'auth' | 'onFault'> & {
-  /** Origins whose pages may ask, such as `https://app.example.org`; `*` for any. Absent: none. */
+  /** Origins allowed by CORS, such as `https://app.example.org`; `*` for any. Default: none. */
   readonly corsOrigins?: readonly string[]
   readonly trace?: RequestTrace | undefined
-  /** Where requests are counted; its reader's, or one of its own. */
+  /** The counters to update. Default: new ones that nothing reads. */
   readonly traffic?: Traffic
-  /** Another bound than ANSWER_TIMEOUT_MS, for tests. */
+  /** Overrides RESPONSE_TIMEOUT_MS, for tests. */
   readonly answerTimeoutMs?: number
 }
 
@@ -256,7 +258,7 @@ export function statusLine(status: number): string {
   return `HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n`
 }
 
-/** Names and values are ours: nobody looks for line breaks in them. */
+/** Does not check for line breaks: callers pass only names and values made or checked here. */
 export function headerLines(list: readonly string[]): string {
   let text = ''
   for (let index = 0; index < list.length; index += 2) {
@@ -265,14 +267,14 @@ export function headerLines(list: readonly string[]): string {
   return text
 }
 
-/** The whole answer to a problem, for a bare socket that is closed behind it. */
+/** Formats a complete error response for a bare socket that is closed afterwards. */
 export function problemText(found: Problem): string {
   const { status, headers, body } = problemAnswer(found, true)
   const last = ['Content-Length', String(Buffer.byteLength(body)), 'Connection', 'close']
   return `${statusLine(status)}${headerLines([...headers, ...last])}\r\n${body}`
 }
 
-/** All of an answer, in a list of its own. */
+/** Returns all headers of a response as a new list. */
 export function headersOf({ headers, common }: Answer): string[] {
   return common === undefined ? headers.slice() : [...common.list, ...headers]
 }

@@ -47,8 +47,8 @@ export type ExecuteOptions = {
 
 /**
  * Called exactly once. `reply` is the answer or, at the deadline, the last refusal; null when there
- * was none. `isDefinite` false: a write may have happened, or may happen yet. `attempts`: the first few
- * that were not the own replica's answer, in order. `tries`: how often any replica was asked.
+ * was none. `isDefinite` false: a write may have happened, or may happen yet. `attempts`: the first
+ * few that were not the own replica's answer, in order. `tries`: how often any replica was asked.
  */
 export type OnOutcome<Reply> = (
   reply: Reply | null,
@@ -141,10 +141,15 @@ class Errand<Request, Reply extends { readonly type: string }> implements Timed 
   private isTrying = true
   /** An earlier attempt ended without saying whether it had an effect. */
   private mayHaveRun: boolean
-  /** Unanswered copies of the request that `checkOwn` gave to the own replica, which may have become leader. */
+  /**
+   * Unanswered copies of the request that `checkOwn` gave to the own replica, which may have become
+   * leader.
+   */
   private ownCopies = 0
   private newestConfig = -1
-  /** A silent group and the source of its shard take turns: either may be the one that comes back. */
+  /**
+   * A silent group and the source of its shard take turns: either may be the one that comes back.
+   */
   private isSourceNext = true
   private refusal: Reply | null = null
   private attempts: Attempt[] | null = null
@@ -327,7 +332,9 @@ class Errand<Request, Reply extends { readonly type: string }> implements Timed 
     return true
   }
 
-  /** Ends the call to a silent replica if the own one knows better: the outcome, or another leader. */
+  /**
+   * Ends the call to a silent replica if the own one knows better: the outcome, or another leader.
+   */
   private checkOwn(called: number, end: (reply: Reply | Unreachable) => void): void {
     if (this.isOver) return end(LEFT)
     this.ownCopies += 1

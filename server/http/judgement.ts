@@ -14,7 +14,9 @@ export type Judgement =
       readonly config: number
       readonly gid: number
       readonly servers: readonly string[]
-      /** It serves for the own group, which is to: also who asks this group alone is served there. */
+      /**
+       * It serves for the own group, which is to: also who asks this group alone is served there.
+       */
       readonly isComing: boolean
       /** Worth asking if that group is silent: the shard's move to it may not have finished. */
       readonly source?: { readonly gid: number; readonly servers: readonly string[] } | undefined

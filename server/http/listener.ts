@@ -1,26 +1,27 @@
-// Hono on Node's server: what it makes of a request, and what it refuses before any route sees it.
+// Adapts a Hono app to Node's HTTP server, and reports the adapter's errors as problem+json.
 
 import type { RequestListener } from 'node:http'
 import { getRequestListener, RequestError } from '@hono/node-server'
 import { problem, problemAnswer } from './gate/problem.ts'
 
-/** `fetch`: that of a Hono app. */
+/** `fetch` is the `fetch` function of a Hono app. */
 export function listenerOf(
   fetch: Parameters<typeof getRequestListener>[0],
   onFault: (error: unknown) => void,
 ): RequestListener {
   const serve = getRequestListener(fetch, {
-    // Its own Response would be sent again after a HEAD that was answered on Node's.
+    // The adapter's Response class would send a second response after the exchange has served a
+    // HEAD.
     overrideGlobalObjects: false,
     autoCleanupIncoming: false,
-    // For its URL alone, where the request names none.
+    // Used only to build the URL of a request without a Host header.
     hostname: 'localhost',
     errorHandler: error => refused(error, onFault),
   })
   return (incoming, outgoing) => void serve(incoming, outgoing).catch(onFault)
 }
 
-/** A target or Host that is no URL, or a fault. */
+/** Returns 400 if the target or Host does not form a URL, and 500 for any other error. */
 function refused(error: unknown, onFault: (error: unknown) => void): Response {
   const isRefusal = error instanceof RequestError
   if (!isRefusal) onFault(error)

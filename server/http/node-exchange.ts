@@ -1,4 +1,4 @@
-// The exchange on Node's own request and response: the one that running nodes use.
+// The exchange on Node's request and response objects. Serves whatever the fast path does not.
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import {
@@ -45,7 +45,7 @@ export class NodeExchange extends Exchange {
     const declared = Number(incoming.headers['content-length'] ?? 0)
     const refusal = this.bodyProblem(declared, bytesMax)
     if (refusal !== null) return this.refuse(refusal, done)
-    // Where this is not said, Node closes the connection after the answer, as it must.
+    // If no 100 Continue is sent, Node closes the connection after the response, as it must.
     if (incoming.headers.expect !== undefined) this.outgoing.writeContinue()
     const chunks: Buffer[] = []
     let length = 0
@@ -92,7 +92,7 @@ export class NodeExchange extends Exchange {
       this.dropBody(() => outgoing.end())
       if (this.incoming.headers.expect !== undefined) endSoon(outgoing)
     } else if (body === null) outgoing.end()
-    else outgoing.end(body) // Node leaves it out for HEAD
+    else outgoing.end(body) // Node omits the body for HEAD
     if (outgoing.writableLength > 0) cutWhenUnread(outgoing, this.shared.answerTimeoutMs)
   }
 
@@ -126,15 +126,15 @@ export class NodeExchange extends Exchange {
   }
 
   /**
-   * As with proxies that speak HTTP/1.0: the answer is the connection's last, and a body is on its way. So it may be
-   * where somebody has asked whether to send it: proxies do not wait for long.
+   * Whether the connection closes after this response while the request body is still arriving.
+   * That happens with HTTP/1.0 proxies, and with proxies that do not wait long for 100 Continue.
    */
   private isClosedBeforeBody(): boolean {
     const { incoming, outgoing } = this
     return !outgoing.shouldKeepAlive && !incoming.complete && !hasNoBody(incoming)
   }
 
-  /** The rest of the body is read and dropped: a closed socket could swallow the answer. */
+  /** Reads and discards the rest of the body: a connection reset could swallow the response. */
   private dropBody(onEnd: () => void): void {
     const { incoming } = this
     let dropped = 0
@@ -146,7 +146,7 @@ export class NodeExchange extends Exchange {
   }
 }
 
-/** The body that is waited for may never come. */
+/** Ends the response after a timeout: a client that sent `Expect` may never send the body. */
 function endSoon(outgoing: ServerResponse): void {
   const timer = setTimeout(() => outgoing.end(), UNSENT_BODY_MS)
   outgoing.on('close', () => clearTimeout(timer))
@@ -174,7 +174,7 @@ async function pump(
   }
 }
 
-/** A client that does not read must not hold a connection and an answer for ever. */
+/** Closes the connection of a client that stops reading. Returns a function that cancels this. */
 function cutWhenUnread(outgoing: ServerResponse, unreadMs: number): () => void {
   const timer = setTimeout(() => outgoing.destroy(), unreadMs)
   const stop = (): void => {
@@ -202,5 +202,5 @@ export function detached(body: Buffer): Buffer {
   return body.buffer.byteLength > 2 * body.length ? Buffer.from(body) : body
 }
 
-/** A client that goes away in the middle of its body: `close` follows and cleans up. */
+/** A client disconnected while sending its body. `close` follows and cleans up. */
 function ignored(): void {}

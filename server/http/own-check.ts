@@ -1,5 +1,6 @@
-// While the gateway waits for another replica of its own group, it asks its own replica now and then:
-// silence may mean a leader that has lost its followers. All checks of a gateway share one timer.
+// While the gateway waits for another replica of its own group, it asks its own replica now and
+// then: silence may mean a leader that has lost its followers. All checks of a gateway share one
+// timer.
 
 import type { DeadlineList, Timed } from '../client/deadline-list.ts'
 import { OWN_CHECK_MS } from './gate/bounds.ts'

@@ -1,5 +1,5 @@
-// The door for other replicas, beside the app: `POST /peer/{type}` and the upgrade to a channel.
-// Only the peers' own credential opens it. What lies behind is the transport's (host/).
+// The endpoint for other replicas, outside the route table: `POST /peer/{type}` and the upgrade to
+// a channel. It accepts only the peer token, and passes requests on to the transport (network/).
 
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http'
 import type { Duplex } from 'node:stream'
@@ -9,7 +9,7 @@ import { type Problem, problem, problemAnswer } from './gate/problem.ts'
 import { NodeExchange } from './node-exchange.ts'
 import { peerCertificateProblem } from './tls-listener.ts'
 
-/** A message and room for its JSON form's escapes. */
+/** The largest message, plus a margin for the escapes of its JSON encoding. */
 const PEER_BODY_BYTES_MAX = MESSAGE_BYTES_MAX + 64 * 1024
 export const PEER_PREFIX = '/peer/'
 const CHANNEL_PATH = '/peer/channel'
@@ -18,7 +18,7 @@ const TYPE = /^[A-Za-z]{1,40}$/
 
 export type PeerAnswer = {
   readonly status: number
-  /** Beside the type of its content. */
+  /** Headers in addition to the default Content-Type. */
   readonly headers?: Readonly<Record<string, string>>
   readonly body: string | Uint8Array
 }
@@ -29,9 +29,9 @@ export type PeerHandlers = {
     headers: IncomingHttpHeaders,
     body: Buffer,
   ) => Promise<PeerAnswer>
-  /** Somebody without the credential, or with another one: he is turned away already. */
+  /** Reports a request that was rejected for a missing or wrong peer token or certificate. */
   readonly onPeerRefused?: (request: IncomingMessage, refusal: Problem) => void
-  /** Gets the socket with all its duties, closing it included. */
+  /** Takes ownership of the socket, and must eventually close it. */
   readonly onUpgrade: (request: IncomingMessage, socket: Duplex, head: Buffer) => void
 }
 
@@ -42,7 +42,7 @@ export function isChannelRequest(request: IncomingMessage): boolean {
   return request.url === CHANNEL_PATH && protocol === CHANNEL_PROTOCOL
 }
 
-/** Null when the credential is right; whoever has another one is told so. */
+/** Checks the peer's certificate and token. Returns null if both are valid. */
 function peerProblem({ handlers, shared }: PeerDoor, request: IncomingMessage): Problem | null {
   const { authorization } = request.headers
   const remoteAddress = request.socket.remoteAddress ?? ''
@@ -78,7 +78,7 @@ export function servePeerPost(
   })
 }
 
-/** Hands the socket over, or answers on it and closes it. */
+/** Hands the socket to the transport, or writes an error response and closes it. */
 export function servePeerUpgrade(
   door: PeerDoor,
   request: IncomingMessage,

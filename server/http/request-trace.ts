@@ -1,69 +1,70 @@
-// The request's side of tracing, as far as the routes know it: which requests leave a trace is decided
-// when they are answered, from two times and the outcome; until then a request costs a number.
+// The interface between the routes and tracing (telemetry/traces/). Whether to keep a request's
+// span is decided at response time, from its duration and outcome. Until then tracing costs only a
+// timestamp.
 
 import type { ByteString } from '../base/bytes.ts'
 import type { Retried } from '../client/retry-report.ts'
 import type { RequestId } from '../replica/session.ts'
 
-/** A replica that refused or did not answer, and what it was asked after it. */
+/** One attempt to run a request at one replica. */
 export type Attempt = {
-  /** Since the request began, and how long it took; ms. */
+  /** The attempt's start, relative to the start of the request. */
   readonly afterMs: number
   readonly tookMs: number
   readonly gid: number
   readonly replica: number
-  /** Type of its reply; `unreachable` when there was none. */
+  /** The type of the reply, or `unreachable` if there was none. */
   readonly outcome: string
 }
 
 export type AnsweredRequest = Told & {
   /** ms of `performance.now()`. */
   readonly startedAt: number
-  /** W3C traceparent that came with it. */
+  /** The request's W3C traceparent. */
   readonly traceParent: string | null
-  /** W3C tracestate that came with it, as it was. */
+  /** The request's W3C tracestate, unchanged. */
   readonly traceState?: string | null
   readonly isFailed: boolean
-  /** What the client reports of its earlier attempts. */
+  /** The client's report of its earlier attempts. */
   readonly retried?: Retried | null
 }
 
-/** What a request tells of itself when it is answered. */
+/** The span attributes that a route supplies when it responds. */
 export type Told = {
-  /** get | put | puthash | delete | batch | join | leave | move. */
+  /** The operation, such as `get`, `put`, `batch` or `join`. */
   readonly op: string
-  /** `ok`, or why it was not done. */
+  /** `ok`, or the reason for the failure. */
   readonly outcome: string
   readonly key: ByteString | null
   readonly shard: number | null
-  /** Of a batch or transaction. */
+  /** The keys of a batch or transaction. */
   readonly keys?: () => readonly { readonly key: ByteString; readonly shard: number }[]
-  /** Of a batch: the error code of an operation that was not served. */
+  /** For a batch: the error code of an operation that was not served. */
   readonly reason?: string | undefined
   readonly config: number | null
-  /** The group and slot that decided a write, or up to which a read saw. */
+  /** The group and slot that decided a write, or the last slot that a read saw. */
   readonly gid: number | null
   readonly slot: number | null
-  /** Null: not a read. */
+  /** Null unless the request is a read. */
   readonly read: 'linearizable' | 'stale' | null
-  /** The first few, and the last. */
+  /** The first few attempts and the last one. */
   readonly attempts: readonly Attempt[]
-  /** How often a replica was asked, whatever it said. */
+  /** The number of attempts, successful or not. */
   readonly tries: number
-  /** Of an atomic change: by which groups that take part tell of it. */
+  /** For a transaction: the id under which the participating groups report it. */
   readonly atomic?: Pick<RequestId, 'client' | 'number'>
 }
 
 export interface RequestTrace {
-  /** Whether a request that is answered now is to be kept. Both times in ms of `performance.now()`. */
+  /** Whether to keep the span of a request that ends now. Times are ms of `performance.now()`. */
   isKept(startedAt: number, now: number, isFailed: boolean, traceParent: string | null): boolean
-  /** The same for a client's retry, which is as slow as its whole call. */
+  /** Like `isKept` for a client's retry, judged by the duration of the client's whole call. */
   isRetryKept(callMs: number, now: number, told: Told): boolean
-  /** Keeps it. Returns the traceparent of its span. */
+  /** Records the request's span and returns its traceparent. */
   keep(request: AnsweredRequest): string
 }
 
-/** Of requests that concern no key. */
+/** The summary fields of a request that has no single key. */
 export const PLACELESS = {
   key: null,
   shard: null,
@@ -73,7 +74,7 @@ export const PLACELESS = {
   read: null,
 } as const
 
-/** Whether who sent the traceparent keeps its own part of the trace. */
+/** Whether the traceparent's `sampled` flag is set. */
 export function isSampledByCaller(traceParent: string): boolean {
   return (Number.parseInt(traceParent.slice(-2), 16) & 1) === 1
 }

@@ -1,5 +1,5 @@
-// The one table of routes of a node. Each names the role that it needs; what is not in the table
-// does not exist. The table feeds the router, the 405 answers and openapi.json alike.
+// The type of an entry in a node's route table, and helpers for writing entries. Every route names
+// the role that it needs. The table drives the router, the 405 responses and openapi.json.
 
 import { includesRole } from '../base/tokens.ts'
 import type { Answer, Exchange } from './exchange.ts'
@@ -7,7 +7,7 @@ import type { Role } from './gate/auth.ts'
 import type { Problem } from './gate/problem.ts'
 import type { RequestOp } from './traffic.ts'
 
-/** Of an OpenAPI 3.1 operation, as far as it does not follow from the route. */
+/** The parts of an OpenAPI 3.1 operation that cannot be derived from the route. */
 export type OperationDoc = {
   readonly operationId?: string
   readonly summary: string
@@ -37,7 +37,7 @@ type BodyDoc = {
   >
 }
 
-/** Parameter of a request, for its description. */
+/** Describes a request header for OpenAPI. */
 export const header = (name: string, description: string, schema: object = { type: 'string' }) => ({
   name,
   in: 'header',
@@ -45,7 +45,7 @@ export const header = (name: string, description: string, schema: object = { typ
   schema,
 })
 
-/** JSON of this schema of openapi.json, for the description of a route. */
+/** Describes a JSON body by a named schema of openapi.json. */
 export const jsonOf = (schema: string, more: object = {}) => ({
   content: {
     'application/json': { schema: { $ref: `#/components/schemas/${schema}` }, ...more },
@@ -69,25 +69,27 @@ export type Method = 'GET' | 'PUT' | 'POST' | 'DELETE'
 export type Route = {
   /** GET includes HEAD. */
   readonly method: Method
-  /** Template as in openapi.json. A last segment `{key}` takes the rest of the path, slashes too. */
+  /**
+   * Template as in openapi.json. A last segment `{key}` takes the rest of the path, slashes too.
+   */
   readonly path: string
   readonly role: Role | 'public'
-  /** Open to the role `backup` as well, which needs it to find the groups. */
+  /** Also allows the role `backup`, which needs the route to find the groups. */
   readonly isForBackups?: boolean
-  /** Open to the credential of this cluster's nodes as well. */
+  /** Also allows the peer token. */
   readonly isForPeers?: boolean
-  /** Open to tokens with a key prefix, too: the handler gives them nothing beyond their keys. */
+  /** Also allows tokens with a key prefix. The handler must enforce the prefix. */
   readonly scope?: 'key'
-  /** Names of the query parameters that it knows. */
+  /** The accepted query parameters. Any other is rejected. */
   readonly query?: readonly string[]
   readonly doc: OperationDoc
-  /** Asked for so often that requests for it are read past Node's parser (fast/). */
+  /** The route is called often enough to be served by the fast path (fast/). */
   readonly isHot?: boolean
-  /** What its requests are counted as; default `other`. */
+  /** The operation under which metrics count its requests. Default: `other`. */
   readonly op?: RequestOp
-  /** Errors in the words of another protocol; null: as everywhere. */
+  /** Formats an error for another protocol. Returning null selects problem+json. */
   problemAnswer?(found: Problem, exchange: Exchange): Answer | null
-  /** Returns the answer, or null when it calls `exchange.answer` by itself. */
+  /** Returns the response, or null if the handler calls `exchange.respond` itself. */
   handle(exchange: Exchange): Answer | Problem | Promise<Answer | Problem> | null
 }
 
@@ -96,7 +98,7 @@ export function admits({ role: needed, isForBackups }: Route, role: Role): boole
   return role === 'backup' && isForBackups === true
 }
 
-/** Of a body that no cache keeps and no browser takes for anything else. */
+/** Headers for a body that must not be cached or sniffed for another content type. */
 export function contentHeaders(type: string): readonly string[] {
   return [
     ...['Content-Type', type],
@@ -107,7 +109,7 @@ export function contentHeaders(type: string): readonly string[] {
 
 const JSON_HEADERS = contentHeaders('application/json')
 
-/** JSON answer that no cache keeps. */
+/** A 200 response with an uncacheable JSON body. */
 export function jsonAnswer(value: unknown, headers: readonly string[] = []): Answer {
   return { status: 200, headers: [...JSON_HEADERS, ...headers], body: JSON.stringify(value) }
 }

@@ -1,5 +1,6 @@
-// The HTTP server of a node: Node's own, with every bound set, the peers' door, and the app behind.
-// What Node's parser refuses gets problem+json too, as long as no other answer is due before it.
+// A node's HTTP server: Node's server with explicit limits, serving the peer endpoint and the app.
+// Requests that Node's parser rejects also get problem+json, unless an earlier response is still
+// due on the connection.
 
 import {
   createServer,
@@ -43,15 +44,15 @@ import type { Traffic } from './traffic.ts'
 export type HttpServerOptions = PeerHandlers & {
   readonly app: HttpApp
   readonly host: string
-  /** 0: any free one. */
+  /** 0 picks a free port. */
   readonly port: number
-  /** Default: the process's. */
+  /** Default: the process's TLS context. */
   readonly tls?: TlsContext
   /** False: never ask for a client certificate, which makes some browsers prompt for one. */
   readonly hasPeers?: boolean
-  /** Other bounds than those of limits.ts, for tests. */
+  /** Overrides the default limits, for tests. */
   readonly bounds?: Partial<ServerBounds>
-  /** Whether plain requests pass by Node's parser; false for tests. */
+  /** False disables the fast path, for tests. */
   readonly isPlainServed?: boolean
 }
 
@@ -59,7 +60,7 @@ export const BOUNDS = {
   headersTimeoutMs: HEADERS_TIMEOUT_MS,
   bodyTimeoutMs: BODY_TIMEOUT_MS,
   checkMs: CONNECTIONS_CHECK_MS,
-  // Watchers keep theirs for ever: with all of them there is as much room for requests and peers as without.
+  // Watchers hold their connections indefinitely, so they must not use up those of other clients.
   connectionsMax: CONNECTIONS_MAX + WATCHERS_MAX,
   keepAliveMs: KEEP_ALIVE_MS,
 }
@@ -68,27 +69,27 @@ type ServerBounds = Readonly<typeof BOUNDS>
 export type HttpServer = {
   readonly port: number
   /**
-   * Stops accepting, ends event streams, lets requests under way finish, and cuts what is left
-   * when the grace is over.
+   * Stops accepting connections, ends event streams and lets requests in flight finish. Destroys
+   * the connections that remain after the grace period.
    */
   close(options: { readonly graceMs: number }): Promise<void>
 }
 
-/** Resolves once it listens; rejects when it cannot (the port is taken). */
+/** Resolves once the server listens. Rejects if it cannot, for example if the port is taken. */
 export async function startHttpServer(options: HttpServerOptions): Promise<HttpServer> {
   const { app, host, port, tls = processTls(), hasPeers = true } = options
   const { shared } = app
   const bounds = { ...BOUNDS, ...options.bounds }
   const server = createServer(nodeOptions(bounds))
   server.maxConnections = bounds.connectionsMax
-  // One more than allowed: Node drops the rest silently, and we refuse what has this many.
+  // Node silently drops further headers, so let one extra through to detect the excess.
   server.maxHeadersCount = HEADERS_MAX + 1
   const connections = new Connections(shared.traffic)
-  // Bodies of peers are counted apart: those of clients must not keep them out.
+  // Peers have a separate budget for bodies, so that clients cannot starve them.
   const door: PeerDoor = { handlers: options, shared: { ...shared, bodyBytes: 0 } }
   const serve = handlerOf(app, door, connections)
   server.on('request', serve)
-  // The body is asked for when it is read: after the token and its length were looked at.
+  // 100 Continue is sent only when the body is read, after the token and length are checked.
   server.on('checkContinue', serve)
   server.on('checkExpectation', (incoming, outgoing) => {
     const refusal = problem('expectation-failed', 'Expect supports only 100-continue')
@@ -130,7 +131,7 @@ export async function startHttpServer(options: HttpServerOptions): Promise<HttpS
   return { port: portOf(server), close }
 }
 
-/** What Node does with a connection. */
+/** Captures Node's built-in connection handler, so that sockets can be passed to it later. */
 function ownListener(server: Server): (socket: Socket) => void {
   const listeners = server.listeners('connection')
   return socket => {
@@ -138,7 +139,7 @@ function ownListener(server: Server): (socket: Socket) => void {
   }
 }
 
-/** Connections come to Node's own listener only when there is more to them than plain requests. */
+/** Sends new connections to the fast path, which passes them to Node's handler when needed. */
 function plainFirst(server: Server, options: PlainOptions): PlainConnections {
   const plain = new PlainConnections(options)
   server.removeAllListeners('connection').on('connection', socket => {
@@ -148,13 +149,13 @@ function plainFirst(server: Server, options: PlainOptions): PlainConnections {
   return plain
 }
 
-/** Answers a request that does not come to the app. */
+/** Responds with an error to a request that never reaches the app. */
 function refuse(exchange: NodeExchange, refusal: Problem): void {
   exchange.begin(null)
   exchange.answer(problemAnswer(refusal, true))
 }
 
-/** What becomes of a request that Node's parser took. */
+/** Dispatches each request from Node's parser to the peer endpoint or the app. */
 function handlerOf(
   { shared, listener }: HttpApp,
   door: PeerDoor,
@@ -180,17 +181,17 @@ function nodeOptions(bounds: ServerBounds) {
     connectionsCheckingInterval: bounds.checkMs,
     keepAliveTimeout: bounds.keepAliveMs,
     noDelay: true,
-    /** Newer Nodes ask before they hand a connection over. */
+    /** Newer Node versions call this before they emit `upgrade`. */
     shouldUpgradeCallback: isChannelRequest,
     insecureHTTPParser: false,
-    // Checked by the app, which answers with problem+json.
+    // `headersProblem` checks the Host header, and responds with problem+json.
     requireHostHeader: false,
   }
 }
 
 function headersProblem(incoming: IncomingMessage): Problem | null {
   const { httpVersion } = incoming
-  // Some that only ask for health still speak HTTP/1.0, which has no such header.
+  // Some health checkers still speak HTTP/1.0, in which the Host header is optional.
   const { host = httpVersion === '1.0' ? '' : undefined } = incoming.headers
   if (host === undefined) return problem('bad-request', 'the Host header is missing')
   if (!isHost(host)) return problem('bad-request', 'the Host header is not valid')
@@ -201,8 +202,9 @@ function headersProblem(incoming: IncomingMessage): Problem | null {
 }
 
 /**
- * A wish to upgrade to anything but our channel is ignored. Older Nodes hand the connection over with
- * every such request, unparsed from its body on: it gets the same request back, without the wish.
+ * Rebuilds the request's bytes without the Upgrade header. Upgrades to anything but the peer
+ * channel are ignored, but older Node versions stop parsing at every such request. Node is
+ * therefore given the request again, followed by the unparsed bytes.
  */
 function withoutUpgrade(request: IncomingMessage, behind: Buffer): Buffer {
   const { method, url, httpVersion, rawHeaders } = request
@@ -215,8 +217,8 @@ function withoutUpgrade(request: IncomingMessage, behind: Buffer): Buffer {
 }
 
 /**
- * What is due on each connection: requests sent without waiting (pipelined) run one by one, and a
- * parser's error is never taken for the answer of an earlier one.
+ * Tracks the responses due on each connection, so that pipelined requests run one at a time and a
+ * parser error is never mistaken for the response to an earlier request.
  */
 class Connections {
   private readonly latest = new WeakMap<Duplex, Latest>()
@@ -226,7 +228,7 @@ class Connections {
     this.traffic = traffic
   }
 
-  /** Runs `work` when the request before it on the same connection is answered. */
+  /** Runs `work` once the previous request on the connection has its response. */
   inTurn(incoming: IncomingMessage, outgoing: ServerResponse, work: () => void): void {
     const { socket } = incoming
     const before = this.latest.get(socket)
@@ -249,7 +251,7 @@ class Connections {
     })
   }
 
-  /** Runs `work` when nothing is due on a connection that Node has handed over. */
+  /** Runs `work` once no response is due on a connection that Node has handed over. */
   whenAnswered(socket: Duplex, work: () => void): void {
     const last = this.latest.get(socket)?.outgoing
     if (last === undefined || last.closed) return work()
@@ -264,7 +266,8 @@ class Connections {
       socket.destroy()
       return
     }
-    // The request whose body failed gets this instead of its answer; it is counted already.
+    // If the error is in a body, it replaces that request's response; the request is already
+    // counted.
     if (latest === undefined || latest.incoming.complete) this.traffic.refused(found.code)
     socket.end(problemText(found), () => socket.destroy())
   }
@@ -273,11 +276,11 @@ class Connections {
 type Latest = {
   incoming: IncomingMessage
   outgoing: ServerResponse
-  /** Requests on the connection whose turn has not come. */
+  /** The number of pipelined requests that have not started. */
   waiting: number
 }
 
-/** An answer is due, or has begun, that the client would mistake the error for. */
+/** Whether a response is due or partly written, so that an error would be mistaken for it. */
 function mustBeSilent({ incoming, outgoing, waiting }: Latest): boolean {
   if (outgoing.writableEnded) return !outgoing.writableFinished
   return waiting > 0 || outgoing.headersSent || incoming.complete
@@ -298,7 +301,7 @@ function portOf(server: Server): number {
   return address === null || typeof address === 'string' ? 0 : address.port
 }
 
-/** Node watches a socket's errors no more once it is upgraded; `close` follows them. */
+/** Node stops handling a socket's errors after an upgrade. `close` follows each error. */
 function ignored(): void {}
 
 const IDLE_CHECK_MS = 25
@@ -321,7 +324,7 @@ function closed({ server, app, upgraded, plain, cutTls }: Closing, graceMs: numb
     }
     const idle = setInterval(() => {
       server.closeIdleConnections()
-      // Channels never end by themselves; they stay for as long as requests may need them.
+      // Peer channels never end by themselves. Keep them while client requests may need them.
       server.getConnections((_, count) => {
         if (count <= upgraded.size) cut()
       })

@@ -16,13 +16,13 @@ export type TlsListenerOptions = {
   readonly timeoutMs: number
 }
 
-/** The content type of a TLS handshake record. No HTTP method begins with it. */
+/** The content type of a TLS handshake record. No HTTP method begins with this byte. */
 const HANDSHAKE = 0x16
 
 /** TLS connections without a valid client certificate → what is wrong with it. */
 const uncertified = new WeakMap<object, string>()
 
-/** Why the peer token does not count on this connection; null if it does. */
+/** Returns why the peer token is not accepted on this connection, or null if it is. */
 export function peerCertificateProblem(connection: object | null): Problem | null {
   const fault = connection === null ? undefined : uncertified.get(connection)
   if (fault === undefined) return null
@@ -30,8 +30,8 @@ export function peerCertificateProblem(connection: object | null): Problem | nul
 }
 
 /**
- * Takes over the server's `connection` listeners, unless there is no certificate. Returns a function
- * that destroys all connections, including those that the HTTP server has not seen yet.
+ * Takes over the server's `connection` listeners, unless there is no certificate. Returns a
+ * function that destroys all connections, including those that the HTTP server has not seen yet.
  */
 export function serveTls(
   server: Server,

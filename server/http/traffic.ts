@@ -1,5 +1,5 @@
-// What goes through a node's HTTP side, counted in plain numbers that are read when metrics are asked
-// for. On the path of every request: no object is made.
+// Counters of a node's HTTP traffic, read when metrics are scraped. Every request updates them, so
+// they are plain numbers and updating them allocates nothing.
 
 import { assert } from '../base/assert.ts'
 import { ExemplarHistogram, LATENCY_SECONDS } from '../base/histogram.ts'
@@ -10,7 +10,7 @@ import { PROBLEM_CODES, type ProblemCode } from './gate/problem.ts'
 /** The requests that a shardkv group serves. */
 export const GROUP_OPS = [...OPERATION_NAMES, 'atomic', 'batch', 'list'] as const
 
-/** What a request asks for; `other` is all that no route has a name for, and what does not exist. */
+/** Operations for metrics. `other` covers routes without an `op`, and unknown paths. */
 export const REQUEST_OPS = [
   ...GROUP_OPS,
   ...([
@@ -41,7 +41,7 @@ export type BatchOpName = (typeof BATCH_OPS)[number]
 export const ANSWER_CODES: readonly string[] = ['ok', ...PROBLEM_CODES]
 const CODE_PLACES = new Map(ANSWER_CODES.map((code, place) => [code, place]))
 
-/** Problems that are ours: the request was right, and was not served. Alerts count them. */
+/** Problems that are the cluster's fault: a valid request was not served. Alerts count them. */
 export const FAILURES: readonly ProblemCode[] = [
   'internal',
   'no-leader',
@@ -53,22 +53,22 @@ export const FAILURES: readonly ProblemCode[] = [
   'disk-full',
 ]
 
-/** Problems of an operation that was run: their time is that of the operation. */
+/** Problems that result from running the operation, and so count towards its latency. */
 const RUN = new Set(['no-such-key', 'condition-failed'])
 
-/** How often each code was answered, by its place in ANSWER_CODES. */
+/** The number of responses with each code, indexed like RESPONSE_CODES. */
 type Codes = Float64Array
 
-/** One request that ends, as its exchange knows it. */
+/** The fields of an exchange that are counted when it ends. */
 type Passing = {
   readonly op: RequestOp
   /** ms of `performance.now()`. */
   readonly startedAt: number
-  /** Of its body. */
+  /** The size of the request body. */
   readonly heldBytes: number
 }
 
-/** What counts of an answer. */
+/** The fields of a response that are counted. */
 type Result = Pick<Answer, 'problem' | 'slot' | 'group'>
 
 export const WATCH_STATES = ['live', 'catching-up', 'stalled'] as const
@@ -81,8 +81,9 @@ export type WatchBacklog = {
 }
 
 /**
- * What a batch is counted as, given the codes of its operations (undefined: ok). Its status is 200 in any case, and a
- * Clerk batches by itself, so an outage would otherwise count as success.
+ * Returns the code under which a batch is counted, given its operations' codes (undefined: ok). A
+ * batch always has status 200 and the Clerk batches automatically, so an outage would otherwise
+ * count as success.
  */
 export function codeOfBatch(codes: ReadonlySet<ProblemCode | undefined>): ProblemCode | undefined {
   const all = [...codes]
@@ -91,12 +92,12 @@ export function codeOfBatch(codes: ReadonlySet<ProblemCode | undefined>): Proble
 }
 
 export class Traffic {
-  /** Requests that got in, and those that ended in whatever way. */
+  /** The numbers of requests that have begun, and that have ended in any way. */
   begun = 0
   ended = 0
-  /** Event streams under way; aborting them ends them. */
+  /** Open event streams. Aborting a controller ends its stream. */
   readonly streams = new Set<AbortController>()
-  /** Those of them that the cluster's own processes hold. */
+  /** The subset of `streams` opened by the cluster's own processes. */
   readonly internalStreams = new Set<AbortController>()
   /** reason → `reset` events sent to watches. */
   readonly watchResets = new Map<string, number>()
@@ -106,9 +107,9 @@ export class Traffic {
   /** Key operations that were run for this node's clients. */
   reads = 0
   writes = 0
-  /** Of the reads, those that ask for no safety. */
+  /** The subset of `reads` with `consistency=stale`. */
   staleReads = 0
-  /** op → duration in seconds, each marked with the slot that decided it where this group did. */
+  /** op → durations in seconds. Exemplars name the deciding slot, if this group decided. */
   readonly durations: ReadonlyMap<RequestOp, ExemplarHistogram>
   /** shard → reads and writes. */
   readonly shardOps = new Map<number, number>()
@@ -116,13 +117,13 @@ export class Traffic {
   private readonly codes = codesOf(REQUEST_OPS)
   private readonly batchCodes = codesOf(BATCH_OPS)
 
-  /** `gid`: the group whose slots mark durations. */
+  /** `gid` is the local group, whose slots serve as exemplars. */
   constructor(gid = -1) {
     this.gid = gid
     this.durations = new Map(REQUEST_OPS.map(op => [op, new ExemplarHistogram(LATENCY_SECONDS)]))
   }
 
-  /** `bytesOut`: of its answer's body. */
+  /** Counts a finished request. `bytesOut` is the size of the response body. */
   end(passing: Passing, answer: Result, bytesOut: number, nowMs = performance.now()): void {
     const { problem, slot, group } = answer
     const { op, startedAt, heldBytes } = passing
@@ -138,14 +139,14 @@ export class Traffic {
     else durations.addMarked(seconds, slot, nowMs)
   }
 
-  /** A request that no handler saw: Node's parser refused it. */
+  /** Counts a request that Node's parser rejected. */
   refused(code: string): void {
     this.begun += 1
     this.ended += 1
     count(this.codes.get('other'), code)
   }
 
-  /** A key operation that was run, whether asked for alone or in a batch. */
+  /** Counts a key operation that ran, alone or in a batch. */
   ran(shard: number, isRead: boolean, isStale: boolean): void {
     this.shardOps.set(shard, (this.shardOps.get(shard) ?? 0) + 1)
     if (!isRead) this.writes += 1
@@ -155,12 +156,12 @@ export class Traffic {
     }
   }
 
-  /** One operation of a batch request. */
+  /** Counts one operation of a batch. */
   batchOp(op: BatchOpName, code: string | undefined): void {
     count(this.batchCodes.get(op), code)
   }
 
-  /** Pairs of op and code that came up. */
+  /** The response count of each pair of op and code that has occurred. */
   answered(): Iterable<Answered> {
     return answeredOf(this.codes)
   }
@@ -176,7 +177,7 @@ function codesOf<Op extends string>(ops: readonly Op[]): ReadonlyMap<Op, Codes> 
   return new Map(ops.map(op => [op, new Float64Array(ANSWER_CODES.length)]))
 }
 
-/** `code`: of a problem; absent when all is well. */
+/** `code` is a problem's code, or undefined for success. */
 function count(codes: Codes | undefined, code?: string): void {
   const place = code === undefined ? 0 : CODE_PLACES.get(code)
   assert(codes !== undefined && place !== undefined, 'all operations and codes are counted')

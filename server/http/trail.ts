@@ -1,5 +1,6 @@
-// Which group to ask next for a key. Each names the owner by its own configuration, and one that waits for a move adopts
-// no newer one: so an older word may be the right one, and words may lead in a circle while yet another group serves.
+// Which group to ask next for a key. Each names the owner by its own configuration, and one that
+// waits for a move adopts no newer one: so an older word may be the right one, and words may lead
+// in a circle while yet another group serves.
 
 export type Group = { readonly gid: number; readonly servers: readonly string[] }
 export type Groups = Readonly<Record<string, readonly string[]>>
@@ -31,7 +32,9 @@ export class Trail {
     return group
   }
 
-  /** A third group can have the shard only if there is a configuration between those of the circle. */
+  /**
+   * A third group can have the shard only if there is a configuration between those of the circle.
+   */
   private anyOther(): Group | null {
     if (this.newestConfig - this.oldestConfig < 2) return null
     const others = Object.entries(this.groups())

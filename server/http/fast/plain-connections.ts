@@ -1,7 +1,9 @@
-// Connections whose requests are read without Node's HTTP parser, its request and response objects and
-// their streams: half of what a small request costs otherwise. Each begins here. The first bytes that
-// are not exactly one plain request of a hot route (plain-exchange.ts) take it to Node's own listener,
-// for good: so whatever is unusual, slow or wrong meets the parser, timers and bounds it always did.
+// The fast path. It serves requests without Node's HTTP parser, request and response objects and
+// streams, which make up half the cost of a small request.
+//
+// Every connection starts here. As soon as a read is not exactly one plain request
+// (plain-exchange.ts) for a hot route, the connection moves to Node's handler for good. Anything
+// unusual, slow or malformed therefore meets Node's parser, timeouts and limits.
 
 import type { Socket } from 'node:net'
 import { DirectWriter, readShared } from '../../sockets/direct.ts'
@@ -11,9 +13,9 @@ import { type PlainHead, type PlainLine, readPlainRequest } from './plain-exchan
 
 export type PlainOptions = Pick<HttpApp, 'shared'> & {
   readonly router: Router
-  /** Node's own listener. */
+  /** Node's built-in connection handler. */
   readonly toNode: (socket: Socket) => void
-  /** How often idle connections are looked at. */
+  /** The interval of the check for idle connections. */
   readonly checkMs: number
   readonly keepAliveMs: number
 }
@@ -36,7 +38,7 @@ export class PlainConnections {
     this.open.add(connection)
   }
 
-  /** Those on which nothing is under way; the others end with their answer when the app is closing. */
+  /** Closes idle connections at shutdown. Busy ones close after their response. */
   closeIdle(): void {
     clearInterval(this.timer)
     for (const connection of this.open) if (!connection.isBusy) connection.cut()
@@ -47,24 +49,26 @@ export class PlainConnections {
   }
 }
 
-/** What the last request of any connection said: nearly all connections of a program say the same. */
+/**
+ * The head of the last request on any connection. One program's connections mostly send the same.
+ */
 let latest: PlainHead | null = null
 
 class PlainConnection implements PlainLine {
   readonly socket: Socket
   readonly shared: ExchangeShared
-  /** A request is under way. */
+  /** A request is in flight. */
   isBusy = false
   private readonly writer: DirectWriter
   private readonly options: PlainOptions
   private readonly onLeft: () => void
   private readonly readByEvents: () => void
   private head: PlainHead | null = null
-  /** More came before the answer: it waits in the socket. */
+  /** More bytes arrived before the response was sent, and wait in the socket. */
   private isAhead = false
-  /** Checks since it came or was last answered. */
+  /** Idle checks since the connection opened or last sent a response. */
   private idleChecks = 0
-  /** An answer that is about to leave. */
+  /** The response that `sendSoon` has queued. */
   private text = ''
 
   constructor(socket: Socket, options: PlainOptions, onLeft: () => void) {
@@ -85,16 +89,16 @@ class PlainConnection implements PlainLine {
   check(): void {
     if (this.isBusy) return
     this.idleChecks += 1
-    // It may have come, or been answered, right before.
+    // The connection may have been active just before the first check.
     if (this.idleChecks === 1) return
-    // One that is silent from the start is Node's to time out.
+    // Let Node time out a connection that has never sent a request.
     if (this.head === null) return this.leave(null)
     const { checkMs, keepAliveMs } = this.options
-    // That also ends one whose client does not read its answer.
+    // This also closes a connection whose client does not read its response.
     if ((this.idleChecks - 1) * checkMs > keepAliveMs) this.cut()
   }
 
-  /** The bytes may be others afterwards. */
+  /** `bytes` is a shared read buffer, valid only during this call. */
   private readonly onData = (bytes: Buffer): void => {
     if (this.isBusy) {
       this.isAhead = true
@@ -102,10 +106,10 @@ class PlainConnection implements PlainLine {
       this.socket.unshift(Buffer.from(bytes))
       return
     }
-    // Who asks on without reading must not pile up answers here: Node stops listening to it.
+    // Responses must not pile up for a client that does not read them. Node applies backpressure.
     const isRead = !this.writer.isBehind
     const exchange = isRead ? readPlainRequest(this, bytes, this.head ?? latest) : null
-    // Node leaves out the body of an answer to HEAD.
+    // Leave HEAD to Node, which omits the response body.
     if (exchange === null || exchange.method === 'HEAD') return this.leave(bytes)
     const { router } = this.options
     const route = router.find(exchange)
@@ -146,12 +150,12 @@ class PlainConnection implements PlainLine {
     else if (this.isAhead) this.leave(null)
   }
 
-  /** As Node does it: who ends its side is not answered any more. */
+  /** Like Node, send no further response to a client that has closed its side. */
   private readonly onEnd = (): void => {
     this.socket.end()
   }
 
-  /** Gives the connection to Node, with what was not served of it. */
+  /** Passes the connection to Node's handler, together with the unserved bytes. */
   private leave(bytes: Buffer | null): void {
     const { socket } = this
     this.onLeft()
@@ -166,18 +170,18 @@ class PlainConnection implements PlainLine {
 }
 
 /**
- * Small answers leave a few at a time: the system's call that sends one takes the processor's caches from
- * what makes the next, and wakes a client that would otherwise find several answers at once. More of them
- * would keep the first client waiting for longer than it gains.
+ * Small responses are written in batches of this many. Each write system call evicts the CPU caches
+ * needed to build the next response, and wakes a client that could have read several responses at
+ * once. A larger batch would delay the first client by more than it saves.
  */
 const TOGETHER = 8
 
 const waiting: PlainConnection[] = []
 
-/** Before this turn of the event loop ends. */
+/** Writes the queued responses. Runs before the current event-loop turn ends. */
 function sendAll(): void {
   for (const connection of waiting.splice(0)) connection.sendNow()
 }
 
-/** `close` follows. */
+/** A socket error needs no handling: `close` follows and cleans up. */
 function ignored(): void {}

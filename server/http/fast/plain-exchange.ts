@@ -1,7 +1,10 @@
-// The request that nearly all load consists of, read straight from a socket's bytes: HTTP/1.1, whole, and
-// with nothing in its head that asks for more than an answer. This is no parser of HTTP: what it does not
-// take, for whatever reason, goes to Node's. So it may be as strict as it likes, but must never take what
-// Node would refuse, or read otherwise. The answer has the bytes that Node's own response would have.
+// Reads a plain request directly from a socket's bytes. A plain request is HTTP/1.1, arrives
+// complete in one read, and has no header that affects framing or the connection. Nearly all load
+// consists of such requests.
+//
+// This is not a full HTTP parser: whatever it declines goes to Node's. It may therefore be
+// arbitrarily strict, but must never accept a request that Node would reject or read differently.
+// Responses have the same bytes that Node would write.
 
 import type { Socket } from 'node:net'
 import { assert } from '../../base/assert.ts'
@@ -20,7 +23,7 @@ import { KEEP_ALIVE_MS, PLAIN_HEAD_BYTES_MAX, PLAIN_TEXT_BYTES_MAX } from '../ga
 import type { Problem } from '../gate/problem.ts'
 import { isHost } from '../gate/target.ts'
 
-/** What a request says behind its target. Most requests of a connection say the same. */
+/** The part of a request between target and body. It rarely changes within a connection. */
 export type PlainHead = {
   /** As received, from the space before the version to the empty line. */
   readonly text: string
@@ -29,16 +32,16 @@ export type PlainHead = {
   readonly bodyLength: number
 }
 
-/** Where a request came from, and where its answer goes. */
+/** The connection that a request arrived on. */
 export interface PlainLine {
   readonly socket: Socket
   readonly shared: ExchangeShared
-  /** `text`: a small answer, as characters of its bytes. */
+  /** Queues a small response. `text` has one character per byte. */
   sendSoon(text: string): void
   send(head: string, body: string | Uint8Array): void
 }
 
-/** Null: Node's. `known`: the head of an earlier request, which need not be read again. */
+/** Returns null if Node must parse the request. `known` is an earlier head, reused if identical. */
 export function readPlainRequest(
   line: PlainLine,
   bytes: Buffer,
@@ -55,7 +58,7 @@ export function readPlainRequest(
   if (bodyAt + head.bodyLength !== bytes.length) return null
   const text = bytes.toString('latin1', 0, headAt)
   const [method, target] = [text.slice(0, targetAt - 1), text.slice(targetAt)]
-  // The next request of any connection may be read into the same memory.
+  // Copy the body: the next request of any connection may be read into the same memory.
   const body = head.bodyLength === 0 ? EMPTY : Buffer.from(bytes.subarray(bodyAt))
   return new PlainExchange(line, { method, target, head, body })
 }
@@ -70,7 +73,7 @@ function endOfWord(bytes: Buffer, at: number): number {
 const [SPACE, DELETE] = [0x20, 0x7f]
 const HEAD = /^ HTTP\/1\.1\r\n(?:[\w!#$%&'*+.^`|~-]+:[ -~]*\r\n)+\r\n$/
 const LENGTH = /^(?:0|[1-9]\d{0,7})$/
-/** They change what a message is, or what is to become of its connection. */
+/** Headers that change the framing or the connection's state. Such requests are left to Node. */
 const NODES_OWN = ['transfer-encoding', 'expect', 'upgrade', 'proxy-connection', 'trailer', 'te']
 
 function readHead(bytes: Buffer, at: number): PlainHead | null {
@@ -87,7 +90,7 @@ function readHead(bytes: Buffer, at: number): PlainHead | null {
   return LENGTH.test(length) ? { text, fields, bodyLength: Number(length) } : null
 }
 
-/** Null where a name comes twice: what that means depends on the name. */
+/** Returns null if a header is repeated, since the meaning of that depends on the header. */
 function fieldsOf(text: string): ReadonlyMap<string, string> | null {
   const fields = new Map<string, string>()
   let at = text.indexOf('\r\n') + 2
@@ -108,7 +111,7 @@ type Received = {
   readonly body: Buffer
 }
 
-/** For hot routes alone: their headers are numbers and texts of ours, without line breaks. */
+/** Only for hot routes, whose response headers are known to contain no line breaks. */
 export class PlainExchange extends Exchange {
   readonly head: PlainHead
   private readonly line: PlainLine
@@ -156,7 +159,7 @@ export class PlainExchange extends Exchange {
   }
 }
 
-/** With the empty line. In the order in which Node writes it. */
+/** Formats the status line, the headers in Node's order, and the empty line. */
 function headOf(answer: Answer, length: number, isLast: boolean): string {
   const { status, common, headers, body } = answer
   let text = `${statusLine(status)}${common?.text ?? ''}${headerLines(headers)}`
@@ -168,7 +171,7 @@ function headOf(answer: Answer, length: number, isLast: boolean): string {
 const LAST = 'Connection: close\r\n\r\n'
 const GOES_ON = `Connection: keep-alive\r\nKeep-Alive: timeout=${KEEP_ALIVE_MS / 1000}\r\n\r\n`
 
-/** What all answers say last. They have the time: they are forgotten when the next second begins. */
+/** The final headers of every response. They include the date, so the cache lasts one second. */
 let ends: ReturnType<typeof datedEnds> | null = null
 
 function datedEnds() {

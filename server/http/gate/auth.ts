@@ -1,6 +1,7 @@
-// Who may do what. Bearer tokens of at least 128 random bits, known by their SHA-256 alone, so
-// the time of a lookup reveals nothing about a token itself. Replicas have a credential
-// of their own: a client's token opens no peer route, and a peer's no other.
+// Authentication and authorization. Bearer tokens have at least 128 random bits and are looked up
+// by their SHA-256, so the lookup time reveals nothing about a token. Replicas have a separate peer
+// token. Client tokens do not open the peer endpoint, and the peer token opens only the routes
+// marked `isForPeers`.
 
 import { createHash, createHmac, randomBytes, timingSafeEqual } from 'node:crypto'
 import { includesRole, type Role, type TokenRecord } from '../../base/tokens.ts'
@@ -13,15 +14,15 @@ export type { Role, TokenRecord }
 export type Grant = {
   readonly name: string
   readonly role: Role
-  /** Characters of UTF-8 bytes; '' for all keys. */
+  /** One character per UTF-8 byte; '' allows all keys. */
   readonly keyPrefix: string
 }
 
 export interface Auth {
   authenticate(caller: Caller): Grant | Problem
-  /** Whether this is the credential of this cluster's replicas; counts refusals too. */
+  /** Returns null if the caller has the peer token. Failures count towards the rate limit. */
   peerProblem(caller: Caller): Problem | null
-  /** The same question where others may come too: nothing is counted. */
+  /** Like `peerProblem`, for routes that clients also use: failures are not counted. */
   isPeer(caller: Caller): boolean
   /** Also applies to open connections. `ended`: hash → why a former token is refused. */
   replaceTokens(tokens: readonly TokenRecord[], ended?: ReadonlyMap<string, string>): void
@@ -32,13 +33,13 @@ export interface Auth {
 export type Caller = {
   readonly authorization: string | undefined
   readonly remoteAddress: string
-  /** Same object for one connection, which need not prove the same token again; or null. */
+  /** Identifies the connection, to cache its token check. Null disables the cache. */
   readonly connection: object | null
 }
 
 export type AuthOptions = {
   readonly tokens: readonly TokenRecord[]
-  /** Credentials with which peers are let in; none where there are no peers. */
+  /** The accepted peer tokens; empty in a process without peers. */
   readonly peerTokens: () => readonly string[]
   readonly nowMs?: () => number
 }
@@ -52,12 +53,13 @@ export function hashToken(token: string): string {
   return createHash('sha256').update(token).digest('hex')
 }
 
-/** Of the token from `dashboardToken`. */
+/** The grant of the token that `dashboardToken` derives. */
 export const DASHBOARD_GRANT: Grant = { name: 'dashboard', role: 'reader', keyPrefix: '' }
 
 /**
- * The reader token with which the dashboard polls. Every node can derive it, so it needs no setup and
- * works while the shardmasters are down; it does not reveal the peer token, and changes with it.
+ * The reader token with which the dashboard polls. Every node can derive it, so it needs no setup
+ * and works while the shardmasters are down; it does not reveal the peer token, and changes with
+ * it.
  */
 export function dashboardToken(peerToken: string): string {
   return createHmac('sha256', peerToken).update('shardglass: dashboard reader').digest('base64url')
@@ -80,7 +82,7 @@ export function createAuth(options: AuthOptions): Auth {
       // Not remembered for the connection: it must end when the peer token is replaced.
       if (options.peerTokens().some(peer => hashToken(dashboardToken(peer)) === hash))
         return DASHBOARD_GRANT
-      // A former token is no guess, and a 429 would make its client retry.
+      // A revoked or expired token is not a guess, and a 429 would make its client retry.
       const reason = ended?.get(hash)
       return reason === undefined ? refusals.refuse(caller, token === null) : unauthorized(reason)
     }
@@ -144,17 +146,17 @@ function bearerToken(authorization: string | undefined): string | null {
   return /^bearer +([A-Za-z0-9._~+/=-]{1,512})$/i.exec(authorization ?? '')?.[1] ?? null
 }
 
-/** Counts refused tokens per address and minute. Right tokens pass all the same. */
+/** Rate-limits invalid tokens per address and minute. Valid tokens are never limited. */
 class Refusals {
   private readonly nowMs: () => number
-  /** address → refusals in the minute that began at `since`. */
+  /** address → failures in the minute that began at `since`. */
   private readonly counts = new Map<string, { since: number; count: number }>()
 
   constructor(nowMs: () => number) {
     this.nowMs = nowMs
   }
 
-  /** `isAbsent`: there was no token at all, which guesses nothing and is not counted. */
+  /** `isAbsent`: the request had no token, which is not a guess and is not counted. */
   refuse(caller: Caller, isAbsent: boolean): Problem {
     const leftMs = isAbsent ? 0 : this.count(caller.remoteAddress)
     if (leftMs > 0) {
@@ -166,7 +168,7 @@ class Refusals {
       : unauthorized('the token is not known')
   }
 
-  /** Ms until the address may try again; 0 when it is within bounds. */
+  /** Counts a failure. Returns the ms until the address may retry, or 0 if within the limit. */
   private count(address: string): number {
     const now = this.nowMs()
     const entry = this.counts.get(address)

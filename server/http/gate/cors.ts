@@ -1,24 +1,23 @@
-// Pages of other origins: what a browser has to be told before it lets their scripts ask a node and read
-// its answers (the CORS protocol of the Fetch standard). Nobody else looks at these headers. A page needs a
-// token all the same.
+// The CORS headers (see the Fetch standard) that let scripts of allowed origins call a node and
+// read its responses. Only browsers use these headers, and a script still needs a token.
 
 import type { Exchange } from '../exchange.ts'
 
-/** What of an answer scripts may read beside its body. */
+/** The response headers that scripts may read. */
 const EXPOSED = [
   ...['ETag', 'Retry-After', 'traceparent', 'tracestate', 'Shardglass-Config', 'Shardglass-Shard'],
   ...['Shardglass-Group', 'Shardglass-Slot', 'Shardglass-Stale-Ms', 'Shardglass-TTL'],
   'Idempotent-Replayed',
 ].join(', ')
 
-/** Browsers ask anew after so many seconds, some sooner. */
+/** How long a browser may cache a preflight response. Some browsers use less. */
 const PREFLIGHT_SECONDS = '3600'
 const HEADER_NAMES = /^[\w-]+(?:, ?[\w-]+)*$/
 
 export class Cors {
   private readonly origins: ReadonlySet<string>
 
-  /** `*` among them: any. */
+  /** The origin `*` allows every origin. */
   constructor(origins: readonly string[]) {
     this.origins = new Set(origins)
   }
@@ -27,11 +26,11 @@ export class Cors {
     return this.origins.has('*') || this.origins.has(origin)
   }
 
-  /** Names and values for the answer to an allowed origin. */
+  /** Returns the response headers for an allowed origin, as a flat list. */
   headersFor(origin: string): readonly string[] {
     const headers = ['Access-Control-Expose-Headers', EXPOSED]
     if (this.origins.has('*')) return ['Access-Control-Allow-Origin', '*', ...headers]
-    // Credentials are what a proxy before the node may want, such as its cookies: for named origins alone.
+    // A proxy in front of the node may need cookies. Allow credentials for named origins only.
     return [
       ...['Access-Control-Allow-Origin', origin],
       ...['Access-Control-Allow-Credentials', 'true', 'Vary', 'Origin', ...headers],
@@ -39,7 +38,7 @@ export class Cors {
   }
 }
 
-/** What the answer to `OPTIONS` says to a browser that asks before it sends a request. */
+/** Returns the headers of the response to a browser's preflight `OPTIONS` request. */
 export function preflightHeaders(exchange: Exchange, methods: string): readonly string[] {
   const asked = exchange.header('access-control-request-headers') ?? ''
   const names = HEADER_NAMES.test(asked) ? ['Access-Control-Allow-Headers', asked] : []

@@ -1,5 +1,5 @@
-// What the headers of a request ask for, strictly: what is not understood completely is refused, never
-// guessed, and refusals repeat no value of the request.
+// Parses request headers strictly: a value that is not fully understood is rejected, never guessed
+// at. Error messages do not echo values from the request.
 
 import { createHash } from 'node:crypto'
 import { CLIENT_OUTSTANDING_MAX, REQUEST_TIMEOUT_MS } from '../../base/limits.ts'
@@ -11,15 +11,15 @@ import { NUMBER_MAX, NUMBERED_MAX, REQUEST_TIMEOUT_MS_MAX } from './bounds.ts'
 import { scoped } from './labels.ts'
 import { type Problem, problem } from './problem.ts'
 
-/** Version, ids, flags, and what later versions have behind them. */
+/** Captures the version, the ids, the flags, and any fields that later versions append. */
 const TRACE_PARENT =
   /^(?!ff)([0-9a-f]{2})-((?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]{16})-([0-9a-f]{2})(-.*)?$/
-/** As much as all that pass it on have to keep. */
+/** The standard requires propagating up to 512 characters. */
 const TRACE_STATE = /^[\t -~]{1,512}$/
 
-/** What the headers of a request say about its way. */
+/** The gateway options that a request's headers select. */
 export type Terms = {
-  /** The client routes by itself: answer here, or tell it where to go. */
+  /** The client does its own routing: serve the request here or redirect the client. */
   readonly isDirect: boolean
   readonly deadlineMs: number
 }
@@ -49,8 +49,8 @@ function deadlineOf(exchange: Exchange): number | Problem {
 }
 
 /**
- * A valid W3C trace parent, null otherwise: an invalid one is to be ignored, not refused. Of a later version
- * that is known which this one has: the ids, and whether the caller keeps its part.
+ * Returns the request's W3C traceparent, or null if it is missing or invalid: the standard says to
+ * ignore an invalid one. A later version is reduced to version 00: the ids and the sampled flag.
  */
 export function traceParentOf(exchange: Exchange): string | null {
   const header = exchange.header('traceparent')
@@ -61,15 +61,15 @@ export function traceParentOf(exchange: Exchange): string | null {
   return `00-${ids}-0${Number.parseInt(flags, 16) & 1}`
 }
 
-/** What the systems before this one have written down beside it; null: nothing. */
+/** Returns the request's W3C tracestate, or null if it is missing or invalid. */
 export function traceStateOf(exchange: Exchange): string | null {
   const header = exchange.header('tracestate')
   return header !== undefined && TRACE_STATE.test(header) ? header : null
 }
 
 /**
- * What is sent in parts, or packed for its way, would be stored as if it were the whole: null when a body
- * is all that there is.
+ * Rejects a partial or transfer-encoded body, which would be stored as if it were the whole value.
+ * Returns null for a complete, plain body.
  */
 export function partProblem(exchange: Exchange): Problem | null {
   if (exchange.header('content-range') !== undefined) {
@@ -81,34 +81,36 @@ export function partProblem(exchange: Exchange): Problem | null {
   return problem('unsupported-media-type', 'Transfer-Encoding can only be chunked: send it plain')
 }
 
-/** A body that is compressed would be stored as it is; null when it is not. */
+/** Rejects a compressed body, which would be stored compressed. Otherwise returns null. */
 export function encodingProblem(exchange: Exchange): Problem | null {
   const encoding = exchange.header('content-encoding')
   if (encoding === undefined || encoding.toLowerCase() === 'identity') return null
   return problem('unsupported-media-type', 'Content-Encoding is not supported: send it plain')
 }
 
-/** Null for none, and for one that JavaScript would round. */
+/** Returns null if there are no digits, or if the number exceeds NUMBER_MAX. */
 export function exactNumber(digits: string | undefined): number | null {
   if (digits === undefined) return null
   const value = Number(digits)
   return value <= NUMBER_MAX ? value : null
 }
 
-// Conditional requests (RFC 9110 §13): what the entity tags in If-Match and If-None-Match ask of a key or
-// of the configuration. A tag is a version in quotes; version 0 means that the key is absent.
+// Conditional requests (RFC 9110 §13) on a key or the configuration. An entity tag in If-Match or
+// If-None-Match is a version in quotes. Version 0 means that the key is absent.
 
 const VERSION_TAG = /^(W\/)?"(\d{1,16})"$/
 const CONFIG_TAG = /^(W\/)?"config-(\d{1,16})"$/
 export const NO_CONDITION: Condition = { type: 'none' }
 
-/** What a list of tags asks for: one of the versions. */
+/** The alternatives in a list of tags. Any one of them satisfies the request. */
 export type AnyOf<T> = { readonly first: T; readonly others: readonly T[] }
 
-/** No key and no configuration has it: such a condition fails, and its answer says what is there. */
+/**
+ * A version that never occurs. A condition on it fails, and the response has the actual version.
+ */
 const NEVER = NUMBER_MAX
 
-/** `If-Match: "v", …`, `If-Match: *`, `If-None-Match: *`, or none of them. */
+/** Parses `If-Match: "v", …`, `If-Match: *` or `If-None-Match: *`, if present. */
 export function conditionsOf(exchange: Exchange): AnyOf<Condition> | Problem {
   const match = exchange.header('if-match')
   const noneMatch = exchange.header('if-none-match')
@@ -135,7 +137,7 @@ function versionCondition(version: number): Condition {
   return version === 0 ? { type: 'ifAbsent' } : { type: 'ifVersion', version }
 }
 
-/** The condition among these that a key with this version, 0 for none, fulfils. */
+/** Returns the first condition that a key at this version (0: absent) satisfies. */
 export function fulfilledBy(
   version: number,
   conditions: readonly Condition[],
@@ -145,12 +147,12 @@ export function fulfilledBy(
   )
 }
 
-/** All its tags were weak: they say that a value is about the same, and a write has to know. */
+/** Whether the condition came from weak tags only, which can never match for a write. */
 export function isNever(condition: Condition): boolean {
   return condition.type === 'ifVersion' && condition.version === NEVER
 }
 
-/** `If-Match: "config-N", …`; null when there is none. */
+/** Parses `If-Match: "config-N", …`. Returns null if the header is absent. */
 export function configConditionsOf(exchange: Exchange): AnyOf<number> | null | Problem {
   const match = exchange.header('if-match')
   if (match === undefined) return null
@@ -158,7 +160,9 @@ export function configConditionsOf(exchange: Exchange): AnyOf<number> | null | P
   return strongNumbers(match, CONFIG_TAG) ?? problem('bad-request', detail)
 }
 
-/** The numbers in a list of tags but for weak ones, which match nothing here; null: it is no such list. */
+/**
+ * Parses a list of tags, skipping weak ones, which never match. Returns null if it is malformed.
+ */
 function strongNumbers(header: string, pattern: RegExp): AnyOf<number> | null {
   const numbers: number[] = []
   for (const tag of header.split(',')) {
@@ -171,7 +175,7 @@ function strongNumbers(header: string, pattern: RegExp): AnyOf<number> | null {
   return { first, others }
 }
 
-/** The answer to a read whose answer has this tag, or 304; null where If-Match does not hold. */
+/** Applies a read's conditions. Returns the response, a 304, or null if If-Match fails. */
 export function judgedRead(exchange: Exchange, answer: Answer, etag: string): Answer | null {
   const match = exchange.header('if-match')
   if (match !== undefined && match !== '*' && !tagsOf(match).includes(etag)) return null
@@ -185,19 +189,20 @@ function tagsOf(header: string): readonly string[] {
   return header.split(',').map(tag => tag.trim())
 }
 
-// `Idempotency-Key`: by what a request is known when it comes again. The log knows a request by its client
-// and a number that grows (session.ts). Whoever has no numbers, such as most gateways and libraries, draws
-// a key for each request: it stands for a client with that request alone.
+// `Idempotency-Key` identifies a request across retries. Sessions (replica/) identify a request by
+// a client name and an increasing number. Most proxies and libraries send a random key for each
+// request instead. Such a key is treated as a client that sends only one request.
 
 const NUMBERED = /^([A-Za-z0-9._-]{1,64})\/([1-9]\d{0,15})$/
-/** A string of RFC 9651, as the drafts about this header have it. */
+/** A quoted string of RFC 9651, as the IETF draft of this header specifies. */
 const QUOTED = /^"((?:[ !#-[\]-~]|\\["\\]){1,255})"$/
-/** The same without its quotes. A slash would be a mistake in client/number, a comma a repeated header. */
+/** An unquoted key. A slash suggests a mistyped client/number, and a comma a repeated header. */
 const BARE = /^(?!.*[/,"\\])[ -~]{1,255}$/
 
 /**
- * What the client calls its request, null when it gives it no name. Of numbered ones, what it says is over
- * (`Shardglass-Acked`) holds; else all but the last CLIENT_OUTSTANDING_MAX numbers.
+ * Returns the id that the client gave the request, or null if it gave none. For client/number,
+ * `Shardglass-Acked` states which numbers will not be retried. The default is all but the last
+ * CLIENT_OUTSTANDING_MAX.
  */
 export function requestIdOf(exchange: Exchange): RequestId | null | Problem {
   const header = exchange.header('idempotency-key')
@@ -223,7 +228,7 @@ export function requestIdOf(exchange: Exchange): RequestId | null | Problem {
   return { client, number, acked }
 }
 
-/** The same for operations on keys, where the name is scoped by the token's prefix. */
+/** Like `requestIdOf` for key operations, where the id is scoped by the token's key prefix. */
 export function sessionOf(exchange: Exchange): RequestId | null | Problem {
   const id = requestIdOf(exchange)
   if (id === null || 'code' in id || !exchange.grant) return id
@@ -239,24 +244,25 @@ function drawnOf(header: string): RequestId | Problem {
   return problem('bad-request', detail)
 }
 
-/** The same at every node: a request is repeated anywhere. */
+/** Derives a request id from a name. Every node derives the same, since a retry may go anywhere. */
 export function requestNamed(name: string, label?: string): RequestId {
   const client = `k-${createHash('sha256').update(name).digest('base64url')}`
   return { client, number: 1, acked: 0, ...(label !== undefined && { label }) }
 }
 
-/** What writes are known by. */
+/** The request id under which writes are submitted. */
 export type Numbered = {
   readonly session: RequestId
-  /** Whether the node has chosen it. */
+  /** Whether the node assigned the id, rather than the client. */
   readonly isOwn: boolean
-  /** Their outcomes are told: they are not sent again. */
+  /** Frees the numbers. Call it once the outcomes are known and the writes will not be resent. */
   release(): void
 }
 
 /**
- * The client's number, or else the node's own: so that it can repeat a write at another replica, and each
- * still runs at most once. `count` numbers follow each other. Null when too many writes are under way.
+ * Returns the client's id, or else assigns `count` consecutive numbers, so that the node can retry
+ * a write at another replica and still run it at most once. Returns null if too many writes are in
+ * flight.
  */
 export function numberedBy(own: Numbering, given: RequestId | null, count = 1): Numbered | null {
   if (given !== null) return { session: given, isOwn: false, release: () => {} }

@@ -1,5 +1,5 @@
-// Bodies of requests, JSON above all: what is not understood completely is refused, and refusals repeat no
-// value of the request.
+// Reads request bodies and validates JSON strictly. Error messages do not echo values from the
+// request.
 
 import { isUtf8 } from 'node:buffer'
 import type { z } from 'zod'
@@ -53,8 +53,9 @@ export function decodeJson<T extends z.ZodType>(body: Buffer, schema: T): z.outp
 }
 
 /**
- * How many members the text names, doubled ones too. Counted before anything is parsed: a megabyte of tiny
- * members would block the process, and of two members with one name JSON.parse silently keeps the last.
+ * Counts the object members in the text, including duplicates, and enforces the size limits. This
+ * runs before parsing: a megabyte of tiny members would block the process, and JSON.parse silently
+ * keeps only the last of two members with the same name.
  */
 function membersIn(body: Buffer): number | Problem {
   if (!isUtf8(body)) return problem('bad-request', 'the body is not valid UTF-8')
@@ -96,7 +97,7 @@ function countMembers(value: unknown): number {
   return members
 }
 
-/** Where and what kind, without the value. Names of fields in the path are the schema's own. */
+/** Describes an issue without quoting the request. The path holds only the schema's field names. */
 function issueText(issue: z.core.$ZodIssue | undefined): string {
   if (issue === undefined) return 'the body does not have the expected shape'
   const place = issue.path.length === 0 ? 'the body' : issue.path.join('.')

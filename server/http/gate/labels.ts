@@ -1,5 +1,6 @@
-// The labels (replica/session-label.ts) of requests that carry an `Idempotency-Key`. Every node computes
-// the same label for the same request, and shards store it, so these hashes must never change.
+// The labels (replica/session-label.ts) of requests that carry an `Idempotency-Key`. Every node
+// computes the same label for the same request, and shards store it, so these hashes must never
+// change.
 
 import { createHash } from 'node:crypto'
 import { isGeneratedName } from '../../client/numbering.ts'
@@ -10,15 +11,15 @@ import type { BatchOp } from '../../shardkv/wire/batch-form.ts'
 /** The client name that stands for a UUID or a quoted string: see `requestNamed`. */
 const ONE_REQUEST = /^k-[\w-]{43}$/
 
-/** Scopes the request to the tokens of one key prefix. A Clerk's random name is unique without that. */
+/** Scopes a request id to the tokens of one key prefix. A Clerk's random name needs no scope. */
 export function scoped(id: RequestId, keyPrefix: string): RequestId {
   if (isGeneratedName(id.client)) return id
   return { ...id, label: keyPrefix === '' ? '#all' : `#${digest(keyPrefix)}` }
 }
 
 /**
- * Binds a UUID to all operations of its batch. A shard sees only its own, by position, and could not
- * tell a changed batch from the rest of the first one.
+ * Binds a UUID to all operations of its batch. A shard sees only its own operations, by position,
+ * and could not otherwise tell a changed batch from the remainder of the original.
  */
 export function boundTo(id: RequestId, ops: readonly BatchOp<string>[]): RequestId {
   if (id.label === undefined || ops.length === 1 || !ONE_REQUEST.test(id.client)) return id

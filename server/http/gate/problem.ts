@@ -1,5 +1,5 @@
-// Every error that leaves this process: RFC 9457 problem+json. Where the request could have changed
-// something, `outcome` says whether it did: `not_applied` for certain, or `unknown` (it may yet).
+// The API's errors, as RFC 9457 problem+json. If the request could have changed state, `outcome` is
+// `not_applied` (it certainly did not) or `unknown` (it may have, or still may).
 
 import { randomBytes } from 'node:crypto'
 import { unreachable } from '../../base/assert.ts'
@@ -42,14 +42,14 @@ const TITLES = {
 export type ProblemCode = keyof typeof TITLES
 export const PROBLEM_CODES: readonly string[] = Object.keys(TITLES)
 
-/** What happened to the effect of a request that failed. */
+/** Whether a failed request took effect. */
 export type Outcome = 'not_applied' | 'unknown'
 
 export type Problem = {
   readonly type: 'problem'
   readonly code: ProblemCode
   readonly detail: string
-  /** Null: as the caller of `problemAnswer` knows it. */
+  /** Null defaults to `not_applied`. */
   readonly outcome: Outcome | null
   /** Further members, such as the `config` of a wrong-group. */
   readonly members: Readonly<Record<string, unknown>>
@@ -109,7 +109,7 @@ export function problemBody(found: Problem, mayChange: boolean): Readonly<Record
   return { type, title, status, detail: found.detail, ...outcome, ...found.members }
 }
 
-/** The whole error answer; `instance` is the same nowhere else, so that logs can name it. */
+/** Builds an error response. Its `instance` is unique, so that logs can refer to it. */
 export function problemAnswer(found: Problem, mayChange: boolean) {
   const body = JSON.stringify({ ...problemBody(found, mayChange), instance: nextInstance() })
   const headers = [...PROBLEM_HEADERS, ...found.headers]
@@ -127,10 +127,10 @@ type Refusal = {
     | 'sessionExpired'
 }
 
-/** Details for people. */
+/** The `detail` texts of `rejectionProblem`, which differ for keys and configurations. */
 export type RefusalWords = {
   readonly unreached: string
-  /** What to do after silence. */
+  /** Advice for a request that timed out. */
   readonly repeat: string
   readonly mismatch: string
   readonly expired: string
@@ -138,8 +138,8 @@ export type RefusalWords = {
 }
 
 /**
- * What a client hears where a replica refused its request, or none answered: the same of keys and of
- * configurations, in the words of each. `isDefinite` false: it may have an effect yet.
+ * Maps a replica's rejection, or a timeout, to a problem. Shared by the key and configuration
+ * routes. If `isDefinite` is false, the request may still take effect.
  */
 export function refusalProblem(
   { type }: Refusal,
@@ -166,7 +166,7 @@ export function refusalProblem(
   }
 }
 
-/** What Node's HTTP parser refused, by its error code. */
+/** Maps an error code of Node's HTTP parser to a problem. */
 export function parserProblem(code: string | undefined): Problem {
   switch (code) {
     case 'HPE_HEADER_OVERFLOW':

@@ -1,6 +1,6 @@
-// The raw request target, taken apart exactly once. URL parsers collapse dot segments, replace `\`
-// and decode what they like: a write would go to another key than the client meant. So the routes
-// work on the target as it was received, and what any such parser would rewrite is refused.
+// Parses the raw request target. URL parsers collapse dot segments, replace `\` and decode
+// selectively, which could send a write to the wrong key. The routes therefore use the target as
+// received, and a target that such a parser would rewrite is rejected.
 
 import { isUtf8 } from 'node:buffer'
 import type { ByteString } from '../../base/bytes.ts'
@@ -10,14 +10,14 @@ import { type Problem, problem } from './problem.ts'
 /** Path and query as received; neither is decoded. */
 export type Target = { readonly path: string; readonly query: string }
 
-/** Names with their decoded values, as characters of bytes. */
+/** Parameter name → decoded value. */
 export type Query = ReadonlyMap<string, ByteString>
 
 const DOT_SEGMENT = /\/(?:\.|%2e){1,2}(?:\/|$)/i
 const ABSOLUTE = /^https?:\/\/([^/?#]*)(.*)$/i
 export const NO_QUERY: Query = new Map()
 
-/** Splits without judging: what the router needs, whatever the target is. */
+/** Splits any target without validating it, for the router. */
 export function splitTarget(target: string): Target {
   const origin = target.startsWith('/') ? target : originForm(target)
   const mark = origin.indexOf('?')
@@ -25,7 +25,7 @@ export function splitTarget(target: string): Target {
   return { path: origin.slice(0, mark), query: origin.slice(mark + 1) }
 }
 
-/** What is wrong with a target, whichever route it names; null when nothing is. */
+/** Validates a target independently of its route. Returns null if it is valid. */
 export function targetProblem(
   target: string,
   isOwnHost: (host: string) => boolean,
@@ -38,7 +38,7 @@ export function targetProblem(
   if (target.includes('#') || target.includes('\\')) {
     return problem('bad-request', 'the request target contains # or a backslash: percent-encode it')
   }
-  // Cheap question first: nearly no target has a segment that begins with a dot.
+  // Cheap check first: almost no target has a segment that begins with a dot.
   const mayHaveDots = target.includes('/.') || target.includes('/%2')
   if (mayHaveDots && DOT_SEGMENT.test(splitTarget(target).path)) {
     return problem('bad-request', 'the path contains dot segments: give such a key as ?key=')
@@ -47,8 +47,9 @@ export function targetProblem(
 }
 
 /**
- * Parameters of a query. In a key, `+` is a space, as URLSearchParams, Python and Go write it. Unknown or
- * repeated names are refused: a `?` that was meant as part of a key would otherwise name another key.
+ * Parses a query string. In a key, `+` is a space, as URLSearchParams, Python and Go write it.
+ * Unknown or repeated names are rejected: a `?` meant as part of a key would otherwise silently
+ * select another key.
  */
 export function parseQuery(query: string, allowed: readonly string[]): Query | Problem {
   if (query === '') return NO_QUERY
@@ -75,19 +76,22 @@ function unknownProblem(name: string, allowed: readonly string[]): Problem {
   return problem('bad-request', `unknown query parameter (known here: ${names}); ${hint}`)
 }
 
-/** Beside a prefix, `after`, `from` and `to` name keys, too; elsewhere they are numbers and times. */
+/**
+ * On routes that take a prefix, `after`, `from` and `to` are keys. Elsewhere they are numbers or
+ * times.
+ */
 function isKeyName(name: string, allowed: readonly string[]): boolean {
   return name === 'key' || allowed.includes('prefix')
 }
 
-/** The key in a path after its route's prefix: all of the rest, slashes included. */
+/** Decodes the key in a path: everything after the route's prefix, including slashes. */
 export function keyInPath(path: string, prefix: string): ByteString | Problem {
   const key = percentDecoded(path.slice(prefix.length))
   if (key === null) return problem('bad-request', 'the key contains an invalid percent escape')
   return checkedKey(key)
 }
 
-/** A decoded key, if it is one: 1–1,024 bytes of valid UTF-8. */
+/** Validates a decoded key: 1–1,024 bytes of valid UTF-8. */
 export function checkedKey(key: ByteString): ByteString | Problem {
   if (key.length === 0) return problem('bad-request', 'the key is empty')
   if (key.length > KEY_BYTES_MAX) {
@@ -99,7 +103,7 @@ export function checkedKey(key: ByteString): ByteString | Problem {
   return key
 }
 
-/** Exactly one round of percent-decoding, to characters of bytes; null for an invalid escape. */
+/** Percent-decodes exactly once, to one character per byte. Returns null for an invalid escape. */
 export function percentDecoded(text: string): ByteString | null {
   if (!text.includes('%')) return text
   if (/%(?![\da-f]{2})/i.test(text)) return null
@@ -114,7 +118,7 @@ function originForm(target: string): string {
 /** RFC 9110 §7.2: a name or an address, with a port or none. */
 const HOST = /^(?:[\w.~%!$&'()*+,;=-]*|\[[0-9a-f:.]+\])(?::\d{0,5})?$/i
 
-/** Whether this is a Host header's. Some have the form and are none, such as an address with a letter in it. */
+/** Validates a Host header. The pattern alone would accept malformed IP addresses. */
 export function isHost(text: string): boolean {
   return HOST.test(text) && (text === '' || URL.canParse(`http://${text}`))
 }

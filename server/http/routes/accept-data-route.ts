@@ -1,4 +1,5 @@
-// Lets a group continue with the directories that it runs on (shardmaster/empty-start.ts).
+// `POST /v1/config/recover`: lets a group whose data is reported missing continue with its current
+// directories (shardmaster/empty-start.ts).
 
 import * as z from 'zod'
 import { GID_MAX, REASON_LENGTH_MAX } from '../../base/limits.ts'

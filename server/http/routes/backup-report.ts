@@ -1,5 +1,5 @@
-// The routes that tell the shardmasters that a backup was made, or that a job will make no more. Only the maker of a
-// backup knows that it is durable.
+// Routes that record a finished backup at the shardmasters, or retire a backup job. The client must
+// report this, since only it knows when the backup is durable.
 
 import * as z from 'zod'
 import { JOB_NAME, JOB_NAME_RULE } from '../../shardmaster/last-backup.ts'

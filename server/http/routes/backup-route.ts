@@ -89,7 +89,7 @@ function stepOf(raw: unknown): BackupStep | null {
   }
 }
 
-/** In which the step was decided. */
+/** Returns the slot in which the step was decided, if the result names one. */
 function slotOf(result: BackupResult): number | null {
   if (result.type === 'fenced') return result.slot
   return 'report' in result ? result.report.slot : null

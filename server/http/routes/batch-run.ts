@@ -1,6 +1,7 @@
-// Runs the operations of a batch. They run at once, except that those on one key keep their order. What
-// one group has to do goes there as one request, which costs little more than one operation; whatever
-// is not answered that way goes on alone, under its own number.
+// Runs the operations of a batch concurrently, except that those on one key keep their order. The
+// first operations of one group's keys go there as one sub-batch, which costs little more than a
+// single operation. An operation that gets no final reply that way is retried individually, under
+// the same request number.
 
 import { assert } from '../../base/assert.ts'
 import { BATCH_BYTES_MAX } from '../../base/limits.ts'
@@ -27,32 +28,32 @@ export type BatchTerms = {
   readonly isDirect: boolean
   /** ms of `performance.now()`. */
   readonly deadlineAt: number
-  /** Of the first operation; the others follow. Null: there is no number for the writes. */
+  /** The first operation's id; the others follow consecutively. Null if no id could be assigned. */
   readonly session: RequestId | null
   /** The client sent an Idempotency-Key, so this may be a retry. */
   readonly hasKey: boolean
 }
 
-/** An operation and its place in the batch. */
+/** An operation and its index in the batch. */
 type Placed = { readonly op: BatchOp; readonly index: number }
 
 /** The operations on one key. */
 type Chain = { readonly first: Placed; readonly others: Placed[] }
 
-/** Keys whose first operations go to one group as one request, as far as is known here. */
+/** Chains whose first operations go in one request to the group believed to own their keys. */
 type Parcel = { readonly isRead: boolean; readonly chains: Chain[]; bytes: number }
 
-/** `isDefinite` false: it may have an effect yet. */
+/** If `isDefinite` is false, the request may still take effect. */
 type Heard<Reply> = { readonly reply: Reply | null; readonly isDefinite: boolean }
 
 export class BatchRun {
   /** In the order of the operations. */
   readonly results: BatchResult[] = []
-  /** The system did not do one of them that it owed: a problem of the 500s. */
+  /** At least one operation failed with a 5xx problem other than `key-locked`. */
   isFailed = false
   /** At least one write had run before. */
   isReplayed = false
-  /** Of its operations, in the order in which they ended; undefined: ok. */
+  /** The operations' problem codes, in order of completion; undefined: ok. */
   readonly codes = new Set<ProblemCode | undefined>()
   readonly trace = new BatchTrace()
   private readonly options: KvRoutesOptions
@@ -64,7 +65,7 @@ export class BatchRun {
     this.terms = terms
   }
 
-  /** Resolves when each has its result. */
+  /** Resolves when every operation has its result. */
   async run(ops: readonly BatchOp[]): Promise<void> {
     const chains = new Map<string, Chain>()
     for (const [index, op] of ops.entries()) {
@@ -84,7 +85,7 @@ export class BatchRun {
       const bytes = key.length + (isRead ? 0 : bytesOf(write).length)
       const group = this.options.describe(key).group * 2 + Number(isRead)
       const known = open.get(group)
-      // The previous values that puthash answers might have no room in one reply.
+      // Send puthash alone: several previous values might not fit in one reply.
       const isAlone = !isRead && OPERATIONS[write.op].returns === 'before'
       if (known !== undefined && !isAlone && known.bytes + bytes <= BATCH_BYTES_MAX) {
         known.chains.push(chain)
@@ -98,7 +99,7 @@ export class BatchRun {
     return parcels
   }
 
-  /** `mayHaveRun`: an earlier attempt at its operations has no known outcome. */
+  /** `mayHaveRun`: an earlier attempt at these operations has an unknown outcome. */
   private async runParcel({ isRead, chains }: Parcel, mayHaveRun = false): Promise<void> {
     const { isDirect, deadlineAt, session } = this.terms
     const isAlone = chains.length === 1 || (!isRead && session === null)
@@ -110,12 +111,12 @@ export class BatchRun {
     const coming: Chain[] = []
     for (const [place, { first, others }] of chains.entries()) {
       const own = reply?.type === 'each' ? (reply.replies[place] ?? null) : reply
-      // Keys that are served elsewhere until they are here: they go there together.
+      // Keys of an incoming shard that its source still serves are forwarded there together.
       if (reply?.type === 'each' && own?.type === 'wrongGroup' && own.isComing === true) {
         coming.push({ first, others })
         continue
       }
-      // A delete that was batched with writes for which there is no space.
+      // A delete that was batched with writes for which there is no disk space: retry it alone.
       const isLeftOver = reply?.type === 'each' && own?.type === 'overloaded'
       if (isLeftOver || (!isLast && (own === null || !isFinal(own)))) {
         running.push(this.runAlone([first, ...others], !isDefinite))
@@ -133,7 +134,7 @@ export class BatchRun {
     await Promise.all(running)
   }
 
-  /** The first operations of some keys as one request. */
+  /** Builds one request from the first operations of the chains. */
   private togetherOf(chains: readonly Chain[]): ShardkvRequest {
     const writes: NumberedWrite[] = []
     const { number: first, ...client } = this.terms.session ?? NO_SESSION
@@ -146,8 +147,9 @@ export class BatchRun {
   }
 
   /**
-   * One after the other. `mayHaveRun`: the first one was tried before. `isUncertain`: the one before them may
-   * still happen, after all that would be done now: the order is lost.
+   * Runs a chain's operations one at a time. `mayHaveRun`: the first was tried before.
+   * `isUncertain`: the preceding operation may still take effect, so these are skipped to keep the
+   * order.
    */
   private async runAlone(
     chain: readonly Placed[],
@@ -201,7 +203,7 @@ export class BatchRun {
     return { reply, isDefinite }
   }
 
-  /** Whether it may still have an effect. */
+  /** Records an operation's result. Returns whether the operation may still take effect. */
   private end({ op, index }: Placed, found: BatchResult | Problem): boolean {
     const isRefused = 'code' in found
     this.options.traffic.batchOp(op.name, isRefused ? found.code : undefined)
@@ -231,7 +233,7 @@ export class BatchRun {
       return replyProblem(reply, isDefinite, { isRead, place, isDirect })
     }
     const { version, slot, value, ttlMs } = reply
-    // Version 0: absent, which a condition takes as well.
+    // Version 0 means absent, and can be used in a later condition.
     if (op.write?.op === 'delete') return { type: 'written', version: 0, slot }
     if (op.write !== null && OPERATIONS[op.write.op].returns === 'nothing')
       return { type: 'written', version, slot }
@@ -242,7 +244,7 @@ export class BatchRun {
   }
 }
 
-/** Of reads. */
+/** A placeholder for reads, which have no request id. */
 const NO_SESSION: RequestId = { client: '', number: 0, acked: 0 }
 const ANSWER_TOO_LARGE = problem(
   'too-large',

@@ -1,4 +1,4 @@
-// What the span of a batch says: the group, attempts and slot of the part that took longest, or the
+// Builds the span summary of a batch: the group, attempts and slot of its slowest request, or the
 // group and error of the first operation that was not served.
 
 import type { ByteString } from '../../base/bytes.ts'

@@ -1,6 +1,6 @@
 // `/v1/config/watch`: every configuration after a given one, in order and without gaps, as
-// server-sent events whose ids are the configurations' numbers. A client that comes back with
-// Last-Event-ID (or ?after=) goes on where it was, at any shardmaster.
+// server-sent events whose ids are the configurations' numbers. A client can resume at any
+// shardmaster with Last-Event-ID or ?after=.
 
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Backend } from '../../base/backend.ts'
@@ -15,7 +15,7 @@ import { pingFor, TICK_MS, withTicks } from '../watch/ticks.ts'
 import type { ShardmasterGateway } from './shardmaster-routes.ts'
 
 export type ConfigWatchOptions = {
-  /** The local replica: a decided configuration never changes, so any may tell it. */
+  /** The local replica. A decided configuration never changes, so any replica may serve it. */
   readonly backend: Backend<ShardmasterRequest, ShardmasterReply>
   readonly gateway: ShardmasterGateway
   readonly heartbeatMs?: number
@@ -43,7 +43,7 @@ export function configWatch(options: ConfigWatchOptions): (exchange: Exchange) =
     const events = async function* (signal: AbortSignal): AsyncGenerator<string> {
       open += 1
       try {
-        // At once, so that the client and what is between know that the stream is open.
+        // Send something at once, so that the client and any proxies see that the stream is open.
         yield `retry: 1000\n: configurations\n\n${ping}`
         const configs = (own: AbortSignal) => configEvents(options, after, own)
         const { tickMs = TICK_MS } = options
@@ -56,7 +56,9 @@ export function configWatch(options: ConfigWatchOptions): (exchange: Exchange) =
   }
 }
 
-/** A shardmaster without a leader may be cut off from new configurations: a client that fails over is sent away. */
+/**
+ * A leaderless shardmaster may miss configurations, so it ends the streams that requested pings.
+ */
 function pingWhileLed({ backend }: ConfigWatchOptions, ping: string): () => string | null {
   let leaderless = 0
   return () => {
@@ -93,7 +95,7 @@ async function next(options: ConfigWatchOptions, last: number | null): Promise<C
   if (reply?.type === 'config' && (last === null || reply.isNew)) {
     return reply.config
   }
-  // A refusal comes at once: so would the next.
+  // A rejection returns at once, so pause to avoid a busy loop.
   if (performance.now() - askedAt < BACKOFF_MS_MAX) await pause(BACKOFF_MS_MAX)
   return null
 }
@@ -111,7 +113,7 @@ function eventOf(config: Config): string {
   return `id: ${config.num}\nevent: config\ndata: ${JSON.stringify(configView(config))}\n\n`
 }
 
-/** What clients get of a configuration; `holders` is the groups' own business. */
+/** A configuration as clients see it: without `holders`, which is internal. */
 export function configView(config: Config): Readonly<Record<string, unknown>> {
   const { holders: _, ...view } = config
   return view

@@ -1,5 +1,5 @@
-// Operations in the JSON bodies of `/v1/batch` and `/v1/atomic`. Both routes use these schemas, so an option means
-// the same in either.
+// Operations in the JSON bodies of `/v1/batch` and `/v1/atomic`. Both routes use these schemas, so
+// an option means the same in either.
 
 import * as z from 'zod'
 import { KEY_BYTES_MAX, TTL_MS_MAX } from '../../base/limits.ts'
@@ -9,7 +9,7 @@ import type { Exchange } from '../exchange.ts'
 import { NO_CONDITION } from '../gate/headers.ts'
 import { type Problem, problem } from '../gate/problem.ts'
 
-/** A lone surrogate has no UTF-8: two such keys would become one. */
+/** A lone surrogate has no UTF-8 encoding: two different keys could encode to the same bytes. */
 const LONE_SURROGATE = /\p{Surrogate}/u
 const text = z.string().refine(value => !LONE_SURROGATE.test(value), 'is not valid Unicode')
 const key = text
@@ -108,7 +108,10 @@ function expiryOf(given: Options): Expiry {
   return given.ttl === undefined ? {} : { ttlMs: millisecondsOf(given.ttl) }
 }
 
-/** The result is part of the request's fingerprint: a retry at a node of another release must round alike. */
+/**
+ * The result is part of the request's fingerprint: a retry at a node of another release must round
+ * alike.
+ */
 function millisecondsOf(ttlSeconds: number): number {
   return Math.ceil(ttlSeconds * 1000)
 }

@@ -1,5 +1,5 @@
-// A page of keys in the order of their bytes, put together from all groups. Each group is asked for its own; the page
-// is whole when every shard has been covered by one of them.
+// Assembles one page of keys, in byte order, from all groups. Each group lists its own shards, and
+// the page is complete once every shard is covered.
 
 import type { ByteString } from '../../base/bytes.ts'
 import { LIST_BYTES_MAX, LIST_KEYS_MAX, LIST_SHARDS } from '../../base/limits.ts'
@@ -12,43 +12,49 @@ import { isProblem, type Problem, problem } from '../gate/problem.ts'
 import type { KvRoutesOptions } from './kv-replies.ts'
 import { ShardLists } from './shard-lists.ts'
 
-/** What is asked for: keys from `from` on, before `to` ('': no end); of one shard, or of all. */
+/** Keys from `from` up to but excluding `to` ('': no end), in one shard or in all. */
 type Range = Pick<ListRequest, 'from' | 'to' | 'limit' | 'hasValues'> & {
   readonly shard?: number
   /** Leave out shards whose data was lost. Otherwise such a shard fails the page. */
   readonly skipsLost?: boolean
 }
-/** `prefix` is already part of the range. It decides whether the entries of a lock's queue are listed. */
+/**
+ * `prefix` is already part of the range. It decides whether the entries of a lock's queue are
+ * listed.
+ */
 export type Asked = Range & { readonly prefix: ByteString }
-/** From `first` to before `end`. */
+/** The shards from `first` up to but excluding `end`. */
 type Shards = Pick<ListRequest, 'first' | 'end'>
 /** `next`: the last key of the page; null: there are no more. */
 export type Page = { readonly entries: readonly ListedEntry[]; readonly next: ByteString | null }
 
-/** Keys begin with `prefix`, lie behind `after`, from `from` on, and before `to`. '' names nothing. */
+/** Keys with `prefix`, greater than `after`, at least `from` and less than `to`. '': no bound. */
 export type Bounds = Readonly<Record<'prefix' | 'after' | 'from' | 'to', ByteString>>
 
-/** Shards in one question; and a group is asked for so many times its share of a page, or most would be thrown away. */
+/**
+ * `step` is the number of shards per request. A group is asked for `spare` times its expected share
+ * of the page: most of a full page from each group would be discarded.
+ */
 type Portion = { readonly step: number; readonly spare: number }
 
-/** In the text of a problem. Its member `shards` has all. */
+/** How many lost shards a problem's text names. Its `shards` field lists all. */
 const LOST_NAMED_MAX = 16
 
 const OF_ONE: Portion = { step: 16, spare: 1.25 }
 
-/** They have some of the shards each, and not all as many. */
+/** Shards may be spread unevenly over several groups, so the margin is larger. */
 function ofSeveral(groups: number): Portion {
   return { step: Math.min(LIST_SHARDS, 32 * groups), spare: 2 }
 }
 
-/** What lies within all bounds. */
+/** Returns the intersection of the bounds. */
 export function rangeOf({ prefix, after, from, to }: Bounds): Pick<Asked, 'from' | 'to'> {
   const starts = [prefix, from, after === '' ? '' : `${after}\0`]
   const ends = [to, prefix === '' ? '' : prefixRange(prefix).to].filter(end => end !== '')
   return { from: starts.sort().at(-1) ?? '', to: ends.sort().at(0) ?? '' }
 }
 
-/** One page, of all groups. Later keys take the place of hidden queue entries. */
+/** Reads one page across all groups. Hidden lock-queue entries are replaced by later keys. */
 export async function readPage(
   options: KvRoutesOptions,
   { prefix, ...asked }: Asked,
@@ -99,8 +105,8 @@ function lostProblem(shards: readonly number[]): Problem {
 }
 
 /**
- * Some shards at a time: each has its own range to look into, which takes 3 ms after a large import, and a leader that
- * does it for all at once is taken for dead.
+ * Lists a few shards at a time. Each shard needs its own range scan, which takes 3 ms after a large
+ * import. A leader that scanned all shards at once would be suspected dead.
  */
 async function askAll(
   options: KvRoutesOptions,
@@ -124,7 +130,7 @@ async function askAll(
   return replies
 }
 
-/** A shard that moved meanwhile may be there twice: then the first to say so counts. */
+/** Merges the replies into a page. If a moving shard is in two replies, the first one counts. */
 function joined(
   { describe }: KvRoutesOptions,
   { limit }: Range,
@@ -132,7 +138,7 @@ function joined(
 ): Page {
   const covered = new Set<number>()
   const entries: ListedEntry[] = []
-  /** No part has told of the keys behind it. */
+  /** The lowest last key of any truncated reply. Beyond it, keys may be missing. */
   let horizon: ByteString | null = null
   for (const reply of replies) {
     const fresh = new Set(reply.shards.filter(shard => !covered.has(shard)))

@@ -1,4 +1,4 @@
-// `POST /v1/atomic`: changes of several keys, in whatever groups, that happen at once or not at all.
+// `POST /v1/atomic`: a transaction on several keys, which may be in different groups.
 
 import * as z from 'zod'
 import { assert } from '../../base/assert.ts'
@@ -51,7 +51,7 @@ export function atomicRoute(options: KvRoutesOptions): Route {
     method: 'POST',
     path: '/v1/atomic',
     op: 'atomic',
-    // Checks alone are a reader's right; the handler looks.
+    // A reader may run a transaction that only checks. The handler requires `writer` for writes.
     role: 'reader',
     scope: 'key',
     isHot: true,
@@ -75,14 +75,15 @@ async function handleAtomic(
   const { grant } = exchange
   const denied = grant === null ? null : grantProblem(grant, items)
   if (denied !== null) return denied
-  // Checks can be repeated as they are, and a reader must not use up the numbers of who writes.
+  // Ignore a reader's id: checks are safe to repeat, and a reader must not use up a writer's ids.
   const given = grant?.role === 'reader' ? null : named
   const deadlineAt = performance.now() + terms.deadlineMs
   for (;;) {
     const deadlineMs = Math.max(1, deadlineAt - performance.now())
     const heard = await ask(options, { items, given, terms: { ...terms, deadlineMs } })
     if ('code' in heard) return heard
-    // It had no effect. Only who has given the number can choose another one.
+    // An aborted transaction had no effect. Retry it under a new id, unless the client chose the
+    // id.
     const isOver = given !== null || performance.now() >= deadlineAt
     if (heard.reply?.type === 'givenUp' && !isOver) continue
     for (const { key, write } of heard.reply?.type === 'givenUp' ? [] : items) {
@@ -186,7 +187,7 @@ function bodyOf(bytes: Buffer): Body | Problem {
   return { items: numbered, wantsResults: true }
 }
 
-/** Those of `ops` come first, in their order. */
+/** Merges ops and checks into one item per key. The items of `ops` come first, in order. */
 function itemsOf(found: z.output<typeof ATOMIC_SCHEMA>): readonly Item[] | Problem {
   const items = new Map<string, Item>()
   for (const op of found.ops) {

@@ -1,6 +1,6 @@
-// Many operations in one request, each with its own outcome (batch-run.ts). Operation i of
-// `Idempotency-Key: c/N` is number N + i, so that the whole batch can be repeated. The answer has the form
-// of the request: JSON for people, or compact.
+// `POST /v1/batch`: many operations in one request, each with its own outcome (batch-run.ts).
+// Operation i of `Idempotency-Key: c/N` has the number N + i, so the whole batch can be retried.
+// The response has the request's encoding: JSON or compact binary.
 
 import { isUtf8 } from 'node:buffer'
 import * as z from 'zod'
@@ -46,7 +46,7 @@ export function batchRoute(options: KvRoutesOptions): Route {
     method: 'POST',
     path: '/v1/batch',
     op: 'batch',
-    // A batch of reads alone is a reader's right; the handler looks.
+    // A reader may run a batch of reads. The handler requires `writer` for writes.
     role: 'reader',
     scope: 'key',
     isHot: true,
@@ -119,7 +119,7 @@ function batchProblem(
   return null
 }
 
-/** What the operation alone would have got. */
+/** The JSON of one result, with the status that the operation would have had by itself. */
 function shown(result: BatchResult, isRead: boolean): unknown {
   if (result.type === 'problem') return result.members
   const { type, version, slot } = result
@@ -131,7 +131,7 @@ function shown(result: BatchResult, isRead: boolean): unknown {
   return { ...common, value: shownValue(result.value), ...ttl }
 }
 
-/** A value as text where it is text, so that people can read it. */
+/** Renders a value as text if it is valid UTF-8, and otherwise as base64. */
 export function shownValue(bytes: Uint8Array): string | { readonly base64: string } {
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
   return isUtf8(buffer) ? buffer.toString('utf8') : { base64: buffer.toString('base64') }
@@ -144,15 +144,15 @@ export const BATCH_SCHEMA = z.strictObject({
 /** One operation of a batch, named as the request names it. */
 export type BatchOp = OpOf<BatchOpName>
 
-/** The operations of a body in JSON, or what is wrong with it. */
+/** Decodes and validates a JSON batch. */
 export function decodeBatchOps(body: Buffer): readonly BatchOp[] | Problem {
   const found = decodeJson(body, BATCH_SCHEMA)
   return 'type' in found ? found : found.ops.map(toOp)
 }
 
 /**
- * The same from the compact form, which serves who is in a hurry: to check JSON costs as much for each
- * operation as all the rest of its way. Both must agree: test/server/http/routes/batch-ops.test.ts.
+ * Decodes the compact encoding, which exists because validating JSON doubles the cost of an
+ * operation. Both decoders must agree: test/server/http/routes/batch-ops.test.ts.
  */
 export function decodeCompactOps(body: Buffer): readonly BatchOp[] | Problem {
   try {

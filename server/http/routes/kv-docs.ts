@@ -1,4 +1,4 @@
-// What openapi.json says about the key routes.
+// The OpenAPI descriptions of the key routes.
 
 import {
   ATOMIC_KEYS_MAX,
@@ -89,7 +89,7 @@ const VALUE_BODY = {
   required: true,
   description:
     'the raw value, up to 1 MiB. It is stored byte for byte whatever the content type, so do not let a client JSON-encode it',
-  // Any type of value: generated clients take bytes and texts alike.
+  // An empty schema, so that generated clients accept both bytes and text.
   content: { 'application/octet-stream': { schema: {}, example: 'hello' } },
 }
 

@@ -1,5 +1,5 @@
-// `GET /v1/keys`: keys in the order of their bytes, with or without their values: a page of them, all of them as
-// lines, or how many there are.
+// `GET /v1/keys`: lists keys in byte order, optionally with values. The response is one page, a
+// stream of all keys as JSON lines, or a count.
 
 import { type ByteString, textOf } from '../../base/bytes.ts'
 import { LIST_KEYS_MAX } from '../../base/limits.ts'
@@ -17,9 +17,9 @@ import { shownValue } from './kv-batch.ts'
 import { LINES_TYPE, LIST_DOC } from './kv-docs.ts'
 import type { KvRoutesOptions } from './kv-replies.ts'
 
-/** Reads the page that begins there; each has all the time of a request. */
+/** Reads the page that begins at `from`. Each page gets the request's full timeout. */
 type Pages = (from: ByteString) => Promise<Page | Problem>
-/** Lists that are being sent as lines. */
+/** The number of open streams of listings. */
 type Streams = { open: number }
 
 const LIMIT = 100
@@ -77,8 +77,9 @@ async function asPage(pages: Pages, asked: Asked): Promise<Answer | Problem> {
 }
 
 /**
- * The next page is read when the client has taken the last. Where one cannot be read the answer breaks off: the last
- * line tells a whole list from a part, whatever a proxy makes of that.
+ * Streams all pages, reading the next once the client has consumed the last. If a page cannot be
+ * read, the response is aborted. A proxy may hide that, so only the final line proves that the list
+ * is complete.
  */
 async function asLines(pages: Pages, asked: Asked, streams: Streams): Promise<Answer | Problem> {
   const first = await pages(asked.from)
@@ -108,7 +109,7 @@ function shown({ key, version, value, ttlMs }: ListedEntry, { hasValues }: Asked
   return hasValues ? { ...own, value: shownValue(value) } : own
 }
 
-/** Until half of the time is over: who asks goes on behind `next`. */
+/** Counts keys until half the deadline has passed. The client continues after `next`. */
 async function counted(
   options: KvRoutesOptions,
   asked: Asked,

@@ -1,4 +1,5 @@
-// What the replies of replicas mean: for the way of a request, for its answer, and for a result of a batch.
+// Interprets the replies of shardkv replicas: as HTTP responses, as results in a batch, and as
+// retry decisions for the gateway. Also caches each shard's location headers.
 
 import { unreachable } from '../../base/assert.ts'
 import type { NodeStatus } from '../../base/backend.ts'
@@ -29,38 +30,43 @@ const PARTLY: Judgement = { type: 'partly' }
 
 export type KvRoutesOptions = {
   readonly gateway: ShardkvGateway
-  /** For writes whose client gives them no number. */
+  /** Assigns request ids to writes that arrive without one. */
   readonly numbering: Numbering
-  /** Where this replica believes a key to live. */
+  /** Returns a key's location according to this replica's configuration. */
   readonly describe: (key: ByteString) => KeyPlace
   readonly traffic: Traffic
   readonly cluster: () => ClusterPlaces
   readonly status: () => NodeStatus
 }
 
-/** How many shards there are, and which groups. */
+/** The cluster's shards and groups, as far as this replica knows. */
 export type ClusterPlaces = {
   readonly shards: number
   readonly gids: readonly number[]
   /** shard → gid, as far as this replica knows. */
   readonly owners?: readonly number[]
-  /** The group that had a shard before its owner. It may have left, and still serve it. */
+  /**
+   * Returns a shard's previous owner, which may have left the cluster and still serve the shard.
+   */
   readonly sourceOf?: (shard: number) => number | null
-  /** Versions of different epochs cannot be compared: a change resets all watches and cursors. Default 0. */
+  /**
+   * Versions of different epochs cannot be compared: a change resets all watches and cursors.
+   * Default 0.
+   */
   readonly epoch?: number
   readonly identity?: Config['identity']
 }
 
-/** Where a key lives, as far as this replica knows. */
+/** A key's shard and owner, as far as this replica knows. */
 export type KeyPlace = {
   readonly config: number
   readonly shard: number
   readonly group: number
   /** Base URLs of that group's replicas; the position is the replica id. */
   readonly servers: readonly string[]
-  /** The same for an answer: names and values. */
+  /** `config`, `shard` and `group` as response headers. */
   readonly headers: readonly string[]
-  /** All that the answer to a write, or one with a value, says beside what is its own. */
+  /** The fixed headers of a response without a value (`written`) and with one (`valued`). */
   readonly written: HeaderBlock
   readonly valued: HeaderBlock
 }
@@ -87,13 +93,13 @@ export function keyPlace(place: Place): KeyPlace {
 
 const NOWHERE = keyPlace({ config: 0, shard: 0, group: 0, servers: [] })
 
-/** Made once for each shard of a configuration: every request asks for it, and every answer says it. */
+/** Caches each shard's location per configuration, since every request needs one. */
 export class KeyPlaces {
   private readonly config: () => Config | null
   private latest: Config | null = null
   private places: (KeyPlace | undefined)[] = []
 
-  /** `config`: the newest that is adopted here; null before the first. */
+  /** `config` returns the newest adopted configuration, or null before the first. */
   constructor(config: () => Config | null) {
     this.config = config
   }
@@ -120,22 +126,22 @@ export class KeyPlaces {
   }
 }
 
-/** What the answer of a problem is made of, beside the reply. */
+/** The request details needed to turn a reply into a problem. */
 export type ProblemContext = {
   readonly isRead: boolean
   readonly place: KeyPlace
-  /** The client routes by itself: tell it where to go. */
+  /** The client does its own routing, so redirect it. */
   readonly isDirect: boolean
 }
 
-/** What any answer is made of. */
+/** The request details needed to turn any reply into a response. */
 type ReplyContext = ProblemContext & {
   readonly request: KeyRequest
-  /** The headers that join the answer to a trace. */
+  /** The response's trace headers. */
   readonly trace: readonly string[]
 }
 
-/** By shard, what was run for a client of this node. */
+/** Counts an operation in the traffic statistics, if the reply shows that it ran. */
 export function countRun(
   traffic: Traffic,
   isRead: boolean,
@@ -146,7 +152,7 @@ export function countRun(
   traffic.ran(shard, isRead, reply.staleMicros !== undefined)
 }
 
-/** What the system owed and did not do; what a client did wrong, and absent keys, are not failures. */
+/** Whether the cluster failed to serve the request. Client errors and absent keys do not count. */
 export function isFailed(reply: KeyReply | null, isDirect: boolean): boolean {
   switch (reply?.type) {
     case undefined:
@@ -159,7 +165,7 @@ export function isFailed(reply: KeyReply | null, isDirect: boolean): boolean {
       return true
     case 'wrongGroup':
     case 'notLeader':
-      // A client that routes by itself asks the next one.
+      // A client that does its own routing follows the redirect.
       return !isDirect
     default:
       return false
@@ -167,8 +173,8 @@ export function isFailed(reply: KeyReply | null, isDirect: boolean): boolean {
 }
 
 /**
- * Marks a stored result, which may no longer describe the key. Without an Idempotency-Key only this node can have
- * repeated the write, within the same request.
+ * Marks a stored result, which may no longer describe the key. Without an Idempotency-Key only this
+ * node can have repeated the write, within the same request.
  */
 export function withReplayHeader(
   exchange: Exchange,
@@ -179,7 +185,7 @@ export function withReplayHeader(
   return [...headers, 'Idempotent-Replayed', 'true']
 }
 
-/** The answer to the only operation of a request, which says where its key lives. */
+/** Builds the response to a single-key request, including the key's location headers. */
 export function kvAnswer(
   exchange: Exchange,
   reply: KeyReply | null,
@@ -217,7 +223,7 @@ export function kvAnswer(
   return judged ?? placed(replyProblem(other, true, context), place, trace)
 }
 
-/** Problems say where the key lives, too. */
+/** Adds the location and trace headers to a problem. */
 function placed(found: Problem, place: KeyPlace, trace: readonly string[]): Problem {
   return { ...found, headers: [...found.headers, ...place.headers, ...trace] }
 }
@@ -225,7 +231,7 @@ function placed(found: Problem, place: KeyPlace, trace: readonly string[]): Prob
 const WEAK =
   'a write cannot use a weak ETag (W/, added by compressing proxies): send the version alone'
 
-/** Null stands for the deadline, without any reply. */
+/** Maps an unsuccessful reply to a problem. Null means that the deadline passed without a reply. */
 export function replyProblem(
   reply: Exclude<KeyReply, { type: 'ok' }> | null,
   isDefinite: boolean,
@@ -275,7 +281,7 @@ export function replyProblem(
   }
 }
 
-/** It was run, and nothing was changed. */
+/** The problem for an operation that ran but changed nothing. */
 function outcomeProblem(reply: Exclude<RunReply, { type: 'ok' }>): Problem {
   switch (reply.type) {
     case 'noSuchKey': {
@@ -383,7 +389,7 @@ function judgeShardkvReply(reply: ShardkvReply): Judgement {
   }
 }
 
-/** Where all are refused alike, they can go on together. */
+/** A sub-batch is retried as a whole only if all its operations were rejected alike. */
 function judgeEach(replies: readonly KeyReply[]): Judgement {
   const [first] = replies
   if (first === undefined) return FINAL

@@ -1,5 +1,5 @@
-// `POST /v1/restore`: one batch of a backup for this node's group. Batches are large, so they are not forwarded: the
-// sender finds the leader itself.
+// `POST /v1/restore`: one batch of a backup for this node's group. Batches are large, so they are
+// not forwarded: the sender finds the leader itself.
 
 import { ByteReader, DecodeError } from '../../base/bytes.ts'
 import { VALUE_BYTES_MAX } from '../../base/limits.ts'
@@ -75,7 +75,7 @@ async function load(options: KvRoutesOptions, exchange: Exchange): Promise<Answe
   return replyProblem(refusal?.type === 'ok' ? null : refusal, isDefinite, context)
 }
 
-/** The gid, then the batch. */
+/** The body is the gid, followed by the batch. */
 function decode(body: Buffer): RestoreRequest | Problem {
   const reader = new ByteReader(body)
   try {

@@ -1,5 +1,5 @@
-// The key routes of a shardkv node: decode strictly, hand to the gateway, answer. This is the hot
-// path: no promise, no web object, no schema between the socket and the replica.
+// The key routes of a shardkv node: decode the request, pass it to the gateway, and respond. This
+// is the hot path, so it uses no promises, web API objects or schemas.
 
 import type { ByteString } from '../../base/bytes.ts'
 import { OPERATION_NAMES, OPERATIONS, type OperationName } from '../../base/operations.ts'
@@ -60,7 +60,9 @@ function queryParametersOf(op: OperationName): readonly string[] {
   return [...(ttl === 'none' ? [] : ['ttl']), ...(takesKeepTtl ? ['keepTtl'] : [])]
 }
 
-/** Any key can be named as `?key=`; most can stand in the path, too. */
+/**
+ * Returns an operation's two routes: with the key in the path, and as `?key=`, which fits any key.
+ */
 function bothForms(options: KvRoutesOptions, op: OperationName): readonly Route[] {
   const { path: base, method, role } = OPERATIONS[op]
   const common = { method, op, doc: DOCS[op], role, scope: 'key' } as const
@@ -143,12 +145,12 @@ function startWrite(asked: Asked, op: Write['op']): Problem | null {
   return null
 }
 
-/** What the log is asked for. */
+/** One request to the gateway. */
 type Job = {
   readonly request: KeyRequest
-  /** Null: a read. */
+  /** Null for a read. */
   readonly numbered: Numbered | null
-  /** Conditions that would do as well. The log knows one for each write: they are tried in turn. */
+  /** Further conditions from If-Match. A log command holds only one, so they are tried in turn. */
   readonly others: readonly Condition[]
 }
 
@@ -195,9 +197,9 @@ function execute(asked: Asked, job: Job): void {
 }
 
 /**
- * Where a write failed since the key has another version, and the request names that one too: the same
- * write over that version. It is another request to the log, so it has a number of its own; where the client
- * gave one, that follows from it, and a repeated request takes the same way to the same answer.
+ * If a write failed on a version that If-Match also lists, returns the same write conditional on
+ * that version. This is a new log command and needs a new id. If the client gave an id, the new one
+ * is derived from it, so that a retry takes the same steps and gets the same response.
  */
 function overOther(
   { numbering }: KvRoutesOptions,

@@ -1,4 +1,4 @@
-// `/v1/watch` in `/openapi.json`.
+// The OpenAPI description of `/v1/watch`.
 
 import type { OperationDoc } from '../route.ts'
 import { RESET_DETAILS } from '../watch/reset.ts'

@@ -1,5 +1,6 @@
-// `/v1/watch`: one key or those with a prefix, and then each of their changes, as server-sent events. POST takes the
-// cursor as its body, because that of a cluster with thousands of shards may not fit in a URL or a header.
+// `/v1/watch`: one key or all keys with a prefix, followed by their changes, as server-sent events.
+// POST takes the cursor as its body: with thousands of shards, a cursor may not fit in a URL or a
+// header.
 
 import type { ByteString } from '../../base/bytes.ts'
 import { LIST_KEYS_MAX, REQUEST_TIMEOUT_MS, WATCH_SHARDS_MAX } from '../../base/limits.ts'
@@ -45,7 +46,7 @@ export function watchRoutes(options: KvRoutesOptions): readonly Route[] {
   ]
 }
 
-/** What the watches of one node share. */
+/** State shared by all watches of one node. */
 class Watches {
   private readonly options: KvRoutesOptions
   private readonly feed: ClusterFeed
@@ -97,7 +98,7 @@ class Watches {
     }
   }
 
-  /** Asked for every event, and the status is costly. */
+  /** Called for every event, so the cluster version is cached: building the status is costly. */
   private hasOldNodes(): boolean {
     if (this.rules < CURSOR_RULES && performance.now() - this.rulesReadAt > TICK_MS) {
       this.rules = this.options.status().rules.current

@@ -1,6 +1,6 @@
-// Taking the leadership from a replica by hand, as before its machine is taken away. It gives its
-// lease up to the others, the nearest of whom asks for votes at once; nothing that was answered is
-// lost, and requests under way are repeated inside.
+// Routes that move leadership away from a replica, for example before maintenance. The leader gives
+// up its lease, and a follower starts an election at once. No acknowledged write is lost, and the
+// gateway retries the requests in flight.
 
 import type { NodeStatus } from '../../base/backend.ts'
 import { ELECTION_TIMEOUT_MAX_MS } from '../../base/limits.ts'

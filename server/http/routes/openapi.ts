@@ -1,5 +1,5 @@
-// The description of a node's API, made from the table of its routes, so that it cannot miss one: for
-// programs as openapi.json, and for people as one page without scripts or outside resources.
+// Generates the API description from the route table, so that no route can be missed: as
+// openapi.json, and as one HTML page without scripts or external resources.
 
 import { createHash } from 'node:crypto'
 import { html, raw } from 'hono/html'
@@ -39,7 +39,7 @@ export function openApiDocument(
   return {
     openapi: '3.1.0',
     info: { ...info, description: DESCRIPTION },
-    // Relative: whatever address the description was read at.
+    // A relative URL, so that it is valid at whatever address the document was fetched from.
     servers: [{ url: '/', description: 'the node that served this document' }],
     paths,
     components: {
@@ -61,7 +61,7 @@ function operation(route: Route, idSuffix = ''): Operation {
   const type = { schema: { type: 'string' } }
   const inPath = [...path.matchAll(/\{(\w+)\}/g)].slice(0, 1).map(([, name = '']) => name)
   const isForm = query.includes('key')
-  // Errors all look alike, whatever a route says of them.
+  // Every error response has the Problem schema.
   const shown = Object.entries(responses).map(([status, response]) => {
     return [status, Number(status) >= 400 ? { ...PROBLEM_RESPONSE, ...response } : response]
   })
@@ -86,10 +86,10 @@ const PROBLEM_RESPONSE = {
   content: { 'application/problem+json': { schema: { $ref: '#/components/schemas/Problem' } } },
 }
 
-/** What stands for the parameters of paths in examples. */
+/** Example values for path parameters. */
 const IN_PATH: Readonly<Record<string, string>> = { key: 'greeting', traceId: 'a'.repeat(32) }
 
-/** A command that works as typed, where NODE is the base URL and TOKEN a token. */
+/** Builds a curl command that works as typed, given the base URL in NODE and a token in TOKEN. */
 function sampleOf({ method, path, query = [], role, doc }: Route): string {
   const place = path.replace(/\{(\w+)\}/g, (_, name) => IN_PATH[name] ?? '1')
   const words = ['curl']
@@ -120,7 +120,7 @@ td,th{border-color:#333}}`
 
 const STYLE_HASH = createHash('sha256').update(STYLE).digest('base64')
 
-/** Nothing but the page's own style. */
+/** The content security policy of the HTML page: it allows only the page's inline style. */
 export const DOCS_CSP =
   `default-src 'none'; style-src 'sha256-${STYLE_HASH}'; frame-ancestors 'none'; ` +
   "base-uri 'none'; form-action 'none'"

@@ -1,4 +1,5 @@
-// The JSON bodies of the API, for openapi.json: requests from the very schemas that check them.
+// The JSON schemas of the API's bodies, for openapi.json. Request schemas are derived from the
+// validators.
 
 import * as z from 'zod'
 import { ATOMIC_SCHEMA } from './kv-atomic.ts'
@@ -6,7 +7,9 @@ import { BATCH_SCHEMA } from './kv-batch.ts'
 import { CHANGE_SCHEMAS } from './shardmaster-routes.ts'
 import { FINISH_SCHEMA } from './upgrade-routes.ts'
 
-/** Asked for when somebody reads openapi.json: it would take a tenth of a node's start. */
+/**
+ * Called lazily, through getters: at startup the conversion would add a tenth to the start time.
+ */
 const input = (schema: z.ZodType) => {
   const { $schema: _, ...json } = z.toJSONSchema(schema, { io: 'input', unrepresentable: 'any' })
   return json
@@ -18,7 +21,7 @@ const text = { type: 'string' }
 const texts = { type: 'array', items: text }
 const orNull = { type: ['integer', 'null'], minimum: 0 }
 
-/** All members are always there, but for those named. */
+/** An object schema whose properties are all required, except those in `optional`. */
 function object(properties: Readonly<Record<string, object>>, optional: readonly string[] = []) {
   const required = Object.keys(properties).filter(name => !optional.includes(name))
   return { type: 'object', required, properties }
@@ -47,7 +50,7 @@ const MORE_OF_PROBLEMS = {
   shards: { ...wholes, description: 'the lost shards that a list covers' },
 }
 
-/** Members of every error, then those that some have. */
+/** The fields of every error, followed by the optional ones. */
 export const PROBLEM_SCHEMA = object(
   {
     type: { type: 'string', pattern: '^urn:shardglass:' },
@@ -181,7 +184,7 @@ const STATUS_MEMBERS = {
 }
 const STATUS = object(STATUS_MEMBERS, ['peers', 'snapshot', 'isDraining', 'disk', 'isGroupFull'])
 
-/** Every process has it. */
+/** The body of `/healthz` and `/readyz`, which every process serves. */
 export const HEALTH_SCHEMA = object({ status: { type: 'string', enum: ['ok', 'ready'] } })
 
 export const SHARDKV_SCHEMAS = {

@@ -1,6 +1,7 @@
-// Asks groups for their keys in a range of shards until every shard is covered, and no longer: a group that is down
-// delays only the lists that need it. Nobody covers a shard while it changes owner, or while a transaction locks a key
-// of the page; then the groups are asked again.
+// Collects the groups' key lists for a range of shards, and stops as soon as every shard is
+// covered. A group that is down therefore delays only the lists that need it. No group covers a
+// shard while it changes owner, or while a transaction locks a key of the page; the groups are then
+// queried again.
 
 import { setTimeout as pause } from 'node:timers/promises'
 import { missingDataText } from '../../shardkv/config/missing-data.ts'
@@ -13,7 +14,7 @@ type Sources = Pick<KvRoutesOptions, 'gateway' | 'cluster'>
 type Query = Omit<ListRequest, 'gid' | 'asOf'>
 
 const RETRY_MS = 20
-/** A silent group keeps the others from being asked again for this long: its shards may be theirs by now. */
+/** How long a round waits for an unresponsive group, whose shards may have moved to the others. */
 const ROUND_MS = 500
 
 export class ShardLists {
@@ -23,12 +24,12 @@ export class ShardLists {
   private readonly replies: ListedReply[] = []
   private readonly covered = new Set<number>()
   private readonly pending = new Set<number>()
-  /** Groups that others still expect shards from; they may have left the configuration. */
+  /** Sources of unfinished handoffs; they may have left the configuration. */
   private readonly givers = new Set<number>()
   /** Groups whose last response met a lock: gid → `asOf` for the retry. */
   private readonly locked = new Map<number, number>()
   private isRestoring = false
-  /** Of a group that runs without its data. */
+  /** The error text for a group whose data is missing. */
   private missing: string | null = null
   private endRound: () => void = () => undefined
 
@@ -46,7 +47,7 @@ export class ShardLists {
     const expected = new Set(owners?.slice(first, end) ?? gids)
     await this.round(gids.filter(gid => expected.has(gid)))
     while (!this.isCovered) {
-      // Asking again could join responses from before and after the restore.
+      // A retry could mix responses from before and after the restore.
       if (this.isRestoring) return problem('restoring', RESTORING)
       if (performance.now() + RETRY_MS >= this.deadlineAt) return this.failure()
       await pause(RETRY_MS)
@@ -55,7 +56,9 @@ export class ShardLists {
     return this.replies
   }
 
-  /** Of the shards that are missing. An owner that never came cannot name them as its givers. */
+  /**
+   * The previous owners of uncovered shards. An owner that never started cannot name its sources.
+   */
   private *previousOwners(): Generator<number> {
     const { sourceOf } = this.sources.cluster()
     for (let shard = this.query.first; shard < this.query.end; shard++) {

@@ -1,4 +1,4 @@
-// What openapi.json says about the routes of a shardmaster.
+// The OpenAPI descriptions of the shardmaster routes.
 
 import { header, jsonOf, jsonOfEither, type OperationDoc } from '../route.ts'
 import { PING_PARAMETER } from '../watch/ticks.ts'

@@ -1,5 +1,5 @@
-// The routes of a shardmaster: changes of the configuration, plans, queries, and the stream of new
-// configurations. Any shardmaster answers; one that does not lead passes the request to its leader.
+// The routes of a shardmaster: configuration changes, plans, queries, and the stream of new
+// configurations. Any shardmaster accepts a request; a follower forwards it to the leader.
 
 import * as z from 'zod'
 import { unreachable } from '../../base/assert.ts'
@@ -64,11 +64,11 @@ export type ShardmasterGateway = Gateway<ShardmasterRequest, ShardmasterReply>
 
 export type ShardmasterRoutesOptions = ConfigWatchOptions & {
   readonly gateway: ShardmasterGateway
-  /** For changes whose client gives them no number. */
+  /** Assigns request ids to changes that arrive without one. */
   readonly numbering: Numbering
   /**
-   * Hosts that replicas may be on: names or addresses, `.example.org` for all
-   * names below it, or `*` for any. A node sends requests there, with its credential.
+   * Hosts that replicas may be on: names, addresses, `.example.org` for all names below it, or `*`
+   * for any. The list matters because nodes send their peer token to these hosts.
    */
   readonly allowedHosts?: () => readonly string[]
 }
@@ -77,7 +77,7 @@ const gid = z.int()
 const reason = z.string().max(REASON_LENGTH_MAX).optional()
 const servers = z.array(z.string().max(BASE_URL_LENGTH_MAX)).min(1).max(GROUP_SERVERS_MAX)
 
-/** Bodies of the changes. Ranges of gids and shards are the state machine's to judge. */
+/** The bodies of the changes. The state machine checks the ranges of gids and shards. */
 export const CHANGE_SCHEMAS = {
   join: z.strictObject({ gid, servers, reason }),
   leave: z.strictObject({ gid, reason }),
@@ -158,7 +158,7 @@ export function shardmasterRoutes(options: ShardmasterRoutesOptions): readonly R
   ]
 }
 
-/** What changes nothing. */
+/** The read-only routes. */
 function configRoutes(options: ShardmasterRoutesOptions): readonly Route[] {
   return [
     {
@@ -175,7 +175,7 @@ function configRoutes(options: ShardmasterRoutesOptions): readonly Route[] {
       op: 'config',
       path: '/v1/config',
       isForBackups: true,
-      // Whoever may ask for any key has to find its group.
+      // A client with a key prefix also needs the configuration to find its keys' groups.
       scope: 'key',
       doc: CONFIG_DOC,
       handle: exchange => execute(options, exchange, { type: 'query', num: -1 }),
@@ -250,7 +250,7 @@ async function applyChange(
   if (given !== null && isProblem(given)) return given
   const ifConfig = conditions?.first ?? null
   let answer = await applyOver(options, exchange, { ...asked, ifConfig, given })
-  // The log knows one number for each change: the others that If-Match names are tried in turn.
+  // A log command holds only one condition, so the other numbers in If-Match are tried in turn.
   let others = conditions?.others ?? []
   for (let latest = latestIn(answer); others.includes(latest); latest = latestIn(answer)) {
     const again = given && requestNamed(`${given.client}/${given.number} over ${latest}`)
@@ -260,7 +260,9 @@ async function applyChange(
   return answer
 }
 
-/** The configuration that an answer names instead of the one asked for; −1: it does not. */
+/**
+ * Returns the latest configuration's number from a failed condition, or −1 for any other result.
+ */
 function latestIn(answer: Answer | Problem): number {
   const isElsewhere = 'code' in answer && answer.code === 'condition-failed'
   return isElsewhere ? Number(answer.members.latest) : -1
@@ -320,7 +322,7 @@ async function execute(
     attempts,
     tries,
   })
-  // Changes are few: they are always kept.
+  // Changes are rare, so their spans are always kept.
   const trace = exchange.traced(isFailed, told, mayChange(request))
   return answerOf(exchange, reply, isDefinite, trace)
 }
@@ -363,7 +365,7 @@ function answerOf(
   }
 }
 
-/** Who changed it, and why, is no business of those who are let in to some keys alone. */
+/** Hides the author and reason of a change from tokens that are limited to a key prefix. */
 function viewFor(grant: Grant | null, config: Config): Readonly<Record<string, unknown>> {
   const view = configView(config)
   return grant === null || grant.keyPrefix === '' ? view : { ...view, cause: {} }
@@ -414,11 +416,11 @@ const REFUSED_CODES = {
   'bad-request': 'bad-request',
 } as const
 
-/** Base URLs of places that this node may be sent to (server-side request forgery). */
+/** Rejects server URLs that nodes must not call, which prevents server-side request forgery. */
 function serversProblem(change: AnyChange, allowed: readonly string[]): Problem | null {
   if (!('servers' in change)) return null
   for (const [index, url] of change.servers.entries()) {
-    if (url === '' && change.op === 'address') continue // that replica is to go
+    if (url === '' && change.op === 'address') continue // marks a replica for removal
     const parsed = parseBaseUrl(url)
     if (parsed === null) {
       return problem('bad-request', `servers.${index} is not an http or https base URL`)

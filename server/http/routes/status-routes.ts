@@ -1,4 +1,4 @@
-// What every node tells of itself: whether it is up, whether it serves, how it stands, and its API.
+// The routes that describe a node: liveness, readiness, status and the API description.
 
 import type { NodeStatus } from '../../base/backend.ts'
 import { machineProblem } from '../../base/machine-problem.ts'
@@ -22,7 +22,7 @@ export type ApiDescription = {
 
 const OPEN = { method: 'GET' } as const
 
-/** Health tells nothing but ok; the description of the API is public as its source is. */
+/** Health checks reveal no data and the API description is open source, so both are public. */
 export function statusRoutes(options: StatusRoutesOptions, api: ApiDescription): readonly Route[] {
   const unready = 'the leader is unreachable or unknown, or this replica is not caught up'
   return [
@@ -80,7 +80,7 @@ export function apiRoutes(version: string, api: ApiDescription): readonly Route[
 
 type Readiness = {
   readonly summary: string
-  /** Why it does not serve; null when it does. */
+  /** Returns why the process is not ready, or null if it is. */
   readonly unready: () => string | null
 }
 
@@ -106,7 +106,7 @@ export function healthRoutes({ summary, unready }: Readiness): readonly Route[] 
   ]
 }
 
-/** `schema`: of its JSON. */
+/** Describes a route whose 200 response is JSON of the given schema. */
 function described(operationId: string, summary: string, description: string, schema?: object) {
   const content = schema && { content: { 'application/json': { schema } } }
   return { operationId, summary, responses: { 200: { description, ...content } } }

@@ -1,5 +1,5 @@
-// How the cluster comes to newer rules (shardmaster/upgrade.ts), for operators: what it waits for, and the
-// word that ends the wait. Replicas are named `GROUP/REPLICA` here, the shardmasters as group 0.
+// Routes to inspect and to finish an upgrade of the cluster version (shardmaster/upgrade.ts).
+// Replicas are named `GROUP/REPLICA`, and the shardmasters are group 0.
 
 import * as z from 'zod'
 import type { Address } from '../../base/contract.ts'
@@ -60,7 +60,7 @@ export function upgradeRoutes(execute: Execute): readonly Route[] {
   ]
 }
 
-/** As JSON; no body at all stands for `{}`. */
+/** Reads the JSON body. An empty body stands for `{}`. */
 function bodyOf(exchange: Exchange): Promise<z.output<typeof FINISH_SCHEMA> | Problem> {
   if (exchange.header('content-type') !== undefined) {
     return readJson(exchange, FINISH_SCHEMA, CHANGE_BYTES_MAX)

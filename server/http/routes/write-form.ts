@@ -1,4 +1,5 @@
-// Single-key writes from their request: the body, and the expiry from `?ttl=`, `Shardglass-TTL` or `?keepTtl=`.
+// Decodes a single-key write from its request: the body, and the expiry from `?ttl=`,
+// `Shardglass-TTL` or `?keepTtl=`.
 
 import { ambiguityOf, microsIn, SECOND } from '../../base/duration.ts'
 import { TTL_MS_MAX, VALUE_BYTES_MAX } from '../../base/limits.ts'
@@ -28,7 +29,7 @@ export function expiryOf(exchange: Exchange, op: Write['op']): Expiry | Problem 
   return { keepTtl: true }
 }
 
-/** Seconds, or a duration such as `30min`; 0: nothing is said. */
+/** Parses seconds, or a duration such as `30min`. Returns 0 if the request has no TTL. */
 function ttlMsOf(exchange: Exchange, op: Write['op']): number | Problem {
   const header = exchange.header('shardglass-ttl')
   const text = exchange.query.get('ttl') ?? header

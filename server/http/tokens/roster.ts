@@ -1,6 +1,6 @@
-// What one shardmaster knows of the processes that follow the cluster's tokens: which revision each
-// has confirmed, and what is in its tokens file. All of them report to every shardmaster, so this
-// needs no replication.
+// One shardmaster's record of the processes that follow the cluster's tokens: the revision that
+// each has confirmed, and the contents of its tokens file. Every process reports to every
+// shardmaster, so the record needs no replication.
 
 import { randomBytes } from 'node:crypto'
 import { type TokenEntry, withFileTokens } from '../../base/tokens.ts'

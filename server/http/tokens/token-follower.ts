@@ -1,4 +1,5 @@
-// The process's side of token-sync.ts: one polling loop for each shardmaster.
+// Keeps this process's copy of the cluster's tokens current, with one long-polling loop for each
+// shardmaster. token-sync.ts defines the protocol.
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { hasJobRole, newsFor, TOKEN_BATCH_MAX } from '../../base/tokens.ts'
@@ -27,7 +28,7 @@ export type FollowerOptions = Pick<SyncRequest, 'process' | 'cluster' | 'usesArc
 type Progress = Pick<SyncRequest, 'position' | 'missing'>
 
 const RETRY_MS = 500
-/** After a refusal, or a 404 from an earlier release. */
+/** The pause after a 4xx response, including the 404 of an earlier release. */
 const REFUSED_RETRY_MS = 5_000
 const RESPONSE_MS = 3_000
 const FIRST_SYNC_MS = 1_000

@@ -1,5 +1,5 @@
-// A shardmaster's routes for tokens. Changes go through the leader's log; the replica that was asked
-// then waits until the processes confirm them.
+// A shardmaster's routes for tokens. Changes go through the leader's log. The replica that received
+// the request then waits until the cluster's processes confirm the change.
 
 import { RULES } from '../../base/rules.ts'
 import {
@@ -143,7 +143,7 @@ const sync: Handler = async (options, exchange) => {
     return problem('conflict', `this is the cluster ${options.cluster}: ${advice}`)
   }
   options.roster.report(request)
-  // A stream ends when the client or the server goes, and does not count as a slow request.
+  // Respond with a stream: it ends on disconnect or shutdown, and is not counted as a slow request.
   const events = (signal: AbortSignal) => nextChange(options, request, signal)
   const headers = contentHeaders('application/json')
   return { status: 200, headers, body: { events, isInternal: true } }

@@ -1,5 +1,5 @@
-// Who listens to changes of keys, by prefix. Each change is looked up once for each length of a prefix that somebody
-// has asked for, however many have.
+// Indexes the listeners to key changes by prefix. Dispatching a change costs one lookup for each
+// distinct prefix length, however many listeners there are.
 
 import type { ByteString } from '../../base/bytes.ts'
 import { isHiddenEntry } from '../../base/lock-entries.ts'
@@ -8,14 +8,14 @@ import type { ResetReason } from './reset.ts'
 import { type Told, toldOf } from './told.ts'
 
 export type Listener = {
-  /** Of the keys whose changes it wants. */
+  /** The listener receives the changes of keys with this prefix. */
   readonly prefix: ByteString
   onChanges(changes: readonly Told[]): void
-  /** Some changes of this shard (null: of all) cannot be found any more. */
+  /** Some changes of this shard (null: of all shards) are no longer available. */
   onLost(reason: ResetReason, shard: number | null): void
 }
 
-/** Those of one prefix, and what was found for them among the changes that are being told. */
+/** The listeners of one prefix. During `dispatch`, `found` collects their matching changes. */
 type Circle = {
   readonly prefix: ByteString
   readonly listeners: Set<Listener>
@@ -24,7 +24,7 @@ type Circle = {
 
 export class Audience {
   private readonly byPrefix = new Map<ByteString, Circle>()
-  /** Length → prefixes that have it. */
+  /** Prefix length → number of prefixes with that length. */
   private readonly lengths = new Map<number, number>()
 
   get isEmpty(): boolean {
@@ -35,7 +35,8 @@ export class Audience {
     const { prefix } = listener
     const known = this.byPrefix.get(prefix)
     if (known === undefined) {
-      // A copy: it is a slice of its request, and each comparison with one is a call into V8's runtime.
+      // Copy the prefix: it is a slice of the request's text, and V8 compares sliced strings
+      // slowly.
       const own = Buffer.from(prefix, 'latin1').toString('latin1')
       this.byPrefix.set(own, { prefix: own, listeners: new Set([listener]), found: null })
       this.lengths.set(prefix.length, (this.lengths.get(prefix.length) ?? 0) + 1)

@@ -1,5 +1,6 @@
-// Brings one watch from its cursor to where the node's feed is, out of the groups' recent changes. Each shard is
-// handed over to the feed as soon as it is level, so a group that is down holds back only its own shards.
+// Advances one watch from its cursor to the position of the node's feed, using the groups' recent
+// changes. Each shard switches to the feed as soon as it has caught up, so a group that is down
+// delays only its own shards.
 
 import { setMaxListeners } from 'node:events'
 import type { Change } from '../../shardkv/watch/recent.ts'
@@ -26,20 +27,20 @@ export class CatchUp {
   private readonly client: CatchUpClient
   private readonly positions: Positions
   private readonly ending = new AbortController()
-  /** gid → its last pause, ms. Any progress clears them: the next change may be with another group. */
+  /** gid → last pause in ms. Any progress resets all: the next change may be at another group. */
   private readonly pauses = new Map<number, number>()
 
-  /** `from`: shard and version; UNKNOWN means from now on. */
+  /** `from` lists pairs of shard and version. UNKNOWN means the shard's current version. */
   constructor(feed: ClusterFeed, from: Iterable<readonly [number, number]>, client: CatchUpClient) {
     this.feed = feed
     this.client = client
     this.positions = new Positions(feed.sources, from)
-    // One listener for each group.
+    // Each group adds an abort listener.
     setMaxListeners(0, this.ending.signal)
     void feed.sources.pollEach(gid => this.step(gid), this.ending.signal)
   }
 
-  /** shard → version, of the shards that are not level yet. */
+  /** shard → version, for the shards that have not caught up yet. */
   get behind(): ReadonlyMap<number, number> {
     return this.positions.versions
   }
@@ -55,7 +56,7 @@ export class CatchUp {
     await rest(ms)
   }
 
-  /** The feed notices when an outage ends. Thousands of watches need not find out for themselves. */
+  /** Skips unavailable groups. The feed detects the end of an outage on behalf of all watches. */
   private isWorthAsking(gid: number): boolean {
     const { sources, stalled } = this.feed
     if (!this.client.hasRoom() || sources.isSilent(gid)) return false

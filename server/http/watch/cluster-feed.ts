@@ -1,5 +1,6 @@
-// The changes of all keys, for all watches at this node. Each group is polled on its own, so one that is down delays
-// only its own shards. While nobody watches, no group is polled.
+// One feed of the changes of all keys, shared by all watches at this node. Each group is polled
+// separately, so a group that is down delays only its own shards. No group is polled while there
+// are no watches.
 
 import { Audience, type Listener } from './audience.ts'
 import { Place, UNKNOWN } from './cursor.ts'
@@ -8,20 +9,23 @@ import { permitsByNumber } from './permits.ts'
 import { Positions } from './positions.ts'
 import { CHECK_MS, type FeedOptions, rest, Sources } from './sources.ts'
 
-/** From the first listener to the last, within one epoch. Replies to an earlier run are dropped. */
+/**
+ * Polling state, from the first listener to the last within one epoch. Replies to an earlier run
+ * are dropped.
+ */
 type Run = {
   readonly ending: AbortController
   readonly epoch: number
   readonly positions: Positions
-  /** shard → when a group last said that it serves it, ms. */
+  /** shard → when a group last reported serving it, ms. */
   readonly servedAt: number[]
-  /** Groups that have reported their shards. Only they may hold a request until there are changes. */
+  /** Groups that have reported their shards. Only these are long-polled. */
   readonly reported: Set<number>
 }
 
-/** After a refusal, or while the next version of a shard is still with another group. */
+/** The pause after a failed poll, or while a shard's next version is still at another group. */
 const RETRY_MS = 50
-/** Requests of resuming watches under way to one group; a reply has up to 2 MiB. */
+/** Catch-up requests in flight to one group. A reply has up to 2 MiB. */
 const CATCH_UPS_MAX = 8
 
 export class ClusterFeed {
@@ -41,7 +45,7 @@ export class ClusterFeed {
     this.sources = new Sources(options)
   }
 
-  /** The listener gets every change after `place`; of an UNKNOWN shard, from when it becomes known. */
+  /** The listener gets every change after `vector`. An UNKNOWN shard starts once it is reported. */
   join(listener: Listener): void {
     this.followEpoch()
     this.audience.add(listener)
@@ -55,7 +59,7 @@ export class ClusterFeed {
     this.run = null
   }
 
-  /** All listeners have been given all changes up to here. */
+  /** The versions up to which all listeners have received all changes. */
   get place(): Place {
     this.cached ??= new Place([...(this.run?.positions.versions.values() ?? [])])
     return this.cached
@@ -69,7 +73,7 @@ export class ClusterFeed {
     return this.options.cluster().epoch ?? 0
   }
 
-  /** For how long no group has answered, ms. */
+  /** The time since any group last replied. */
   get silentMs(): number {
     return performance.now() - this.heardAt
   }

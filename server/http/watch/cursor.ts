@@ -1,7 +1,8 @@
-// A cursor is a position in the changes of a cluster: the version of each watched shard, as opaque text.
+// A cursor is a position in the changes of a cluster: the version of each watched shard, as opaque
+// text.
 //
-//   b<cluster>.<epoch>.<first shard>.<versions>[.<last listed key>]    from cluster version 3 on
-//   a<version>.<version>…                                              before: older nodes refuse any other format
+//   b<cluster>.<epoch>.<first shard>.<versions>[.<last listed key>]  since cluster version 3
+//   a<version>.<version>…  the old format, the only one that earlier releases accept
 
 import { createHash } from 'node:crypto'
 import { constants, deflateRawSync, inflateRawSync } from 'node:zlib'
@@ -28,7 +29,7 @@ export type Cursor = {
 export const START = 'start'
 /** The version of a shard that no group has reported yet. */
 export const UNKNOWN = -1
-/** No cursor is longer, whatever its versions and its key. */
+/** An upper bound on a cursor's length, for any versions and key. */
 export const CURSOR_BYTES_MAX = 64 * 1024
 
 const OLD_FORMAT = /^a[0-9a-z]{1,11}(\.[0-9a-z]{1,11})*$/
@@ -59,7 +60,7 @@ export class Place {
     return `b${cluster}.${epoch}.${this.first}.${this.packed}${key}`
   }
 
-  /** Only for a place that has all shards. */
+  /** Valid only for a vector that covers all shards. */
   oldCursor(): string {
     this.old ??= `a${this.versions.map(version => Math.max(0, version).toString(36)).join('.')}`
     return this.old
@@ -67,8 +68,9 @@ export class Place {
 }
 
 /**
- * A short stand-in for the cluster's identity, which would otherwise be repeated in every event. A cluster that got
- * its identity in an upgrade keeps the tag of its name, so that its cursors stay valid.
+ * A short stand-in for the cluster's identity, which would otherwise be repeated in every event. A
+ * cluster that got its identity in an upgrade keeps the tag of its name, so that its cursors stay
+ * valid.
  */
 export function clusterTag(name: string, identity?: ClusterIdentity): string {
   const id = identity?.bornAt ? identity.id : name

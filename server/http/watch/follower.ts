@@ -1,5 +1,6 @@
-// One watch's part of the feed: the changes of its keys, buffered until the client takes them. The feed waits for
-// nobody, so a client that falls too far behind loses its buffer and is reset.
+// One watch's subscription to the feed. It buffers the changes of the watched keys until the client
+// reads them. The feed never waits, so a client that falls too far behind loses its buffer and is
+// reset.
 
 import type { ByteString } from '../../base/bytes.ts'
 import { isHiddenEntry } from '../../base/lock-entries.ts'
@@ -14,28 +15,30 @@ import { CHECK_MS } from './sources.ts'
 import { type Told, toldOf } from './told.ts'
 
 const WAITING_BYTES_MAX = 8 * 1024 * 1024
-/** So much is worth an event, whatever the pace. */
+/** This many buffered bytes are sent at once, regardless of the throttle. */
 const PLENTY_BYTES = 64 * 1024
 
 export class Follower implements Listener, CatchUpClient {
   readonly prefix: ByteString
-  /** Set if the prefix is the one key that is watched: no other shard matters then. */
+  /** The key's shard if the watch is on a single key, otherwise null. */
   readonly shard: number | null
   /** During the listing: changes of later keys are dropped, since their page will have them. */
   lastKey: ByteString | null = null
   private readonly feed: ClusterFeed
-  /** The lists are shared by all who have this prefix. */
+  /** Buffered changes. The inner lists are shared by all subscriptions with this prefix. */
   private waiting: (readonly Told[])[] = []
   private bytes = 0
-  /** Of `bytes`, those from the feed. Catching up is bounded by `hasRoom` instead. */
+  /**
+   * The part of `bytes` that came from the feed. Catching up is bounded by `hasCapacity` instead.
+   */
   private fedBytes = 0
   /** When the oldest waiting change was buffered, ms. */
   private bufferedAt = 0
   private failure: Error | null = null
   private catchUp: CatchUp | null = null
-  /** shard → version, where the client has come further than the feed. */
+  /** shard → version, for shards in which the client is ahead of the feed. */
   private readonly ahead = new Map<number, number>()
-  /** Whoever sleeps is woken when so many bytes wait. */
+  /** The current sleep ends once this many bytes are buffered. */
   private wakeBytes = 0
   private wake: () => void = () => undefined
 
@@ -45,14 +48,18 @@ export class Follower implements Listener, CatchUpClient {
     this.shard = shard
   }
 
-  /** Continues after that place, and not where the feed is. Null: after what the groups have applied by now. */
+  /**
+   * Starts after `vector` instead of the feed's position. Null: after the groups' current versions.
+   */
   resume(place: Place | null): void {
     const shards = this.shard === null ? [...this.feed.place.versions.keys()] : [this.shard]
     const from = shards.map(shard => [shard, place?.versionOf(shard) ?? UNKNOWN] as const)
     this.catchUp = new CatchUp(this.feed, from, this)
   }
 
-  /** Sets `lastKey`. A buffered put beyond it must go too, or it would outlive a delete that is dropped. */
+  /**
+   * Sets `lastKey` and drops buffered changes beyond it: a put could outlive its dropped delete.
+   */
   limitTo(lastKey: ByteString | null): void {
     this.lastKey = lastKey
     if (lastKey === null) return
@@ -128,7 +135,7 @@ export class Follower implements Listener, CatchUpClient {
     if (!isOther && this.failure === null) this.fail(new Lost(reason))
   }
 
-  /** All that waits, perhaps nothing. Throws Lost. */
+  /** Removes and returns the buffered changes, if any. Throws Lost. */
   take(): readonly Told[] {
     if (this.failure !== null) throw this.failure
     const taken: Told[] = []
@@ -142,17 +149,17 @@ export class Follower implements Listener, CatchUpClient {
     return taken
   }
 
-  /** Until something waits, or so long, or until the watch has ended. */
+  /** Waits until a change is buffered, the time has passed, or the watch has ended. */
   rest(ms: number): Promise<void> {
     return this.sleep(ms, 1)
   }
 
-  /** Ends a rest early. */
+  /** Ends the current wait early. */
   interrupt(): void {
     this.wake()
   }
 
-  /** Lets changes gather, for as long as the node's pace asks. */
+  /** Lets changes accumulate for as long as the node's throttle requires. */
   gather(): Promise<void> {
     return this.feed.pace.rest(ms => this.sleep(ms, PLENTY_BYTES))
   }

@@ -1,5 +1,10 @@
-// The events of one watch: the listing, then each change once. With the id of any event a client resumes at any node.
-// `current` is sent only while all watched shards are available; otherwise the client gets `stalled`.
+// Produces the events of one watch: the listing, then each change exactly once. The id of any event
+// lets a client resume at any node. `current` is sent only while all watched shards are available;
+// otherwise the client gets `stalled`.
+//
+//   groups ─▶ cluster-feed ─▶ listener-index ─▶ subscription ─▶ key-events ─▶ client
+//   groups ─▶ catch-up (after a resume) ────────────▲              ▲
+//   groups ─▶ listing (the existing keys) ─────────────────────────┘
 
 import type { ByteString } from '../../base/bytes.ts'
 import { HEARTBEAT_COMMENT_MS } from '../gate/bounds.ts'
@@ -18,7 +23,7 @@ export type WatchSources = ListingSources & {
   /** The cluster may still have nodes that accept only the old format of cursors. */
   readonly hasOldNodes: () => boolean
   readonly onReset: (reason: ResetReason) => void
-  /** Where metrics find the open watches. */
+  /** The set of open watches, read by metrics. */
   readonly open?: Set<Pick<Follower, 'backlog'>>
   readonly heartbeatMs?: number
   readonly cutOffMs?: number
@@ -27,7 +32,7 @@ export type WatchSources = ListingSources & {
 
 export type Watched = {
   readonly prefix: ByteString
-  /** The prefix is the one key that is meant. */
+  /** The watch is on the single key `prefix`. */
   readonly isExact: boolean
   readonly after: Cursor | null
   /** False: only changes, at the start and after a reset. */
@@ -36,9 +41,11 @@ export type Watched = {
   readonly ping: string
 }
 
-/** A node that hears no group for so long ends its streams, so that their clients try another. */
+/**
+ * A node that reaches no group for this long ends its streams, so that clients try another node.
+ */
 const CUT_OFF_MS = 10_000
-/** `stalled` is repeated after so many ticks. */
+/** `stalled` is repeated at this interval, in ticks. */
 const STALLED_TICKS = 5
 
 /** Server-sent events, until the signal is aborted. */
@@ -73,7 +80,7 @@ class Watch {
   async *events(signal: AbortSignal): AsyncGenerator<string> {
     const { feed, shardOf, onReset, open } = this.sources
     const { prefix, isExact, after, hasListing, ping } = this.watched
-    // At once, so that the client and what is between know that the stream is open.
+    // Send something at once, so that the client and any proxies see that the stream is open.
     yield `retry: 1000\n: changes\n\n${ping}`
     signal.addEventListener('abort', () => this.follower?.end(), { once: true })
     let reason: ResetReason | null = after === null && hasListing ? 'start' : null
@@ -156,7 +163,8 @@ class Watch {
 
   /** To be called right after `follower.take()`. */
   private cursorNow(follower: Follower, origin: Origin): CursorAt {
-    // A listing that has resumed must go on with cursors, and its cursor shows that the upgrade is over.
+    // A resumed listing needs new-format cursors, and its own cursor proves that the upgrade is
+    // over.
     const isUpgraded = this.watched.after?.origin?.cluster === origin.cluster
     if (!isUpgraded && this.sources.hasOldNodes()) {
       const { place } = follower

@@ -1,6 +1,7 @@
-// The listing with which a watch begins. Each page is merged with the changes that arrived while it was read, so after
-// every event the client has the keys up to some key, as of one place. That pair is its cursor: a listing resumes at
-// any node, and the rest of a page can be dropped when a slow client would keep it in memory.
+// The listing with which a watch begins. Each page is merged with the changes that arrived while it
+// was read. After every event the client therefore has all keys up to some key, as of one version
+// vector. That key and vector form the cursor, so a listing can resume at any node, and the rest of
+// a page can be dropped when a slow client would keep it in memory.
 
 import type { ByteString } from '../../base/bytes.ts'
 import type { Change } from '../../shardkv/watch/recent.ts'
@@ -11,28 +12,33 @@ import { CHECK_MS, rest } from './sources.ts'
 import { eventOfAll, type Told, toldOf } from './told.ts'
 
 export type ListingSources = {
-  /** The keys after that one ('': from the first), with their values; or why they cannot be read now. */
+  /** Reads the keys and values after `after` ('': from the start), or returns an error text. */
   readonly page: (after: ByteString) => Promise<Page | string>
   readonly shardOf: (key: ByteString) => number
-  /** One is held for each page in memory. */
+  /** One permit is held for each page in memory. */
   readonly permits: Permits
 }
 
-/** The cursor of a fixed place, for a listing that has come to this key; null where there is none. */
+/**
+ * Builds the cursor for a fixed vector and the last listed key. Null if the format cannot express
+ * it.
+ */
 export type CursorAt = (listedTo: ByteString | null) => string | null
 
-/** An event, perhaps '', and how far the listing has come with it; null: to its end. */
+/**
+ * An event's text (possibly ''), and the last key listed so far (null: the listing is complete).
+ */
 type Unsent = { readonly text: string; readonly lastKey: ByteString | null }
 
-/** A key of a page, or a newer change of it. */
+/** An entry of a page, or a newer change of the same key. */
 type Entry = Change | Told
 
 /** An event ends with the key that reaches either limit. */
 const EVENT_BYTES = 32 * 1024
 const EVENT_KEYS = 100
-/** How long a client may take over a page while other watches wait for a permit. */
+/** How long a client may hold a page while other watches wait for a permit. */
 const HOLD_MS = 100
-/** A page that the feed has not reached by then is read again. */
+/** A page is read again if the feed has not reached its versions within this time. */
 const LEVEL_MS_MAX = 5_000
 
 export class Listing {
@@ -41,7 +47,9 @@ export class Listing {
   private readonly sources: ListingSources
   private readonly follower: Follower
   private readonly cursorNow: () => CursorAt
-  /** The rest of the page. Texts are made as they are sent: all at once, they would outlive the young generation. */
+  /**
+   * The rest of the page. Texts are built lazily, or they would survive into the old GC generation.
+   */
   private unsent: (() => Unsent)[] = []
 
   constructor(sources: ListingSources, follower: Follower, cursorNow: () => CursorAt) {
@@ -69,7 +77,7 @@ export class Listing {
     let lastKey: ByteString | null = after
     let timer: NodeJS.Timeout | undefined
     try {
-      // Until it is known where the page ends, any change may belong to it.
+      // Until the end of the page is known, any change may belong to the page.
       this.follower.limitTo(null)
       await this.load(after)
       timer = setInterval(() => {
@@ -112,7 +120,7 @@ export class Listing {
     ]
   }
 
-  /** '' if there are none. */
+  /** Returns a `changes` event for the keys up to `lastKey`, or '' if none changed. */
   private changesUpTo(lastKey: ByteString, taken: readonly Told[]): string {
     const changes = taken.filter(({ key }) => key <= lastKey)
     return changes.length === 0 ? '' : eventOfAll('changes', changes, this.cursorNow()(lastKey))

@@ -1,28 +1,29 @@
-// Each event costs a system call at this node, about as much as a put. So streams rest after one, the longer the more
-// of them do, and tell together what has come meanwhile. One that was quiet is told at once.
+// Throttles watch events. Each event costs a system call, about as much as a put. A stream
+// therefore pauses after each event and then sends the accumulated changes as one. The more streams
+// are pausing, the longer the pause. An idle stream gets its next change at once.
 
 import type { Change } from '../../shardkv/watch/recent.ts'
 
-/** Of all streams together, while few enough are busy for each to have its turn within REST_MS_MAX. */
+/** The target rate for all streams together. It is exceeded only once pauses reach PAUSE_MS_MAX. */
 const EVENTS_PER_SECOND = 1_000
 const REST_MS_MAX = 1_000
-/** Long rests end at multiples of this: each that ends alone wakes the node, and its client's machine. */
+/** Long pauses end at multiples of this, so that one wakeup of node and client serves many. */
 const TURN_MS = 32
-/** Between two questions to a group lies a millisecond, or this part of a stream's rest: many changes at once cost less. */
+/** The pause between polls of a group, as a fraction of a stream's pause. Batches cost less. */
 const QUESTION_SHARE = 1 / 50
-/** After an answer with so much, the group may have more than its next one takes. */
+/** After a reply of this size, poll again at once: the group may have a backlog. */
 const LARGE_ANSWER_BYTES = 256 * 1024
 
 export class EventPace {
   private readonly now: () => number
   private resting = 0
 
-  /** `now`: ms. */
+  /** `now` returns ms. */
   constructor(now = () => performance.now()) {
     this.now = now
   }
 
-  /** Until a group is asked again that has told these. */
+  /** Returns the pause before the next poll of a group that has replied with these changes. */
   questionRestMs(changes: readonly Change[]): number {
     let bytes = 0
     for (const { key, value } of changes) bytes += key.length + (value?.length ?? 0)
@@ -33,7 +34,7 @@ export class EventPace {
     return Math.min((this.resting * 1_000) / EVENTS_PER_SECOND, REST_MS_MAX)
   }
 
-  /** After an event: `sleep` is told for how long, ms, and may end sooner. */
+  /** Pauses a stream after an event. `sleep` gets the duration and may return early. */
   async rest(sleep: (ms: number) => Promise<void>): Promise<void> {
     const ms = this.restMs
     const beyond = ms < 2 * TURN_MS ? 0 : Math.floor(this.now() + ms) % TURN_MS

@@ -1,4 +1,4 @@
-// Semaphores, first come, first served. They bound what watches hold in memory when many start at once.
+// FIFO semaphores. They bound the memory that watches use when many start at once.
 
 export class Permits {
   private free: number
@@ -12,7 +12,7 @@ export class Permits {
     return this.queue.size > 0
   }
 
-  /** Resolves to the function that releases the permit, which may be called twice; null if aborted first. */
+  /** Resolves to an idempotent function that releases the permit, or to null if aborted first. */
   acquire(signal: AbortSignal): Promise<(() => void) | null> {
     return new Promise(resolve => {
       if (signal.aborted) return resolve(null)
@@ -42,7 +42,10 @@ export class Permits {
   }
 }
 
-/** One semaphore for each group or shard, so that a dead one cannot use up the permits of the others. */
+/**
+ * One semaphore for each group or shard, so that a dead one cannot use up the permits of the
+ * others.
+ */
 export function permitsByNumber(count: number): (id: number) => Permits {
   const all = new Map<number, Permits>()
   return id => {

@@ -1,5 +1,6 @@
-// How far a reader of changes has come in each shard. A shard's versions have no gaps, whichever group serves it, so
-// the next change is recognised when it arrives, from the new owner or a former one, and is accepted once.
+// Tracks a reader's position in the changes of each shard. A shard's versions have no gaps,
+// whichever group serves it. The next change is therefore recognised and accepted exactly once,
+// whether it comes from the current owner or a former one.
 
 import { LIST_BYTES_MAX } from '../../base/limits.ts'
 import type { Change } from '../../shardkv/watch/recent.ts'
@@ -14,16 +15,18 @@ export type Progress = {
   readonly lost: readonly { readonly shard: number; readonly reason: ResetReason }[]
 }
 
-/** A gap is not final sooner: a new leader may still be applying its log. */
+/**
+ * A gap counts as lost changes only after this long: a new leader may still be applying its log.
+ */
 const GAP_MS = 1_000
 
 export class Positions {
-  /** shard → version. An UNKNOWN one starts wherever its owner says it is. */
+  /** shard → version. An UNKNOWN shard starts at the version that its owner reports. */
   readonly versions: Map<number, number>
   private readonly sources: Sources
-  /** shard → since when its owner has been at another version without a change to show for it, ms. */
+  /** shard → since when its owner has reported another version without the changes up to it, ms. */
   private readonly gaps = new Map<number, number>()
-  /** gid → when the last request was sent to which it replied with all it had, ms. */
+  /** gid → when the last request that got an untruncated reply was sent, ms. */
   private readonly drainedAt = new Map<number, number>()
 
   constructor(sources: Sources, versions: Iterable<readonly [number, number]>) {
@@ -36,7 +39,7 @@ export class Positions {
     return [...this.versions].filter(([, version]) => version !== UNKNOWN)
   }
 
-  /** Takes a group's reply to the request that was sent at `sentAt`. */
+  /** Applies a group's reply to the request that was sent at `sentAt`. */
   advance(gid: number, reply: ChangesReply, sentAt: number): Progress {
     const changes = reply.changes.filter(change => this.accept(change))
     if (!isTruncated(reply)) this.drainedAt.set(gid, sentAt)
@@ -61,7 +64,7 @@ export class Positions {
     return true
   }
 
-  /** Any group may have owned the shard, so each must have been asked, unless it is down. */
+  /** Any group may have owned the shard, so every responsive group must have been polled first. */
   private isGapFinal(shard: number): boolean {
     const { sources, drainedAt } = this
     const now = performance.now()

@@ -1,5 +1,5 @@
-// The groups that are polled for changes: those of the configuration, and those that have left it but serve on until
-// their shards have moved, which may take hours.
+// The groups that are polled for changes: those of the configuration, and those that have left it
+// but serve on until their shards have moved, which may take hours.
 
 import { setTimeout as pause } from 'node:timers/promises'
 import { LIST_SHARDS } from '../../base/limits.ts'
@@ -10,7 +10,9 @@ import type { ClusterPlaces, ShardkvGateway } from '../routes/kv-replies.ts'
 export type FeedOptions = {
   readonly gateway: Pick<ShardkvGateway, 'ask'>
   readonly cluster: () => ClusterPlaces
-  /** How long a group is still polled after its last shard has gone: it has the changes that it made. */
+  /**
+   * How long a group is still polled after its last shard has gone, since it keeps its own changes.
+   */
   readonly departedMs?: number
   /** How long a group or a shard may be silent before it counts as unavailable. */
   readonly stallMs?: number
@@ -22,7 +24,7 @@ const TERMS = { deadlineMs: 2_000, isDirect: false }
 const DEPARTED_MS = 30_000
 /** Longer than an election plus one attempt at the frozen leader. */
 const STALL_MS = 3_000
-/** Between two searches at one group for the sources of its shards. */
+/** The pause between two searches at one group for the sources of its shards. */
 const SEARCH_MS = 500
 const NO_KEYS = { type: 'list', from: '\0', to: '\0', limit: 1, hasValues: false } as const
 
@@ -47,7 +49,7 @@ export class Sources {
     return [...this.seenAt].filter(([, at]) => now - at < departedMs).map(([gid]) => gid)
   }
 
-  /** A group that has left is probably stopped for good, so it is given up sooner. */
+  /** A group that has left has probably been stopped for good, so its timeout is shorter. */
   isSilent(gid: number): boolean {
     const since = this.awaitedSince.get(gid)
     if (since === undefined) return false
@@ -55,7 +57,7 @@ export class Sources {
     return performance.now() - since > (isMember ? this.stallMs : this.stallMs / 2)
   }
 
-  /** Null if the group did not answer. */
+  /** Resolves to null if the group did not reply. */
   async changes(request: ChangesRequest): Promise<ChangesReply | null> {
     const { gid } = request
     if (!this.awaitedSince.has(gid)) this.awaitedSince.set(gid, performance.now())
@@ -89,7 +91,9 @@ export class Sources {
     this.searching.delete(gid)
   }
 
-  /** A silent group may never have received its shards. */
+  /**
+   * Adds the previous owners of an unresponsive group's shards, which it may never have received.
+   */
   private addSourcesOf(gid: number): void {
     const { owners = [], sourceOf } = this.options.cluster()
     for (const [shard, owner] of owners.entries()) {
@@ -98,7 +102,9 @@ export class Sources {
     }
   }
 
-  /** Repeats `step` for each group, including those that appear later. No group waits for another. */
+  /**
+   * Repeats `step` for each group, including those that appear later. No group waits for another.
+   */
   async pollEach(step: (gid: number) => Promise<void>, signal: AbortSignal): Promise<void> {
     const polled = new Set<number>()
     const poll = async (gid: number): Promise<void> => {

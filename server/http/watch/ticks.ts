@@ -1,5 +1,6 @@
-// What a stream sends by the clock, whatever its events are waiting for. A client cannot tell a frozen node from a
-// quiet one, so it may ask for a ping every second and fail over when the pings stop.
+// Adds periodic output to an event stream, even while its events are blocked. A client cannot tell
+// a frozen node from an idle one, so it may request a ping every second and fail over when the
+// pings stop.
 
 import type { Exchange } from '../exchange.ts'
 import { type Problem, problem } from '../gate/problem.ts'
@@ -14,7 +15,7 @@ export const PING_PARAMETER = {
   schema: { type: 'string', enum: ['0', '1'] },
 } as const
 
-/** What the request wants with each tick: PING or ''. */
+/** Returns the text to send with each tick, as the request selects: PING or ''. */
 export function pingFor(exchange: Exchange): string | Problem {
   const value = exchange.header('shardglass-ping') ?? '0'
   if (value === '0') return ''
@@ -29,14 +30,14 @@ export type Ticking = {
   readonly tickMs: number
 }
 
-/** The events, and between them the texts of the ticks. The next event is requested only when the last was taken. */
+/** Interleaves events and ticks. The next event is requested only after the last was consumed. */
 export async function* withTicks(
   { events, onTick, tickMs }: Ticking,
   signal: AbortSignal,
 ): AsyncGenerator<string> {
   const ending = new AbortController()
   const source = events(ending.signal)
-  /** What is ready, in order: at most one event and one tick. */
+  /** Output that is ready, in order: at most one event and one tick. */
   const ready: (() => string | null)[] = []
   let isRequested = false
   let wake = (): void => undefined
@@ -78,7 +79,7 @@ export async function* withTicks(
     clearInterval(timer)
     signal.removeEventListener('abort', onAbort)
     ending.abort()
-    // Not awaited: it may be in the middle of a request to a group.
+    // Not awaited: the source may be in the middle of a request to a group.
     void source.return(undefined)
   }
 }

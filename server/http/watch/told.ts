@@ -1,16 +1,16 @@
-// Keys and their changes as watchers read them: JSON in server-sent events.
+// Encodes keys and their changes for watchers, as JSON in server-sent events.
 
 import { type ByteString, textOf } from '../../base/bytes.ts'
 import type { Change } from '../../shardkv/watch/recent.ts'
 import type { ListedEntry } from '../../shardkv/wire/reply.ts'
 import { shownValue } from '../routes/kv-batch.ts'
 
-/** A change that somebody listens to. Its text is made once for all of them, and its value is let go. */
+/** A change encoded once for all its listeners. It does not retain the raw value. */
 export type Told = {
   readonly shard: number
   readonly version: number
   readonly key: ByteString
-  /** Of key and value: as text they may be six times as long. */
+  /** The raw size of key and value. The JSON text may be six times as long. */
   readonly bytes: number
   readonly isDeleted: boolean
   readonly text: string
@@ -29,7 +29,7 @@ export function toldOf(change: Change): Told {
   }
 }
 
-/** `data`: an object, or its JSON. */
+/** Formats one event. `data` is an object or its JSON text. */
 export function eventOf(name: string, data: object | string, cursor: string | null = null): string {
   const id = cursor === null ? '' : `id: ${cursor}\n`
   return `${id}event: ${name}\ndata: ${typeof data === 'string' ? data : JSON.stringify(data)}\n\n`
@@ -43,10 +43,12 @@ export function eventOfAll(
   return eventOf(name, `{"${name}":[${all.map(({ text }) => text).join()}]}`, cursor)
 }
 
-/** What JSON takes as it is, and is the same as bytes and as text. */
+/** Printable ASCII that needs no escaping in JSON. */
 const PLAIN = /^[ !#-[\]-~]*$/
 
-/** The same as by JSON.stringify, whose text is many pieces that each event would have to put together. */
+/**
+ * A fast path for JSON.stringify, whose result is a rope that every event would have to flatten.
+ */
 function plainText({ key, version, value }: Change): string | null {
   if (!Buffer.isBuffer(value) || !PLAIN.test(key)) return null
   const text = value.toString('latin1')
