@@ -55,7 +55,6 @@ function* ignoredInput(program: Command): Iterable<string> {
 }
 
 function repetitionOf({ option }: GivenOption): Repetition {
-  if (option.flags.endsWith('<shards>')) return 'all'
   return SELECTORS.includes(option.long ?? '') ? 'refused' : 'last'
 }
 

@@ -167,13 +167,12 @@ test('a repeated flag of shardctl adds up, is refused, or overrides with a warni
     outcomes.set(label, isRun ? (said === '' ? 'all' : 'last') : 'refused')
   }
   for (const [outcome, labels] of Object.entries({
-    all: ['restore --shard', 'upgrade finish --without'],
+    all: ['restore --prefix', 'restore --shard', 'upgrade finish --without'],
     refused: ['del --prefix', 'watch --key', 'token create --prefix', 'backup --follow'],
     last: ['--timeout', '--shardmasters', '--token-file', 'backup --keep', 'put --ttl'],
   })) {
     for (const label of labels) assert.equal(outcomes.get(label), outcome, label)
   }
-  assert.notEqual(outcomes.get('restore --prefix'), 'last')
 })
 
 test('no flag of shardctl takes the next flag as its value', () => {
