@@ -82,10 +82,10 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'request-passed-to-old-addresses',
-    file: 'server/http/gateway.ts',
+    file: 'server/http/gateway/gateway.ts',
     find: 'moved ?? next.servers',
     replace: 'next.servers',
-    by: { file: 'test/server/http/gateway.test.ts', test: 'where it has moved to since' },
+    by: { file: 'test/server/http/gateway/gateway.test.ts', test: 'where it has moved to since' },
   },
   {
     name: 'shardmasters-looked-for-late',

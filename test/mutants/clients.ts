@@ -2,7 +2,7 @@
 
 import type { Mutant } from './mutant.ts'
 
-const GATEWAY = 'test/server/http/gateway.test.ts'
+const GATEWAY = 'test/server/http/gateway/gateway.test.ts'
 const AUTH = 'test/server/http/gate/auth.test.ts'
 const DECODE = 'test/server/http/gate/decode.test.ts'
 const TARGET = 'test/server/http/gate/target.test.ts'
@@ -20,28 +20,28 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'lost-call-called-definite',
-    file: 'server/http/gateway.ts',
+    file: 'server/http/gateway/gateway.ts',
     find: 'if (!reply.isDefinite && context.rules.mayChange(this.request)) this.mayHaveRun = true',
     replace: '',
     by: { file: GATEWAY, test: 'may have arrived' },
   },
   {
     name: 'unknown-forgotten-by-the-gateway',
-    file: 'server/http/gateway.ts',
+    file: 'server/http/gateway/gateway.ts',
     find: "if (judgement.type === 'again' && !judgement.isDefinite) this.mayHaveRun = true",
     replace: '',
     by: { file: GATEWAY, test: 'after one lost attempt' },
   },
   {
     name: 'silence-called-definite',
-    file: 'server/http/gateway.ts',
+    file: 'server/http/gateway/gateway.ts',
     find: 'if (this.isTrying && this.context.rules.mayChange(this.request)) this.mayHaveRun = true',
     replace: '',
     by: { file: GATEWAY, test: 'silence until the deadline' },
   },
   {
     name: 'leader-hint-ignored',
-    file: 'server/http/gateway.ts',
+    file: 'server/http/gateway/gateway.ts',
     find: 'if (leader < visit.servers.length) moveFirst(visit.left, leader)',
     replace: '',
     by: { file: GATEWAY, test: 'asked by URL' },
@@ -212,7 +212,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'lost-leader-called-definite',
-    file: 'server/http/judgement.ts',
+    file: 'server/http/gateway/retry-decision.ts',
     find: "const PERHAPS_RUN: Judgement = { type: 'again', isDefinite: false }",
     replace: "const PERHAPS_RUN: Judgement = { type: 'again', isDefinite: true }",
     by: { file: GATEWAY, test: 'after one lost attempt' },
@@ -247,17 +247,17 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'older-word-not-followed',
-    file: 'server/http/gateway.ts',
+    file: 'server/http/gateway/gateway.ts',
     find: 'const next = trail.next(',
     replace: 'const next = judgement.config < this.newestConfig ? null : trail.next(',
-    by: { file: 'test/server/http/gateway.test.ts', test: 'that lags is believed' },
+    by: { file: 'test/server/http/gateway/gateway.test.ts', test: 'that lags is believed' },
   },
   {
     name: 'circle-of-groups-never-left',
-    file: 'server/http/trail.ts',
+    file: 'server/http/gateway/group-search.ts',
     find: '? this.anyOther()',
     replace: '? null',
-    by: { file: 'test/server/http/trail.test.ts', test: 'a third is asked' },
+    by: { file: 'test/server/http/gateway/group-search.test.ts', test: 'a third is asked' },
   },
   {
     name: 'wait-for-a-silent-node-counts',

@@ -126,11 +126,11 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'copy-direct-requests-refused',
-    file: 'server/http/gateway.ts',
+    file: 'server/http/gateway/gateway.ts',
     find: "!this.isDirect || (judgement.type === 'group' && judgement.isComing)",
     replace: '!this.isDirect',
     by: {
-      file: 'test/server/http/gateway.test.ts',
+      file: 'test/server/http/gateway/gateway.test.ts',
       test: 'a direct request for a shard on its way here',
     },
   },

@@ -8,10 +8,10 @@ const FRAMES = 'test/server/network/call-frame.test.ts'
 export const FORWARDING_MUTANTS: readonly Mutant[] = [
   {
     name: 'direct-request-redirected',
-    file: 'server/http/gateway.ts',
+    file: 'server/http/gateway/gateway.ts',
     find: 'const redirect = this.isDirect ? null : ',
     replace: 'const redirect = ',
-    by: { file: 'test/server/http/gateway.test.ts', test: 'a redirect that leads nowhere' },
+    by: { file: 'test/server/http/gateway/gateway.test.ts', test: 'a redirect that leads nowhere' },
   },
   {
     name: 'redirect-to-an-older-release',

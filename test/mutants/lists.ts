@@ -91,17 +91,17 @@ export const LIST_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'watch-rests-whatever-waits',
-    file: 'server/http/watch/follower.ts',
+    file: 'server/http/watch/subscription.ts',
     find: 'this.sleep(ms, PLENTY_BYTES)',
     replace: 'this.sleep(ms, Infinity)',
-    by: { file: 'test/server/http/watch/pace.test.ts', test: 'lets few changes gather' },
+    by: { file: 'test/server/http/watch/throttle.test.ts', test: 'lets few changes gather' },
   },
   {
     name: 'watch-tells-a-key-unescaped',
-    file: 'server/http/watch/told.ts',
+    file: 'server/http/watch/event-text.ts',
     find: ' || !PLAIN.test(key)',
     replace: '',
-    by: { file: 'test/server/http/watch/told.test.ts', test: 'any character' },
+    by: { file: 'test/server/http/watch/event-text.test.ts', test: 'any character' },
   },
   {
     name: 'range-leaves-its-prefix',

@@ -22,10 +22,10 @@ export const OUTCOME_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'own-copy-not-counted',
-    file: 'server/http/gateway.ts',
+    file: 'server/http/gateway/gateway.ts',
     find: 'this.ownCopies > 0',
     replace: 'false',
-    by: { file: 'test/server/http/gateway.test.ts', test: 'the own replica took' },
+    by: { file: 'test/server/http/gateway/gateway.test.ts', test: 'the own replica took' },
   },
   {
     name: 'batch-waits-for-unavailable-keys',

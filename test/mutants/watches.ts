@@ -37,7 +37,7 @@ export const WATCH_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'watch-repeats-what-a-quicker-node-sent',
-    file: 'server/http/watch/follower.ts',
+    file: 'server/http/watch/subscription.ts',
     find: 'this.ahead.set(shard, version)',
     replace: 'this.ahead.delete(shard)',
     by: { file: EVENTS, test: 'a quicker node' },
@@ -65,7 +65,7 @@ export const WATCH_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'watch-is-current-while-stalled',
-    file: 'server/http/watch/follower.ts',
+    file: 'server/http/watch/subscription.ts',
     find: ' || this.stalledShards > 0',
     replace: '',
     by: { file: EVENTS, test: 'a stalled watch' },
@@ -79,7 +79,7 @@ export const WATCH_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'watch-lists-a-deleted-key',
-    file: 'server/http/watch/follower.ts',
+    file: 'server/http/watch/subscription.ts',
     find: '.filter(({ key }) => key <= lastKey)',
     replace: '',
     by: { file: LISTING, test: 'gives its page up' },

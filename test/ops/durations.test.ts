@@ -7,7 +7,7 @@ import { momentOf } from '../../ops/restore/moment.ts'
 import { readTtlMs } from '../../ops/shardctl/import-fields.ts'
 import { microsOf } from '../../ops/shardctl/session.ts'
 import { durationOf } from '../../server/base/duration.ts'
-import { expiryOf } from '../../server/http/routes/write-form.ts'
+import { expiryOf } from '../../server/http/routes/single-write.ts'
 
 const test = suite('durations')
 const NOW = Date.UTC(2026, 10, 25)

@@ -4,7 +4,7 @@
 import type { ByteString } from '../../base/bytes.ts'
 import type { ShardkvRequest } from '../../shardkv/kv/operation.ts'
 import type { ShardkvReply } from '../../shardkv/wire/reply.ts'
-import type { Outcome } from '../gateway.ts'
+import type { Outcome } from '../gateway/gateway.ts'
 import { PLACELESS, type Told } from '../request-trace.ts'
 import type { KeyPlace } from './kv-replies.ts'
 

@@ -21,8 +21,8 @@ import {
   type RefusalWords,
   refusalProblem,
 } from '../gate/problem.ts'
-import { createForwarder, type Gateway, type GatewayOptions } from '../gateway.ts'
-import { AGAIN, FINAL, type Judgement, PERHAPS_RUN } from '../judgement.ts'
+import { createForwarder, type Gateway, type GatewayOptions } from '../gateway/gateway.ts'
+import { AGAIN, FINAL, type Judgement, PERHAPS_RUN } from '../gateway/retry-decision.ts'
 import type { Traffic } from '../traffic.ts'
 
 export type ShardkvGateway = Gateway<ShardkvRequest, ShardkvReply>

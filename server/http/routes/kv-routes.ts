@@ -31,7 +31,7 @@ import { listRoute } from './kv-list.ts'
 import { countRun, isFailed, type KvRoutesOptions, kvAnswer } from './kv-replies.ts'
 import { restoreRoute } from './kv-restore.ts'
 import { watchRoutes } from './kv-watch.ts'
-import { bodyBytesOf, expiryOf, writeOf } from './write-form.ts'
+import { bodyBytesOf, expiryOf, writeOf } from './single-write.ts'
 
 export function kvRoutes(options: KvRoutesOptions): readonly Route[] {
   return [

@@ -41,8 +41,8 @@ import {
   type RefusalWords,
   refusalProblem,
 } from '../gate/problem.ts'
-import { createForwarder, type Gateway, type GatewayOptions } from '../gateway.ts'
-import { AGAIN, FINAL, type Judgement, PERHAPS_RUN } from '../judgement.ts'
+import { createForwarder, type Gateway, type GatewayOptions } from '../gateway/gateway.ts'
+import { AGAIN, FINAL, type Judgement, PERHAPS_RUN } from '../gateway/retry-decision.ts'
 import { PLACELESS } from '../request-trace.ts'
 import { jsonAnswer, type Route } from '../route.ts'
 import { acceptDataRoute } from './accept-data-route.ts'

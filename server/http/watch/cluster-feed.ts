@@ -2,12 +2,12 @@
 // separately, so a group that is down delays only its own shards. No group is polled while there
 // are no watches.
 
-import { Audience, type Listener } from './audience.ts'
 import { Place, UNKNOWN } from './cursor.ts'
-import { EventPace } from './pace.ts'
+import { Audience, type Listener } from './listener-index.ts'
 import { permitsByNumber } from './permits.ts'
 import { Positions } from './positions.ts'
 import { CHECK_MS, type FeedOptions, rest, Sources } from './sources.ts'
+import { EventPace } from './throttle.ts'
 
 /**
  * Polling state, from the first listener to the last within one epoch. Replies to an earlier run

@@ -10,11 +10,11 @@ import type { ByteString } from '../../base/bytes.ts'
 import { HEARTBEAT_COMMENT_MS } from '../gate/bounds.ts'
 import type { ClusterFeed } from './cluster-feed.ts'
 import { type Cursor, type Origin, Place, START } from './cursor.ts'
-import { Follower } from './follower.ts'
+import { eventOf, eventOfAll } from './event-text.ts'
 import { type CursorAt, Listing, type ListingSources } from './listing.ts'
 import { Lost, RESET_DETAILS, type ResetReason } from './reset.ts'
+import { Follower } from './subscription.ts'
 import { TICK_MS, withTicks } from './ticks.ts'
-import { eventOf, eventOfAll } from './told.ts'
 
 export type WatchSources = ListingSources & {
   readonly feed: ClusterFeed

@@ -6,10 +6,10 @@
 import type { ByteString } from '../../base/bytes.ts'
 import type { Change } from '../../shardkv/watch/recent.ts'
 import type { Page } from '../routes/key-pages.ts'
-import type { Follower } from './follower.ts'
+import { eventOfAll, type Told, toldOf } from './event-text.ts'
 import type { Permits } from './permits.ts'
 import { CHECK_MS, rest } from './sources.ts'
-import { eventOfAll, type Told, toldOf } from './told.ts'
+import type { Follower } from './subscription.ts'
 
 export type ListingSources = {
   /** Reads the keys and values after `after` ('': from the start), or returns an error text. */

@@ -1,6 +1,6 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { Trail } from '../../../server/http/trail.ts'
+import { Trail } from '../../../../server/http/gateway/group-search.ts'
 
 const test = suite('from group to group')
 const GROUPS = { 1: ['http://a'], 2: ['http://b'], 3: ['http://c'] }

@@ -2,8 +2,8 @@
 // then: silence may mean a leader that has lost its followers. All checks of a gateway share one
 // timer.
 
-import type { DeadlineList, Timed } from '../client/deadline-list.ts'
-import { OWN_CHECK_MS } from './gate/bounds.ts'
+import type { DeadlineList, Timed } from '../../client/deadline-list.ts'
+import { OWN_CHECK_MS } from '../gate/bounds.ts'
 
 /** Calls `check` every OWN_CHECK_MS until it is stopped. */
 export class OwnCheck implements Timed {

@@ -4,8 +4,8 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { ClusterFeed } from '../../../../server/http/watch/cluster-feed.ts'
 import { Place } from '../../../../server/http/watch/cursor.ts'
-import { Follower } from '../../../../server/http/watch/follower.ts'
-import { toldOf } from '../../../../server/http/watch/told.ts'
+import { toldOf } from '../../../../server/http/watch/event-text.ts'
+import { Follower } from '../../../../server/http/watch/subscription.ts'
 
 const test = suite('follower')
 

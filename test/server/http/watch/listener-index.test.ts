@@ -2,7 +2,7 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { Audience } from '../../../../server/http/watch/audience.ts'
+import { Audience } from '../../../../server/http/watch/listener-index.ts'
 
 const test = suite('audience')
 

@@ -3,13 +3,13 @@
 // the deadline. A called replica runs the request or refuses; nothing is passed on a second time.
 // Once an attempt may have had an effect, no later refusal can promise that there was none.
 
-import type { Backend, PeerCaller, Unreachable } from '../base/backend.ts'
-import { DeadlineList, type Timed } from '../client/deadline-list.ts'
-import { ATTEMPT_TIMEOUT_MS, BACKOFF_MS_MAX, BACKOFF_MS_MIN, VISITS_MAX } from './gate/bounds.ts'
-import { isEnd, type Judgement, mayHaveEffect } from './judgement.ts'
-import { OwnCheck } from './own-check.ts'
-import type { Attempt } from './request-trace.ts'
-import { type Groups, Trail } from './trail.ts'
+import type { Backend, PeerCaller, Unreachable } from '../../base/backend.ts'
+import { DeadlineList, type Timed } from '../../client/deadline-list.ts'
+import { ATTEMPT_TIMEOUT_MS, BACKOFF_MS_MAX, BACKOFF_MS_MIN, VISITS_MAX } from '../gate/bounds.ts'
+import type { Attempt } from '../request-trace.ts'
+import { type Groups, Trail } from './group-search.ts'
+import { isEnd, type Judgement, mayHaveEffect } from './retry-decision.ts'
+import { OwnCheck } from './waiting.ts'
 
 /** What differs between the kinds of node. */
 export type GatewayRules<Request, Reply> = {

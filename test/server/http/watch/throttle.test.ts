@@ -5,9 +5,9 @@ import { setImmediate as turn } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { ClusterFeed } from '../../../../server/http/watch/cluster-feed.ts'
-import { Follower } from '../../../../server/http/watch/follower.ts'
-import { EventPace } from '../../../../server/http/watch/pace.ts'
-import { toldOf } from '../../../../server/http/watch/told.ts'
+import { toldOf } from '../../../../server/http/watch/event-text.ts'
+import { Follower } from '../../../../server/http/watch/subscription.ts'
+import { EventPace } from '../../../../server/http/watch/throttle.ts'
 
 const test = suite('the pace of events')
 

@@ -1,13 +1,13 @@
-import '../../support/steady-clock.ts'
+import '../../../support/steady-clock.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { DeadlineList } from '../../../server/client/deadline-list.ts'
-import { ATTEMPT_TIMEOUT_MS } from '../../../server/http/gate/bounds.ts'
-import type { Attempt } from '../../../server/http/request-trace.ts'
-import { createGateway } from '../../../server/http/routes/kv-replies.ts'
-import type { ShardkvRequest } from '../../../server/shardkv/kv/operation.ts'
-import type { KeyReply, ShardkvReply } from '../../../server/shardkv/wire/reply.ts'
-import { KvBackend, Peers } from '../../support/http/kv-backend.ts'
+import { DeadlineList } from '../../../../server/client/deadline-list.ts'
+import { ATTEMPT_TIMEOUT_MS } from '../../../../server/http/gate/bounds.ts'
+import type { Attempt } from '../../../../server/http/request-trace.ts'
+import { createGateway } from '../../../../server/http/routes/kv-replies.ts'
+import type { ShardkvRequest } from '../../../../server/shardkv/kv/operation.ts'
+import type { KeyReply, ShardkvReply } from '../../../../server/shardkv/wire/reply.ts'
+import { KvBackend, Peers } from '../../../support/http/kv-backend.ts'
 
 const test = suite('gateway')
 

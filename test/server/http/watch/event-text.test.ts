@@ -2,7 +2,7 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { toldOf } from '../../../../server/http/watch/told.ts'
+import { toldOf } from '../../../../server/http/watch/event-text.ts'
 
 const test = suite('a change as JSON')
 

@@ -4,8 +4,8 @@
 import type { ByteString } from '../../base/bytes.ts'
 import { isHiddenEntry } from '../../base/lock-entries.ts'
 import type { Change } from '../../shardkv/watch/recent.ts'
+import { type Told, toldOf } from './event-text.ts'
 import type { ResetReason } from './reset.ts'
-import { type Told, toldOf } from './told.ts'
 
 export type Listener = {
   /** The listener receives the changes of keys with this prefix. */

@@ -6,13 +6,13 @@ import type { ByteString } from '../../base/bytes.ts'
 import { isHiddenEntry } from '../../base/lock-entries.ts'
 import type { Change } from '../../shardkv/watch/recent.ts'
 import type { WatchBacklog } from '../traffic.ts'
-import type { Listener } from './audience.ts'
 import { CatchUp, type CatchUpClient } from './catch-up.ts'
 import type { ClusterFeed } from './cluster-feed.ts'
 import { Place, UNKNOWN } from './cursor.ts'
+import { type Told, toldOf } from './event-text.ts'
+import type { Listener } from './listener-index.ts'
 import { Lost, type ResetReason } from './reset.ts'
 import { CHECK_MS } from './sources.ts'
-import { type Told, toldOf } from './told.ts'
 
 const WAITING_BYTES_MAX = 8 * 1024 * 1024
 /** This many buffered bytes are sent at once, regardless of the throttle. */
