@@ -55,6 +55,15 @@ test('a file of format 1 is read, however its bytes arrive', async () => {
   assert.deepEqual([snapshot.cut, await stateOf(snapshot)], [cutAt(1000), { a: '1', c: '3' }])
 })
 
+test('a chain that 0.3.0 wrote is read, alone and beside a chain of the upgraded cluster', async () => {
+  fs.cpSync('test/ops/backup/folder-0.3.0', dir, { recursive: true })
+  assert.deepEqual(await stateAt(undefined), { b: '1' })
+  const later = new ChainWriter(dir, { ...ORIGIN, identity: { id: 'a'.repeat(16), bornAt: 0 } })
+  await fill(await later.next(), [put('b', '2')], 3000)
+  const states = await Promise.all([1000, 2999, undefined].map(stateAt))
+  assert.deepEqual(states, [{ a: '1', b: '1' }, { b: '1' }, { b: '2' }])
+})
+
 test('a file that ends at any earlier byte is refused as truncated', async () => {
   const bytes = await small()
   for (let end = 0; end < bytes.length; end++) {
