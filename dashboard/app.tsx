@@ -1,5 +1,5 @@
-// The dashboard's app: the gate, the login, and the one table of pages and actions. What is not in
-// the table does not exist, and each entry names the role that it needs.
+// The dashboard's HTTP app: request checks, login, and routing to pages and actions. Only the pages
+// and actions listed in pages.ts are served, and each names the role that it requires.
 
 import { Hono } from 'hono'
 import { ShardglassError } from '../server/client/clerk.ts'
@@ -48,7 +48,7 @@ export type DashboardOptions = {
   readonly assets: Assets
   readonly metrics: MetricRegistry
   readonly cookie: CookieTerms
-  /** Hosts, with port, under which it is reached; loopback always is. */
+  /** Accepted values of the Host header, with port. Loopback hosts are always accepted. */
   readonly ownHosts: readonly string[]
   readonly loginLink: LoginLink | null
   readonly onFault: (error: unknown) => void
@@ -82,7 +82,7 @@ export class Dashboard {
     this.streams.close()
   }
 
-  /** Path and query below where the dashboard is reached. */
+  /** The request's path and query, without the dashboard's base path. */
   private urlOf(request: globalThis.Request): string {
     return urlOf(request, this.options.cookie.base)
   }
@@ -90,7 +90,7 @@ export class Dashboard {
   private async answer(request: Request): Promise<Response> {
     const { headers, method } = request.req.raw
     const { path } = request.req
-    // Under any host name: Prometheus bypasses a proxy, and no cookie opens this route.
+    // Served for any Host: Prometheus bypasses the proxy, and this route ignores cookies.
     if (path === '/metrics' && method === 'GET') return this.metrics(request)
     const foreign = hostProblem(headers.get('host') ?? undefined, this.ownHosts)
     if (foreign !== null) return this.answers.refusal(request, null, 421, foreign)
@@ -124,7 +124,7 @@ export class Dashboard {
 
   private async showLogin(request: Request): Promise<Response> {
     const code = request.req.query('once')
-    // What only looks, as some programs do at every link, does not spend it.
+    // Link previewers send HEAD, which must not use up the one-time code.
     const isLook = code === undefined || request.req.method === 'HEAD'
     if (isLook) return this.loginForm(request, 200, null)
     const token = this.options.loginLink?.use(code) ?? null
@@ -165,7 +165,7 @@ export class Dashboard {
     }
     const { sessions, services, cookie } = this.options
     if (cookie.isSecure && request.req.header('origin')?.startsWith('http:') === true) {
-      // The browser would drop the cookie without a word, and show the login again.
+      // The browser would silently drop the Secure cookie and show the login again.
       const text = 'Login requires a secure connection: open this page with https.'
       return this.loginForm(request, 403, text)
     }
@@ -197,7 +197,7 @@ export class Dashboard {
     return redirect(wanted === '/' ? '/login' : `/login?to=${encodeURIComponent(wanted)}`)
   }
 
-  /** Of a form that came too late: the page that it was on. */
+  /** The page that held a form which was submitted after its session had ended. */
   private pageBehind(request: globalThis.Request): string {
     const from = request.headers.get('referer') ?? ''
     if (!URL.canParse(from)) return '/'
@@ -208,7 +208,7 @@ export class Dashboard {
 
   private async read(request: Request, session: Session): Promise<Response> {
     const url = this.urlOf(request.req.raw)
-    // The overview is not for tokens of some keys alone: what they may see is their start.
+    // A token restricted to a key prefix may not see the overview, so it starts at the keys.
     if (url === '/' && session.grant.keyPrefix !== '') return redirect('/keys')
     const target = targetOf(splitUrl(url).path)
     const found = this.pageOf(target.path)
@@ -234,7 +234,7 @@ export class Dashboard {
     }
     const html = await this.answers.rendered(partOf(model, target.part, context, pageUrl))
     const response = htmlAnswer(200, html)
-    // What a proxy answers in our place has it not, and is not put into the page.
+    // Lets dashboard.js tell our response from a proxy's error or login page.
     response.headers.set('shardglass-part', target.part)
     return response
   }
@@ -263,7 +263,7 @@ export class Dashboard {
     if (this.streams.isFull)
       return new Response('', { status: 503, headers: { 'retry-after': '10' } })
     const headers = { 'content-type': 'text/event-stream', 'x-accel-buffering': 'no' }
-    // Nobody would read or end the stream of a HEAD.
+    // The stream of a HEAD response would never be read or closed.
     const isHead = request.req.raw.method === 'HEAD'
     return new Response(isHead ? null : this.streams.stream(url, page, context), { headers })
   }

@@ -1,4 +1,4 @@
-// Puts the dashboard together, for its process and for tests.
+// Assembles the dashboard, for its process and for tests.
 
 import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
@@ -36,7 +36,7 @@ export type AssemblyOptions = Omit<
   readonly ownToken?: () => string | null
   readonly log?: Log
   readonly ask?: Asker
-  /** Where they are now, if that may differ from the flags. */
+  /** The shardmasters' current URLs, which may differ from the flags. */
   readonly currentShardmasters?: () => readonly string[]
 }
 
@@ -44,7 +44,7 @@ export type AssembledDashboard = {
   readonly app: Dashboard
   readonly services: Services
   readonly sessions: Sessions
-  /** For the server of the nodes, with all its bounds. */
+  /** Options for the HTTP server that nodes use too, so the same limits apply. */
   readonly http: Omit<HttpServerOptions, 'host' | 'port'>
   close(): Promise<void>
 }
@@ -125,8 +125,9 @@ export function createDashboard(options: AssemblyOptions): AssembledDashboard {
 }
 
 /**
- * Of this cluster's dashboard, wherever it is reached. Browsers keep the cookies of a host for all its
- * ports, and with forwarded ports every cluster is at localhost: two of one name end each other's logins.
+ * A persistent random id for the cookie's name. Browsers share cookies among all ports of a host,
+ * and with port forwarding every cluster is at localhost, so dashboards with the same cookie name
+ * would end each other's sessions.
  */
 function ownName(folder: string): string {
   return createOnce(join(folder, 'name'), () => randomBytes(8).toString('hex'))
@@ -142,7 +143,7 @@ function httpApp(app: Dashboard, auth: Auth, onFault: (error: unknown) => void) 
   }
 }
 
-/** Never called: there is no credential with which a peer could come in. */
+/** Never called: the dashboard accepts no peer credential. */
 const NO_PEERS: Pick<HttpServerOptions, 'onPeerPost' | 'onUpgrade'> = {
   onPeerPost: () => Promise.reject(new Error('a dashboard has no peers')),
   onUpgrade: (_request, socket) => void socket.destroy(),

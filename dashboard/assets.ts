@@ -1,7 +1,8 @@
-// The few files that a page needs beside itself: htmx from its package, and our own style, script
-// and icon. Read and compressed once; a file's name holds its checksum, so it is kept for ever.
-// Pages are not compressed: they hold a secret beside text that others choose, and would tell it by their
-// length.
+// Serves the static files: htmx from its package, and our stylesheet, script and icon. Each is read
+// and compressed once. Its URL contains its checksum, so browsers may cache it indefinitely.
+//
+// Pages are not compressed: they hold the CSRF secret beside text that others control, so the
+// compressed length would leak the secret (BREACH).
 
 import { createHash } from 'node:crypto'
 import { existsSync, readFileSync } from 'node:fs'
@@ -13,7 +14,7 @@ import { gzipSync } from 'node:zlib'
 export type AssetUrls = {
   readonly style: string
   readonly script: string
-  /** With its extension for event streams. */
+  /** htmx together with its extension for server-sent events. */
   readonly htmx: string
   readonly icon: string
 }
@@ -33,8 +34,8 @@ export class Assets {
     this.urls = {
       style: this.add('dashboard.css', join(own, 'dashboard.css'), 'text/css; charset=utf-8'),
       script: this.add('dashboard.js', join(own, 'dashboard.js'), SCRIPT),
-      // In one file: htmx looks at the page when its own script has run, and an extension that came
-      // a moment later would miss that.
+      // One file for both: htmx scans the page as soon as its script has run, so an extension
+      // loaded later would miss the scan.
       htmx: this.add(
         'htmx.js',
         HTMX.map(path => join(htmx, path)),
@@ -68,7 +69,7 @@ export class Assets {
   }
 }
 
-/** The compiler copies no styles: built files find them where their sources are. */
+/** The compiler does not copy assets, so a build in dist/ reads them from the source tree. */
 function ownFolder(): string {
   const here = dirname(fileURLToPath(import.meta.url))
   const beside = join(here, 'assets')

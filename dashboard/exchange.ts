@@ -1,4 +1,4 @@
-// What comes in with a request, and the forms that an answer has.
+// Parses request URLs and forms, and builds HTML, JSON and redirect responses.
 
 import { isUtf8 } from 'node:buffer'
 
@@ -10,7 +10,7 @@ export type Target = {
   readonly part: string | null
 }
 
-/** `/groups/1.json`, `/groups/1/-/replicas` → the page, and what of it. */
+/** Splits `/groups/1.json` or `/groups/1/-/replicas` into the page's path and the form wanted. */
 export function targetOf(path: string): Target {
   const part = /^(.+)\/-\/([a-z]+)$/.exec(path)
   if (part !== null) return { path: part[1] ?? '', isJson: false, part: part[2] ?? '' }
@@ -18,7 +18,7 @@ export function targetOf(path: string): Target {
   return { path, isJson: false, part: null }
 }
 
-/** Path and query as they were asked for, without `base`, which a proxy may have taken off or not. */
+/** The request's path and query without `base`, which a proxy may or may not have stripped. */
 export function urlOf({ url }: Pick<Request, 'url'>, base: string): string {
   const { pathname, search } = new URL(url)
   const isBelow = base !== '' && (pathname === base || pathname.startsWith(`${base}/`))
@@ -26,8 +26,8 @@ export function urlOf({ url }: Pick<Request, 'url'>, base: string): string {
 }
 
 /**
- * Whether all that is percent-encoded in a query or form is UTF-8. Decoding puts the same character in
- * place of whatever is not, so that two keys would become one.
+ * Whether all percent-encoded bytes of a query or form are UTF-8. Decoding maps every invalid
+ * sequence to U+FFFD, which would turn distinct keys into the same key.
  */
 export function isTextEncoded(text: string): boolean {
   try {
@@ -40,14 +40,14 @@ export function isTextEncoded(text: string): boolean {
 
 export const NOT_UTF8 = 'Keys and names must be valid UTF-8.'
 
-/** Only places of our own: what comes after the login must not lead elsewhere. */
+/** Allows only local paths, so that the login cannot redirect to another site. */
 export function safeTarget(to: string | null): string {
   return to !== null && /^\/(?![/\\])[\x21-\x7e]*$/.test(to) ? to : '/'
 }
 
 export type NoForm = { readonly status: 400 | 413 | 415; readonly problem: string }
 
-/** The fields of a form, or why there are none. */
+/** Reads a URL-encoded form of at most `bytesMax` bytes. */
 export async function formOf(
   request: Request,
   bytesMax: number,

@@ -1,5 +1,5 @@
-// One stream of server-sent events per open page: after every look at the cluster each part of the
-// page that has changed is sent whole. What two people see alike is rendered once for both.
+// One stream of server-sent events per open page. After each poll of the cluster, every part of the
+// page that changed is sent whole. Viewers of the same page share one rendering.
 
 import { hasRole } from './auth/gate.ts'
 import type { Sessions } from './auth/session.ts'
@@ -9,7 +9,7 @@ import { placed, rendered } from './views/html.ts'
 import { partOf } from './views/part.tsx'
 
 const STREAMS_MAX = 300
-/** So that the page knows that the stream is alive, and that it ends also where nobody looks. */
+/** Heartbeats show the page that the stream is alive, and end expired streams without a poll. */
 const BEAT_MS = 3_000
 
 type Parts = ReadonlyMap<string, string>
@@ -18,7 +18,7 @@ export class LiveStreams {
   private readonly reader: ClusterReader
   private readonly sessions: Sessions
   private readonly ends = new Set<() => void>()
-  /** URL of a page → its parts at one version of the view. */
+  /** Reader access and page URL → the parts rendered for one version of the cluster view. */
   private readonly shared = new Map<
     string,
     { readonly version: number; readonly parts: Promise<Parts> }
@@ -31,7 +31,7 @@ export class LiveStreams {
     readonly reader: ClusterReader
     readonly sessions: Sessions
     readonly onFault: (error: unknown) => void
-    /** Where the dashboard is below its host. */
+    /** The dashboard's base path. */
     readonly base: string
   }) {
     this.base = parts.base
@@ -49,7 +49,7 @@ export class LiveStreams {
     for (const end of this.ends) end()
   }
 
-  /** The events of one open page, until it is left or its session is over. */
+  /** Streams one page's updates until the client disconnects or its session ends. */
   stream(url: string, page: AnyPage, context: PageContext): ReadableStream<Uint8Array> {
     const { reader, sessions, ends, onFault } = this
     let stop = (): void => undefined
@@ -59,7 +59,7 @@ export class LiveStreams {
         const sent = new Map<string, string>()
         let isBusy = false
         const say = (text: string): void => control.enqueue(Buffer.from(text))
-        // What is not read is of no use piled up.
+        // Also drop a client that has stopped reading, instead of buffering its events.
         const isOver = (): boolean =>
           !sessions.isValid(context.session) || (control.desiredSize ?? 0) < -20
         const beat = (): void => (isOver() ? stop() : say('event: beat\ndata: .\n\n'))
@@ -92,14 +92,14 @@ export class LiveStreams {
         beat()
         reader.keepLooking()
       },
-      // It is closed by then, and must not be closed again.
+      // A cancelled stream is already closed, and closing it again would throw.
       cancel: () => void release(),
     })
   }
 
   private parts(url: string, page: AnyPage, context: PageContext): Promise<Parts> {
     const { version } = this.reader.view
-    // A monitor token must not be shown what was read with a reader's.
+    // A monitor must not receive parts rendered with a reader's token.
     const key = `${hasRole(context.session, 'reader')} ${url}`
     const known = this.shared.get(key)
     if (known?.version === version) return known.parts

@@ -19,7 +19,7 @@ import type { KnownNode } from './model/cluster-reader.ts'
 
 export type Options = TlsOptions & {
   readonly listen: { readonly host: string; readonly port: number }
-  /** Base URL under which people reach it. */
+  /** The base URL at which browsers reach the dashboard. */
   readonly advertise: string
   readonly shardmasters: readonly string[]
   readonly nodes: readonly KnownNode[]
@@ -29,9 +29,9 @@ export type Options = TlsOptions & {
   readonly data: string
   readonly tokensFile: string
   readonly peerTokenFile: string | null
-  /** For polling; null: the token that derives from the peer token. */
+  /** The token to poll with; null derives one from the peer token. */
   readonly readerTokenFile: string | null
-  /** The token behind the link that logs in once; null: no such link. */
+  /** The token for the one-time login link; null disables the link. */
   readonly linkTokenFile: string | null
   readonly linkFile: string
 }

@@ -1,5 +1,6 @@
-// What a page is: a path, the role that it needs, a model that is loaded, and views of it. From the
-// one model come the page, its JSON twin, and its parts, each of which has a URL of its own.
+// Defines pages and actions. A page has a path, a required role, a function that loads its model,
+// and views of that model. One model yields the HTML page, its JSON form at `PATH.json`, and its
+// parts: fragments with their own URL that are updated while the page is open.
 
 import { ShardglassError } from '../server/client/clerk.ts'
 import type { Role } from '../server/http/gate/auth.ts'
@@ -10,12 +11,12 @@ import type { Html } from './views/html.ts'
 export type PageContext = {
   readonly services: Services
   readonly session: Session
-  /** From the path's template. */
+  /** Values of the parameters in the page's path template. */
   readonly params: Readonly<Record<string, string>>
   readonly query: URLSearchParams
 }
 
-/** Instead of a model: a sentence that says what to do. */
+/** Returned instead of a model: an HTTP status and an error message for the user. */
 export class Missing {
   readonly status: number
   readonly text: string
@@ -46,37 +47,37 @@ export type Section =
 export type Page<Model> = {
   /** `/groups/{gid}`; a parameter is one segment. */
   readonly path: string
-  /** Of paths that the template takes, those that are this page's; default: all. */
+  /** Narrows which paths matching the template belong to this page; default: all. */
   fits?(params: Readonly<Record<string, string>>): boolean
   readonly role: Role
-  /** `key`: open to tokens that are for keys of one prefix alone. */
+  /** `key` also admits tokens that are restricted to a key prefix. */
   readonly scope?: 'key' | 'node'
   readonly section: Section
   readonly title: (model: Model) => string
   load(context: PageContext): Promise<Model | Missing>
   /** The body of the page, with its parts in place. */
   view(model: Model, context: PageContext, part: (name: string) => Html): Html
-  /** Parts that are brought up to date while the page is open; the same for all who may see it. */
+  /** Parts that are updated live. They must not depend on the user, since viewers share them. */
   readonly parts?: Readonly<Record<string, (model: Model, context: PageContext) => Html>>
-  /** What of the model the JSON twin gives; default: all. */
+  /** The content of the page's JSON form; default: the whole model. */
   json?(model: Model): unknown
-  /** Without scripts the page loads itself again every few seconds; not where one types. */
+  /** Without scripts, reload the page every few seconds. Leave unset on pages with text input. */
   readonly isReloading?: boolean
 }
 
-/** What a form does. */
+/** Handles a form post. */
 export type Action = {
   readonly path: string
   readonly role: Role
   readonly scope?: 'key' | 'node'
-  /** Bytes of the form at most. */
+  /** The maximum size of the form. */
   readonly bytesMax?: number
   run(context: PageContext, form: URLSearchParams): Promise<Outcome>
 }
 
 export type Outcome =
   | { readonly type: 'go'; readonly to: string }
-  /** The page of that section, with this in it. */
+  /** Renders `body` as a page of `section`. */
   | {
       readonly type: 'show'
       readonly status: number
@@ -85,17 +86,17 @@ export type Outcome =
       readonly body: Html
     }
 
-/** A page as it was loaded once; its views are of one and the same model. */
+/** A page bound to one loaded model, which all its views share. */
 export type LoadedPage = {
   readonly title: string
-  /** What the JSON twin gives. */
+  /** The content of the page's JSON form. */
   twin(): unknown
   view(context: PageContext, part: (name: string) => Html): Html
-  /** Null where the page has no such part. */
+  /** Null if the page has no such part. */
   part(name: string, context: PageContext): Html
 }
 
-/** A page whose model nobody outside needs to know the type of. */
+/** A page with its model type erased, so that all pages fit into one list. */
 export type AnyPage = Pick<
   Page<unknown>,
   'path' | 'fits' | 'role' | 'scope' | 'section' | 'isReloading'
@@ -122,7 +123,7 @@ export function page<Model>(definition: Page<Model>): AnyPage {
   }
 }
 
-/** What a page says where the cluster does not answer. */
+/** Loads a page, turning a cluster error into `Missing`. */
 export async function loaded(page: AnyPage, context: PageContext): Promise<LoadedPage | Missing> {
   try {
     return await page.load(context)
@@ -132,7 +133,7 @@ export async function loaded(page: AnyPage, context: PageContext): Promise<Loade
   }
 }
 
-/** A refusal or silence of the cluster, and what to do about it. */
+/** The message for a cluster error, with a warning if the request may still take effect. */
 export function sentenceOf(error: ShardglassError): string {
   const advice =
     error.outcome === 'unknown' ? ' It may still take effect: check before you retry.' : ''
@@ -141,7 +142,7 @@ export function sentenceOf(error: ShardglassError): string {
 
 export type Match = { readonly params: Readonly<Record<string, string>> }
 
-/** Whether a path is one of a template; `null` when not. Segments are percent-decoded. */
+/** Matches a path against a template, percent-decoding its segments; null if they differ. */
 export function matchPath(template: string, path: string): Match | null {
   const wanted = template.split('/')
   const given = path.split('/')
@@ -162,7 +163,7 @@ function decoded(text: string): string | null {
   try {
     return decodeURIComponent(text)
   } catch {
-    return null // no page has such a name
+    return null // invalid percent-encoding matches no page
   }
 }
 

@@ -1,4 +1,4 @@
-// The table of all pages and of all that can be done.
+// The lists of all pages and all actions.
 
 import type { Action, AnyPage } from './page.ts'
 import { acknowledgeAction, auditPage } from './pages/audit.tsx'

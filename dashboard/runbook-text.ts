@@ -1,4 +1,4 @@
-// The runbook's text in the pieces of which its page is made: the little of Markdown that it uses.
+// Parses the subset of Markdown that the runbook uses into blocks for its page.
 
 import { readFileSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
@@ -13,14 +13,14 @@ export type Block =
   | { readonly type: 'paragraph'; readonly spans: readonly Span[] }
 
 const HERE = dirname(fileURLToPath(import.meta.url))
-/** This file is run as it is, or from dist/dashboard. */
+/** This file runs either from dashboard/ or, compiled, from dist/dashboard/. */
 const ROOT = resolve(HERE, import.meta.url.endsWith('.js') ? '../..' : '..')
 
 export function readRunbook(): readonly Block[] {
   return blocksOf(readFileSync(join(ROOT, 'ops/RUNBOOK.md'), 'utf8'))
 }
 
-/** Blocks are apart by an empty line; no block of code has one. */
+/** Blocks are separated by empty lines, so a code block must not contain one. */
 export function blocksOf(markdown: string): readonly Block[] {
   return markdown
     .split(/\n{2,}/)

@@ -1,5 +1,4 @@
-// What the pages stand on. Everything that asks the cluster in somebody's name takes their session,
-// and so their token.
+// The services that pages use. Requests on a user's behalf are made with that user's token.
 
 import { ArchiveClient } from '../ops/archive/client.ts'
 import { Silence } from '../ops/archive/silence.ts'
@@ -16,14 +15,14 @@ export type Services = {
   readonly recorder: Recorder
   readonly clients: Clients
   readonly connections: Connections
-  /** Base URLs of nodes that serve keys, for tokens that may not see which those are now. */
+  /** Base URLs of shardkv nodes from the flags, for tokens that may not read the configuration. */
   readonly keyNodes: readonly string[]
   readonly audit: Audit
   readonly written: WrittenSlots
-  /** Null where the dashboard may not change it. */
+  /** Null if the dashboard may not change the tokens file. */
   readonly tokensFile: string | null
   readonly nowMs: () => number
-  /** Where Grafana is; null: nowhere. */
+  /** Grafana's base URL; null if not configured. */
   readonly grafana: string | null
 }
 
@@ -33,16 +32,16 @@ export type TokenClients = {
   readonly configs: ConfigCache
 }
 
-/** Tokens whose clients are kept open. */
+/** The maximum number of tokens with open clients. */
 const KEPT = 50
 
-/** One set of clients per token, the ones not used for longest closed first. */
+/** One set of clients per token; the least recently used set is closed first. */
 export class Clients {
   private readonly urls: {
     readonly shardmasters: () => readonly string[]
     readonly archive: string | null
   }
-  /** An archive that hangs holds up one page once, and not everybody's pages again and again. */
+  /** Shared by all tokens, so that a hanging archive delays one page rather than every page. */
   private readonly silence = new Silence()
   private readonly byToken = new Map<string, TokenClients>()
 

@@ -1,5 +1,5 @@
-// The process `dashboard`: the admin pages over HTTP. Everything is configured by flags or
-// environment variables: see --help.
+// The entry point of the dashboard process. Configured by flags or environment variables: see
+// --help.
 
 import { type Following, followCluster } from '../ops/views/follow-cluster.ts'
 import { followPeerTokens } from '../server/credentials/peer-tokens.ts'
@@ -15,7 +15,7 @@ import { LoginLink } from './auth/login-link.ts'
 import { dashboardOptions } from './options.ts'
 
 const argv = process.argv.slice(2)
-/** Time for requests under way when it is told to stop, in ms. */
+/** How long requests in flight may take to finish at shutdown. */
 const REQUESTS_MS = 500
 
 async function start(life: Life): Promise<Running> {
@@ -80,7 +80,7 @@ async function start(life: Life): Promise<Running> {
   }
 }
 
-/** Throws at first; later, a file that cannot be used leaves the previous token. */
+/** Throws if the file is invalid at startup; on a reload, keeps the previous token instead. */
 function followReaderToken(path: string, { log }: Life): () => string {
   const read = (): string => {
     const text = readSecret(path)

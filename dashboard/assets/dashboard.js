@@ -1,4 +1,5 @@
-// Tells how fresh the page is, and asks for its parts when the stream of events stays away.
+// Shows the state of the live connection, and polls the page's parts while the event stream is
+// silent. Also keeps the URL fragment across a login, and the focus across page steps.
 ;(() => {
   const QUIET_MS = 8000
   const POLL_MS = 2000
@@ -27,7 +28,7 @@
   body.addEventListener('htmx:after:request', () => {
     failedAt = 0
   })
-  // A proxy may answer in place of the dashboard, with an error or a login of its own.
+  // Ignore responses that come from a proxy instead of the dashboard, such as its login page.
   body.addEventListener('htmx:before:response', event => {
     const { headers } = event.detail.ctx.response
     const isStream = headers.get('content-type')?.startsWith('text/event-stream')
@@ -35,10 +36,10 @@
     event.preventDefault()
     failedAt = Date.now()
   })
-  // The login leads on to the very place of a link: what stands behind its # is known here alone.
+  // Browsers do not send the URL fragment, so add it to the target of the login's redirect.
   const goal = document.querySelector('.login input[name=to]')
   if (goal !== null) goal.value += location.hash
-  // Who goes on step by step, from page to page, keeps the focus.
+  // Restore the focus after a step control (previous, next, slider) has loaded another page.
   const FOCUS = 'shardglass-focus'
   const focused = sessionStorage.getItem(FOCUS)
   sessionStorage.removeItem(FOCUS)
@@ -55,7 +56,7 @@
         sessionStorage.setItem(FOCUS, id)
     })
   }
-  // A slider of a form acts by itself where scripts run.
+  // With scripts enabled, moving a slider submits its form.
   body.addEventListener('input', event => {
     if (event.target.matches('input[data-submits]')) event.target.form.requestSubmit()
   })

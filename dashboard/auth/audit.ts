@@ -1,6 +1,6 @@
-// The log of what was changed through the dashboard: who, when, what, with which result. A line is
-// written before the change is tried and another after, so that none goes unseen; values and tokens
-// are never in it. One JSON object a line.
+// The audit log of changes made through the dashboard, one JSON object per line. One line is
+// written before a change is attempted and another after it, so no change goes unrecorded. Values
+// and tokens are never logged.
 
 import { randomBytes } from 'node:crypto'
 import { closeSync, fsyncSync, mkdirSync, openSync, readFileSync, writeFileSync } from 'node:fs'
@@ -15,13 +15,13 @@ const auditEntry = z.object({
   at: z.number(),
   who: z.string(),
   what: z.string(),
-  /** `begun` where nothing more is known: it may or may not have happened. */
+  /** `begun` if no result was recorded: the change may or may not have happened. */
   result: z.string(),
 })
 
 export type AuditEntry = Readonly<z.infer<typeof auditEntry>>
 
-/** The page shows the newest of at most so many bytes. */
+/** `newest` parses only this many bytes at the end of the log. */
 const READ_BYTES = 512 * 1024
 
 export class Audit {
@@ -36,7 +36,7 @@ export class Audit {
     this.file = openSync(path, 'a', 0o600)
   }
 
-  /** Runs `work` between the two lines. What it throws is noted, and thrown on. */
+  /** Runs `work`, logging a line before and after. An error is logged and rethrown. */
   async around<T>(
     who: string,
     what: string,
@@ -55,7 +55,10 @@ export class Audit {
     }
   }
 
-  /** A full disk must not lock out whoever comes to look at it. Changes still need their line. */
+  /**
+   * Ignores a full disk, so that an operator can still log in to investigate. Changes, in contrast,
+   * fail if they cannot be logged.
+   */
   noteSession(who: string, what: 'log in' | 'log out'): void {
     try {
       this.write({
@@ -70,7 +73,7 @@ export class Audit {
     }
   }
 
-  /** Newest first, each with its last result. */
+  /** The latest entries, newest first, each with its start time and final result. */
   newest(count: number): readonly AuditEntry[] {
     const text = readFileSync(this.path)
     const lines = text
@@ -106,7 +109,7 @@ function entryOf(line: string): AuditEntry | null {
   try {
     value = JSON.parse(line)
   } catch {
-    return null // the first line of a cut, or the end of one not finished
+    return null // a partial line, cut by READ_BYTES or by a crash
   }
   return auditEntry.safeParse(value).data ?? null
 }

@@ -1,5 +1,5 @@
-// The one cookie: no script sees it. Of other sites' requests only links carry it, so that a page can be
-// opened from a mail or a chat; what changes something is a form, and has its own secret.
+// The session cookie. It is HttpOnly and SameSite=Lax, so links from mail or chat open a page
+// without a new login. Every change is a form post with its own CSRF secret.
 
 export function getCookie(header: string, name: string): string | undefined {
   for (const pair of header.split(';')) {
@@ -12,7 +12,7 @@ export function getCookie(header: string, name: string): string | undefined {
 export type CookieTerms = {
   readonly name: string
   readonly isSecure: boolean
-  /** Where the dashboard is below its host; '' for all of it. */
+  /** The dashboard's base path; '' if it is served at the root. */
   readonly base: string
 }
 

@@ -1,5 +1,5 @@
-// What every request passes before anything else: is it meant for us, does it come from our own
-// pages, who is it, may they do this. And what every answer carries.
+// The checks on every request (Host, origin, CSRF secret, role), and the security headers of every
+// response. Each `…Problem` function returns an error message, or null if the check passes.
 
 import { type Role, roleProblem } from '../../server/http/gate/auth.ts'
 import { getCookie } from './cookie.ts'
@@ -11,14 +11,14 @@ export const SECURITY_HEADERS: Readonly<Record<string, string>> = {
     "frame-ancestors 'none'; base-uri 'none'; form-action 'self'",
   'x-content-type-options': 'nosniff',
   'x-frame-options': 'DENY',
-  // `no-referrer` would take the Origin from our own forms as well.
+  // `no-referrer` would also strip the Origin header from our own forms.
   'referrer-policy': 'same-origin',
   'cross-origin-opener-policy': 'same-origin',
   'cross-origin-resource-policy': 'same-origin',
   'cache-control': 'no-store',
 }
 
-/** A sentence, or null where the request is meant for a host of ours (DNS rebinding). */
+/** Rejects a Host header that is not ours, which prevents DNS rebinding. */
 export function hostProblem(host: string | undefined, own: ReadonlySet<string>): string | null {
   const name = (host ?? '').toLowerCase()
   if (own.has(name) || isLoopback(name)) return null
@@ -29,15 +29,15 @@ function isLoopback(host: string): boolean {
   return /^(localhost|\[::1\]|127(\.\d{1,3}){3})(:\d{1,5})?$/.test(host)
 }
 
-/** Hosts that an address stands for, with and without the port that goes without saying. */
+/** The Host headers that match a URL: with and without its default port. */
 export function hostsOf(url: URL): readonly string[] {
   const port = url.protocol === 'https:' ? 443 : 80
   return url.port === '' ? [url.host, `${url.host}:${port}`] : [url.host]
 }
 
 /**
- * Whether a request that may change something comes from our own pages. Browsers say where from;
- * what says nothing (curl) has no cookie by itself, and needs the form's secret all the same.
+ * Rejects a state-changing request from another site. Browsers send their origin. A client that
+ * sends none (curl) attaches no cookie automatically, and still needs the CSRF secret.
  */
 export function originProblem(headers: Headers, own: ReadonlySet<string>): string | null {
   const site = headers.get('sec-fetch-site')
@@ -46,9 +46,9 @@ export function originProblem(headers: Headers, own: ReadonlySet<string>): strin
   if (origin === null) return null
   const host = URL.canParse(origin) ? new URL(origin).host : ''
   if (host === '') return FOREIGN
-  // A proxy may put its own name for us in place of the one that the browser asked for.
+  // A proxy may rewrite the Host header, so the advertised hosts are accepted too.
   if (host === headers.get('host')?.toLowerCase() || own.has(host)) return null
-  // A forwarded port, or a proxy on the same machine: the browser itself says that it is one site.
+  // With a forwarded port or a local proxy, rely on the browser's Sec-Fetch-Site.
   if (site === 'same-origin' && isLoopback(host)) return null
   return `${FOREIGN} If ${origin} is where this dashboard is reached, start it with --advertise ${origin}`
 }
@@ -60,7 +60,7 @@ export function csrfProblem(session: Session, form: URLSearchParams): string | n
   return 'This form belongs to another session. Reload the page and try again.'
 }
 
-/** What keeps this session from a page or action, in words. */
+/** Checks the session's role and key prefix against a page or action. */
 export function accessProblem(
   session: Session,
   wanted: { readonly role: Role; readonly scope?: 'key' | 'node' },
@@ -73,7 +73,7 @@ export function accessProblem(
   return `This needs a token with the role ${wanted.role}; ${grant.name} has the role ${grant.role}.`
 }
 
-/** Whether it is worth showing what only this role can do. */
+/** For hiding controls and data that require `role`. */
 export function hasRole(session: Session, role: Role): boolean {
   return roleProblem(session.grant, role) === null
 }

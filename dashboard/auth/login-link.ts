@@ -1,5 +1,5 @@
-// A link that logs in once, for who can read the cluster's folder anyway: `npm start` prints it. Its
-// code is no token; it is spent by its use, and a new link is then written for the next time.
+// A one-time login link, for users who can read the cluster's folder anyway; `npm start` prints it.
+// The link carries a random code, not a token. Using the code replaces the link with a new one.
 
 import { chmodSync, mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
@@ -12,7 +12,7 @@ export type LoginLinkOptions = {
   readonly url: string
   /** Where the link is written. */
   readonly file: string
-  /** The token in whose name it logs in. */
+  /** The file with the token that the link logs in with. */
   readonly tokenFile: string
 }
 
@@ -25,7 +25,7 @@ export class LoginLink {
     this.renew()
   }
 
-  /** The token behind the link, once; null when the code is wrong or spent. */
+  /** Exchanges the code for the token; null if the code is wrong or already used. */
   use(code: string): string | null {
     if (!isSame(code, this.code)) return null
     this.renew()

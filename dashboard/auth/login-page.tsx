@@ -1,4 +1,4 @@
-// The pages of who is not logged in, and of what is refused.
+// The login form, and the page for a rejected request.
 
 export function LoginForm({
   problem,

@@ -1,6 +1,5 @@
-// Who is logged in. A session stands for a token that somebody showed: keys are read and changes
-// are made with that very token, never with the dashboard's own, and a token that is
-// revoked ends its sessions at once. Kept in memory alone.
+// Login sessions, kept in memory only. A session holds the user's token: keys are read and changes
+// are made with that token, never with the dashboard's own. Revoking a token ends its sessions.
 
 import { createHash, randomBytes, timingSafeEqual } from 'node:crypto'
 import { type Auth, type Grant, type Role, roleProblem } from '../../server/http/gate/auth.ts'
@@ -8,7 +7,7 @@ import { type Auth, type Grant, type Role, roleProblem } from '../../server/http
 export type Session = {
   readonly id: string
   readonly token: string
-  /** Every form carries it; no other site can know it. */
+  /** The CSRF secret that every form of this session carries. */
   readonly csrf: string
   readonly grant: Grant
   readonly openedAt: number
@@ -18,14 +17,14 @@ export type Session = {
 export const SESSION_BOUNDS = {
   idleMs: 8 * 3_600_000,
   ageMs: 24 * 3_600_000,
-  /** Beyond it the one that was not used for longest ends. */
+  /** Beyond this count, the least recently used session ends. */
   count: 1_000,
 } as const
 
 export class Sessions {
   private readonly auth: Auth
   private readonly nowMs: () => number
-  /** In order of use. */
+  /** Least recently used first. */
   private readonly open_ = new Map<string, Session>()
 
   constructor(auth: Auth, nowMs: () => number) {
@@ -43,7 +42,7 @@ export class Sessions {
     return session
   }
 
-  /** Null when there is none, it is over, or its token is not valid any more. */
+  /** Null if the session is unknown or expired, or its token is no longer valid. */
   find(id: string | undefined): Session | null {
     const session = id === undefined ? undefined : this.open_.get(id)
     if (session === undefined) return null
@@ -61,7 +60,7 @@ export class Sessions {
     this.open_.delete(id)
   }
 
-  /** A token that may see the whole cluster, of the session used last; null: nobody is there. */
+  /** The token of the most recently used session with `role` and no key prefix; null if none. */
   readingToken(role: Role = 'reader'): string | null {
     const sessions = [...this.open_.values()]
       .reverse()
@@ -70,9 +69,9 @@ export class Sessions {
     return found?.token ?? null
   }
 
-  /** Whether it still holds, without counting as use. */
+  /** Checks the session without extending its idle timeout. */
   isValid(session: Session): boolean {
-    // Who logged out may still have a stream open that holds on to the session.
+    // An open event stream may still refer to a session that has logged out.
     if (this.open_.get(session.id) !== session) return false
     const now = this.nowMs()
     if (now - session.seenAt > SESSION_BOUNDS.idleMs) return false
@@ -84,6 +83,7 @@ export class Sessions {
   }
 }
 
+/** Compares two secrets in constant time. */
 export function isSame(one: string, other: string): boolean {
   return timingSafeEqual(digest(one), digest(other))
 }

@@ -1,12 +1,12 @@
-// What the archive answered, or why nothing came. A page goes on without it.
+// Queries the archive and turns a failure into a message, so that the page still renders.
 
 import type { ArchiveClient, Found } from '../../ops/archive/client.ts'
 
 export type ArchiveSaid<T> = {
   readonly value: T | null
-  /** A sentence; null: it answered. */
+  /** An error message; null if the archive responded. */
   readonly problem: string | null
-  /** It answers, and has nothing of that name. */
+  /** The archive responded, but does not have the requested item. */
   readonly isAbsent: boolean
 }
 

@@ -1,4 +1,4 @@
-// A change as people write it into a form or a URL, and as it is written down again.
+// Parses a configuration change from a form or URL, and writes it back as text and form fields.
 
 import { cancellationText } from '../../ops/views/change-details.ts'
 import { shardsIn } from '../../ops/views/shard-list.ts'
@@ -9,18 +9,19 @@ import { groupName } from './groups.ts'
 export type Change = Parameters<ShardmasterClient['change']>[0]
 type Moves = Extract<Change, { readonly op: 'moves' }>
 
+/** A change whose effect is fully specified, as it is previewed and applied. */
 export type Wish = Extract<
   Change,
   { readonly op: 'join' | 'leave' | 'moves' | 'address' | 'cancel' }
 >
-/** What comes from a form: to even out is a wish whose moves the shardmasters find. */
+/** A form may also request `balance`, which the shardmasters turn into concrete moves. */
 export type Asked =
   | Wish
   | { readonly op: 'balance'; readonly by: 'load' | 'bytes'; readonly pin: boolean }
 
 export const MOVES_MAX = 1_000
 
-/** The wish, or a sentence on what is missing. */
+/** Returns the requested change, or an error message. */
 export function wishOf(fields: URLSearchParams): Asked | string {
   const op = fields.get('op')
   if (op === 'balance')
@@ -39,13 +40,13 @@ export function wishOf(fields: URLSearchParams): Asked | string {
     return { op, gid, servers: servers.map(url => url.replace(/\/+$/, '')) }
   }
   if (op !== 'move') return 'Choose what to do: join, leave or move.'
-  // Boxes that were ticked, and numbers or ranges that were typed.
+  // Shards come from checkboxes (`shard`) and from a text field with ranges (`shards`).
   const shards = shardsIn([...fields.getAll('shard'), fields.get('shards') ?? ''], MOVES_MAX)
   if (typeof shards === 'string') return shards
   return { op: 'moves', moves: shards.map(shard => ({ shard, gid })), pin: pinOf(fields) }
 }
 
-/** An empty field selects all moves, so one that cannot be read must not count as empty. */
+/** An empty field selects all moves, so an invalid field must not be treated as empty. */
 function cancelOf(fields: URLSearchParams): Wish | string {
   const [gid = '', text = ''] = ['gid', 'shards'].map(name => (fields.get(name) ?? '').trim())
   if (!/^\d{0,10}$/.test(gid))
@@ -55,7 +56,7 @@ function cancelOf(fields: URLSearchParams): Wish | string {
   return { op: 'cancel', gid: Number(gid), shards, force: fields.get('force') === 'yes' }
 }
 
-/** Of each replica in order of its id; `-` stands where there is none. */
+/** Base URLs by replica id. In the form, `-` marks an unused id. */
 function placesIn(fields: URLSearchParams): readonly string[] {
   const words = (fields.get('servers') ?? '').split(/[\s,]+/).filter(Boolean)
   return words.map(word => (word === '-' ? '' : word.replace(/\/+$/, '')))
@@ -70,7 +71,7 @@ function pinOf(fields: URLSearchParams): boolean | null {
   return pin === 'yes' ? true : pin === 'no' ? false : null
 }
 
-/** As `fieldsOf` writes them: `shard:gid`. */
+/** Parses the `shard:gid` pairs that `fieldsOf` writes. */
 function plannedMoves(fields: URLSearchParams): Moves | string {
   const words = (fields.get('moves') ?? '').split(' ')
   const moves = words.flatMap(word => {
@@ -83,7 +84,7 @@ function plannedMoves(fields: URLSearchParams): Moves | string {
   return { op: 'moves', moves, pin: pinOf(fields) }
 }
 
-/** One shard moves as the first release knows it. */
+/** A single move without pinning is sent as `move`, which the first release understands too. */
 export function changeOf(wish: Wish): Change {
   if (wish.op !== 'moves' || wish.pin !== null) return wish
   const [first, ...others] = wish.moves
@@ -104,12 +105,12 @@ export function wishText(wish: Wish): string {
   return `move ${names} to ${where}${pin === true ? ', and pin' : pin === false ? ', and unpin' : ''}`
 }
 
-/** What is typed to confirm a dangerous change. */
+/** The text that the user must type to confirm a dangerous change. */
 export function wordOf(wish: Wish): string {
   return wish.op === 'moves' ? '' : `group ${wish.gid}`
 }
 
-/** As hidden fields of the form that applies it. */
+/** The hidden fields of the form that applies the change. */
 export function fieldsOf(wish: Wish): readonly (readonly [string, string])[] {
   if (wish.op === 'moves') {
     const moves = wish.moves.map(({ shard, gid }) => `${shard}:${gid}`).join(' ')

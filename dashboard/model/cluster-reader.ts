@@ -1,6 +1,6 @@
-// What the dashboard knows of the cluster: the latest configuration and every node's status, asked
-// for once a second while somebody looks, for all who look together. An answer that does not come
-// within its second is shown as such; the last one that came stays, with its age.
+// Polls the latest configuration and every node's status: each second while a page is open,
+// otherwise every five seconds. All viewers share one poll. A node that misses the timeout is
+// marked with an error, and keeps its last status together with that status's age.
 
 import { EventEmitter } from 'node:events'
 import { type ScrapeResult, scrape, type Target } from '../../ops/health/scrape.ts'
@@ -27,15 +27,15 @@ export type ClusterReaderOptions = {
   readonly shardmasters: readonly string[]
   readonly currentShardmasters?: () => readonly string[]
   readonly archive?: string | null
-  /** Nodes known beside those of the configuration: spares, and names for all. */
+  /** Nodes from the flags. They add spares to the configuration's nodes, and supply names. */
   readonly nodes: readonly KnownNode[]
-  /** A token that may read; null: there is none, and nothing is asked. */
+  /** The token to poll with; null suspends polling. */
   readonly token: () => string | null
   readonly nowMs: () => number
   readonly onFault: (error: unknown) => void
-  /** One status, in ms. */
+  /** Timeout of one status request. */
   readonly timeoutMs?: number
-  /** Another source of statuses than the network, for the simulation of large clusters. */
+  /** Replaces the network, so that tests can simulate large clusters. */
   readonly ask?: Asker
 }
 
@@ -48,13 +48,13 @@ export type Asker = {
 }
 
 export type ClusterView = {
-  /** Grows with every look. */
+  /** Incremented by every poll. */
   readonly version: number
   /** ms since 1970. */
   readonly at: number
-  /** The latest that was seen; null: none yet. */
+  /** The latest configuration seen; null before the first. */
   readonly config: ConfigView | null
-  /** Why no shardmaster tells the configuration now; null: one does. */
+  /** Why the last query of the configuration failed; null if it succeeded. */
   readonly configError: string | null
   /** The newest few configurations, newest first. */
   readonly recent: readonly ConfigView[]
@@ -64,19 +64,21 @@ export type ClusterView = {
 
 const STATUS_TIMEOUT_MS = 1_000
 const WATCHED_MS = 1_000
-/** While nobody looks: for the recorder. */
+/** The poll interval while no page is open; the recorder still needs polls. */
 const UNWATCHED_MS = 5_000
-/** Who asked for something this long ago is still looking. */
+/** The cluster counts as watched for this long after a page's last request. */
 const INTEREST_MS = 12_000
-/** A page does not wait longer for a new look: what is known is shown, with its age. */
+/** How long a page waits for a poll before it shows the last view. */
 const PATIENCE_MS = 1_500
-/** As old as a view gets while a node takes all of its second. */
+/** The age that a view can reach while a node uses its whole timeout. */
 const RECENT_MS = 3_000
+/** Length of `ClusterView.recent`. */
 const RECENT = 50
-/** A node of a group that left is asked for so long after its last answer. */
+/** A node whose group has left is polled for this long after its last response. */
 const DEPARTED_MS = 30_000
 
 export class ClusterReader {
+  /** Emits `poll` after each poll, and `verdict` after each health check. */
   readonly changes = new EventEmitter()
   readonly handoffs = new HandoffTracker()
   readonly metrics: MetricsReader
@@ -116,8 +118,8 @@ export class ClusterReader {
   }
 
   /**
-   * A view of the last seconds at once, while the next look is on its way; where there is none, the
-   * next one, but not for longer than a page may wait: a node that hangs must not hold up pages.
+   * Returns a recent view immediately. If the view is older than RECENT_MS, waits for a poll, but
+   * only up to PAGE_WAIT_MS, so that a hanging node does not block pages.
    */
   async current(): Promise<ClusterView> {
     const now = this.options.nowMs()
@@ -134,19 +136,19 @@ export class ClusterReader {
     return this.view
   }
 
-  /** Looks at once: something was changed just now. */
+  /** Runs a new poll now, so that the view reflects a change that was just made. */
   async refresh(): Promise<void> {
     this.interestAt = this.options.nowMs()
     await this.looking
     await this.look()
   }
 
-  /** Polls from now on, for as long as there is a token. */
+  /** Starts polling, which continues for as long as there is a token. */
   start(): void {
     void this.look()
   }
 
-  /** Somebody has a page open. */
+  /** Records that a page is open, which keeps polling at the faster rate. */
   keepLooking(): void {
     this.interestAt = this.options.nowMs()
     this.schedule()
@@ -177,7 +179,7 @@ export class ClusterReader {
     this.timer = setTimeout(() => {
       this.timer = null
       if (this.options.token() !== null) void this.look()
-      else this.interestAt = Number.NEGATIVE_INFINITY // nobody is logged in: no look, no timer
+      else this.interestAt = Number.NEGATIVE_INFINITY // without a token, polling stops
     }, delay)
     this.timer.unref()
   }
@@ -232,7 +234,7 @@ export class ClusterReader {
     )
   }
 
-  /** Asked for again only when there is a newer one; large clusters tell fewer. */
+  /** Fetches the history only after a new configuration, and fewer entries with many shards. */
   private async recent(
     before: ClusterView,
     config: ConfigView | null,
@@ -292,8 +294,8 @@ function urlsOf(options: ClusterReaderOptions, config: ConfigView | null): reado
 }
 
 /**
- * Of groups that left: for as long as they answer, somebody wants to know if they may stop. One
- * answer that is late is no goodbye.
+ * The group nodes that responded recently. They stay polled after their group leaves, so that the
+ * operator sees when they are safe to stop; one missed response does not drop them.
  */
 function departedOf(before: ClusterView): readonly string[] {
   if (before.config === null) return []
@@ -305,7 +307,10 @@ function departedOf(before: ClusterView): readonly string[] {
     .map(({ url }) => url)
 }
 
-/** Those from whom shards are awaited: they may have left before anybody looked, and serve on for hours. */
+/**
+ * The nodes of groups that are the source of a handoff. Such a group may have left before the first
+ * poll, and can keep serving for hours.
+ */
 function giversOf({ nodes, recent }: ClusterView): readonly string[] {
   const shards = nodes.flatMap(({ status }) => status?.machine.shards ?? [])
   const gids = new Set(shards.filter(({ phase }) => phase === 'awaited').map(({ peer }) => peer))
@@ -314,7 +319,7 @@ function giversOf({ nodes, recent }: ClusterView): readonly string[] {
     .filter(Boolean)
 }
 
-/** A shardmaster that lags behind must not take a page back in time. */
+/** A lagging shardmaster must not replace the configuration with an older one. */
 function newest(before: ConfigView | null, found: ConfigView | null): ConfigView | null {
   if (found === null) return before
   return before !== null && before.num > found.num ? before : found

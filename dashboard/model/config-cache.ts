@@ -1,4 +1,4 @@
-// Configurations by number. One that was decided never changes, so each is asked for once.
+// Caches configurations by number. A decided configuration never changes.
 
 import { type ConfigView, ShardglassError } from '../../server/client/clerk.ts'
 
@@ -12,7 +12,7 @@ export class ConfigCache {
     this.ask = ask
   }
 
-  /** Null when there is none of that number. Rejects with a ShardglassError. */
+  /** Null if no configuration has that number. Rejects with a ShardglassError. */
   async get(num: number): Promise<ConfigView | null> {
     const known = this.known.get(num)
     if (known !== undefined) return known
@@ -22,7 +22,7 @@ export class ConfigCache {
       throw error
     })
     if (found === null) return null
-    // A number above the latest is answered with the latest.
+    // For a number above the latest, the shardmasters return the latest configuration.
     this.put(found)
     return found.num === num ? found : null
   }

@@ -1,4 +1,4 @@
-// What lies between two configurations.
+// Computes the differences between two configurations.
 
 import { replicaDifferences } from '../../ops/views/change-details.ts'
 import type { ConfigView } from '../../server/client/clerk.ts'
@@ -8,7 +8,7 @@ export type ConfigDiff = {
   readonly from: number
   readonly to: number
   readonly moved: readonly { readonly shard: number; readonly from: number; readonly to: number }[]
-  /** gids. */
+  /** Ids of the groups that joined, and of those that left. */
   readonly joined: readonly number[]
   readonly left: readonly number[]
   readonly counts: readonly {

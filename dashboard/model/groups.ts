@@ -1,5 +1,5 @@
-// The groups as a page shows them, from the configuration and what the nodes say: who leads, who
-// answers, which shards are where, and in words what that means.
+// Combines the configuration and the nodes' statuses into one view per group: its leader, its
+// responding replicas and its shards. The pages' JSON exposes these field names.
 
 import type { HeldShard, Transfer } from '../../ops/views/node-status.ts'
 import { type ConfigView, placesOf } from '../../server/client/clerk.ts'
@@ -12,34 +12,35 @@ export type GroupView = {
   /** 0: the shardmasters. */
   readonly gid: number
   readonly name: string
-  /** Whether a configuration was seen that tells of its members and shards. */
+  /** False until a configuration has been read; members and shards are unknown until then. */
   readonly isPlaced: boolean
-  /** Whether the latest configuration has it. */
+  /** Whether the group is in the latest configuration. */
   readonly isMember: boolean
-  /** It was in a recent configuration, and is in the latest no more. */
+  /** Whether the group has left in a recent configuration, as opposed to being a spare. */
   readonly hasLeft: boolean
-  /** Base URLs that the configuration names and `leavers`, or the nodes known to be of it. */
+  /** The configured replicas plus `leavers`; if none is configured, the nodes with this gid. */
   readonly replicas: readonly NodeView[]
-  /** Base URLs of those that are to go, and vote yet. */
+  /** Base URLs of replicas that are pending removal and still vote. */
   readonly leavers: readonly string[]
   /** Base URLs by replica id, '' where there is none. */
   readonly places: readonly string[]
   readonly leader: NodeView | null
+  /** The number of replicas that respond. */
   readonly answering: number
-  /** Those of them that have a vote. */
+  /** The number of responding replicas that are voters. */
   readonly voting: number
-  /** Of those who vote: a replica that was added counts once it has learned. */
+  /** The quorum size. A new replica counts only once it has been promoted to voter. */
   readonly majority: number
-  /** Shards that the configuration gives it. */
+  /** The shards that the configuration assigns to the group. */
   readonly assigned: readonly number[]
-  /** As its leader, or else who applied most, says. */
+  /** The shards held, according to the leader or else the replica that has applied the most. */
   readonly held: readonly HeldShard[]
   readonly transfers: readonly Transfer[]
   readonly configNum: number | null
   /** Both are null while no replica responds. */
   readonly keys: number | null
   readonly bytes: number | null
-  /** Slots by which the slowest of those that answer is behind. */
+  /** Slots by which the slowest responding replica is behind. */
   readonly lag: number | null
   readonly decided: number | null
   readonly isSafeToStop: boolean
@@ -80,13 +81,13 @@ export function groupsOf(view: ClusterView): readonly GroupView[] {
     })
 }
 
-/** Those that there are; undefined: the configuration does not name any. */
+/** The group's configured base URLs; undefined if the configuration names none. */
 function urlsOf(config: ConfigView, gid: number): readonly string[] | undefined {
   const isNamed = gid === 0 || Object.hasOwn(config.groups, String(gid))
   return isNamed ? placesOf(config, gid)?.filter(Boolean) : undefined
 }
 
-/** As the configuration says, or else the replicas themselves. */
+/** Base URLs by replica id: from the configuration, or else from the replicas' statuses. */
 function placesFrom(
   config: ConfigView | null,
   gid: number,
@@ -99,7 +100,7 @@ function placesFrom(
   return Array.from(places, url => url ?? '')
 }
 
-/** Of shardmasters none of which ever answered, the status cannot tell that they are such. */
+/** For group 0, adds shardmasters that never responded, which only their name identifies. */
 function mastersOf(gid: number, view: ClusterView, known: readonly NodeView[]) {
   if (gid !== 0) return known
   const silent = view.nodes.filter(node => node.status === null && /^sm\d/.test(node.name))
@@ -161,7 +162,7 @@ function groupOf(
   }
 }
 
-/** In words, also before anything is known of it. */
+/** Describes whether the group is part of the configuration. */
 export function memberText({ gid, isPlaced, isMember, hasLeft, isSafeToStop }: GroupView): string {
   if (gid === 0) return 'stores it'
   if (!isPlaced) return 'not known yet'
@@ -170,12 +171,12 @@ export function memberText({ gid, isPlaced, isMember, hasLeft, isSafeToStop }: G
   return isSafeToStop ? 'left; safe to stop' : 'left; do not stop yet'
 }
 
-/** How many shards the configuration gives it; null: none was seen. */
+/** The number of assigned shards; null until a configuration has been read. */
 export function shardsOf({ isPlaced, assigned }: GroupView): number | null {
   return isPlaced ? assigned.length : null
 }
 
-/** Held here, on its way to another group. */
+/** Whether the group is handing this shard off to another group. */
 export function isOutgoing({ phase, peer }: HeldShard): boolean {
   return (phase === 'serving' || phase === 'leaving') && peer !== 0
 }

@@ -1,5 +1,5 @@
-// Shards on their way, from the groups' own counters: how far each is, and how fast it goes. What
-// was once seen as done stays done, and counts never go back, so a bar never does either.
+// Tracks the progress and rate of handoffs from the groups' statuses. A finished handoff stays
+// finished and its counts never decrease, so a progress bar never moves backwards.
 
 import { isRecord } from '../../server/base/json.ts'
 import type { ClusterView } from './cluster-reader.ts'
@@ -10,26 +10,26 @@ export type Moving = {
   readonly shard: number
   readonly from: number
   readonly to: number
-  /** waiting: the giver has not begun. copying: parts of it are on their way. arrived: served anew. */
+  /** `waiting`: the source has not started. `arrived`: the destination has installed the shard. */
   readonly phase: 'waiting' | 'copying' | 'arrived'
   readonly keys: number
   readonly bytes: number
   readonly sentKeys: number
   readonly sentBytes: number
-  /** Bytes per second since the look before; null before there were two. */
+  /** Bytes per second since the previous poll; null at the first. */
   readonly rate: number | null
   readonly since: number
   readonly doneAt: number | null
 }
 
-/** Done ones are kept this long for who watches, ms; their place is then the archive. */
+/** How long a finished handoff stays listed. After that, only the archive has it. */
 const KEPT_MS = 600_000
 const KEPT_MAX = 20_000
 
 export class HandoffTracker {
   private readonly known = new Map<string, Moving & Open & { readonly lookedAt: number }>()
 
-  /** Of one configuration, or of all: under way first, then the newest. */
+  /** The handoffs of one configuration or of all: unfinished first, then newest first. */
   list(config: number | null = null): readonly Moving[] {
     return [...this.known.values()]
       .filter(entry => config === null || entry.config === config)
@@ -53,8 +53,8 @@ export class HandoffTracker {
         this.known.delete(key)
         continue
       }
-      // It need not be seen where it went: it may have moved on between two looks. A taker that is
-      // as far, and still awaited it, would have told.
+      // The shard may have moved on between two polls, so don't require it at the destination. A
+      // destination that has adopted the configuration would report the shard if still awaited.
       const hasPassed = (configs.get(entry.to) ?? 0) >= entry.config
       if (entry.phase !== 'arrived' && !stillOpen.has(key) && hasPassed) {
         const { keys, bytes } = entry
@@ -67,7 +67,7 @@ export class HandoffTracker {
           doneAt: after.at,
         })
       }
-      // One that nobody tells of any more, as of a group that is gone, does not stay for ever.
+      // Also expire handoffs that are no longer reported, for example by a group that is gone.
       if (after.at - (entry.doneAt ?? entry.lookedAt) > KEPT_MS) this.known.delete(key)
     }
     for (const [oldest] of this.known) {
@@ -101,7 +101,7 @@ export class HandoffTracker {
 
 type Open = Omit<Moving, 'rate' | 'since' | 'doneAt'>
 
-/** Both sides tell of a handoff; the giver knows the size. */
+/** Merges the reports of source and destination; only the source knows the total size. */
 function openHandoffs(view: ClusterView): readonly Open[] {
   const found = new Map<string, Open>()
   for (const group of groupsOf(view)) {
@@ -130,7 +130,7 @@ function openHandoffs(view: ClusterView): readonly Open[] {
   return [...found.values()]
 }
 
-/** shard → the ranges of configurations whose moves of it never arrive. */
+/** shard → the half-open ranges of configurations whose moves of that shard were cancelled. */
 function cancelledMoves({ recent }: ClusterView): ReadonlyMap<number, readonly [number, number][]> {
   const ranges = new Map<number, [number, number][]>()
   for (const { num, cause } of recent) {
@@ -142,7 +142,7 @@ function cancelledMoves({ recent }: ClusterView): ReadonlyMap<number, readonly [
   return ranges
 }
 
-/** gid → the configuration that it has come to. */
+/** gid → the configuration that the group has adopted. */
 function configsOf(view: ClusterView): ReadonlyMap<number, number> {
   return new Map(groupsOf(view).map(({ gid, configNum }) => [gid, configNum ?? 0]))
 }

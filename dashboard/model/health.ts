@@ -1,4 +1,4 @@
-// Scrapes the processes that the dashboard knows, and keeps the verdict of ops/health/ on them.
+// Scrapes the cluster's processes, evaluates the rules of ops/health/, and keeps the verdict.
 
 import { HealthMonitor, type NodeFigures } from '../../ops/health/monitor.ts'
 import {
@@ -25,11 +25,17 @@ export type ClusterHealthOptions = {
   readonly nowMs: () => number
 }
 
-/** Between scrapes: after a start or a change of status; while somebody looks or a condition is pending; otherwise. */
+/**
+ * Scrape intervals. `urgent`: after a start or a status change. `attentive`: while a page is open
+ * or a condition is pending. `quiet`: otherwise.
+ */
 const INTERVAL_MS = { urgent: 2_000, attentive: 5_000, quiet: 10_000 }
-/** An older verdict is unknown, and what held before such a gap may not have held throughout. */
+/**
+ * An older verdict counts as unknown. After such a gap the monitor restarts, because a condition
+ * may not have held throughout.
+ */
 const STALE_MS = 45_000
-/** How long a page waits for a scrape that is under way. */
+/** How long a page waits for a running scrape. */
 const PATIENCE_MS = 300
 
 export class ClusterHealth {
@@ -103,6 +109,7 @@ export class ClusterHealth {
   }
 }
 
+/** A fingerprint of the view; a change triggers an early scrape. */
 function outlineOf({ config, nodes }: ClusterView): string {
   const states = nodes.map(({ status, error }) => error ?? `${status?.role} ${status?.isReady}`)
   return `${config?.num} ${states.join()}`
@@ -110,7 +117,7 @@ function outlineOf({ config, nodes }: ClusterView): string {
 
 function replicasOf(view: ClusterView, shardmasters: readonly string[]): Target[] {
   const names = new Map(view.nodes.map(({ url, name }) => [url, name]))
-  // A group outside the configuration may be stopped.
+  // Skip a stopped group that is outside the configuration: stopping it is allowed.
   const groups = groupsOf(view).filter(one => one.isMember || !one.isPlaced || one.answering > 0)
   return groups.flatMap(({ gid, places, replicas, leavers }) => {
     const urls = [...places]

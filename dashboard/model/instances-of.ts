@@ -1,5 +1,5 @@
-// The newest Paxos instances of a group, as its leader itself tells them: without the archive, and
-// before it has them. Nodes that tell nothing are no fault.
+// Reads a group's newest Paxos instances from the nodes' memory, for when the archive is down or
+// does not have them yet. A node that fails contributes nothing.
 
 import * as z from 'zod'
 import type { Connections } from '../../server/client/connections.ts'
@@ -29,7 +29,7 @@ export async function recentInstances(
   return (await ask(connections, asked, listed))?.instances ?? []
 }
 
-/** The spans of one slot from every replica that led it of late. */
+/** The spans of one slot, from every replica that recently proposed in it. */
 export async function instanceFromNodes(
   { connections, token }: NodeAsker,
   group: GroupView | undefined,
@@ -44,7 +44,7 @@ export async function instanceFromNodes(
   return found.flatMap(answer => answer?.spans ?? [])
 }
 
-/** Null: no answer, or one that is not understood. */
+/** Null if the request failed or the response is invalid. */
 async function ask<T extends z.ZodType>(
   connections: Connections,
   { url, path, token }: { readonly url: string; readonly path: string; readonly token: string },
@@ -62,6 +62,6 @@ function parsed(body: Buffer): unknown {
   try {
     return JSON.parse(body.toString('utf8'))
   } catch {
-    return null // judged as not understood
+    return null // rejected by the schema
   }
 }

@@ -1,5 +1,5 @@
-// One key, through any node that answers: what is there, where, and changing it. Every answer says
-// which shard, group, configuration and slot it came from.
+// Reads and writes one key through any responding node. Each result names the shard, group,
+// configuration and slot that served the request.
 
 import { nodesOf } from '../../server/client/clerk.ts'
 import type { Answer, Connections, Exchange } from '../../server/client/connections.ts'
@@ -16,15 +16,15 @@ export type KeyPlace = {
 
 export type KeyAnswer = {
   readonly place: KeyPlace
-  /** Of a get, and the previous one of a puthash. */
+  /** The value for a get; the previous value for a puthash. */
   readonly value: Buffer | null
   readonly version: string | null
-  /** Of a get: in so many seconds the key is deleted; null: it stays. */
+  /** For a get: seconds until the key expires; null if it has no TTL. */
   readonly ttl: string | null
-  /** Null: it went well. */
+  /** An error message; null on success. */
   readonly problem: string | null
   readonly isAbsent: boolean
-  /** Of a write without a clear answer: it may take effect yet. */
+  /** The write's outcome is unknown: it may still take effect. */
   readonly isUnknown: boolean
 }
 
@@ -32,11 +32,11 @@ export type KeyOperation = {
   readonly op: 'get' | 'put' | 'delete' | 'puthash' | 'add'
   readonly key: string
   readonly value?: Buffer
-  /** `*`: only if absent; a version: only over it. */
+  /** `*` requires the key to be absent; a version requires the key to have that version. */
   readonly condition?: string
-  /** Of a put or an add: seconds, or a duration. */
+  /** For a put or an add: seconds, or a duration with a unit. */
   readonly ttl?: string
-  /** Of a put: keep the key's current expiry. */
+  /** For a put: keep the key's current expiry. */
   readonly keepTtl?: boolean
 }
 
@@ -45,7 +45,7 @@ export const TIMEOUT_MS = 5_000
 export type KeyAsker = {
   readonly connections: Connections
   readonly view: ClusterView
-  /** Asked one after the other where the view has no node: nobody may be there who may look. */
+  /** Tried in order if the view has no ready node, as when no token may poll the cluster. */
   readonly keyNodes: readonly string[]
   readonly token: string
 }
@@ -61,20 +61,20 @@ export async function runKey(
     const timeoutMs = until - performance.now()
     if (timeoutMs <= 0) break
     const answer = await connections.exchange(url, request, { timeoutMs })
-    // The next one is asked only where nothing can have happened at this one.
+    // Try the next node only if this attempt certainly had no effect.
     const isOver = node !== null || answer.type === 'answer' || !answer.isDefinite
     if (isOver) return answerOf(operation, answer)
   }
   return failed('No shardkv node is responding. See the overview.', false)
 }
 
-/** Whom to ask, one after the other. */
+/** The base URLs to try, in order. */
 export function nodesFor({ view, keyNodes }: KeyAsker): readonly string[] {
   const node = nodeFor(view)
   return node === null ? keyNodes : [node]
 }
 
-/** Any node passes a request on; one of a group that owns shards saves a hop. */
+/** Any node can forward a request; prefer one in the configuration, which may save a hop. */
 function nodeFor(view: ClusterView): string | null {
   const members = new Set(view.config === null ? [] : nodesOf(view.config))
   const live = view.nodes.filter(

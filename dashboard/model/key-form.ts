@@ -1,6 +1,6 @@
-// A key and its value on their way through forms and URLs. Text fields drop line ends, and every form
-// sends those that are left as CR LF; so a key travels percent-encoded, and a value that was not
-// edited is known again and keeps its bytes.
+// Passes keys and values through forms and URLs without changing their bytes. Browsers drop line
+// ends in text inputs and send those of text areas as CR LF. So keys are percent-encoded, and a
+// hash identifies an unedited value, which keeps its original encoding.
 
 import { createHash } from 'node:crypto'
 import { ambiguityOf, microsIn, SECOND } from '../../server/base/duration.ts'
@@ -13,7 +13,7 @@ export const KEY_BYTES_MAX = 1024
 
 export type Fields = readonly (readonly [string, string])[]
 
-/** Of the key that was opened, whatever characters it has. */
+/** Hidden form fields that carry a key with any characters. */
 export function keyFields(key: string): Fields {
   return [
     ['key', encodeURIComponent(key)],
@@ -21,20 +21,20 @@ export function keyFields(key: string): Fields {
   ]
 }
 
-/** As the look-up's text field shows it: an odd key encoded, so that it can be seen and sent. */
+/** The key as shown in the search field: percent-encoded if it has ambiguous characters. */
 export function keyInField(key: string): { readonly text: string; readonly isEncoded: boolean } {
   const isEncoded = !isPlain(key)
   return { text: isEncoded ? encodeURIComponent(key) : key, isEncoded }
 }
 
-/** Whether a reader can tell the key from all others by how it looks. */
+/** Whether the key has no invisible characters or ambiguous whitespace. */
 export function isPlain(key: string): boolean {
   return visible(key) === key && !/^\s|\s$|\s\s|[^\S ]/.test(key)
 }
 
 export type NoKey = { readonly problem: string }
 
-/** Null: none was given. */
+/** Reads the key from a form or query; null if there is none. */
 export function keyOf(fields: URLSearchParams): string | NoKey | null {
   const text = fields.get('key') ?? ''
   if (text === '') return null
@@ -50,7 +50,7 @@ function decoded(text: string): string | null {
   try {
     return decodeURIComponent(text)
   } catch {
-    return null // told by the caller
+    return null // the caller reports the error
   }
 }
 
@@ -58,7 +58,7 @@ export function sizeOf(key: string): string {
   return bytes(Buffer.byteLength(key))
 }
 
-/** Where the page of this key is. */
+/** The URL of the key's page. */
 export function keyUrl(key: string, form: ValueForm = 'text'): string {
   return `/keys?key=${encodeURIComponent(key)}${form === 'hex' ? '&as=hex' : ''}`
 }
@@ -71,12 +71,12 @@ export function valueInField(value: Buffer, wanted: ValueForm): FieldValue {
   return { text: value.toString(form === 'hex' ? 'hex' : 'utf8'), form }
 }
 
-/** Says what the field began with, so that the same text is known when it comes back. */
+/** A hash of the field's initial content, to recognize it when it is submitted unedited. */
 export function markOf({ text, form }: FieldValue): string {
   return `${form}.${createHash('sha256').update(text).digest('base64url')}`
 }
 
-/** Null: it is not the hexadecimal that it is said to be. */
+/** Null if the value should be hexadecimal but is not. */
 function valueIn(fields: URLSearchParams): Buffer | null {
   const text = typedValue(fields)
   const isUnedited = (form: ValueForm) => fields.get('shown') === markOf({ text, form })
@@ -89,7 +89,7 @@ export function typedValue(fields: URLSearchParams): string {
   return (fields.get('value') ?? '').replaceAll('\r\n', '\n')
 }
 
-/** What the form asks for, or why it cannot be done. */
+/** The operation that the form requests, or an error message. */
 export function operationOf(key: string, fields: URLSearchParams): KeyOperation | NoKey {
   const op = fields.get('op')
   const chosen = fields.get('condition') ?? ''
@@ -120,7 +120,8 @@ function expiryOf(
   fields: URLSearchParams,
 ): Pick<KeyOperation, 'ttl' | 'keepTtl'> | NoKey {
   const ttl = (fields.get('ttl') ?? '').trim()
-  // The field starts with the remaining TTL. Left as it is, it contradicts neither a delete nor the checkbox.
+  // The field is prefilled with the remaining TTL. Unedited, it conflicts with neither a delete nor
+  // the `keepTtl` checkbox.
   const isEntered = ttl !== '' && ttl !== fields.get('shownTtl')
   if (fields.has('keepTtl')) {
     if (op !== 'put') return { problem: 'Keeping the expiry is an option of Put only.' }

@@ -1,5 +1,6 @@
-// Replicas that are to go. The configuration names them no more, but they vote, and may lead, until their successors
-// have learned: without them a group that is well seems to have no margin, or no leader.
+// Finds replicas that are pending removal ("leavers"). The configuration no longer names them, but
+// they vote, and may lead, until their replacements have caught up. Without them, a healthy group
+// would appear to have no spare voter or no leader.
 
 import { type ConfigView, placesOf } from '../../server/client/clerk.ts'
 import { answers, type NodeView } from './node-status.ts'
@@ -11,12 +12,12 @@ type Seen = {
   readonly nodes: readonly NodeView[]
 }
 
-/** Base URLs, of all groups. */
+/** The base URLs of the replicas pending removal in all groups. */
 export function leaversIn(seen: Seen): readonly string[] {
   return Object.keys(seen.config?.addresses ?? {}).flatMap(gid => leaversOf(Number(gid), seen))
 }
 
-/** Base URLs: where each was seen, or else where a recent configuration had it. */
+/** One group's leavers, each at its polled URL or else its URL in a recent configuration. */
 export function leaversOf(gid: number, { config, recent, nodes }: Seen): readonly string[] {
   const places = config?.addresses?.[gid]
   if (places === undefined) return []
@@ -30,7 +31,7 @@ export function leaversOf(gid: number, { config, recent, nodes }: Seen): readonl
   })
 }
 
-/** By who has applied most: one that was removed may never learn of it. */
+/** Trusts the replica that has applied the most: a removed one may never learn of its removal. */
 function votersBy(nodes: readonly NodeView[]) {
   const statuses = nodes.filter(answers).flatMap(({ status }) => status ?? [])
   return statuses.sort((one, other) => other.slots.applied - one.slots.applied)[0]?.members ?? []

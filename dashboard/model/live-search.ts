@@ -1,5 +1,5 @@
-// A search for instances where the archive is away: through what the leaders themselves remember, with
-// every filter and order of the form, and in words what could not be looked through.
+// Searches the instances in the leaders' memory while the archive is unavailable. Applies the
+// search form's filters and order, and reports how much was searched.
 
 import { endOf, timeOf } from '../../ops/archive/times.ts'
 import type { InstanceLine } from '../../server/telemetry/otlp/archive-responses.ts'
@@ -9,7 +9,7 @@ import type { SearchFields } from './search.ts'
 
 export type LiveSearch = {
   readonly rows: readonly InstanceLine[]
-  /** A sentence on how far it reached. */
+  /** A sentence that says how much was searched. */
   readonly reach: string
 }
 

@@ -1,12 +1,12 @@
-// Series for the charts, read from the nodes' `/metrics` every few seconds and kept in memory for a
-// quarter of an hour: requests, their latency, Paxos instances. One point per group and look.
+// Derives the chart series (requests, latency, Paxos instances) from scrapes of the nodes'
+// `/metrics`. Keeps one point per group and scrape in memory, for 15 minutes.
 
 import type { Scraped } from '../../ops/health/scrape.ts'
 import { GAP_MS } from '../views/svg.ts'
 import { answers, type NodeView } from './node-status.ts'
 import { type Disk, quantile, type Scrape, scrapeOf } from './scrape.ts'
 
-/** What happened in one group between two looks; nulls: it did not answer. */
+/** One group's activity between two scrapes. Values are null if the group did not respond. */
 export type Point = {
   /** ms since 1970. */
   readonly at: number
@@ -14,10 +14,10 @@ export type Point = {
   readonly requests: number | null
   readonly failed: number | null
   readonly instances: number | null
-  /** Seconds; null where there were none. */
+  /** Request latency in seconds; null without requests. */
   readonly p50: number | null
   readonly p99: number | null
-  /** Of the group's own disks, p99 in seconds. */
+  /** The p99 of log syncs, in seconds. */
   readonly sync: number | null
   readonly keys: number | null
   readonly bytes: number | null
@@ -29,9 +29,9 @@ const NOTHING: Omit<Point, 'at'> = {
   ...{ keys: null, bytes: null, logBytes: null },
 }
 
-/** Key operations per second by shard, over all nodes, since the look before. */
+/** Key operations per second by shard, over all nodes, between two scrapes. */
 export type Heat = {
-  /** From the look before to this one, ms since 1970. */
+  /** The times of the two scrapes, ms since 1970. */
   readonly since: number
   readonly at: number
   readonly rates: ReadonlyMap<number, number>
@@ -40,7 +40,6 @@ export type Heat = {
 type Seen = { readonly url: string; readonly at: number; readonly scrape: Scrape }
 
 const POINT_MS_MIN = 4_000
-/** A quarter of an hour, however often it was looked. */
 const KEPT_MS = 900_000
 
 type Last = {
@@ -65,7 +64,9 @@ export class MetricsReader {
     this.nowMs = options.nowMs
   }
 
-  /** Oldest first, up to now: where nobody looked of late, the last one knows nothing. */
+  /**
+   * A group's points, oldest first. A stale series ends with an empty point at the current time.
+   */
   of(gid: number): readonly Point[] {
     const now = this.nowMs()
     const points = (this.series.get(gid) ?? []).filter(({ at }) => now - at < KEPT_MS)
@@ -80,7 +81,7 @@ export class MetricsReader {
     return this.heats.filter(({ at }) => now - at < KEPT_MS)
   }
 
-  /** Of the node at that URL, when it last told; null: it keeps nothing on one; undefined: not known. */
+  /** The node's last reported disk usage; null if it has no disk, undefined if never scraped. */
   diskOf(url: string): Disk | null | undefined {
     return this.seen.get(url)?.scrape.disk
   }
@@ -122,14 +123,16 @@ export class MetricsReader {
       const decided = Math.max(...members.map(({ status }) => status?.slots.decided ?? 0))
       const last = this.last.get(gid)
       this.last.set(gid, { at, decided, scrapes })
-      // What happened while nobody looked is no rate of now.
+      // An average over a long gap would not be the current rate.
       if (last === undefined || at <= last.at || at - last.at > GAP_MS) continue
       this.push(gid, pointOf(members, { at, decided, scrapes }, last))
     }
     this.addGaps(at, gids)
   }
 
-  /** The last that a silent group told is not what it does now. */
+  /**
+   * Gives unresponsive groups an empty point, and forgets a group once all its points are empty.
+   */
   private addGaps(at: number, answering: ReadonlySet<number>): void {
     for (const [gid, points] of this.series) {
       if (answering.has(gid)) continue
@@ -153,7 +156,7 @@ function dropOld(entries: { readonly at: number }[], now: number): void {
   entries.splice(0, Math.max(0, kept))
 }
 
-/** Counted by node; one that began anew since counts from 0. */
+/** Sums per-node differences; a counter that was reset by a restart contributes 0. */
 function shardRates(
   before: ReadonlyMap<string, Scrape>,
   now: ReadonlyMap<string, Scrape>,

@@ -42,7 +42,7 @@ export function rankNodes(
   return ranked.sort((one, other) => one.rank - other.rank)
 }
 
-/** For nodes that are no cause, or not yet. */
+/** Ranks a node that no cause blames by its state: unresponsive first, unused last. */
 function stateRank({ node, group, problems }: RankedNode): number {
   const isUnused = group === null || (group.isPlaced && !group.isMember)
   if (isUnused && problems.length === 0) return 4

@@ -1,4 +1,4 @@
-// The figures of each node. What a silent node last reported is not shown as current.
+// Builds the rows of the Nodes page. Measurements of an unresponsive node are left out as stale.
 
 import type { NodeFigures } from '../../ops/health/monitor.ts'
 import type { Services } from '../services.ts'
@@ -11,7 +11,7 @@ export type NodeRow = {
   readonly url: string
   readonly gid: number | null
   readonly replica: number | null
-  /** Null while it does not respond; `error` then says why. */
+  /** Null while the node does not respond; `error` then says why. */
   readonly role: string | null
   readonly error: string | null
   readonly seenAt: number | null
@@ -21,10 +21,10 @@ export type NodeRow = {
   readonly lagSlots: number | null
   readonly disk: Disk | null
   readonly uptimeSeconds: number | null
-  /** Those that the recorder saw in the last 24 hours. */
+  /** Restarts recorded in the last 24 hours. */
   readonly restarts: number
   readonly version: string | null
-  /** The newest cluster version that it supports. */
+  /** The newest cluster version that the node supports. */
   readonly clusterVersionMax: number | null
 }
 

@@ -7,11 +7,11 @@ export type NodeView = {
   readonly url: string
   /** `kv1a`, or host and port where there is no name. */
   readonly name: string
-  /** The last status that came, however old; null: none ever did. */
+  /** The last status received, however old; null if the node never responded. */
   readonly status: NodeStatus | null
-  /** When that was, ms since 1970. */
+  /** When `status` was received, ms since 1970. */
   readonly seenAt: number | null
-  /** Why there is no answer now; null: it answers. */
+  /** Why the last poll failed; null if it succeeded. */
   readonly error: string | null
 }
 

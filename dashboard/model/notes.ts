@@ -1,4 +1,5 @@
-// Remarks below the verdict on operations in progress: spare and departed groups, and defragmentation.
+// Notes shown below the verdict: an unreadable configuration, spare and departed groups, and
+// defragmentation.
 
 import { diskFindings } from '../../ops/views/disk-text.ts'
 import { plural } from '../views/format.ts'

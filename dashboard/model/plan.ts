@@ -1,11 +1,11 @@
-// A plan as the shardmasters' JSON carries it, checked.
+// Decodes the shardmasters' plan for a configuration change.
 
 import * as z from 'zod'
 import type { PlanView } from '../../server/client/clerk.ts'
 
 const size = z.number().nullable().catch(null)
 
-// Moves and warnings that are not understood must not be shown as none.
+// Invalid moves or warnings throw: showing them as empty would mislead the operator.
 const plan = z.object({
   base: z.number(),
   moves: z

@@ -1,5 +1,5 @@
-// What a change would do, before it is made: the shardmasters' own plan, with what the dashboard
-// knows beside it (who answers), and the reasons not to.
+// Previews a configuration change: the shardmasters' plan, plus blockers and warnings that follow
+// from which nodes respond.
 
 import type { NodeStatus } from '../../ops/views/node-status.ts'
 import { keptText, replacedBy, withReplica } from '../../ops/views/undo-replace.ts'
@@ -19,27 +19,28 @@ import { answers } from './node-status.ts'
 import { type PlanDetail, planOf } from './plan.ts'
 
 export type Preview = Omit<PlanDetail, 'warnings' | 'movesMin'> & {
+  /** The requested change. The page's JSON exposes this name, and `obstacles` too. */
   readonly wish: Wish
   readonly movesMin: number | null
-  /** Of shards whose size is known. */
+  /** Totals over the moving shards whose size is known. */
   readonly keys: number
   readonly bytes: number
   readonly unknownSizes: number
-  /** It is not made while there is one of these. */
+  /** Blockers: the change cannot be applied while there are any. */
   readonly obstacles: readonly string[]
   readonly warnings: readonly string[]
-  /** Why it needs a typed confirmation; null: it does not. */
+  /** Why the change needs a typed confirmation; null if it needs none. */
   readonly danger: string | null
 }
 
 export type PreviewParts = {
   readonly view: ClusterView
   readonly shardmasters: ShardmasterClient
-  /** Asks one node; null: no answer. */
+  /** Reads one node's status; null if the node does not respond. */
   readonly probe: (url: string) => Promise<NodeStatus | null>
 }
 
-/** Rejects with a ShardglassError where the shardmasters refuse or do not answer. */
+/** Rejects with a ShardglassError if the shardmasters reject the change or do not respond. */
 export async function previewOf(given: Asked, parts: PreviewParts): Promise<Preview> {
   const { asked, notes } = await keepingReplaced(given, parts)
   const { shardmasters } = parts
@@ -71,7 +72,7 @@ function dangerOf(wish: Wish): string | null {
   return wish.op === 'cancel' && wish.force ? `group ${wish.gid} must be stopped for good` : null
 }
 
-/** The change, with the running replicas whose replacement it removes. */
+/** If the change removes a replacement replica, keeps the running replica that it would replace. */
 async function keepingReplaced(
   asked: Asked,
   { view, probe }: PreviewParts,
@@ -99,7 +100,7 @@ async function keepingReplaced(
   return { asked: { ...asked, servers }, notes }
 }
 
-/** What is applied is what was shown, however loads change meanwhile. */
+/** Fixes a balance plan's moves, so that the previewed moves are applied even if loads change. */
 function wishFor(plan: PlanView, isPinned: boolean): Wish {
   return { op: 'moves', moves: movesOfChange(plan), pin: isPinned || null }
 }
@@ -107,7 +108,7 @@ function wishFor(plan: PlanView, isPinned: boolean): Wish {
 /** The plan says so too; a preview shows it at greater length. */
 const SIZE_OF_MOVE = /^moves \d+ shards? \(/
 
-/** A page does not wait longer. */
+/** How long a page waits for the plan. */
 const PLAN_MS = 2_000
 
 type Findings = { readonly obstacles: readonly string[]; readonly warnings: readonly string[] }
@@ -158,7 +159,7 @@ function membershipFindings(
   return { warnings, danger: quorumWarning(gid, survival) }
 }
 
-/** A group without a majority can neither take nor give: its shards would be out of use. */
+/** A group without a quorum can neither send nor receive shards, so they would be unavailable. */
 function weakness(group: GroupView | undefined, role: string): readonly string[] {
   if (group === undefined || group.answering >= group.majority) return []
   const { gid, answering, replicas } = group
@@ -194,7 +195,7 @@ function othersThan(own: number, groups: readonly GroupView[]): readonly number[
     .map(({ gid }) => gid)
 }
 
-/** Whether the servers answer, are of this cluster, and are that group. */
+/** Checks that the servers respond and have the expected cluster, group and replica id. */
 async function joinFindings(
   wish: Extract<Wish, { op: 'join' }>,
   parts: PreviewParts,

@@ -1,6 +1,6 @@
-// One Paxos instance as steps in time, from its leader's span. What acceptors did is known by their
-// own clocks, as spans of time; where on the leader's line that lies is worked out: what is left of
-// the way there and back is taken as half for each.
+// Reconstructs the timeline of one Paxos instance from its leader's span. Acceptors report
+// durations measured on their own clocks. To place those on the leader's clock, the rest of the
+// round trip is assumed to split equally between request and response.
 
 import type { ArchivedSpan } from '../../server/telemetry/otlp/archive-responses.ts'
 import { ATTR, EVENT } from '../../server/telemetry/otlp/span-model.ts'
@@ -23,11 +23,11 @@ export type StepKind =
 
 export type Step = {
   readonly kind: StepKind
-  /** µs since the first. */
+  /** µs since the start of the span. */
   readonly at: number
-  /** The acceptor concerned; null: the leader alone. */
+  /** The acceptor involved; null for a step of the leader alone. */
   readonly acceptor: number | null
-  /** Worked out, not told. */
+  /** The time is estimated rather than measured. */
   readonly isEstimate: boolean
   readonly text: string
 }
@@ -39,7 +39,7 @@ export type Replay = {
   /** In order of time. */
   readonly steps: readonly Step[]
   readonly total: number
-  /** The span was kept without its events: some steps are not known any more. */
+  /** The archive dropped the span's events, so some steps are missing. */
   readonly isThin: boolean
 }
 
@@ -81,7 +81,7 @@ function toldOf(start: number) {
   }
 }
 
-/** What a span has in place of its events. */
+/** Rebuilds the main events from the summary attributes of a span stored without events. */
 function gistOf({ attributes }: ArchivedSpan): readonly Told[] {
   const found: Told[] = []
   const single = (name: string, key: string): void => {
@@ -121,7 +121,7 @@ const TEXTS: Readonly<Record<string, readonly [StepKind, string]>> = {
   applied: ['applied', 'The leader applied the commands and responded to the clients'],
 }
 
-/** Null: an event of another version, which tells nothing here. */
+/** Null for an unknown event, as from another release. */
 function stepOf({ name, at, attributes }: Told, span: ArchivedSpan): Step | null {
   const known = Object.hasOwn(TEXTS, name) ? TEXTS[name] : undefined
   if (known === undefined) return null
@@ -134,7 +134,7 @@ function stepOf({ name, at, attributes }: Told, span: ArchivedSpan): Step | null
   return { kind, at, acceptor, isEstimate: false, text: text + batch }
 }
 
-/** Receipt, durable record, answer, and its arrival. */
+/** One acceptor's steps: receipt, sync to disk, response, and its arrival at the leader. */
 function acceptedSteps(
   { at, attributes }: Told,
   proposedAt: number,

@@ -1,4 +1,4 @@
-// What one searches the archive by, as it stands in the URL of a page.
+// Parses the filters of an archive search from a page's URL.
 
 import { timeOf } from '../../ops/archive/times.ts'
 import { wholeParam } from '../page.ts'
@@ -19,7 +19,7 @@ export type SearchFields = {
 
 const TEXT_MAX = 200
 
-/** What is not understood is left out; the form shows what was. */
+/** Invalid fields are dropped; `ignoredOf` lists them. */
 export function searchOf(query: URLSearchParams): SearchFields {
   const text = (name: string): string | undefined => {
     const value = query.get(name)?.trim() ?? ''
@@ -46,7 +46,7 @@ export function searchOf(query: URLSearchParams): SearchFields {
 
 const NUMBERS = { gid: 'group', shard: 'shard', config: 'configuration' } as const
 
-/** What was typed and not understood, so that nobody takes the answer for another question's. */
+/** Messages for the invalid filters, so that users do not assume that they were applied. */
 export function ignoredOf(query: URLSearchParams): readonly string[] {
   const fields = searchOf(query)
   const typed = (name: string) => (query.get(name) ?? '').trim()
@@ -62,7 +62,7 @@ export function ignoredOf(query: URLSearchParams): readonly string[] {
   return [...numbers, ...times, ...(isNumber ? [] : [text])]
 }
 
-/** The same search from another place on. */
+/** A link to the same search, continuing at the cursor `before`. */
 export function pageLink(path: string, fields: SearchFields, before: string): string {
   const query = new URLSearchParams()
   for (const [name, value] of Object.entries({ ...fields, before })) {

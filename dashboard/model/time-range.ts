@@ -8,9 +8,9 @@ import { time } from '../views/format.ts'
 export type Interval = { readonly from: number; readonly to: number }
 
 export type TimeRange = Interval & {
-  /** As they were typed, so that `1h` stays relative in links and forms. */
+  /** The fields as typed, so that `1h` stays relative in links and forms. */
   readonly fields: { readonly from: string; readonly to: string }
-  /** What was not understood. */
+  /** Messages for invalid fields. */
   readonly ignored: readonly string[]
 }
 
@@ -42,7 +42,7 @@ export function fieldsOf({ from, to }: Interval): TimeRange['fields'] {
   return { from: time(from), to: time(Math.ceil(to / 1000) * 1000) }
 }
 
-/** With a minute before and after. */
+/** The fields for an interval, widened by a minute on each side. */
 export function around(from: number, to: number): TimeRange['fields'] {
   return fieldsOf({ from: from - CONTEXT_MS, to: to + CONTEXT_MS })
 }

@@ -1,9 +1,12 @@
-// How an upgrade stands, from what the nodes say of themselves, in sentences.
+// Derives the state of an upgrade from the nodes' statuses.
 
 import type { NodeView } from './node-status.ts'
 import type { Note } from './notes.ts'
 
-/** Rules that any node goes by, and that any release here knows; the first release says neither. */
+/**
+ * The highest cluster version that any node uses (`current`) and supports (`newest`). The first
+ * release reports neither and counts as 0.
+ */
 export function rulesOf(nodes: readonly NodeView[]): {
   readonly current: number
   readonly newest: number
@@ -15,11 +18,12 @@ export function rulesOf(nodes: readonly NodeView[]): {
   }
 }
 
+/** The newest cluster version that the node supports; null if it never responded. */
 export function knownBy({ status }: NodeView): number | null {
   return status === null ? null : (status.rules?.newest ?? 0)
 }
 
-/** For the overview. Nothing where all run one release and have taken up its rules. */
+/** Notes for the overview; empty if all nodes support the cluster version and none a newer one. */
 export function upgradeNotes(nodes: readonly NodeView[]): readonly Note[] {
   const { current, newest } = rulesOf(nodes)
   const href = '/upgrade'
@@ -32,7 +36,7 @@ export function upgradeNotes(nodes: readonly NodeView[]): readonly Note[] {
   return [...found, { text: `An upgrade to cluster version ${newest} is not finished.`, href }]
 }
 
-/** The leading shardmaster where it is of the first release, which cannot be asked about upgrades. */
+/** The shardmasters' leader if it runs the first release, which has no upgrade API. */
 export function firstReleaseLeader(nodes: readonly NodeView[]): NodeView | null {
   const leads = ({ status, error }: NodeView): boolean =>
     error === null && status?.gid === 0 && status.role === 'leader' && status.rules === null

@@ -1,6 +1,5 @@
-// The slots in which this dashboard's own writes were decided, for as long as their values are there. A
-// node stores a value with its version and not with its slot: what it tells with a read is how far its
-// log was then.
+// Remembers the slot of each recent write made through this dashboard. Nodes store a value's
+// version but not its slot; the slot in a read response is only the log position at that time.
 
 import type { KeyPlace } from './key-client.ts'
 
@@ -22,7 +21,7 @@ export class WrittenSlots {
     if (this.known.size > KEPT && oldest !== undefined) this.known.delete(oldest)
   }
 
-  /** Null: that version came from elsewhere, or is too long ago. */
+  /** Null if another client wrote that version, or its entry was evicted. */
   of(key: string, version: string | null): Written['place'] | null {
     const written = this.known.get(key)
     return written !== undefined && written.version === version ? written.place : null

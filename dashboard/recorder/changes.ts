@@ -1,5 +1,5 @@
-// Finds elections, restarts, membership changes, configurations and backups by comparing polls. What
-// it compares with is saved, so it also finds what changed while the dashboard was down.
+// Detects elections, restarts, membership changes, configurations and backups by comparing polls.
+// The baseline is saved to disk, so changes made while the dashboard was down are detected too.
 
 import { readFileSync } from 'node:fs'
 import { rename, writeFile } from 'node:fs/promises'
@@ -121,7 +121,7 @@ export class Changes {
     const shiftMs = startedAt - (known?.startedAt ?? 0)
     if (!isYounger && Math.abs(shiftMs) <= JITTER_MS) return
     this.baseline.nodes[url] = { startedAt, incarnation, version }
-    // A start before the node was last seen running is a drift between the clocks.
+    // A start time before the node was last seen running indicates clock drift, not a restart.
     if (known === undefined || (!isYounger && shiftMs < 1000 * lastUptime)) return
     const data = incarnation === known.incarnation ? '' : ' without its data'
     const release = version === known.version ? '' : `, from version ${known.version} to ${version}`

@@ -2,21 +2,21 @@
 
 import type { EventLog, TimelineEvent } from './event-log.ts'
 
-/** Something that holds now. `at`: since when, if that is known. */
+/** A condition that holds now. `at` is its start time, if known. */
 export type State = Omit<TimelineEvent, 'id' | 'at' | 'endedAt' | 'key'> & {
   readonly key: string
   readonly at?: number
 }
 
-/** A state that is back this soon continues its event, so that flapping makes one row. */
+/** A state that recurs within this time continues its event, so that flapping makes one row. */
 const FLAP_MS = 12_000
-/** The same across a restart, after which findings take a while to be established again. */
+/** Replaces FLAP_MS after a dashboard restart, since findings take a while to reappear. */
 const RESTART_MS = 60_000
 const SYMPTOMS_MAX = 12
 
 export class Episodes {
   private readonly log: EventLog
-  /** key → its event, while that is ongoing or may be continued. */
+  /** State key → its event, while the event is ongoing or may be continued. */
   private readonly latest = new Map<string, TimelineEvent>()
 
   /** `stoppedAt`: when the previous process last recorded. */
@@ -28,7 +28,7 @@ export class Episodes {
     this.cutOff(stoppedAt)
   }
 
-  /** Nothing was observed after that time. */
+  /** Ends all ongoing events at `at`, the time when recording stopped. */
   cutOff(at: number): void {
     for (const [key, event] of this.latest) {
       if (event.endedAt !== null) continue
@@ -68,7 +68,7 @@ function distinct(texts: readonly string[]): string[] {
   )
 }
 
-/** What stays the same in a sentence whose measurements change. */
+/** Masks the numbers in a sentence, so that it compares equal when only measurements change. */
 export function withoutFigures(text: string): string {
   return text.replace(/(?:(?<![\w:.])\d[\d.,]* ?(?:(?:[µm]?s|min|[mhdk]|[KMGT]i?B|B)\b ?)?)+/g, '#')
 }

@@ -20,15 +20,15 @@ export const EVENT_KINDS = [
 const EVENT = z.object({
   id: z.string(),
   at: z.number(),
-  /** Absent: it has no duration. Null: it is ongoing. */
+  /** Absent if the event has no duration; null while it is ongoing. */
   endedAt: z.number().nullable().optional(),
-  /** Recording stopped at `endedAt`; it may have lasted longer. */
+  /** Recording stopped at `endedAt`; the event may have lasted longer. */
   isCutOff: z.boolean().optional(),
   kind: z.enum(EVENT_KINDS),
   level: z.enum(['note', 'warn', 'bad']),
   text: z.string(),
   href: z.string().nullable(),
-  /** The groups concerned; none: the whole cluster. */
+  /** The groups involved; empty for the whole cluster. */
   gids: z.array(z.number()),
   /** Base URL. */
   node: z.string().optional(),
@@ -44,7 +44,7 @@ export type EventKind = TimelineEvent['kind']
 
 const EVENTS_MAX = 50_000
 const AMENDMENT_MS = 300_000
-/** Ongoing events are written again, before the segment with their start expires. */
+/** Ongoing events are rewritten this often, so that they outlive their first segment. */
 const REFRESH_MS = 6 * 3_600_000
 
 export class EventLog {
@@ -80,13 +80,13 @@ export class EventLog {
     this.journal.append(this.nowMs(), event)
   }
 
-  /** For what changes often: it is written within five minutes. */
+  /** Like `put`, for an event that changes often: the write is deferred by up to five minutes. */
   amend(event: TimelineEvent): void {
     this.remember(event)
     this.amended.add(event.id)
   }
 
-  /** Those that overlap the range, newest first. */
+  /** The events that overlap the range, newest first. */
   between(from: number, to = Number.POSITIVE_INFINITY): readonly TimelineEvent[] {
     const start = Math.max(from, this.nowMs() - RETENTION_MS)
     return [...this.byId.values()]

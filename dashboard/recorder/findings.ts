@@ -4,14 +4,14 @@ import type { Finding, Verdict } from '../../ops/health/verdict.ts'
 import type { Log } from '../../server/process/log.ts'
 import { type State, withoutFigures } from './episodes.ts'
 
-/** They are about the observer, which has events of its own. */
+/** Conditions about the dashboard itself, which the recorder reports with its own events. */
 const UNRECORDED = new Set(['Checking', 'NoRecentData', 'ShardglassNotRecording'])
 
 export function causesIn({ findings }: Verdict): readonly Finding[] {
   return findings.filter(({ condition }) => !UNRECORDED.has(condition))
 }
 
-/** A finding whose diagnosis changes, and not only its figures, starts a new event. */
+/** A finding starts a new event when its diagnosis changes, but not when only its numbers do. */
 export function stateOf(finding: Finding): State {
   const { key, level, text, href, gid, condition, action, symptoms } = finding
   return {
@@ -33,7 +33,7 @@ export class FindingLines {
   }
 
   update(causes: readonly Finding[]): void {
-    // A cause that has become the symptom of a worse one is not resolved.
+    // A cause that has become the symptom of a worse cause is not resolved.
     const current = new Set(
       causes.flatMap(cause => [cause, ...cause.symptoms]).map(({ key }) => key),
     )

@@ -16,7 +16,7 @@ const PENDING_BYTES_MAX = 4 * 2 ** 20
 
 export type JournalOptions<T> = {
   readonly folder: string
-  /** Prefix of its files, which includes the format version. */
+  /** The prefix of the segment files' names, including the format version. */
   readonly name: string
   readonly schema: z.ZodType<T>
   readonly bytesMax: number
@@ -28,7 +28,7 @@ type Segment = { readonly startedAt: number; bytes: number }
 type Line = { readonly at: number; readonly text: string }
 
 export class Journal<T> {
-  /** Why the last write failed; null after one that succeeded. */
+  /** Why the last write failed; null after a successful write. */
   problem: string | null = null
   private readonly options: JournalOptions<T>
   /** Oldest first. */
@@ -56,7 +56,10 @@ export class Journal<T> {
     return this.segments.at(-1)?.startedAt ?? null
   }
 
-  /** Written by the next `flush`. When the buffer is full, the start of an incident is what stays. */
+  /**
+   * Buffers a record for the next `flush`. A full buffer drops new records, which preserves the
+   * start of an incident.
+   */
   append(at: number, record: T): void {
     if (this.pendingBytes >= PENDING_BYTES_MAX) return
     const text = `${JSON.stringify(record)}\n`
@@ -79,7 +82,7 @@ export class Journal<T> {
     return this.writing
   }
 
-  /** For the start: the records of all segments that reach beyond that time. */
+  /** Synchronously reads all segments that reach beyond `from`; used at startup. */
   load(from: number): readonly T[] {
     return this.overlapping(from, Number.POSITIVE_INFINITY).flatMap(segment => {
       try {
@@ -91,7 +94,7 @@ export class Journal<T> {
     })
   }
 
-  /** A segment at a time, so also records around the range. One that is gone is a gap. */
+  /** Yields whole segments, so records outside the range too. A deleted segment yields nothing. */
   async *read(from: number, to: number): AsyncIterable<readonly T[]> {
     for (const segment of this.overlapping(from, to)) {
       const text = await readFile(this.pathOf(segment), 'utf8').catch(error => {
@@ -141,7 +144,7 @@ export class Journal<T> {
       segment.bytes += bytes.length
       this.mayBeTorn = false
     } catch (error) {
-      // Or the retry would repeat the lines that did fit.
+      // Undo a partial append, or the retry would duplicate the lines that were written.
       await file.truncate(segment.bytes).catch(() => undefined)
       throw error
     } finally {
@@ -149,7 +152,7 @@ export class Journal<T> {
     }
   }
 
-  /** Not always the last one: the clock may have been set back. */
+  /** Finds or starts the segment for `at`. If the clock was set back, it may not be the last. */
   private segmentFor(at: number): Segment {
     const index = this.segments.findLastIndex(({ startedAt }) => startedAt <= at)
     const known = this.segments[index]

@@ -24,7 +24,7 @@ type Result = Pick<Probe, 'ms' | 'error'> | null
 
 /** Polls come every 1 or 5 s, and a little early at times. */
 const INTERVAL_MS = 4_500
-/** For one replica, which forwards and retries by itself. Enough for an election. */
+/** The deadline at one replica, which forwards and retries by itself. Covers an election. */
 const DEADLINE_MS = 2_000
 const RESPONSE_MS = 500
 /** No further replica is tried after this time. */
@@ -50,7 +50,7 @@ export class Prober {
     return this.nowMs() - this.startedAt > STALE_MS ? new Map() : this.latest
   }
 
-  /** Runs a round if one is due. */
+  /** Probes all groups if the interval has passed. */
   async probe(view: ClusterView, groups: readonly GroupView[], token: string): Promise<void> {
     const at = this.nowMs()
     if (Math.abs(at - this.startedAt) < INTERVAL_MS) return
@@ -74,7 +74,7 @@ export class Prober {
     )
   }
 
-  /** Prefers a shard that is at rest: one that is moving or lost has findings of its own. */
+  /** Prefers a shard that is being served: a moving or lost shard has its own findings. */
   private keyFor({ gid, held, assigned }: GroupView, config: ConfigView): string | null {
     const served = held
       .filter(

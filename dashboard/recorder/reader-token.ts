@@ -1,5 +1,5 @@
-// The token with which the dashboard polls: its own, or that of a user who is logged in while it has
-// none that all nodes accept.
+// Chooses the token for polling: the dashboard's own, or a logged-in user's while the dashboard has
+// no token that all nodes accept.
 
 import type { NodeView } from '../model/node-status.ts'
 
@@ -15,7 +15,7 @@ const NAMES_SHOWN = 3
 
 export class ReaderToken {
   private readonly sources: TokenSources
-  /** Nodes that have rejected the own token. */
+  /** Nodes that have rejected the dashboard's own token. */
   private rejecting: readonly NodeView[] = []
   private checkedAt = 0
 
@@ -39,7 +39,7 @@ export class ReaderToken {
     return `The dashboard's token is rejected by ${names.join(', ')}${more > 0 ? ` and ${more} more` : ''}, so recording is complete only while a user is logged in. Upgrade nodes of earlier releases, or give the dashboard a valid --reader-token-file.`
   }
 
-  /** After each poll. */
+  /** Called after each poll to update which nodes reject the dashboard's token. */
   async note(nodes: readonly NodeView[], now: number): Promise<void> {
     const own = this.sources.own()
     if (own === null) return

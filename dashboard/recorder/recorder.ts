@@ -25,7 +25,7 @@ export type RecorderOptions = {
   readonly log: Log
 }
 
-/** While no node yields metrics, samples hold the probes alone. */
+/** Without a scrape for this long, a sample is taken that holds only the probes. */
 const SAMPLE_MS_MAX = 15_000
 /** Polls that are further apart leave a gap in the record. */
 const GAP_MS = 30_000
@@ -61,7 +61,7 @@ export class Recorder {
     this.report()
   }
 
-  /** Why the record is incomplete, and the remedy; null while all is recorded. */
+  /** Why the history is incomplete, and the remedy; null while everything is recorded. */
   get problem(): string | null {
     const cause = this.journals.find(({ problem }) => problem !== null)?.problem
     if (cause === undefined) return this.options.token.problem
@@ -93,7 +93,7 @@ export class Recorder {
     this.record(view.at)
   }
 
-  /** After the nodes' metrics were scraped. */
+  /** Called after each scrape of the nodes' metrics. */
   onVerdict(): void {
     const { reader, nowMs } = this.options
     const backup = lastBackupOf(reader.view.nodes)
@@ -102,7 +102,7 @@ export class Recorder {
     this.record(nowMs())
   }
 
-  /** Never rejects. A disk that hangs has one write waiting for it, and never delays a poll. */
+  /** Never rejects. Only one write runs at a time, so a hanging disk never delays a poll. */
   flush(): Promise<void> {
     this.isDirty = true
     this.flushing ??= this.write()
@@ -135,7 +135,7 @@ export class Recorder {
       const { causes } = this
       await Promise.all(this.journals.map(journal => journal.flush(this.options.nowMs())))
       await this.changes.save()
-      // Only now, so that a finding in the log is also in the history.
+      // Log findings after the flush, so that a logged finding is also in the history.
       this.findingLines.update(causes)
       this.report()
     }

@@ -14,7 +14,7 @@ export type Recording = {
 }
 
 type RecordingOptions = Omit<RecorderOptions, 'prober'> & {
-  /** False where statuses do not come from the network. */
+  /** False if statuses are simulated, in which case there are no nodes to probe. */
   readonly isProbing: boolean
   readonly onFault: (error: unknown) => void
 }

@@ -1,5 +1,5 @@
-// Samples of the last week: each one as it was taken, and one per five minutes for long ranges and
-// for the days that no longer fit in detail. The last hour is also in memory.
+// Stores the last week's samples in full detail and as five-minute rollups. Rollups serve long
+// ranges, and days whose detail was evicted. The last hour is also kept in memory.
 
 import { Journal } from './journal.ts'
 import { downsample, SAMPLE, type Sample } from './sample.ts'
@@ -9,7 +9,7 @@ const ROLLUP_MS = 300_000
 /** Longer ranges are drawn from the rollups. */
 const DETAIL_RANGE_MS = 6 * 3_600_000
 const POINTS_MAX = 240
-/** An open page loads its range every second. */
+/** How long a range read from disk is cached, since an open page reloads it every second. */
 const CACHE_MS = 60_000
 const CACHED_RANGES_MAX = 8
 
@@ -19,7 +19,7 @@ export class SampleStore {
   readonly detail: Journal<Sample>
   readonly rollups: Journal<Sample>
   private recent: Sample[]
-  /** Those that are in no rollup yet. */
+  /** Samples not yet included in a rollup. */
   private unrolled: Sample[]
   private readonly cache = new Map<string, Promise<Samples>>()
 
@@ -49,7 +49,7 @@ export class SampleStore {
     this.detail.append(sample.at, sample)
   }
 
-  /** At most about POINTS_MAX of them. */
+  /** The samples of a range, downsampled to about POINTS_MAX. */
   async between(from: number, to: number, now: number): Promise<Samples> {
     const stepMs = Math.max(1, (to - from) / POINTS_MAX)
     if (from >= now - MEMORY_MS) {

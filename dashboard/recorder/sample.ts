@@ -1,8 +1,12 @@
-// The figures of all groups over one interval, as they are stored, and how intervals are merged.
+// A sample holds all groups' measurements over one interval. This file defines its stored form and
+// how samples are merged.
 
 import * as z from 'zod'
 
-/** In stored order: append only. Latencies keep their peak, so that a spike shows at any scale. */
+/**
+ * How each measurement is merged. The order is the stored order, so only append. Latencies keep
+ * their peak, so that a spike shows at any scale.
+ */
 const MERGES = {
   requests: 'mean',
   failed: 'mean',
@@ -15,7 +19,7 @@ const MERGES = {
   logBytes: 'last',
   /** Seconds. */
   probe: 'max',
-  /** Share of the probes. */
+  /** The fraction of probes that failed. */
   probeFailed: 'mean',
 } as const
 
@@ -28,7 +32,7 @@ const FIGURES = Object.keys(MERGES) as readonly Figure[]
 export const SAMPLE = z.object({
   since: z.number(),
   at: z.number(),
-  /** gid → its figures. */
+  /** gid → the group's measurements, in the order of MERGES. */
   groups: z.record(z.string(), z.array(z.number().nullable())),
   /** shard → operations per second. */
   shards: z.record(z.string(), z.number()),
@@ -59,14 +63,14 @@ export function pointsOf(samples: readonly Sample[], gid: number): readonly Reco
   })
 }
 
-/** The known values of a figure: of one group, or of all. */
+/** The non-null values of one measurement, for one group or, if `gid` is null, for all. */
 export function valuesOf({ groups }: Sample, figure: Figure, gid: number | null): number[] {
   const index = FIGURES.indexOf(figure)
   const rows = gid === null ? Object.values(groups) : [groups[gid]]
   return rows.flatMap(row => row?.[index] ?? [])
 }
 
-/** One sample for each multiple of `stepMs` that has any, oldest first. */
+/** Merges the samples within each step of `stepMs`, oldest first. */
 export function downsample(samples: readonly Sample[], stepMs: number): readonly Sample[] {
   const buckets = new Map<number, Sample[]>()
   for (const sample of samples.toSorted((one, other) => one.at - other.at)) {

@@ -1,4 +1,5 @@
-// What holds at one poll, in the words of the timeline: silent nodes, outages, moves and findings.
+// Describes the conditions at one poll as timeline states: unresponsive nodes, outages, moves and
+// recording problems.
 
 import type { Moving } from '../model/handoff-tracker.ts'
 import type { NodeView } from '../model/node-status.ts'
@@ -11,7 +12,9 @@ export function theGroup(gid: number): string {
   return gid === 0 ? 'the shardmasters' : `group ${gid}`
 }
 
-/** One that has never responded may only be starting; if not, a finding says so. */
+/**
+ * Skips a node that has never responded: it may be starting, and otherwise a finding reports it.
+ */
 export function silentNodes(nodes: readonly NodeView[]): readonly State[] {
   return nodes.flatMap((node): State[] => {
     const { url, name, status, error } = node
@@ -33,7 +36,7 @@ export function outages(probes: ReadonlyMap<number, Probe>): readonly State[] {
   })
 }
 
-/** One for each configuration whose shards are still in transit. */
+/** One state per configuration whose shards are still in transit. */
 export function moves(handoffs: readonly Moving[]): readonly State[] {
   const open = handoffs.filter(({ phase }) => phase !== 'arrived')
   return [...new Set(open.map(({ config }) => config))].map(config => {

@@ -9,19 +9,19 @@ export type Evidence = {
   readonly request: ArchivedSpan
   /** The deciding instance and the spans of the transaction, as far as the archive has them. */
   readonly related: readonly ArchivedSpan[]
-  /** Whether the group was seen to elect a leader at that time. */
+  /** Whether the recorder saw the group elect a leader at that time. */
   readonly hadElection: boolean
   readonly nameOf: (gid: number, replica: number) => string
 }
 
-/** `isVague`: it says where the time went, but not why. */
+/** `isVague`: the part says where the time went, but not why. */
 type Part = { readonly micros: number; readonly cause: string; readonly isVague?: boolean }
 
 const NO_LEADER = '{group} had no leader'
 const TIMEOUT = '{group} did not finish it in time'
 const UNREACHABLE = '{group} could not be reached'
 
-/** By reply type between nodes, and by error code of the API. */
+/** Cause texts, keyed by the reply types between nodes and by the API's error codes. */
 const CAUSES = new Map(
   (
     [
@@ -43,10 +43,10 @@ const CAUSES = new Map(
   ).flatMap(([outcomes, cause]) => outcomes.map((outcome): [string, string] => [outcome, cause])),
 )
 
-/** A call that fails sooner met a closed port, and not a silent process. */
+/** A call that fails faster than this hit a closed port rather than an unresponsive process. */
 const SILENCE_MICROS = 200_000
 
-/** "7.0 of 8.4 s: group 1 had no leader". */
+/** Returns a sentence such as "7.0 of 8.4 s: group 1 had no leader". */
 export function explain(evidence: Evidence): string {
   const { request } = evidence
   const total = request.durationMicros
@@ -55,7 +55,7 @@ export function explain(evidence: Evidence): string {
     ...nodeParts(evidence),
     ...relatedParts(evidence),
   ])
-  // Related spans cover the same time as the vague parts, and say more.
+  // Discount vague parts: related spans cover the same time and name a cause.
   const weight = ({ micros, isVague }: Part): number => (isVague ? 0.4 : 1) * micros
   const [largest] = parts.sort((one, other) => weight(other) - weight(one))
   const [part, whole] = [Math.min(total, largest?.micros ?? total), total]
@@ -66,7 +66,10 @@ export function explain(evidence: Evidence): string {
   return `${share}: ${largest?.cause}`
 }
 
-/** The group that served it, or should have. During a move that is not always the configured one. */
+/**
+ * The group that served the request, or should have. During a move it may differ from the
+ * configured owner.
+ */
 export function groupOf(request: ArchivedSpan): number | null {
   const last = attemptsOf(request).at(-1)
   if (last !== undefined && !CAUSES.has(last.outcome)) return last.gid
@@ -124,7 +127,7 @@ function attemptsOf({ events }: ArchivedSpan): readonly Attempt[] {
     }))
 }
 
-/** Each refusal is charged until the next attempt starts. The rest is the last attempt. */
+/** A rejected attempt counts until the next one starts. The remaining time goes to the last. */
 function nodeParts({ request, nameOf }: Evidence): readonly Part[] {
   const attempts = attemptsOf(request)
   const parts: Part[] = []

@@ -6,11 +6,11 @@ import type { NodeAsker } from '../model/instances-of.ts'
 import { answers, type NodeView } from '../model/node-status.ts'
 
 const RESPONSE = z.object({ hash: z.string() })
-/** Some may be of an earlier release, or have tracing off. */
+/** Several nodes are queried, since some may run an earlier release or have tracing off. */
 const NODES_ASKED = 4
 const TIMEOUT_MS = 3_000
 
-/** Null if none of them says. */
+/** Null if no queried node returns the hash. */
 export function keyHashOf(
   key: string,
   nodes: readonly NodeView[],

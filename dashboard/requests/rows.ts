@@ -1,4 +1,4 @@
-// From the spans of slow and failed requests to one explained row for each call.
+// Turns the spans of slow and failed requests into one explained row per client call.
 
 import type { ArchiveClient } from '../../ops/archive/client.ts'
 import type { ArchivedSpan } from '../../server/telemetry/otlp/archive-responses.ts'
@@ -16,15 +16,15 @@ export type RequestRow = {
   readonly op: string
   readonly node: string
   readonly gid: number | null
-  /** Of a batch or transaction. */
+  /** The number of keys in a batch or transaction. */
   readonly keys: number | null
-  /** False: it is known by its shards alone. */
+  /** False if the span identifies only the shards, not the keys. */
   readonly hasKeyHashes: boolean
   readonly isFailed: boolean
   readonly sentence: string
-  /** The instance that decided it, if the archive still has that. */
+  /** A link to the instance that decided the request, if the archive still has it. */
   readonly replay: string | null
-  /** The finding about its group at that time. */
+  /** The finding about the request's group at that time. */
   readonly finding: string | null
 }
 
@@ -33,17 +33,17 @@ export type RowSources = {
   readonly nodes: readonly NodeView[]
   /** shard → gid, as of now. */
   readonly owners?: readonly number[] | undefined
-  /** Of the key that was searched for. */
+  /** The hash of the key that was searched for. */
   readonly keyHash?: string | null
   readonly events: readonly TimelineEvent[]
 }
 
-/** Attempts of one call report the same start, but for the network and the nodes' clocks. */
+/** Attempts of one call report the same start, up to network delay and clock skew. */
 export const SAME_START_MS = 2_000
 /** The recorder sees an election or a finding up to this much later. */
 const DETECTION_MS = 10_000
 
-/** `served`: further spans, among which may be the successful retries of failed ones. */
+/** `served`: further spans that may include the successful retries of failed requests. */
 export function rowsOf(
   spans: readonly ArchivedSpan[],
   sources: RowSources,
@@ -64,7 +64,7 @@ function hashesOf({ attributes }: ArchivedSpan): readonly string[] {
   return (attributes[ATTR.keyHash] ?? attributes[ATTR.keyHashes])?.toString().split(',') ?? []
 }
 
-/** By key, because a client regroups its operations from attempt to attempt. */
+/** Matches retries by key, because a client regroups its operations from attempt to attempt. */
 function lastRetryOf(span: ArchivedSpan, hash: string, all: readonly ArchivedSpan[]): ArchivedSpan {
   if (failureOf(span) === null) return span
   const endOfSpan = (one: ArchivedSpan): number => one.startMicros + one.durationMicros

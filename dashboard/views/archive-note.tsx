@@ -1,4 +1,4 @@
-// Says that the archive is away, where a page shows what is in it.
+// A notice that the archive is unavailable, or that its search results are incomplete.
 
 import type { ArchiveSaid } from '../model/archive-result.ts'
 import { visible } from './html.ts'
@@ -9,7 +9,7 @@ export function ArchiveNote({ said }: { readonly said: ArchiveSaid<unknown> }) {
   return <Notice level="warn">{visible(said.problem)}</Notice>
 }
 
-/** A search ends after a second; what is slowest is then the slowest of what was looked at. */
+/** The archive stops a search after a second, and returns only what it has scanned. */
 function isPartial(value: unknown): boolean {
   return (
     typeof value === 'object' && value !== null && 'isPartial' in value && value.isPartial === true

@@ -32,7 +32,7 @@ export function BackupPanel({
 }
 
 type JobProps = Pick<LastBackup, 'at' | 'alertAfterMs'> & {
-  /** Null at a release that knows no jobs. */
+  /** Null if the shardmasters' release has no backup jobs. */
   readonly name: string | null
   readonly nowMs: number
 }

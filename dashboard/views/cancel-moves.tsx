@@ -1,4 +1,4 @@
-// The form that cancels moves. It is shown only while there are any.
+// The form that cancels moves, shown only while shards are moving.
 
 import { type GroupView, isOutgoing } from '../model/groups.ts'
 import { plural } from './format.ts'

@@ -1,4 +1,4 @@
-// The pieces of the pages about configurations.
+// Components of the configuration pages.
 
 import type { ConfigView } from '../../server/client/clerk.ts'
 import type { ConfigDiff } from '../model/config-diff.ts'
@@ -7,7 +7,7 @@ import { visible } from './html.ts'
 import { Empty, GroupTag, Table } from './layout.tsx'
 import { shardMap } from './shard-map.ts'
 
-/** The map as it was, with the shards set off that a difference names. */
+/** A configuration's shard map, with the shards that moved in `diff` highlighted. */
 export function MapAt({
   config,
   diff,
@@ -85,7 +85,7 @@ function listed(diff: ConfigDiff, side: 'from' | 'to', gid: number): string {
   return ranges(shards.slice(0, LISTED)) + more
 }
 
-/** From one configuration to the next, by slider or button. */
+/** Steps through the configurations with a slider or buttons. */
 export function Slider({ num, latest }: { readonly num: number; readonly latest: number }) {
   return (
     <form class="row travel" method="get" action="/configs/at" data-steps="1">

@@ -1,11 +1,11 @@
-// Asked before what cannot be taken back: it names what goes, and nothing has happened yet.
+// The confirmation page shown before an irreversible action.
 
 import type { Child } from 'hono/jsx'
 import type { Session } from '../auth/session.ts'
 import type { Fields } from '../model/key-form.ts'
 import { Csrf, Panel } from './layout.tsx'
 
-/** The field with which the same form is sent again, and then done. */
+/** The field that is added when the form is resubmitted as confirmed. */
 const ANSWER = 'sure'
 
 export function isSure(form: URLSearchParams): boolean {
@@ -16,9 +16,9 @@ export function Question(props: {
   readonly title: string
   readonly action: string
   readonly fields: Fields
-  /** On the button that does it. */
+  /** The label of the confirming button. */
   readonly yes: string
-  /** Where one gets without doing it. */
+  /** The target of the Cancel link. */
   readonly back: string
   readonly session: Session
   readonly children?: Child

@@ -5,7 +5,7 @@ import type { Note } from '../model/notes.ts'
 import { plural } from './format.ts'
 import { visible } from './html.ts'
 
-/** More would push the rest of the page out of sight. */
+/** Further causes are folded, so that they do not push the rest of the page out of sight. */
 const CAUSES_SHOWN = 6
 
 export function VerdictView(props: { readonly verdict: Verdict; readonly notes: readonly Note[] }) {

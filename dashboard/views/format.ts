@@ -1,4 +1,4 @@
-// Numbers, sizes and times as the pages write them: short, one way each, digits that line up.
+// Formats numbers, sizes and times for the pages.
 
 const GROUPED = new Intl.NumberFormat('en-US', { maximumFractionDigits: 0 })
 
@@ -40,20 +40,20 @@ export function seconds(value: number): string {
   return `${Math.floor(value / 86_400)} d ${Math.floor((value % 86_400) / 3600)} h`
 }
 
-/** Three digits that matter. */
+/** Rounds to three significant digits, or two below 10. Whole digits are never dropped. */
 export function short(value: number): string {
   if (value === 0) return '0'
   if (Math.abs(value) >= 100) return GROUPED.format(value)
   return String(Number(value.toPrecision(value >= 10 ? 3 : 2)))
 }
 
-/** `2026-11-25 01:40:07` in UTC; '–' where unknown. */
+/** `2026-11-25 01:40:07` in UTC; '–' if unknown. */
 export function time(ms: number | null | undefined): string {
   if (ms === null || ms === undefined || ms <= 0 || !Number.isFinite(ms)) return '–'
   return isoOf(ms).slice(0, 19).replace('T', ' ')
 }
 
-/** `01:40:07.123`, for what is close together. */
+/** The time of day with milliseconds: `01:40:07.123`. */
 export function clock(ms: number): string {
   return isoOf(ms).slice(11, 23)
 }
@@ -74,7 +74,7 @@ export function hostOf(url: string): string {
   return URL.canParse(url) ? new URL(url).host : url
 }
 
-/** 4 sets as `1, 2, 3–7`. */
+/** Collapses runs of numbers: `1, 3–7`. */
 export function ranges(numbers: readonly number[]): string {
   const sorted = [...numbers].sort((one, other) => one - other)
   const parts: string[] = []

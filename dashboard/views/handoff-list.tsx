@@ -1,4 +1,4 @@
-// Shards on their way, one line each, with what was sent so far.
+// A table of the shards in transit, with the progress of each.
 
 import type { Moving } from '../model/handoff-tracker.ts'
 import { bytes, plural, seconds } from './format.ts'
@@ -45,7 +45,7 @@ function phaseText({ phase, since, doneAt }: Moving): string {
   return phase === 'copying' ? 'being copied' : 'waiting'
 }
 
-/** An empty shard has nothing to send: it is there or not. */
+/** The progress bar's value. An empty shard counts as one byte, so its bar fills on arrival. */
 function shareOf({ phase, bytes: size, sentBytes }: Moving): number {
   if (phase === 'arrived') return Math.max(1, size)
   return Math.min(sentBytes, size)

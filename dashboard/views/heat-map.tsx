@@ -1,4 +1,4 @@
-// Which shards are asked for, and when: shards downwards, time to the right, darker where it is more.
+// A heat map of operations by shard (downwards) and time (to the right). Darker is busier.
 
 import type { Heat } from '../model/metrics-reader.ts'
 import { short, time } from './format.ts'
@@ -7,7 +7,7 @@ import { Empty, Panel } from './layout.tsx'
 import { round } from './svg.ts'
 
 const LEVELS = 5
-/** Units to the right, which is time. */
+/** The length of the time axis, in SVG units. */
 const WIDTH = 180
 const HOTTEST = 5
 
@@ -50,7 +50,7 @@ export function HeatMap({
   )
 }
 
-/** One path per level: a square each would be thousands of elements. */
+/** Draws one path per level, since a rectangle per cell would be thousands of elements. */
 function picture(shown: readonly Heat[], shards: number, max: number): string {
   const start = shown[0]?.since ?? 0
   const perMs = WIDTH / Math.max(1, (shown.at(-1)?.at ?? 0) - start)
@@ -67,7 +67,7 @@ function picture(shown: readonly Heat[], shards: number, max: number): string {
   return `<svg class="heat" viewBox="0 0 ${WIDTH} ${Math.max(1, shards)}" preserveAspectRatio="none" role="img" aria-label="${label}">${drawn.join('')}</svg>`
 }
 
-/** 0 to 4, by orders of magnitude: a shard that is ten times hotter is not to hide all others. */
+/** A level from 0 to 4 on a log scale, so that one very hot shard does not hide the others. */
 export function levelOf(rate: number, max: number): number {
   const share = Math.log1p(rate) / Math.log1p(max)
   return Math.min(LEVELS - 1, Math.max(0, Math.ceil(share * LEVELS) - 1))

@@ -1,32 +1,32 @@
-// What a piece of a page is, and the few ways in which text becomes one.
+// The type of HTML fragments, and helpers to render and escape them.
 
 import { raw } from 'hono/html'
 import type { Child } from 'hono/jsx'
 
-/** Rendered or about to be. */
+/** A JSX node or already rendered markup. */
 export type Html = Child
 
-/** The whole text of a piece. */
+/** Renders a fragment to a string. */
 export async function rendered(piece: Html): Promise<string> {
   if (Array.isArray(piece)) return (await Promise.all(piece.map(rendered))).join('')
   if (piece === null || piece === undefined || typeof piece === 'boolean') return ''
   return String(await piece)
 }
 
-/** Puts every address of our own below `base`, for who reaches the dashboard under a path. */
+/** Prefixes every root-relative URL with `base`, for a dashboard served under a path. */
 export function placed(html: string, base: string): string {
-  // What others wrote has no quotes of its own: they are escaped, in text and in attributes.
+  // User text cannot match: its quotes are escaped, both in text and in attributes.
   return base === '' ? html : html.replace(ADDRESS, `$1="${base}/`)
 }
 
 const ADDRESS = /(\s(?:href|src|action|hx-get|hx-sse:connect))="\/(?!\/)/g
 
-/** Text of this program, such as a picture, that is markup already. Never what others wrote. */
+/** Marks a string as markup, which is not escaped. Never pass untrusted text. */
 export function markup(text: string): Html {
   return raw(text)
 }
 
-/** For markup made as text. */
+/** Escapes text for markup that is built as a string. */
 export function escapeText(text: string): string {
   return text.replace(/[&<>"']/g, sign => ENTITIES[sign] ?? sign)
 }
@@ -40,8 +40,8 @@ const ENTITIES: Readonly<Record<string, string>> = {
 }
 
 /**
- * Control, direction and invisible characters of foreign text as escapes, so that none can hide or
- * reorder what a page says. Line feeds and tabs stay where `isMultiline`.
+ * Shows control, bidirectional and invisible characters as escapes, so that untrusted text cannot
+ * hide or reorder page content. `isMultiline` keeps line feeds and tabs.
  */
 export function visible(text: string, isMultiline = false): string {
   return text.replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\p{Co}\p{Cn}\u{E0000}-\u{E0FFF}]/gu, sign => {
@@ -50,7 +50,7 @@ export function visible(text: string, isMultiline = false): string {
   })
 }
 
-/** Cut to `most` characters, and says so. */
+/** Truncates to `max` characters, and appends the full length. */
 export function cut(text: string, most: number): string {
   return text.length <= most ? text : `${text.slice(0, most)}… (${text.length} characters)`
 }

@@ -1,4 +1,4 @@
-// Instances, one line each.
+// A table of Paxos instances.
 
 import type { InstanceLine } from '../../server/telemetry/otlp/archive-responses.ts'
 import { bytes, clock, micros, whole } from './format.ts'

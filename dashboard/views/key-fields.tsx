@@ -5,7 +5,7 @@ import type { KeyAnswer } from '../model/key-client.ts'
 import { keyFields } from '../model/key-form.ts'
 import { Csrf } from './layout.tsx'
 
-/** Starts with the remaining TTL, so that editing a value does not make the key permanent. */
+/** Prefills the remaining TTL, so that editing a value does not make the key permanent. */
 export function ExpiryFields({ ttl }: Pick<KeyAnswer, 'ttl'>) {
   const shown = ttl === null ? '' : `${ttl} s`
   return (

@@ -1,4 +1,4 @@
-// Which keys there are, a page at a time.
+// Reads and shows one page of the key listing.
 
 import { decodePage, type ListedKey, pagePath } from '../../server/client/list.ts'
 import { readProblem } from '../../server/client/problem.ts'
@@ -11,7 +11,7 @@ import { Panel, Table } from './layout.tsx'
 export type KeyList = {
   readonly prefix: string
   readonly keys: readonly Pick<ListedKey, 'key' | 'version' | 'ttlMs'>[]
-  /** The last key of this page, where there are more. */
+  /** The last key of this page if more follow, otherwise null. */
   readonly next: string | null
   readonly problem: string | null
 }

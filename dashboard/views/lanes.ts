@@ -1,5 +1,5 @@
-// The picture of an instance: a lane for the leader and one for each acceptor, time to the right,
-// messages as lines between the lanes. What comes after the chosen step is pale.
+// Draws an instance as a sequence diagram: one lane for the leader and one per acceptor, time to
+// the right, and messages as lines between lanes. Steps after the selected one are dimmed.
 
 import type { Replay, Step } from '../model/replay.ts'
 import { micros } from './format.ts'

@@ -1,4 +1,4 @@
-// The frame of every page, and the small pieces that all of them are made of.
+// The frame of every page, and the small components that pages share.
 
 import type { Child } from 'hono/jsx'
 import type { AssetUrls } from '../assets.ts'
@@ -16,7 +16,7 @@ export type FrameOptions = {
   readonly session: Session | null
   readonly cluster: string | null
   readonly assets: AssetUrls
-  /** URL of the stream that keeps the parts up to date; null: nothing on the page changes. */
+  /** URL of the event stream that updates the parts; null for a static page. */
   readonly live: string | null
   readonly isReloading: boolean
   readonly twin: string | null
@@ -25,10 +25,10 @@ export type FrameOptions = {
 
 const HTMX_CONFIG = JSON.stringify({
   includeIndicatorCSS: false,
-  // What somebody opened stays open when its part is brought up to date.
+  // Keep an opened <details> element open when its part is updated.
   morphIgnore: ['data-htmx-powered', 'open'],
   history: false,
-  // An error is no news of the part that was asked for: what is there stays, and is asked for again.
+  // On an error, keep the part's current content; the next poll retries.
   noSwap: [204, 304, '4xx', '5xx'],
 })
 
@@ -100,7 +100,7 @@ export function Csrf({ session }: { readonly session: Session }) {
   return <input type="hidden" name="csrf" value={session.csrf} />
 }
 
-/** A part with a URL of its own, from which it is brought up to date. */
+/** Wraps a live part of a page, with the URL from which htmx polls it. */
 export function Part(props: {
   readonly name: string
   readonly url: string
@@ -156,7 +156,7 @@ export function Empty({ children }: { readonly children?: Child }) {
   return <p class="empty">{children}</p>
 }
 
-/** A group by its colour and its number; colours repeat, numbers do not. */
+/** A link to a group, with its colour and its number, since colours repeat. */
 export function GroupTag({ gid }: { readonly gid: number }) {
   return (
     <a class={`tag g${colourOf(gid)}`} href={`/groups/${gid}`}>
@@ -165,7 +165,7 @@ export function GroupTag({ gid }: { readonly gid: number }) {
   )
 }
 
-/** 0: no group. Eight colours that are told apart by colour-blind people too. */
+/** One of eight colours that are safe for colour-blind users; 0 for no group. */
 export function colourOf(gid: number): number {
   return gid <= 0 ? 0 : ((gid - 1) % 8) + 1
 }
@@ -178,7 +178,7 @@ export function Time({ ms, text }: { readonly ms: number; readonly text: string 
   )
 }
 
-/** A table that scrolls by itself where it is too wide. */
+/** A table that scrolls horizontally if it is too wide. */
 export function Table(props: {
   readonly label: string
   readonly head: readonly (string | readonly [string, string])[]

@@ -42,7 +42,7 @@ const AREAS: readonly Area[] = [
 
 type Place = { readonly session: Session; readonly section: Section | null }
 
-/** Those that the token may open. */
+/** The areas and tabs that the session's token may open. */
 function areasOf({ grant }: Session): readonly Area[] {
   if (grant.keyPrefix !== '') return AREAS.filter(area => has(area, 'keys'))
   return AREAS.flatMap(({ name, tabs }) => {

@@ -1,4 +1,5 @@
-// One row per node. Findings link to `#node-GID-REPLICA`, and the figure behind each is highlighted.
+// The table of nodes. Findings link to a row as `#node-GID-REPLICA`, and the measurement behind
+// each finding is highlighted.
 
 import type { NodeFigures } from '../../ops/health/monitor.ts'
 import type { NodeProblem } from '../model/node-ranking.ts'
@@ -12,9 +13,9 @@ type Figure = NodeFigures['fsyncP99']
 type Column = {
   readonly title: string
   readonly meaning: string
-  /** The conditions that are about this figure, without their prefix. */
+  /** The conditions that concern this column, without PREFIX. */
   readonly conditions: readonly string[]
-  /** The figure and a second line; null: not known. */
+  /** The value and an optional second line; null if unknown. */
   readonly lines: (row: NodeRow) => readonly [string | null, (string | null)?]
 }
 

@@ -1,10 +1,10 @@
-// The URLs that belong to a page, and a part of it under its own.
+// Derives the URLs of a page's JSON form, event stream and parts, and renders a part.
 
 import type { LoadedPage, PageContext } from '../page.ts'
 import type { Html } from './html.ts'
 import { Part } from './layout.tsx'
 
-/** Path and query of a page. `/` is the overview's. */
+/** Splits a page's URL into path and query, mapping `/` to `/overview`. */
 export function splitUrl(url: string): { readonly path: string; readonly query: string } {
   const at = url.indexOf('?')
   const path = at < 0 ? url : url.slice(0, at)
@@ -21,7 +21,7 @@ export function streamUrl(url: string): string {
   return `${path}/-/live${query}`
 }
 
-/** A part in its frame, as it stands in the page at `url`. */
+/** Renders one part of the page at `url`, inside its wrapper element. */
 export function partOf(page: LoadedPage, name: string, context: PageContext, url: string): Html {
   const { path, query } = splitUrl(url)
   return (

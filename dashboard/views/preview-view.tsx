@@ -1,4 +1,4 @@
-// A plan on the screen: what would go where, how much that is, what it costs, and the button.
+// Shows the preview of a change: its moves, their size and cost, and the form that applies it.
 
 import type { Session } from '../auth/session.ts'
 import { fieldsOf, wishText, wordOf } from '../model/change-form.ts'

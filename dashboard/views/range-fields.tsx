@@ -1,4 +1,4 @@
-// Choosing a time range: form fields, and links to the usual ones.
+// Form fields for a time range, and links to common ranges.
 
 import { fieldsOf, type LinkFields, linkTo, type TimeRange } from '../model/time-range.ts'
 

@@ -1,4 +1,4 @@
-// The replicas of one group side by side: how far each is, and what it has on its disk.
+// A table of one group's replicas, with their log positions and disk usage.
 
 import type { GroupView } from '../model/groups.ts'
 import { answers, type NodeView } from '../model/node-status.ts'
@@ -8,7 +8,7 @@ import { bytes, hostOf, micros, seconds, whole } from './format.ts'
 import { visible } from './html.ts'
 import { Panel, Table } from './layout.tsx'
 
-/** By URL of the replica; null: it keeps nothing on a disk; absent: it has not told yet. */
+/** Disk usage by replica URL: null for an in-memory replica, absent until it is scraped. */
 export type Disks = Readonly<Record<string, Disk | null>>
 
 export function disksOf(
@@ -104,7 +104,7 @@ function ReplicaRow({
   )
 }
 
-/** Used by its own log and store, and what is left to all. */
+/** The space used by the replica's log and store, and the free space of its disk. */
 function diskText(disk: Disk | null | undefined): string {
   if (disk === undefined) return '–'
   if (disk === null) return 'in memory'

@@ -1,5 +1,5 @@
-// The forms in which the dashboard answers: a page in its frame, a refusal as whatever was asked for, and
-// what every answer carries.
+// Builds the dashboard's responses: framed pages, errors in the requested format (page, part or
+// JSON), and the headers common to all.
 
 import type { HttpBindings } from '@hono/node-server'
 import type { Context } from 'hono'
@@ -20,7 +20,7 @@ export class Answers {
   private readonly options: {
     readonly assets: Assets
     readonly reader: ClusterReader
-    /** Where the dashboard is below its host; '' for all of it. */
+    /** The dashboard's base path; '' if it is served at the root. */
     readonly base: string
   }
 

@@ -1,4 +1,4 @@
-// How far back the archive reaches: one line, which opens into a table.
+// Shows how far back the archive reaches: a summary line that expands into a table.
 
 import type { RetentionRow } from '../../ops/views/retention.ts'
 import { bytes, time, whole } from './format.ts'

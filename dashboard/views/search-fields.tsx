@@ -1,4 +1,4 @@
-// The fields that end every search in the archive.
+// Form fields shared by all archive searches.
 
 import type { SearchFields } from '../model/search.ts'
 import { visible } from './html.ts'
@@ -23,7 +23,7 @@ export function Ignored({ fields }: { readonly fields: readonly string[] }) {
   return <Notice level="warn">{visible(`Ignored filters: ${fields.join('; ')}.`)}</Notice>
 }
 
-/** The order of what is found, and the button. */
+/** The sort order and the submit button. */
 export function SearchEnd({ fields }: { readonly fields: SearchFields }) {
   return (
     <>

@@ -1,5 +1,5 @@
-// The map of shards: a cell each, coloured by its group and marked with its number. Where there are
-// more than a screen can name, one picture in which each is a small square.
+// The shard map: one numbered cell per shard, coloured by group. Above NAMED_MAX shards, it becomes
+// a single SVG with a small square per shard.
 
 import { SHARD_EXACT_KEYS } from '../../server/base/limits.ts'
 import type { GroupView } from '../model/groups.ts'
@@ -10,25 +10,25 @@ import { colourOf } from './layout.tsx'
 
 export type Cell = {
   readonly shard: number
-  /** As the configuration says; 0: none. */
+  /** The owner in the configuration; 0 for none. */
   readonly gid: number
-  /** steady, or on its way from another group. */
+  /** `waiting`: a handoff is due but no key has arrived yet. `moving`: keys are arriving. */
   readonly phase: 'steady' | 'waiting' | 'moving'
-  /** Where the data still is. */
+  /** The group that still holds the data during a handoff. */
   readonly from: number | null
   readonly keys: number | null
   readonly bytes: number | null
-  /** Why requests for it fail; null: nothing is known against it. */
+  /** Why requests for the shard fail; null if no outage is known. */
   readonly outage: string | null
 }
 
 const NAMED_MAX = 1_024
 const COLUMNS = 125
-/** Below the map: causes of outages, and shards per cause. */
+/** Limits of the outage list below the map. */
 const CAUSES_SHOWN = 5
 const SHARDS_SHOWN = 32
 
-/** Assigned by the configuration; where it really is, by what the groups hold. */
+/** Combines each shard's configured owner with the group that actually holds it. */
 export function cellsOf(shards: readonly number[], groups: readonly GroupView[]): readonly Cell[] {
   const serving = new Map<number, { gid: number; keys: number; bytes: number }>()
   const awaited = new Map<number, { from: number; keys: number }>()
@@ -60,9 +60,9 @@ export function cellsOf(shards: readonly number[], groups: readonly GroupView[])
 
 export type MapOptions = {
   readonly cells: readonly Cell[]
-  /** Where a cell leads; null: nowhere. */
+  /** A cell's link target; null for no links. */
   readonly href: ((shard: number) => string) | null
-  /** Cells to set off: those that differ between two configurations. */
+  /** Shards to highlight, such as those that differ between two configurations. */
   readonly marked?: ReadonlySet<number>
 }
 
@@ -108,7 +108,7 @@ function titleOf({ shard, gid, phase, from, keys, bytes: size, outage }: Cell): 
   return `shard ${shard}: ${owner}${way}${amount}${outage === null ? '' : `; unavailable: ${outage}`}`
 }
 
-/** One path per colour: ten thousand elements would be a megabyte, and slow. */
+/** Draws one path per colour, since ten thousand elements would take a megabyte. */
 function picture(cells: readonly Cell[]): string {
   const columns = Math.min(COLUMNS, Math.ceil(Math.sqrt(cells.length * 2)))
   const rows = Math.ceil(cells.length / columns)

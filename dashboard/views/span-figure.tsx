@@ -1,4 +1,4 @@
-// Spans below each other on one line of time, each under its parent.
+// Draws spans as a waterfall on one time axis, each below its parent.
 
 import type { ArchivedSpan } from '../../server/telemetry/otlp/archive-responses.ts'
 import { ATTR, SPAN } from '../../server/telemetry/otlp/span-model.ts'
@@ -59,7 +59,9 @@ function toneOf({ name, status, attributes }: ArchivedSpan): string {
 
 type Placed = { readonly span: ArchivedSpan; readonly depth: number }
 
-/** Parents before their children, both in order of time. What claims to be its own ancestor is cut. */
+/**
+ * Orders spans depth-first, siblings by start time. Spans in a parent cycle go last, at depth 0.
+ */
 export function inTree(spans: readonly ArchivedSpan[]): readonly Placed[] {
   const sorted = [...spans].sort((one, other) => one.startMicros - other.startMicros)
   const ids = new Set(sorted.map(({ spanId }) => spanId))

@@ -1,20 +1,20 @@
-// Pictures as text: a few shapes by string are a hundred times cheaper than as elements. Only
-// numbers and this program's own words go in; foreign text is escaped by who calls.
+// Builds SVG charts as strings, which is far cheaper than JSX elements. Labels are escaped here;
+// class names (`tone`) are not, and must never come from untrusted input.
 
 import { escapeText, type Html, markup } from './html.ts'
 
-/** A value at its time, ms since 1970; null: nothing known. */
+/** A value and its time in ms since 1970; the value is null if unknown. */
 export type Sample = { readonly at: number; readonly value: number | null }
 
 export type Series = {
   readonly name: string
-  /** Class for its colour. */
+  /** The CSS class that sets the colour. */
   readonly tone: string
   /** Oldest first. */
   readonly samples: readonly Sample[]
 }
 
-/** Between two samples that are further apart than this nobody looked: no line joins them. */
+/** Samples further apart than this are a gap in the data, and no line joins them. */
 export const GAP_MS = 45_000
 
 /** A line without axes: the last five minutes, up to the last sample. */
@@ -44,17 +44,17 @@ export type ChartOptions = {
   readonly series: readonly Series[]
   /** Samples further apart are not joined; default GAP_MS. */
   readonly gapMs?: number
-  /** Its round numbers are multiples of 1024. */
+  /** Round the axis to multiples of 1024. */
   readonly isBinary?: boolean
-  /** How a value reads at the axis. */
+  /** Formats a value for the vertical axis. */
   readonly unit: (value: number) => string
-  /** How a time reads below the left and the right end. */
+  /** Formats the times at both ends of the horizontal axis. */
   readonly time: (ms: number) => string
 }
 
 const CHART = { width: 560, height: 180, left: 76, right: 552, top: 10, bottom: 156 } as const
 
-/** To the right is time: what was not looked at is as wide as it took. */
+/** A line chart with a linear time axis, so gaps in the data keep their true width. */
 export function chart({ label, series, unit, time, isBinary = false, gapMs }: ChartOptions): Html {
   const all = series.flatMap(({ samples }) => samples)
   const max = niceMax(Math.max(0, ...all.map(({ value }) => value ?? 0)), isBinary)
@@ -67,7 +67,7 @@ export function chart({ label, series, unit, time, isBinary = false, gapMs }: Ch
   })
   const lines = series.map(({ samples, tone }) => {
     const line = pathOf(samples, { left, right, top, bottom, max, from, to }, gapMs)
-    // A sample without neighbours would have no line at all.
+    // Give an isolated sample a short dash, or it would be invisible.
     return `<path class="line ${tone}" d="${line.replace(/M[^ML]+(?=M|$)/g, '$&h-4')}"/>`
   })
   const ends =
@@ -111,7 +111,7 @@ function pathOf(samples: readonly Sample[], frame: Frame, gapMs = GAP_MS): strin
 export type Bar = {
   readonly label: string
   readonly tone: string
-  /** µs since the beginning of the picture. */
+  /** µs since the start of the waterfall. */
   readonly from: number
   readonly to: number
   readonly marks?: readonly { readonly at: number; readonly tone: string }[]
@@ -121,7 +121,7 @@ export type Bar = {
 
 const ROW = 22
 
-/** Bars below each other on one axis of time, with a label each. */
+/** Labelled horizontal bars on one time axis. */
 export function waterfall(bars: readonly Bar[], total: number, label: string): Html {
   const [width, left] = [860, 250]
   const height = bars.length * ROW + 6
@@ -146,7 +146,7 @@ export function waterfall(bars: readonly Bar[], total: number, label: string): H
   )
 }
 
-/** 1, 2 or 5 times a power of ten. */
+/** Rounds up to 1, 2 or 5 times a power of ten. */
 function niceMax(value: number, isBinary: boolean): number {
   if (value <= 0) return 1
   if (isBinary && value >= 1024) return 1024 * niceMax(value / 1024, true)

@@ -8,7 +8,7 @@ import { micros, short, time } from './format.ts'
 import { visible } from './html.ts'
 import { round } from './svg.ts'
 
-/** Of the chosen groups together. Latencies are the worst group's, in seconds. */
+/** Measurements over all selected groups. Latencies are the worst group's, in seconds. */
 export type TimelinePoint = Readonly<Record<Plotted, number | null>> & {
   readonly since: number
   readonly at: number
@@ -75,7 +75,7 @@ export function TimelineFigure(props: FigureProps) {
   )
 }
 
-/** Its links are shortcuts for the mouse: the form and the table offer the same. */
+/** Hidden from screen readers: its links are mouse shortcuts that the form and table also offer. */
 function Strip(props: { readonly class: string; readonly children?: Child }) {
   return (
     <svg
@@ -115,7 +115,10 @@ function Lane({ name, range, events, kept }: FigureProps & { readonly name: stri
 
 type Mark = { readonly event: TimelineEvent; readonly x: number; readonly width: number }
 
-/** The longest of each level at each position, which bounds their number. The worst are on top. */
+/**
+ * Keeps only the longest event per level and position, which bounds the number of marks. More
+ * severe levels are drawn on top.
+ */
 function marksOf(events: readonly TimelineEvent[], range: Interval): readonly Mark[] {
   return ['note', 'warn', 'bad'].flatMap(level => {
     const marks = new Map<number, Mark>()

@@ -1,9 +1,9 @@
-// A value as text or as hexadecimal: always as characters of the page, never as markup.
+// Shows a value as escaped text or as a hex dump.
 
 import { bytes } from './format.ts'
 import { visible } from './html.ts'
 
-/** More than a screen can use; the API gives the whole. */
+/** Longer values are truncated on the page; the API returns them whole. */
 const SHOWN_BYTES = 4_096
 
 export type ValueForm = 'text' | 'hex'
@@ -32,13 +32,13 @@ export function isUtf8(value: Buffer): boolean {
   return Buffer.from(value.toString('utf8'), 'utf8').equals(value)
 }
 
-/** Whether a text field gives back the very bytes: it drops or changes NUL, CR and their like. */
+/** Whether the value survives a text area unchanged; browsers alter NUL, CR and other controls. */
 export function isFieldText(value: Buffer): boolean {
   const text = value.toString('utf8')
   return isUtf8(value) && !/\p{Cc}/u.test(text.replace(/[\t\n]/g, ''))
 }
 
-/** Offset, sixteen bytes, and what of them is printable ASCII. */
+/** A hex dump: each line has an offset, sixteen bytes, and their printable ASCII. */
 export function hexLines(value: Buffer): string {
   const lines: string[] = []
   for (let at = 0; at < value.length; at += 16) {
@@ -50,7 +50,7 @@ export function hexLines(value: Buffer): string {
   return lines.join('\n')
 }
 
-/** `68 65 6c`, also without the spaces; null when it is not that. */
+/** Parses `68 65 6c`, with or without spaces; null if the text is not hexadecimal. */
 export function fromHex(text: string): Buffer | null {
   const digits = text.replace(/\s+/g, '')
   return /^(?:[0-9a-fA-F]{2})*$/.test(digits) ? Buffer.from(digits, 'hex') : null

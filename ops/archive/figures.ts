@@ -1,6 +1,6 @@
-// Figures for people: durations, sizes, times, counts.
+// Formats durations, sizes, times and counts for terminal output and messages.
 
-/** Three digits that matter: `734 µs`, `1.23 ms`, `12.3 s`, `5 min 12 s`. */
+/** Three significant digits: `734 µs`, `1.23 ms`, `12.3 s`, `5 min 12 s`. */
 export function durationText(micros: number): string {
   if (micros < 1_000) return `${Math.round(micros)} µs`
   if (micros < 1e6) return `${significant(micros / 1e3)} ms`

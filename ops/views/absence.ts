@@ -1,4 +1,5 @@
-// Why the archive may have nothing of an instance: from what it says about itself and its group.
+// Explains why the archive has no trace of a Paxos instance, using the archive's status and its
+// newest instance of that group.
 
 import type { ArchiveClient } from '../archive/client.ts'
 import { bytesText, durationText, timeText } from '../archive/figures.ts'

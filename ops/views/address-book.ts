@@ -1,5 +1,6 @@
-// Where the shardmasters are now, for the archive and the dashboard, whose flags may name only
-// replaced ones. It asks the nodes it knows, and keeps what it learns in `addresses.json`.
+// Tracks the shardmasters' current addresses for the archive and the dashboard, whose flags may
+// name only replaced shardmasters. Queries the known nodes and caches the result in
+// `addresses.json`.
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -20,7 +21,7 @@ export type AddressBookOptions = {
 
 const FILE = 'addresses.json'
 const REFRESH_MS = 2_000
-/** While the shardmasters are as they were, only every so many refreshes ask. */
+/** Refreshes to skip after one that found no newer configuration. */
 const QUIET_REFRESHES = 5
 const OTHERS_ASKED = 6
 
@@ -66,7 +67,9 @@ export class AddressBook {
     else this.save(newest)
   }
 
-  /** A removed shardmaster may still respond, with old news: so some other nodes are asked too. */
+  /**
+   * A removed shardmaster may still respond with stale addresses, so other nodes are queried too.
+   */
   private whomToAsk(): readonly string[] {
     const all = [...this.options.nodes, ...Object.values(this.members?.groups ?? {}).flat()]
     const others = Array.from({ length: OTHERS_ASKED }, () => all[this.turn++ % all.length] ?? '')
@@ -79,7 +82,7 @@ export class AddressBook {
     return found && found.cluster === (this.members ?? found).cluster ? [found] : []
   }
 
-  /** Flags that were changed since take precedence. */
+  /** Ignores the cache if the shardmasters in the flags have changed since it was written. */
   private load(): Members | null {
     const { folder, shardmasters } = this.options
     try {

@@ -1,11 +1,12 @@
-// What a configuration changed, where its cause alone does not say it: for both histories.
+// Describes cancellations and replica changes, for the configuration history in shardctl and the
+// dashboard.
 
 import { isRecord } from '../../server/base/json.ts'
 import type { ConfigView } from '../../server/client/clerk.ts'
 import { placesOf } from '../../server/shardmaster/config.ts'
 import { ranges } from '../../server/telemetry/logs/move-lines.ts'
 
-/** Null for other causes. */
+/** Describes a `cancel` or `cancelled` cause; null for any other cause. */
 export function cancellationText({
   op,
   gid,
@@ -24,7 +25,10 @@ export function cancellationText({
   return `cancelled moves of shards ${ranges(moves.map(({ shard }) => Number(shard)))} from group ${gid} to ${destinations}`
 }
 
-/** With the previous addresses, which undoing it takes. Empty for other causes. */
+/**
+ * Describes an `address` change, with the previous addresses needed to undo it. Empty for any other
+ * cause.
+ */
 export function replicaChanges(
   config: ConfigView,
   before: ConfigView | undefined,

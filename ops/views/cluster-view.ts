@@ -1,12 +1,15 @@
-// What all nodes say about themselves, gathered for people: status of each, and which shards of a
-// configuration are not yet where they belong.
+// Reads the status of many nodes, and derives leaders, voters, handoff progress and the table of
+// `shardctl status` from the results.
 
 import { callNode, jsonOf, type NodeCall } from '../../server/client/call-node.ts'
 import { TlsError } from '../../server/client/tls-error.ts'
 import { diskFindings } from './disk-text.ts'
 import type { HeldShard, NodeStatus } from './node-status.ts'
 
-/** A node's status, or why it gave none. `json` is the response with all its fields; `cause` explains the error `tls`. */
+/**
+ * A node's status, or the error that prevented reading it. `json` is the complete response; `cause`
+ * explains the error `tls`. The error `odd` means JSON that is not a status.
+ */
 export type NodeView = {
   readonly url: string
   readonly json?: unknown
@@ -33,35 +36,36 @@ export async function readStatus(url: string, call: Omit<NodeCall, 'path'>): Pro
   return { url, status, error: null, json }
 }
 
-/** Asks all at once; a node that is down costs no more than the timeout. */
+/** Queries all nodes in parallel, so nodes that are down cost one timeout in total. */
 export function nodeViews(urls: readonly string[], token: string): Promise<readonly NodeView[]> {
   return Promise.all(urls.map(url => readStatus(url, { token, timeoutMs: STATUS_TIMEOUT_MS })))
 }
 
-/** `gid` as the configurations write it; 0: the shardmasters. */
+/** `gid` is a string, as in the keys of a configuration; '0' means the shardmasters. */
 export function leaderOf(gid: string, views: readonly NodeView[]): NodeView | undefined {
   return views.find(({ status }) => String(status?.gid) === gid && status?.role === 'leader')
 }
 
-/** Ids of those who vote, as their leader says; null: none answers. */
+/** The voters' replica ids according to the group's leader; null if no leader responded. */
 export function votersOf(gid: string, views: readonly NodeView[]): readonly number[] | null {
   const leader = leaderOf(gid, views)
   return leader === undefined ? null : membersOf(leader)
 }
 
-/** Ids of those who vote, as this one says. */
+/** The voters' replica ids according to this node. */
 export function membersOf({ status }: NodeView): readonly number[] {
   return status?.members.map(({ replica }) => replica) ?? []
 }
 
-/** How far a node's log is decided, or its state is on its disk; 0 where it does not say. */
+/** The node's last decided slot, or the last slot flushed to its store; 0 if unknown. */
 export function slotOf(view: NodeView | undefined, name: 'decided' | 'durable'): number {
   return view?.status?.slots[name] ?? 0
 }
 
 /**
- * Whether a majority of those who vote has the state up to this slot on its disks. Before, one who voted in earlier
- * slots may be the only one who has them: a vote needs no earlier slot, and a snapshot is used before it is written.
+ * Whether a majority of the voters has the state up to `slot` on disk. Until then, a former voter
+ * may hold the only durable copy of earlier slots: a replica can accept a slot without having the
+ * earlier ones, and uses a snapshot before flushing it.
  */
 export function isKept(gid: string, slot: number, views: readonly NodeView[]): boolean {
   const voters = votersOf(gid, views) ?? []
@@ -73,7 +77,7 @@ export function isKept(gid: string, slot: number, views: readonly NodeView[]): b
   return keepers.length * 2 > voters.length
 }
 
-/** One line per node, in columns, and below them what is wrong with disks. */
+/** One row per node, followed by TLS errors, state machine problems and disk findings. */
 export function statusTable(views: readonly NodeView[]): string {
   const head = [
     'NODE',
@@ -119,13 +123,13 @@ export function columns(rows: readonly (readonly string[])[]): string {
     .join('\n')
 }
 
-/** Of the leaders of the groups concerned: the lowest configuration adopted, and shards on the way. */
+/** The lowest configuration that the groups' leaders have adopted, and the shards in transit. */
 export type Progress = { readonly config: number; readonly moving: number }
 
-/** How far the handoffs are. Null while not every group of `gids` has a leader that says so. */
+/** Handoff progress of the groups `gids`. Null unless each has a leader with a configuration. */
 export function progressOf(views: readonly NodeView[], gids: readonly number[]): Progress | null {
   let config = Number.POSITIVE_INFINITY
-  const moving = new Set<number>() // a shard on its way is known to its giver and to its receiver
+  const moving = new Set<number>() // source and destination both report a moving shard
   for (const gid of gids) {
     const leader = views.find(({ status }) => status?.gid === gid && status.role === 'leader')
     const machine = leader?.status?.machine
@@ -136,7 +140,7 @@ export function progressOf(views: readonly NodeView[], gids: readonly number[]):
   return { config, moving: moving.size }
 }
 
-/** What these nodes have got so far of shards and snapshots that are on their way to them. */
+/** Bytes that these nodes have received so far of incoming shards and snapshots. */
 export function bytesComing(views: readonly NodeView[]): number {
   const parts = views.flatMap(({ status }) => {
     const shards = status?.machine.shards ?? []
@@ -150,7 +154,7 @@ export function haveAdopted(views: readonly NodeView[], num: number): boolean {
   return views.every(({ status }) => (status?.machine.config ?? -1) >= num)
 }
 
-/** What is frozen for a group that does not exist waits for the next one to join: not on its way. */
+/** A shard frozen for group 0 has no destination until a group joins, so it is not in transit. */
 function movingShards(shards: readonly HeldShard[]): readonly number[] {
   return shards
     .filter(

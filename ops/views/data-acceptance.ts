@@ -1,5 +1,6 @@
-// A whole group runs on directories that the shardmasters do not know it by: empty ones, or its real
-// ones after it has begun empty. The operator lets it continue with them.
+// Recovery of a group whose data directories are not the ones on record at the shardmasters: either
+// empty directories, or the original ones after the group began empty. The operator accepts the
+// current directories as the group's data.
 
 import { GROUP_SILENT_MS, HISTORY_MAX } from '../../server/base/limits.ts'
 import { ShardglassError } from '../../server/client/problem.ts'
@@ -23,7 +24,7 @@ type Target = {
 
 const SERVING_MS = 30_000
 
-/** Null: that is not the group's trouble. */
+/** Null unless the group's leader reports that its data is missing. */
 export async function acceptanceProcedure(
   access: ClusterAccess,
   gid: number,

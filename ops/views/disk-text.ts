@@ -5,7 +5,7 @@ import type { NodeStatus } from './node-status.ts'
 export type DiskFinding = { readonly level: 'note' | 'warn' | 'bad'; readonly text: string }
 
 const MIB = 1024 * 1024
-/** Less is not worth a copy of the store. */
+/** Reclaiming less than this is not worth copying the store. */
 const RECLAIMABLE_BYTES_MIN = 1024 * MIB
 
 export function diskFindings(status: NodeStatus | null): readonly DiskFinding[] {

@@ -6,7 +6,7 @@ import { AddressBook, type AddressBookOptions } from './address-book.ts'
 
 export type Following = { shardmasters(): readonly string[]; stop(): void }
 
-/** `process`: its name in the output of `shardctl token`. The folder must exist. */
+/** `process` names the caller in the output of `shardctl token`. `options.folder` must exist. */
 export async function followCluster(
   process: string,
   tokens: AcceptedTokens,

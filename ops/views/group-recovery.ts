@@ -1,4 +1,5 @@
-// Forced recovery of a group over HTTP, for shardctl and the dashboard: preview, confirm, and reopen what was lost.
+// Forced recovery of a group over HTTP, for shardctl and the dashboard: preview it, confirm it, and
+// reopen lost shards.
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { GROUP_SILENT_MS, HISTORY_MAX } from '../../server/base/limits.ts'
@@ -27,18 +28,21 @@ export type RecoveryResult = {
   /** False: the survivor has exited and is not back yet. */
   readonly isLeading: boolean
   readonly lost: readonly number[]
-  /** Shards that are suspended or awaited still. */
+  /** Shards that are still suspended or awaited. */
   readonly pending: readonly number[]
 }
 
-/** The survivor asks the shardmasters twice. */
+/** Long enough for the survivor's two requests to the shardmasters. */
 const REQUEST_MS = 10_000
 const POLL_MS = 100
 const RESTART_MS = 30_000
-/** Copying or deleting large shards takes longer, and needs no operator. */
+/** How long to wait for reconciliation. Large shards take longer, but need no operator. */
 const RECONCILE_MS = 10_000
 
-/** Changes nothing. Rejects with a ShardglassError if the shardmasters cannot be reached, from here or from the survivor. */
+/**
+ * Changes nothing. Rejects with a ShardglassError if this process or the survivor cannot reach the
+ * shardmasters.
+ */
 export async function previewGroupRecovery(
   { shardmasters, token }: ClusterAccess,
   gid: number,
@@ -57,7 +61,10 @@ export async function previewGroupRecovery(
   return (knowsDryRun ? await post(token, preview.chosen, '&dryRun=true') : null) ?? preview
 }
 
-/** `onLeading` runs before any further change of the configuration. */
+/**
+ * Runs the recovery. `onLeading` is called once the survivor leads, before any further
+ * configuration change.
+ */
 export async function confirmGroupRecovery(
   { shardmasters, token }: ClusterAccess,
   preview: RecoveryPreview,
@@ -90,7 +97,7 @@ export async function confirmGroupRecovery(
   return { ...result, pending, lost: await lostShards({ shardmasters, token }) }
 }
 
-/** As the leaders of the groups report them. */
+/** The shards that the groups' leaders report as lost. */
 export async function lostShards({
   shardmasters,
   token,
@@ -109,7 +116,7 @@ export function lostIn(views: readonly Pick<NodeView, 'status'>[]): readonly num
   return [...new Set(lost.map(({ shard }) => shard))].sort((one, other) => one - other)
 }
 
-/** Lets those of the shards begin empty that are lost. Returns those that are still lost after a wait. */
+/** Reopens the lost shards among `shards` as empty. Returns any still lost after a wait. */
 export async function reopenShards(
   access: ClusterAccess,
   shards: readonly number[],
@@ -121,7 +128,7 @@ export async function reopenShards(
   return poll(read, lost => lost.length === 0, RESTART_MS)
 }
 
-/** A group that has left may still hold shards. `configs`: newest first. */
+/** Includes groups that have left, since they may still hold shards. `configs`: newest first. */
 function everyGroupIn(configs: readonly ConfigView[]): ConfigView['groups'] {
   const groups: Record<string, readonly string[]> = {}
   for (const config of configs) {
@@ -139,7 +146,10 @@ function pendingAt(status: NodeStatus | null): readonly number[] {
     .map(({ shard }) => shard)
 }
 
-/** Null: granted. A group that has just failed counts as alive for a few seconds, which are waited out. */
+/**
+ * Sends the recovery request; null if it was granted. A group that has just failed counts as alive
+ * for a few seconds, so that rejection is retried.
+ */
 function post(
   token: string,
   { url, formation }: Survivor,
@@ -158,7 +168,7 @@ function post(
   return poll(attempt, refusal => !refusal?.detail.endsWith(RETRY_HINT), GROUP_SILENT_MS + 2_000)
 }
 
-/** The last value that was read, done or not. */
+/** Reads until `isDone` holds or `ms` have passed, and returns the last value either way. */
 export async function poll<T>(
   read: () => Promise<T>,
   isDone: (value: T) => boolean,

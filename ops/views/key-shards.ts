@@ -1,4 +1,4 @@
-// From a key to its shard, and from shards to a key that probes one of them.
+// Maps a key to its shard, and finds a probe key that falls into a given set of shards.
 
 import { PROBE_KEY_SUFFIX } from '../../server/base/probe-key.ts'
 import type { ConfigView } from '../../server/client/clerk.ts'
@@ -6,14 +6,14 @@ import { keyBytes } from '../../server/client/operation.ts'
 import { shardOf } from '../../server/shardmaster/config.ts'
 
 const ASCII = 128
-/** Misses a given shard with a probability of e^-20. */
+/** With this many candidate keys, a given shard is missed with a probability of e^-20. */
 const CANDIDATES_PER_SHARD = 20
 
 export function shardOfKey(key: string, config: ConfigView): number {
   return shardOf(keyBytes(key), config.partitioner, config.shards.length)
 }
 
-/** Null if there is none: partitioning by first byte leaves shards that no ASCII key reaches. */
+/** Null if no key is found: partitioning by first byte leaves shards that no ASCII key reaches. */
 export function probeKeyIn(shards: ReadonlySet<number>, config: ConfigView): string | null {
   if (shards.size === 0) return null
   const count = config.partitioner === 'hash' ? CANDIDATES_PER_SHARD * config.shards.length : ASCII

@@ -2,10 +2,10 @@
 
 import type { NodeStatus } from './node-status.ts'
 
-/** `jobs`: absent at older releases. */
+/** Older releases do not report `jobs`. */
 export type LastBackup = NonNullable<NodeStatus['machine']['lastBackup']>
 
-/** A shardmaster that is behind reports an older one. */
+/** Takes the newest report, since a lagging shardmaster reports an older backup. */
 export function lastBackupOf(
   nodes: readonly { readonly status: NodeStatus | null }[],
 ): LastBackup | null {

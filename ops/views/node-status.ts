@@ -1,5 +1,5 @@
-// What a node says of itself in `/v1/status`, checked. A part that is missing or odd becomes empty:
-// a report about many nodes is not to fail for one of another version.
+// Decodes a node's `/v1/status`. Most missing or invalid fields fall back to an empty value, so
+// that one node of another release does not fail a report on the whole cluster.
 
 import * as z from 'zod'
 import { isRecord } from '../../server/base/json.ts'
@@ -18,7 +18,7 @@ const heldShard = z.object({
   shard: z.number(),
   phase: z.string(),
   config: count,
-  /** awaited: where it comes from; otherwise where it goes, 0 if it stays. */
+  /** The source group if the phase is `awaited`; otherwise the destination, or 0 for none. */
   peer: count,
   keys: count,
   bytes: count,
@@ -84,18 +84,20 @@ const status = z.object({
   gid: z.number(),
   replica: z.number(),
   incarnation: z.string().catch(''),
+  /** The role `stranger` means a learner. */
   role: z.string(),
   leader: known,
   ballot: z.string().catch(''),
-  /** Null: the first release does not tell. */
+  /** The cluster version in use and the newest supported. Null in the first release. */
   rules: z.object({ current: count, newest: count }).nullable().catch(null),
   slots: z.object({ first: count, decided: count, applied: count, durable: count }),
   members: z.array(member).catch([]),
   isReady: z.boolean(),
   isDraining: z.boolean().optional(),
   log: z.object({ entries: count, bytes: count, inFlight: count }),
+  /** Identifies the group's log; a forced recovery or a start on empty disks changes it. */
   formation: z.string().nullable().catch(null),
-  /** While it copies the state of another replica. */
+  /** Progress of a snapshot being received from another replica. */
   snapshot: z.object({ bytes: count, total: known }).nullable().catch(null),
   disk: disk.nullable().catch(null),
   isGroupFull: z.boolean().catch(false),
@@ -107,7 +109,7 @@ export type Snapshot = NonNullable<NodeStatus['snapshot']>
 export type HeldShard = z.infer<typeof heldShard>
 export type Transfer = z.infer<typeof transfer>
 
-/** Null when it is not a node's status at all. */
+/** Null if the value is not a node's status. */
 export function decodeStatus(value: unknown): NodeStatus | null {
   const result = status.safeParse(value)
   return result.success ? result.data : null

@@ -6,11 +6,11 @@ export type Procedure = {
   readonly title: string
   /** The first row is the heading; empty if there is nothing to list. */
   readonly table: readonly (readonly string[])[]
-  /** One paragraph each: what is lost, and what to switch off first. */
+  /** Paragraphs that say what is lost and what to switch off first. */
   readonly lines: readonly string[]
-  /** The same for programs. */
+  /** The preview as data, for JSON output. */
   readonly facts: object
-  /** What a confirmation agrees to. If it has changed, the operator must look again. */
+  /** What the operator confirms. If this changes after the preview, a new preview is required. */
   readonly terms: unknown
   /** Rejects with a ShardglassError. */
   run(options: RunOptions): Promise<ProcedureResult>
@@ -18,11 +18,11 @@ export type Procedure = {
 
 export type RunOptions = {
   readonly reason?: string | undefined
-  /** Called when there is no way back. */
+  /** Called once the recovery is irreversible. */
   readonly onDecided?: () => void
 }
 
 export type ProcedureResult =
-  /** `decided`: it takes effect without another command, but nothing is served yet. */
+  /** `decided`: the recovery will finish by itself, but nothing is served yet. */
   | { readonly type: 'done' | 'decided'; readonly lines: readonly string[] }
   | { readonly type: 'refused'; readonly detail: string }

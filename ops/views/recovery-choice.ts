@@ -1,4 +1,4 @@
-// Which recovery a group needs, from the state that it is in.
+// Chooses the recovery procedure that fits a group's current state.
 
 import { acceptanceProcedure } from './data-acceptance.ts'
 import { type ClusterAccess, confirmGroupRecovery, previewGroupRecovery } from './group-recovery.ts'

@@ -1,5 +1,5 @@
-// The preview of a forced recovery: from which replica, what becomes of each shard, and what must be switched off.
-// A pure function of what the nodes have reported.
+// Previews a forced recovery: the replica to recover from, the outcome for each shard, and the
+// replicas to switch off. A pure function of the nodes' statuses and the configurations.
 
 import type { ConfigView } from '../../server/client/config-decode.ts'
 import { isSupersededBy } from '../../server/paxos/forced-recovery.ts'
@@ -23,8 +23,12 @@ export type RecoveryPreview = {
   /** Base URLs of the group by replica id, '' where there is none. */
   readonly places: readonly string[]
   readonly chosen: Survivor
+  /** The reachable replicas with data, including `chosen`. */
   readonly left: readonly Survivor[]
-  /** Voters that do not respond. If they still run, they acknowledge writes until they learn of the recovery. */
+  /**
+   * Unresponsive voters. If still running, they acknowledge writes until they learn of the
+   * recovery.
+   */
   readonly switchOff: readonly { readonly replica: number; readonly url: string }[]
   readonly shards: ShardFates
   readonly waitsFor: readonly number[]
@@ -41,9 +45,9 @@ export type RecoveryFacts = {
   /** The id of the replica to recover from; default: the most up to date. */
   readonly from?: string | undefined
   readonly places: readonly string[]
-  /** In any order; from before the survivor's, if possible. */
+  /** In any order. Should reach back to before the survivor's configuration. */
   readonly configs: readonly ConfigView[]
-  /** Of all groups, also those that have left. */
+  /** The nodes of all groups, including groups that have left. */
   readonly views: readonly NodeView[]
 }
 
@@ -81,7 +85,7 @@ export function previewRecovery(facts: RecoveryFacts): RecoveryPreview | Recover
   }
 }
 
-/** The best first: the log of the latest recovery, and of that the longest. */
+/** Replicas with data, best first: by most recent recovery, then by longest log. */
 function candidatesIn(gid: number, views: readonly NodeView[]): readonly Candidate[] {
   const candidates = views.flatMap(({ url, status }) => {
     if (status?.gid !== gid || status.formation === null) return []

@@ -5,7 +5,7 @@ import type { NodeView } from './cluster-view.ts'
 import { lostIn, type RecoveryResult } from './group-recovery.ts'
 import type { RecoveryPreview } from './recovery-preview.ts'
 
-/** One paragraph each. */
+/** Returns one string per paragraph. */
 export function previewLines(preview: RecoveryPreview): readonly string[] {
   const { gid, chosen, left, switchOff } = preview
   const others = switchOff.map(

@@ -33,7 +33,7 @@ export function retentionRows(status: ArchiveStatus, nowMs: number): readonly Re
     .map(row => {
       const contents = CONTENTS[row.class]
       if (row.oldestMicros === null) return { ...row, contents, reach: 'empty' }
-      // A leader's term may have begun long before anything else that is left.
+      // A span such as a leader's term can start before the retention period; cap the reach.
       const since = Math.max(row.oldestMicros, (nowMs - bounds.ageMsMax) * 1000)
       return {
         ...row,

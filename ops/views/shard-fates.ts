@@ -1,26 +1,30 @@
-// What a recovery from one replica will do to each shard, forecast from the configurations and the nodes' statuses.
-// The groups decide for themselves afterwards (server/shardkv/recovery/): this only informs the operator.
+// Forecasts the outcome of a forced recovery for each shard, from the configurations and the nodes'
+// statuses. The forecast only informs the operator: the groups reconcile their shards themselves
+// (server/shardkv/recovery/).
 
 import { isRecord } from '../../server/base/json.ts'
 import type { ConfigView } from '../../server/client/config-decode.ts'
 import type { HeldShard, NodeStatus } from './node-status.ts'
 
 export type ShardFates = {
-  /** Continue from the survivor's copy, here or at their next owner. Later writes are lost. */
+  /**
+   * Shards that continue from the survivor's copy, here or at their next owner. Later writes are
+   * lost.
+   */
   readonly kept: number[]
-  /** Another group has installed them. Nothing is lost. */
+  /** Shards that another group has installed. Nothing is lost. */
   readonly dropped: number[]
-  /** Still at their source. Only writes that the lost replicas took since the handover are lost. */
+  /** Shards still held by their source. Only writes accepted since the handoff are lost. */
   readonly fetched: number[]
-  /** No group has them. */
+  /** Shards that no group holds. */
   readonly lost: number[]
-  /** Depend on groups without a reachable leader, and may turn out to be any of the above. */
+  /** Shards whose outcome depends on a group without a reachable leader. */
   readonly waiting: number[]
 }
 
 type Evidence = {
   readonly survivor: NodeStatus
-  /** Of the other groups. */
+  /** The leaders of the other groups. */
   readonly leaders: readonly NodeStatus[]
   /** Oldest first. */
   readonly configs: readonly ConfigView[]
@@ -59,7 +63,7 @@ export function shardFates({ survivor, leaders, configs }: Evidence): {
   return { shards, waitsFor: [...waitsFor].sort((one, other) => one - other) }
 }
 
-/** Null: no group that responds has its current data. */
+/** Null if no responding group has the shard's current data. */
 function fateOf(facts: {
   readonly shard: number
   readonly gid: number
@@ -89,7 +93,7 @@ function isPending(shard: number, exit: Stop, others: ReadonlyMap<number, Holdin
   )
 }
 
-/** The part of the route that the survivor has yet to follow; empty if it has no part in it. */
+/** The shard's assignments that the survivor has not completed; empty if none involves it. */
 function stopsAhead(
   route: readonly Stop[],
   gid: number,
@@ -104,7 +108,7 @@ function stopsAhead(
   return arrival < 0 ? [] : ahead.slice(arrival)
 }
 
-/** Its owners in order, without cancelled moves. */
+/** The shard's owners in order, without cancelled moves. */
 function routeOf(
   shard: number,
   configs: readonly ConfigView[],
@@ -120,7 +124,7 @@ function routeOf(
   return route
 }
 
-/** shard → the configuration from which on its moves are void. */
+/** shard → the first configuration whose move of that shard is cancelled. */
 function cancelledBy({ cause }: ConfigView): ReadonlyMap<number, number> {
   const handoffs = cause.op === 'cancelled' && Array.isArray(cause.handoffs) ? cause.handoffs : []
   return new Map(handoffs.filter(isRecord).map(one => [Number(one.shard), Number(one.config)]))

@@ -1,6 +1,6 @@
-// Shards as people name them: `3`, `3,17`, `40-47`, in any order.
+// Parses a list of shards as users type it: `3`, `3,17`, `40-47`, in any order.
 
-/** Ascending, each once; a sentence where the text is none, or names more than `most`. */
+/** The shards, sorted and distinct, or an error message for invalid text or more than `max`. */
 export function shardsIn(words: readonly string[], most: number): readonly number[] | string {
   const found = new Set<number>()
   for (const word of words.flatMap(text => text.split(/[\s,]+/)).filter(Boolean)) {

@@ -1,4 +1,5 @@
-// Recovery of the shardmasters: a rebuild from the groups, after a forced recovery if one of them is left.
+// Recovers the shardmasters by rebuilding their state from the groups. If one shardmaster survives,
+// a forced recovery from it comes first.
 
 import type { RebuildPlan } from '../../server/shardmaster/rebuild/messages.ts'
 import { ranges } from '../../server/telemetry/logs/move-lines.ts'
@@ -16,7 +17,7 @@ import { previewLines, resultLines } from './recovery-text.ts'
 const SURVEY_MS = 30_000
 const ALL_LOST = 'if all their disks are lost, start all shardmasters with empty directories first'
 
-/** Null: they run a release that cannot rebuild. */
+/** Null if a shardmaster runs a release that cannot rebuild. */
 export async function shardmasterProcedure(
   access: ClusterAccess,
   from?: string,

@@ -1,5 +1,4 @@
-// A trace as steps in words: what each event of a span says, in order of time. Used by shardctl; pages
-// have pictures.
+// Turns the events of spans into a chronological list of described steps, for `shardctl trace`.
 
 import type { ArchivedSpan } from '../../server/telemetry/otlp/archive-responses.ts'
 import { ATTR, EVENT, SPAN } from '../../server/telemetry/otlp/span-model.ts'
@@ -8,9 +7,9 @@ import { bytesText, durationText, plural } from '../archive/figures.ts'
 export type Step = {
   /** µs since 1970. */
   readonly atMicros: number
-  /** When that which ended here began; the same where it is a moment. */
+  /** When the step began; equals `atMicros` for a step without duration. */
   readonly sinceMicros: number
-  /** Who did it: a node, or a group. */
+  /** The node that performed the step, possibly with its group. */
   readonly who: string
   readonly text: string
 }
@@ -27,7 +26,7 @@ export function stepsOf(spans: readonly ArchivedSpan[]): readonly Step[] {
     .sort((one, other) => one.atMicros - other.atMicros)
 }
 
-/** One leader's instance, from the first command that waited until it had run. */
+/** The steps of one leader's instance, from queuing its first command to applying it. */
 export function instanceSteps(span: ArchivedSpan): readonly Step[] {
   const { events } = span
   const queuedAt = timeOf(events, EVENT.queued)
@@ -40,7 +39,7 @@ export function instanceSteps(span: ArchivedSpan): readonly Step[] {
   })
 }
 
-/** What took the time between two of an instance's moments. */
+/** The start of the phase that this event of an instance ends. */
 function beginningOf(
   { name, atMicros, attributes }: Event,
   of: {
@@ -108,7 +107,7 @@ function textIn({ attributes }: Event, key: string): string {
   return String(attributes[key] ?? '?')
 }
 
-/** By the acceptor's own clock, from receipt on. */
+/** Durations are measured on the acceptor's clock, from its receipt of the accept. */
 function acceptedText({ attributes: of }: Event): string {
   const parts = [
     [of[ATTR.durable], 'durable'],
@@ -122,7 +121,7 @@ function acceptedText({ attributes: of }: Event): string {
   return [...later, ...known].join(', ') || 'accepted'
 }
 
-/** An acceptor's own span of one instance, or the leader's of one that answered very late. */
+/** The step for an acceptor's own span, or for the leader's span of a very late acceptance. */
 export function acceptanceStep(span: ArchivedSpan): Step {
   const { attributes: of, startMicros, durationMicros } = span
   const acceptor = String(of[ATTR.acceptor] ?? span.replica ?? '?')
@@ -185,7 +184,7 @@ function handoffText(span: ArchivedSpan, event: Event, part: number): string {
   }
 }
 
-/** What one shard did for a change of keys in several groups. */
+/** One shard's steps in a transaction. */
 function atomicSteps(span: ArchivedSpan): readonly Step[] {
   const { attributes: of, events } = span
   const shard = `shard ${String(of[ATTR.shard])}`
@@ -220,14 +219,14 @@ function lockWaitStep(span: ArchivedSpan): Step {
   }
 }
 
-/** A span of any other name: when it began and ended, and its events. */
+/** For any other span: its start, its events and its end. */
 function plainSteps(span: ArchivedSpan): readonly Step[] {
   const { startMicros, durationMicros } = span
   const who = whoOf(span)
   const events = span.events.map(event => {
     const took = event.attributes[ATTR.took]
     const { atMicros } = event
-    // Such an event is told where it began; its step stands where it ended.
+    // An event with a duration is stamped with its start, but its step is listed at its end.
     const ended = atMicros + (typeof took === 'number' ? took : 0)
     return { atMicros: ended, sinceMicros: atMicros, who, text: eventText(event) }
   })

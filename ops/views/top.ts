@@ -1,5 +1,6 @@
-// The busiest shards and keys of a cluster: the sum of what each node reports at `/v1/top`. Only the replica that
-// serves an operation counts it, so the sum stays right across stale reads, elections and moves.
+// The busiest shards and keys of a cluster, summed over each node's `/v1/top`. Only the replica
+// that serves an operation counts it, so the sum stays right across stale reads, elections and
+// moves.
 
 import * as z from 'zod'
 import { callNode, jsonOf, type NodeCall } from '../../server/client/call-node.ts'
@@ -20,7 +21,7 @@ import {
 export type Top = KeyReport & {
   /** How many nodes reported. */
   readonly nodes: number
-  /** The others: their operations are missing from the figures. */
+  /** Nodes that did not report; their operations are missing from the totals. */
   readonly missing: readonly { readonly url: string; readonly error: string }[]
 }
 
@@ -42,7 +43,7 @@ const report = z.object({
   contended: keyRows,
 })
 
-/** Never rejects. */
+/** Never rejects: nodes that fail are listed in `missing`. */
 export async function readTop(
   urls: readonly string[],
   { limit, shard }: TopQuery,
@@ -73,7 +74,7 @@ export async function readTop(
   }
 }
 
-/** The report, or why there is none. */
+/** Returns the node's report, or an error message. */
 async function readReport(url: string, call: NodeCall): Promise<KeyReport | string> {
   const response = await callNode(url, call)
   if (response.type === 'failed') return failure(response, false, url).detail
@@ -82,7 +83,7 @@ async function readReport(url: string, call: NodeCall): Promise<KeyReport | stri
   return report.safeParse(jsonOf(response.body)).data ?? 'its response is invalid'
 }
 
-/** A key may be in both lists. */
+/** The report's keys without duplicates, since a key may be in both lists. */
 function keysOf({ hottest, contended }: KeyReport): readonly KeyStats[] {
   return [...new Map([...hottest, ...contended].map(row => [row.key, row])).values()]
 }

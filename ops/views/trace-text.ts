@@ -1,4 +1,4 @@
-// Whole traces as text: a head that says the result, then the steps.
+// Formats a whole trace as text: a heading with the result, then the steps.
 
 import { escaped } from '../../server/process/log.ts'
 import type {
@@ -14,7 +14,10 @@ import { waterfall } from './waterfall.ts'
 
 type Width = number | undefined
 
-/** Each leader that proposed in the slot, newest log first; acceptors' own spans with theirs. */
+/**
+ * One section per leader that proposed in the slot, newest log first. Each section includes the
+ * acceptors' spans of that ballot.
+ */
 export function instanceText(
   gid: number,
   slot: number,
@@ -126,7 +129,7 @@ export function slowestPart(line: InstanceLine): string {
   return most.text()
 }
 
-/** Who made the quorum, and whether its disk was to blame. */
+/** Names the acceptor that completed the quorum, and whether its disk caused the delay. */
 function quorumText({ acceptors }: InstanceLine, took: number): string {
   const quorum = acceptors.find(({ madeQuorum }) => madeQuorum)
   if (quorum === undefined) return `the quorum, ${durationText(took)}`

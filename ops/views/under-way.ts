@@ -1,5 +1,5 @@
-// Shards that are on their way now, as their groups' leaders say: the archive has a move only when it is
-// over.
+// Handoffs in progress, as reported by the groups' leaders. The archive cannot list them, because
+// it receives a handoff's span only when the handoff ends.
 
 import { bytesText, plural } from '../archive/figures.ts'
 import type { NodeView } from './cluster-view.ts'
@@ -8,10 +8,10 @@ import type { NodeStatus } from './node-status.ts'
 export type UnderWay = {
   readonly shard: number
   readonly config: number
-  /** The group that says so. */
+  /** The reporting group. */
   readonly gid: number
   readonly phase: 'awaited' | 'serving' | 'leaving' | 'releasing'
-  /** The other group; 0: none owns the shard. */
+  /** The group on the other side; 0 if no group owns the shard. */
   readonly peer: number
   readonly keys: number
   readonly bytes: number
@@ -31,7 +31,7 @@ function movesOf({ gid, machine }: NodeStatus): readonly UnderWay[] {
   })
 }
 
-/** One line for each, what each side waits for; '' for none. */
+/** One line per move, saying what the reporting group is doing; '' without moves. */
 export function underWayText(moves: readonly UnderWay[]): string {
   return moves.map(move => `handoff in progress: ${lineOf(move)}\n`).join('')
 }

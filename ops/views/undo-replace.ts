@@ -14,10 +14,10 @@ export type Removal = {
   readonly history: readonly ConfigView[]
 }
 
-/** `url`: null for a shardmaster whose address no configuration has named. */
+/** `url` is null for a shardmaster whose address appears in no configuration. */
 export type Replaced = { readonly id: number; readonly url: string | null }
 
-/** The replicas whose replacement the change removes. Those that still run should stay. */
+/** The replicas whose replacement this change removes. Callers keep any that still run. */
 export function replacedBy({ gid, before, after, voters, history }: Removal): readonly Replaced[] {
   const addsAnother = after.some((url, id) => url !== '' && !before[id])
   if (addsAnother || voters.length === 0) return []
@@ -36,7 +36,7 @@ export function replacedBy({ gid, before, after, voters, history }: Removal): re
   })
 }
 
-/** Ids before it that nobody has are empty. */
+/** Sets the URL of replica `id`, padding unused lower ids with ''. */
 export function withReplica(
   servers: readonly string[],
   id: number,

@@ -1,4 +1,5 @@
-// How far the cluster is with newer rules, in words for a terminal: who knows what, and what to do next.
+// Describes an upgrade for the terminal: the cluster version that each replica supports, and what
+// to do next. Fields named `rules` hold a cluster version.
 
 import type { Address } from '../../server/base/contract.ts'
 import { isFinished, type UpgradeState } from '../../server/client/upgrade-state.ts'
@@ -7,7 +8,7 @@ import { columns, type NodeView } from './cluster-view.ts'
 export const NO_WAY_BACK =
   'older releases cannot open this data afterwards, so rollback is impossible'
 
-/** All of it: `shardctl upgrade`. */
+/** The complete output of `shardctl upgrade`. */
 export function upgradeText(state: UpgradeState, views: readonly NodeView[]): string {
   const { rules, newest, groups, without } = state
   const width = Math.max(...groups.map(({ members }) => members.length))
@@ -28,7 +29,7 @@ export function upgradeText(state: UpgradeState, views: readonly NodeView[]): st
   return [head, '', table, '', ...lost, ...nextLines(state, views)].join('\n')
 }
 
-/** What it waits for, and what to type next. */
+/** What the upgrade is waiting for, and the next command to run. */
 export function nextLines(state: UpgradeState, views: readonly NodeView[]): readonly string[] {
   const { rules, newest, waitsFor, isHeld, startsInMs } = state
   if (isFinished(state)) return ['nothing to do']
@@ -49,7 +50,7 @@ export function progressText({ groups, newest }: UpgradeState): string {
 
 const NAMED_MAX = 20
 
-/** Whom the newest rules wait for, and what to do about it. */
+/** Lists the replicas that block the upgrade, each with its remedy. */
 export function waitingLines(
   waitsFor: readonly string[],
   newest: number,
@@ -71,14 +72,14 @@ export function waitingLines(
   return [...lines, `if the unreachable replicas are permanently lost: ${command}`]
 }
 
-/** Of a replica of which its leader knows no rules. */
+/** Reasons why a leader may not know which cluster version a replica supports. */
 const STANDS = {
   silent: 'it is unreachable',
   older: 'it runs an older release; start this one there',
   new: 'it has just started this release, which is detected within seconds',
 } as const
 
-/** One line for `shardctl status`; null: there is nothing to say. */
+/** One line for `shardctl status`; null if no upgrade is pending and no node is too old. */
 export function upgradeLine(views: readonly NodeView[]): string | null {
   const known = views.filter(({ status }) => status !== null)
   const rules = Math.max(0, ...known.map(view => rulesOf(view).current))
@@ -93,7 +94,7 @@ export function upgradeLine(views: readonly NodeView[]): string | null {
     : null
 }
 
-/** The leading shardmaster, if it is of the first release, which knows nothing of upgrades. */
+/** The URL of the shardmasters' leader if it runs the first release, which cannot upgrade. */
 export function oldLeader(views: readonly NodeView[]): string | null {
   const leader = views.find(({ status }) => status?.gid === 0 && status.role === 'leader')
   return leader?.status?.rules === null ? leader.url : null
@@ -119,7 +120,7 @@ function viewOf({ gid, replica }: Address, views: readonly NodeView[]): NodeView
   return views.find(({ status }) => status?.gid === gid && status?.replica === replica)
 }
 
-/** The first release says nothing of rules, and knows the first. */
+/** The first release reports no cluster version, and supports only version 0. */
 function rulesOf({ status }: NodeView): { readonly current: number; readonly newest: number } {
   return status?.rules ?? { current: 0, newest: 0 }
 }

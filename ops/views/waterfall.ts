@@ -1,4 +1,5 @@
-// Steps as lines of plain text of a bounded width: when, who, what, and where in the whole it lies.
+// Draws steps as a text waterfall of bounded width. Each line has a time offset, the node, a
+// description and a bar.
 
 import { escaped } from '../../server/process/log.ts'
 import { durationText } from '../archive/figures.ts'
@@ -7,14 +8,14 @@ import type { Step } from './steps.ts'
 const WIDTH_MIN = 72
 const WIDTH_MAX = 160
 const WIDTH = 110
-/** Of the bars; what is left of the width. */
+/** Bounds of the bar column, which gets the width that the other columns leave. */
 const BAR_MIN = 12
 const BAR_MAX = 40
 const WHO_MAX = 18
-/** Steps of one picture; a request with thousands of events is no picture any more. */
+/** Steps beyond this are only counted: thousands of lines would be unreadable. */
 const STEPS_MAX = 400
 
-/** `isWhoShown`: the steps are of several nodes. */
+/** Set `isActorShown` if the steps come from several nodes. */
 export function waterfall(
   steps: readonly Step[],
   options: { readonly width?: number | undefined; readonly isWhoShown: boolean },
@@ -45,7 +46,7 @@ export function waterfall(
   return [...lines, ...(rest > 0 ? [`… and ${rest} more`] : [])].join('\n')
 }
 
-/** `--*`: from when it began until its moment. */
+/** Draws `--*`: dashes for the step's duration, a star at its end. */
 function barOf(
   step: Step | undefined,
   scale: { readonly start: number; readonly end: number; readonly width: number },
