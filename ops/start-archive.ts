@@ -14,7 +14,7 @@ import { createArchiveApp } from './archive/archive-app.ts'
 import { ArchiveMetrics } from './archive/archive-metrics.ts'
 import { archiveOptions } from './archive/archive-options.ts'
 import { expandLocal } from './local/setup.ts'
-import { followCluster } from './views/follow-cluster.ts'
+import { followCluster } from './membership/follow-cluster.ts'
 
 const argv = process.argv.slice(2)
 const DAY_MS = 86_400_000

@@ -17,9 +17,9 @@ import { Connections } from '../../server/client/connections.ts'
 import { hostOf } from '../views/format.ts'
 import { HandoffTracker } from './handoff-tracker.ts'
 import { ClusterHealth } from './health.ts'
-import { leaversIn } from './leavers.ts'
 import { MetricsReader } from './metrics-reader.ts'
 import type { NodeView } from './node-status.ts'
+import { leaversIn } from './pending-removals.ts'
 
 export type KnownNode = { readonly name: string; readonly url: string }
 

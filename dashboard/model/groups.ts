@@ -5,8 +5,8 @@ import type { HeldShard, Transfer } from '../../ops/views/node-status.ts'
 import { type ConfigView, placesOf } from '../../server/client/clerk.ts'
 import { isVoting } from '../../server/shardmaster/survival.ts'
 import type { ClusterView } from './cluster-reader.ts'
-import { leaversOf } from './leavers.ts'
 import { answers, type NodeView } from './node-status.ts'
+import { leaversOf } from './pending-removals.ts'
 
 export type GroupView = {
   /** 0: the shardmasters. */

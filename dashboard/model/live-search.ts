@@ -4,7 +4,7 @@
 import { endOf, timeOf } from '../../ops/archive/times.ts'
 import type { InstanceLine } from '../../server/telemetry/otlp/archive-responses.ts'
 import type { GroupView } from './groups.ts'
-import { type NodeAsker, recentInstances } from './instances-of.ts'
+import { type NodeAsker, recentInstances } from './live-instances.ts'
 import type { SearchFields } from './search.ts'
 
 export type LiveSearch = {

@@ -7,7 +7,7 @@ import type {
 import { ATTR, SPAN } from '../../server/telemetry/otlp/span-model.ts'
 import { type ArchiveSaid, said } from '../model/archive-result.ts'
 import { groupName, groupsOf } from '../model/groups.ts'
-import { instanceFromNodes } from '../model/instances-of.ts'
+import { instanceFromNodes } from '../model/live-instances.ts'
 import { type LiveSearch, searchLive } from '../model/live-search.ts'
 import { type Replay, replayOf } from '../model/replay.ts'
 import { ignoredOf, pageLink, type SearchFields, searchOf } from '../model/search.ts'

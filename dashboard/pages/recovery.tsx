@@ -2,10 +2,10 @@
 // group's lost shards. Nothing here can be undone, so each action needs a typed confirmation.
 
 import { createHash } from 'node:crypto'
-import { type ClusterAccess, lostIn, reopenShards } from '../../ops/views/group-recovery.ts'
-import type { Procedure, ProcedureResult } from '../../ops/views/procedure.ts'
-import { chooseRecovery } from '../../ops/views/recovery-choice.ts'
-import type { RecoveryRefusal } from '../../ops/views/recovery-preview.ts'
+import { type ClusterAccess, lostIn, reopenShards } from '../../ops/recovery/group-recovery.ts'
+import type { Procedure, ProcedureResult } from '../../ops/recovery/procedure.ts'
+import { chooseRecovery } from '../../ops/recovery/recovery-choice.ts'
+import type { RecoveryRefusal } from '../../ops/recovery/recovery-preview.ts'
 import { ShardglassError } from '../../server/client/clerk.ts'
 import type { Session } from '../auth/session.ts'
 import {

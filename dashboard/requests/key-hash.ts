@@ -2,7 +2,7 @@
 
 import * as z from 'zod'
 import { callNode, jsonOf } from '../../server/client/call-node.ts'
-import type { NodeAsker } from '../model/instances-of.ts'
+import type { NodeAsker } from '../model/live-instances.ts'
 import { answers, type NodeView } from '../model/node-status.ts'
 
 const RESPONSE = z.object({ hash: z.string() })

@@ -18,7 +18,7 @@ import {
   uint,
 } from '../../server/base/schema.ts'
 import { identitySchema } from '../../server/shardmaster/identity.ts'
-import { plural } from '../archive/figures.ts'
+import { plural } from '../views/format.ts'
 import { decrypted, payloadOf } from './encryption/decrypt.ts'
 import {
   AGE_SIGNATURE,

@@ -1,6 +1,6 @@
 // What a finding's sentence can draw on: the series that matched its rule, and the rest of that scrape.
 
-import { durationText } from '../archive/figures.ts'
+import { durationText } from '../views/format.ts'
 import type { Labels, Series, Vector } from './promql/series.ts'
 import { roleOf, type Scraped } from './scrape.ts'
 

@@ -1,6 +1,6 @@
 // Sentences for the conditions whose cause takes more than their own series to name.
 
-import { durationText, plural } from '../archive/figures.ts'
+import { durationText, plural } from '../views/format.ts'
 import type { Evidence } from './evidence.ts'
 import { SCRAPE_TIMEOUT_MS, type Target } from './scrape.ts'
 import type { Finding } from './verdict.ts'

@@ -1,7 +1,7 @@
 // From successive scrapes to a verdict. It does no I/O, and never calls good what it could not check.
 
-import { plural } from '../archive/figures.ts'
 import { NODE_FIGURES } from '../observe/node-figures.ts'
+import { plural } from '../views/format.ts'
 import { Conditions } from './conditions.ts'
 import { diagnose } from './diagnosis.ts'
 import { FACTS, type Round } from './evidence.ts'

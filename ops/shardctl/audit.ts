@@ -1,10 +1,10 @@
 // shardctl audit: the results of the checker that runs in the archive.
 
 import { escaped } from '../../server/process/log.ts'
-import { timeText } from '../archive/figures.ts'
 import type { AuditReport, Violation } from '../audit/report.ts'
 import { checkCells, counted, slotsText, summaryOf, unseenText, WORDING } from '../audit/wording.ts'
 import { columns } from '../views/cluster-view.ts'
+import { timeText } from '../views/format.ts'
 import { CODE, type Session, show, wholeNumber } from './session.ts'
 import { asked, failed } from './trace.ts'
 

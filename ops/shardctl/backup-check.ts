@@ -1,7 +1,6 @@
 // `shardctl backup check`: reads every byte of a backup and says which moments it can restore. Needs no cluster.
 
 import { statSync } from 'node:fs'
-import { bytesText, plural } from '../archive/figures.ts'
 import type { Reading } from '../backup/file-reader.ts'
 import {
   type BackupFile,
@@ -11,6 +10,7 @@ import {
   usableChains,
   verify,
 } from '../backup/snapshot.ts'
+import { bytesText, plural } from '../views/format.ts'
 import { backupJson, backupText, meter, pipeAt, readingOf, refuseBackup } from './backup-source.ts'
 import { Progress } from './progress.ts'
 import { CODE, type Output, show } from './session.ts'

@@ -1,8 +1,8 @@
 // `shardctl backup --follow`: runs a continuous backup, and prints what it writes and deletes.
 
-import { durationText, plural } from '../archive/figures.ts'
 import { backUpContinuously, type ContinuousOptions } from '../backup/continuous.ts'
 import { isoOf } from '../backup/snapshot.ts'
+import { durationText, plural } from '../views/format.ts'
 import { type BackupJob, resultOf, textOf } from './backup-job.ts'
 import { exitCodeOfSignal } from './job.ts'
 import { CODE, say, sayFailure, show } from './session.ts'

@@ -1,9 +1,9 @@
 // What single and continuous backups share: their access to the cluster, and how a finished file is shown.
 
-import { bytesText, durationText, plural } from '../archive/figures.ts'
 import type { ContinuousOptions } from '../backup/continuous.ts'
 import { isoOf } from '../backup/snapshot.ts'
 import type { FinishedFile } from '../backup/source.ts'
+import { bytesText, durationText, plural } from '../views/format.ts'
 import type { Progress } from './progress.ts'
 import type { Session } from './session.ts'
 

@@ -1,9 +1,9 @@
 // `shardctl backup record`, `jobs` and `retire`: the deadlines by which the cluster expects each job's next backup.
 
-import { durationText } from '../archive/figures.ts'
 import { isoOf } from '../backup/snapshot.ts'
 import { AdminCalls, jsonPost } from '../restore/admin-calls.ts'
 import { columns, nodeViews } from '../views/cluster-view.ts'
+import { durationText } from '../views/format.ts'
 import { lastBackupOf } from '../views/last-backup.ts'
 import { type JobFlags, jobName, jobOf, recordBackup } from './backup-report.ts'
 import { CODE, type Session, show } from './session.ts'

@@ -11,6 +11,8 @@ import { nodesOf, placesOf } from '../../server/shardmaster/config.ts'
 import type { Change } from '../../server/shardmaster/operation.ts'
 import { isRestoring, RESTORE_IN_PROGRESS } from '../../server/shardmaster/restore.ts'
 import { ranges } from '../../server/telemetry/logs/move-lines.ts'
+import { recoveryNotes } from '../recovery/recovery-text.ts'
+import { movesUnderWay } from '../views/active-moves.ts'
 import { cancellationText, replicaChanges } from '../views/change-details.ts'
 import {
   bytesComing,
@@ -21,8 +23,6 @@ import {
   progressOf,
   statusTable,
 } from '../views/cluster-view.ts'
-import { recoveryNotes } from '../views/recovery-text.ts'
-import { movesUnderWay } from '../views/under-way.ts'
 import { upgradeLine } from '../views/upgrade-text.ts'
 import { checkJoin } from './join-check.ts'
 import { Patience } from './patience.ts'

@@ -8,8 +8,8 @@ import {
   survivalOf,
   survivalText,
 } from '../../server/shardmaster/survival.ts'
+import { keptText, type Removal, replacedBy, withReplica } from '../membership/undo-replace.ts'
 import { membersOf, nodeViews } from '../views/cluster-view.ts'
-import { keptText, type Removal, replacedBy, withReplica } from '../views/undo-replace.ts'
 import { warn } from './confirmation.ts'
 import { CODE, type Session, show } from './session.ts'
 import { standingOf } from './standing.ts'

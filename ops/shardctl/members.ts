@@ -5,6 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { placesOf, ShardglassError } from '../../server/client/clerk.ts'
 import { parseBaseUrl } from '../../server/shardmaster/base-url.ts'
 import { quorumWarning, survivalText } from '../../server/shardmaster/survival.ts'
+import { withReplica } from '../membership/undo-replace.ts'
 import {
   bytesComing,
   isKept,
@@ -15,7 +16,6 @@ import {
   slotOf,
   votersOf,
 } from '../views/cluster-view.ts'
-import { withReplica } from '../views/undo-replace.ts'
 import { type ChangeFlags, change } from './config.ts'
 import { confirm, warn } from './confirmation.ts'
 import { keepingReplaced, planMembers, survivalIn } from './member-plan.ts'

@@ -2,12 +2,12 @@
 
 import { escaped } from '../../server/process/log.ts'
 import { versionText } from '../../server/process/version.ts'
-import { bytesText, plural } from '../archive/figures.ts'
 import { verdictText } from '../health/verdict-text.ts'
 import { Bundle, type MissingPart } from '../report/bundle.ts'
 import { addArchive, addNodes } from '../report/processes.ts'
 import { redactConfigurations } from '../report/redaction.ts'
 import type { TraceSelection } from '../report/traces.ts'
+import { bytesText, plural } from '../views/format.ts'
 import { healthOf } from './health.ts'
 import { buildFile } from './output-file.ts'
 import { Progress } from './progress.ts'

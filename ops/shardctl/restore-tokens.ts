@@ -2,11 +2,11 @@
 
 import { mergeTokens, type TokenEntry } from '../../server/base/tokens.ts'
 import { ShardglassError } from '../../server/client/clerk.ts'
-import { plural } from '../archive/figures.ts'
 import type { Snapshot } from '../backup/snapshot.ts'
 import type { HttpTarget } from '../restore/http-target.ts'
 import { RestoreError } from '../restore/target.ts'
 import { batchesOf, planTokens, type TokenPlan } from '../restore/tokens.ts'
+import { plural } from '../views/format.ts'
 import type { Session } from './session.ts'
 
 /** `warn` is told before anything is changed. */

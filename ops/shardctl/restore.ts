@@ -2,7 +2,6 @@
 
 import { ShardglassError } from '../../server/client/clerk.ts'
 import { isRestoring } from '../../server/shardmaster/restore.ts'
-import { durationText, plural } from '../archive/figures.ts'
 import { isNamedBy } from '../backup/lineage.ts'
 import { clusterText } from '../backup/origin.ts'
 import { RateLimit } from '../backup/rate-limit.ts'
@@ -18,6 +17,7 @@ import {
   restoreCluster,
   statusesIn,
 } from '../restore/whole-cluster.ts'
+import { durationText, plural } from '../views/format.ts'
 import { skewText } from './backup-job.ts'
 import {
   backupJson,

@@ -2,7 +2,7 @@
 // newest instance of that group.
 
 import type { ArchiveClient } from '../archive/client.ts'
-import { bytesText, durationText, timeText } from '../archive/figures.ts'
+import { bytesText, durationText, timeText } from './format.ts'
 
 export async function absentInstance(
   archive: ArchiveClient,

@@ -5,8 +5,8 @@ import type {
   ClassRetention,
   RetentionClass,
 } from '../../server/telemetry/otlp/archive-responses.ts'
-import { bytesText, durationText, timeText } from '../archive/figures.ts'
 import { columns } from './cluster-view.ts'
+import { bytesText, durationText, timeText } from './format.ts'
 
 export type RetentionRow = ClassRetention & {
   readonly contents: string

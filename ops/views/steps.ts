@@ -2,7 +2,7 @@
 
 import type { ArchivedSpan } from '../../server/telemetry/otlp/archive-responses.ts'
 import { ATTR, EVENT, SPAN } from '../../server/telemetry/otlp/span-model.ts'
-import { bytesText, durationText, plural } from '../archive/figures.ts'
+import { bytesText, durationText, plural } from './format.ts'
 
 export type Step = {
   /** µs since 1970. */

@@ -8,7 +8,7 @@ import type {
   RequestAnswer,
 } from '../../server/telemetry/otlp/archive-responses.ts'
 import { ATTR, EVENT, SPAN } from '../../server/telemetry/otlp/span-model.ts'
-import { bytesText, durationText, plural, timeText } from '../archive/figures.ts'
+import { bytesText, durationText, plural, timeText } from './format.ts'
 import { acceptanceStep, instanceSteps, stepsOf } from './steps.ts'
 import { waterfall } from './waterfall.ts'
 

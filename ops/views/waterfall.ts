@@ -2,7 +2,7 @@
 // description and a bar.
 
 import { escaped } from '../../server/process/log.ts'
-import { durationText } from '../archive/figures.ts'
+import { durationText } from './format.ts'
 import type { Step } from './steps.ts'
 
 const WIDTH_MIN = 72

@@ -40,7 +40,7 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'leaver-missed-by-recover',
-    file: 'ops/views/recovery-preview.ts',
+    file: 'ops/recovery/recovery-preview.ts',
     find: 'if (reachable * 2 <=',
     replace: 'if (peers.length * 2 <=',
     by: { file: 'test/ops/shardctl/members.test.ts', test: 'not taken for lost' },

@@ -44,7 +44,7 @@ export const OPERATOR_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'operator-preview-hides-a-loss',
-    file: 'ops/views/shard-fates.ts',
+    file: 'ops/recovery/shard-outcomes.ts',
     find: "? 'waiting' : 'lost'",
     replace: "? 'waiting' : 'dropped'",
     by: seed(165),

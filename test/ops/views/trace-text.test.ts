@@ -1,9 +1,9 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { bytesText, durationText, timeText } from '../../../ops/archive/figures.ts'
 import { archivedSpan, handoffLine, instanceLine } from '../../../ops/archive/lines.ts'
 import { ProtobufDecoder } from '../../../ops/archive/otlp-protobuf.ts'
 import { pauseOf } from '../../../ops/archive/pause.ts'
+import { bytesText, durationText, timeText } from '../../../ops/views/format.ts'
 import {
   handoffText,
   instanceText,

@@ -1,7 +1,7 @@
 // `shardctl recover`, with the product's preview, guards and decision. The operator switches off what the preview
 // names, and the ledger tolerates the loss that it names.
 
-import { previewRecovery, type RecoveryPreview } from '../../../ops/views/recovery-preview.ts'
+import { previewRecovery, type RecoveryPreview } from '../../../ops/recovery/recovery-preview.ts'
 import { HISTORY_MAX } from '../../../server/base/limits.ts'
 import { requestRecovery } from '../../../server/runtime/recovery-request.ts'
 import { dataKey } from '../../../server/shardkv/keyspace.ts'

@@ -1,6 +1,6 @@
 // The remedies of docs/on-call/recovery.md, each applied where its symptom shows.
 
-import { lostIn } from '../../../ops/views/group-recovery.ts'
+import { lostIn } from '../../../ops/recovery/group-recovery.ts'
 import type { HeldShard, NodeStatus } from '../../../ops/views/node-status.ts'
 import { gidsOf } from '../../../server/shardmaster/change.ts'
 import { type Config, placesOf } from '../../../server/shardmaster/config.ts'

@@ -1,6 +1,6 @@
 // DirectedShards in which a group can lose the end of its log and be recovered from what is left.
 
-import { shardFates } from '../../../ops/views/shard-fates.ts'
+import { shardFates } from '../../../ops/recovery/shard-outcomes.ts'
 import { RULES } from '../../../server/base/rules.ts'
 import { createReplica } from '../../../server/replica/replica.ts'
 import { ShardkvMachine } from '../../../server/shardkv/machine.ts'

@@ -1,8 +1,8 @@
 // Handoffs in progress, as reported by the groups' leaders. The archive cannot list them, because
 // it receives a handoff's span only when the handoff ends.
 
-import { bytesText, plural } from '../archive/figures.ts'
 import type { NodeView } from './cluster-view.ts'
+import { bytesText, plural } from './format.ts'
 import type { NodeStatus } from './node-status.ts'
 
 export type UnderWay = {

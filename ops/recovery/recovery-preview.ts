@@ -4,9 +4,9 @@
 import type { ConfigView } from '../../server/client/config-decode.ts'
 import { isSupersededBy } from '../../server/paxos/forced-recovery.ts'
 import { standingOf } from '../shardctl/standing.ts'
-import type { NodeView } from './cluster-view.ts'
-import type { NodeStatus } from './node-status.ts'
-import { type ShardFates, shardFates } from './shard-fates.ts'
+import type { NodeView } from '../views/cluster-view.ts'
+import type { NodeStatus } from '../views/node-status.ts'
+import { type ShardFates, shardFates } from './shard-outcomes.ts'
 
 export type Survivor = {
   readonly url: string

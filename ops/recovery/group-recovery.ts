@@ -10,9 +10,9 @@ import { errorOf, readProblem } from '../../server/client/problem.ts'
 import type { ShardmasterClient } from '../../server/client/shardmaster-client.ts'
 import { nodesOf, placesOf } from '../../server/shardmaster/config.ts'
 import { RETRY_HINT } from '../../server/shardmaster/recovery-guard.ts'
-import type { NodeView } from './cluster-view.ts'
-import { nodeViews } from './cluster-view.ts'
-import type { NodeStatus } from './node-status.ts'
+import type { NodeView } from '../views/cluster-view.ts'
+import { nodeViews } from '../views/cluster-view.ts'
+import type { NodeStatus } from '../views/node-status.ts'
 import type { RunOptions } from './procedure.ts'
 import {
   previewRecovery,

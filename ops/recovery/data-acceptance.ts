@@ -7,13 +7,13 @@ import { ShardglassError } from '../../server/client/problem.ts'
 import { nodesOf, placesOf } from '../../server/shardmaster/config.ts'
 import { RETRY_HINT } from '../../server/shardmaster/recovery-guard.ts'
 import { ranges } from '../../server/telemetry/logs/move-lines.ts'
-import { leaderOf, nodeViews } from './cluster-view.ts'
+import { leaderOf, nodeViews } from '../views/cluster-view.ts'
+import type { NodeStatus } from '../views/node-status.ts'
 import { type ClusterAccess, lostShards, poll } from './group-recovery.ts'
-import type { NodeStatus } from './node-status.ts'
 import type { Procedure, ProcedureResult, RunOptions } from './procedure.ts'
 import type { RecoveryRefusal } from './recovery-preview.ts'
 import { reopenHint } from './recovery-text.ts'
-import { type ShardFates, shardFates } from './shard-fates.ts'
+import { type ShardFates, shardFates } from './shard-outcomes.ts'
 
 type Target = {
   readonly gid: number

@@ -3,7 +3,7 @@
 
 import type { RebuildPlan } from '../../server/shardmaster/rebuild/messages.ts'
 import { ranges } from '../../server/telemetry/logs/move-lines.ts'
-import { nodeViews } from './cluster-view.ts'
+import { nodeViews } from '../views/cluster-view.ts'
 import {
   type ClusterAccess,
   confirmGroupRecovery,

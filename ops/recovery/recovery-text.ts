@@ -1,7 +1,7 @@
 // The preview and the result of a forced recovery in words, for shardctl and the dashboard.
 
 import { ranges } from '../../server/telemetry/logs/move-lines.ts'
-import type { NodeView } from './cluster-view.ts'
+import type { NodeView } from '../views/cluster-view.ts'
 import { lostIn, type RecoveryResult } from './group-recovery.ts'
 import type { RecoveryPreview } from './recovery-preview.ts'
 

@@ -4,7 +4,7 @@
 
 import { isRecord } from '../../server/base/json.ts'
 import type { ConfigView } from '../../server/client/config-decode.ts'
-import type { HeldShard, NodeStatus } from './node-status.ts'
+import type { HeldShard, NodeStatus } from '../views/node-status.ts'
 
 export type ShardFates = {
   /**

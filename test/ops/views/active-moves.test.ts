@@ -1,7 +1,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { movesUnderWay, underWayText } from '../../../ops/views/active-moves.ts'
 import type { NodeView } from '../../../ops/views/cluster-view.ts'
-import { movesUnderWay, underWayText } from '../../../ops/views/under-way.ts'
 import { statusWith } from '../../support/dashboard/node-views.ts'
 
 const test = suite('moves under way')
