@@ -2,7 +2,7 @@
 // --help.
 
 import { createShardkvApp } from '../server/http/app.ts'
-import { createGateway, KeyPlaces } from '../server/http/routes/kv-replies.ts'
+import { createGateway, KeyLocations } from '../server/http/routes/kv-replies.ts'
 import {
   type Duty,
   type Life,
@@ -54,7 +54,7 @@ async function start(life: Life): Promise<Running> {
   })
   const config = () => machine.config()
   const shardCount = () => config()?.shards.length ?? 0
-  const places = new KeyPlaces(config)
+  const places = new KeyLocations(config)
   const addresses = new Addresses({ cluster, gid, peers, shardmasters, config })
   const node = await startNode<ShardkvRequest, ShardkvReply>(
     {

@@ -1,7 +1,7 @@
 // `GET /metrics` of the dashboard: the prober's results and the recorder's state.
 
 import { type Auth, type Caller, roleProblem } from '../../server/http/gate/auth.ts'
-import { problem, problemAnswer } from '../../server/http/gate/problem.ts'
+import { problem, problemResponse } from '../../server/http/gate/problem.ts'
 import {
   CONTENT_TYPES,
   createRegistry,
@@ -57,7 +57,7 @@ export async function metricsResponse(
       headers: { 'content-type': CONTENT_TYPES.text },
     })
   }
-  const { status, headers, body } = problemAnswer(refusal, false)
+  const { status, headers, body } = problemResponse(refusal, false)
   const response = new Response(body, { status })
   for (let index = 0; index < headers.length; index += 2) {
     response.headers.set(headers[index] ?? '', headers[index + 1] ?? '')

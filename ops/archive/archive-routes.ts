@@ -1,9 +1,9 @@
 // The HTTP API of the archive, behind the same gate as that of every node.
 
 import { PEER_GRANT } from '../../server/http/app.ts'
-import type { Answer, Exchange } from '../../server/http/exchange.ts'
+import type { Exchange, HttpResponse } from '../../server/http/exchange.ts'
 import { isProblem, type Problem, problem, statusOf } from '../../server/http/gate/problem.ts'
-import { jsonAnswer, type Route } from '../../server/http/route.ts'
+import { jsonResponse, type Route } from '../../server/http/route.ts'
 import { BODY_BYTES_MAX } from '../../server/telemetry/otlp/otlp-span.ts'
 import { AUDIT_STAMP_HEADER } from '../../server/telemetry/otlp/span-model.ts'
 import type { Archive, StoreResult } from './archive.ts'
@@ -48,7 +48,7 @@ function exportRoute(options: ArchiveRoutesOptions): Route {
     isForPeers: true,
     isHot: true,
     doc: EXPORT_DOC,
-    problemAnswer: statusOfOtlp,
+    problemResponse: statusOfOtlp,
     handle: async exchange => {
       const found = await received(options, exchange)
       options.onExport?.(isProblem(found) ? statusOf(found) : found.status)
@@ -58,7 +58,7 @@ function exportRoute(options: ArchiveRoutesOptions): Route {
 }
 
 /** As OTLP wants errors; null where the request has no type that it knows. */
-function statusOfOtlp(found: Problem, exchange: Exchange): Answer | null {
+function statusOfOtlp(found: Problem, exchange: Exchange): HttpResponse | null {
   const encoding = encodingOf(exchange.header('content-type') ?? '')
   if (encoding === null) return null
   const headers = [...headersOf(encoding), ...found.headers]
@@ -69,7 +69,7 @@ function statusOfOtlp(found: Problem, exchange: Exchange): Answer | null {
 async function received(
   options: ArchiveRoutesOptions,
   exchange: Exchange,
-): Promise<Answer | Problem> {
+): Promise<HttpResponse | Problem> {
   const { archive, bodyBytesMax = BODY_BYTES_MAX } = options
   const encoding = encodingOf(exchange.header('content-type') ?? '')
   if (encoding === null) {
@@ -109,7 +109,7 @@ function storeAnswer(
   result: StoreResult,
   encoding: 'json' | 'protobuf',
   stamp: string,
-): Answer | Problem {
+): HttpResponse | Problem {
   switch (result.type) {
     case 'overloaded':
       return problem('overloaded', 'too many batches are waiting to be written')
@@ -128,7 +128,7 @@ function storeAnswer(
 const READ = { method: 'GET', role: 'reader' } as const
 
 function statusRoute({ archive }: ArchiveRoutesOptions): Route {
-  const handle = () => jsonAnswer(archive.status())
+  const handle = () => jsonResponse(archive.status())
   return { ...READ, role: 'monitor', path: '/v1/archive/status', doc: STATUS_DOC, handle }
 }
 
@@ -230,10 +230,10 @@ function wholeSpanLists(options: ArchiveRoutesOptions): readonly Route[] {
 async function asked(
   { archive }: ArchiveRoutesOptions,
   question: Question | Problem,
-): Promise<Answer | Problem> {
+): Promise<HttpResponse | Problem> {
   if (question.type === 'problem') return question
   const found = await archive.ask(question)
   if (found.type === 'overloaded') return problem('overloaded', 'too many queries are queued')
   if (found.json === null) return problem('not-found', 'not found in the archive')
-  return { ...jsonAnswer(null), body: found.json }
+  return { ...jsonResponse(null), body: found.json }
 }

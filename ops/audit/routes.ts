@@ -1,7 +1,7 @@
 // The audit's part of the archive's HTTP API.
 
 import { problem } from '../../server/http/gate/problem.ts'
-import { jsonAnswer, jsonOf, type Route } from '../../server/http/route.ts'
+import { jsonOf, jsonResponse, type Route } from '../../server/http/route.ts'
 import type { AuditService } from './service.ts'
 
 export function auditRoutes(audit: AuditService): readonly Route[] {
@@ -18,7 +18,7 @@ function reportRoute(audit: AuditService): Route {
       summary: 'What the audit has checked, what it has not seen, and violations',
       responses: { 200: { description: 'the results so far', ...jsonOf('Audit') } },
     },
-    handle: () => jsonAnswer(audit.report()),
+    handle: () => jsonResponse(audit.report()),
   }
 }
 
@@ -43,7 +43,7 @@ function acknowledgeRoute(audit: AuditService): Route {
       if (!/^\d{1,15}$/.test(id)) return problem('bad-request', 'id must be a whole number')
       const violation = audit.acknowledge(Number(id), grant?.name ?? '')
       if (violation === null) return problem('not-found', `there is no violation ${id}`)
-      return jsonAnswer(violation)
+      return jsonResponse(violation)
     },
   }
 }

@@ -8,16 +8,16 @@ import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response'
 import { type Context, Hono } from 'hono'
 import { Numbering } from '../client/numbering.ts'
 import {
-  type Answer,
   type Exchange,
   type ExchangeShared,
+  type HttpResponse,
   newShared,
   type SharedOptions,
 } from './exchange.ts'
 import { DASHBOARD_GRANT, type Grant, roleProblem } from './gate/auth.ts'
 import { LANE_OUTSTANDING_MAX } from './gate/bounds.ts'
 import { preflightHeaders } from './gate/cors.ts'
-import { partProblem } from './gate/headers.ts'
+import { partialBodyProblem } from './gate/headers.ts'
 import { isProblem, type Problem, problem } from './gate/problem.ts'
 import { parseQuery, splitTarget, targetProblem } from './gate/target.ts'
 import { listenerOf } from './listener.ts'
@@ -96,33 +96,33 @@ function nodeApp(
 export function createApp(options: GateOptions, routes: readonly Route[]): HttpApp {
   const shared = newShared(options)
   const isOwnHost = ownHost(options.ownHosts ?? [])
-  const places = placesOf(routes)
+  const matchers = matchersOf(routes)
   const find: Router['find'] = ({ method, path }) => {
-    const asked = method === 'HEAD' ? 'GET' : method
-    for (const place of places) {
-      if (place.route.method === asked && leadsTo(place, path)) return place.route
+    const routeMethod = method === 'HEAD' ? 'GET' : method
+    for (const matcher of matchers) {
+      if (matcher.route.method === routeMethod && routesTo(matcher, path)) return matcher.route
     }
     return null
   }
   const serve: Router['serve'] = (exchange, route) => {
     exchange.begin(route)
     try {
-      const found =
+      const result =
         targetProblem(exchange.target, isOwnHost) ??
         (route === null
-          ? withoutRoute(shared, places, exchange)
-          : (entryProblem(shared, route, exchange) ?? route.handle(exchange)))
-      if (found === null) return
-      if (!(found instanceof Promise)) return exchange.answer(found)
-      found.then(
-        answer => exchange.answer(answer),
+          ? unmatchedResponse(shared, matchers, exchange)
+          : (admissionProblem(shared, route, exchange) ?? route.handle(exchange)))
+      if (result === null) return
+      if (!(result instanceof Promise)) return exchange.respond(result)
+      result.then(
+        response => exchange.respond(response),
         error => exchange.fail(error),
       )
     } catch (error) {
       exchange.fail(error)
     }
   }
-  const listener = listenerOf(honoOf(places, shared, serve).fetch, shared.onFault)
+  const listener = listenerOf(honoOf(matchers, shared, serve).fetch, shared.onFault)
   const endStreams = (): void => {
     shared.isClosing = true
     for (const stream of shared.traffic.streams) stream.abort()
@@ -134,7 +134,7 @@ type Env = { Bindings: HttpBindings }
 
 /** Registers the routes with Hono. Hono only routes: the exchange writes the response. */
 function honoOf(
-  places: readonly Place[],
+  matchers: readonly Matcher[],
   shared: ExchangeShared,
   serve: Router['serve'],
 ): Hono<Env> {
@@ -149,37 +149,43 @@ function honoOf(
       return RESPONSE_ALREADY_SENT
     }
   }
-  for (const { route, start, isOpen } of places) {
-    hono.on(route.method, isOpen ? `${start}*` : start, servedBy(route))
+  for (const { route, start, isPrefix } of matchers) {
+    hono.on(route.method, isPrefix ? `${start}*` : start, servedBy(route))
   }
   hono.notFound(servedBy(null))
   return hono
 }
 
 /** Matches the path `start` exactly or, if `isPrefix`, every path that begins with it. */
-type Place = { readonly route: Route; readonly start: string; readonly isOpen: boolean }
+type Matcher = { readonly route: Route; readonly start: string; readonly isPrefix: boolean }
 
 /** Exact paths come first, so that `/v1/config/watch` does not match `/v1/config/{num}`. */
-function placesOf(routes: readonly Route[]): readonly Place[] {
-  const places = routes.map(route => {
+function matchersOf(routes: readonly Route[]): readonly Matcher[] {
+  const matchers = routes.map(route => {
     const brace = route.path.indexOf('{')
-    const isOpen = brace >= 0
-    return { route, start: isOpen ? route.path.slice(0, brace) : route.path, isOpen }
+    const isPrefix = brace >= 0
+    return { route, start: isPrefix ? route.path.slice(0, brace) : route.path, isPrefix }
   })
-  return places.sort((one, other) => Number(one.isOpen) - Number(other.isOpen))
+  return matchers.sort((one, other) => Number(one.isPrefix) - Number(other.isPrefix))
 }
 
 /** Also matches a prefix without its last slash: `/v1/traces` names a nonexistent trace. */
-function leadsTo(place: Place, path: string): boolean {
-  return isAt(place, path) || (path.length < place.start.length && place.start === `${path}/`)
+function routesTo(matcher: Matcher, path: string): boolean {
+  return (
+    matches(matcher, path) || (path.length < matcher.start.length && matcher.start === `${path}/`)
+  )
 }
 
-function isAt({ start, isOpen }: Place, path: string): boolean {
-  return isOpen ? path.startsWith(start) : path === start
+function matches({ start, isPrefix }: Matcher, path: string): boolean {
+  return isPrefix ? path.startsWith(start) : path === start
 }
 
 /** Returns why the request is rejected, or null after setting the exchange's grant and query. */
-function entryProblem(shared: ExchangeShared, route: Route, exchange: Exchange): Problem | null {
+function admissionProblem(
+  shared: ExchangeShared,
+  route: Route,
+  exchange: Exchange,
+): Problem | null {
   const foreign = exchange.mayChange ? originProblem(shared, exchange) : null
   if (foreign !== null) return foreign
   const grant = grantFor(shared, route, exchange)
@@ -188,7 +194,7 @@ function entryProblem(shared: ExchangeShared, route: Route, exchange: Exchange):
   if (isProblem(query)) return query
   exchange.grant = grant
   exchange.query = query
-  return exchange.mayChange ? partProblem(exchange) : null
+  return exchange.mayChange ? partialBodyProblem(exchange) : null
 }
 
 export const PEER_GRANT: Grant = { name: 'peer', role: 'reader', keyPrefix: '' }
@@ -224,35 +230,35 @@ function originProblem({ cors }: ExchangeShared, exchange: Exchange): Problem | 
 }
 
 /** Responds to a request that matches no route: an OPTIONS response, 405 or 404. */
-function withoutRoute(
+function unmatchedResponse(
   { cors }: ExchangeShared,
-  places: readonly Place[],
+  matchers: readonly Matcher[],
   exchange: Exchange,
-): Answer | Problem {
+): HttpResponse | Problem {
   const { method, path } = exchange
-  const isAsking = method === 'OPTIONS'
-  const allow = isAsking && path === '/' ? methodsOf(places) : methodsAt(places, path)
-  if (isAsking && allow !== '') {
+  const isOptions = method === 'OPTIONS'
+  const allow = isOptions && path === '/' ? methodsOf(matchers) : methodsAt(matchers, path)
+  if (isOptions && allow !== '') {
     const origin = exchange.header('origin')
-    const isForPage = origin !== undefined && cors.allows(origin)
-    const headers = ['Allow', allow, ...(isForPage ? preflightHeaders(exchange, allow) : [])]
+    const isPreflight = origin !== undefined && cors.allows(origin)
+    const headers = ['Allow', allow, ...(isPreflight ? preflightHeaders(exchange, allow) : [])]
     return { status: 204, headers, body: null }
   }
   if (allow !== '') {
     return problem('method-not-allowed', `allowed here: ${allow}`, { headers: ['Allow', allow] })
   }
-  const isOneSlashOff = path.endsWith('/') && methodsAt(places, path.slice(0, -1)) !== ''
+  const isOneSlashOff = path.endsWith('/') && methodsAt(matchers, path.slice(0, -1)) !== ''
   const hint = isOneSlashOff ? ': leave out the slash at the end' : ''
   return problem('not-found', `there is no such resource${hint}`)
 }
 
-function methodsAt(places: readonly Place[], path: string): string {
-  return methodsOf(places.filter(place => isAt(place, path)))
+function methodsAt(matchers: readonly Matcher[], path: string): string {
+  return methodsOf(matchers.filter(matcher => matches(matcher, path)))
 }
 
 /** Formats the methods for an `Allow` header; '' if there are none. */
-function methodsOf(places: readonly Place[]): string {
-  const methods = new Set<string>(places.map(({ route }) => route.method))
+function methodsOf(matchers: readonly Matcher[]): string {
+  const methods = new Set<string>(matchers.map(({ route }) => route.method))
   if (methods.has('GET')) methods.add('HEAD')
   if (methods.size > 0) methods.add('OPTIONS')
   return [...methods].join(', ')

@@ -5,7 +5,7 @@
 import { STATUS_CODES } from 'node:http'
 import { parseRetried, RETRIED_HEADER } from '../client/retry-report.ts'
 import { type Auth, type Caller, type Grant, roleProblem } from './gate/auth.ts'
-import { ANSWER_TIMEOUT_MS, BODIES_BYTES_MAX } from './gate/bounds.ts'
+import { BODIES_BYTES_MAX, RESPONSE_TIMEOUT_MS } from './gate/bounds.ts'
 import { Cors } from './gate/cors.ts'
 import { traceParentOf, traceStateOf } from './gate/headers.ts'
 import {
@@ -13,14 +13,14 @@ import {
   type Problem,
   type ProblemCode,
   problem,
-  problemAnswer,
+  problemResponse,
 } from './gate/problem.ts'
 import { NO_QUERY, type Query, splitTarget } from './gate/target.ts'
-import type { RequestTrace, Told } from './request-trace.ts'
+import type { RequestSummary, RequestTrace } from './request-trace.ts'
 import type { Route } from './route.ts'
 import { type RequestOp, Traffic } from './traffic.ts'
 
-export type Answer = {
+export type HttpResponse = {
   readonly status: number
   /** Precomputed headers, written before `headers`. */
   readonly common?: HeaderBlock
@@ -68,7 +68,7 @@ export abstract class Exchange implements Caller {
   op: RequestOp = 'other'
   /** When the request began and when its body was complete, in ms of `performance.now()`. */
   startedAt = 0
-  protected wholeAt = 0
+  protected bodyReadAt = 0
   /** Bytes of the request body that count against BODIES_BYTES_MAX until the response. */
   heldBytes = 0
   protected readonly shared: ExchangeShared
@@ -92,7 +92,7 @@ export abstract class Exchange implements Caller {
    */
   abstract readBody(bytesMax: number, done: (body: Buffer | Problem) => void): void
   /** Writes the response to the client. Called exactly once. */
-  protected abstract send(answer: Answer): void
+  protected abstract send(response: HttpResponse): void
 
   get authorization(): string | undefined {
     return this.header('authorization')
@@ -108,28 +108,30 @@ export abstract class Exchange implements Caller {
     this.route = route
     this.op = route?.op ?? 'other'
     this.startedAt = performance.now()
-    this.wholeAt = this.startedAt
+    this.bodyReadAt = this.startedAt
     this.isCounted = true
     this.shared.traffic.begun += 1
   }
 
   /** Sends the response, adding CORS headers. Must be called exactly once. */
-  answer(found: Answer | Problem): void {
-    const answer = 'code' in found ? this.answerOf(found) : found
+  respond(result: HttpResponse | Problem): void {
+    const response = 'code' in result ? this.responseOf(result) : result
     const origin = this.header('origin')
     const { cors } = this.shared
-    if (origin === undefined || !cors.allows(origin)) return this.send(answer)
-    this.send({ ...answer, headers: [...answer.headers, ...cors.headersFor(origin)] })
+    if (origin === undefined || !cors.allows(origin)) return this.send(response)
+    this.send({ ...response, headers: [...response.headers, ...cors.headersFor(origin)] })
   }
 
-  private answerOf(found: Problem): Answer {
+  private responseOf(result: Problem): HttpResponse {
     const hasKey = this.mayChange && this.header('idempotency-key') !== undefined
-    const shown = hasKey ? forAttempt(found) : found
-    return this.route?.problemAnswer?.(shown, this) ?? problemAnswer(shown, this.mayChange)
+    const reported = hasKey ? forAttempt(result) : result
+    return (
+      this.route?.problemResponse?.(reported, this) ?? problemResponse(reported, this.mayChange)
+    )
   }
 
   /** Runs a handler's callback, and turns an exception into a 500 response. */
-  attempt(work: () => void): void {
+  guard(work: () => void): void {
     try {
       work()
     } catch (error) {
@@ -139,7 +141,7 @@ export abstract class Exchange implements Caller {
 
   fail(error: unknown): void {
     this.shared.onFault(error)
-    this.answer(FAULT)
+    this.respond(FAULT)
   }
 
   /**
@@ -147,22 +149,28 @@ export abstract class Exchange implements Caller {
    * request's span if the span is kept, otherwise those received. `summarize` is called only for
    * kept requests and for retries. `isAlways` forces the span to be kept.
    */
-  traced(isFailed: boolean, tell: () => Told, isAlways = false): readonly string[] {
+  traced(isFailed: boolean, summarize: () => RequestSummary, isAlways = false): readonly string[] {
     const { trace } = this.shared
-    const { wholeAt: startedAt } = this
-    const came = traceParentOf(this)
-    let traceParent = came
+    const { bodyReadAt: startedAt } = this
+    const incomingParent = traceParentOf(this)
+    let traceParent = incomingParent
     if (trace) {
       const now = performance.now()
       const report = this.header(RETRIED_HEADER)
       const retried = report === undefined ? null : parseRetried(report)
       const isKept =
         isAlways ||
-        trace.isKept(startedAt, now, isFailed, came) ||
-        (retried !== null && trace.isRetryKept(now - startedAt + retried.waitedMs, now, tell()))
+        trace.isKept(startedAt, now, isFailed, incomingParent) ||
+        (retried !== null &&
+          trace.isRetryKept(now - startedAt + retried.waitedMs, now, summarize()))
       if (isKept) {
-        const request = { startedAt, traceParent: came, traceState: traceStateOf(this), isFailed }
-        traceParent = trace.keep({ ...tell(), ...request, retried })
+        const request = {
+          startedAt,
+          traceParent: incomingParent,
+          traceState: traceStateOf(this),
+          isFailed,
+        }
+        traceParent = trace.keep({ ...summarize(), ...request, retried })
       }
     }
     if (traceParent === null) return NO_HEADERS
@@ -176,9 +184,11 @@ export abstract class Exchange implements Caller {
     const { grant, shared } = this
     if (grant === null) return true
     if (this.route?.isForPeers === true && shared.auth.isPeer(this)) return true
-    const found = shared.auth.authenticate(this)
+    const result = shared.auth.authenticate(this)
     return (
-      !('code' in found) && found.keyPrefix === grant.keyPrefix && !roleProblem(found, grant.role)
+      !('code' in result) &&
+      result.keyPrefix === grant.keyPrefix &&
+      !roleProblem(result, grant.role)
     )
   }
 
@@ -189,28 +199,28 @@ export abstract class Exchange implements Caller {
     return problem('overloaded', 'too many bodies are being received')
   }
 
-  protected hold(bytes: number): void {
+  protected chargeBody(bytes: number): void {
     this.heldBytes += bytes
     this.shared.bodyBytes += bytes
   }
 
-  protected release(): void {
+  protected releaseBody(): void {
     this.shared.bodyBytes -= this.heldBytes
     this.heldBytes = 0
   }
 
   /** Records the response in the metrics and releases the request body. */
-  protected end(answer: Answer, bytesOut: number): void {
-    if (this.isCounted) this.shared.traffic.end(this, answer, bytesOut)
+  protected end(response: HttpResponse, bytesOut: number): void {
+    if (this.isCounted) this.shared.traffic.end(this, response, bytesOut)
     this.isCounted = false
-    this.release()
+    this.releaseBody()
   }
 
   /** The client disconnected while sending the body, so there will be no response. */
-  protected leave(): void {
+  protected abandon(): void {
     if (this.isCounted) this.shared.traffic.ended += 1
     this.isCounted = false
-    this.release()
+    this.releaseBody()
   }
 }
 
@@ -226,7 +236,7 @@ export type ExchangeShared = {
   /** The server is shutting down: new streams end at once, and connections are not kept alive. */
   isClosing: boolean
   /** A connection is closed if its client does not read the response for this long. */
-  readonly answerTimeoutMs: number
+  readonly responseTimeoutMs: number
   /** Total size of the bodies of requests in flight. */
   bodyBytes: number
 }
@@ -238,14 +248,14 @@ export type SharedOptions = Pick<ExchangeShared, 'auth' | 'onFault'> & {
   /** The counters to update. Default: new ones that nothing reads. */
   readonly traffic?: Traffic
   /** Overrides RESPONSE_TIMEOUT_MS, for tests. */
-  readonly answerTimeoutMs?: number
+  readonly responseTimeoutMs?: number
 }
 
 export function newShared(options: SharedOptions): ExchangeShared {
   const { auth, onFault, corsOrigins = [], trace, traffic = new Traffic() } = options
-  const { answerTimeoutMs = ANSWER_TIMEOUT_MS } = options
+  const { responseTimeoutMs = RESPONSE_TIMEOUT_MS } = options
   return {
-    ...{ auth, onFault, cors: new Cors(corsOrigins), trace, traffic, answerTimeoutMs },
+    ...{ auth, onFault, cors: new Cors(corsOrigins), trace, traffic, responseTimeoutMs },
     ...{ isClosing: false, bodyBytes: 0 },
   }
 }
@@ -268,18 +278,18 @@ export function headerLines(list: readonly string[]): string {
 }
 
 /** Formats a complete error response for a bare socket that is closed afterwards. */
-export function problemText(found: Problem): string {
-  const { status, headers, body } = problemAnswer(found, true)
+export function problemText(result: Problem): string {
+  const { status, headers, body } = problemResponse(result, true)
   const last = ['Content-Length', String(Buffer.byteLength(body)), 'Connection', 'close']
   return `${statusLine(status)}${headerLines([...headers, ...last])}\r\n${body}`
 }
 
 /** Returns all headers of a response as a new list. */
-export function headersOf({ headers, common }: Answer): string[] {
+export function headersOf({ headers, common }: HttpResponse): string[] {
   return common === undefined ? headers.slice() : [...common.list, ...headers]
 }
 
-export function isEventStream(body: Answer['body']): body is EventStream {
+export function isEventStream(body: HttpResponse['body']): body is EventStream {
   return typeof body === 'object' && body !== null && 'events' in body
 }
 

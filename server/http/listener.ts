@@ -2,7 +2,7 @@
 
 import type { RequestListener } from 'node:http'
 import { getRequestListener, RequestError } from '@hono/node-server'
-import { problem, problemAnswer } from './gate/problem.ts'
+import { problem, problemResponse } from './gate/problem.ts'
 
 /** `fetch` is the `fetch` function of a Hono app. */
 export function listenerOf(
@@ -16,19 +16,19 @@ export function listenerOf(
     autoCleanupIncoming: false,
     // Used only to build the URL of a request without a Host header.
     hostname: 'localhost',
-    errorHandler: error => refused(error, onFault),
+    errorHandler: error => errorResponse(error, onFault),
   })
   return (incoming, outgoing) => void serve(incoming, outgoing).catch(onFault)
 }
 
 /** Returns 400 if the target or Host does not form a URL, and 500 for any other error. */
-function refused(error: unknown, onFault: (error: unknown) => void): Response {
-  const isRefusal = error instanceof RequestError
-  if (!isRefusal) onFault(error)
-  const found = isRefusal
+function errorResponse(error: unknown, onFault: (error: unknown) => void): Response {
+  const isBadRequest = error instanceof RequestError
+  if (!isBadRequest) onFault(error)
+  const failure = isBadRequest
     ? problem('bad-request', 'the request target or the Host header is not valid')
     : problem('internal', 'an unexpected error', { outcome: 'unknown' })
-  const { status, headers, body } = problemAnswer(found, true)
+  const { status, headers, body } = problemResponse(failure, true)
   const pairs: [string, string][] = []
   for (let index = 0; index + 1 < headers.length; index += 2) {
     pairs.push([headers[index] ?? '', headers[index + 1] ?? ''])

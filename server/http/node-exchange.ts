@@ -2,12 +2,12 @@
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import {
-  type Answer,
   byteLength,
   EMPTY,
   type EventStream,
   Exchange,
   type ExchangeShared,
+  type HttpResponse,
   headersOf,
   isEventStream,
 } from './exchange.ts'
@@ -43,45 +43,45 @@ export class NodeExchange extends Exchange {
     const { incoming } = this
     if (hasNoBody(incoming)) return done(EMPTY)
     const declared = Number(incoming.headers['content-length'] ?? 0)
-    const refusal = this.bodyProblem(declared, bytesMax)
-    if (refusal !== null) return this.refuse(refusal, done)
+    const rejection = this.bodyProblem(declared, bytesMax)
+    if (rejection !== null) return this.reject(rejection, done)
     // If no 100 Continue is sent, Node closes the connection after the response, as it must.
     if (incoming.headers.expect !== undefined) this.outgoing.writeContinue()
     const chunks: Buffer[] = []
     let length = 0
     const onData = (chunk: Buffer): void => {
       length += chunk.length
-      this.hold(chunk.length)
+      this.chargeBody(chunk.length)
       const late = this.bodyProblem(length, bytesMax)
       if (late === null) {
         chunks.push(chunk)
         return
       }
       incoming.off('data', onData).off('end', onEnd)
-      this.release()
-      this.refuse(late, done)
+      this.releaseBody()
+      this.reject(late, done)
     }
     const onEnd = (): void => {
-      this.wholeAt = performance.now()
-      this.attempt(() => done(joined(chunks, length)))
+      this.bodyReadAt = performance.now()
+      this.guard(() => done(joined(chunks, length)))
     }
     incoming.on('data', onData).on('end', onEnd)
     incoming.on('error', ignored).on('close', () => {
-      if (!incoming.complete) this.leave()
+      if (!incoming.complete) this.abandon()
     })
   }
 
-  protected send(answer: Answer): void {
+  protected send(response: HttpResponse): void {
     const { outgoing } = this
-    const { status, body } = answer
+    const { status, body } = response
     const length = isEventStream(body) ? 0 : byteLength(body)
-    this.end(answer, length)
+    this.end(response, length)
     if (outgoing.destroyed || outgoing.headersSent) return
     if (isEventStream(body)) {
-      this.stream(answer, body)
+      this.stream(response, body)
       return
     }
-    const fields = headersOf(answer)
+    const fields = headersOf(response)
     if (body !== null) fields.push('Content-Length', String(length))
     else if (status !== 204 && status !== 304) fields.push('Content-Length', '0')
     if (this.shared.isClosing) outgoing.shouldKeepAlive = false
@@ -93,10 +93,10 @@ export class NodeExchange extends Exchange {
       if (this.incoming.headers.expect !== undefined) endSoon(outgoing)
     } else if (body === null) outgoing.end()
     else outgoing.end(body) // Node omits the body for HEAD
-    if (outgoing.writableLength > 0) cutWhenUnread(outgoing, this.shared.answerTimeoutMs)
+    if (outgoing.writableLength > 0) closeIfUnread(outgoing, this.shared.responseTimeoutMs)
   }
 
-  private stream(answer: Answer, stream: EventStream): void {
+  private stream(response: HttpResponse, stream: EventStream): void {
     const { outgoing, shared } = this
     const control = new AbortController()
     shared.traffic.streams.add(control)
@@ -105,10 +105,10 @@ export class NodeExchange extends Exchange {
       if (!this.isStillGranted()) outgoing.destroy()
     })
     outgoing.on('close', () => control.abort())
-    outgoing.writeHead(answer.status, headersOf(answer))
+    outgoing.writeHead(response.status, headersOf(response))
     outgoing.flushHeaders()
     if (this.method === 'HEAD' || shared.isClosing) control.abort()
-    pump(outgoing, stream.events(control.signal), shared.answerTimeoutMs, () =>
+    pump(outgoing, stream.events(control.signal), shared.responseTimeoutMs, () =>
       this.isStillGranted(),
     )
       .catch(error => outgoing.destroy(error))
@@ -120,9 +120,9 @@ export class NodeExchange extends Exchange {
       })
   }
 
-  private refuse(refusal: Problem, done: (body: Problem) => void): void {
+  private reject(rejection: Problem, done: (body: Problem) => void): void {
     this.dropBody(() => {})
-    this.attempt(() => done(refusal))
+    this.guard(() => done(rejection))
   }
 
   /**
@@ -163,7 +163,7 @@ async function pump(
     if (!isGranted()) throw new Error('its token has been revoked or changed')
     if (outgoing.write(event)) continue
     await new Promise<void>(resolve => {
-      const stopTimer = cutWhenUnread(outgoing, unreadMs)
+      const stopTimer = closeIfUnread(outgoing, unreadMs)
       const end = (): void => {
         stopTimer()
         outgoing.off('drain', end).off('close', end)
@@ -175,7 +175,7 @@ async function pump(
 }
 
 /** Closes the connection of a client that stops reading. Returns a function that cancels this. */
-function cutWhenUnread(outgoing: ServerResponse, unreadMs: number): () => void {
+function closeIfUnread(outgoing: ServerResponse, unreadMs: number): () => void {
   const timer = setTimeout(() => outgoing.destroy(), unreadMs)
   const stop = (): void => {
     clearTimeout(timer)

@@ -5,7 +5,7 @@ import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:
 import type { Duplex } from 'node:stream'
 import { MESSAGE_BYTES_MAX } from '../base/limits.ts'
 import { type ExchangeShared, problemText } from './exchange.ts'
-import { type Problem, problem, problemAnswer } from './gate/problem.ts'
+import { type Problem, problem, problemResponse } from './gate/problem.ts'
 import { NodeExchange } from './node-exchange.ts'
 import { peerCertificateProblem } from './tls-listener.ts'
 
@@ -16,7 +16,7 @@ const CHANNEL_PATH = '/peer/channel'
 const CHANNEL_PROTOCOL = 'shardglass-peer'
 const TYPE = /^[A-Za-z]{1,40}$/
 
-export type PeerAnswer = {
+export type PeerResponse = {
   readonly status: number
   /** Headers in addition to the default Content-Type. */
   readonly headers?: Readonly<Record<string, string>>
@@ -28,14 +28,14 @@ export type PeerHandlers = {
     type: string,
     headers: IncomingHttpHeaders,
     body: Buffer,
-  ) => Promise<PeerAnswer>
+  ) => Promise<PeerResponse>
   /** Reports a request that was rejected for a missing or wrong peer token or certificate. */
-  readonly onPeerRefused?: (request: IncomingMessage, refusal: Problem) => void
+  readonly onPeerRejected?: (request: IncomingMessage, rejection: Problem) => void
   /** Takes ownership of the socket, and must eventually close it. */
   readonly onUpgrade: (request: IncomingMessage, socket: Duplex, head: Buffer) => void
 }
 
-export type PeerDoor = { readonly handlers: PeerHandlers; readonly shared: ExchangeShared }
+export type PeerEndpoint = { readonly handlers: PeerHandlers; readonly shared: ExchangeShared }
 
 export function isChannelRequest(request: IncomingMessage): boolean {
   const protocol = request.headers.upgrade?.toLowerCase()
@@ -43,36 +43,36 @@ export function isChannelRequest(request: IncomingMessage): boolean {
 }
 
 /** Checks the peer's certificate and token. Returns null if both are valid. */
-function peerProblem({ handlers, shared }: PeerDoor, request: IncomingMessage): Problem | null {
+function peerProblem({ handlers, shared }: PeerEndpoint, request: IncomingMessage): Problem | null {
   const { authorization } = request.headers
   const remoteAddress = request.socket.remoteAddress ?? ''
-  const refusal =
+  const rejection =
     peerCertificateProblem(request.socket) ??
     shared.auth.peerProblem({ authorization, remoteAddress, connection: null })
-  if (refusal !== null) handlers.onPeerRefused?.(request, refusal)
-  return refusal
+  if (rejection !== null) handlers.onPeerRejected?.(request, rejection)
+  return rejection
 }
 
 export function servePeerPost(
-  door: PeerDoor,
+  endpoint: PeerEndpoint,
   incoming: IncomingMessage,
   outgoing: ServerResponse,
 ): void {
-  const exchange = new NodeExchange({ incoming, outgoing }, door.shared)
-  const refuse = (found: Problem): void => exchange.answer(problemAnswer(found, true))
-  const refusal = peerProblem(door, incoming)
-  if (refusal !== null) return refuse(refusal)
+  const exchange = new NodeExchange({ incoming, outgoing }, endpoint.shared)
+  const reject = (failure: Problem): void => exchange.respond(problemResponse(failure, true))
+  const rejection = peerProblem(endpoint, incoming)
+  if (rejection !== null) return reject(rejection)
   const type = exchange.target.slice(PEER_PREFIX.length)
-  if (!TYPE.test(type)) return refuse(problem('not-found', 'there is no such message'))
+  if (!TYPE.test(type)) return reject(problem('not-found', 'there is no such message'))
   if (exchange.method !== 'POST') {
-    return refuse(problem('method-not-allowed', 'peers POST', { headers: ['Allow', 'POST'] }))
+    return reject(problem('method-not-allowed', 'peers POST', { headers: ['Allow', 'POST'] }))
   }
   exchange.readBody(PEER_BODY_BYTES_MAX, body => {
-    if (!Buffer.isBuffer(body)) return refuse(body)
+    if (!Buffer.isBuffer(body)) return reject(body)
     // Async, so that whatever the transport throws comes back as a rejection.
-    const passOn = async () => door.handlers.onPeerPost(type, incoming.headers, body)
+    const passOn = async () => endpoint.handlers.onPeerPost(type, incoming.headers, body)
     passOn().then(
-      answer => exchange.answer(peerAnswer(answer)),
+      response => exchange.respond(peerResponse(response)),
       error => exchange.fail(error),
     )
   })
@@ -80,25 +80,25 @@ export function servePeerPost(
 
 /** Hands the socket to the transport, or writes an error response and closes it. */
 export function servePeerUpgrade(
-  door: PeerDoor,
+  endpoint: PeerEndpoint,
   request: IncomingMessage,
   socket: Duplex,
   head: Buffer,
 ): void {
-  const refusal = peerProblem(door, request)
-  if (refusal !== null) {
-    socket.end(problemText(refusal))
+  const rejection = peerProblem(endpoint, request)
+  if (rejection !== null) {
+    socket.end(problemText(rejection))
     return
   }
   try {
-    door.handlers.onUpgrade(request, socket, head)
+    endpoint.handlers.onUpgrade(request, socket, head)
   } catch (error) {
-    door.shared.onFault(error)
+    endpoint.shared.onFault(error)
     socket.destroy()
   }
 }
 
-function peerAnswer({ status, headers = {}, body }: PeerAnswer) {
+function peerResponse({ status, headers = {}, body }: PeerResponse) {
   const isEmpty = status === 204 || body.length === 0
   const all = isEmpty ? headers : { 'content-type': 'application/json', ...headers }
   return { status, headers: Object.entries(all).flat(), body: isEmpty ? null : body }

@@ -17,7 +17,7 @@ export type Attempt = {
   readonly outcome: string
 }
 
-export type AnsweredRequest = Told & {
+export type CompletedRequest = RequestSummary & {
   /** ms of `performance.now()`. */
   readonly startedAt: number
   /** The request's W3C traceparent. */
@@ -30,7 +30,7 @@ export type AnsweredRequest = Told & {
 }
 
 /** The span attributes that a route supplies when it responds. */
-export type Told = {
+export type RequestSummary = {
   /** The operation, such as `get`, `put`, `batch` or `join`. */
   readonly op: string
   /** `ok`, or the reason for the failure. */
@@ -59,13 +59,13 @@ export interface RequestTrace {
   /** Whether to keep the span of a request that ends now. Times are ms of `performance.now()`. */
   isKept(startedAt: number, now: number, isFailed: boolean, traceParent: string | null): boolean
   /** Like `isKept` for a client's retry, judged by the duration of the client's whole call. */
-  isRetryKept(callMs: number, now: number, told: Told): boolean
+  isRetryKept(callMs: number, now: number, summary: RequestSummary): boolean
   /** Records the request's span and returns its traceparent. */
-  keep(request: AnsweredRequest): string
+  keep(request: CompletedRequest): string
 }
 
 /** The summary fields of a request that has no single key. */
-export const PLACELESS = {
+export const KEYLESS = {
   key: null,
   shard: null,
   config: null,

@@ -2,7 +2,7 @@
 // the role that it needs. The table drives the router, the 405 responses and openapi.json.
 
 import { includesRole } from '../base/tokens.ts'
-import type { Answer, Exchange } from './exchange.ts'
+import type { Exchange, HttpResponse } from './exchange.ts'
 import type { Role } from './gate/auth.ts'
 import type { Problem } from './gate/problem.ts'
 import type { RequestOp } from './traffic.ts'
@@ -88,9 +88,9 @@ export type Route = {
   /** The operation under which metrics count its requests. Default: `other`. */
   readonly op?: RequestOp
   /** Formats an error for another protocol. Returning null selects problem+json. */
-  problemAnswer?(found: Problem, exchange: Exchange): Answer | null
+  problemResponse?(failure: Problem, exchange: Exchange): HttpResponse | null
   /** Returns the response, or null if the handler calls `exchange.respond` itself. */
-  handle(exchange: Exchange): Answer | Problem | Promise<Answer | Problem> | null
+  handle(exchange: Exchange): HttpResponse | Problem | Promise<HttpResponse | Problem> | null
 }
 
 export function admits({ role: needed, isForBackups }: Route, role: Role): boolean {
@@ -110,6 +110,6 @@ export function contentHeaders(type: string): readonly string[] {
 const JSON_HEADERS = contentHeaders('application/json')
 
 /** A 200 response with an uncacheable JSON body. */
-export function jsonAnswer(value: unknown, headers: readonly string[] = []): Answer {
+export function jsonResponse(value: unknown, headers: readonly string[] = []): HttpResponse {
   return { status: 200, headers: [...JSON_HEADERS, ...headers], body: JSON.stringify(value) }
 }

@@ -27,13 +27,13 @@ import type { HttpApp } from './app.ts'
 import { problemText } from './exchange.ts'
 import { PlainConnections, type PlainOptions } from './fast/plain-connections.ts'
 import { KEEP_ALIVE_MS, PIPELINED_MAX, WATCHERS_MAX } from './gate/bounds.ts'
-import { type Problem, parserProblem, problem, problemAnswer } from './gate/problem.ts'
+import { type Problem, parserProblem, problem, problemResponse } from './gate/problem.ts'
 import { isHost } from './gate/target.ts'
 import { NodeExchange } from './node-exchange.ts'
 import {
   isChannelRequest,
   PEER_PREFIX,
-  type PeerDoor,
+  type PeerEndpoint,
   type PeerHandlers,
   servePeerPost,
   servePeerUpgrade,
@@ -86,35 +86,35 @@ export async function startHttpServer(options: HttpServerOptions): Promise<HttpS
   server.maxHeadersCount = HEADERS_MAX + 1
   const connections = new Connections(shared.traffic)
   // Peers have a separate budget for bodies, so that clients cannot starve them.
-  const door: PeerDoor = { handlers: options, shared: { ...shared, bodyBytes: 0 } }
-  const serve = handlerOf(app, door, connections)
+  const endpoint: PeerEndpoint = { handlers: options, shared: { ...shared, bodyBytes: 0 } }
+  const serve = handlerOf(app, endpoint, connections)
   server.on('request', serve)
   // 100 Continue is sent only when the body is read, after the token and length are checked.
   server.on('checkContinue', serve)
   server.on('checkExpectation', (incoming, outgoing) => {
-    const refusal = problem('expectation-failed', 'Expect supports only 100-continue')
-    refuse(new NodeExchange({ incoming, outgoing }, shared), refusal)
+    const rejection = problem('expectation-failed', 'Expect supports only 100-continue')
+    reject(new NodeExchange({ incoming, outgoing }, shared), rejection)
   })
   server.on('clientError', (error: NodeJS.ErrnoException, socket) => {
-    connections.refuse(socket, parserProblem(error.code))
+    connections.reject(socket, parserProblem(error.code))
   })
   const upgraded = new Set<Duplex>()
-  const toNode = ownListener(server)
+  const toNode = nodeListener(server)
   server.on('upgrade', (request, socket, head) => {
     socket.off('error', ignored).on('error', ignored)
     if (!isChannelRequest(request)) {
-      return connections.whenAnswered(socket, () => {
+      return connections.whenIdle(socket, () => {
         request.socket.setTimeout(0).unshift(withoutUpgrade(request, head))
         toNode(request.socket)
       })
     }
     socket.on('close', () => upgraded.delete(socket))
     upgraded.add(socket)
-    servePeerUpgrade(door, request, socket, head)
+    servePeerUpgrade(endpoint, request, socket, head)
   })
   server.on('connect', (_, socket) => {
     socket.on('error', ignored)
-    connections.refuse(
+    connections.reject(
       socket,
       problem('bad-request', 'this node is not a proxy: connect to it directly'),
     )
@@ -122,17 +122,17 @@ export async function startHttpServer(options: HttpServerOptions): Promise<HttpS
   const router = options.isPlainServed === false ? null : app.router
   const isPlain = router !== null && ['trusted', 'undecided'].includes((await trySockets()).type)
   const plain = isPlain ? plainFirst(server, { router, shared, toNode, ...bounds }) : null
-  const cutTls = serveTls(server, tls, { hasPeers, timeoutMs: bounds.headersTimeoutMs })
+  const destroyTls = serveTls(server, tls, { hasPeers, timeoutMs: bounds.headersTimeoutMs })
   await listening(server, host, port)
   const close = (grace: { graceMs: number }) => {
     shared.isClosing = true
-    return closed({ server, app, upgraded, plain, cutTls }, grace.graceMs)
+    return closed({ server, app, upgraded, plain, destroyTls }, grace.graceMs)
   }
   return { port: portOf(server), close }
 }
 
 /** Captures Node's built-in connection handler, so that sockets can be passed to it later. */
-function ownListener(server: Server): (socket: Socket) => void {
+function nodeListener(server: Server): (socket: Socket) => void {
   const listeners = server.listeners('connection')
   return socket => {
     for (const listener of listeners) listener.call(server, socket)
@@ -150,26 +150,26 @@ function plainFirst(server: Server, options: PlainOptions): PlainConnections {
 }
 
 /** Responds with an error to a request that never reaches the app. */
-function refuse(exchange: NodeExchange, refusal: Problem): void {
+function reject(exchange: NodeExchange, rejection: Problem): void {
   exchange.begin(null)
-  exchange.answer(problemAnswer(refusal, true))
+  exchange.respond(problemResponse(rejection, true))
 }
 
 /** Dispatches each request from Node's parser to the peer endpoint or the app. */
 function handlerOf(
   { shared, listener }: HttpApp,
-  door: PeerDoor,
+  endpoint: PeerEndpoint,
   connections: Connections,
 ): RequestListener {
   const serveOne: RequestListener = (incoming, outgoing) => {
     if (shared.isClosing) outgoing.shouldKeepAlive = false
-    const refusal = headersProblem(incoming)
-    if (refusal !== null) refuse(new NodeExchange({ incoming, outgoing }, shared), refusal)
-    else if (incoming.url?.startsWith(PEER_PREFIX)) servePeerPost(door, incoming, outgoing)
+    const rejection = headersProblem(incoming)
+    if (rejection !== null) reject(new NodeExchange({ incoming, outgoing }, shared), rejection)
+    else if (incoming.url?.startsWith(PEER_PREFIX)) servePeerPost(endpoint, incoming, outgoing)
     else listener(incoming, outgoing)
   }
   return (incoming, outgoing) => {
-    connections.inTurn(incoming, outgoing, () => serveOne(incoming, outgoing))
+    connections.runInOrder(incoming, outgoing, () => serveOne(incoming, outgoing))
   }
 }
 
@@ -206,14 +206,14 @@ function headersProblem(incoming: IncomingMessage): Problem | null {
  * channel are ignored, but older Node versions stop parsing at every such request. Node is
  * therefore given the request again, followed by the unparsed bytes.
  */
-function withoutUpgrade(request: IncomingMessage, behind: Buffer): Buffer {
+function withoutUpgrade(request: IncomingMessage, unparsed: Buffer): Buffer {
   const { method, url, httpVersion, rawHeaders } = request
   let head = `${method} ${url} HTTP/${httpVersion}\r\n`
   for (let index = 0; index + 1 < rawHeaders.length; index += 2) {
     const name = rawHeaders[index] ?? ''
     if (name.toLowerCase() !== 'upgrade') head += `${name}: ${rawHeaders[index + 1]}\r\n`
   }
-  return Buffer.concat([Buffer.from(`${head}\r\n`, 'latin1'), behind])
+  return Buffer.concat([Buffer.from(`${head}\r\n`, 'latin1'), unparsed])
 }
 
 /**
@@ -221,7 +221,7 @@ function withoutUpgrade(request: IncomingMessage, behind: Buffer): Buffer {
  * parser error is never mistaken for the response to an earlier request.
  */
 class Connections {
-  private readonly latest = new WeakMap<Duplex, Latest>()
+  private readonly latest = new WeakMap<Duplex, LatestRequest>()
   private readonly traffic: Traffic
 
   constructor(traffic: Traffic) {
@@ -229,7 +229,7 @@ class Connections {
   }
 
   /** Runs `work` once the previous request on the connection has its response. */
-  inTurn(incoming: IncomingMessage, outgoing: ServerResponse, work: () => void): void {
+  runInOrder(incoming: IncomingMessage, outgoing: ServerResponse, work: () => void): void {
     const { socket } = incoming
     const before = this.latest.get(socket)
     if (before === undefined) {
@@ -252,7 +252,7 @@ class Connections {
   }
 
   /** Runs `work` once no response is due on a connection that Node has handed over. */
-  whenAnswered(socket: Duplex, work: () => void): void {
+  whenIdle(socket: Duplex, work: () => void): void {
     const last = this.latest.get(socket)?.outgoing
     if (last === undefined || last.closed) return work()
     last.on('close', () => {
@@ -260,20 +260,20 @@ class Connections {
     })
   }
 
-  refuse(socket: Duplex, found: Problem): void {
+  reject(socket: Duplex, failure: Problem): void {
     const latest = this.latest.get(socket)
-    if (!socket.writable || (latest !== undefined && mustBeSilent(latest))) {
+    if (!socket.writable || (latest !== undefined && isResponseDue(latest))) {
       socket.destroy()
       return
     }
     // If the error is in a body, it replaces that request's response; the request is already
     // counted.
-    if (latest === undefined || latest.incoming.complete) this.traffic.refused(found.code)
-    socket.end(problemText(found), () => socket.destroy())
+    if (latest === undefined || latest.incoming.complete) this.traffic.rejected(failure.code)
+    socket.end(problemText(failure), () => socket.destroy())
   }
 }
 
-type Latest = {
+type LatestRequest = {
   incoming: IncomingMessage
   outgoing: ServerResponse
   /** The number of pipelined requests that have not started. */
@@ -281,7 +281,7 @@ type Latest = {
 }
 
 /** Whether a response is due or partly written, so that an error would be mistaken for it. */
-function mustBeSilent({ incoming, outgoing, waiting }: Latest): boolean {
+function isResponseDue({ incoming, outgoing, waiting }: LatestRequest): boolean {
   if (outgoing.writableEnded) return !outgoing.writableFinished
   return waiting > 0 || outgoing.headersSent || incoming.complete
 }
@@ -311,25 +311,28 @@ type Closing = {
   readonly app: HttpApp
   readonly upgraded: ReadonlySet<Duplex>
   readonly plain: PlainConnections | null
-  readonly cutTls: () => void
+  readonly destroyTls: () => void
 }
 
-function closed({ server, app, upgraded, plain, cutTls }: Closing, graceMs: number): Promise<void> {
+function closed(
+  { server, app, upgraded, plain, destroyTls }: Closing,
+  graceMs: number,
+): Promise<void> {
   return new Promise(resolve => {
-    const cut = (): void => {
+    const destroy = (): void => {
       server.closeAllConnections()
-      plain?.cut()
+      plain?.destroy()
       for (const socket of upgraded) socket.destroy()
-      cutTls()
+      destroyTls()
     }
     const idle = setInterval(() => {
       server.closeIdleConnections()
       // Peer channels never end by themselves. Keep them while client requests may need them.
       server.getConnections((_, count) => {
-        if (count <= upgraded.size) cut()
+        if (count <= upgraded.size) destroy()
       })
     }, IDLE_CHECK_MS)
-    const grace = setTimeout(cut, graceMs)
+    const grace = setTimeout(destroy, graceMs)
     server.close(() => {
       clearInterval(idle)
       clearTimeout(grace)

@@ -4,7 +4,7 @@
 import { assert } from '../base/assert.ts'
 import { ExemplarHistogram, LATENCY_SECONDS } from '../base/histogram.ts'
 import { OPERATION_NAMES } from '../base/operations.ts'
-import type { Answer } from './exchange.ts'
+import type { HttpResponse } from './exchange.ts'
 import { PROBLEM_CODES, type ProblemCode } from './gate/problem.ts'
 
 /** The requests that a shardkv group serves. */
@@ -38,8 +38,8 @@ export const BATCH_OPS = OPERATION_NAMES.flatMap(op =>
 export type BatchOpName = (typeof BATCH_OPS)[number]
 
 /** `ok`, or the problem's code. */
-export const ANSWER_CODES: readonly string[] = ['ok', ...PROBLEM_CODES]
-const CODE_PLACES = new Map(ANSWER_CODES.map((code, place) => [code, place]))
+export const RESPONSE_CODES: readonly string[] = ['ok', ...PROBLEM_CODES]
+const CODE_INDEXES = new Map(RESPONSE_CODES.map((code, index) => [code, index]))
 
 /** Problems that are the cluster's fault: a valid request was not served. Alerts count them. */
 export const FAILURES: readonly ProblemCode[] = [
@@ -54,13 +54,13 @@ export const FAILURES: readonly ProblemCode[] = [
 ]
 
 /** Problems that result from running the operation, and so count towards its latency. */
-const RUN = new Set(['no-such-key', 'condition-failed'])
+const RESULT_CODES = new Set(['no-such-key', 'condition-failed'])
 
 /** The number of responses with each code, indexed like RESPONSE_CODES. */
 type Codes = Float64Array
 
 /** The fields of an exchange that are counted when it ends. */
-type Passing = {
+type EndedRequest = {
   readonly op: RequestOp
   /** ms of `performance.now()`. */
   readonly startedAt: number
@@ -69,7 +69,7 @@ type Passing = {
 }
 
 /** The fields of a response that are counted. */
-type Result = Pick<Answer, 'problem' | 'slot' | 'group'>
+type Result = Pick<HttpResponse, 'problem' | 'slot' | 'group'>
 
 export const WATCH_STATES = ['live', 'catching-up', 'stalled'] as const
 
@@ -88,7 +88,9 @@ export type WatchBacklog = {
 export function codeOfBatch(codes: ReadonlySet<ProblemCode | undefined>): ProblemCode | undefined {
   const all = [...codes]
   const failure = all.find(code => code !== undefined && FAILURES.includes(code))
-  return failure ?? (all.some(code => code === undefined || RUN.has(code)) ? undefined : all[0])
+  return (
+    failure ?? (all.some(code => code === undefined || RESULT_CODES.has(code)) ? undefined : all[0])
+  )
 }
 
 export class Traffic {
@@ -124,14 +126,14 @@ export class Traffic {
   }
 
   /** Counts a finished request. `bytesOut` is the size of the response body. */
-  end(passing: Passing, answer: Result, bytesOut: number, nowMs = performance.now()): void {
-    const { problem, slot, group } = answer
-    const { op, startedAt, heldBytes } = passing
+  end(request: EndedRequest, response: Result, bytesOut: number, nowMs = performance.now()): void {
+    const { problem, slot, group } = response
+    const { op, startedAt, heldBytes } = request
     this.ended += 1
     this.bytesIn += heldBytes
     this.bytesOut += bytesOut
     count(this.codes.get(op), problem)
-    if (problem !== undefined && !RUN.has(problem)) return
+    if (problem !== undefined && !RESULT_CODES.has(problem)) return
     const durations = this.durations.get(op)
     assert(durations !== undefined, 'all operations are counted')
     const seconds = (nowMs - startedAt) / 1000
@@ -140,7 +142,7 @@ export class Traffic {
   }
 
   /** Counts a request that Node's parser rejected. */
-  refused(code: string): void {
+  rejected(code: string): void {
     this.begun += 1
     this.ended += 1
     count(this.codes.get('other'), code)
@@ -162,32 +164,32 @@ export class Traffic {
   }
 
   /** The response count of each pair of op and code that has occurred. */
-  answered(): Iterable<Answered> {
-    return answeredOf(this.codes)
+  responseCounts(): Iterable<ResponseCount> {
+    return responseCountsOf(this.codes)
   }
 
-  batchOps(): Iterable<Answered> {
-    return answeredOf(this.batchCodes)
+  batchOps(): Iterable<ResponseCount> {
+    return responseCountsOf(this.batchCodes)
   }
 }
 
-export type Answered = { readonly op: string; readonly code: string; readonly count: number }
+export type ResponseCount = { readonly op: string; readonly code: string; readonly count: number }
 
 function codesOf<Op extends string>(ops: readonly Op[]): ReadonlyMap<Op, Codes> {
-  return new Map(ops.map(op => [op, new Float64Array(ANSWER_CODES.length)]))
+  return new Map(ops.map(op => [op, new Float64Array(RESPONSE_CODES.length)]))
 }
 
 /** `code` is a problem's code, or undefined for success. */
 function count(codes: Codes | undefined, code?: string): void {
-  const place = code === undefined ? 0 : CODE_PLACES.get(code)
-  assert(codes !== undefined && place !== undefined, 'all operations and codes are counted')
-  codes[place] = (codes[place] ?? 0) + 1
+  const index = code === undefined ? 0 : CODE_INDEXES.get(code)
+  assert(codes !== undefined && index !== undefined, 'all operations and codes are counted')
+  codes[index] = (codes[index] ?? 0) + 1
 }
 
-function* answeredOf(codes: ReadonlyMap<string, Codes>): Iterable<Answered> {
+function* responseCountsOf(codes: ReadonlyMap<string, Codes>): Iterable<ResponseCount> {
   for (const [op, counts] of codes) {
-    for (const [place, count] of counts.entries()) {
-      if (count > 0) yield { op, code: ANSWER_CODES[place] ?? '', count }
+    for (const [index, count] of counts.entries()) {
+      if (count > 0) yield { op, code: RESPONSE_CODES[index] ?? '', count }
     }
   }
 }

@@ -6,9 +6,9 @@ import { existsSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import type { NodeStatus } from '../base/backend.ts'
 import { REASON_LENGTH_MAX } from '../base/limits.ts'
-import type { Answer, Exchange } from '../http/exchange.ts'
+import type { Exchange, HttpResponse } from '../http/exchange.ts'
 import { type Problem, problem } from '../http/gate/problem.ts'
-import { jsonAnswer, jsonWith, type Route } from '../http/route.ts'
+import { jsonResponse, jsonWith, type Route } from '../http/route.ts'
 import type { RecoveryTicket } from '../paxos/forced-recovery.ts'
 import { writeWhole } from '../storage/atomic-file.ts'
 import { askLeader, type Masters } from './discovery/ask-shardmasters.ts'
@@ -98,7 +98,7 @@ export function recoveryRoute(options: RecoveryOptions): Route {
 async function recover(
   options: RecoveryOptions,
   { query, grant }: Exchange,
-): Promise<Answer | Problem> {
+): Promise<HttpResponse | Problem> {
   const { dir } = options
   const status = options.status()
   const formation = query.get('formation') ?? ''
@@ -110,7 +110,7 @@ async function recover(
     return problem('bad-request', `reason: at most ${REASON_LENGTH_MAX} characters`)
   if (dir === undefined)
     return problem('conflict', 'it keeps its data in memory, which a recovery would empty')
-  if (isToGoOnAlone(dir) && formation === status.formation) return jsonAnswer({ formation })
+  if (isToGoOnAlone(dir) && formation === status.formation) return jsonResponse({ formation })
   const isDryRun = dryRun === 'true'
   const asker = { actor: grant?.name ?? '', reason, client: `recover-${randomUUID()}` }
   const request = { status, reached: options.reached(), formation, isDryRun, ...asker }
@@ -127,7 +127,7 @@ async function recover(
     store(dir, formation, decision.ticket)
     setTimeout(options.end, ANSWER_MS, 'restarting for forced recovery')
   }
-  return jsonAnswer({ formation })
+  return jsonResponse({ formation })
 }
 
 const UNREACHED =

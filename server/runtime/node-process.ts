@@ -92,7 +92,7 @@ export class NodeProcess {
     this.server = await listen({
       ...handlers,
       ...options.listen,
-      onPeerRefused: ({ headers, socket }, { detail }) => {
+      onPeerRejected: ({ headers, socket }, { detail }) => {
         const refused = { status: 401, detail }
         this.peerLines.onNote(refusedNote(refused, headers, socket.remoteAddress ?? null))
       },

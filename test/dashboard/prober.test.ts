@@ -49,7 +49,7 @@ test('probes are not client traffic, and a rejected token is no outage', async (
   const { node, round } = fixture()
   await round()
   const { traffic } = node.app.shared
-  assert.equal([...traffic.answered()], [{ op: 'other', code: 'no-such-key', count: 2 }])
+  assert.equal([...traffic.responseCounts()], [{ op: 'other', code: 'no-such-key', count: 2 }])
   assert.equal([traffic.reads, traffic.writes, traffic.shardOps.size], [0, 0, 0])
   assert.equal(await round('unknown'), { 0: null })
 })

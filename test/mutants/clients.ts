@@ -28,7 +28,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   {
     name: 'unknown-forgotten-by-the-gateway',
     file: 'server/http/gateway/gateway.ts',
-    find: "if (judgement.type === 'again' && !judgement.isDefinite) this.mayHaveRun = true",
+    find: "if (decision.type === 'again' && !decision.isDefinite) this.mayHaveRun = true",
     replace: '',
     by: { file: GATEWAY, test: 'after one lost attempt' },
   },
@@ -182,7 +182,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   {
     name: 'replaced-token-goes-on',
     file: 'server/http/gate/auth.ts',
-    find: 'proven = new WeakMap()\n',
+    find: 'verified = new WeakMap()\n',
     replace: '\n',
     by: { file: AUTH, test: 'a replaced token' },
   },
@@ -196,15 +196,15 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   {
     name: 'batch-goes-on-after-unknown',
     file: 'server/http/routes/batch-run.ts',
-    find: "return op.write !== null && found.outcome === 'unknown'",
+    find: "return op.write !== null && opResult.outcome === 'unknown'",
     replace: 'return false',
     by: { file: BATCH, test: 'after an unknown outcome' },
   },
   {
     name: 'expired-called-definite',
     file: 'server/http/gate/problem.ts',
-    find: "problem('session-expired', words.expired, { outcome: 'unknown' })",
-    replace: "problem('session-expired', words.expired, { outcome: 'not_applied' })",
+    find: "problem('session-expired', details.expired, { outcome: 'unknown' })",
+    replace: "problem('session-expired', details.expired, { outcome: 'not_applied' })",
     by: {
       file: 'test/server/http/routes/kv-routes.test.ts',
       test: 'a repeated number answers as before',
@@ -213,8 +213,8 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   {
     name: 'lost-leader-called-definite',
     file: 'server/http/gateway/retry-decision.ts',
-    find: "const PERHAPS_RUN: Judgement = { type: 'again', isDefinite: false }",
-    replace: "const PERHAPS_RUN: Judgement = { type: 'again', isDefinite: true }",
+    find: "const MAY_HAVE_RUN: RetryDecision = { type: 'again', isDefinite: false }",
+    replace: "const MAY_HAVE_RUN: RetryDecision = { type: 'again', isDefinite: true }",
     by: { file: GATEWAY, test: 'after one lost attempt' },
   },
   {
@@ -248,8 +248,8 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   {
     name: 'older-word-not-followed',
     file: 'server/http/gateway/gateway.ts',
-    find: 'const next = trail.next(',
-    replace: 'const next = judgement.config < this.newestConfig ? null : trail.next(',
+    find: 'const next = search.next(',
+    replace: 'const next = decision.config < this.newestConfig ? null : search.next(',
     by: { file: 'test/server/http/gateway/gateway.test.ts', test: 'that lags is believed' },
   },
   {

@@ -127,7 +127,7 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
   {
     name: 'copy-direct-requests-refused',
     file: 'server/http/gateway/gateway.ts',
-    find: "!this.isDirect || (judgement.type === 'group' && judgement.isComing)",
+    find: "!this.isDirect || (decision.type === 'group' && decision.isComing)",
     replace: '!this.isDirect',
     by: {
       file: 'test/server/http/gateway/gateway.test.ts',
@@ -137,8 +137,8 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
   {
     name: 'copy-batch-refused-in-part',
     file: 'server/http/routes/batch-run.ts',
-    find: "own?.type === 'wrongGroup' && own.isComing === true",
-    replace: "own?.type === 'wrongGroup' && own.isComing === null",
+    find: "opReply?.type === 'wrongGroup' && opReply.isComing === true",
+    replace: "opReply?.type === 'wrongGroup' && opReply.isComing === null",
     by: {
       file: 'test/server/http/routes/kv-batch.test.ts',
       test: 'keys that are on their way here',

@@ -92,7 +92,7 @@ export const LIST_MUTANTS: readonly Mutant[] = [
   {
     name: 'watch-rests-whatever-waits',
     file: 'server/http/watch/subscription.ts',
-    find: 'this.sleep(ms, PLENTY_BYTES)',
+    find: 'this.sleep(ms, FLUSH_BYTES)',
     replace: 'this.sleep(ms, Infinity)',
     by: { file: 'test/server/http/watch/throttle.test.ts', test: 'lets few changes gather' },
   },

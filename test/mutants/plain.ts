@@ -19,8 +19,8 @@ export const PLAIN_MUTANTS: readonly Mutant[] = [
   {
     name: 'chunked-body-taken-for-none',
     file: REQUEST,
-    find: "const NODES_OWN = ['transfer-encoding', ",
-    replace: 'const NODES_OWN = [',
+    find: "  'transfer-encoding',\n",
+    replace: '',
     by: { file: PLAIN, test: AS_PARSED },
   },
   {
@@ -48,7 +48,7 @@ export const PLAIN_MUTANTS: readonly Mutant[] = [
     name: 'second-request-served-at-once',
     file: CONNECTIONS,
     find: 'if (this.isBusy) {',
-    replace: 'if (this.isBusy && this.isAhead) {',
+    replace: 'if (this.isBusy && this.hasPipelined) {',
     by: { file: LATE, test: 'waits for it' },
   },
   {
@@ -68,8 +68,8 @@ export const PLAIN_MUTANTS: readonly Mutant[] = [
   {
     name: 'unread-answers-pile-up',
     file: CONNECTIONS,
-    find: 'const isRead = !this.writer.isBehind',
-    replace: 'const isRead = true',
+    find: 'const isClientReading = !this.writer.isBehind',
+    replace: 'const isClientReading = true',
     by: { file: LATE, test: 'not read from' },
   },
   {
@@ -96,8 +96,8 @@ export const PLAIN_MUTANTS: readonly Mutant[] = [
   {
     name: 'answers-to-slow-readers-past-the-stream',
     file: CONNECTIONS,
-    find: 'const isRead = !this.writer.isBehind',
-    replace: 'const isRead = !this.socket.writableNeedDrain',
+    find: 'const isClientReading = !this.writer.isBehind',
+    replace: 'const isClientReading = !this.socket.writableNeedDrain',
     by: {
       file: 'test/server/http/fast/small-answers.test.ts',
       test: 'who has not got the last answer',

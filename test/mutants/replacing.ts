@@ -23,7 +23,7 @@ export const REPLACING_MUTANTS: readonly Mutant[] = [
   {
     name: 'other-groups-keys-wait-too',
     file: 'server/http/gateway/gateway.ts',
-    find: "judgement.type === 'group' ? null : ",
+    find: "decision.type === 'group' ? null : ",
     replace: '',
     by: { file: SUCCESSION, test: 'a key of another group' },
   },

@@ -73,7 +73,7 @@ export const WATCH_MUTANTS: readonly Mutant[] = [
   {
     name: 'watch-cursor-lags-its-page',
     file: 'server/http/watch/listing.ts',
-    find: 'follower.versionOf(shard) >= version',
+    find: 'subscription.versionOf(shard) >= version',
     replace: 'true',
     by: { file: LISTING, test: 'broken off anywhere' },
   },

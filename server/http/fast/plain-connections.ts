@@ -9,7 +9,7 @@ import type { Socket } from 'node:net'
 import { DirectWriter, readShared } from '../../sockets/direct.ts'
 import type { HttpApp, Router } from '../app.ts'
 import type { ExchangeShared } from '../exchange.ts'
-import { type PlainHead, type PlainLine, readPlainRequest } from './plain-exchange.ts'
+import { type PlainChannel, type PlainHead, readPlainRequest } from './plain-exchange.ts'
 
 export type PlainOptions = Pick<HttpApp, 'shared'> & {
   readonly router: Router
@@ -41,48 +41,48 @@ export class PlainConnections {
   /** Closes idle connections at shutdown. Busy ones close after their response. */
   closeIdle(): void {
     clearInterval(this.timer)
-    for (const connection of this.open) if (!connection.isBusy) connection.cut()
+    for (const connection of this.open) if (!connection.isBusy) connection.destroy()
   }
 
-  cut(): void {
-    for (const connection of this.open) connection.cut()
+  destroy(): void {
+    for (const connection of this.open) connection.destroy()
   }
 }
 
 /**
  * The head of the last request on any connection. One program's connections mostly send the same.
  */
-let latest: PlainHead | null = null
+let latestHead: PlainHead | null = null
 
-class PlainConnection implements PlainLine {
+class PlainConnection implements PlainChannel {
   readonly socket: Socket
   readonly shared: ExchangeShared
   /** A request is in flight. */
   isBusy = false
   private readonly writer: DirectWriter
   private readonly options: PlainOptions
-  private readonly onLeft: () => void
+  private readonly onRemoved: () => void
   private readonly readByEvents: () => void
   private head: PlainHead | null = null
   /** More bytes arrived before the response was sent, and wait in the socket. */
-  private isAhead = false
+  private hasPipelined = false
   /** Idle checks since the connection opened or last sent a response. */
   private idleChecks = 0
   /** The response that `sendSoon` has queued. */
   private text = ''
 
-  constructor(socket: Socket, options: PlainOptions, onLeft: () => void) {
+  constructor(socket: Socket, options: PlainOptions, onRemoved: () => void) {
     this.socket = socket
     this.shared = options.shared
     this.writer = new DirectWriter(socket)
     this.options = options
-    this.onLeft = onLeft
+    this.onRemoved = onRemoved
     socket.on('data', this.onData).on('end', this.onEnd)
-    socket.on('error', ignored).on('close', onLeft)
+    socket.on('error', ignored).on('close', onRemoved)
     this.readByEvents = readShared(socket, this.onData)
   }
 
-  cut(): void {
+  destroy(): void {
     this.socket.destroy()
   }
 
@@ -92,38 +92,38 @@ class PlainConnection implements PlainLine {
     // The connection may have been active just before the first check.
     if (this.idleChecks === 1) return
     // Let Node time out a connection that has never sent a request.
-    if (this.head === null) return this.leave(null)
+    if (this.head === null) return this.handToNode(null)
     const { checkMs, keepAliveMs } = this.options
     // This also closes a connection whose client does not read its response.
-    if ((this.idleChecks - 1) * checkMs > keepAliveMs) this.cut()
+    if ((this.idleChecks - 1) * checkMs > keepAliveMs) this.destroy()
   }
 
   /** `bytes` is a shared read buffer, valid only during this call. */
   private readonly onData = (bytes: Buffer): void => {
     if (this.isBusy) {
-      this.isAhead = true
+      this.hasPipelined = true
       this.socket.pause()
       this.socket.unshift(Buffer.from(bytes))
       return
     }
     // Responses must not pile up for a client that does not read them. Node applies backpressure.
-    const isRead = !this.writer.isBehind
-    const exchange = isRead ? readPlainRequest(this, bytes, this.head ?? latest) : null
+    const isClientReading = !this.writer.isBehind
+    const exchange = isClientReading ? readPlainRequest(this, bytes, this.head ?? latestHead) : null
     // Leave HEAD to Node, which omits the response body.
-    if (exchange === null || exchange.method === 'HEAD') return this.leave(bytes)
+    if (exchange === null || exchange.method === 'HEAD') return this.handToNode(bytes)
     const { router } = this.options
     const route = router.find(exchange)
-    if (route?.isHot !== true) return this.leave(bytes)
+    if (route?.isHot !== true) return this.handToNode(bytes)
     this.isBusy = true
     this.head = exchange.head
-    latest = exchange.head
+    latestHead = exchange.head
     router.serve(exchange, route)
   }
 
   sendSoon(text: string): void {
     this.text = text
     const count = waiting.push(this)
-    if (count === TOGETHER) sendAll()
+    if (count === WRITE_BATCH_MAX) sendAll()
     else if (count === 1) process.nextTick(sendAll)
   }
 
@@ -147,7 +147,7 @@ class PlainConnection implements PlainLine {
     this.isBusy = false
     this.idleChecks = 0
     if (this.shared.isClosing) this.socket.end()
-    else if (this.isAhead) this.leave(null)
+    else if (this.hasPipelined) this.handToNode(null)
   }
 
   /** Like Node, send no further response to a client that has closed its side. */
@@ -156,12 +156,12 @@ class PlainConnection implements PlainLine {
   }
 
   /** Passes the connection to Node's handler, together with the unserved bytes. */
-  private leave(bytes: Buffer | null): void {
+  private handToNode(bytes: Buffer | null): void {
     const { socket } = this
-    this.onLeft()
+    this.onRemoved()
     this.readByEvents()
     socket.off('data', this.onData).off('end', this.onEnd)
-    socket.off('error', ignored).off('close', this.onLeft)
+    socket.off('error', ignored).off('close', this.onRemoved)
     socket.pause()
     if (bytes !== null) socket.unshift(Buffer.from(bytes))
     this.options.toNode(socket)
@@ -174,7 +174,7 @@ class PlainConnection implements PlainLine {
  * needed to build the next response, and wakes a client that could have read several responses at
  * once. A larger batch would delay the first client by more than it saves.
  */
-const TOGETHER = 8
+const WRITE_BATCH_MAX = 8
 
 const waiting: PlainConnection[] = []
 

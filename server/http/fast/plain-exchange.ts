@@ -10,11 +10,11 @@ import type { Socket } from 'node:net'
 import { assert } from '../../base/assert.ts'
 import { HEADERS_MAX } from '../../base/limits.ts'
 import {
-  type Answer,
   byteLength,
   EMPTY,
   Exchange,
   type ExchangeShared,
+  type HttpResponse,
   headerLines,
   isEventStream,
   statusLine,
@@ -33,7 +33,7 @@ export type PlainHead = {
 }
 
 /** The connection that a request arrived on. */
-export interface PlainLine {
+export interface PlainChannel {
   readonly socket: Socket
   readonly shared: ExchangeShared
   /** Queues a small response. `text` has one character per byte. */
@@ -43,7 +43,7 @@ export interface PlainLine {
 
 /** Returns null if Node must parse the request. `known` is an earlier head, reused if identical. */
 export function readPlainRequest(
-  line: PlainLine,
+  channel: PlainChannel,
   bytes: Buffer,
   known: PlainHead | null,
 ): PlainExchange | null {
@@ -60,7 +60,7 @@ export function readPlainRequest(
   const [method, target] = [text.slice(0, targetAt - 1), text.slice(targetAt)]
   // Copy the body: the next request of any connection may be read into the same memory.
   const body = head.bodyLength === 0 ? EMPTY : Buffer.from(bytes.subarray(bodyAt))
-  return new PlainExchange(line, { method, target, head, body })
+  return new PlainExchange(channel, { method, target, head, body })
 }
 
 /** Position of the first byte from `at` on that is not visible ASCII. */
@@ -74,7 +74,14 @@ const [SPACE, DELETE] = [0x20, 0x7f]
 const HEAD = /^ HTTP\/1\.1\r\n(?:[\w!#$%&'*+.^`|~-]+:[ -~]*\r\n)+\r\n$/
 const LENGTH = /^(?:0|[1-9]\d{0,7})$/
 /** Headers that change the framing or the connection's state. Such requests are left to Node. */
-const NODES_OWN = ['transfer-encoding', 'expect', 'upgrade', 'proxy-connection', 'trailer', 'te']
+const FALLBACK_HEADERS = [
+  'transfer-encoding',
+  'expect',
+  'upgrade',
+  'proxy-connection',
+  'trailer',
+  'te',
+]
 
 function readHead(bytes: Buffer, at: number): PlainHead | null {
   const end = bytes.indexOf('\r\n\r\n', at, 'latin1') + 4
@@ -82,7 +89,7 @@ function readHead(bytes: Buffer, at: number): PlainHead | null {
   const text = bytes.toString('latin1', at, end)
   if (!HEAD.test(text)) return null
   const fields = fieldsOf(text)
-  if (fields === null || NODES_OWN.some(name => fields.has(name))) return null
+  if (fields === null || FALLBACK_HEADERS.some(name => fields.has(name))) return null
   const host = fields.get('host')
   if (host === undefined || !isHost(host)) return null
   if ((fields.get('connection') ?? 'keep-alive').toLowerCase() !== 'keep-alive') return null
@@ -114,23 +121,23 @@ type Received = {
 /** Only for hot routes, whose response headers are known to contain no line breaks. */
 export class PlainExchange extends Exchange {
   readonly head: PlainHead
-  private readonly line: PlainLine
+  private readonly channel: PlainChannel
   private readonly body: Buffer
-  private isAnswered = false
+  private hasResponded = false
 
-  constructor(line: PlainLine, { method, target, head, body }: Received) {
-    super(line.shared, method, target)
-    this.line = line
+  constructor(channel: PlainChannel, { method, target, head, body }: Received) {
+    super(channel.shared, method, target)
+    this.channel = channel
     this.head = head
     this.body = body
   }
 
   get connection(): Socket {
-    return this.line.socket
+    return this.channel.socket
   }
 
   get remoteAddress(): string {
-    return this.line.socket.remoteAddress ?? ''
+    return this.channel.socket.remoteAddress ?? ''
   }
 
   header(name: string): string | undefined {
@@ -139,49 +146,50 @@ export class PlainExchange extends Exchange {
 
   readBody(bytesMax: number, done: (body: Buffer | Problem) => void): void {
     const { length } = this.body
-    const refusal = length === 0 ? null : this.bodyProblem(length, bytesMax)
-    if (refusal !== null) return done(refusal)
-    this.hold(length)
+    const rejection = length === 0 ? null : this.bodyProblem(length, bytesMax)
+    if (rejection !== null) return done(rejection)
+    this.chargeBody(length)
     done(this.body)
   }
 
-  protected send(answer: Answer): void {
-    const { body } = answer
+  protected send(response: HttpResponse): void {
+    const { body } = response
     assert(!isEventStream(body), 'hot routes answer at once')
-    if (this.isAnswered) return
-    this.isAnswered = true
+    if (this.hasResponded) return
+    this.hasResponded = true
     const length = byteLength(body)
-    this.end(answer, length)
-    const head = headOf(answer, length, this.shared.isClosing)
-    if (body === null) this.line.sendSoon(head)
-    else if (typeof body === 'string' || length > PLAIN_TEXT_BYTES_MAX) this.line.send(head, body)
-    else this.line.sendSoon(head + textOf(body))
+    this.end(response, length)
+    const head = headOf(response, length, this.shared.isClosing)
+    if (body === null) this.channel.sendSoon(head)
+    else if (typeof body === 'string' || length > PLAIN_TEXT_BYTES_MAX)
+      this.channel.send(head, body)
+    else this.channel.sendSoon(head + textOf(body))
   }
 }
 
 /** Formats the status line, the headers in Node's order, and the empty line. */
-function headOf(answer: Answer, length: number, isLast: boolean): string {
-  const { status, common, headers, body } = answer
+function headOf(response: HttpResponse, length: number, isLast: boolean): string {
+  const { status, common, headers, body } = response
   let text = `${statusLine(status)}${common?.text ?? ''}${headerLines(headers)}`
   if (body !== null || (status !== 204 && status !== 304)) text += `Content-Length: ${length}\r\n`
-  ends ??= datedEnds()
-  return text + (isLast ? ends.last : ends.goesOn)
+  closingHeaders ??= newClosingHeaders()
+  return text + (isLast ? closingHeaders.last : closingHeaders.keepAlive)
 }
 
 const LAST = 'Connection: close\r\n\r\n'
-const GOES_ON = `Connection: keep-alive\r\nKeep-Alive: timeout=${KEEP_ALIVE_MS / 1000}\r\n\r\n`
+const KEEP_ALIVE = `Connection: keep-alive\r\nKeep-Alive: timeout=${KEEP_ALIVE_MS / 1000}\r\n\r\n`
 
 /** The final headers of every response. They include the date, so the cache lasts one second. */
-let ends: ReturnType<typeof datedEnds> | null = null
+let closingHeaders: ReturnType<typeof newClosingHeaders> | null = null
 
-function datedEnds() {
+function newClosingHeaders() {
   const wallMs = Date.now()
   const forget = (): void => {
-    ends = null
+    closingHeaders = null
   }
   setTimeout(forget, 1000 - (wallMs % 1000)).unref()
   const date = `Date: ${new Date(wallMs).toUTCString()}\r\n`
-  return { last: date + LAST, goesOn: date + GOES_ON }
+  return { last: date + LAST, keepAlive: date + KEEP_ALIVE }
 }
 
 function textOf(bytes: Uint8Array): string {

@@ -5,7 +5,7 @@
 
 import { createHash, createHmac, randomBytes, timingSafeEqual } from 'node:crypto'
 import { includesRole, type Role, type TokenRecord } from '../../base/tokens.ts'
-import { REFUSAL_ADDRESSES_MAX, REFUSALS_PER_MINUTE } from './bounds.ts'
+import { AUTH_FAILURE_ADDRESSES_MAX, AUTH_FAILURES_PER_MINUTE } from './bounds.ts'
 import { type Problem, problem } from './problem.ts'
 
 export type { Role, TokenRecord }
@@ -66,14 +66,14 @@ export function dashboardToken(peerToken: string): string {
 }
 
 export function createAuth(options: AuthOptions): Auth {
-  const refusals = new Refusals(options.nowMs ?? (() => performance.now()))
+  const limiter = new FailureLimiter(options.nowMs ?? (() => performance.now()))
   const listeners = new Set<() => void>()
   let known = grantsByHash(options.tokens)
   let ended: ReadonlyMap<string, string> | undefined
-  let proven = new WeakMap<object, { authorization: string; grant: Grant }>()
+  let verified = new WeakMap<object, { authorization: string; grant: Grant }>()
   const authenticate = (caller: Caller): Grant | Problem => {
     const { authorization, connection } = caller
-    const before = connection === null ? undefined : proven.get(connection)
+    const before = connection === null ? undefined : verified.get(connection)
     if (before !== undefined && before.authorization === authorization) return before.grant
     const token = bearerToken(authorization)
     const hash = token === null ? '' : hashToken(token)
@@ -84,10 +84,10 @@ export function createAuth(options: AuthOptions): Auth {
         return DASHBOARD_GRANT
       // A revoked or expired token is not a guess, and a 429 would make its client retry.
       const reason = ended?.get(hash)
-      return reason === undefined ? refusals.refuse(caller, token === null) : unauthorized(reason)
+      return reason === undefined ? limiter.reject(caller, token === null) : unauthorized(reason)
     }
     if (connection !== null && authorization !== undefined) {
-      proven.set(connection, { authorization, grant })
+      verified.set(connection, { authorization, grant })
     }
     return grant
   }
@@ -98,12 +98,12 @@ export function createAuth(options: AuthOptions): Auth {
   }
   const peerProblem = (caller: Caller): Problem | null => {
     if (isPeer(caller)) return null
-    return refusals.refuse(caller, bearerToken(caller.authorization) === null)
+    return limiter.reject(caller, bearerToken(caller.authorization) === null)
   }
   const replaceTokens: Auth['replaceTokens'] = (tokens, reasons) => {
     known = grantsByHash(tokens)
     ended = reasons
-    proven = new WeakMap()
+    verified = new WeakMap()
     for (const listener of listeners) listener()
   }
   const onChange: Auth['onChange'] = listener => {
@@ -147,7 +147,7 @@ function bearerToken(authorization: string | undefined): string | null {
 }
 
 /** Rate-limits invalid tokens per address and minute. Valid tokens are never limited. */
-class Refusals {
+class FailureLimiter {
   private readonly nowMs: () => number
   /** address → failures in the minute that began at `since`. */
   private readonly counts = new Map<string, { since: number; count: number }>()
@@ -157,7 +157,7 @@ class Refusals {
   }
 
   /** `isAbsent`: the request had no token, which is not a guess and is not counted. */
-  refuse(caller: Caller, isAbsent: boolean): Problem {
+  reject(caller: Caller, isAbsent: boolean): Problem {
     const leftMs = isAbsent ? 0 : this.count(caller.remoteAddress)
     if (leftMs > 0) {
       const headers = ['Retry-After', String(Math.ceil(leftMs / 1000))]
@@ -176,13 +176,13 @@ class Refusals {
       this.counts.delete(address)
       this.counts.set(address, { since: now, count: 1 })
       const [oldest] = this.counts.keys()
-      if (this.counts.size > REFUSAL_ADDRESSES_MAX && oldest !== undefined) {
+      if (this.counts.size > AUTH_FAILURE_ADDRESSES_MAX && oldest !== undefined) {
         this.counts.delete(oldest)
       }
       return 0
     }
     entry.count += 1
-    return entry.count <= REFUSALS_PER_MINUTE ? 0 : entry.since + MINUTE_MS - now
+    return entry.count <= AUTH_FAILURES_PER_MINUTE ? 0 : entry.since + MINUTE_MS - now
   }
 }
 

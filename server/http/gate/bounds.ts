@@ -11,9 +11,9 @@ export const BACKOFF_MS_MAX = 100
  * While the gateway waits for another replica of its group, it polls the local replica at this
  * interval: that replica may know the outcome, or a newer leader.
  */
-export const OWN_CHECK_MS = 100
+export const LOCAL_CHECK_MS = 100
 /** Calls to other replicas in one round of forwarding, before the gateway backs off. */
-export const VISITS_MAX = 8
+export const ROUND_CALLS_MAX = 8
 /** The longest deadline that a caller may ask for (`Shardglass-Timeout-Ms`). */
 export const REQUEST_TIMEOUT_MS_MAX = 60_000
 /**
@@ -34,7 +34,7 @@ export const JSON_DEPTH_MAX = 32
 /** Members and elements of a JSON body, all levels together: parsing them blocks the process. */
 export const JSON_MEMBERS_MAX = 10_000
 /** Total size of the values in a batch's response. Further values are omitted. */
-export const BATCH_ANSWER_BYTES_MAX = 32 * 1024 * 1024
+export const BATCH_RESPONSE_BYTES_MAX = 32 * 1024 * 1024
 /** Total size of the bodies of requests in flight. */
 export const BODIES_BYTES_MAX = 256 * 1024 * 1024
 /** How much of a rejected body is read and discarded, so that the client sees the response. */
@@ -51,7 +51,7 @@ export const PLAIN_TEXT_BYTES_MAX = 8 * 1024
 /** Requests that one connection may send ahead of their responses. */
 export const PIPELINED_MAX = 64
 /** A connection is closed if its client does not read the response for this long. */
-export const ANSWER_TIMEOUT_MS = 60_000
+export const RESPONSE_TIMEOUT_MS = 60_000
 /**
  * Interval of comments on an idle event stream, which proxies and clients would otherwise close.
  */
@@ -64,6 +64,6 @@ export const LIST_STREAMS_MAX = 100
 export const WATCHERS_MAX = 10_000
 
 /** Invalid tokens per remote address and minute before the response becomes 429. */
-export const REFUSALS_PER_MINUTE = 20
+export const AUTH_FAILURES_PER_MINUTE = 20
 /** Addresses whose invalid tokens are counted. The oldest are forgotten first. */
-export const REFUSAL_ADDRESSES_MAX = 10_000
+export const AUTH_FAILURE_ADDRESSES_MAX = 10_000

@@ -40,8 +40,8 @@ export class Cors {
 
 /** Returns the headers of the response to a browser's preflight `OPTIONS` request. */
 export function preflightHeaders(exchange: Exchange, methods: string): readonly string[] {
-  const asked = exchange.header('access-control-request-headers') ?? ''
-  const names = HEADER_NAMES.test(asked) ? ['Access-Control-Allow-Headers', asked] : []
+  const requested = exchange.header('access-control-request-headers') ?? ''
+  const names = HEADER_NAMES.test(requested) ? ['Access-Control-Allow-Headers', requested] : []
   return [
     ...['Access-Control-Allow-Methods', methods, ...names],
     ...['Access-Control-Max-Age', PREFLIGHT_SECONDS],

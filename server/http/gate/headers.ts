@@ -6,7 +6,7 @@ import { CLIENT_OUTSTANDING_MAX, REQUEST_TIMEOUT_MS } from '../../base/limits.ts
 import type { Numbering } from '../../client/numbering.ts'
 import type { RequestId } from '../../replica/session.ts'
 import type { Condition } from '../../shardkv/kv/operation.ts'
-import type { Answer, Exchange } from '../exchange.ts'
+import type { Exchange, HttpResponse } from '../exchange.ts'
 import { NUMBER_MAX, NUMBERED_MAX, REQUEST_TIMEOUT_MS_MAX } from './bounds.ts'
 import { scoped } from './labels.ts'
 import { type Problem, problem } from './problem.ts'
@@ -18,14 +18,14 @@ const TRACE_PARENT =
 const TRACE_STATE = /^[\t -~]{1,512}$/
 
 /** The gateway options that a request's headers select. */
-export type Terms = {
+export type RoutingOptions = {
   /** The client does its own routing: serve the request here or redirect the client. */
   readonly isDirect: boolean
   readonly deadlineMs: number
 }
 
-export function termsOf(exchange: Exchange): Terms | Problem {
-  const isDirect = isDirectAsked(exchange)
+export function routingOf(exchange: Exchange): RoutingOptions | Problem {
+  const isDirect = isDirectOf(exchange)
   if (typeof isDirect !== 'boolean') return isDirect
   const deadlineMs = deadlineOf(exchange)
   if (typeof deadlineMs !== 'number') return deadlineMs
@@ -33,7 +33,7 @@ export function termsOf(exchange: Exchange): Terms | Problem {
 }
 
 /** `Shardglass-Direct: 1`. */
-function isDirectAsked(exchange: Exchange): boolean | Problem {
+function isDirectOf(exchange: Exchange): boolean | Problem {
   const header = exchange.header('shardglass-direct')
   if (header === undefined || header === '0') return false
   return header === '1' ? true : problem('bad-request', 'Shardglass-Direct must be 0 or 1')
@@ -71,7 +71,7 @@ export function traceStateOf(exchange: Exchange): string | null {
  * Rejects a partial or transfer-encoded body, which would be stored as if it were the whole value.
  * Returns null for a complete, plain body.
  */
-export function partProblem(exchange: Exchange): Problem | null {
+export function partialBodyProblem(exchange: Exchange): Problem | null {
   if (exchange.header('content-range') !== undefined) {
     const detail = 'Content-Range is not supported: send the whole value (curl: leave out -C)'
     return problem('bad-request', detail)
@@ -176,13 +176,17 @@ function strongNumbers(header: string, pattern: RegExp): AnyOf<number> | null {
 }
 
 /** Applies a read's conditions. Returns the response, a 304, or null if If-Match fails. */
-export function judgedRead(exchange: Exchange, answer: Answer, etag: string): Answer | null {
+export function conditionalRead(
+  exchange: Exchange,
+  response: HttpResponse,
+  etag: string,
+): HttpResponse | null {
   const match = exchange.header('if-match')
   if (match !== undefined && match !== '*' && !tagsOf(match).includes(etag)) return null
   const known = exchange.header('if-none-match')
-  if (known === undefined) return answer
+  if (known === undefined) return response
   const isKnown = known === '*' || tagsOf(known).some(tag => tag.replace(/^W\//, '') === etag)
-  return isKnown ? { ...answer, status: 304, body: null } : answer
+  return isKnown ? { ...response, status: 304, body: null } : response
 }
 
 function tagsOf(header: string): readonly string[] {
@@ -212,7 +216,7 @@ export function requestIdOf(exchange: Exchange): RequestId | null | Problem {
   const client = found?.[1]
   const number = exactNumber(found?.[2])
   if (client === undefined || number === null) {
-    if (ackedHeader === undefined) return drawnOf(header ?? '')
+    if (ackedHeader === undefined) return idOfUniqueKey(header ?? '')
     return problem(
       'bad-request',
       'Shardglass-Acked requires an Idempotency-Key of the form client/number',
@@ -235,7 +239,7 @@ export function sessionOf(exchange: Exchange): RequestId | null | Problem {
   return scoped(id, exchange.grant.keyPrefix)
 }
 
-function drawnOf(header: string): RequestId | Problem {
+function idOfUniqueKey(header: string): RequestId | Problem {
   const name = BARE.exec(header)?.[0] ?? QUOTED.exec(header)?.[1]?.replace(/\\(.)/g, '$1')
   if (name !== undefined) return requestNamed(name)
   const detail =
@@ -251,10 +255,10 @@ export function requestNamed(name: string, label?: string): RequestId {
 }
 
 /** The request id under which writes are submitted. */
-export type Numbered = {
+export type AssignedId = {
   readonly session: RequestId
   /** Whether the node assigned the id, rather than the client. */
-  readonly isOwn: boolean
+  readonly isFromNode: boolean
   /** Frees the numbers. Call it once the outcomes are known and the writes will not be resent. */
   release(): void
 }
@@ -264,13 +268,17 @@ export type Numbered = {
  * a write at another replica and still run it at most once. Returns null if too many writes are in
  * flight.
  */
-export function numberedBy(own: Numbering, given: RequestId | null, count = 1): Numbered | null {
-  if (given !== null) return { session: given, isOwn: false, release: () => {} }
-  if (own.outstanding + count > NUMBERED_MAX) return null
-  const numbers = own.take(count)
+export function assignId(
+  numbering: Numbering,
+  given: RequestId | null,
+  count = 1,
+): AssignedId | null {
+  if (given !== null) return { session: given, isFromNode: false, release: () => {} }
+  if (numbering.outstanding + count > NUMBERED_MAX) return null
+  const numbers = numbering.take(count)
   const { client, first: number } = numbers
-  const release = (): void => own.release(numbers, count)
-  return { session: { client, number, acked: own.acked(numbers) }, isOwn: true, release }
+  const release = (): void => numbering.release(numbers, count)
+  return { session: { client, number, acked: numbering.acked(numbers) }, isFromNode: true, release }
 }
 
 export const TOO_MANY_WRITES = problem('overloaded', 'too many writes are in progress on this node')

@@ -14,8 +14,8 @@ export async function readJson<T extends z.ZodType>(
   schema: T,
   bytesMax: number,
 ): Promise<z.output<T> | Problem> {
-  const refusal = jsonHeadersProblem(exchange)
-  return refusal ?? (await readBody(exchange, bytesMax, body => decodeJson(body, schema)))
+  const rejection = jsonHeadersProblem(exchange)
+  return rejection ?? (await readBody(exchange, bytesMax, body => decodeJson(body, schema)))
 }
 
 /** Reads a body of any kind. Resolves to what `decode` makes of it, or to a problem. */
@@ -100,9 +100,9 @@ function countMembers(value: unknown): number {
 /** Describes an issue without quoting the request. The path holds only the schema's field names. */
 function issueText(issue: z.core.$ZodIssue | undefined): string {
   if (issue === undefined) return 'the body does not have the expected shape'
-  const place = issue.path.length === 0 ? 'the body' : issue.path.join('.')
-  if (issue.code === 'unrecognized_keys') return `${place} has an unknown field`
-  if (issue.code === 'invalid_type') return `${place} must be of type ${issue.expected}`
-  if (issue.code === 'custom') return `${place} ${issue.message}`
-  return `${place} is not valid (${issue.code.replaceAll('_', ' ')})`
+  const location = issue.path.length === 0 ? 'the body' : issue.path.join('.')
+  if (issue.code === 'unrecognized_keys') return `${location} has an unknown field`
+  if (issue.code === 'invalid_type') return `${location} must be of type ${issue.expected}`
+  if (issue.code === 'custom') return `${location} ${issue.message}`
+  return `${location} is not valid (${issue.code.replaceAll('_', ' ')})`
 }

@@ -92,32 +92,35 @@ const ATTEMPT_ONLY = {
 } as const
 
 /** For a request with an Idempotency-Key, whose earlier attempts this node knows nothing about. */
-export function forAttempt(found: Problem): Problem {
-  if (found.outcome === 'unknown' || STORED.has(found.code)) return found
-  return { ...found, members: { ...ATTEMPT_ONLY, ...found.members } }
+export function forAttempt(failure: Problem): Problem {
+  if (failure.outcome === 'unknown' || STORED.has(failure.code)) return failure
+  return { ...failure, members: { ...ATTEMPT_ONLY, ...failure.members } }
 }
 
-export function statusOf(found: Problem): number {
-  return TITLES[found.code][0]
+export function statusOf(failure: Problem): number {
+  return TITLES[failure.code][0]
 }
 
 /** Members of the problem document. `mayChange`: the request could have changed something. */
-export function problemBody(found: Problem, mayChange: boolean): Readonly<Record<string, unknown>> {
-  const [status, title] = TITLES[found.code]
-  const outcome = mayChange ? { outcome: found.outcome ?? 'not_applied' } : {}
-  const type = `urn:shardglass:${found.code}`
-  return { type, title, status, detail: found.detail, ...outcome, ...found.members }
+export function problemBody(
+  failure: Problem,
+  mayChange: boolean,
+): Readonly<Record<string, unknown>> {
+  const [status, title] = TITLES[failure.code]
+  const outcome = mayChange ? { outcome: failure.outcome ?? 'not_applied' } : {}
+  const type = `urn:shardglass:${failure.code}`
+  return { type, title, status, detail: failure.detail, ...outcome, ...failure.members }
 }
 
 /** Builds an error response. Its `instance` is unique, so that logs can refer to it. */
-export function problemAnswer(found: Problem, mayChange: boolean) {
-  const body = JSON.stringify({ ...problemBody(found, mayChange), instance: nextInstance() })
-  const headers = [...PROBLEM_HEADERS, ...found.headers]
-  return { status: statusOf(found), headers, body, problem: found.code }
+export function problemResponse(failure: Problem, mayChange: boolean) {
+  const body = JSON.stringify({ ...problemBody(failure, mayChange), instance: nextInstance() })
+  const headers = [...PROBLEM_HEADERS, ...failure.headers]
+  return { status: statusOf(failure), headers, body, problem: failure.code }
 }
 
 /** `silence`: the deadline passed without a reply. */
-type Refusal = {
+type Rejection = {
   readonly type:
     | 'silence'
     | 'notLeader'
@@ -128,7 +131,7 @@ type Refusal = {
 }
 
 /** The `detail` texts of `rejectionProblem`, which differ for keys and configurations. */
-export type RefusalWords = {
+export type RejectionDetails = {
   readonly unreached: string
   /** Advice for a request that timed out. */
   readonly repeat: string
@@ -141,26 +144,26 @@ export type RefusalWords = {
  * Maps a replica's rejection, or a timeout, to a problem. Shared by the key and configuration
  * routes. If `isDefinite` is false, the request may still take effect.
  */
-export function refusalProblem(
-  { type }: Refusal,
+export function rejectionProblem(
+  { type }: Rejection,
   isDefinite: boolean,
-  words: RefusalWords,
+  details: RejectionDetails,
 ): Problem {
   const outcome = isDefinite ? 'not_applied' : 'unknown'
   switch (type) {
     case 'silence':
-      if (!isDefinite) return problem('timeout', words.repeat, { outcome })
-      return problem('no-leader', words.unreached, { outcome })
+      if (!isDefinite) return problem('timeout', details.repeat, { outcome })
+      return problem('no-leader', details.unreached, { outcome })
     case 'notLeader':
-      return problem('no-leader', words.unreached, { outcome })
+      return problem('no-leader', details.unreached, { outcome })
     case 'overloaded':
       return problem('overloaded', 'too many requests are queued on this node', { outcome })
     case 'unknown':
-      return problem('timeout', words.lost, { outcome: 'unknown' })
+      return problem('timeout', details.lost, { outcome: 'unknown' })
     case 'requestMismatch':
-      return problem('request-mismatch', words.mismatch, { outcome: 'not_applied' })
+      return problem('request-mismatch', details.mismatch, { outcome: 'not_applied' })
     case 'sessionExpired':
-      return problem('session-expired', words.expired, { outcome: 'unknown' })
+      return problem('session-expired', details.expired, { outcome: 'unknown' })
     default:
       return unreachable(type)
   }
@@ -189,10 +192,10 @@ const PROBLEM_HEADERS: readonly string[] = [
   'nosniff',
 ]
 
-const PROCESS_MARK = randomBytes(6).toString('hex')
+const PROCESS_TAG = randomBytes(6).toString('hex')
 let instances = 0
 
 function nextInstance(): string {
   instances += 1
-  return `urn:shardglass:error:${PROCESS_MARK}-${instances}`
+  return `urn:shardglass:error:${PROCESS_TAG}-${instances}`
 }

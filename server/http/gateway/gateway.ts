@@ -5,15 +5,20 @@
 
 import type { Backend, PeerCaller, Unreachable } from '../../base/backend.ts'
 import { DeadlineList, type Timed } from '../../client/deadline-list.ts'
-import { ATTEMPT_TIMEOUT_MS, BACKOFF_MS_MAX, BACKOFF_MS_MIN, VISITS_MAX } from '../gate/bounds.ts'
+import {
+  ATTEMPT_TIMEOUT_MS,
+  BACKOFF_MS_MAX,
+  BACKOFF_MS_MIN,
+  ROUND_CALLS_MAX,
+} from '../gate/bounds.ts'
 import type { Attempt } from '../request-trace.ts'
-import { type Groups, Trail } from './group-search.ts'
-import { isEnd, type Judgement, mayHaveEffect } from './retry-decision.ts'
+import { GroupSearch, type Groups } from './group-search.ts'
+import { isTerminal, mayHaveEffect, type RetryDecision } from './retry-decision.ts'
 import { OwnCheck } from './waiting.ts'
 
 /** What differs between the kinds of node. */
 export type GatewayRules<Request, Reply> = {
-  judge(reply: Reply): Judgement
+  decide(reply: Reply): RetryDecision
   /** Whether a lost attempt may have had an effect. */
   mayChange(request: Request): boolean
   /** What a trace calls the reply; default: its type. */
@@ -67,7 +72,7 @@ export type Outcome<Reply> = {
 export interface Gateway<Request, Reply> {
   execute(request: Request, options: ExecuteOptions, onOutcome: OnOutcome<Reply>): void
   /** The same for who can wait. */
-  ask(request: Request, options: ExecuteOptions): Promise<Outcome<Reply>>
+  call(request: Request, options: ExecuteOptions): Promise<Outcome<Reply>>
 }
 
 export function createForwarder<Request, Reply extends { readonly type: string }>(
@@ -85,16 +90,16 @@ export function createForwarder<Request, Reply extends { readonly type: string }
     misses: new Map(),
     ownChecks: new DeadlineList(),
   }
-  const execute: Gateway<Request, Reply>['execute'] = (request, terms, onOutcome) => {
-    new Errand(context, request, terms, onOutcome).start()
+  const execute: Gateway<Request, Reply>['execute'] = (request, routing, onOutcome) => {
+    new Errand(context, request, routing, onOutcome).start()
   }
-  const ask: Gateway<Request, Reply>['ask'] = (request, terms) =>
+  const call: Gateway<Request, Reply>['call'] = (request, routing) =>
     new Promise(resolve => {
-      execute(request, terms, (reply, isDefinite, attempts, tries) => {
+      execute(request, routing, (reply, isDefinite, attempts, tries) => {
         resolve({ reply, isDefinite, attempts, tries })
       })
     })
-  return { execute, ask }
+  return { execute, call }
 }
 
 type Context<Request, Reply> = Required<GatewayOptions<Request, Reply>> & {
@@ -116,7 +121,7 @@ type Visit = {
 }
 
 /** The calls between a refusal of the own replica and the next pause. */
-type Round = { readonly trail: Trail; visit: Visit; calls: number }
+type Round = { readonly search: GroupSearch; visit: Visit; calls: number }
 
 /** Shared by the requests that their own replica answers. */
 const NO_ATTEMPTS: readonly Attempt[] = []
@@ -151,12 +156,12 @@ class Errand<Request, Reply extends { readonly type: string }> implements Timed 
    * A silent group and the source of its shard take turns: either may be the one that comes back.
    */
   private isSourceNext = true
-  private refusal: Reply | null = null
+  private rejection: Reply | null = null
   private attempts: Attempt[] | null = null
   private tries = 0
   private pauses = 0
   /** When the attempt under way began. */
-  private askedAt: number
+  private sentAt: number
 
   constructor(
     context: Context<Request, Reply>,
@@ -169,7 +174,7 @@ class Errand<Request, Reply extends { readonly type: string }> implements Timed 
     this.isDirect = options.isDirect
     this.mayHaveRun = options.mayHaveRun === true
     this.startedAt = context.nowMs()
-    this.askedAt = this.startedAt
+    this.sentAt = this.startedAt
     this.deadlineAt = this.startedAt + options.deadlineMs
     this.onOutcome = onOutcome
   }
@@ -185,7 +190,7 @@ class Errand<Request, Reply extends { readonly type: string }> implements Timed 
 
   onDeadline(): void {
     if (this.isTrying && this.context.rules.mayChange(this.request)) this.mayHaveRun = true
-    this.finish(this.isTrying ? null : this.refusal)
+    this.finish(this.isTrying ? null : this.rejection)
   }
 
   private fail(error: unknown): void {
@@ -203,28 +208,28 @@ class Errand<Request, Reply extends { readonly type: string }> implements Timed 
   private onOwnReply(reply: Reply): void {
     if (this.isOver) return
     this.isTrying = false
-    const judgement = this.context.rules.judge(reply)
-    if (isEnd(judgement)) return this.finish(reply)
+    const decision = this.context.rules.decide(reply)
+    if (isTerminal(decision)) return this.finish(reply)
     try {
-      this.goOn(reply, judgement)
+      this.goOn(reply, decision)
     } catch (error) {
       this.fail(error)
     }
   }
 
   /** To those whom the own replica's refusal names, unless it is about to know a leader. */
-  private goOn(refusal: Reply, judgement: Judgement): void {
+  private goOn(rejection: Reply, decision: RetryDecision): void {
     const { self, backend, groups, random } = this.context
-    this.noteAttempt(self.gid, self.replica, refusal)
-    this.note(refusal, judgement)
-    const nextLeader = judgement.type === 'group' ? null : backend.nextLeader
+    this.noteAttempt(self.gid, self.replica, rejection)
+    this.note(rejection, decision)
+    const nextLeader = decision.type === 'group' ? null : backend.nextLeader
     if (nextLeader) return void nextLeader.then(() => this.retry())
-    const isOwn = !this.isDirect || (judgement.type === 'group' && judgement.isComing)
-    const trail = new Trail(self.gid, groups, random)
-    const visit = isOwn ? this.visitAfter(judgement, trail) : 'nowhere'
-    if (visit === 'nowhere') this.finish(refusal)
+    const isOwn = !this.isDirect || (decision.type === 'group' && decision.isComing)
+    const search = new GroupSearch(self.gid, groups, random)
+    const visit = isOwn ? this.visitAfter(decision, search) : 'nowhere'
+    if (visit === 'nowhere') this.finish(rejection)
     else if (visit === null) this.pause()
-    else this.callNext({ trail, visit, calls: 0 })
+    else this.callNext({ search, visit, calls: 0 })
   }
 
   /** Doubling, with jitter. */
@@ -236,7 +241,7 @@ class Errand<Request, Reply extends { readonly type: string }> implements Timed 
   private retry(): void {
     if (this.isOver) return
     this.pauses += 1
-    this.askedAt = this.context.nowMs()
+    this.sentAt = this.context.nowMs()
     try {
       this.askOwn()
     } catch (error) {
@@ -248,15 +253,15 @@ class Errand<Request, Reply extends { readonly type: string }> implements Timed 
   private callNext(round: Round): void {
     const { peers, nowMs, ownChecks } = this.context
     const { gid, servers, left } = round.visit
-    const replica = round.calls < VISITS_MAX ? left.shift() : undefined
+    const replica = round.calls < ROUND_CALLS_MAX ? left.shift() : undefined
     if (replica === undefined) return this.pause()
     const url = servers?.[replica]
     const target = url === undefined ? { gid, replica } : { url }
     round.calls += 1
-    this.askedAt = nowMs()
+    this.sentAt = nowMs()
     this.isTrying = true
     this.tries += 1
-    const timeoutMs = Math.max(1, Math.min(this.deadlineAt - this.askedAt, ATTEMPT_TIMEOUT_MS))
+    const timeoutMs = Math.max(1, Math.min(this.deadlineAt - this.sentAt, ATTEMPT_TIMEOUT_MS))
     const asked = peers.call(target, this.request, timeoutMs)
     let isEnded = false
     const end = (reply: Reply | Unreachable): void => {
@@ -278,7 +283,7 @@ class Errand<Request, Reply extends { readonly type: string }> implements Timed 
 
   private onCalled(round: Round, replica: number, reply: Reply | Unreachable): void {
     const { context } = this
-    const { visit, trail } = round
+    const { visit, search } = round
     this.isTrying = false
     if (!this.isOver) this.noteAttempt(visit.gid, replica, reply)
     if (isUnreachable(reply)) {
@@ -288,33 +293,36 @@ class Errand<Request, Reply extends { readonly type: string }> implements Timed 
       if (!this.isOver) this.callNext(round)
       return
     }
-    const judgement = context.rules.judge(reply)
-    this.countMiss(visit.gid, judgement)
+    const decision = context.rules.decide(reply)
+    this.countMiss(visit.gid, decision)
     if (this.isOver) return
-    if (judgement.type !== 'leader') context.leaderHints.set(visit.gid, replica)
-    if (isEnd(judgement)) return this.finish(reply)
-    this.note(reply, judgement)
-    if (judgement.type === 'leader') {
-      return this.follow(visit, judgement.leader) ? this.callNext(round) : this.pause()
+    if (decision.type !== 'leader') context.leaderHints.set(visit.gid, replica)
+    if (isTerminal(decision)) return this.finish(reply)
+    this.note(reply, decision)
+    if (decision.type === 'leader') {
+      return this.follow(visit, decision.leader) ? this.callNext(round) : this.pause()
     }
-    const next = this.visitAfter(judgement, trail)
+    const next = this.visitAfter(decision, search)
     if (next === 'nowhere') return this.finish(reply)
     if (next === null) return this.pause()
     round.visit = next
     this.callNext(round)
   }
 
-  private countMiss(gid: number, judgement: Judgement | null): void {
+  private countMiss(gid: number, decision: RetryDecision | null): void {
     const { misses } = this.context
-    if (judgement !== null && judgement.type !== 'nowhere') misses.delete(gid)
+    if (decision !== null && decision.type !== 'nowhere') misses.delete(gid)
     else misses.set(gid, (misses.get(gid) ?? 0) + 1)
   }
 
   /** The group that a refusal names or, if none of its replicas responds, the shard's source. */
-  private orSource(named: Extract<Judgement, { type: 'group' }>, trail: Trail): typeof named {
+  private orSource(
+    named: Extract<RetryDecision, { type: 'group' }>,
+    search: GroupSearch,
+  ): typeof named {
     const { gid, servers, source } = named
     const isSilent = (this.context.misses.get(gid) ?? 0) >= servers.length
-    if (!isSilent || source === undefined || trail.hasAsked(source.gid)) return named
+    if (!isSilent || source === undefined || search.hasVisited(source.gid)) return named
     const next = this.isSourceNext ? { ...named, ...source } : named
     this.isSourceNext = !this.isSourceNext
     return next
@@ -340,52 +348,52 @@ class Errand<Request, Reply extends { readonly type: string }> implements Timed 
     this.ownCopies += 1
     this.context.backend.submit(this.request, reply => {
       this.ownCopies -= 1
-      const judgement = this.context.rules.judge(reply)
-      this.mayHaveRun ||= mayHaveEffect(judgement)
-      if (judgement.type === 'final') end(reply)
-      const isElsewhere = judgement.type === 'leader' && judgement.leader !== null
-      if (isElsewhere && judgement.leader !== called) end(LEFT)
+      const decision = this.context.rules.decide(reply)
+      this.mayHaveRun ||= mayHaveEffect(decision)
+      if (decision.type === 'final') end(reply)
+      const isElsewhere = decision.type === 'leader' && decision.leader !== null
+      if (isElsewhere && decision.leader !== called) end(LEFT)
     })
   }
 
   /** Keeps what a refusal says about the past: an effect that is possible stays possible. */
-  private note(reply: Reply, judgement: Judgement): void {
-    this.refusal = reply
-    if (judgement.type === 'again' && !judgement.isDefinite) this.mayHaveRun = true
+  private note(reply: Reply, decision: RetryDecision): void {
+    this.rejection = reply
+    if (decision.type === 'again' && !decision.isDefinite) this.mayHaveRun = true
   }
 
   private noteAttempt(gid: number, replica: number, reply: Reply | Unreachable): void {
     const outcome = isUnreachable(reply)
       ? reply.type
       : (this.context.rules.outcomeOf?.(reply) ?? reply.type)
-    const afterMs = this.askedAt - this.startedAt
-    const tookMs = this.context.nowMs() - this.askedAt
+    const afterMs = this.sentAt - this.startedAt
+    const tookMs = this.context.nowMs() - this.sentAt
     this.attempts ??= []
     const at = Math.min(this.attempts.length, ATTEMPTS_NOTED - 1)
     this.attempts[at] = { gid, replica, afterMs, tookMs, outcome }
   }
 
   /** Whom to ask after a refusal: a group's servers, nobody for now (null), or nobody at all. */
-  private visitAfter(judgement: Judgement, trail: Trail): Visit | null | 'nowhere' {
+  private visitAfter(decision: RetryDecision, search: GroupSearch): Visit | null | 'nowhere' {
     const { self, replicas } = this.context
-    switch (judgement.type) {
+    switch (decision.type) {
       case 'leader': {
         const left = replicas().filter(replica => replica !== self.replica)
-        if (judgement.leader !== null && judgement.leader !== self.replica) {
-          moveFirst(left, judgement.leader)
+        if (decision.leader !== null && decision.leader !== self.replica) {
+          moveFirst(left, decision.leader)
         }
         return { gid: self.gid, servers: null, left }
       }
       case 'group': {
-        this.newestConfig = Math.max(this.newestConfig, judgement.config)
-        const next = trail.next(this.orSource(judgement, trail))
+        this.newestConfig = Math.max(this.newestConfig, decision.config)
+        const next = search.next(this.orSource(decision, search))
         if (next === null) return null
-        const moved = this.context.movedSince(judgement.config, next.gid)
+        const moved = this.context.movedSince(decision.config, next.gid)
         return this.visitGroup(next.gid, moved ?? next.servers)
       }
       case 'nowhere': {
-        if (judgement.config === this.newestConfig) return 'nowhere'
-        this.newestConfig = Math.max(this.newestConfig, judgement.config)
+        if (decision.config === this.newestConfig) return 'nowhere'
+        this.newestConfig = Math.max(this.newestConfig, decision.config)
         return null
       }
       default:
@@ -411,7 +419,7 @@ class Errand<Request, Reply extends { readonly type: string }> implements Timed 
     this.isOver = true
     this.context.deadlines.remove(this)
     if (this.ownCopies > 0 && this.context.rules.mayChange(this.request)) this.mayHaveRun = true
-    const isAnswer = reply !== null && this.context.rules.judge(reply).type === 'final'
+    const isAnswer = reply !== null && this.context.rules.decide(reply).type === 'final'
     this.onOutcome(reply, isAnswer || !this.mayHaveRun, this.attempts ?? NO_ATTEMPTS, this.tries)
   }
 }

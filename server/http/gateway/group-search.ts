@@ -6,7 +6,7 @@ export type Group = { readonly gid: number; readonly servers: readonly string[] 
 export type Groups = Readonly<Record<string, readonly string[]>>
 
 /** Of one request, from the own replica's refusal to the next pause. */
-export class Trail {
+export class GroupSearch {
   private readonly asked: number[]
   private oldestConfig = Number.POSITIVE_INFINITY
   private newestConfig = Number.NEGATIVE_INFINITY
@@ -19,7 +19,7 @@ export class Trail {
     this.random = random
   }
 
-  hasAsked(gid: number): boolean {
+  hasVisited(gid: number): boolean {
     return this.asked.includes(gid)
   }
 

@@ -1,6 +1,6 @@
 // What a reply asks of the gateway (gateway.ts), whatever kind of node has given it.
 
-export type Judgement =
+export type RetryDecision =
   | { readonly type: 'final' }
   /** Of many requests some have their answer, and the others must go their own ways. */
   | { readonly type: 'partly' }
@@ -25,16 +25,16 @@ export type Judgement =
   | { readonly type: 'nowhere'; readonly config: number }
   | { readonly type: 'again'; readonly isDefinite: boolean }
 
-export const FINAL: Judgement = { type: 'final' }
-export const AGAIN: Judgement = { type: 'again', isDefinite: true }
-export const PERHAPS_RUN: Judgement = { type: 'again', isDefinite: false }
+export const FINAL: RetryDecision = { type: 'final' }
+export const AGAIN: RetryDecision = { type: 'again', isDefinite: true }
+export const MAY_HAVE_RUN: RetryDecision = { type: 'again', isDefinite: false }
 
-export function isEnd({ type }: Judgement): boolean {
+export function isTerminal({ type }: RetryDecision): boolean {
   return type === 'final' || type === 'partly' || type === 'rejected'
 }
 
 /** Whether the attempt that got this reply may have changed something. */
-export function mayHaveEffect(judgement: Judgement): boolean {
-  if (judgement.type === 'again') return !judgement.isDefinite
-  return judgement.type === 'final' || judgement.type === 'partly'
+export function mayHaveEffect(decision: RetryDecision): boolean {
+  if (decision.type === 'again') return !decision.isDefinite
+  return decision.type === 'final' || decision.type === 'partly'
 }

@@ -3,14 +3,14 @@
 // timer.
 
 import type { DeadlineList, Timed } from '../../client/deadline-list.ts'
-import { OWN_CHECK_MS } from '../gate/bounds.ts'
+import { LOCAL_CHECK_MS } from '../gate/bounds.ts'
 
 /** Calls `check` every OWN_CHECK_MS until it is stopped. */
 export class OwnCheck implements Timed {
   before: Timed | null = null
   after: Timed | null = null
   isTimed = false
-  deadlineAt = performance.now() + OWN_CHECK_MS
+  deadlineAt = performance.now() + LOCAL_CHECK_MS
   private readonly list: DeadlineList
   private readonly check: () => void
 
@@ -21,7 +21,7 @@ export class OwnCheck implements Timed {
   }
 
   onDeadline(): void {
-    this.deadlineAt = performance.now() + OWN_CHECK_MS
+    this.deadlineAt = performance.now() + LOCAL_CHECK_MS
     this.list.add(this)
     this.check()
   }

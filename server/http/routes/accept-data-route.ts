@@ -4,7 +4,7 @@
 import * as z from 'zod'
 import { GID_MAX, REASON_LENGTH_MAX } from '../../base/limits.ts'
 import type { RecoveryChange } from '../../shardmaster/recovery-change.ts'
-import type { Answer, Exchange } from '../exchange.ts'
+import type { Exchange, HttpResponse } from '../exchange.ts'
 import { CHANGE_BYTES_MAX } from '../gate/bounds.ts'
 import { readJson } from '../gate/json.ts'
 import { isProblem, type Problem } from '../gate/problem.ts'
@@ -14,7 +14,7 @@ type Apply = (
   exchange: Exchange,
   change: RecoveryChange,
   reason?: string,
-) => Promise<Answer | Problem>
+) => Promise<HttpResponse | Problem>
 
 const BODY = z.strictObject({
   gid: z.int().min(1).max(GID_MAX),

@@ -4,13 +4,13 @@
 import * as z from 'zod'
 import { JOB_NAME, JOB_NAME_RULE } from '../../shardmaster/last-backup.ts'
 import type { ShardmasterRequest } from '../../shardmaster/operation.ts'
-import type { Answer, Exchange } from '../exchange.ts'
+import type { Exchange, HttpResponse } from '../exchange.ts'
 import { CHANGE_BYTES_MAX } from '../gate/bounds.ts'
 import { readJson } from '../gate/json.ts'
 import { isProblem, type Problem } from '../gate/problem.ts'
 import { jsonWith, type Route } from '../route.ts'
 
-type Execute = (exchange: Exchange, request: ShardmasterRequest) => Promise<Answer | Problem>
+type Execute = (exchange: Exchange, request: ShardmasterRequest) => Promise<HttpResponse | Problem>
 
 const UNNAMED = z.strictObject({ alertAfterMs: z.int().min(0) })
 const JOB = z.strictObject({ job: z.string().regex(JOB_NAME, `must be ${JOB_NAME_RULE}`) })

@@ -9,11 +9,11 @@ import {
   backupStep,
   encodeResult,
 } from '../../shardkv/backup/protocol.ts'
-import type { Answer, Exchange } from '../exchange.ts'
-import { termsOf } from '../gate/headers.ts'
+import type { Exchange, HttpResponse } from '../exchange.ts'
+import { routingOf } from '../gate/headers.ts'
 import { readJson } from '../gate/json.ts'
 import { isProblem, type Problem, problem } from '../gate/problem.ts'
-import { PLACELESS } from '../request-trace.ts'
+import { KEYLESS } from '../request-trace.ts'
 import { contentHeaders, type OperationDoc, type Route } from '../route.ts'
 import type { KvRoutesOptions } from './kv-replies.ts'
 
@@ -60,21 +60,24 @@ export function backupRoute(options: KvRoutesOptions): Route {
 async function handleStep(
   { gateway }: KvRoutesOptions,
   exchange: Exchange,
-): Promise<Answer | Problem> {
-  const terms = termsOf(exchange)
-  if (isProblem(terms)) return terms
+): Promise<HttpResponse | Problem> {
+  const routing = routingOf(exchange)
+  if (isProblem(routing)) return routing
   const body = await readJson(exchange, BODY, BODY_BYTES_MAX)
   if (isProblem(body)) return body
   const { gid } = body
   const step = stepOf(body.step)
   if (step === null) return problem('bad-request', 'step is not valid')
-  const { reply } = await gateway.ask({ type: 'backup', gid, step }, { ...terms, isDirect: true })
+  const { reply } = await gateway.call(
+    { type: 'backup', gid, step },
+    { ...routing, isDirect: true },
+  )
   const result: BackupResult =
     reply?.type === 'backup' ? reply.result : { type: 'redirect', leader: null }
   const trace = exchange.traced(result.type === 'refused', () => {
     const outcome = result.type === 'refused' ? result.reason : result.type
-    const place = { ...PLACELESS, gid, slot: slotOf(result) }
-    return { op: `backup ${step.op}`, outcome, ...place, attempts: [], tries: 1 }
+    const location = { ...KEYLESS, gid, slot: slotOf(result) }
+    return { op: `backup ${step.op}`, outcome, ...location, attempts: [], tries: 1 }
   })
   const headers = [...contentHeaders(MEDIA_TYPE), ...trace]
   return { status: 200, headers, body: encodeResult(result) }

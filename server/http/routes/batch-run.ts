@@ -10,7 +10,7 @@ import type { RequestId } from '../../replica/session.ts'
 import { bytesOf, type NumberedWrite, type ShardkvRequest } from '../../shardkv/kv/operation.ts'
 import type { BatchResult } from '../../shardkv/wire/batch-form.ts'
 import { isFinal, type KeyReply, type KeysReply, singleReply } from '../../shardkv/wire/reply.ts'
-import { BATCH_ANSWER_BYTES_MAX } from '../gate/bounds.ts'
+import { BATCH_RESPONSE_BYTES_MAX } from '../gate/bounds.ts'
 import { TOO_MANY_WRITES } from '../gate/headers.ts'
 import {
   forAttempt,
@@ -24,7 +24,7 @@ import { BatchTrace } from './batch-trace.ts'
 import type { BatchOp } from './kv-batch.ts'
 import { countRun, type KvRoutesOptions, replyProblem } from './kv-replies.ts'
 
-export type BatchTerms = {
+export type BatchSettings = {
   readonly isDirect: boolean
   /** ms of `performance.now()`. */
   readonly deadlineAt: number
@@ -35,16 +35,16 @@ export type BatchTerms = {
 }
 
 /** An operation and its index in the batch. */
-type Placed = { readonly op: BatchOp; readonly index: number }
+type IndexedOp = { readonly op: BatchOp; readonly index: number }
 
 /** The operations on one key. */
-type Chain = { readonly first: Placed; readonly others: Placed[] }
+type Chain = { readonly first: IndexedOp; readonly others: IndexedOp[] }
 
 /** Chains whose first operations go in one request to the group believed to own their keys. */
-type Parcel = { readonly isRead: boolean; readonly chains: Chain[]; bytes: number }
+type SubBatch = { readonly isRead: boolean; readonly chains: Chain[]; bytes: number }
 
 /** If `isDefinite` is false, the request may still take effect. */
-type Heard<Reply> = { readonly reply: Reply | null; readonly isDefinite: boolean }
+type CallResult<Reply> = { readonly reply: Reply | null; readonly isDefinite: boolean }
 
 export class BatchRun {
   /** In the order of the operations. */
@@ -57,12 +57,12 @@ export class BatchRun {
   readonly codes = new Set<ProblemCode | undefined>()
   readonly trace = new BatchTrace()
   private readonly options: KvRoutesOptions
-  private readonly terms: BatchTerms
+  private readonly settings: BatchSettings
   private valueBytes = 0
 
-  constructor(options: KvRoutesOptions, terms: BatchTerms) {
+  constructor(options: KvRoutesOptions, settings: BatchSettings) {
     this.options = options
-    this.terms = terms
+    this.settings = settings
   }
 
   /** Resolves when every operation has its result. */
@@ -73,12 +73,14 @@ export class BatchRun {
       if (chain === undefined) chains.set(op.key, { first: { op, index }, others: [] })
       else chain.others.push({ op, index })
     }
-    await Promise.all(this.parcelsOf(chains.values()).map(parcel => this.runParcel(parcel)))
+    await Promise.all(
+      this.subBatchesOf(chains.values()).map(subBatch => this.runSubBatch(subBatch)),
+    )
   }
 
-  private parcelsOf(chains: Iterable<Chain>): readonly Parcel[] {
-    const parcels: Parcel[] = []
-    const open = new Map<number, Parcel>()
+  private subBatchesOf(chains: Iterable<Chain>): readonly SubBatch[] {
+    const subBatches: SubBatch[] = []
+    const open = new Map<number, SubBatch>()
     for (const chain of chains) {
       const { key, write } = chain.first.op
       const isRead = write === null
@@ -92,52 +94,55 @@ export class BatchRun {
         known.bytes += bytes
         continue
       }
-      const parcel = { isRead, chains: [chain], bytes }
-      parcels.push(parcel)
-      if (!isAlone) open.set(group, parcel)
+      const subBatch = { isRead, chains: [chain], bytes }
+      subBatches.push(subBatch)
+      if (!isAlone) open.set(group, subBatch)
     }
-    return parcels
+    return subBatches
   }
 
   /** `mayHaveRun`: an earlier attempt at these operations has an unknown outcome. */
-  private async runParcel({ isRead, chains }: Parcel, mayHaveRun = false): Promise<void> {
-    const { isDirect, deadlineAt, session } = this.terms
+  private async runSubBatch({ isRead, chains }: SubBatch, mayHaveRun = false): Promise<void> {
+    const { isDirect, deadlineAt, session } = this.settings
     const isAlone = chains.length === 1 || (!isRead && session === null)
     const { reply, isDefinite } = isAlone
       ? { reply: null, isDefinite: !mayHaveRun }
-      : await this.ask(this.togetherOf(chains), mayHaveRun)
+      : await this.call(this.requestOf(chains), mayHaveRun)
     const isLast = !isAlone && (isDirect || performance.now() >= deadlineAt)
     const running: Promise<void>[] = []
-    const coming: Chain[] = []
-    for (const [place, { first, others }] of chains.entries()) {
-      const own = reply?.type === 'each' ? (reply.replies[place] ?? null) : reply
+    const incoming: Chain[] = []
+    for (const [position, { first, others }] of chains.entries()) {
+      const opReply = reply?.type === 'each' ? (reply.replies[position] ?? null) : reply
       // Keys of an incoming shard that its source still serves are forwarded there together.
-      if (reply?.type === 'each' && own?.type === 'wrongGroup' && own.isComing === true) {
-        coming.push({ first, others })
+      if (reply?.type === 'each' && opReply?.type === 'wrongGroup' && opReply.isComing === true) {
+        incoming.push({ first, others })
         continue
       }
       // A delete that was batched with writes for which there is no disk space: retry it alone.
-      const isLeftOver = reply?.type === 'each' && own?.type === 'overloaded'
-      if (isLeftOver || (!isLast && (own === null || !isFinal(own)))) {
-        running.push(this.runAlone([first, ...others], !isDefinite))
+      const isLeftOver = reply?.type === 'each' && opReply?.type === 'overloaded'
+      if (isLeftOver || (!isLast && (opReply === null || !isFinal(opReply)))) {
+        running.push(this.runChain([first, ...others], !isDefinite))
         continue
       }
-      const isUncertain = this.end(first, this.resultOf(first.op, { reply: own, isDefinite }))
-      if (others.length > 0) running.push(this.runAlone(others, false, isUncertain))
+      const isUncertain = this.record(
+        first,
+        this.resultOf(first.op, { reply: opReply, isDefinite }),
+      )
+      if (others.length > 0) running.push(this.runChain(others, false, isUncertain))
     }
-    const isPart = coming.length < chains.length
-    if (isPart && coming.length > 0)
-      running.push(this.runParcel({ isRead, chains: coming, bytes: 0 }, !isDefinite))
+    const isPart = incoming.length < chains.length
+    if (isPart && incoming.length > 0)
+      running.push(this.runSubBatch({ isRead, chains: incoming, bytes: 0 }, !isDefinite))
     else
-      for (const { first, others } of coming)
-        running.push(this.runAlone([first, ...others], !isDefinite))
+      for (const { first, others } of incoming)
+        running.push(this.runChain([first, ...others], !isDefinite))
     await Promise.all(running)
   }
 
   /** Builds one request from the first operations of the chains. */
-  private togetherOf(chains: readonly Chain[]): ShardkvRequest {
+  private requestOf(chains: readonly Chain[]): ShardkvRequest {
     const writes: NumberedWrite[] = []
-    const { number: first, ...client } = this.terms.session ?? NO_SESSION
+    const { number: first, ...client } = this.settings.session ?? NO_SESSION
     for (const { op, index } of chains.map(chain => chain.first)) {
       const { key, write, condition } = op
       if (write !== null) writes.push({ number: first + index, key, write, condition })
@@ -151,27 +156,27 @@ export class BatchRun {
    * `isUncertain`: the preceding operation may still take effect, so these are skipped to keep the
    * order.
    */
-  private async runAlone(
-    chain: readonly Placed[],
+  private async runChain(
+    chain: readonly IndexedOp[],
     mayHaveRun: boolean,
     isUncertain = false,
   ): Promise<void> {
     let [isTried, isLost] = [mayHaveRun, isUncertain]
-    for (const placed of chain) {
-      const found = isLost ? AFTER_UNKNOWN : await this.resultAlone(placed, isTried)
-      isLost = this.end(placed, found) || isLost
+    for (const indexed of chain) {
+      const opResult = isLost ? AFTER_UNKNOWN : await this.runSingle(indexed, isTried)
+      isLost = this.record(indexed, opResult) || isLost
       isTried = false
     }
   }
 
-  private async resultAlone(
-    { op, index }: Placed,
+  private async runSingle(
+    { op, index }: IndexedOp,
     mayHaveRun: boolean,
   ): Promise<BatchResult | Problem> {
     const { key, write, condition } = op
-    const { session } = this.terms
+    const { session } = this.settings
     if (write !== null && session === null) return TOO_MANY_WRITES
-    const heard = await this.ask(
+    const result = await this.call(
       write === null || session === null
         ? { type: 'get', key, consistency: 'linearizable' }
         : {
@@ -183,16 +188,16 @@ export class BatchRun {
           },
       mayHaveRun,
     )
-    return this.resultOf(op, { ...heard, reply: singleReply(heard.reply) })
+    return this.resultOf(op, { ...result, reply: singleReply(result.reply) })
   }
 
-  private async ask(request: ShardkvRequest, mayHaveRun = false): Promise<Heard<KeysReply>> {
-    const { isDirect, deadlineAt } = this.terms
-    const askedAt = performance.now()
-    const deadlineMs = Math.max(1, deadlineAt - askedAt)
-    const terms = { isDirect, deadlineMs, mayHaveRun }
-    const outcome = await this.options.gateway.ask(request, terms)
-    this.trace.onOutcome(request, outcome, askedAt)
+  private async call(request: ShardkvRequest, mayHaveRun = false): Promise<CallResult<KeysReply>> {
+    const { isDirect, deadlineAt } = this.settings
+    const sentAt = performance.now()
+    const deadlineMs = Math.max(1, deadlineAt - sentAt)
+    const routing = { isDirect, deadlineMs, mayHaveRun }
+    const outcome = await this.options.gateway.call(request, routing)
+    this.trace.onOutcome(request, outcome, sentAt)
     const { reply, isDefinite } = outcome
     const isOfKeys =
       reply?.type !== 'listed' &&
@@ -204,33 +209,37 @@ export class BatchRun {
   }
 
   /** Records an operation's result. Returns whether the operation may still take effect. */
-  private end({ op, index }: Placed, found: BatchResult | Problem): boolean {
-    const isRefused = 'code' in found
-    this.options.traffic.batchOp(op.name, isRefused ? found.code : undefined)
-    this.codes.add(isRefused ? found.code : undefined)
-    if (!isRefused) {
-      this.results[index] = found
+  private record({ op, index }: IndexedOp, opResult: BatchResult | Problem): boolean {
+    const isRejected = 'code' in opResult
+    this.options.traffic.batchOp(op.name, isRejected ? opResult.code : undefined)
+    this.codes.add(isRejected ? opResult.code : undefined)
+    if (!isRejected) {
+      this.results[index] = opResult
       return false
     }
-    const status = statusOf(found)
-    if (status >= 500 || status === 421) this.trace.unserved ??= { key: op.key, code: found.code }
+    const status = statusOf(opResult)
+    if (status >= 500 || status === 421)
+      this.trace.unserved ??= { key: op.key, code: opResult.code }
     const members = problemBody(
-      this.terms.hasKey && op.write !== null ? forAttempt(found) : found,
+      this.settings.hasKey && op.write !== null ? forAttempt(opResult) : opResult,
       op.write !== null,
     )
     this.results[index] = { type: 'problem', status, members }
-    if (status >= 500 && found.code !== 'key-locked') this.isFailed = true
-    return op.write !== null && found.outcome === 'unknown'
+    if (status >= 500 && opResult.code !== 'key-locked') this.isFailed = true
+    return op.write !== null && opResult.outcome === 'unknown'
   }
 
-  private resultOf(op: BatchOp, { reply, isDefinite }: Heard<KeyReply>): BatchResult | Problem {
-    const { isDirect } = this.terms
+  private resultOf(
+    op: BatchOp,
+    { reply, isDefinite }: CallResult<KeyReply>,
+  ): BatchResult | Problem {
+    const { isDirect } = this.settings
     const isRead = op.write === null
-    const place = this.options.describe(op.key)
-    countRun(this.options.traffic, isRead, reply, place.shard)
+    const location = this.options.describe(op.key)
+    countRun(this.options.traffic, isRead, reply, location.shard)
     if (reply?.isReplayed === true) this.isReplayed = true
     if (reply === null || reply.type !== 'ok') {
-      return replyProblem(reply, isDefinite, { isRead, place, isDirect })
+      return replyProblem(reply, isDefinite, { isRead, location, isDirect })
     }
     const { version, slot, value, ttlMs } = reply
     // Version 0 means absent, and can be used in a later condition.
@@ -238,15 +247,15 @@ export class BatchRun {
     if (op.write !== null && OPERATIONS[op.write.op].returns === 'nothing')
       return { type: 'written', version, slot }
     this.valueBytes += value.length
-    if (this.valueBytes <= BATCH_ANSWER_BYTES_MAX)
+    if (this.valueBytes <= BATCH_RESPONSE_BYTES_MAX)
       return { type: 'value', version, slot, value, ttlMs }
-    return isRead ? ANSWER_TOO_LARGE : { type: 'valueOmitted', version, slot }
+    return isRead ? RESPONSE_TOO_LARGE : { type: 'valueOmitted', version, slot }
   }
 }
 
 /** A placeholder for reads, which have no request id. */
 const NO_SESSION: RequestId = { client: '', number: 0, acked: 0 }
-const ANSWER_TOO_LARGE = problem(
+const RESPONSE_TOO_LARGE = problem(
   'too-large',
   'the values of this batch exceed the response size limit',
 )

@@ -5,13 +5,13 @@ import type { ByteString } from '../../base/bytes.ts'
 import type { ShardkvRequest } from '../../shardkv/kv/operation.ts'
 import type { ShardkvReply } from '../../shardkv/wire/reply.ts'
 import type { Outcome } from '../gateway/gateway.ts'
-import { PLACELESS, type Told } from '../request-trace.ts'
-import type { KeyPlace } from './kv-replies.ts'
+import { KEYLESS, type RequestSummary } from '../request-trace.ts'
+import type { KeyLocation } from './kv-replies.ts'
 
 type Part = {
   readonly request: ShardkvRequest
   readonly outcome: Outcome<ShardkvReply>
-  readonly askedAt: number
+  readonly sentAt: number
   readonly tookMs: number
 }
 
@@ -20,24 +20,24 @@ export class BatchTrace {
   private readonly startedAt = performance.now()
   private slowest: Part | null = null
 
-  onOutcome(request: ShardkvRequest, outcome: Outcome<ShardkvReply>, askedAt: number): void {
-    const tookMs = performance.now() - askedAt
-    if (tookMs >= (this.slowest?.tookMs ?? 0)) this.slowest = { request, outcome, askedAt, tookMs }
+  onOutcome(request: ShardkvRequest, outcome: Outcome<ShardkvReply>, sentAt: number): void {
+    const tookMs = performance.now() - sentAt
+    if (tookMs >= (this.slowest?.tookMs ?? 0)) this.slowest = { request, outcome, sentAt, tookMs }
   }
 
-  told(
+  summary(
     ops: readonly { readonly key: ByteString }[],
-    describe: (key: ByteString) => KeyPlace,
-  ): Omit<Told, 'op' | 'outcome'> {
+    describe: (key: ByteString) => KeyLocation,
+  ): Omit<RequestSummary, 'op' | 'outcome'> {
     const { slowest, unserved } = this
     const slowGid = slowest && describe(firstKey(slowest.request)).group
     const gid = unserved === null ? slowGid : describe(unserved.key).group
     const keys = () => ops.map(({ key }) => ({ key, shard: describe(key).shard }))
-    const common = { ...PLACELESS, gid, keys, reason: unserved?.code }
+    const common = { ...KEYLESS, gid, keys, reason: unserved?.code }
     if (slowest === null || gid !== slowGid) return { ...common, attempts: [], tries: 1 }
     const { reply, attempts, tries } = slowest.outcome
     const first = reply?.type === 'each' ? reply.replies[0] : reply
-    const offsetMs = slowest.askedAt - this.startedAt
+    const offsetMs = slowest.sentAt - this.startedAt
     return {
       ...common,
       slot: first && 'slot' in first ? first.slot : null,

@@ -7,7 +7,7 @@ import type { Backend } from '../../base/backend.ts'
 import { REQUEST_TIMEOUT_MS } from '../../base/limits.ts'
 import type { Config } from '../../shardmaster/config.ts'
 import type { ShardmasterReply, ShardmasterRequest } from '../../shardmaster/operation.ts'
-import type { Answer, Exchange } from '../exchange.ts'
+import type { Exchange, HttpResponse } from '../exchange.ts'
 import { BACKOFF_MS_MAX, HEARTBEAT_COMMENT_MS, STREAMS_MAX } from '../gate/bounds.ts'
 import { type Problem, problem } from '../gate/problem.ts'
 import { contentHeaders } from '../route.ts'
@@ -26,7 +26,9 @@ const STREAM_HEADERS = [...contentHeaders('text/event-stream'), 'X-Accel-Bufferi
 /** Longer than an election. */
 const LEADERLESS_TICKS_MAX = 3
 
-export function configWatch(options: ConfigWatchOptions): (exchange: Exchange) => Answer | Problem {
+export function configWatch(
+  options: ConfigWatchOptions,
+): (exchange: Exchange) => HttpResponse | Problem {
   let open = 0
   return exchange => {
     const given = exchange.header('last-event-id') ?? exchange.query.get('after') ?? null
@@ -73,16 +75,16 @@ async function* configEvents(
   signal: AbortSignal,
 ): AsyncGenerator<string> {
   let last = after
-  let spokeAt = performance.now()
+  let lastSentAt = performance.now()
   while (!signal.aborted) {
     const config = await next(options, last)
     if (signal.aborted) return
     if (config !== null) {
       last = config.num
-      spokeAt = performance.now()
+      lastSentAt = performance.now()
       yield eventOf(config)
-    } else if (performance.now() - spokeAt >= (options.heartbeatMs ?? HEARTBEAT_COMMENT_MS)) {
-      spokeAt = performance.now()
+    } else if (performance.now() - lastSentAt >= (options.heartbeatMs ?? HEARTBEAT_COMMENT_MS)) {
+      lastSentAt = performance.now()
       yield ': heartbeat\n\n'
     }
   }
@@ -90,13 +92,13 @@ async function* configEvents(
 
 /** The configuration after `last`, or the latest; null when there was none within a poll. */
 async function next(options: ConfigWatchOptions, last: number | null): Promise<Config | null> {
-  const askedAt = performance.now()
+  const sentAt = performance.now()
   const reply = last === null ? await latest(options) : await following(options, last)
   if (reply?.type === 'config' && (last === null || reply.isNew)) {
     return reply.config
   }
   // A rejection returns at once, so pause to avoid a busy loop.
-  if (performance.now() - askedAt < BACKOFF_MS_MAX) await pause(BACKOFF_MS_MAX)
+  if (performance.now() - sentAt < BACKOFF_MS_MAX) await pause(BACKOFF_MS_MAX)
   return null
 }
 
@@ -105,8 +107,8 @@ function following(options: ConfigWatchOptions, last: number): Promise<Shardmast
 }
 
 async function latest({ gateway }: ConfigWatchOptions): Promise<ShardmasterReply | null> {
-  const terms = { deadlineMs: REQUEST_TIMEOUT_MS, isDirect: false }
-  return (await gateway.ask({ type: 'query', num: -1 }, terms)).reply
+  const routing = { deadlineMs: REQUEST_TIMEOUT_MS, isDirect: false }
+  return (await gateway.call({ type: 'query', num: -1 }, routing)).reply
 }
 
 function eventOf(config: Config): string {

@@ -22,7 +22,7 @@ type Range = Pick<ListRequest, 'from' | 'to' | 'limit' | 'hasValues'> & {
  * `prefix` is already part of the range. It decides whether the entries of a lock's queue are
  * listed.
  */
-export type Asked = Range & { readonly prefix: ByteString }
+export type PageRequest = Range & { readonly prefix: ByteString }
 /** The shards from `first` up to but excluding `end`. */
 type Shards = Pick<ListRequest, 'first' | 'end'>
 /** `next`: the last key of the page; null: there are no more. */
@@ -35,20 +35,20 @@ export type Bounds = Readonly<Record<'prefix' | 'after' | 'from' | 'to', ByteStr
  * `step` is the number of shards per request. A group is asked for `spare` times its expected share
  * of the page: most of a full page from each group would be discarded.
  */
-type Portion = { readonly step: number; readonly spare: number }
+type ListStep = { readonly step: number; readonly spare: number }
 
 /** How many lost shards a problem's text names. Its `shards` field lists all. */
 const LOST_NAMED_MAX = 16
 
-const OF_ONE: Portion = { step: 16, spare: 1.25 }
+const ONE_GROUP_STEP: ListStep = { step: 16, spare: 1.25 }
 
 /** Shards may be spread unevenly over several groups, so the margin is larger. */
-function ofSeveral(groups: number): Portion {
+function severalGroupsStep(groups: number): ListStep {
   return { step: Math.min(LIST_SHARDS, 32 * groups), spare: 2 }
 }
 
 /** Returns the intersection of the bounds. */
-export function rangeOf({ prefix, after, from, to }: Bounds): Pick<Asked, 'from' | 'to'> {
+export function rangeOf({ prefix, after, from, to }: Bounds): Pick<PageRequest, 'from' | 'to'> {
   const starts = [prefix, from, after === '' ? '' : `${after}\0`]
   const ends = [to, prefix === '' ? '' : prefixRange(prefix).to].filter(end => end !== '')
   return { from: starts.sort().at(-1) ?? '', to: ends.sort().at(0) ?? '' }
@@ -57,30 +57,30 @@ export function rangeOf({ prefix, after, from, to }: Bounds): Pick<Asked, 'from'
 /** Reads one page across all groups. Hidden lock-queue entries are replaced by later keys. */
 export async function readPage(
   options: KvRoutesOptions,
-  { prefix, ...asked }: Asked,
+  { prefix, ...request }: PageRequest,
   deadlineAt: number,
 ): Promise<Page | Problem> {
   const found: ListedEntry[] = []
   let bytes = 0
-  for (let range = asked; ; ) {
+  for (let range = request; ; ) {
     const page = await readRange(options, range, deadlineAt)
     if (isProblem(page)) return page
     const visible = page.entries.filter(({ key }) => !isHiddenEntry(key, prefix))
-    if (range === asked && visible.length === page.entries.length) return page
+    if (range === request && visible.length === page.entries.length) return page
     found.push(...visible)
     for (const { key, value } of visible) bytes += key.length + value.length
-    if (page.next === null && found.length <= asked.limit) return { entries: found, next: null }
-    if (found.length >= asked.limit || bytes >= LIST_BYTES_MAX) {
-      const entries = found.slice(0, asked.limit)
+    if (page.next === null && found.length <= request.limit) return { entries: found, next: null }
+    if (found.length >= request.limit || bytes >= LIST_BYTES_MAX) {
+      const entries = found.slice(0, request.limit)
       return { entries, next: entries.at(-1)?.key ?? null }
     }
-    range = { ...asked, from: `${page.next}\0`, limit: LIST_KEYS_MAX }
+    range = { ...request, from: `${page.next}\0`, limit: LIST_KEYS_MAX }
   }
 }
 
 async function readRange(
   options: KvRoutesOptions,
-  { shard, skipsLost = false, ...asked }: Range,
+  { shard, skipsLost = false, ...request }: Range,
   deadlineAt: number,
 ): Promise<Page | Problem> {
   const { shards: count, gids } = options.cluster()
@@ -89,10 +89,12 @@ async function readRange(
   }
   const shards = { first: shard ?? 0, end: shard === undefined ? count : shard + 1 }
   if (shards.end > count) return problem('bad-request', `shard must be 0 to ${count - 1}`)
-  const replies = await askAll(options, asked, { gids, shards, deadlineAt })
+  const replies = await listShards(options, request, { gids, shards, deadlineAt })
   if (isProblem(replies)) return replies
   const lost = [...new Set(replies.flatMap(reply => reply.lost ?? []))].sort((a, b) => a - b)
-  return lost.length === 0 || skipsLost ? joined(options, asked, replies) : lostProblem(lost)
+  return lost.length === 0 || skipsLost
+    ? mergeReplies(options, request, replies)
+    : lostProblem(lost)
 }
 
 function lostProblem(shards: readonly number[]): Problem {
@@ -108,21 +110,21 @@ function lostProblem(shards: readonly number[]): Problem {
  * Lists a few shards at a time. Each shard needs its own range scan, which takes 3 ms after a large
  * import. A leader that scanned all shards at once would be suspected dead.
  */
-async function askAll(
+async function listShards(
   options: KvRoutesOptions,
-  asked: Range,
+  request: Range,
   of: { readonly gids: readonly number[]; readonly shards: Shards; readonly deadlineAt: number },
 ): Promise<readonly ListedReply[] | Problem> {
   const { gids, shards, deadlineAt } = of
   const count = shards.end - shards.first
   const owners = Math.min(gids.length, count)
-  const { step, spare } = owners === 1 ? OF_ONE : ofSeveral(owners)
+  const { step, spare } = owners === 1 ? ONE_GROUP_STEP : severalGroupsStep(owners)
   const replies: ListedReply[] = []
   for (let { first } = shards; first < shards.end; first += step) {
     const end = Math.min(shards.end, first + step)
-    const share = (asked.limit * (end - first)) / (count * owners)
-    const limit = Math.min(asked.limit, Math.ceil(spare * share) + 8)
-    const query = { type: 'list', first, end, ...asked, limit } as const
+    const share = (request.limit * (end - first)) / (count * owners)
+    const limit = Math.min(request.limit, Math.ceil(spare * share) + 8)
+    const query = { type: 'list', first, end, ...request, limit } as const
     const lists = await new ShardLists(options, query, deadlineAt).read()
     if (isProblem(lists)) return lists
     replies.push(...lists)
@@ -131,7 +133,7 @@ async function askAll(
 }
 
 /** Merges the replies into a page. If a moving shard is in two replies, the first one counts. */
-function joined(
+function mergeReplies(
   { describe }: KvRoutesOptions,
   { limit }: Range,
   replies: readonly ListedReply[],

@@ -9,20 +9,20 @@ import type { RequestId } from '../../replica/session.ts'
 import { decodeResults } from '../../shardkv/atomic/results.ts'
 import { bytesOf, type Item } from '../../shardkv/kv/operation.ts'
 import { type KeyReply, singleReply } from '../../shardkv/wire/reply.ts'
-import type { Answer, Exchange } from '../exchange.ts'
+import type { Exchange, HttpResponse } from '../exchange.ts'
 import { type Grant, keyProblem, roleProblem } from '../gate/auth.ts'
 import {
+  assignId,
   NO_CONDITION,
-  numberedBy,
+  type RoutingOptions,
+  routingOf,
   sessionOf,
-  type Terms,
   TOO_MANY_WRITES,
-  termsOf,
 } from '../gate/headers.ts'
 import { decodeJson, jsonHeadersProblem, readBody } from '../gate/json.ts'
 import { isProblem, type Problem, problem } from '../gate/problem.ts'
-import { type Attempt, PLACELESS } from '../request-trace.ts'
-import { jsonAnswer, type Route } from '../route.ts'
+import { type Attempt, KEYLESS } from '../request-trace.ts'
+import { jsonResponse, type Route } from '../route.ts'
 import {
   ATOMIC_OPERATION,
   conditionFor,
@@ -34,7 +34,7 @@ import { ATOMIC_DOC } from './kv-docs.ts'
 import {
   countRun,
   isFailed,
-  type KeyPlace,
+  type KeyLocation,
   type KvRoutesOptions,
   replyProblem,
   withReplayHeader,
@@ -63,9 +63,9 @@ export function atomicRoute(options: KvRoutesOptions): Route {
 async function handleAtomic(
   options: KvRoutesOptions,
   exchange: Exchange,
-): Promise<Answer | Problem> {
-  const terms = singleKeyHeaderProblem(exchange) ?? termsOf(exchange)
-  if (isProblem(terms)) return terms
+): Promise<HttpResponse | Problem> {
+  const routing = singleKeyHeaderProblem(exchange) ?? routingOf(exchange)
+  if (isProblem(routing)) return routing
   const named = sessionOf(exchange)
   if (named !== null && isProblem(named)) return named
   const body =
@@ -77,19 +77,19 @@ async function handleAtomic(
   if (denied !== null) return denied
   // Ignore a reader's id: checks are safe to repeat, and a reader must not use up a writer's ids.
   const given = grant?.role === 'reader' ? null : named
-  const deadlineAt = performance.now() + terms.deadlineMs
+  const deadlineAt = performance.now() + routing.deadlineMs
   for (;;) {
     const deadlineMs = Math.max(1, deadlineAt - performance.now())
-    const heard = await ask(options, { items, given, terms: { ...terms, deadlineMs } })
-    if ('code' in heard) return heard
+    const submitted = await call(options, { items, given, routing: { ...routing, deadlineMs } })
+    if ('code' in submitted) return submitted
     // An aborted transaction had no effect. Retry it under a new id, unless the client chose the
     // id.
     const isOver = given !== null || performance.now() >= deadlineAt
-    if (heard.reply?.type === 'givenUp' && !isOver) continue
-    for (const { key, write } of heard.reply?.type === 'givenUp' ? [] : items) {
-      countRun(options.traffic, write === null, heard.reply, options.describe(key).shard)
+    if (submitted.reply?.type === 'givenUp' && !isOver) continue
+    for (const { key, write } of submitted.reply?.type === 'givenUp' ? [] : items) {
+      countRun(options.traffic, write === null, submitted.reply, options.describe(key).shard)
     }
-    return answerOf(options, exchange, { heard, ...body, isDirect: terms.isDirect })
+    return responseOf(options, exchange, { submitted, ...body, isDirect: routing.isDirect })
   }
 }
 
@@ -101,13 +101,13 @@ function grantProblem(grant: Grant, items: readonly Item[]): Problem | null {
   return null
 }
 
-type Asked = {
+type Transaction = {
   readonly items: readonly Item[]
   readonly given: RequestId | null
-  readonly terms: Terms
+  readonly routing: RoutingOptions
 }
 
-type Heard = {
+type Submitted = {
   readonly reply: KeyReply | null
   readonly isDefinite: boolean
   readonly session: RequestId
@@ -115,44 +115,44 @@ type Heard = {
   readonly tries: number
 }
 
-async function ask(
+async function call(
   { numbering, gateway }: KvRoutesOptions,
-  { items, given, terms }: Asked,
-): Promise<Heard | Problem> {
-  const numbered = numberedBy(numbering, given)
-  if (numbered === null) return TOO_MANY_WRITES
-  const { session } = numbered
+  { items, given, routing }: Transaction,
+): Promise<Submitted | Problem> {
+  const assigned = assignId(numbering, given)
+  if (assigned === null) return TOO_MANY_WRITES
+  const { session } = assigned
   const request = { type: 'atomic', session, items } as const
   const { reply, isDefinite, attempts, tries } = await gateway
-    .ask(request, terms)
-    .finally(() => numbered.release())
+    .call(request, routing)
+    .finally(() => assigned.release())
   return { reply: singleReply(reply), isDefinite, session, attempts, tries }
 }
 
-function answerOf(
+function responseOf(
   { describe }: KvRoutesOptions,
   exchange: Exchange,
-  of: Body & { readonly heard: Heard; readonly isDirect: boolean },
-): Answer | Problem {
-  const { reply, isDefinite, session: atomic, attempts, tries } = of.heard
-  const coordinator = (): KeyPlace => {
-    const places = of.items.map(({ key }) => describe(key))
-    return places.sort((one, other) => one.shard - other.shard)[0] ?? describe('')
+  of: Body & { readonly submitted: Submitted; readonly isDirect: boolean },
+): HttpResponse | Problem {
+  const { reply, isDefinite, session: atomic, attempts, tries } = of.submitted
+  const coordinator = (): KeyLocation => {
+    const locations = of.items.map(({ key }) => describe(key))
+    return locations.sort((one, other) => one.shard - other.shard)[0] ?? describe('')
   }
   const trace = exchange.traced(isFailed(reply, of.isDirect), () => {
     const outcome = reply?.type ?? 'timeout'
     const keys = () => of.items.map(({ key }) => ({ key, shard: describe(key).shard }))
     const slot = reply !== null && 'slot' in reply ? reply.slot : null
     const gid = coordinator().group
-    return { op: 'atomic', outcome, ...PLACELESS, gid, slot, keys, attempts, tries, atomic }
+    return { op: 'atomic', outcome, ...KEYLESS, gid, slot, keys, attempts, tries, atomic }
   })
   const headers = withReplayHeader(exchange, reply?.isReplayed, trace)
   if (reply?.type === 'ok') {
     const results = of.wantsResults ? { results: resultsOf(of.items, reply.value) } : {}
-    return jsonAnswer({ outcome: 'applied', slot: reply.slot, ...results }, headers)
+    return jsonResponse({ outcome: 'applied', slot: reply.slot, ...results }, headers)
   }
-  const place = coordinator()
-  const found = replyProblem(reply, isDefinite, { isRead: false, place, isDirect: of.isDirect })
+  const location = coordinator()
+  const found = replyProblem(reply, isDefinite, { isRead: false, location, isDirect: of.isDirect })
   return { ...found, headers: [...found.headers, ...headers] }
 }
 
@@ -181,10 +181,10 @@ function bodyOf(bytes: Buffer): Body | Problem {
   const items = itemsOf(found)
   if (isProblem(items)) return items
   if (found.results !== true) return { items, wantsResults: false }
-  const numbered = items.map((item, resultIndex) =>
+  const indexed = items.map((item, resultIndex) =>
     item.write === null ? item : { ...item, resultIndex },
   )
-  return { items: numbered, wantsResults: true }
+  return { items: indexed, wantsResults: true }
 }
 
 /** Merges ops and checks into one item per key. The items of `ops` come first, in order. */

@@ -20,15 +20,15 @@ import {
   type BatchOp as OpOf,
   readBatchOps,
 } from '../../shardkv/wire/batch-form.ts'
-import type { Answer, Exchange } from '../exchange.ts'
+import type { Exchange, HttpResponse } from '../exchange.ts'
 import { type Grant, keyProblem, roleProblem } from '../gate/auth.ts'
 import { NUMBER_MAX } from '../gate/bounds.ts'
-import { encodingProblem, NO_CONDITION, numberedBy, sessionOf, termsOf } from '../gate/headers.ts'
+import { assignId, encodingProblem, NO_CONDITION, routingOf, sessionOf } from '../gate/headers.ts'
 import { decodeJson, jsonHeadersProblem, readBody } from '../gate/json.ts'
 import { boundTo } from '../gate/labels.ts'
 import { isProblem, type Problem, problem } from '../gate/problem.ts'
 import { checkedKey } from '../gate/target.ts'
-import { contentHeaders, jsonAnswer, type Route } from '../route.ts'
+import { contentHeaders, jsonResponse, type Route } from '../route.ts'
 import { type BatchOpName, codeOfBatch } from '../traffic.ts'
 import { BatchRun } from './batch-run.ts'
 import {
@@ -58,44 +58,49 @@ export function batchRoute(options: KvRoutesOptions): Route {
 async function handleBatch(
   options: KvRoutesOptions,
   exchange: Exchange,
-): Promise<Answer | Problem> {
-  const terms = singleKeyHeaderProblem(exchange) ?? termsOf(exchange)
-  if (isProblem(terms)) return terms
+): Promise<HttpResponse | Problem> {
+  const routing = singleKeyHeaderProblem(exchange) ?? routingOf(exchange)
+  if (isProblem(routing)) return routing
   const given = sessionOf(exchange)
   if (given !== null && isProblem(given)) return given
   const isCompact = exchange.header('content-type') === COMPACT_BATCH_TYPE
-  const unlike = isCompact ? encodingProblem(exchange) : jsonHeadersProblem(exchange)
+  const badHeaders = isCompact ? encodingProblem(exchange) : jsonHeadersProblem(exchange)
   const decode = isCompact ? decodeCompactOps : decodeBatchOps
-  const ops = unlike ?? (await readBody(exchange, BATCH_REQUEST_BYTES_MAX, decode))
+  const ops = badHeaders ?? (await readBody(exchange, BATCH_REQUEST_BYTES_MAX, decode))
   if (isProblem(ops)) return ops
-  const refusal = batchProblem(exchange.grant, ops, given)
-  if (refusal !== null) return refusal
+  const rejection = batchProblem(exchange.grant, ops, given)
+  if (rejection !== null) return rejection
   const hasWrites = ops.some(op => op.write !== null)
-  const numbered = hasWrites ? numberedBy(options.numbering, given, ops.length) : null
-  const session = numbered === null ? null : boundTo(numbered.session, ops)
-  const deadlineAt = performance.now() + terms.deadlineMs
+  const assigned = hasWrites ? assignId(options.numbering, given, ops.length) : null
+  const session = assigned === null ? null : boundTo(assigned.session, ops)
+  const deadlineAt = performance.now() + routing.deadlineMs
   const batch = new BatchRun(options, {
-    isDirect: terms.isDirect,
+    isDirect: routing.isDirect,
     deadlineAt,
     session,
     hasKey: given !== null,
   })
-  await batch.run(ops).finally(() => numbered?.release())
+  await batch.run(ops).finally(() => assigned?.release())
   const { results, isFailed } = batch
   const outcome = isFailed ? 'partial' : 'ok'
   const trace = exchange.traced(isFailed, () => {
-    return { op: 'batch', outcome, ...batch.trace.told(ops, options.describe) }
+    return { op: 'batch', outcome, ...batch.trace.summary(ops, options.describe) }
   })
   const headers = withReplayHeader(exchange, batch.isReplayed, trace)
   const code = codeOfBatch(batch.codes)
   const counted = code === undefined ? {} : { problem: code }
   if (!isCompact) {
-    const items = results.map((result, index) => shown(result, ops[index]?.write === null))
-    return { ...jsonAnswer({ results: items }, headers), ...counted }
+    const items = results.map((result, index) => resultJson(result, ops[index]?.write === null))
+    return { ...jsonResponse({ results: items }, headers), ...counted }
   }
-  const own = [...contentHeaders(COMPACT_BATCH_TYPE), ...headers]
+  const compactHeaders = [...contentHeaders(COMPACT_BATCH_TYPE), ...headers]
   const hasTtls = exchange.header('accept')?.replaceAll(' ', '').includes(COMPACT_BATCH_WITH_TTL)
-  return { status: 200, headers: own, body: encodeBatchResults(results, hasTtls), ...counted }
+  return {
+    status: 200,
+    headers: compactHeaders,
+    body: encodeBatchResults(results, hasTtls),
+    ...counted,
+  }
 }
 
 function batchProblem(
@@ -120,7 +125,7 @@ function batchProblem(
 }
 
 /** The JSON of one result, with the status that the operation would have had by itself. */
-function shown(result: BatchResult, isRead: boolean): unknown {
+function resultJson(result: BatchResult, isRead: boolean): unknown {
   if (result.type === 'problem') return result.members
   const { type, version, slot } = result
   const outcome = isRead ? {} : { outcome: 'applied' }
@@ -170,7 +175,7 @@ export function decodeCompactOps(body: Buffer): readonly BatchOp[] | Problem {
 
 function toOp(given: JsonOperation): BatchOp {
   const { op: name } = given
-  const place = Buffer.from(given.key, 'utf8').toString('latin1')
-  if (name === 'get') return { name, key: place, write: null, condition: NO_CONDITION }
-  return { name, key: place, write: writeOf(given), condition: conditionFor(given) }
+  const key = Buffer.from(given.key, 'utf8').toString('latin1')
+  if (name === 'get') return { name, key, write: null, condition: NO_CONDITION }
+  return { name, key, write: writeOf(given), condition: conditionFor(given) }
 }

@@ -268,7 +268,7 @@ const COMPACT_REQUEST =
   'an expected version, plus 16 with a TTL, plus 32 for a put that keeps the TTL), the key in UTF-8, the ' +
   'expected version if any (0: absent; put, delete and touch only), the value of put or puthash or the ' +
   'decimal amount of add, and the TTL in ms if any.'
-const COMPACT_ANSWER =
+const COMPACT_RESPONSE =
   'The number of results, then for each a kind byte and its fields. 0 (written): version, slot. 1 (value): ' +
   'version, slot, value. 2 (written, value omitted for size): version, slot. 3 (error): status, problem as ' +
   `JSON. 4 (only with Accept: ${COMPACT_BATCH_WITH_TTL}): version, slot, value, remaining TTL in ms.`
@@ -300,7 +300,7 @@ export const BATCH_DOC: OperationDoc = {
       description: 'results in the order of the operations',
       content: {
         ...jsonOf('BatchResults').content,
-        [COMPACT_BATCH_TYPE]: { schema: { ...RAW, description: COMPACT_ANSWER } },
+        [COMPACT_BATCH_TYPE]: { schema: { ...RAW, description: COMPACT_RESPONSE } },
       },
     },
   },

@@ -4,15 +4,15 @@
 import { type ByteString, textOf } from '../../base/bytes.ts'
 import { LIST_KEYS_MAX } from '../../base/limits.ts'
 import type { ListedEntry } from '../../shardkv/wire/reply.ts'
-import type { Answer, Exchange } from '../exchange.ts'
+import type { Exchange, HttpResponse } from '../exchange.ts'
 import { keyProblem } from '../gate/auth.ts'
 import { LIST_STREAMS_MAX } from '../gate/bounds.ts'
-import { termsOf } from '../gate/headers.ts'
+import { routingOf } from '../gate/headers.ts'
 import { isProblem, type Problem, problem } from '../gate/problem.ts'
 import { checkedKey } from '../gate/target.ts'
-import { PLACELESS } from '../request-trace.ts'
-import { contentHeaders, jsonAnswer, type Route } from '../route.ts'
-import { type Asked, type Page, rangeOf, readPage } from './key-pages.ts'
+import { KEYLESS } from '../request-trace.ts'
+import { contentHeaders, jsonResponse, type Route } from '../route.ts'
+import { type Page, type PageRequest, rangeOf, readPage } from './key-pages.ts'
 import { shownValue } from './kv-batch.ts'
 import { LINES_TYPE, LIST_DOC } from './kv-docs.ts'
 import type { KvRoutesOptions } from './kv-replies.ts'
@@ -23,7 +23,7 @@ type Pages = (from: ByteString) => Promise<Page | Problem>
 type Streams = { open: number }
 
 const LIMIT = 100
-const ASKS_FOR_LINES = /\bapplication\/(?:x-ndjson|ndjson|jsonl)\b/i
+const ACCEPTS_LINES = /\bapplication\/(?:x-ndjson|ndjson|jsonl)\b/i
 const LINES_HEADERS = [...contentHeaders(LINES_TYPE), 'X-Accel-Buffering', 'no']
 
 export function listRoute(options: KvRoutesOptions): Route {
@@ -44,36 +44,38 @@ async function handleList(
   options: KvRoutesOptions,
   streams: Streams,
   exchange: Exchange,
-): Promise<Answer | Problem> {
-  const terms = termsOf(exchange)
-  if (isProblem(terms)) return terms
-  const isLines = ASKS_FOR_LINES.test(exchange.header('accept') ?? '')
+): Promise<HttpResponse | Problem> {
+  const routing = routingOf(exchange)
+  if (isProblem(routing)) return routing
+  const isLines = ACCEPTS_LINES.test(exchange.header('accept') ?? '')
   if (isLines && exchange.query.has('limit')) {
     return problem(
       'bad-request',
       'limit applies only to pages: a stream continues to the last key, or to ?to=',
     )
   }
-  const asked = askedBy(exchange, isLines ? LIST_KEYS_MAX : LIMIT)
-  if (isProblem(asked)) return asked
-  const { deadlineMs } = terms
-  const pages: Pages = from => readPage(options, { ...asked, from }, performance.now() + deadlineMs)
-  let answer: Answer | Problem
-  if (exchange.query.get('count') === 'true') answer = await counted(options, asked, deadlineMs)
-  else if (isLines && exchange.method === 'GET') answer = await asLines(pages, asked, streams)
-  else answer = await asPage(pages, asked)
-  const outcome = isProblem(answer) ? answer.code : 'ok'
+  const request = pageRequestOf(exchange, isLines ? LIST_KEYS_MAX : LIMIT)
+  if (isProblem(request)) return request
+  const { deadlineMs } = routing
+  const pages: Pages = from =>
+    readPage(options, { ...request, from }, performance.now() + deadlineMs)
+  let response: HttpResponse | Problem
+  if (exchange.query.get('count') === 'true')
+    response = await countKeys(options, request, deadlineMs)
+  else if (isLines && exchange.method === 'GET') response = await asLines(pages, request, streams)
+  else response = await asPage(pages, request)
+  const outcome = isProblem(response) ? response.code : 'ok'
   const headers = exchange.traced(outcome !== 'ok', () => {
-    return { op: 'list', outcome, ...PLACELESS, attempts: [], tries: 1 }
+    return { op: 'list', outcome, ...KEYLESS, attempts: [], tries: 1 }
   })
-  return { ...answer, headers: [...answer.headers, ...headers] }
+  return { ...response, headers: [...response.headers, ...headers] }
 }
 
-async function asPage(pages: Pages, asked: Asked): Promise<Answer | Problem> {
-  const page = await pages(asked.from)
+async function asPage(pages: Pages, request: PageRequest): Promise<HttpResponse | Problem> {
+  const page = await pages(request.from)
   if (isProblem(page)) return page
-  const keys = page.entries.map(entry => shown(entry, asked))
-  return jsonAnswer({ keys, next: page.next === null ? null : textOf(page.next) })
+  const keys = page.entries.map(entry => entryJson(entry, request))
+  return jsonResponse({ keys, next: page.next === null ? null : textOf(page.next) })
 }
 
 /**
@@ -81,8 +83,12 @@ async function asPage(pages: Pages, asked: Asked): Promise<Answer | Problem> {
  * read, the response is aborted. A proxy may hide that, so only the final line proves that the list
  * is complete.
  */
-async function asLines(pages: Pages, asked: Asked, streams: Streams): Promise<Answer | Problem> {
-  const first = await pages(asked.from)
+async function asLines(
+  pages: Pages,
+  request: PageRequest,
+  streams: Streams,
+): Promise<HttpResponse | Problem> {
+  const first = await pages(request.from)
   if (isProblem(first)) return first
   if (streams.open >= LIST_STREAMS_MAX)
     return problem('overloaded', 'too many lists are being sent')
@@ -92,7 +98,7 @@ async function asLines(pages: Pages, asked: Asked, streams: Streams): Promise<An
       for (let page: Page | Problem = first; ; page = await pages(`${page.next}\0`)) {
         signal.throwIfAborted()
         if (isProblem(page)) throw new Error(page.detail)
-        yield page.entries.map(entry => `${JSON.stringify(shown(entry, asked))}\n`).join('')
+        yield page.entries.map(entry => `${JSON.stringify(entryJson(entry, request))}\n`).join('')
         if (page.next === null) break
       }
       yield '{"next":null}\n'
@@ -103,34 +109,37 @@ async function asLines(pages: Pages, asked: Asked, streams: Streams): Promise<An
   return { status: 200, headers: LINES_HEADERS, body: { events } }
 }
 
-function shown({ key, version, value, ttlMs }: ListedEntry, { hasValues }: Asked): object {
+function entryJson(
+  { key, version, value, ttlMs }: ListedEntry,
+  { hasValues }: PageRequest,
+): object {
   const ttl = ttlMs === undefined ? {} : { ttl: ttlMs / 1000 }
   const own = { key: textOf(key), version, ...ttl }
   return hasValues ? { ...own, value: shownValue(value) } : own
 }
 
 /** Counts keys until half the deadline has passed. The client continues after `next`. */
-async function counted(
+async function countKeys(
   options: KvRoutesOptions,
-  asked: Asked,
+  request: PageRequest,
   deadlineMs: number,
-): Promise<Answer | Problem> {
+): Promise<HttpResponse | Problem> {
   const beganAt = performance.now()
   let count = 0
-  let { from } = asked
+  let { from } = request
   for (;;) {
-    const part = { ...asked, from, limit: LIST_KEYS_MAX, hasValues: false }
+    const part = { ...request, from, limit: LIST_KEYS_MAX, hasValues: false }
     const page = await readPage(options, part, beganAt + deadlineMs)
     if (isProblem(page)) return page
     count += page.entries.length
-    if (page.next === null) return jsonAnswer({ count, next: null })
+    if (page.next === null) return jsonResponse({ count, next: null })
     const isLate = performance.now() - beganAt > deadlineMs / 2
-    if (isLate) return jsonAnswer({ count, next: textOf(page.next) })
+    if (isLate) return jsonResponse({ count, next: textOf(page.next) })
     from = `${page.next}\0`
   }
 }
 
-function askedBy({ query, grant }: Exchange, usualLimit: number): Asked | Problem {
+function pageRequestOf({ query, grant }: Exchange, usualLimit: number): PageRequest | Problem {
   const own = grant?.keyPrefix ?? ''
   const prefix = query.get('prefix') ?? own
   const denied = grant === null ? null : keyProblem(grant, prefix)
@@ -151,9 +160,9 @@ function askedBy({ query, grant }: Exchange, usualLimit: number): Asked | Proble
   }
   const hasValues = query.get('values') === 'true'
   const skipsLost = query.get('skipLost') === 'true'
-  const asked = { ...rangeOf(bounds), prefix, limit, hasValues, skipsLost }
+  const request = { ...rangeOf(bounds), prefix, limit, hasValues, skipsLost }
   const shard = query.get('shard')
-  if (shard === undefined) return asked
+  if (shard === undefined) return request
   if (!/^\d{1,9}$/.test(shard)) return problem('bad-request', 'shard must be a shard number')
-  return { ...asked, shard: Number(shard) }
+  return { ...request, shard: Number(shard) }
 }

@@ -12,35 +12,35 @@ import type { ShardkvReply } from '../../shardkv/wire/reply.ts'
 import { isRun, type KeyReply, type RunReply } from '../../shardkv/wire/reply.ts'
 import { gidsOf } from '../../shardmaster/change.ts'
 import { type Config, shardOf } from '../../shardmaster/config.ts'
-import { type Answer, type Exchange, type HeaderBlock, headerBlock } from '../exchange.ts'
-import { isNever, judgedRead } from '../gate/headers.ts'
+import { type Exchange, type HeaderBlock, type HttpResponse, headerBlock } from '../exchange.ts'
+import { conditionalRead, isNever } from '../gate/headers.ts'
 import {
   type Outcome,
   type Problem,
   problem,
-  type RefusalWords,
-  refusalProblem,
+  type RejectionDetails,
+  rejectionProblem,
 } from '../gate/problem.ts'
 import { createForwarder, type Gateway, type GatewayOptions } from '../gateway/gateway.ts'
-import { AGAIN, FINAL, type Judgement, PERHAPS_RUN } from '../gateway/retry-decision.ts'
+import { AGAIN, FINAL, MAY_HAVE_RUN, type RetryDecision } from '../gateway/retry-decision.ts'
 import type { Traffic } from '../traffic.ts'
 
 export type ShardkvGateway = Gateway<ShardkvRequest, ShardkvReply>
-const PARTLY: Judgement = { type: 'partly' }
+const PARTLY: RetryDecision = { type: 'partly' }
 
 export type KvRoutesOptions = {
   readonly gateway: ShardkvGateway
   /** Assigns request ids to writes that arrive without one. */
   readonly numbering: Numbering
   /** Returns a key's location according to this replica's configuration. */
-  readonly describe: (key: ByteString) => KeyPlace
+  readonly describe: (key: ByteString) => KeyLocation
   readonly traffic: Traffic
-  readonly cluster: () => ClusterPlaces
+  readonly cluster: () => ClusterLayout
   readonly status: () => NodeStatus
 }
 
 /** The cluster's shards and groups, as far as this replica knows. */
-export type ClusterPlaces = {
+export type ClusterLayout = {
   readonly shards: number
   readonly gids: readonly number[]
   /** shard → gid, as far as this replica knows. */
@@ -58,7 +58,7 @@ export type ClusterPlaces = {
 }
 
 /** A key's shard and owner, as far as this replica knows. */
-export type KeyPlace = {
+export type KeyLocation = {
   readonly config: number
   readonly shard: number
   readonly group: number
@@ -66,9 +66,9 @@ export type KeyPlace = {
   readonly servers: readonly string[]
   /** `config`, `shard` and `group` as response headers. */
   readonly headers: readonly string[]
-  /** The fixed headers of a response without a value (`written`) and with one (`valued`). */
-  readonly written: HeaderBlock
-  readonly valued: HeaderBlock
+  /** The fixed headers of a response without a value (`withoutValue`) and with one (`withValue`). */
+  readonly withoutValue: HeaderBlock
+  readonly withValue: HeaderBlock
 }
 
 const VALUE_HEADERS = [
@@ -77,59 +77,59 @@ const VALUE_HEADERS = [
   ...['Content-Disposition', 'attachment'],
 ]
 
-type Place = Pick<KeyPlace, 'config' | 'shard' | 'group' | 'servers'>
+type ShardOwner = Pick<KeyLocation, 'config' | 'shard' | 'group' | 'servers'>
 
-export function keyPlace(place: Place): KeyPlace {
-  const { config, shard, group } = place
+export function keyLocation(location: ShardOwner): KeyLocation {
+  const { config, shard, group } = location
   const headers = [
     ...['Shardglass-Config', String(config)],
     ...['Shardglass-Shard', String(shard)],
     ...['Shardglass-Group', String(group)],
   ]
-  const written = headerBlock([...headers, 'Cache-Control', 'no-store'])
-  const valued = headerBlock([...written.list, ...VALUE_HEADERS])
-  return { ...place, headers, written, valued }
+  const withoutValue = headerBlock([...headers, 'Cache-Control', 'no-store'])
+  const withValue = headerBlock([...withoutValue.list, ...VALUE_HEADERS])
+  return { ...location, headers, withoutValue, withValue }
 }
 
-const NOWHERE = keyPlace({ config: 0, shard: 0, group: 0, servers: [] })
+const NOWHERE = keyLocation({ config: 0, shard: 0, group: 0, servers: [] })
 
 /** Caches each shard's location per configuration, since every request needs one. */
-export class KeyPlaces {
+export class KeyLocations {
   private readonly config: () => Config | null
   private latest: Config | null = null
-  private places: (KeyPlace | undefined)[] = []
+  private locations: (KeyLocation | undefined)[] = []
 
   /** `config` returns the newest adopted configuration, or null before the first. */
   constructor(config: () => Config | null) {
     this.config = config
   }
 
-  cluster(): ClusterPlaces {
+  cluster(): ClusterLayout {
     const { shards, groups, epoch = 0, identity } = this.config() ?? { shards: [], groups: {} }
     return { shards: shards.length, gids: gidsOf(groups), owners: shards, epoch, identity }
   }
 
-  of(key: ByteString): KeyPlace {
+  of(key: ByteString): KeyLocation {
     const config = this.config()
     if (config === null) return NOWHERE
-    if (config !== this.latest) this.places = []
+    if (config !== this.latest) this.locations = []
     this.latest = config
     const shard = shardOf(key, config.partitioner, config.shards.length)
-    let place = this.places[shard]
-    if (place === undefined) {
+    let location = this.locations[shard]
+    if (location === undefined) {
       const group = config.shards[shard] ?? 0
       const servers = config.groups[String(group)] ?? []
-      place = keyPlace({ config: config.num, shard, group, servers })
-      this.places[shard] = place
+      location = keyLocation({ config: config.num, shard, group, servers })
+      this.locations[shard] = location
     }
-    return place
+    return location
   }
 }
 
 /** The request details needed to turn a reply into a problem. */
 export type ProblemContext = {
   readonly isRead: boolean
-  readonly place: KeyPlace
+  readonly location: KeyLocation
   /** The client does its own routing, so redirect it. */
   readonly isDirect: boolean
 }
@@ -186,22 +186,22 @@ export function withReplayHeader(
 }
 
 /** Builds the response to a single-key request, including the key's location headers. */
-export function kvAnswer(
+export function kvResponse(
   exchange: Exchange,
   reply: KeyReply | null,
   isDefinite: boolean,
   context: ReplyContext,
-): Answer | Problem {
-  const { request, place } = context
+): HttpResponse | Problem {
+  const { request, location } = context
   const trace = withReplayHeader(exchange, reply?.isReplayed, context.trace)
   if (reply === null || reply.type !== 'ok') {
-    const found = replyProblem(reply, isDefinite, context)
+    const failure = replyProblem(reply, isDefinite, context)
     const isWeak = reply?.type === 'conditionFailed' && request.type === 'write'
-    const shown = isWeak && isNever(request.condition) ? { ...found, detail: WEAK } : found
-    return placed(shown, place, trace)
+    const reported = isWeak && isNever(request.condition) ? { ...failure, detail: WEAK } : failure
+    return withLocation(reported, location, trace)
   }
   const { slot, version, value, staleMicros, ttlMs } = reply
-  const { group, written: common, valued } = place
+  const { group, withoutValue: common, withValue } = location
   const headers = ['Shardglass-Slot', String(slot), ...trace]
   if (request.type === 'write' && request.write.op === 'delete') {
     return { status: 204, common, headers, body: null, slot, group }
@@ -211,21 +211,21 @@ export function kvAnswer(
   if (request.type === 'write') {
     if (OPERATIONS[request.write.op].returns === 'nothing')
       return { status: 204, common, headers, body: null, slot, group }
-    return { status: 200, common: valued, headers, body: value, slot, group }
+    return { status: 200, common: withValue, headers, body: value, slot, group }
   }
   if (staleMicros !== undefined) {
     headers.push('Shardglass-Stale-Ms', String(Math.ceil(staleMicros / 1000)))
   }
   if (ttlMs !== undefined) headers.push('Shardglass-TTL', String(ttlMs / 1000))
-  const answer = { status: 200, common: valued, headers, body: value }
+  const response = { status: 200, common: withValue, headers, body: value }
   const other = { type: 'conditionFailed', version, slot } as const
-  const judged = judgedRead(exchange, answer, etag)
-  return judged ?? placed(replyProblem(other, true, context), place, trace)
+  const conditional = conditionalRead(exchange, response, etag)
+  return conditional ?? withLocation(replyProblem(other, true, context), location, trace)
 }
 
 /** Adds the location and trace headers to a problem. */
-function placed(found: Problem, place: KeyPlace, trace: readonly string[]): Problem {
-  return { ...found, headers: [...found.headers, ...place.headers, ...trace] }
+function withLocation(failure: Problem, location: KeyLocation, trace: readonly string[]): Problem {
+  return { ...failure, headers: [...failure.headers, ...location.headers, ...trace] }
 }
 
 const WEAK =
@@ -238,23 +238,23 @@ export function replyProblem(
   context: ProblemContext,
 ): Problem {
   const outcome: Outcome = isDefinite ? 'not_applied' : 'unknown'
-  const { isRead, isDirect, place } = context
+  const { isRead, isDirect, location } = context
   if (reply === null) {
     if (isRead) return problem('timeout', 'no replica responded in time')
-    return refusalProblem({ type: 'silence' }, isDefinite, WORDS)
+    return rejectionProblem({ type: 'silence' }, isDefinite, DETAILS)
   }
   if (isRun(reply)) return outcomeProblem(reply)
   switch (reply.type) {
     case 'wrongGroup': {
-      if (!isDirect) return refusalProblem({ type: 'notLeader' }, isDefinite, WORDS)
+      if (!isDirect) return rejectionProblem({ type: 'notLeader' }, isDefinite, DETAILS)
       const { config, gid, servers } = reply
       const members = { config, gid, servers, leader: null }
       return problem('wrong-group', `group ${gid} serves this key`, { outcome, members })
     }
     case 'notLeader': {
       const { leader } = reply
-      if (leader === null || !isDirect) return refusalProblem(reply, isDefinite, WORDS)
-      const { config, group, servers } = place
+      if (leader === null || !isDirect) return rejectionProblem(reply, isDefinite, DETAILS)
+      const { config, group, servers } = location
       const members = { config, gid: group, servers, leader }
       return problem('wrong-group', `replica ${leader} leads this group`, { outcome, members })
     }
@@ -266,7 +266,7 @@ export function replyProblem(
       return problem('key-locked', KEY_LOCKED, { outcome })
     case 'olderRules':
       if (reply.isPending === true) return problem('not-ready', CATCHING_UP, { outcome })
-      return problem('conflict', OLDER_RULES, { outcome })
+      return problem('conflict', OLDER_VERSION, { outcome })
     case 'shardLost':
       return problem('shard-lost', lostDetail(reply.shard), { outcome })
     case 'shardMoving':
@@ -277,7 +277,7 @@ export function replyProblem(
       }
       return problem('no-group', `no group has joined as of config ${reply.config}`, { outcome })
     default:
-      return refusalProblem(reply, isDefinite, WORDS)
+      return rejectionProblem(reply, isDefinite, DETAILS)
   }
 }
 
@@ -321,9 +321,9 @@ const NOT_NUMBER = 'the value or the sum is not a whole number up to 2^53 - 1: n
 const GIVEN_UP =
   'its keys were locked for too long, or a disk was full: retry with a new Idempotency-Key'
 const CATCHING_UP = 'the group is still adopting the cluster version: retry the request'
-const OLDER_RULES = 'this operation needs a newer cluster version: see shardctl upgrade'
+const OLDER_VERSION = 'this operation needs a newer cluster version: see shardctl upgrade'
 
-const WORDS: RefusalWords = {
+const DETAILS: RejectionDetails = {
   unreached: 'no leader of the group that serves this key could be reached',
   repeat: 'retry with the same Idempotency-Key',
   mismatch: 'this Idempotency-Key was already used for a different request',
@@ -335,14 +335,14 @@ export function createGateway(
   options: GatewayOptions<ShardkvRequest, ShardkvReply>,
 ): ShardkvGateway {
   return createForwarder(options, {
-    judge: judgeShardkvReply,
+    decide: decideShardkvRetry,
     outcomeOf: reply => (reply.type === 'each' ? (reply.replies[0] ?? reply) : reply).type,
     mayChange: ({ type }) =>
       type === 'write' || type === 'writes' || type === 'atomic' || type === 'restore',
   })
 }
 
-function judgeShardkvReply(reply: ShardkvReply): Judgement {
+function decideShardkvRetry(reply: ShardkvReply): RetryDecision {
   switch (reply.type) {
     case 'ok':
     case 'noSuchKey':
@@ -381,23 +381,23 @@ function judgeShardkvReply(reply: ShardkvReply): Judgement {
     case 'overloaded':
       return AGAIN
     case 'unknown':
-      return PERHAPS_RUN
+      return MAY_HAVE_RUN
     case 'each':
-      return judgeEach(reply.replies)
+      return decideEach(reply.replies)
     default:
       return unreachable(reply)
   }
 }
 
 /** A sub-batch is retried as a whole only if all its operations were rejected alike. */
-function judgeEach(replies: readonly KeyReply[]): Judgement {
+function decideEach(replies: readonly KeyReply[]): RetryDecision {
   const [first] = replies
   if (first === undefined) return FINAL
-  const judgement = judgeShardkvReply(first)
-  if (judgement.type === 'final') {
-    return replies.every(reply => judgeShardkvReply(reply).type === 'final') ? FINAL : PARTLY
+  const decision = decideShardkvRetry(first)
+  if (decision.type === 'final') {
+    return replies.every(reply => decideShardkvRetry(reply).type === 'final') ? FINAL : PARTLY
   }
-  return replies.every(reply => isLike(first, reply)) ? judgement : PARTLY
+  return replies.every(reply => isLike(first, reply)) ? decision : PARTLY
 }
 
 function isLike(one: KeyReply, other: KeyReply): boolean {

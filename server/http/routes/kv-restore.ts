@@ -14,12 +14,12 @@ import {
   readEntries,
 } from '../../shardkv/restore/batch.ts'
 import { singleReply } from '../../shardkv/wire/reply.ts'
-import type { Answer, Exchange } from '../exchange.ts'
-import { encodingProblem, termsOf } from '../gate/headers.ts'
+import type { Exchange, HttpResponse } from '../exchange.ts'
+import { encodingProblem, routingOf } from '../gate/headers.ts'
 import { readBody } from '../gate/json.ts'
 import { isProblem, type Problem, problem } from '../gate/problem.ts'
 import { checkedKey } from '../gate/target.ts'
-import { jsonAnswer, jsonWith, type OperationDoc, type Route } from '../route.ts'
+import { jsonResponse, jsonWith, type OperationDoc, type Route } from '../route.ts'
 import { type KvRoutesOptions, replyProblem } from './kv-replies.ts'
 
 const BODY_BYTES_MAX = 2 * BATCH_BYTES + VALUE_BYTES_MAX
@@ -56,23 +56,23 @@ export function restoreRoute(options: KvRoutesOptions): Route {
   return { method: 'POST', path: '/v1/restore', role: 'admin', doc: DOC, handle }
 }
 
-async function load(options: KvRoutesOptions, exchange: Exchange): Promise<Answer | Problem> {
-  const terms = termsOf(exchange)
-  if (isProblem(terms)) return terms
+async function load(options: KvRoutesOptions, exchange: Exchange): Promise<HttpResponse | Problem> {
+  const routing = routingOf(exchange)
+  if (isProblem(routing)) return routing
   const request = await readBody(exchange, BODY_BYTES_MAX, body =>
     body.length > 0
       ? decode(body)
       : { type: 'restore' as const, gid: options.status().gid, ...probe(0) },
   )
   if (isProblem(request)) return request
-  const { reply, isDefinite } = await options.gateway.ask(request, { ...terms, isDirect: true })
-  if (reply?.type === 'restoreStatus') return jsonAnswer(reply.status)
-  const refusal = singleReply(reply)
-  if (refusal?.type === 'notLeader' || refusal?.type === 'wrongGroup') {
+  const { reply, isDefinite } = await options.gateway.call(request, { ...routing, isDirect: true })
+  if (reply?.type === 'restoreStatus') return jsonResponse(reply.status)
+  const rejection = singleReply(reply)
+  if (rejection?.type === 'notLeader' || rejection?.type === 'wrongGroup') {
     return problem('wrong-group', `this node is not the leader of group ${request.gid}`)
   }
-  const context = { isRead: false, isDirect: false, place: options.describe('\0') }
-  return replyProblem(refusal?.type === 'ok' ? null : refusal, isDefinite, context)
+  const context = { isRead: false, isDirect: false, location: options.describe('\0') }
+  return replyProblem(rejection?.type === 'ok' ? null : rejection, isDefinite, context)
 }
 
 /** The body is the gid, followed by the batch. */

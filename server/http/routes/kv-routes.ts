@@ -9,16 +9,16 @@ import { type KeyReply, singleReply } from '../../shardkv/wire/reply.ts'
 import type { Exchange } from '../exchange.ts'
 import { keyProblem } from '../gate/auth.ts'
 import {
+  type AssignedId,
+  assignId,
   conditionsOf,
   encodingProblem,
   fulfilledBy,
-  type Numbered,
-  numberedBy,
+  type RoutingOptions,
   requestNamed,
+  routingOf,
   sessionOf,
-  type Terms,
   TOO_MANY_WRITES,
-  termsOf,
 } from '../gate/headers.ts'
 import { isProblem, type Problem, problem } from '../gate/problem.ts'
 import { checkedKey, keyInPath } from '../gate/target.ts'
@@ -28,14 +28,14 @@ import { atomicRoute } from './kv-atomic.ts'
 import { batchRoute } from './kv-batch.ts'
 import { ADD_DOC, DELETE_DOC, GET_DOC, PUT_DOC, PUTHASH_DOC, TOUCH_DOC } from './kv-docs.ts'
 import { listRoute } from './kv-list.ts'
-import { countRun, isFailed, type KvRoutesOptions, kvAnswer } from './kv-replies.ts'
+import { countRun, isFailed, type KvRoutesOptions, kvResponse } from './kv-replies.ts'
 import { restoreRoute } from './kv-restore.ts'
 import { watchRoutes } from './kv-watch.ts'
 import { bodyBytesOf, expiryOf, writeOf } from './single-write.ts'
 
 export function kvRoutes(options: KvRoutesOptions): readonly Route[] {
   return [
-    ...OPERATION_NAMES.flatMap(op => bothForms(options, op)),
+    ...OPERATION_NAMES.flatMap(op => routesOf(options, op)),
     atomicRoute(options),
     batchRoute(options),
     listRoute(options),
@@ -63,7 +63,7 @@ function queryParametersOf(op: OperationName): readonly string[] {
 /**
  * Returns an operation's two routes: with the key in the path, and as `?key=`, which fits any key.
  */
-function bothForms(options: KvRoutesOptions, op: OperationName): readonly Route[] {
+function routesOf(options: KvRoutesOptions, op: OperationName): readonly Route[] {
   const { path: base, method, role } = OPERATIONS[op]
   const common = { method, op, doc: DOCS[op], role, scope: 'key' } as const
   const parameters = queryParametersOf(op)
@@ -73,10 +73,10 @@ function bothForms(options: KvRoutesOptions, op: OperationName): readonly Route[
     const { grant } = exchange
     const denied = grant === null ? null : keyProblem(grant, key)
     if (denied !== null) return denied
-    const terms = termsOf(exchange)
-    if (isProblem(terms)) return terms
-    const asked = { options, exchange, key, terms }
-    return op === 'get' ? startRead(asked) : startWrite(asked, op)
+    const routing = routingOf(exchange)
+    if (isProblem(routing)) return routing
+    const keyCall = { options, exchange, key, routing }
+    return op === 'get' ? startRead(keyCall) : startWrite(keyCall, op)
   }
   return [
     {
@@ -100,26 +100,26 @@ function keyInQuery({ query }: Exchange): ByteString | Problem {
   return key === undefined ? problem('bad-request', 'give the key as ?key=') : checkedKey(key)
 }
 
-type Asked = {
+type KeyCall = {
   readonly options: KvRoutesOptions
   readonly exchange: Exchange
   readonly key: ByteString
-  readonly terms: Terms
+  readonly routing: RoutingOptions
 }
 
-function startRead(asked: Asked): Problem | null {
-  const { exchange, key } = asked
+function startRead(keyCall: KeyCall): Problem | null {
+  const { exchange, key } = keyCall
   const consistency = exchange.query.get('consistency') ?? 'linearizable'
   if (consistency !== 'linearizable' && consistency !== 'stale') {
     return problem('bad-request', 'consistency must be linearizable or stale')
   }
   if (isProbeKey(key)) exchange.op = 'other'
-  execute(asked, { request: { type: 'get', key, consistency }, numbered: null, others: [] })
+  execute(keyCall, { request: { type: 'get', key, consistency }, assigned: null, others: [] })
   return null
 }
 
-function startWrite(asked: Asked, op: Write['op']): Problem | null {
-  const { options, exchange, key } = asked
+function startWrite(keyCall: KeyCall, op: Write['op']): Problem | null {
+  const { options, exchange, key } = keyCall
   const conditions = conditionsOf(exchange)
   if (isProblem(conditions)) return conditions
   const given = sessionOf(exchange)
@@ -129,16 +129,16 @@ function startWrite(asked: Asked, op: Write['op']): Problem | null {
   const encoding = encodingProblem(exchange)
   if (encoding !== null) return encoding
   exchange.readBody(bodyBytesOf(op), body => {
-    if (!Buffer.isBuffer(body)) return exchange.answer(body)
+    if (!Buffer.isBuffer(body)) return exchange.respond(body)
     const write = writeOf(op, body, expiry)
-    if ('code' in write) return exchange.answer(write)
-    const numbered = numberedBy(options.numbering, given)
-    if (numbered === null) return exchange.answer(TOO_MANY_WRITES)
-    const { session } = numbered
+    if ('code' in write) return exchange.respond(write)
+    const assigned = assignId(options.numbering, given)
+    if (assigned === null) return exchange.respond(TOO_MANY_WRITES)
+    const { session } = assigned
     const { first: condition, others } = conditions
-    execute(asked, {
+    execute(keyCall, {
       request: { type: 'write', key, write, condition, session },
-      numbered,
+      assigned,
       others,
     })
   })
@@ -146,52 +146,58 @@ function startWrite(asked: Asked, op: Write['op']): Problem | null {
 }
 
 /** One request to the gateway. */
-type Job = {
+type Submission = {
   readonly request: KeyRequest
   /** Null for a read. */
-  readonly numbered: Numbered | null
+  readonly assigned: AssignedId | null
   /** Further conditions from If-Match. A log command holds only one, so they are tried in turn. */
   readonly others: readonly Condition[]
 }
 
-function execute(asked: Asked, job: Job): void {
-  const { options, exchange, terms } = asked
-  const { request, numbered, others } = job
-  const askedAt = others.length === 0 ? 0 : performance.now()
-  options.gateway.execute(request, terms, (found, isDefinite, attempts, tries) => {
-    numbered?.release()
-    exchange.attempt(() => {
-      const reply = singleReply(found)
-      const next = others.length === 0 ? null : overOther(options, job, reply)
-      if (next !== null && 'code' in next) return exchange.answer(next)
+function execute(keyCall: KeyCall, submission: Submission): void {
+  const { options, exchange, routing } = keyCall
+  const { request, assigned, others } = submission
+  const sentAt = others.length === 0 ? 0 : performance.now()
+  options.gateway.execute(request, routing, (gatewayReply, isDefinite, attempts, tries) => {
+    assigned?.release()
+    exchange.guard(() => {
+      const reply = singleReply(gatewayReply)
+      const next = others.length === 0 ? null : nextAlternative(options, submission, reply)
+      if (next !== null && 'code' in next) return exchange.respond(next)
       if (next !== null) {
-        const deadlineMs = Math.max(1, terms.deadlineMs - (performance.now() - askedAt))
-        return execute({ ...asked, terms: { ...terms, deadlineMs } }, next)
+        const deadlineMs = Math.max(1, routing.deadlineMs - (performance.now() - sentAt))
+        return execute({ ...keyCall, routing: { ...routing, deadlineMs } }, next)
       }
-      const { isDirect } = terms
-      const place = options.describe(request.key)
+      const { isDirect } = routing
+      const location = options.describe(request.key)
       const isRead = request.type === 'get'
       if (exchange.op === 'other') {
         // A probe is not client traffic.
-        return exchange.answer(
-          kvAnswer(exchange, reply, isDefinite, { request, isRead, place, trace: [], isDirect }),
+        return exchange.respond(
+          kvResponse(exchange, reply, isDefinite, {
+            request,
+            isRead,
+            location,
+            trace: [],
+            isDirect,
+          }),
         )
       }
-      countRun(options.traffic, isRead, reply, place.shard)
+      countRun(options.traffic, isRead, reply, location.shard)
       const trace = exchange.traced(isFailed(reply, isDirect), () => ({
         op: isRead ? 'get' : request.write.op,
         outcome: reply?.type ?? 'timeout',
         key: request.key,
-        shard: place.shard,
-        config: place.config,
-        gid: place.group,
+        shard: location.shard,
+        config: location.config,
+        gid: location.group,
         slot: reply !== null && 'slot' in reply ? reply.slot : null,
         read: isRead ? request.consistency : null,
         attempts,
         tries,
       }))
-      const context = { request, isRead, place, trace, isDirect }
-      exchange.answer(kvAnswer(exchange, reply, isDefinite, context))
+      const context = { request, isRead, location, trace, isDirect }
+      exchange.respond(kvResponse(exchange, reply, isDefinite, context))
     })
   })
 }
@@ -201,20 +207,20 @@ function execute(asked: Asked, job: Job): void {
  * that version. This is a new log command and needs a new id. If the client gave an id, the new one
  * is derived from it, so that a retry takes the same steps and gets the same response.
  */
-function overOther(
+function nextAlternative(
   { numbering }: KvRoutesOptions,
-  job: Job,
+  submission: Submission,
   reply: KeyReply | null,
-): Job | Problem | null {
-  const { request, others } = job
+): Submission | Problem | null {
+  const { request, others } = submission
   if (reply?.type !== 'conditionFailed' || request.type !== 'write') return null
   const condition = fulfilledBy(reply.version, others)
   if (condition === undefined) return null
   const { client, number, label } = request.session
-  const isOwn = job.numbered?.isOwn === true
-  const given = isOwn ? null : requestNamed(`${client}/${number} over ${reply.version}`, label)
-  const numbered = numberedBy(numbering, given)
-  if (numbered === null) return TOO_MANY_WRITES
-  const next = { ...request, condition, session: numbered.session }
-  return { request: next, numbered, others: others.filter(other => other !== condition) }
+  const isFromNode = submission.assigned?.isFromNode === true
+  const given = isFromNode ? null : requestNamed(`${client}/${number} over ${reply.version}`, label)
+  const assigned = assignId(numbering, given)
+  if (assigned === null) return TOO_MANY_WRITES
+  const next = { ...request, condition, session: assigned.session }
+  return { request: next, assigned, others: others.filter(other => other !== condition) }
 }

@@ -5,7 +5,7 @@
 import type { ByteString } from '../../base/bytes.ts'
 import { LIST_KEYS_MAX, REQUEST_TIMEOUT_MS, WATCH_SHARDS_MAX } from '../../base/limits.ts'
 import { machineProblem } from '../../base/machine-problem.ts'
-import type { Answer, Exchange } from '../exchange.ts'
+import type { Exchange, HttpResponse } from '../exchange.ts'
 import { keyProblem } from '../gate/auth.ts'
 import { WATCHERS_MAX } from '../gate/bounds.ts'
 import { isProblem, type Problem, problem } from '../gate/problem.ts'
@@ -26,15 +26,15 @@ const PAGES_MAX = 4
 /** Reads of single watched keys at once, for each shard. They never queue behind listings. */
 const KEY_READS_MAX = 16
 /** From this cluster version on, every node accepts cursors that name cluster and epoch. */
-const CURSOR_RULES = 3
+const CURSOR_CLUSTER_VERSION = 3
 
 export function watchRoutes(options: KvRoutesOptions): readonly Route[] {
   const watches = new Watches(options)
-  const get = (exchange: Exchange): Answer | Problem =>
+  const get = (exchange: Exchange): HttpResponse | Problem =>
     watches.open(exchange, exchange.query.get('after') ?? '')
   const post = (exchange: Exchange): null => {
     exchange.readBody(CURSOR_BYTES_MAX, body => {
-      exchange.answer(isProblem(body) ? body : watches.open(exchange, body.toString().trim()))
+      exchange.respond(isProblem(body) ? body : watches.open(exchange, body.toString().trim()))
     })
     return null
   }
@@ -54,15 +54,15 @@ class Watches {
   private readonly keyPermits = permitsByNumber(KEY_READS_MAX)
   private count = 0
   private name: string | null = null
-  private rules = 0
-  private rulesReadAt = Number.NEGATIVE_INFINITY
+  private clusterVersion = 0
+  private versionReadAt = Number.NEGATIVE_INFINITY
 
   constructor(options: KvRoutesOptions) {
     this.options = options
     this.feed = new ClusterFeed(options)
   }
 
-  open(exchange: Exchange, cursor: string): Answer | Problem {
+  open(exchange: Exchange, cursor: string): HttpResponse | Problem {
     const watched = watchedBy(this.options, exchange, cursor)
     if (isProblem(watched)) return watched
     if (this.count >= WATCHERS_MAX) {
@@ -100,11 +100,14 @@ class Watches {
 
   /** Called for every event, so the cluster version is cached: building the status is costly. */
   private hasOldNodes(): boolean {
-    if (this.rules < CURSOR_RULES && performance.now() - this.rulesReadAt > TICK_MS) {
-      this.rules = this.options.status().rules.current
-      this.rulesReadAt = performance.now()
+    if (
+      this.clusterVersion < CURSOR_CLUSTER_VERSION &&
+      performance.now() - this.versionReadAt > TICK_MS
+    ) {
+      this.clusterVersion = this.options.status().rules.current
+      this.versionReadAt = performance.now()
     }
-    return this.rules < CURSOR_RULES
+    return this.clusterVersion < CURSOR_CLUSTER_VERSION
   }
 }
 
@@ -152,8 +155,8 @@ async function pageOfPrefix(
   after: ByteString,
 ): Promise<Page | string> {
   const range = rangeOf({ prefix, after, from: '', to: '' })
-  const asked = { ...range, prefix, limit: LIST_KEYS_MAX, hasValues: true }
-  const page = await readPage(options, asked, performance.now() + REQUEST_TIMEOUT_MS)
+  const request = { ...range, prefix, limit: LIST_KEYS_MAX, hasValues: true }
+  const page = await readPage(options, request, performance.now() + REQUEST_TIMEOUT_MS)
   return isProblem(page) ? `the keys cannot be listed: ${page.detail}` : page
 }
 
@@ -164,8 +167,8 @@ async function pageOfKey(
   after: ByteString,
 ): Promise<Page | string> {
   if (after >= key) return { entries: [], next: null }
-  const terms = { deadlineMs: REQUEST_TIMEOUT_MS, isDirect: false }
-  const { reply } = await gateway.ask({ type: 'get', key, consistency: 'linearizable' }, terms)
+  const routing = { deadlineMs: REQUEST_TIMEOUT_MS, isDirect: false }
+  const { reply } = await gateway.call({ type: 'get', key, consistency: 'linearizable' }, routing)
   if (reply?.type === 'noSuchKey') return { entries: [], next: null }
   if (reply?.type !== 'ok')
     return 'the key cannot be read: it is locked, or its group is unavailable'

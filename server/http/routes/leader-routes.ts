@@ -5,7 +5,7 @@
 import type { NodeStatus } from '../../base/backend.ts'
 import { ELECTION_TIMEOUT_MAX_MS } from '../../base/limits.ts'
 import { type Problem, problem } from '../gate/problem.ts'
-import { jsonAnswer, jsonOf, jsonWith, type Route } from '../route.ts'
+import { jsonOf, jsonResponse, jsonWith, type Route } from '../route.ts'
 
 export type LeaderRoutesOptions = {
   readonly status: () => NodeStatus
@@ -47,7 +47,7 @@ export function leaderRoutes(options: LeaderRoutesOptions): readonly Route[] {
         if (members.length < 2)
           return problem('conflict', 'there is no other replica to transfer leadership to')
         handOver()
-        return jsonAnswer({ ballot })
+        return jsonResponse({ ballot })
       },
     },
     transferRoute(options),
@@ -87,7 +87,7 @@ function transferRoute({ status, handOver }: LeaderRoutesOptions): Route {
         return problem('conflict', `replica ${to} is not a voting follower that is up to date`)
       }
       handOver(Number(to))
-      return jsonAnswer({ ballot })
+      return jsonResponse({ ballot })
     },
   }
 }
@@ -104,7 +104,7 @@ function drainRoute({ setDraining }: LeaderRoutesOptions, isDraining: boolean): 
     },
     handle: () => {
       setDraining(isDraining)
-      return jsonAnswer({ isDraining })
+      return jsonResponse({ isDraining })
     },
   }
 }

@@ -33,8 +33,8 @@ export function openApiDocument(
   const paths: Record<string, Operations> = {}
   for (const route of routes) {
     const head = route.method === 'GET' ? { head: operation(route, '-head') } : {}
-    const own = { [route.method.toLowerCase()]: operation(route), ...head }
-    paths[route.path] = { ...paths[route.path], ...own }
+    const operations = { [route.method.toLowerCase()]: operation(route), ...head }
+    paths[route.path] = { ...paths[route.path], ...operations }
   }
   return {
     openapi: '3.1.0',
@@ -60,14 +60,14 @@ function operation(route: Route, idSuffix = ''): Operation {
   const isNew = (name: string) => !parameters.some(parameter => parameter.name === name)
   const type = { schema: { type: 'string' } }
   const inPath = [...path.matchAll(/\{(\w+)\}/g)].slice(0, 1).map(([, name = '']) => name)
-  const isForm = query.includes('key')
+  const isKeyInQuery = query.includes('key')
   // Every error response has the Problem schema.
-  const shown = Object.entries(responses).map(([status, response]) => {
+  const responseEntries = Object.entries(responses).map(([status, response]) => {
     return [status, Number(status) >= 400 ? { ...PROBLEM_RESPONSE, ...response } : response]
   })
   return {
     ...doc,
-    operationId: `${doc.operationId}${isForm ? '-by-query' : ''}${idSuffix}`,
+    operationId: `${doc.operationId}${isKeyInQuery ? '-by-query' : ''}${idSuffix}`,
     parameters: [
       ...parameters,
       ...inPath.filter(isNew).map(name => ({ name, in: 'path', required: true, ...type })),
@@ -77,7 +77,7 @@ function operation(route: Route, idSuffix = ''): Operation {
     'x-roles': ROLES.filter(one => admits(route, one)),
     'x-codeSamples': [{ lang: 'Shell', source: sampleOf(route) }],
     security: role === 'public' ? [] : [{ bearer: [] }],
-    responses: { default: PROBLEM_RESPONSE, ...Object.fromEntries(shown) },
+    responses: { default: PROBLEM_RESPONSE, ...Object.fromEntries(responseEntries) },
   }
 }
 
@@ -102,10 +102,10 @@ function sampleOf({ method, path, query = [], role, doc }: Route): string {
   if (type !== undefined) {
     words.push(`--data-binary '${isJson ? JSON.stringify(example) : example}'`)
   }
-  const asked = (doc.parameters ?? []).filter(({ required }) => required === true)
-  const given = asked.map(({ name, example }) => `${name}=${example}`)
-  if (query.includes('key')) given.unshift(`key=${IN_PATH.key}`)
-  words.push(`"$NODE${place}${given.length > 0 ? `?${given.join('&')}` : ''}"`)
+  const requiredParameters = (doc.parameters ?? []).filter(({ required }) => required === true)
+  const queryPairs = requiredParameters.map(({ name, example }) => `${name}=${example}`)
+  if (query.includes('key')) queryPairs.unshift(`key=${IN_PATH.key}`)
+  words.push(`"$NODE${place}${queryPairs.length > 0 ? `?${queryPairs.join('&')}` : ''}"`)
   return words.join(' ')
 }
 
@@ -145,7 +145,7 @@ function section(method: string, path: string, of: Operation) {
     ({ name, in: place, description = '' }) =>
       html`<tr><td><code>${name}</code></td><td>${place}</td><td>${description}</td></tr>`,
   )
-  const answers = Object.entries(of.responses).map(
+  const responseRows = Object.entries(of.responses).map(
     ([status, { description }]) =>
       html`<tr><td><code>${status}</code></td><td>${description}</td></tr>`,
   )
@@ -157,5 +157,5 @@ ${of.description && html`<p>${of.description}</p>`}
 <pre>${of['x-codeSamples'][0].source}</pre>
 ${parameters.length > 0 && html`<table>${head}${parameters}</table>`}
 ${body && html`<pre>${body}</pre>`}
-<table><tr><th>answer</th><th></th></tr>${answers}</table>`
+<table><tr><th>answer</th><th></th></tr>${responseRows}</table>`
 }

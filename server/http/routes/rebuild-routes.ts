@@ -3,13 +3,13 @@
 import * as z from 'zod'
 import { GID_MAX, GROUPS_MAX, REASON_LENGTH_MAX } from '../../base/limits.ts'
 import type { ShardmasterRequest } from '../../shardmaster/operation.ts'
-import type { Answer, Exchange } from '../exchange.ts'
+import type { Exchange, HttpResponse } from '../exchange.ts'
 import { CHANGE_BYTES_MAX } from '../gate/bounds.ts'
 import { readJson } from '../gate/json.ts'
 import { isProblem, type Problem } from '../gate/problem.ts'
 import { jsonOf, jsonWith, type Route } from '../route.ts'
 
-type Execute = (exchange: Exchange, request: ShardmasterRequest) => Promise<Answer | Problem>
+type Execute = (exchange: Exchange, request: ShardmasterRequest) => Promise<HttpResponse | Problem>
 
 const BODY = z.strictObject({
   without: z.array(z.int().min(1).max(GID_MAX)).max(GROUPS_MAX).optional(),

@@ -15,8 +15,8 @@ const input = (schema: z.ZodType) => {
   return json
 }
 
-const whole = { type: 'integer', minimum: 0 }
-const wholes = { type: 'array', items: whole }
+const natural = { type: 'integer', minimum: 0 }
+const naturals = { type: 'array', items: natural }
 const text = { type: 'string' }
 const texts = { type: 'array', items: text }
 const orNull = { type: ['integer', 'null'], minimum: 0 }
@@ -27,7 +27,7 @@ function object(properties: Readonly<Record<string, object>>, optional: readonly
   return { type: 'object', required, properties }
 }
 
-const MORE_OF_PROBLEMS = {
+const OPTIONAL_PROBLEM_FIELDS = {
   outcomeScope: {
     type: 'string',
     enum: ['attempt'],
@@ -40,14 +40,14 @@ const MORE_OF_PROBLEMS = {
     enum: ['not_applied', 'unknown'],
     description: 'present for mutating requests',
   },
-  version: { ...whole, description: "the key's present version; 0: it is absent" },
+  version: { ...natural, description: "the key's present version; 0: it is absent" },
   key: { ...text, description: 'in a transaction, the key whose condition failed' },
-  latest: { ...whole, description: 'number of the latest configuration' },
-  config: { ...whole, description: 'configuration in which another group serves the key' },
-  gid: whole,
+  latest: { ...natural, description: 'number of the latest configuration' },
+  config: { ...natural, description: 'configuration in which another group serves the key' },
+  gid: natural,
   servers: { ...texts, description: 'base URLs of its replicas' },
   leader: { ...orNull, description: 'replica id of the leader, where it is known' },
-  shards: { ...wholes, description: 'the lost shards that a list covers' },
+  shards: { ...naturals, description: 'the lost shards that a list covers' },
 }
 
 /** The fields of every error, followed by the optional ones. */
@@ -58,21 +58,21 @@ export const PROBLEM_SCHEMA = object(
     status: { type: 'integer' },
     detail: text,
     instance: text,
-    ...MORE_OF_PROBLEMS,
+    ...OPTIONAL_PROBLEM_FIELDS,
   },
-  Object.keys(MORE_OF_PROBLEMS),
+  Object.keys(OPTIONAL_PROBLEM_FIELDS),
 )
 
 const RESULT = {
   status: { type: 'integer' },
-  ...MORE_OF_PROBLEMS,
+  ...OPTIONAL_PROBLEM_FIELDS,
   outcome: {
     type: 'string',
     enum: ['applied', 'not_applied', 'unknown'],
     description: 'present for writes',
   },
-  version: { ...whole, description: "the key's version after the operation; 0: it is absent" },
-  slot: whole,
+  version: { ...natural, description: "the key's version after the operation; 0: it is absent" },
+  slot: natural,
   value: {
     description:
       'the value of get, the sum of add, the previous value of puthash; base64 if not UTF-8',
@@ -91,7 +91,7 @@ const RESULT = {
 const OPERATION_RESULT = object(
   {
     key: text,
-    version: { ...whole, description: 'the new version; 0 after a delete' },
+    version: { ...natural, description: 'the new version; 0 after a delete' },
     sum: { type: 'integer', description: 'of an add' },
     existed: { type: 'boolean', description: 'of a delete' },
   },
@@ -101,9 +101,9 @@ const OPERATION_RESULT = object(
 const DEFRAG = object(
   {
     state: { type: 'string', enum: ['running', 'done', 'failed'] },
-    beforeBytes: whole,
-    copiedBytes: whole,
-    afterBytes: whole,
+    beforeBytes: natural,
+    copiedBytes: natural,
+    afterBytes: natural,
     error: text,
   },
   ['copiedBytes', 'afterBytes', 'error'],
@@ -111,9 +111,9 @@ const DEFRAG = object(
 
 const DISK = object({
   isFull: { type: 'boolean', description: 'only the reserve is left' },
-  availableBytes: { ...whole, description: 'until the disk is full' },
-  reserveBytes: whole,
-  reclaimableBytes: { ...whole, description: 'free pages of the store' },
+  availableBytes: { ...natural, description: 'until the disk is full' },
+  reserveBytes: natural,
+  reclaimableBytes: { ...natural, description: 'free pages of the store' },
   defrag: { ...DEFRAG, type: ['object', 'null'], description: 'the latest since the start' },
   lostWrites: { ...texts, description: 'quarantined directories that may hold lost writes' },
 })
@@ -127,8 +127,8 @@ const STATUS_MEMBERS = {
   storage: { type: 'string', enum: ['disk', 'memory'] },
   disk: DISK,
   isGroupFull: { type: 'boolean', description: 'on the leader: writes that add data get 507' },
-  gid: whole,
-  replica: whole,
+  gid: natural,
+  replica: natural,
   incarnation: text,
   role: { type: 'string', enum: ['forming', 'stranger', 'follower', 'candidate', 'leader'] },
   leader: orNull,
@@ -136,14 +136,14 @@ const STATUS_MEMBERS = {
   ballot: text,
   formation: { type: ['string', 'null'] },
   rules: object({
-    current: { ...whole, description: 'cluster version at which the next slot is applied' },
-    newest: { ...whole, description: 'latest cluster version that this release supports' },
+    current: { ...natural, description: 'cluster version at which the next slot is applied' },
+    newest: { ...natural, description: 'latest cluster version that this release supports' },
   }),
-  slots: object({ first: whole, decided: whole, applied: whole, durable: whole }),
+  slots: object({ first: natural, decided: natural, applied: natural, durable: natural }),
   members: {
     type: 'array',
     items: object({
-      replica: whole,
+      replica: natural,
       incarnation: text,
       lagSlots: orNull,
       silentMicros: { type: ['number', 'null'] },
@@ -153,12 +153,12 @@ const STATUS_MEMBERS = {
     type: 'array',
     description: 'replicas to which this one has opened a connection',
     items: object({
-      gid: whole,
-      replica: whole,
+      gid: natural,
+      replica: natural,
       isConnected: { type: 'boolean' },
-      queuedFrames: whole,
+      queuedFrames: natural,
       incarnation: { type: ['string', 'null'] },
-      queuedBytes: whole,
+      queuedBytes: natural,
       roundTripMicros: { type: ['number', 'null'] },
       versions: {
         type: ['object', 'null'],
@@ -170,12 +170,12 @@ const STATUS_MEMBERS = {
   },
   isReady: { type: 'boolean' },
   isDraining: { type: 'boolean' },
-  log: object({ entries: whole, bytes: whole, inFlight: whole }),
+  log: object({ entries: natural, bytes: natural, inFlight: natural }),
   snapshot: {
-    ...object({ from: whole, bytes: whole, total: whole }, ['total']),
+    ...object({ from: natural, bytes: natural, total: natural }, ['total']),
     description: 'progress while it copies the state of another replica',
   },
-  waiting: object({ commands: whole, reads: whole }),
+  waiting: object({ commands: natural, reads: natural }),
   machine: {
     type: 'object',
     additionalProperties: true,
@@ -191,7 +191,7 @@ export const SHARDKV_SCHEMAS = {
   Keys: object({
     keys: {
       type: 'array',
-      items: object({ key: text, version: whole, value: RESULT.value, ttl: RESULT.ttl }, [
+      items: object({ key: text, version: natural, value: RESULT.value, ttl: RESULT.ttl }, [
         'value',
         'ttl',
       ]),
@@ -199,7 +199,7 @@ export const SHARDKV_SCHEMAS = {
     next: { type: ['string', 'null'], description: 'for after=; null: there are no more' },
   }),
   Count: object({
-    count: whole,
+    count: natural,
     next: {
       type: ['string', 'null'],
       description: 'pass as after= to count the rest; null: complete',
@@ -211,7 +211,7 @@ export const SHARDKV_SCHEMAS = {
   Applied: object(
     {
       outcome: { const: 'applied' },
-      slot: whole,
+      slot: natural,
       results: {
         type: 'array',
         items: OPERATION_RESULT,
@@ -243,24 +243,24 @@ const CONFIG = {
   type: 'object',
   required: ['num', 'shards', 'groups', 'partitioner', 'cause', 'at'],
   properties: {
-    num: whole,
-    shards: { ...wholes, description: 'shard to owning gid, 0 for none' },
+    num: natural,
+    shards: { ...naturals, description: 'shard to owning gid, 0 for none' },
     groups: { type: 'object', additionalProperties: texts, description: 'gid to base URLs' },
     partitioner: { type: 'string', enum: ['hash', 'first-byte'] },
     epoch: {
-      ...whole,
+      ...natural,
       description: 'all new versions are higher; rises with each recovery and restore',
     },
     identity: {
-      ...object({ id: text, bornAt: whole }),
+      ...object({ id: text, bornAt: natural }),
       description: 'tells this cluster from others of the same name; from cluster version 4',
     },
     abandoned: {
       type: 'object',
-      additionalProperties: whole,
+      additionalProperties: natural,
       description: 'gid to the configuration that abandoned it',
     },
-    pinned: { ...wholes, description: 'pinned shards, which joins and leaves do not move' },
+    pinned: { ...naturals, description: 'pinned shards, which joins and leaves do not move' },
     addresses: {
       type: 'object',
       additionalProperties: texts,
@@ -270,7 +270,7 @@ const CONFIG = {
     restore: {
       ...object({
         backup: text,
-        since: whole,
+        since: natural,
         phase: { type: 'string', enum: ['loading', 'finished', 'abandoned'] },
       }),
       description: 'the latest restore of the cluster; clients are refused while it is loading',
@@ -300,23 +300,23 @@ const CONFIG = {
       },
       additionalProperties: true,
     },
-    at: { ...whole, description: 'ms since 1970' },
+    at: { ...natural, description: 'ms since 1970' },
   },
 } as const
 
 const PLAN_MEMBERS = {
-  base: { ...whole, description: 'number of the configuration that it would change' },
+  base: { ...natural, description: 'number of the configuration that it would change' },
   change: { type: 'object', additionalProperties: true },
-  shards: { ...wholes, description: 'shard to owning gid afterwards' },
+  shards: { ...naturals, description: 'shard to owning gid afterwards' },
   moves: {
     type: 'array',
-    items: object({ shard: whole, from: whole, to: whole, keys: orNull, bytes: orNull }),
+    items: object({ shard: natural, from: natural, to: natural, keys: orNull, bytes: orNull }),
   },
-  groups: { type: 'array', items: object({ gid: whole, before: whole, after: whole }) },
-  movesMin: whole,
+  groups: { type: 'array', items: object({ gid: natural, before: natural, after: natural }) },
+  movesMin: natural,
   warnings: texts,
   forecast: {
-    ...object({ seconds: whole, pauseMs: whole }),
+    ...object({ seconds: natural, pauseMs: natural }),
     description: 'estimated duration and longest pause of a shard; omitted if unknown',
   },
   explanation: {
@@ -326,33 +326,33 @@ const PLAN_MEMBERS = {
   },
   heavy: {
     type: 'array',
-    items: object({ shard: whole, gid: whole }),
+    items: object({ shard: natural, gid: natural }),
     description: "for a balancing plan: shards that alone exceed a group's share",
   },
   weights: {
     type: 'array',
-    items: object({ gid: whole, before: whole, after: whole }),
+    items: object({ gid: natural, before: natural, after: natural }),
     description: 'for a balancing plan: requests per second, or bytes',
   },
 }
 const PLAN = object(PLAN_MEMBERS, ['forecast', 'weights', 'explanation', 'heavy'])
 
 const UPGRADE = object({
-  rules: { ...whole, description: 'current cluster version' },
-  newest: { ...whole, description: 'latest cluster version that this release supports' },
+  rules: { ...natural, description: 'current cluster version' },
+  newest: { ...natural, description: 'latest cluster version that this release supports' },
   groups: {
     type: 'array',
     description: 'group 0 is the shardmasters',
     items: object({
-      gid: whole,
+      gid: natural,
       rules: { ...orNull, description: 'null: the group has not reported it' },
       members: {
         type: 'array',
         items: object({
-          replica: whole,
+          replica: natural,
           knows: { ...orNull, description: 'null: it is unreachable, or runs the first release' },
           marked: {
-            ...whole,
+            ...natural,
             description: 'cluster version that a release must support to open its data',
           },
         }),
@@ -399,7 +399,7 @@ export const SHARDMASTER_SCHEMAS = {
   Handoffs: object({
     handoffs: {
       type: 'array',
-      items: object({ from: whole, to: whole, shards: wholes, servers: texts }),
+      items: object({ from: natural, to: natural, shards: naturals, servers: texts }),
     },
   }),
   Config: CONFIG,

@@ -77,16 +77,16 @@ export class ShardLists {
     const timer = setTimeout(() => this.endRound(), Math.min(ROUND_MS, deadlineMs))
     await new Promise<void>((resolve, reject) => {
       this.endRound = resolve
-      for (const gid of gids) if (!this.pending.has(gid)) this.ask(gid, deadlineMs).catch(reject)
+      for (const gid of gids) if (!this.pending.has(gid)) this.call(gid, deadlineMs).catch(reject)
       if (this.pending.size === 0) resolve()
     }).finally(() => clearTimeout(timer))
   }
 
-  private async ask(gid: number, deadlineMs: number): Promise<void> {
+  private async call(gid: number, deadlineMs: number): Promise<void> {
     const asOf = this.locked.get(gid)
     const request = { ...this.query, gid, ...(asOf === undefined ? {} : { asOf }) }
     this.pending.add(gid)
-    const { reply } = await this.sources.gateway.ask(request, { deadlineMs, isDirect: false })
+    const { reply } = await this.sources.gateway.call(request, { deadlineMs, isDirect: false })
     this.pending.delete(gid)
     this.isRestoring ||= reply?.type === 'restoring'
     if (reply?.type === 'noGroup' && reply.missing !== undefined) {

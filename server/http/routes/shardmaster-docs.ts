@@ -3,7 +3,7 @@
 import { header, jsonOf, jsonOfEither, type OperationDoc } from '../route.ts'
 import { PING_PARAMETER } from '../watch/ticks.ts'
 
-const CONFIG_ANSWER = {
+const CONFIG_RESPONSE = {
   description: 'the configuration',
   headers: { ETag: { description: '"config-N"', schema: { type: 'string' } } },
   ...jsonOf('Config'),
@@ -46,7 +46,7 @@ function changeDoc(op: string, schema: string, summary: string): OperationDoc {
     requestBody: { required: true, ...jsonOf(schema, { example: EXAMPLES[op] }) },
     responses: {
       200: {
-        ...CONFIG_ANSWER,
+        ...CONFIG_RESPONSE,
         ...jsonOfEither('Config', 'Plan'),
         description: 'the new configuration; with dryRun=true a Plan',
       },
@@ -132,7 +132,7 @@ export const CONFIG_DOC: OperationDoc = {
   operationId: 'latest-config',
   summary: 'The latest configuration (linearizable)',
   responses: {
-    200: CONFIG_ANSWER,
+    200: CONFIG_RESPONSE,
     304: { description: 'not modified: If-None-Match names the latest' },
   },
 }
@@ -140,7 +140,7 @@ export const CONFIG_DOC: OperationDoc = {
 export const QUERY_DOC: OperationDoc = {
   operationId: 'config',
   summary: 'One configuration by number; -1, or a number too large, is the latest',
-  responses: { 200: CONFIG_ANSWER, 304: { description: 'it matches If-None-Match' } },
+  responses: { 200: CONFIG_RESPONSE, 304: { description: 'it matches If-None-Match' } },
 }
 
 export const HISTORY_DOC: OperationDoc = {

@@ -22,29 +22,29 @@ import type {
 import { pinnedBalance } from '../../shardmaster/pinned-balance.ts'
 import { BACKUP_ID, BACKUP_VERSION_MAX, RESTORE_STEPS } from '../../shardmaster/restore.ts'
 import { processTls } from '../../tls/process-tls.ts'
-import type { Answer, Exchange } from '../exchange.ts'
+import type { Exchange, HttpResponse } from '../exchange.ts'
 import type { Grant } from '../gate/auth.ts'
 import { CHANGE_BYTES_MAX } from '../gate/bounds.ts'
 import {
+  assignId,
+  conditionalRead,
   configConditionsOf,
-  judgedRead,
-  numberedBy,
   requestIdOf,
   requestNamed,
-  termsOf,
+  routingOf,
 } from '../gate/headers.ts'
 import { readJson } from '../gate/json.ts'
 import {
   isProblem,
   type Problem,
   problem,
-  type RefusalWords,
-  refusalProblem,
+  type RejectionDetails,
+  rejectionProblem,
 } from '../gate/problem.ts'
 import { createForwarder, type Gateway, type GatewayOptions } from '../gateway/gateway.ts'
-import { AGAIN, FINAL, type Judgement, PERHAPS_RUN } from '../gateway/retry-decision.ts'
-import { PLACELESS } from '../request-trace.ts'
-import { jsonAnswer, type Route } from '../route.ts'
+import { AGAIN, FINAL, MAY_HAVE_RUN, type RetryDecision } from '../gateway/retry-decision.ts'
+import { KEYLESS } from '../request-trace.ts'
+import { jsonResponse, type Route } from '../route.ts'
 import { acceptDataRoute } from './accept-data-route.ts'
 import { backupReportRoutes } from './backup-report.ts'
 import { type ConfigWatchOptions, configView, configWatch } from './config-watch.ts'
@@ -209,8 +209,11 @@ function configRoutes(options: ShardmasterRoutesOptions): readonly Route[] {
 const READ = { method: 'GET', role: 'monitor' } as const
 
 type Body = { readonly reason?: string | undefined }
-type Asked = { readonly change: AnyChange; readonly reason: string | undefined }
-type Terms = Asked & { readonly ifConfig: number | null; readonly given: RequestId | null }
+type ChangeInput = { readonly change: AnyChange; readonly reason: string | undefined }
+type ConditionalChange = ChangeInput & {
+  readonly ifConfig: number | null
+  readonly given: RequestId | null
+}
 
 function changeRoute<Given extends Body>(
   options: ShardmasterRoutesOptions,
@@ -242,43 +245,43 @@ function changeRoute<Given extends Body>(
 async function applyChange(
   options: ShardmasterRoutesOptions,
   exchange: Exchange,
-  asked: Asked,
-): Promise<Answer | Problem> {
+  input: ChangeInput,
+): Promise<HttpResponse | Problem> {
   const conditions = configConditionsOf(exchange)
   if (conditions !== null && isProblem(conditions)) return conditions
   const given = requestIdOf(exchange)
   if (given !== null && isProblem(given)) return given
   const ifConfig = conditions?.first ?? null
-  let answer = await applyOver(options, exchange, { ...asked, ifConfig, given })
+  let response = await submitChange(options, exchange, { ...input, ifConfig, given })
   // A log command holds only one condition, so the other numbers in If-Match are tried in turn.
   let others = conditions?.others ?? []
-  for (let latest = latestIn(answer); others.includes(latest); latest = latestIn(answer)) {
+  for (let latest = latestIn(response); others.includes(latest); latest = latestIn(response)) {
     const again = given && requestNamed(`${given.client}/${given.number} over ${latest}`)
     others = others.filter(num => num !== latest)
-    answer = await applyOver(options, exchange, { ...asked, ifConfig: latest, given: again })
+    response = await submitChange(options, exchange, { ...input, ifConfig: latest, given: again })
   }
-  return answer
+  return response
 }
 
 /**
  * Returns the latest configuration's number from a failed condition, or −1 for any other result.
  */
-function latestIn(answer: Answer | Problem): number {
-  const isElsewhere = 'code' in answer && answer.code === 'condition-failed'
-  return isElsewhere ? Number(answer.members.latest) : -1
+function latestIn(response: HttpResponse | Problem): number {
+  const isConditionFailed = 'code' in response && response.code === 'condition-failed'
+  return isConditionFailed ? Number(response.members.latest) : -1
 }
 
-async function applyOver(
+async function submitChange(
   options: ShardmasterRoutesOptions,
   exchange: Exchange,
-  { change, reason = '', ifConfig, given }: Terms,
-): Promise<Answer | Problem> {
-  const numbered = numberedBy(options.numbering, given)
-  if (numbered === null) return problem('overloaded', 'too many changes are in progress')
-  const { session } = numbered
+  { change, reason = '', ifConfig, given }: ConditionalChange,
+): Promise<HttpResponse | Problem> {
+  const assigned = assignId(options.numbering, given)
+  if (assigned === null) return problem('overloaded', 'too many changes are in progress')
+  const { session } = assigned
   const actor = exchange.grant?.name ?? ''
   const request = { type: 'change', change, actor, reason, ifConfig, session } as const
-  return execute(options, exchange, request).finally(numbered.release)
+  return execute(options, exchange, request).finally(assigned.release)
 }
 
 function queryByNumber(options: ShardmasterRoutesOptions, exchange: Exchange) {
@@ -309,13 +312,13 @@ async function execute(
   { gateway }: ShardmasterRoutesOptions,
   exchange: Exchange,
   request: ShardmasterRequest,
-): Promise<Answer | Problem> {
-  const terms = termsOf(exchange)
-  if (isProblem(terms)) return terms
-  const { reply, isDefinite, attempts, tries } = await gateway.ask(request, terms)
+): Promise<HttpResponse | Problem> {
+  const routing = routingOf(exchange)
+  if (isProblem(routing)) return routing
+  const { reply, isDefinite, attempts, tries } = await gateway.call(request, routing)
   const isFailed = reply === null || reply.type === 'unknown' || reply.type === 'overloaded'
-  const told = () => ({
-    ...PLACELESS,
+  const summarize = () => ({
+    ...KEYLESS,
     op: request.type === 'change' ? request.change.op : request.type,
     outcome: reply?.type ?? 'timeout',
     config: reply?.type === 'config' ? reply.config.num : null,
@@ -323,43 +326,43 @@ async function execute(
     tries,
   })
   // Changes are rare, so their spans are always kept.
-  const trace = exchange.traced(isFailed, told, mayChange(request))
-  return answerOf(exchange, reply, isDefinite, trace)
+  const trace = exchange.traced(isFailed, summarize, mayChange(request))
+  return responseOf(exchange, reply, isDefinite, trace)
 }
 
-function answerOf(
+function responseOf(
   exchange: Exchange,
   reply: ShardmasterReply | null,
   isDefinite: boolean,
   trace: readonly string[],
-): Answer | Problem {
+): HttpResponse | Problem {
   switch (reply?.type) {
     case 'config': {
       const etag = `"config-${reply.config.num}"`
       const headers = ['ETag', etag, ...trace]
-      const answer = jsonAnswer(viewFor(exchange.grant, reply.config), headers)
-      if (exchange.method === 'POST') return answer
+      const response = jsonResponse(viewFor(exchange.grant, reply.config), headers)
+      if (exchange.method === 'POST') return response
       const other = { type: 'conditionFailed', latest: reply.config.num } as const
-      return judgedRead(exchange, answer, etag) ?? replyProblem(other, true)
+      return conditionalRead(exchange, response, etag) ?? replyProblem(other, true)
     }
     case 'history':
-      return jsonAnswer({ configs: reply.configs.map(configView) }, trace)
+      return jsonResponse({ configs: reply.configs.map(configView) }, trace)
     case 'handoffs':
-      return jsonAnswer({ handoffs: reply.handoffs }, trace)
+      return jsonResponse({ handoffs: reply.handoffs }, trace)
     case 'plan': {
       const { plan } = reply
       const moved = plan.change.op === 'moves' ? plan.change.moves : []
       const pins = exchange.query.get('pin') === 'true' ? pinnedBalance(moved, plan) : {}
-      return jsonAnswer({ ...plan, ...pins }, ['ETag', `"config-${plan.base}"`, ...trace])
+      return jsonResponse({ ...plan, ...pins }, ['ETag', `"config-${plan.base}"`, ...trace])
     }
     case 'tokens':
-      return jsonAnswer(reply, trace)
+      return jsonResponse(reply, trace)
     case 'rebuildPlan':
-      return jsonAnswer(reply.plan, trace)
+      return jsonResponse(reply.plan, trace)
     case 'backupRecorded':
-      return jsonAnswer({ at: reply.at }, trace)
+      return jsonResponse({ at: reply.at }, trace)
     case 'upgrade':
-      return jsonAnswer(upgradeJson(reply.upgrade), trace)
+      return jsonResponse(upgradeJson(reply.upgrade), trace)
     default:
       return replyProblem(reply ?? null, isDefinite)
   }
@@ -371,7 +374,7 @@ function viewFor(grant: Grant | null, config: Config): Readonly<Record<string, u
   return grant === null || grant.keyPrefix === '' ? view : { ...view, cause: {} }
 }
 
-type NotDone = Exclude<
+type FailureReply = Exclude<
   ShardmasterReply,
   {
     type:
@@ -386,8 +389,8 @@ type NotDone = Exclude<
   }
 >
 
-function replyProblem(reply: NotDone | null, isDefinite: boolean): Problem {
-  if (reply === null) return refusalProblem({ type: 'silence' }, isDefinite, WORDS)
+function replyProblem(reply: FailureReply | null, isDefinite: boolean): Problem {
+  if (reply === null) return rejectionProblem({ type: 'silence' }, isDefinite, DETAILS)
   switch (reply.type) {
     case 'refused':
       return problem(REFUSED_CODES[reply.kind], reply.detail, { members: { latest: reply.latest } })
@@ -397,13 +400,13 @@ function replyProblem(reply: NotDone | null, isDefinite: boolean): Problem {
       return problem('condition-failed', 'there is a newer configuration', { members, headers })
     }
     case 'notLeader':
-      return { ...refusalProblem(reply, isDefinite, WORDS), members: { leader: reply.leader } }
+      return { ...rejectionProblem(reply, isDefinite, DETAILS), members: { leader: reply.leader } }
     default:
-      return refusalProblem(reply, isDefinite, WORDS)
+      return rejectionProblem(reply, isDefinite, DETAILS)
   }
 }
 
-const WORDS: RefusalWords = {
+const DETAILS: RejectionDetails = {
   unreached: 'no leader of the shardmasters could be reached',
   repeat: 'retry with the same Idempotency-Key',
   mismatch: 'this Idempotency-Key was already used for a different change',
@@ -447,7 +450,7 @@ export function createShardmasterGateway(
   options: GatewayOptions<ShardmasterRequest, ShardmasterReply>,
 ): ShardmasterGateway {
   return createForwarder(options, {
-    judge: judgeShardmasterReply,
+    decide: decideShardmasterRetry,
     mayChange,
   })
 }
@@ -463,7 +466,7 @@ function mayChange({ type }: ShardmasterRequest): boolean {
   )
 }
 
-function judgeShardmasterReply(reply: ShardmasterReply): Judgement {
+function decideShardmasterRetry(reply: ShardmasterReply): RetryDecision {
   switch (reply.type) {
     case 'config':
     case 'history':
@@ -483,7 +486,7 @@ function judgeShardmasterReply(reply: ShardmasterReply): Judgement {
     case 'overloaded':
       return AGAIN
     case 'unknown':
-      return PERHAPS_RUN
+      return MAY_HAVE_RUN
     default:
       return unreachable(reply)
   }

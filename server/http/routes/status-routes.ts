@@ -2,9 +2,9 @@
 
 import type { NodeStatus } from '../../base/backend.ts'
 import { machineProblem } from '../../base/machine-problem.ts'
-import type { Answer } from '../exchange.ts'
+import type { HttpResponse } from '../exchange.ts'
 import { problem } from '../gate/problem.ts'
-import { jsonAnswer, type Route } from '../route.ts'
+import { jsonResponse, type Route } from '../route.ts'
 import { type ApiDocument, DOCS_CSP, docsPage, openApiDocument } from './openapi.ts'
 
 export type StatusRoutesOptions = {
@@ -20,7 +20,7 @@ export type ApiDescription = {
   readonly schemas: Readonly<Record<string, unknown>>
 }
 
-const OPEN = { method: 'GET' } as const
+const GET = { method: 'GET' } as const
 
 /** Health checks reveal no data and the API description is open source, so both are public. */
 export function statusRoutes(options: StatusRoutesOptions, api: ApiDescription): readonly Route[] {
@@ -34,14 +34,14 @@ export function statusRoutes(options: StatusRoutesOptions, api: ApiDescription):
       },
     }),
     {
-      ...OPEN,
+      ...GET,
       path: '/v1/status',
       role: 'monitor',
       isForBackups: true,
       doc: described('status', 'Status of this replica and its group', 'role, slots, members, …', {
         $ref: '#/components/schemas/Status',
       }),
-      handle: () => jsonAnswer(options.status()),
+      handle: () => jsonResponse(options.status()),
     },
     ...apiRoutes(options.version, api),
   ]
@@ -56,14 +56,14 @@ export function apiRoutes(version: string, api: ApiDescription): readonly Route[
   }
   return [
     {
-      ...OPEN,
+      ...GET,
       path: '/openapi.json',
       role: 'public',
       doc: described('openapi', 'This OpenAPI document', 'OpenAPI 3.1', { type: 'object' }),
-      handle: () => jsonAnswer(document()),
+      handle: () => jsonResponse(document()),
     },
     {
-      ...OPEN,
+      ...GET,
       path: '/docs',
       role: 'public',
       doc: {
@@ -73,7 +73,7 @@ export function apiRoutes(version: string, api: ApiDescription): readonly Route[
           200: { description: 'a page', content: { 'text/html': { schema: { type: 'string' } } } },
         },
       },
-      handle: () => pageAnswer(docsPage(document())),
+      handle: () => pageResponse(docsPage(document())),
     },
   ]
 }
@@ -87,20 +87,20 @@ type Readiness = {
 export function healthRoutes({ summary, unready }: Readiness): readonly Route[] {
   return [
     {
-      ...OPEN,
+      ...GET,
       path: '/healthz',
       role: 'public',
       doc: described('healthz', 'The process is up', 'the check passed', HEALTH),
-      handle: () => jsonAnswer({ status: 'ok' }),
+      handle: () => jsonResponse({ status: 'ok' }),
     },
     {
-      ...OPEN,
+      ...GET,
       path: '/readyz',
       role: 'public',
       doc: described('readyz', summary, 'the check passed', HEALTH),
       handle: () => {
         const reason = unready()
-        return reason === null ? jsonAnswer({ status: 'ready' }) : problem('not-ready', reason)
+        return reason === null ? jsonResponse({ status: 'ready' }) : problem('not-ready', reason)
       },
     },
   ]
@@ -114,7 +114,7 @@ function described(operationId: string, summary: string, description: string, sc
 
 const HEALTH = { $ref: '#/components/schemas/Health' }
 
-function pageAnswer(page: string): Answer {
+function pageResponse(page: string): HttpResponse {
   const headers = [
     'Content-Type',
     'text/html; charset=utf-8',

@@ -4,13 +4,13 @@
 import * as z from 'zod'
 import type { Address } from '../../base/contract.ts'
 import type { ShardmasterRequest, UpgradeView } from '../../shardmaster/operation.ts'
-import type { Answer, Exchange } from '../exchange.ts'
+import type { Exchange, HttpResponse } from '../exchange.ts'
 import { CHANGE_BYTES_MAX } from '../gate/bounds.ts'
 import { readBody, readJson } from '../gate/json.ts'
 import { isProblem, type Problem, problem } from '../gate/problem.ts'
 import { jsonOf, type Route } from '../route.ts'
 
-type Execute = (exchange: Exchange, request: ShardmasterRequest) => Promise<Answer | Problem>
+type Execute = (exchange: Exchange, request: ShardmasterRequest) => Promise<HttpResponse | Problem>
 
 const replica = z.string().regex(/^(?:0|[1-9]\d{0,9})\/\d$/)
 

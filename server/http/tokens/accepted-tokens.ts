@@ -84,12 +84,12 @@ export class AcceptedTokens {
     const now = Date.now()
     const all = withFileTokens(this.fromCluster.entries, this.fromFile)
     const valid = all.filter(entry => tokenState(entry, now) === 'valid')
-    const refusals = new Map<string, string>()
+    const reasons = new Map<string, string>()
     for (const entry of all) {
       const state = tokenState(entry, now)
-      if (state !== 'valid') refusals.set(entry.hash, `the token ${entry.name} is ${state}`)
+      if (state !== 'valid') reasons.set(entry.hash, `the token ${entry.name} is ${state}`)
     }
-    this.auth.replaceTokens(valid, refusals)
+    this.auth.replaceTokens(valid, reasons)
     clearInterval(this.expiryTimer)
     const next = Math.min(...valid.flatMap(({ expiresAt }) => expiresAt ?? []))
     if (!Number.isFinite(next)) return

@@ -8,7 +8,7 @@ import type { SyncPosition, SyncRequest } from '../../credentials/token-sync.ts'
 import type { Config } from '../../shardmaster/config.ts'
 import type { TokenTable } from '../../shardmaster/tokens.ts'
 
-type Report = SyncRequest & { readonly heardAt: number }
+type Report = SyncRequest & { readonly receivedAt: number }
 
 /** A silent process that is not in the configuration is assumed retired after this long. */
 const RETIRED_MS = 3_600_000
@@ -39,7 +39,7 @@ export class Roster {
   }
 
   report(request: SyncRequest): void {
-    this.reports.set(request.process, { ...request, heardAt: performance.now() })
+    this.reports.set(request.process, { ...request, receivedAt: performance.now() })
     this.wake()
   }
 
@@ -98,8 +98,8 @@ export class Roster {
   }
 
   private recentReports(): readonly Report[] {
-    for (const [process, { heardAt }] of this.reports) {
-      if (performance.now() - heardAt > RETIRED_MS) this.reports.delete(process)
+    for (const [process, { receivedAt }] of this.reports) {
+      if (performance.now() - receivedAt > RETIRED_MS) this.reports.delete(process)
     }
     return [...this.reports.values()]
   }

@@ -29,7 +29,7 @@ type Progress = Pick<SyncRequest, 'position' | 'missing'>
 
 const RETRY_MS = 500
 /** The pause after a 4xx response, including the 404 of an earlier release. */
-const REFUSED_RETRY_MS = 5_000
+const REJECTED_RETRY_MS = 5_000
 const RESPONSE_MS = 3_000
 const FIRST_SYNC_MS = 1_000
 
@@ -39,7 +39,7 @@ export class TokenFollower {
   /** Base URL → cancels the request that is waiting there. */
   private readonly loops = new Map<string, () => void>()
   private timer: NodeJS.Timeout | undefined
-  private lastRefusal = ''
+  private lastRejection = ''
 
   constructor(options: FollowerOptions) {
     this.options = options
@@ -112,11 +112,11 @@ export class TokenFollower {
     if (answer?.type === 'failed' && answer.reason === 'aborted') return 0
     if (answer?.type !== 'answer' || answer.status < 400 || answer.status >= 500) return RETRY_MS
     const { detail } = readProblem(answer.status, answer.body)
-    if (answer.status !== 404 && detail !== this.lastRefusal) {
-      this.lastRefusal = detail
+    if (answer.status !== 404 && detail !== this.lastRejection) {
+      this.lastRejection = detail
       const fields = { event: 'tokenSyncRefused', reason: detail }
       this.options.log('warn', "cannot fetch the cluster's tokens", fields)
     }
-    return REFUSED_RETRY_MS
+    return REJECTED_RETRY_MS
   }
 }

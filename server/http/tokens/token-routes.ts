@@ -18,13 +18,13 @@ import {
 } from '../../credentials/token-sync.ts'
 import type { Config } from '../../shardmaster/config.ts'
 import { isFullAdmin, JOB_ROLES_REFUSAL, type TokenAction } from '../../shardmaster/tokens.ts'
-import type { Answer, Exchange } from '../exchange.ts'
+import type { Exchange, HttpResponse } from '../exchange.ts'
 import { hashToken, newToken } from '../gate/auth.ts'
 import { CHANGE_BYTES_MAX } from '../gate/bounds.ts'
-import { termsOf } from '../gate/headers.ts'
+import { routingOf } from '../gate/headers.ts'
 import { readJson } from '../gate/json.ts'
 import { isProblem, type Problem, problem } from '../gate/problem.ts'
-import { contentHeaders, jsonAnswer, type Route } from '../route.ts'
+import { contentHeaders, jsonResponse, type Route } from '../route.ts'
 import type { ShardmasterGateway } from '../routes/shardmaster-routes.ts'
 import { COPY_FILE } from './accepted-tokens.ts'
 import type { Roster } from './roster.ts'
@@ -38,7 +38,7 @@ export type TokenRoutesOptions = {
   readonly clusterVersion: () => number
 }
 
-type Handler = (options: TokenRoutesOptions, exchange: Exchange) => Promise<Answer | Problem>
+type Handler = (options: TokenRoutesOptions, exchange: Exchange) => Promise<HttpResponse | Problem>
 
 const DELIVERY_MS = 2_000
 /** Entries that a process reports as missing have usually just not been applied here yet. */
@@ -71,11 +71,11 @@ const list: Handler = async (options, exchange) => {
   const failure = await catchUp(options, exchange)
   if (failure !== null) return failure
   const tokens = options.roster.tokens().map(entry => {
-    const { hash: _, ...shown } = entry
+    const { hash: _, ...visible } = entry
     const source = entry.created === undefined ? 'file' : 'cluster'
-    return { ...shown, source, state: tokenState(entry, Date.now()) }
+    return { ...visible, source, state: tokenState(entry, Date.now()) }
   })
-  return jsonAnswer({ tokens: tokens.sort((one, other) => (one.name < other.name ? -1 : 1)) })
+  return jsonResponse({ tokens: tokens.sort((one, other) => (one.name < other.name ? -1 : 1)) })
 }
 
 const create: Handler = async (options, exchange) => {
@@ -127,7 +127,11 @@ const exportAll: Handler = async (options, exchange) => {
   const failure = await catchUp(options, exchange)
   if (failure !== null) return failure
   const { cluster, config, roster } = options
-  return jsonAnswer({ cluster, identity: config()?.identity ?? null, tokens: roster.table.list() })
+  return jsonResponse({
+    cluster,
+    identity: config()?.identity ?? null,
+    tokens: roster.table.list(),
+  })
 }
 
 const importSome: Handler = async (options, exchange) => {
@@ -160,7 +164,7 @@ async function* nextChange(
   if (isAhead && !(await roster.until(hasNews, LAG_MS, signal)) && !signal.aborted) {
     const entries = hasJobRoles(options) ? missing : withoutJobRoles(missing)
     const action = { op: 'merge', entries: entries.slice(0, TOKEN_BATCH_MAX) } as const
-    await gateway.ask({ type: 'tokens', action }, { deadlineMs: LAG_MS, isDirect: false })
+    await gateway.call({ type: 'tokens', action }, { deadlineMs: LAG_MS, isDirect: false })
   }
   await roster.until(hasNews, isAhead ? LAG_MS : SYNC_HOLD_MS, signal)
   if (signal.aborted) return
@@ -176,17 +180,17 @@ async function change(
   exchange: Exchange,
   action: TokenAction,
   more: object = {},
-): Promise<Answer | Problem> {
-  const revision = await askLeader(options, exchange, action)
+): Promise<HttpResponse | Problem> {
+  const revision = await callLeader(options, exchange, action)
   if (typeof revision !== 'number') return revision
   const { roster } = options
   await roster.until(() => roster.delivery(revision).unconfirmed.length === 0, DELIVERY_MS)
-  return jsonAnswer({ ...more, ...roster.delivery(revision) })
+  return jsonResponse({ ...more, ...roster.delivery(revision) })
 }
 
 /** Makes the local table at least as new as the leader's was when the request arrived. */
 async function catchUp(options: TokenRoutesOptions, exchange: Exchange): Promise<Problem | null> {
-  const revision = await askLeader(options, exchange, null)
+  const revision = await callLeader(options, exchange, null)
   if (typeof revision !== 'number') return revision
   const { roster } = options
   const isCurrent = await roster.until(() => roster.table.revision >= revision, DELIVERY_MS)
@@ -194,14 +198,14 @@ async function catchUp(options: TokenRoutesOptions, exchange: Exchange): Promise
 }
 
 /** Resolves to the table's revision after the action. */
-async function askLeader(
+async function callLeader(
   { gateway }: TokenRoutesOptions,
   exchange: Exchange,
   action: TokenAction | null,
 ): Promise<number | Problem> {
-  const terms = termsOf(exchange)
-  if (isProblem(terms)) return terms
-  const { reply, isDefinite } = await gateway.ask({ type: 'tokens', action }, terms)
+  const routing = routingOf(exchange)
+  if (isProblem(routing)) return routing
+  const { reply, isDefinite } = await gateway.call({ type: 'tokens', action }, routing)
   if (reply?.type === 'tokens') return reply.revision
   const outcome = isDefinite || action === null ? 'not_applied' : 'unknown'
   if (reply?.type === 'refused') return problem('conflict', reply.detail, { outcome })

@@ -8,14 +8,14 @@ import type { ClusterFeed } from './cluster-feed.ts'
 import { UNKNOWN } from './cursor.ts'
 import { Positions } from './positions.ts'
 import type { ResetReason } from './reset.ts'
-import { type ChangesReply, rest } from './sources.ts'
+import { type ChangesReply, sleep } from './sources.ts'
 
 export type CatchUpClient = {
   /** Backpressure: nothing is fetched while this is false. */
-  hasRoom(): boolean
+  hasCapacity(): boolean
   onMissed(changes: readonly Change[]): void
   /** The feed delivers this shard's changes after this version. */
-  onLevel(shard: number, version: number): void
+  onCaughtUp(shard: number, version: number): void
   onLost(reason: ResetReason): void
 }
 
@@ -26,7 +26,7 @@ export class CatchUp {
   private readonly feed: ClusterFeed
   private readonly client: CatchUpClient
   private readonly positions: Positions
-  private readonly ending = new AbortController()
+  private readonly controller = new AbortController()
   /** gid → last pause in ms. Any progress resets all: the next change may be at another group. */
   private readonly pauses = new Map<number, number>()
 
@@ -36,8 +36,8 @@ export class CatchUp {
     this.client = client
     this.positions = new Positions(feed.sources, from)
     // Each group adds an abort listener.
-    setMaxListeners(0, this.ending.signal)
-    void feed.sources.pollEach(gid => this.step(gid), this.ending.signal)
+    setMaxListeners(0, this.controller.signal)
+    void feed.sources.pollEach(gid => this.step(gid), this.controller.signal)
   }
 
   /** shard → version, for the shards that have not caught up yet. */
@@ -46,25 +46,25 @@ export class CatchUp {
   }
 
   end(): void {
-    this.ending.abort()
+    this.controller.abort()
   }
 
   private async step(gid: number): Promise<void> {
-    if (this.isWorthAsking(gid)) await this.fetch(gid)
+    if (this.shouldFetch(gid)) await this.fetch(gid)
     const ms = Math.min(PAUSE_MS_MAX, 2 * (this.pauses.get(gid) ?? 1))
     this.pauses.set(gid, ms)
-    await rest(ms)
+    await sleep(ms)
   }
 
   /** Skips unavailable groups. The feed detects the end of an outage on behalf of all watches. */
-  private isWorthAsking(gid: number): boolean {
+  private shouldFetch(gid: number): boolean {
     const { sources, stalled } = this.feed
-    if (!this.client.hasRoom() || sources.isSilent(gid)) return false
+    if (!this.client.hasCapacity() || sources.isUnresponsive(gid)) return false
     return [...this.behind.keys()].some(shard => !stalled.has(shard))
   }
 
   private async fetch(gid: number): Promise<void> {
-    const { signal } = this.ending
+    const { signal } = this.controller
     const release = await this.feed.catchUpPermits(gid).acquire(signal)
     if (release === null) return
     const sentAt = performance.now()
@@ -83,7 +83,7 @@ export class CatchUp {
       const fed = this.feed.versionOf(shard)
       if (this.behind.get(shard) !== version || fed === UNKNOWN || fed > version) continue
       this.positions.versions.delete(shard)
-      this.client.onLevel(shard, version)
+      this.client.onCaughtUp(shard, version)
     }
     if (this.behind.size === 0) this.end()
   }

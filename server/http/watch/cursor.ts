@@ -20,7 +20,7 @@ export type Origin = {
 export type Cursor = {
   /** Null in the old format. */
   readonly origin: Origin | null
-  readonly place: Place
+  readonly vector: VersionVector
   /** The last key of an unfinished listing; null once the listing is complete. */
   readonly listedTo: ByteString | null
 }
@@ -38,7 +38,7 @@ const FORMAT = /^b([\w-]{8})\.(\d{1,16})\.(\d{1,7})\.([pz][\w-]+)(?:\.([\w-]+))?
 const COMPRESS_BYTES_MIN = 1_024
 
 /** Versions of consecutive shards. Many watches share one, so it is encoded once. */
-export class Place {
+export class VersionVector {
   readonly first: number
   readonly versions: readonly number[]
   private packed: string | null = null
@@ -83,7 +83,7 @@ export function parseCursor(text: string): Cursor | null {
     const digits = text.slice(1).split('.')
     const versions = digits.map(version => Number.parseInt(version, 36))
     if (!versions.every(Number.isSafeInteger)) return null
-    return { origin: null, place: new Place(versions), listedTo: null }
+    return { origin: null, vector: new VersionVector(versions), listedTo: null }
   }
   const [, cluster, epoch, first, packed, key] = FORMAT.exec(text) ?? []
   if (cluster === undefined || packed === undefined) return null
@@ -91,7 +91,7 @@ export function parseCursor(text: string): Cursor | null {
   const listedTo = key === undefined ? null : Buffer.from(key, 'base64url').toString('latin1')
   if (versions === null || (listedTo?.length ?? 0) > KEY_BYTES_MAX) return null
   const origin = { cluster, epoch: Number(epoch) }
-  return { origin, place: new Place(versions, Number(first)), listedTo }
+  return { origin, vector: new VersionVector(versions, Number(first)), listedTo }
 }
 
 /** Hashed shards have similar versions, so only their distance from the lowest is stored. */

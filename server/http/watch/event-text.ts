@@ -6,7 +6,7 @@ import type { ListedEntry } from '../../shardkv/wire/reply.ts'
 import { shownValue } from '../routes/kv-batch.ts'
 
 /** A change encoded once for all its listeners. It does not retain the raw value. */
-export type Told = {
+export type EncodedChange = {
   readonly shard: number
   readonly version: number
   readonly key: ByteString
@@ -16,9 +16,9 @@ export type Told = {
   readonly text: string
 }
 
-export function toldOf(change: Change): Told {
+export function encodeChange(change: Change): EncodedChange {
   const { shard, version, key, value } = change
-  const text = plainText(change) ?? JSON.stringify(changed(change))
+  const text = plainText(change) ?? JSON.stringify(changeJson(change))
   return {
     shard,
     version,
@@ -35,9 +35,9 @@ export function eventOf(name: string, data: object | string, cursor: string | nu
   return `${id}event: ${name}\ndata: ${typeof data === 'string' ? data : JSON.stringify(data)}\n\n`
 }
 
-export function eventOfAll(
+export function listEventOf(
   name: 'keys' | 'changes',
-  all: readonly Told[],
+  all: readonly EncodedChange[],
   cursor: string | null,
 ): string {
   return eventOf(name, `{"${name}":[${all.map(({ text }) => text).join()}]}`, cursor)
@@ -56,11 +56,11 @@ function plainText({ key, version, value }: Change): string | null {
   return ['{"key":"', key, '","version":', version, ',"value":"', text, '"}'].join('')
 }
 
-function shown({ key, version, value }: ListedEntry): object {
+function entryJson({ key, version, value }: ListedEntry): object {
   return { key: textOf(key), version, value: shownValue(value) }
 }
 
-function changed({ key, version, value, isExpired }: Change): object {
-  if (value !== null) return shown({ key, version, value })
+function changeJson({ key, version, value, isExpired }: Change): object {
+  if (value !== null) return entryJson({ key, version, value })
   return { key: textOf(key), version, deleted: true, ...(isExpired === true && { expired: true }) }
 }

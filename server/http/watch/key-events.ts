@@ -9,11 +9,11 @@
 import type { ByteString } from '../../base/bytes.ts'
 import { HEARTBEAT_COMMENT_MS } from '../gate/bounds.ts'
 import type { ClusterFeed } from './cluster-feed.ts'
-import { type Cursor, type Origin, Place, START } from './cursor.ts'
-import { eventOf, eventOfAll } from './event-text.ts'
+import { type Cursor, type Origin, START, VersionVector } from './cursor.ts'
+import { eventOf, listEventOf } from './event-text.ts'
 import { type CursorAt, Listing, type ListingSources } from './listing.ts'
 import { Lost, RESET_DETAILS, type ResetReason } from './reset.ts'
-import { Follower } from './subscription.ts'
+import { Subscription } from './subscription.ts'
 import { TICK_MS, withTicks } from './ticks.ts'
 
 export type WatchSources = ListingSources & {
@@ -24,7 +24,7 @@ export type WatchSources = ListingSources & {
   readonly hasOldNodes: () => boolean
   readonly onReset: (reason: ResetReason) => void
   /** The set of open watches, read by metrics. */
-  readonly open?: Set<Pick<Follower, 'backlog'>>
+  readonly open?: Set<Pick<Subscription, 'backlog'>>
   readonly heartbeatMs?: number
   readonly cutOffMs?: number
   readonly tickMs?: number
@@ -65,7 +65,7 @@ export function keyEvents(
 class Watch {
   private readonly sources: WatchSources
   private readonly watched: Watched
-  private follower: Follower | null = null
+  private subscription: Subscription | null = null
   private listing: Listing | null = null
   /** The client is owed a `current`: it has just started, resumed or been stalled. */
   private isCurrentDue = true
@@ -82,31 +82,31 @@ class Watch {
     const { prefix, isExact, after, hasListing, ping } = this.watched
     // Send something at once, so that the client and any proxies see that the stream is open.
     yield `retry: 1000\n: changes\n\n${ping}`
-    signal.addEventListener('abort', () => this.follower?.end(), { once: true })
+    signal.addEventListener('abort', () => this.subscription?.end(), { once: true })
     let reason: ResetReason | null = after === null && hasListing ? 'start' : null
     while (!signal.aborted) {
-      const follower = new Follower(feed, prefix, isExact ? shardOf(prefix) : null)
-      this.follower = follower
-      open?.add(follower)
+      const subscription = new Subscription(feed, prefix, isExact ? shardOf(prefix) : null)
+      this.subscription = subscription
+      open?.add(subscription)
       try {
-        const origin = this.begin(follower, reason === null ? after : null)
+        const origin = this.begin(subscription, reason === null ? after : null)
         if (reason !== null) {
           onReset(reason)
           // With an id, or a browser would resume from its previous one and miss the listing.
           yield eventOf('reset', { reason, detail: RESET_DETAILS[reason] }, START)
         }
-        const cursorNow = (): CursorAt => this.cursorNow(follower, origin)
-        this.listing = new Listing(this.sources, follower, cursorNow)
+        const cursorNow = (): CursorAt => this.cursorNow(subscription, origin)
+        this.listing = new Listing(this.sources, subscription, cursorNow)
         yield* this.listing.events(signal)
         this.listing = null
-        yield* this.changes(follower, cursorNow)
+        yield* this.changes(subscription, cursorNow)
       } catch (error) {
         if (signal.aborted) return
         if (!(error instanceof Lost)) throw error
         reason = error.reason
       } finally {
-        follower.end()
-        open?.delete(follower)
+        subscription.end()
+        open?.delete(subscription)
       }
     }
   }
@@ -114,83 +114,89 @@ class Watch {
   onTick(): string | null {
     const { feed, cutOffMs = CUT_OFF_MS } = this.sources
     const { ping } = this.watched
-    if (this.follower === null) return ping
-    if (feed.silentMs > cutOffMs) return null
-    const detail = stallOf(this.follower) ?? this.listing?.problem ?? null
+    if (this.subscription === null) return ping
+    if (feed.msSinceReply > cutOffMs) return null
+    const detail = stallOf(this.subscription) ?? this.listing?.problem ?? null
     if (detail !== null) {
       this.isCurrentDue = true
       return this.stalledTicks++ % STALLED_TICKS === 0 ? eventOf('stalled', { detail }) : ping
     }
     this.stalledTicks = 0
     if (!this.isCurrentDue) return ping
-    this.follower.interrupt()
+    this.subscription.interrupt()
     // A listing may queue for longer than proxies keep a silent connection.
     return ++this.listingTicks % STALLED_TICKS === 0 ? ': waiting\n\n' : ping
   }
 
   /** Throws Lost if the cursor cannot be used. */
-  private begin(follower: Follower, after: Cursor | null): Origin {
+  private begin(subscription: Subscription, after: Cursor | null): Origin {
     const { feed, cluster } = this.sources
     const { hasListing } = this.watched
-    feed.join(follower)
+    feed.join(subscription)
     this.isCurrentDue = true
     const origin = { cluster, epoch: feed.epoch }
-    const mismatch = after === null ? null : mismatchOf(after, origin, follower)
+    const mismatch = after === null ? null : mismatchOf(after, origin, subscription)
     if (mismatch !== null) throw new Lost(mismatch)
-    if (hasListing) follower.limitTo(after === null ? '' : after.listedTo)
-    if (after !== null || !hasListing) follower.resume(after?.place ?? null)
+    if (hasListing) subscription.limitTo(after === null ? '' : after.listedTo)
+    if (after !== null || !hasListing) subscription.resume(after?.vector ?? null)
     return origin
   }
 
   /** Ends only by throwing. */
-  private async *changes(follower: Follower, cursorNow: () => CursorAt): AsyncGenerator<string> {
+  private async *changes(
+    subscription: Subscription,
+    cursorNow: () => CursorAt,
+  ): AsyncGenerator<string> {
     const { heartbeatMs = HEARTBEAT_COMMENT_MS } = this.sources
     for (;;) {
-      if (!this.isCurrentDue || !follower.isLive) await follower.rest(heartbeatMs)
-      const changes = follower.take()
+      if (!this.isCurrentDue || !subscription.isLive) await subscription.waitForChanges(heartbeatMs)
+      const changes = subscription.take()
       const cursor = cursorNow()(null)
       // An idle watch gets `current` too, or its cursor would expire.
-      const isCurrent = (this.isCurrentDue || changes.length === 0) && follower.isLive
+      const isCurrent = (this.isCurrentDue || changes.length === 0) && subscription.isLive
       if (isCurrent) this.isCurrentDue = false
       const current = isCurrent ? eventOf('current', {}, cursor) : ''
       if (changes.length === 0) yield current
       else {
-        yield eventOfAll('changes', changes, cursor) + current
-        await follower.gather()
+        yield listEventOf('changes', changes, cursor) + current
+        await subscription.accumulate()
       }
     }
   }
 
-  /** To be called right after `follower.take()`. */
-  private cursorNow(follower: Follower, origin: Origin): CursorAt {
+  /** To be called right after `subscription.take()`. */
+  private cursorNow(subscription: Subscription, origin: Origin): CursorAt {
     // A resumed listing needs new-format cursors, and its own cursor proves that the upgrade is
     // over.
     const isUpgraded = this.watched.after?.origin?.cluster === origin.cluster
     if (!isUpgraded && this.sources.hasOldNodes()) {
-      const { place } = follower
-      return listedTo => (listedTo === null ? place.oldCursor() : null)
+      const { vector } = subscription
+      return listedTo => (listedTo === null ? vector.oldCursor() : null)
     }
-    const { shard } = follower
-    const place = shard === null ? follower.place : new Place([follower.versionOf(shard)], shard)
-    return listedTo => place.cursor(origin, listedTo)
+    const { shard } = subscription
+    const vector =
+      shard === null
+        ? subscription.vector
+        : new VersionVector([subscription.versionOf(shard)], shard)
+    return listedTo => vector.cursor(origin, listedTo)
   }
 }
 
 function mismatchOf(
-  { origin, place }: Cursor,
+  { origin, vector }: Cursor,
   own: Origin,
-  follower: Follower,
+  subscription: Subscription,
 ): ResetReason | null {
   if (origin !== null && origin.cluster !== own.cluster) return 'other-cluster'
   // Cursors of the old format predate every recovery that raises the epoch.
   if ((origin?.epoch ?? 0) !== own.epoch) return 'other-epoch'
-  const { first, versions } = place
-  if (first === 0 && versions.length === follower.place.versions.length) return null
+  const { first, versions } = vector
+  if (first === 0 && versions.length === subscription.vector.versions.length) return null
   if (origin === null || versions.length > 1) return 'other-cluster'
-  return first === follower.shard ? null : 'other-key'
+  return first === subscription.shard ? null : 'other-key'
 }
 
-function stallOf({ shard, stalledShards }: Follower): string | null {
+function stallOf({ shard, stalledShards }: Subscription): string | null {
   if (stalledShards === 0) return null
   const what =
     shard === null ? `${stalledShards} of the shards` : `shard ${shard}, which has the key`

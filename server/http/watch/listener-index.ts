@@ -4,26 +4,26 @@
 import type { ByteString } from '../../base/bytes.ts'
 import { isHiddenEntry } from '../../base/lock-entries.ts'
 import type { Change } from '../../shardkv/watch/recent.ts'
-import { type Told, toldOf } from './event-text.ts'
+import { type EncodedChange, encodeChange } from './event-text.ts'
 import type { ResetReason } from './reset.ts'
 
 export type Listener = {
   /** The listener receives the changes of keys with this prefix. */
   readonly prefix: ByteString
-  onChanges(changes: readonly Told[]): void
+  onChanges(changes: readonly EncodedChange[]): void
   /** Some changes of this shard (null: of all shards) are no longer available. */
   onLost(reason: ResetReason, shard: number | null): void
 }
 
 /** The listeners of one prefix. During `dispatch`, `found` collects their matching changes. */
-type Circle = {
+type PrefixGroup = {
   readonly prefix: ByteString
   readonly listeners: Set<Listener>
-  found: Told[] | null
+  found: EncodedChange[] | null
 }
 
-export class Audience {
-  private readonly byPrefix = new Map<ByteString, Circle>()
+export class ListenerIndex {
+  private readonly byPrefix = new Map<ByteString, PrefixGroup>()
   /** Prefix length → number of prefixes with that length. */
   private readonly lengths = new Map<number, number>()
 
@@ -37,8 +37,8 @@ export class Audience {
     if (known === undefined) {
       // Copy the prefix: it is a slice of the request's text, and V8 compares sliced strings
       // slowly.
-      const own = Buffer.from(prefix, 'latin1').toString('latin1')
-      this.byPrefix.set(own, { prefix: own, listeners: new Set([listener]), found: null })
+      const copy = Buffer.from(prefix, 'latin1').toString('latin1')
+      this.byPrefix.set(copy, { prefix: copy, listeners: new Set([listener]), found: null })
       this.lengths.set(prefix.length, (this.lengths.get(prefix.length) ?? 0) + 1)
     } else known.listeners.add(listener)
   }
@@ -53,29 +53,29 @@ export class Audience {
     else this.lengths.delete(prefix.length)
   }
 
-  tell(changes: readonly Change[]): void {
-    const circles: Circle[] = []
+  dispatch(changes: readonly Change[]): void {
+    const groups: PrefixGroup[] = []
     for (const change of changes) {
       const { key } = change
-      let told: Told | null = null
+      let encoded: EncodedChange | null = null
       for (const length of this.lengths.keys()) {
-        const circle = length > key.length ? undefined : this.byPrefix.get(key.slice(0, length))
-        if (circle === undefined || isHiddenEntry(key, circle.prefix)) continue
-        told ??= toldOf(change)
-        if (circle.found === null) {
-          circle.found = [told]
-          circles.push(circle)
-        } else circle.found.push(told)
+        const group = length > key.length ? undefined : this.byPrefix.get(key.slice(0, length))
+        if (group === undefined || isHiddenEntry(key, group.prefix)) continue
+        encoded ??= encodeChange(change)
+        if (group.found === null) {
+          group.found = [encoded]
+          groups.push(group)
+        } else group.found.push(encoded)
       }
     }
-    for (const circle of circles) {
-      const found = circle.found ?? []
-      circle.found = null
-      for (const listener of circle.listeners) listener.onChanges(found)
+    for (const group of groups) {
+      const found = group.found ?? []
+      group.found = null
+      for (const listener of group.listeners) listener.onChanges(found)
     }
   }
 
-  tellLost(reason: ResetReason, shard: number | null): void {
+  dispatchLost(reason: ResetReason, shard: number | null): void {
     for (const { listeners } of this.byPrefix.values()) {
       for (const listener of listeners) listener.onLost(reason, shard)
     }

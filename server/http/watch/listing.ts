@@ -6,10 +6,10 @@
 import type { ByteString } from '../../base/bytes.ts'
 import type { Change } from '../../shardkv/watch/recent.ts'
 import type { Page } from '../routes/key-pages.ts'
-import { eventOfAll, type Told, toldOf } from './event-text.ts'
+import { type EncodedChange, encodeChange, listEventOf } from './event-text.ts'
 import type { Permits } from './permits.ts'
-import { CHECK_MS, rest } from './sources.ts'
-import type { Follower } from './subscription.ts'
+import { CHECK_MS, sleep } from './sources.ts'
+import type { Subscription } from './subscription.ts'
 
 export type ListingSources = {
   /** Reads the keys and values after `after` ('': from the start), or returns an error text. */
@@ -31,7 +31,7 @@ export type CursorAt = (listedTo: ByteString | null) => string | null
 type Unsent = { readonly text: string; readonly lastKey: ByteString | null }
 
 /** An entry of a page, or a newer change of the same key. */
-type Entry = Change | Told
+type Entry = Change | EncodedChange
 
 /** An event ends with the key that reaches either limit. */
 const EVENT_BYTES = 32 * 1024
@@ -39,34 +39,34 @@ const EVENT_KEYS = 100
 /** How long a client may hold a page while other watches wait for a permit. */
 const HOLD_MS = 100
 /** A page is read again if the feed has not reached its versions within this time. */
-const LEVEL_MS_MAX = 5_000
+const CATCH_UP_MS_MAX = 5_000
 
 export class Listing {
   /** Why the last page could not be read. */
   problem: string | null = null
   private readonly sources: ListingSources
-  private readonly follower: Follower
+  private readonly subscription: Subscription
   private readonly cursorNow: () => CursorAt
   /**
    * The rest of the page. Texts are built lazily, or they would survive into the old GC generation.
    */
   private unsent: (() => Unsent)[] = []
 
-  constructor(sources: ListingSources, follower: Follower, cursorNow: () => CursorAt) {
+  constructor(sources: ListingSources, subscription: Subscription, cursorNow: () => CursorAt) {
     this.sources = sources
-    this.follower = follower
+    this.subscription = subscription
     this.cursorNow = cursorNow
   }
 
-  /** The keys after `follower.lastKey`, and the changes of those before. Throws Lost. */
+  /** The keys after `subscription.lastKey`, and the changes of those before. Throws Lost. */
   async *events(signal: AbortSignal): AsyncGenerator<string> {
-    const { follower } = this
-    while (follower.lastKey !== null) {
-      await follower.until(() => follower.isLive || follower.hasChanges)
-      const after = follower.lastKey
-      if (follower.isLive) yield* this.pageEvents(after, signal)
-      else yield this.changesUpTo(after, follower.take())
-      if (this.problem !== null) await rest(CHECK_MS)
+    const { subscription } = this
+    while (subscription.lastKey !== null) {
+      await subscription.until(() => subscription.isLive || subscription.hasChanges)
+      const after = subscription.lastKey
+      if (subscription.isLive) yield* this.pageEvents(after, signal)
+      else yield this.changesUpTo(after, subscription.take())
+      if (this.problem !== null) await sleep(CHECK_MS)
     }
   }
 
@@ -78,7 +78,7 @@ export class Listing {
     let timer: NodeJS.Timeout | undefined
     try {
       // Until the end of the page is known, any change may belong to the page.
-      this.follower.limitTo(null)
+      this.subscription.limitTo(null)
       await this.load(after)
       timer = setInterval(() => {
         if (!permits.isContended) return
@@ -90,26 +90,27 @@ export class Listing {
         yield next.text
       }
     } finally {
-      this.follower.limitTo(lastKey)
+      this.subscription.limitTo(lastKey)
       clearInterval(timer)
       release()
     }
   }
 
   private async load(after: ByteString): Promise<void> {
-    const { follower, sources } = this
+    const { subscription, sources } = this
     const page = await sources.page(after)
     this.problem = typeof page === 'string' ? page : null
     if (typeof page === 'string') return
     const listed = page.entries.map(entry => ({ ...entry, shard: sources.shardOf(entry.key) }))
     // A cursor behind the page would deliver some of its versions a second time.
-    const isLevel = () => listed.every(({ shard, version }) => follower.versionOf(shard) >= version)
-    const deadline = performance.now() + LEVEL_MS_MAX
-    await follower.until(() => isLevel() || performance.now() > deadline)
-    if (!isLevel()) return
+    const isCaughtUp = () =>
+      listed.every(({ shard, version }) => subscription.versionOf(shard) >= version)
+    const deadline = performance.now() + CATCH_UP_MS_MAX
+    await subscription.until(() => isCaughtUp() || performance.now() > deadline)
+    if (!isCaughtUp()) return
     const { next } = page
-    const changes = follower.take()
-    follower.limitTo(next)
+    const changes = subscription.take()
+    subscription.limitTo(next)
     const within = changes.filter(({ key }) => key > after && (next === null || key <= next))
     const cursorAt = this.cursorNow()
     const earlier = this.changesUpTo(after, changes)
@@ -121,20 +122,20 @@ export class Listing {
   }
 
   /** Returns a `changes` event for the keys up to `lastKey`, or '' if none changed. */
-  private changesUpTo(lastKey: ByteString, taken: readonly Told[]): string {
+  private changesUpTo(lastKey: ByteString, taken: readonly EncodedChange[]): string {
     const changes = taken.filter(({ key }) => key <= lastKey)
-    return changes.length === 0 ? '' : eventOfAll('changes', changes, this.cursorNow()(lastKey))
+    return changes.length === 0 ? '' : listEventOf('changes', changes, this.cursorNow()(lastKey))
   }
 }
 
 function keysEvent(keys: readonly Entry[], cursorAt: CursorAt): Unsent {
   const lastKey = keys.at(-1)?.key ?? ''
-  const told = keys.map(entry => ('text' in entry ? entry : toldOf(entry)))
-  return { text: eventOfAll('keys', told, cursorAt(lastKey)), lastKey }
+  const encoded = keys.map(entry => ('text' in entry ? entry : encodeChange(entry)))
+  return { text: listEventOf('keys', encoded, cursorAt(lastKey)), lastKey }
 }
 
 /** The newest version of each key that exists, in the order of the keys. */
-function merged(listed: readonly Entry[], changes: readonly Told[]): readonly Entry[] {
+function merged(listed: readonly Entry[], changes: readonly EncodedChange[]): readonly Entry[] {
   if (changes.length === 0) return listed
   const newest = new Map(listed.map(entry => [entry.key, entry]))
   for (const change of changes) {

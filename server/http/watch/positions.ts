@@ -45,11 +45,11 @@ export class Positions {
     if (!isTruncated(reply)) this.drainedAt.set(gid, sentAt)
     const lost: Progress['lost'][number][] = []
     for (const { shard, version } of reply.served) {
-      const own = this.versions.get(shard)
-      if (own === undefined) continue
-      if (own !== UNKNOWN && own !== version) {
+      const position = this.versions.get(shard)
+      if (position === undefined) continue
+      if (position !== UNKNOWN && position !== version) {
         if (!this.isGapFinal(shard)) continue
-        lost.push({ shard, reason: own < version ? 'expired' : 'rolled-back' })
+        lost.push({ shard, reason: position < version ? 'expired' : 'rolled-back' })
       }
       this.gaps.delete(shard)
       this.versions.set(shard, version)
@@ -71,7 +71,9 @@ export class Positions {
     const since = this.gaps.get(shard) ?? now
     this.gaps.set(shard, since)
     if (now - since < GAP_MS) return false
-    return sources.gids().every(gid => (drainedAt.get(gid) ?? 0) > since || sources.isSilent(gid))
+    return sources
+      .gids()
+      .every(gid => (drainedAt.get(gid) ?? 0) > since || sources.isUnresponsive(gid))
   }
 }
 

@@ -5,11 +5,11 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { LIST_SHARDS } from '../../base/limits.ts'
 import type { ChangesRequest } from '../../shardkv/kv/operation.ts'
 import type { ShardkvReply } from '../../shardkv/wire/reply.ts'
-import type { ClusterPlaces, ShardkvGateway } from '../routes/kv-replies.ts'
+import type { ClusterLayout, ShardkvGateway } from '../routes/kv-replies.ts'
 
 export type FeedOptions = {
-  readonly gateway: Pick<ShardkvGateway, 'ask'>
-  readonly cluster: () => ClusterPlaces
+  readonly gateway: Pick<ShardkvGateway, 'call'>
+  readonly cluster: () => ClusterLayout
   /**
    * How long a group is still polled after its last shard has gone, since it keeps its own changes.
    */
@@ -20,7 +20,7 @@ export type FeedOptions = {
 
 export type ChangesReply = Extract<ShardkvReply, { type: 'changes' }>
 
-const TERMS = { deadlineMs: 2_000, isDirect: false }
+const ROUTING = { deadlineMs: 2_000, isDirect: false }
 const DEPARTED_MS = 30_000
 /** Longer than an election plus one attempt at the frozen leader. */
 const STALL_MS = 3_000
@@ -50,7 +50,7 @@ export class Sources {
   }
 
   /** A group that has left has probably been stopped for good, so its timeout is shorter. */
-  isSilent(gid: number): boolean {
+  isUnresponsive(gid: number): boolean {
     const since = this.awaitedSince.get(gid)
     if (since === undefined) return false
     const isMember = this.options.cluster().gids.includes(gid)
@@ -61,7 +61,7 @@ export class Sources {
   async changes(request: ChangesRequest): Promise<ChangesReply | null> {
     const { gid } = request
     if (!this.awaitedSince.has(gid)) this.awaitedSince.set(gid, performance.now())
-    const { reply } = await this.options.gateway.ask(request, TERMS)
+    const { reply } = await this.options.gateway.call(request, ROUTING)
     if (reply?.type !== 'changes') return null
     this.awaitedSince.delete(gid)
     if (reply.served.length > 0) this.seenAt.set(gid, performance.now())
@@ -80,14 +80,14 @@ export class Sources {
     this.searching.add(gid)
     for (let first = 0; first < shards; first += LIST_SHARDS) {
       const end = Math.min(shards, first + LIST_SHARDS)
-      const { reply } = await gateway.ask({ ...NO_KEYS, gid, first, end }, TERMS)
+      const { reply } = await gateway.call({ ...NO_KEYS, gid, first, end }, ROUTING)
       if (reply?.type !== 'listed') {
         this.addSourcesOf(gid)
         break
       }
       for (const source of reply.givers) this.seenAt.set(source, performance.now())
     }
-    await rest(SEARCH_MS)
+    await sleep(SEARCH_MS)
     this.searching.delete(gid)
   }
 
@@ -114,7 +114,7 @@ export class Sources {
     }
     while (!signal.aborted) {
       for (const gid of this.gids()) if (!polled.has(gid)) void poll(gid)
-      await rest(CHECK_MS)
+      await sleep(CHECK_MS)
     }
   }
 }
@@ -123,6 +123,6 @@ export class Sources {
 export const CHECK_MS = 200
 
 /** A pause that does not keep the process alive. */
-export function rest(ms: number): Promise<void> {
+export function sleep(ms: number): Promise<void> {
   return pause(ms, undefined, { ref: false })
 }

@@ -8,17 +8,17 @@ import type { Change } from '../../shardkv/watch/recent.ts'
 import type { WatchBacklog } from '../traffic.ts'
 import { CatchUp, type CatchUpClient } from './catch-up.ts'
 import type { ClusterFeed } from './cluster-feed.ts'
-import { Place, UNKNOWN } from './cursor.ts'
-import { type Told, toldOf } from './event-text.ts'
+import { UNKNOWN, VersionVector } from './cursor.ts'
+import { type EncodedChange, encodeChange } from './event-text.ts'
 import type { Listener } from './listener-index.ts'
 import { Lost, type ResetReason } from './reset.ts'
 import { CHECK_MS } from './sources.ts'
 
-const WAITING_BYTES_MAX = 8 * 1024 * 1024
+const BUFFERED_BYTES_MAX = 8 * 1024 * 1024
 /** This many buffered bytes are sent at once, regardless of the throttle. */
-const PLENTY_BYTES = 64 * 1024
+const FLUSH_BYTES = 64 * 1024
 
-export class Follower implements Listener, CatchUpClient {
+export class Subscription implements Listener, CatchUpClient {
   readonly prefix: ByteString
   /** The key's shard if the watch is on a single key, otherwise null. */
   readonly shard: number | null
@@ -26,7 +26,7 @@ export class Follower implements Listener, CatchUpClient {
   lastKey: ByteString | null = null
   private readonly feed: ClusterFeed
   /** Buffered changes. The inner lists are shared by all subscriptions with this prefix. */
-  private waiting: (readonly Told[])[] = []
+  private buffered: (readonly EncodedChange[])[] = []
   private bytes = 0
   /**
    * The part of `bytes` that came from the feed. Catching up is bounded by `hasCapacity` instead.
@@ -51,9 +51,9 @@ export class Follower implements Listener, CatchUpClient {
   /**
    * Starts after `vector` instead of the feed's position. Null: after the groups' current versions.
    */
-  resume(place: Place | null): void {
-    const shards = this.shard === null ? [...this.feed.place.versions.keys()] : [this.shard]
-    const from = shards.map(shard => [shard, place?.versionOf(shard) ?? UNKNOWN] as const)
+  resume(vector: VersionVector | null): void {
+    const shards = this.shard === null ? [...this.feed.vector.versions.keys()] : [this.shard]
+    const from = shards.map(shard => [shard, vector?.versionOf(shard) ?? UNKNOWN] as const)
     this.catchUp = new CatchUp(this.feed, from, this)
   }
 
@@ -63,8 +63,8 @@ export class Follower implements Listener, CatchUpClient {
   limitTo(lastKey: ByteString | null): void {
     this.lastKey = lastKey
     if (lastKey === null) return
-    const kept = this.waiting.flat().filter(({ key }) => key <= lastKey)
-    this.waiting = []
+    const kept = this.buffered.flat().filter(({ key }) => key <= lastKey)
+    this.buffered = []
     this.bytes = 0
     this.fedBytes = this.buffer(kept)
   }
@@ -79,7 +79,7 @@ export class Follower implements Listener, CatchUpClient {
     const { feed, shard } = this
     if (this.catchUp !== null || this.stalledShards > 0) return false
     if (shard !== null) return feed.versionOf(shard) !== UNKNOWN
-    return !feed.place.versions.includes(UNKNOWN)
+    return !feed.vector.versions.includes(UNKNOWN)
   }
 
   backlog(): WatchBacklog {
@@ -97,33 +97,33 @@ export class Follower implements Listener, CatchUpClient {
 
   /** The shard's changes up to this version have been taken, or are waiting. */
   versionOf(shard: number): number {
-    const level = Math.max(this.feed.versionOf(shard), this.ahead.get(shard) ?? UNKNOWN)
-    return this.catchUp?.behind.get(shard) ?? level
+    const live = Math.max(this.feed.versionOf(shard), this.ahead.get(shard) ?? UNKNOWN)
+    return this.catchUp?.behind.get(shard) ?? live
   }
 
   /** `versionOf` for all shards of the cluster. */
-  get place(): Place {
-    const { place } = this.feed
-    if (this.catchUp === null && this.ahead.size === 0) return place
-    return new Place(place.versions.map((_, shard) => this.versionOf(shard)))
+  get vector(): VersionVector {
+    const { vector } = this.feed
+    if (this.catchUp === null && this.ahead.size === 0) return vector
+    return new VersionVector(vector.versions.map((_, shard) => this.versionOf(shard)))
   }
 
-  onChanges(changes: readonly Told[]): void {
-    const isLevel = this.catchUp === null && this.ahead.size === 0
-    const isAll = isLevel && this.shard === null && this.lastKey === null
-    this.fedBytes += this.buffer(isAll ? changes : changes.filter(change => this.isNews(change)))
-    if (this.fedBytes > WAITING_BYTES_MAX) this.onLost('too-slow')
+  onChanges(changes: readonly EncodedChange[]): void {
+    const isCaughtUp = this.catchUp === null && this.ahead.size === 0
+    const isAll = isCaughtUp && this.shard === null && this.lastKey === null
+    this.fedBytes += this.buffer(isAll ? changes : changes.filter(change => this.isUnseen(change)))
+    if (this.fedBytes > BUFFERED_BYTES_MAX) this.onLost('too-slow')
   }
 
-  hasRoom(): boolean {
-    return this.bytes - this.fedBytes < PLENTY_BYTES
+  hasCapacity(): boolean {
+    return this.bytes - this.fedBytes < FLUSH_BYTES
   }
 
   onMissed(changes: readonly Change[]): void {
-    this.buffer(changes.filter(({ key }) => this.concerns(key)).map(toldOf))
+    this.buffer(changes.filter(({ key }) => this.concerns(key)).map(encodeChange))
   }
 
-  onLevel(shard: number, version: number): void {
+  onCaughtUp(shard: number, version: number): void {
     if (version > this.feed.versionOf(shard)) this.ahead.set(shard, version)
     if (this.catchUp?.behind.size !== 0) return
     this.catchUp = null
@@ -136,11 +136,11 @@ export class Follower implements Listener, CatchUpClient {
   }
 
   /** Removes and returns the buffered changes, if any. Throws Lost. */
-  take(): readonly Told[] {
+  take(): readonly EncodedChange[] {
     if (this.failure !== null) throw this.failure
-    const taken: Told[] = []
-    for (const changes of this.waiting) for (const change of changes) taken.push(change)
-    this.waiting = []
+    const taken: EncodedChange[] = []
+    for (const changes of this.buffered) for (const change of changes) taken.push(change)
+    this.buffered = []
     this.bytes = 0
     this.fedBytes = 0
     for (const [shard, version] of this.ahead) {
@@ -150,7 +150,7 @@ export class Follower implements Listener, CatchUpClient {
   }
 
   /** Waits until a change is buffered, the time has passed, or the watch has ended. */
-  rest(ms: number): Promise<void> {
+  waitForChanges(ms: number): Promise<void> {
     return this.sleep(ms, 1)
   }
 
@@ -160,8 +160,8 @@ export class Follower implements Listener, CatchUpClient {
   }
 
   /** Lets changes accumulate for as long as the node's throttle requires. */
-  gather(): Promise<void> {
-    return this.feed.pace.rest(ms => this.sleep(ms, PLENTY_BYTES))
+  accumulate(): Promise<void> {
+    return this.feed.throttle.pause(ms => this.sleep(ms, FLUSH_BYTES))
   }
 
   /** Polls a condition, which mostly holds within a round trip. Throws Lost. */
@@ -183,25 +183,25 @@ export class Follower implements Listener, CatchUpClient {
     return key.startsWith(this.prefix) && !isHiddenEntry(key, this.prefix)
   }
 
-  private isNews({ shard, version, key }: Told): boolean {
+  private isUnseen({ shard, version, key }: EncodedChange): boolean {
     if (this.catchUp?.behind.has(shard) === true) return false
     return version > (this.ahead.get(shard) ?? 0) && this.concerns(key)
   }
 
   /** Returns the bytes that were added. */
-  private buffer(changes: readonly Told[]): number {
+  private buffer(changes: readonly EncodedChange[]): number {
     if (this.failure !== null || changes.length === 0) return 0
     const before = this.bytes
     if (before === 0) this.bufferedAt = performance.now()
     for (const { bytes } of changes) this.bytes += bytes
-    this.waiting.push(changes)
+    this.buffered.push(changes)
     if (this.bytes >= this.wakeBytes) this.wake()
     return this.bytes - before
   }
 
   private fail(failure: Error): void {
     this.failure ??= failure
-    this.waiting = []
+    this.buffered = []
     this.catchUp?.end()
     this.wake()
   }

@@ -6,17 +6,17 @@ import type { Change } from '../../shardkv/watch/recent.ts'
 
 /** The target rate for all streams together. It is exceeded only once pauses reach PAUSE_MS_MAX. */
 const EVENTS_PER_SECOND = 1_000
-const REST_MS_MAX = 1_000
+const PAUSE_MS_MAX = 1_000
 /** Long pauses end at multiples of this, so that one wakeup of node and client serves many. */
-const TURN_MS = 32
+const ALIGN_MS = 32
 /** The pause between polls of a group, as a fraction of a stream's pause. Batches cost less. */
-const QUESTION_SHARE = 1 / 50
+const POLL_SHARE = 1 / 50
 /** After a reply of this size, poll again at once: the group may have a backlog. */
-const LARGE_ANSWER_BYTES = 256 * 1024
+const LARGE_REPLY_BYTES = 256 * 1024
 
-export class EventPace {
+export class EventThrottle {
   private readonly now: () => number
-  private resting = 0
+  private pausedStreams = 0
 
   /** `now` returns ms. */
   constructor(now = () => performance.now()) {
@@ -24,22 +24,22 @@ export class EventPace {
   }
 
   /** Returns the pause before the next poll of a group that has replied with these changes. */
-  questionRestMs(changes: readonly Change[]): number {
+  pollPauseMs(changes: readonly Change[]): number {
     let bytes = 0
     for (const { key, value } of changes) bytes += key.length + (value?.length ?? 0)
-    return bytes >= LARGE_ANSWER_BYTES ? 1 : Math.max(1, Math.round(this.restMs * QUESTION_SHARE))
+    return bytes >= LARGE_REPLY_BYTES ? 1 : Math.max(1, Math.round(this.pauseMs * POLL_SHARE))
   }
 
-  private get restMs(): number {
-    return Math.min((this.resting * 1_000) / EVENTS_PER_SECOND, REST_MS_MAX)
+  private get pauseMs(): number {
+    return Math.min((this.pausedStreams * 1_000) / EVENTS_PER_SECOND, PAUSE_MS_MAX)
   }
 
   /** Pauses a stream after an event. `sleep` gets the duration and may return early. */
-  async rest(sleep: (ms: number) => Promise<void>): Promise<void> {
-    const ms = this.restMs
-    const beyond = ms < 2 * TURN_MS ? 0 : Math.floor(this.now() + ms) % TURN_MS
-    this.resting += 1
+  async pause(sleep: (ms: number) => Promise<void>): Promise<void> {
+    const ms = this.pauseMs
+    const beyond = ms < 2 * ALIGN_MS ? 0 : Math.floor(this.now() + ms) % ALIGN_MS
+    this.pausedStreams += 1
     await sleep(ms - beyond)
-    this.resting -= 1
+    this.pausedStreams -= 1
   }
 }

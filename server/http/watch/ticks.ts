@@ -35,8 +35,8 @@ export async function* withTicks(
   { events, onTick, tickMs }: Ticking,
   signal: AbortSignal,
 ): AsyncGenerator<string> {
-  const ending = new AbortController()
-  const source = events(ending.signal)
+  const controller = new AbortController()
+  const source = events(controller.signal)
   /** Output that is ready, in order: at most one event and one tick. */
   const ready: (() => string | null)[] = []
   let isRequested = false
@@ -57,7 +57,7 @@ export async function* withTicks(
   // The consumer may never pull again, and then `finally` does not run.
   const onAbort = (): void => {
     clearInterval(timer)
-    ending.abort()
+    controller.abort()
     push(() => null)
   }
   const timer = setInterval(push, tickMs, onTick)
@@ -78,7 +78,7 @@ export async function* withTicks(
   } finally {
     clearInterval(timer)
     signal.removeEventListener('abort', onAbort)
-    ending.abort()
+    controller.abort()
     // Not awaited: the source may be in the middle of a request to a group.
     void source.return(undefined)
   }

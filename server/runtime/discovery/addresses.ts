@@ -2,7 +2,7 @@
 // moved, and otherwise as the node was told when it was started.
 
 import type { Address } from '../../base/contract.ts'
-import { jsonAnswer, type Route } from '../../http/route.ts'
+import { jsonResponse, type Route } from '../../http/route.ts'
 import { type Config, placesOf } from '../../shardmaster/config.ts'
 
 export type AddressSources = {
@@ -138,7 +138,7 @@ export class Addresses {
           "Base URLs of all replicas of the cluster, by group and id; '' where one was removed; 0: the shardmasters",
         responses: { 200: { description: 'groups', content: { 'application/json': { schema } } } },
       },
-      handle: () => jsonAnswer({ cluster, ...this.all(), shardmaster }),
+      handle: () => jsonResponse({ cluster, ...this.all(), shardmaster }),
     }
   }
 

@@ -2,7 +2,7 @@
 // joins and leaves by itself. What this replica has applied is told, whoever leads: discovery must
 // not end with a quorum.
 
-import { jsonAnswer, type Route } from '../../http/route.ts'
+import { jsonResponse, type Route } from '../../http/route.ts'
 import { type Config, placesOf } from '../../shardmaster/config.ts'
 import { idsIn } from './addresses.ts'
 
@@ -50,7 +50,7 @@ export function targetsRoute(options: TargetOptions): Route {
     },
     handle: () => {
       const config = String(options.config()?.num ?? -1)
-      return jsonAnswer(targetsOf(options), [CONFIG_HEADER, config])
+      return jsonResponse(targetsOf(options), [CONFIG_HEADER, config])
     },
   }
 }

@@ -2,7 +2,7 @@
 
 import type { DefragStatus } from '../../base/backend.ts'
 import { type Problem, problem } from '../../http/gate/problem.ts'
-import { jsonAnswer, jsonWith, type Route } from '../../http/route.ts'
+import { jsonResponse, jsonWith, type Route } from '../../http/route.ts'
 import { describe } from '../../process/lifecycle.ts'
 import type { Log } from '../../process/log.ts'
 import type { LmdbStore } from '../../storage/lmdb/lmdb-store.ts'
@@ -83,7 +83,7 @@ export function defragRoute(defrag: Defrag | null): Route {
     },
     handle: () => {
       if (defrag === null) return problem('conflict', 'this replica stores nothing on disk')
-      return defrag.start() ?? jsonAnswer({ state: 'running' })
+      return defrag.start() ?? jsonResponse({ state: 'running' })
     },
   }
 }

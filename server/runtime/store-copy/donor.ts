@@ -10,7 +10,7 @@ import {
   COPY_USED_SHARE_MIN,
   SNAPSHOT_IDLE_MS,
 } from '../../base/limits.ts'
-import type { PeerAnswer } from '../../http/peer-endpoint.ts'
+import type { PeerResponse } from '../../http/peer-endpoint.ts'
 import type { HostCounters } from '../../node/host.ts'
 import { encodeRecord } from '../../paxos/record.ts'
 import { systemClock } from '../../process/clock.ts'
@@ -73,7 +73,7 @@ export class Lender {
   }
 
   /** Null: the message is for somebody else. */
-  answer(type: string, body: Buffer): Promise<PeerAnswer> | null {
+  answer(type: string, body: Buffer): Promise<PeerResponse> | null {
     return [OFFER, BEGIN, PIECE, END].includes(type)
       ? this.serve(type, parsed(wishSchema, body))
       : null
@@ -86,7 +86,7 @@ export class Lender {
     await this.ending
   }
 
-  private async serve(type: string, wish: Wish | null): Promise<PeerAnswer> {
+  private async serve(type: string, wish: Wish | null): Promise<PeerResponse> {
     if (wish === null) return refusal(400, 'the request is malformed')
     if (type === PIECE || type === END) {
       const lent = this.loans.get(wish.replica)
@@ -116,7 +116,7 @@ export class Lender {
     )
   }
 
-  private async begin(wish: Wish): Promise<PeerAnswer> {
+  private async begin(wish: Wish): Promise<PeerResponse> {
     const { replica } = wish
     const { store, core, host } = this.options
     const lent = this.open(replica)
@@ -153,7 +153,7 @@ export class Lender {
     return lent
   }
 
-  private async piece(lent: Lent, { at = 0 }: Wish): Promise<PeerAnswer> {
+  private async piece(lent: Lent, { at = 0 }: Wish): Promise<PeerResponse> {
     const { image, buffer } = lent
     if (image === null || lent.work !== null) return refusal(409, 'another read is in progress')
     if (at >= image.bytes) return refusal(400, 'the range is past the end of the file')
@@ -199,10 +199,10 @@ export class Lender {
   }
 }
 
-function json(value: Offer | Loan | End): PeerAnswer {
+function json(value: Offer | Loan | End): PeerResponse {
   return { status: 200, body: JSON.stringify(value) }
 }
 
-function refusal(status: number, detail: string): PeerAnswer {
+function refusal(status: number, detail: string): PeerResponse {
   return { status, body: JSON.stringify({ detail }) }
 }

@@ -7,7 +7,7 @@ import { createApp, type GateOptions, type HttpApp } from '../../http/app.ts'
 import { problem } from '../../http/gate/problem.ts'
 import { splitTarget } from '../../http/gate/target.ts'
 import { NodeExchange } from '../../http/node-exchange.ts'
-import { jsonAnswer, type Route } from '../../http/route.ts'
+import { jsonResponse, type Route } from '../../http/route.ts'
 import { healthRoutes } from '../../http/routes/status-routes.ts'
 import type { Identity } from '../../node/identity.ts'
 import { formatBallot, ZERO_BALLOT } from '../../paxos/ballot.ts'
@@ -65,7 +65,7 @@ async function open(
   const { auth, onFault, options, identity, log } = anteroom
   const watched = watchProcess(version)
   const registry = registryOfSome(identity.kind, watched.sources)
-  const status = () => jsonAnswer({ ...statusOf(identity), ...details() })
+  const status = () => jsonResponse({ ...statusOf(identity), ...details() })
   const routes: readonly Route[] = [
     ...healthRoutes({ summary: 'Not ready during the store copy', unready: () => why }),
     metricsRoute(registry),
@@ -100,7 +100,7 @@ function orElsewhere(app: HttpApp, why: string): HttpApp {
     if (app.routes.some(route => route.path === path)) return app.listener(incoming, outgoing)
     const exchange = new NodeExchange({ incoming, outgoing }, app.shared)
     exchange.begin(null)
-    exchange.answer(problem('not-ready', why))
+    exchange.respond(problem('not-ready', why))
   }
   return { ...app, listener, router: null }
 }

@@ -2,9 +2,9 @@
 // keys that it may read.
 
 import { textOf } from '../../base/bytes.ts'
-import type { Answer, Exchange } from '../../http/exchange.ts'
+import type { Exchange, HttpResponse } from '../../http/exchange.ts'
 import { type Problem, problem } from '../../http/gate/problem.ts'
-import { jsonAnswer, jsonWith, type OperationDoc, type Route } from '../../http/route.ts'
+import { jsonResponse, jsonWith, type OperationDoc, type Route } from '../../http/route.ts'
 import type { KeyQuery } from './key-activity.ts'
 import {
   FIGURES,
@@ -80,7 +80,7 @@ export function topRoute(options: TopOptions): Route {
 function handleTop(
   { report, shardCount }: TopOptions,
   { query, grant }: Exchange,
-): Answer | Problem {
+): HttpResponse | Problem {
   const [limit = TOP_LIMIT, shard] = ['limit', 'shard'].map(name => wholeOf(query.get(name)))
   if (limit < 1 || limit > TOP_LIMIT_MAX) {
     return problem('bad-request', `limit must be 1 to ${TOP_LIMIT_MAX}`)
@@ -92,7 +92,7 @@ function handleTop(
   }
   const found = report({ limit, shard, prefix: grant?.keyPrefix ?? '' })
   const named = (row: KeyStats): KeyStats => ({ ...rounded(row), key: textOf(row.key) })
-  return jsonAnswer({
+  return jsonResponse({
     seconds: found.seconds,
     shards: found.shards.slice(0, limit).map(rounded),
     hottest: found.hottest.map(named),

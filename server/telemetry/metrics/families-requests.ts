@@ -1,6 +1,6 @@
 // Metrics of the requests to a node's HTTP API, and their outcomes.
 
-import { ANSWER_CODES, BATCH_OPS, FAILURES, GROUP_OPS, REQUEST_OPS } from '../../http/traffic.ts'
+import { BATCH_OPS, FAILURES, GROUP_OPS, REQUEST_OPS, RESPONSE_CODES } from '../../http/traffic.ts'
 import {
   counter,
   GROUPS,
@@ -36,7 +36,7 @@ export const REQUEST_FAMILIES = {
     counter(
       NODES,
       'Requests completed, by operation and outcome: ok, or the code as in urn:shardglass:CODE',
-      { op: REQUEST_OPS, code: ANSWER_CODES },
+      { op: REQUEST_OPS, code: RESPONSE_CODES },
     ),
     {
       shardkv: { op: GROUP_OPS, code: ['ok', ...FAILURE_CODES] },
@@ -55,7 +55,7 @@ export const REQUEST_FAMILIES = {
   }),
   batch_operations_total: counter(GROUPS, 'Operations inside batch requests, by outcome', {
     op: BATCH_OPS,
-    code: ANSWER_CODES,
+    code: RESPONSE_CODES,
   }),
   operations_total: counter(GROUPS, "Key operations completed for this node's clients", {
     kind: ['read', 'write'],

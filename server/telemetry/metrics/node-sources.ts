@@ -17,7 +17,7 @@ export function requestSources(numbers: NodeNumbers): SourcesOf<RequestName> {
   const { traffic } = numbers
   const traceOf = tracesOf(numbers)
   return {
-    requests_total: () => outcomes(traffic.answered()),
+    requests_total: () => outcomes(traffic.responseCounts()),
     request_duration_seconds: function* (): Iterable<HistogramSeries> {
       const isGroup = numbers.status().kind === 'shardkv'
       for (const [op, histogram] of traffic.durations) {

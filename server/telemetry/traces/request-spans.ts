@@ -3,11 +3,11 @@
 
 import { createHmac } from 'node:crypto'
 import {
-  type AnsweredRequest,
   type Attempt,
+  type CompletedRequest,
   isSampledByCaller,
+  type RequestSummary,
   type RequestTrace,
-  type Told,
 } from '../../http/request-trace.ts'
 import { formatBallot } from '../../paxos/ballot.ts'
 import { ATTR, atomicIds, EVENT, instanceIds, SPAN } from '../otlp/span-model.ts'
@@ -99,13 +99,13 @@ export class RequestSpans implements RequestTrace {
     return true
   }
 
-  isRetryKept(callMs: number, now: number, { reason, slot }: Told): boolean {
+  isRetryKept(callMs: number, now: number, { reason, slot }: RequestSummary): boolean {
     if (now < this.pausedUntil || callMs <= this.options.slowMs) return false
     const isServed = slot !== null && reason === undefined
     return (isServed ? this.servedRetries : this.refusedRetries).take(1, now)
   }
 
-  keep({ keys, ...request }: AnsweredRequest): string {
+  keep({ keys, ...request }: CompletedRequest): string {
     const [, traceId = randomTraceId(), parentSpanId = null] =
       TRACE_PARENT.exec(request.traceParent ?? '') ?? []
     const spanId = randomSpanId()
@@ -124,7 +124,7 @@ export class RequestSpans implements RequestTrace {
   }
 
   private span(
-    request: AnsweredRequest,
+    request: CompletedRequest,
     ids: {
       readonly traceId: string
       readonly spanId: string
@@ -156,7 +156,7 @@ export class RequestSpans implements RequestTrace {
   }
 
   /** Links to the instance that decided a write in this group, or to the trace of a transaction. */
-  private links({ gid, slot, read, atomic }: AnsweredRequest): Span['links'] {
+  private links({ gid, slot, read, atomic }: CompletedRequest): Span['links'] {
     const { context, instances } = this.options
     if (atomic !== undefined) return [atomicIds(context.cluster, atomic)]
     if (read !== null || slot === null || gid !== context.gid) return []
@@ -167,7 +167,7 @@ export class RequestSpans implements RequestTrace {
     return leader === null ? [] : [instanceIds(log, slot, formatBallot(leader))]
   }
 
-  private attributes(request: AnsweredRequest): Record<string, AttributeValue> {
+  private attributes(request: CompletedRequest): Record<string, AttributeValue> {
     const { op, outcome, key, shard, config, gid, slot, read, tries, reason, retried } = request
     const attributes: Record<string, AttributeValue> = {
       [ATTR.op]: op,
@@ -192,7 +192,7 @@ export class RequestSpans implements RequestTrace {
 
   /** Hashed at once, so that a span that waits for export does not hold on to the operations. */
   private keyAttributes(
-    keys: ReturnType<NonNullable<Told['keys']>>,
+    keys: ReturnType<NonNullable<RequestSummary['keys']>>,
   ): Record<string, AttributeValue> {
     const attributes: Record<string, AttributeValue> = { [ATTR.keys]: keys.length }
     const shards = new Set(keys.map(({ shard }) => shard))
@@ -210,7 +210,7 @@ export class RequestSpans implements RequestTrace {
 }
 
 /** A first redirect is normal. One after earlier attempts counts as a failure. */
-function isRefusedRetry({ retried, reason, outcome }: AnsweredRequest): boolean {
+function isRefusedRetry({ retried, reason, outcome }: CompletedRequest): boolean {
   if (!retried) return false
   return reason !== undefined || outcome === 'notLeader' || outcome === 'wrongGroup'
 }

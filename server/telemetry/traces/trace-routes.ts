@@ -4,7 +4,7 @@
 import type { Exchange } from '../../http/exchange.ts'
 import { problem } from '../../http/gate/problem.ts'
 import { checkedKey } from '../../http/gate/target.ts'
-import { jsonAnswer, jsonWith, type Route } from '../../http/route.ts'
+import { jsonResponse, jsonWith, type Route } from '../../http/route.ts'
 import { archivedForm, lineOf } from './archived-form.ts'
 import type { EventSpans } from './event-spans.ts'
 import type { Resource } from './resource.ts'
@@ -78,7 +78,7 @@ export function traceRoutes(options: TraceRoutesOptions): readonly Route[] {
       },
       handle: ({ query }) => {
         const key = checkedKey(query.get('key') ?? '')
-        return typeof key === 'string' ? jsonAnswer({ hash: options.hashKey(key) }) : key
+        return typeof key === 'string' ? jsonResponse({ hash: options.hashKey(key) }) : key
       },
     },
     {
@@ -108,7 +108,7 @@ function instances({ events, resource }: TraceRoutesOptions, exchange: Exchange)
   const limit = wholeNumber(exchange.query.get('limit') ?? '50', LIMIT_MAX)
   if (limit === null) return problem('bad-request', `limit must be 1 to ${LIMIT_MAX}`)
   const found = events.instances.newestFirst(limit)
-  return jsonAnswer({
+  return jsonResponse({
     instances: found.map(record => lineOf(record, resource)),
     next: null,
     isPartial: false,
@@ -123,7 +123,7 @@ function instance({ events, resource }: TraceRoutesOptions, exchange: Exchange) 
     return problem('not-found', 'this node did not lead that instance recently: query the archive')
   }
   const span = archivedForm(record.span(false), resource)
-  return jsonAnswer({ gid: resource.gid, slot, spans: [span] })
+  return jsonResponse({ gid: resource.gid, slot, spans: [span] })
 }
 
 function forSeconds(exchange: Exchange, least: 0 | 1, begin: (seconds: number) => void) {
@@ -133,7 +133,7 @@ function forSeconds(exchange: Exchange, least: 0 | 1, begin: (seconds: number) =
     return problem('bad-request', `seconds must be ${least} to ${SECONDS_MAX}`)
   }
   begin(seconds)
-  return jsonAnswer({ until: new Date(Date.now() + seconds * 1000).toISOString() })
+  return jsonResponse({ until: new Date(Date.now() + seconds * 1000).toISOString() })
 }
 
 function wholeNumber(text: string, max: number): number | null {

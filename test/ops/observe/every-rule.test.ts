@@ -9,7 +9,7 @@ import { PAGES } from '../../../ops/observe/pages.ts'
 import { RECORDING_GROUPS, RECORDINGS } from '../../../ops/observe/recording-rules.ts'
 import { alertsText, recordingsText } from '../../../ops/observe/rules-text.ts'
 import { durationOf } from '../../../server/base/duration.ts'
-import { PROBLEM_CODES, problem, problemAnswer } from '../../../server/http/gate/problem.ts'
+import { PROBLEM_CODES, problem, problemResponse } from '../../../server/http/gate/problem.ts'
 import { CATALOG } from '../../../server/telemetry/metrics/metric-catalog.ts'
 import { CASES } from '../../support/observe/alert-cases.ts'
 import { of } from '../../support/observe/alert-series.ts'
@@ -24,7 +24,7 @@ const test = suite('every rule')
 const RULES = [...ALERTS, ...RECORDINGS]
 const valuesOf = (metric: string, label: string) =>
   CATALOG.find(({ name }) => name === `shardglass_${metric}`).labels[label]
-const isServerError = (code: string) => problemAnswer(problem(code, '')).status >= 500
+const isServerError = (code: string) => problemResponse(problem(code, '')).status >= 500
 
 const ROLES = ['shardmaster', 'shardkv', 'archive', 'dashboard']
 const NOT_REPLICAS = { all: ROLES, omitted: ['archive', 'dashboard'] }

@@ -299,7 +299,7 @@ test('closing ends event streams, waits for requests under way, then cuts', asyn
 
 test('an answer that is not read ends its connection', async () => {
   const large = { ...LARGE, handle: () => ({ status: 200, headers: [], body: 'x'.repeat(SIZE) }) }
-  const node = new KvNode({ answerTimeoutMs: 100, moreRoutes: [large] })
+  const node = new KvNode({ responseTimeoutMs: 100, moreRoutes: [large] })
   await withServer(node.app, async ({ port }) => {
     const socket = connect(port, '127.0.0.1', () => socket.write(`GET /large ${HEAD}\r\n`))
     socket.pause()

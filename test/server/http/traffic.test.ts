@@ -11,7 +11,7 @@ import { until } from '../../support/storage/wal-run.ts'
 const test = suite('traffic')
 
 function counts(traffic: Traffic): Record<string, number> {
-  const all = [...traffic.answered()].map(({ op, code, count }) => [`${op} ${code}`, count])
+  const all = [...traffic.responseCounts()].map(({ op, code, count }) => [`${op} ${code}`, count])
   return Object.fromEntries(all)
 }
 

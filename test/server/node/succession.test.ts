@@ -7,7 +7,11 @@ import type { Event } from '../../../server/base/contract.ts'
 import { SUCCESSION_MS } from '../../../server/base/limits.ts'
 import { DeadlineList } from '../../../server/client/deadline-list.ts'
 import { createForwarder } from '../../../server/http/gateway/gateway.ts'
-import { FINAL, type Judgement, PERHAPS_RUN } from '../../../server/http/gateway/retry-decision.ts'
+import {
+  FINAL,
+  MAY_HAVE_RUN,
+  type RetryDecision,
+} from '../../../server/http/gateway/retry-decision.ts'
 import type { StepDownReason } from '../../../server/paxos/event.ts'
 import { BEAT, createRig, PEER, type Reply, turns } from '../../support/core/host-rig.ts'
 
@@ -16,10 +20,13 @@ const ballot = { round: 1, replica: 0, incarnation: 'aa' }
 const OK = { type: 'ok' }
 const notLeader = (leader: number | null) => ({ type: 'notLeader', leader })
 
-function judge({ type, leader = null }: Reply & { readonly leader?: number | null }): Judgement {
+function decide({
+  type,
+  leader = null,
+}: Reply & { readonly leader?: number | null }): RetryDecision {
   if (type === 'wrongGroup')
     return { type: 'group', config: 1, gid: 2, servers: [], isComing: false }
-  if (type === 'unknown') return PERHAPS_RUN
+  if (type === 'unknown') return MAY_HAVE_RUN
   return type === 'notLeader' ? { type: 'leader', leader } : FINAL
 }
 
@@ -34,11 +41,11 @@ class Leader {
       deadlines: new DeadlineList(),
       onFault: error => assert.unreachable(String(error)),
     },
-    { judge, mayChange: () => true },
+    { decide, mayChange: () => true },
   )
 
-  ask(isDirect = true) {
-    return this.gateway.ask('put', { deadlineMs: 60_000, isDirect })
+  call(isDirect = true) {
+    return this.gateway.call('put', { deadlineMs: 60_000, isDirect })
   }
 
   stepsDown(reason: StepDownReason, reply: Reply = notLeader(null)): Promise<void> {
@@ -66,9 +73,9 @@ class Leader {
 test('nobody is refused while new members elect the same leader', async () => {
   const leader = new Leader()
   for (let change = 1; change <= 2; change++) {
-    const queued = leader.ask()
+    const queued = leader.call()
     await leader.stepsDown('members')
-    const later = leader.ask()
+    const later = leader.call()
     await turns()
     await leader.hears(0)
     assert.is(leader.rig.host.nextLeader, null)
@@ -79,7 +86,7 @@ test('nobody is refused while new members elect the same leader', async () => {
 
 test('a write that was under way stays in doubt when the successor is named', async () => {
   const leader = new Leader()
-  const asked = leader.ask()
+  const asked = leader.call()
   await leader.stepsDown('handedOver', { type: 'unknown' })
   await leader.hears(2)
   const { reply, isDefinite } = await asked
@@ -89,7 +96,7 @@ test('a write that was under way stays in doubt when the successor is named', as
 test('a leader that is cut off, sick or outdone keeps nobody waiting', async () => {
   for (const reason of ['noQuorum', 'unreachable', 'slowDisk', 'ballot'] as const) {
     const leader = new Leader()
-    const asked = leader.ask()
+    const asked = leader.call()
     await leader.stepsDown(reason)
     assert.is((await asked).tries, 1, reason)
   }
@@ -97,7 +104,7 @@ test('a leader that is cut off, sick or outdone keeps nobody waiting', async () 
 
 test('a key of another group waits for no leader of this one', async () => {
   const leader = new Leader()
-  const asked = leader.ask()
+  const asked = leader.call()
   await leader.stepsDown('handedOver', { type: 'wrongGroup' })
   assert.is((await asked).tries, 1)
 })
@@ -105,11 +112,11 @@ test('a key of another group waits for no leader of this one', async () => {
 test('a successor that does not come is waited for once', async () => {
   const leader = new Leader()
   const startedAt = performance.now()
-  const asked = leader.ask()
+  const asked = leader.call()
   await leader.stepsDown('handedOver')
   assert.equal((await asked).reply, notLeader(null))
   assert.ok(performance.now() - startedAt >= SUCCESSION_MS / 2)
-  assert.is((await leader.ask()).tries, 1)
+  assert.is((await leader.call()).tries, 1)
 })
 
 test('a leader that stops names its successor, also while its store closes', async () => {
@@ -121,15 +128,15 @@ test('a leader that stops names its successor, also while its store closes', asy
       onFlushed = resolve
     })
   const replies: (Reply | null)[] = []
-  void leader.ask().then(({ reply }) => replies.push(reply))
+  void leader.call().then(({ reply }) => replies.push(reply))
   const stopped = rig.host.stop({ graceMs: 5_000 })
   await leader.stepsDown('handedOver')
   assert.not(rig.effects.includes('flush store'), 'its vote may be needed')
   await leader.hears(1)
   assert.equal(replies, [notLeader(1)])
   assert.is(rig.effects.at(-1), 'flush store')
-  assert.equal((await leader.ask()).reply, notLeader(1))
-  assert.equal((await leader.ask(false)).reply, OK, 'passed on')
+  assert.equal((await leader.call()).reply, notLeader(1))
+  assert.equal((await leader.call(false)).reply, OK, 'passed on')
   onFlushed()
   await stopped
 })

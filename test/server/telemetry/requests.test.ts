@@ -2,7 +2,7 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { AnsweredRequest } from '../../../server/http/request-trace.ts'
+import type { CompletedRequest } from '../../../server/http/request-trace.ts'
 import { atomicIds, instanceIds } from '../../../server/telemetry/otlp/span-model.ts'
 import { keySecretOf, RequestSpans } from '../../../server/telemetry/traces/request-spans.ts'
 import { SpanCollector } from '../../support/traces/span-collector.ts'
@@ -29,7 +29,7 @@ function tracer(random: () => number = () => 1, peerToken = 'p', ratio = 0.01) {
   return { collector, requests }
 }
 
-function answered(more: Partial<AnsweredRequest> = {}): AnsweredRequest {
+function answered(more: Partial<CompletedRequest> = {}): CompletedRequest {
   return {
     op: 'put',
     startedAt: performance.now() - 10,

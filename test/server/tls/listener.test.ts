@@ -15,7 +15,7 @@ import { createCa, issueCertificate, sign } from '../../../ops/deploy/openssl.ts
 import { callNode } from '../../../server/client/call-node.ts'
 import { Clerk } from '../../../server/client/clerk.ts'
 import { serverNameError, setTlsConnector } from '../../../server/client/connect.ts'
-import { jsonAnswer } from '../../../server/http/route.ts'
+import { jsonResponse } from '../../../server/http/route.ts'
 import { Transport } from '../../../server/network/transport.ts'
 import { shardkvCalls } from '../../../server/shardkv/wire/calls.ts'
 import { TlsContext } from '../../../server/tls/tls-context.ts'
@@ -40,7 +40,7 @@ async function context(more = {}) {
 }
 
 function serving(tls, work, more = {}) {
-  const { app } = new KvNode({ moreRoutes: [{ ...FOR_PEERS, handle: () => jsonAnswer({}) }] })
+  const { app } = new KvNode({ moreRoutes: [{ ...FOR_PEERS, handle: () => jsonResponse({}) }] })
   const onUpgrade = (_, socket) => socket.end('HTTP/1.1 101 Switching Protocols\r\n\r\n')
   return withServer(app, ({ port }) => work(port), { tls, onUpgrade, ...more })
 }

@@ -4,7 +4,7 @@ import { connect, type Socket } from 'node:net'
 import { DeadlineList } from '../../../server/client/deadline-list.ts'
 import { type AppOptions, createShardkvApp, type HttpApp } from '../../../server/http/app.ts'
 import { createAuth, hashToken } from '../../../server/http/gate/auth.ts'
-import { createGateway, keyPlace } from '../../../server/http/routes/kv-replies.ts'
+import { createGateway, keyLocation } from '../../../server/http/routes/kv-replies.ts'
 import { type HttpServer, startHttpServer } from '../../../server/http/server.ts'
 import { shardOf } from '../../../server/shardmaster/config.ts'
 import { KvBackend, Peers } from './kv-backend.ts'
@@ -49,7 +49,7 @@ export class KvNode {
       onFault,
     })
     const places = Array.from({ length: 16 }, (_, shard) =>
-      keyPlace({ config: 3, shard, group: 1, servers: SERVERS }),
+      keyLocation({ config: 3, shard, group: 1, servers: SERVERS }),
     )
     this.app = createShardkvApp({
       gateway,

@@ -3,10 +3,10 @@
 import * as assert from 'node:assert/strict'
 import type { HttpApp } from '../../../server/http/app.ts'
 import {
-  type Answer,
   type EventStream,
   Exchange,
   type ExchangeShared,
+  type HttpResponse,
   headersOf,
   isEventStream,
   newShared,
@@ -67,7 +67,7 @@ export class WebExchange extends Exchange {
 
   readBody(bytesMax: number, done: (body: Buffer | Problem) => void): void {
     const read = this.request.arrayBuffer()
-    const give = (body: Buffer | Problem) => this.attempt(() => done(body))
+    const give = (body: Buffer | Problem) => this.guard(() => done(body))
     read.then(
       bytes => {
         const isOver = bytes.byteLength > bytesMax
@@ -79,7 +79,7 @@ export class WebExchange extends Exchange {
     )
   }
 
-  protected send(answer: Answer): void {
+  protected send(answer: HttpResponse): void {
     this.end(answer, 0)
     const headers = new Headers()
     const list = headersOf(answer)

@@ -4,7 +4,7 @@ import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { buffer } from 'node:stream/consumers'
 import type { Copied, ReplicaStatus } from '../../../server/base/contract.ts'
-import type { PeerAnswer } from '../../../server/http/peer-endpoint.ts'
+import type { PeerResponse } from '../../../server/http/peer-endpoint.ts'
 import type { LogRecord } from '../../../server/paxos/record.ts'
 import { Lender } from '../../../server/runtime/store-copy/donor.ts'
 import { type LmdbStore, openLmdbStore } from '../../../server/storage/lmdb/lmdb-store.ts'
@@ -35,9 +35,9 @@ export async function largeStore(dir: string): Promise<LmdbStore> {
 
 /** Null: the connection breaks. */
 type Tamper = (
-  answer: PeerAnswer,
+  answer: PeerResponse,
   asked: { readonly type: string; readonly at?: number },
-) => PeerAnswer | null | Promise<PeerAnswer | null>
+) => PeerResponse | null | Promise<PeerResponse | null>
 
 export class LendingLeader {
   role: ReplicaStatus['role'] = 'leader'
@@ -98,7 +98,7 @@ export class LendingLeader {
     await this.lender.close()
   }
 
-  private async answer(type: string, body: Buffer): Promise<PeerAnswer | null> {
+  private async answer(type: string, body: Buffer): Promise<PeerResponse | null> {
     const answer = await this.lender.answer(type, body)
     if (answer === null) return { status: 200, body: JSON.stringify(this.other()) }
     return await this.tamper(answer, { ...JSON.parse(body.toString()), type })

@@ -116,7 +116,7 @@ test('closing cuts idle connections, and lets a request finish', async () => {
 const ASKED = 40
 
 test('connections that are idle, silent or not read from end in time', async () => {
-  const node = new KvNode({ answerTimeoutMs: 200 })
+  const node = new KvNode({ responseTimeoutMs: 200 })
   const bounds = { headersTimeoutMs: 100, checkMs: 20, keepAliveMs: 300 }
   const work = async ({ port }: { readonly port: number }) => {
     const value = Buffer.alloc(1024 * 1024)

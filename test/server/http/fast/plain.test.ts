@@ -4,7 +4,7 @@
 import { connect } from 'node:net'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { problem, problemAnswer } from '../../../../server/http/gate/problem.ts'
+import { problem, problemResponse } from '../../../../server/http/gate/problem.ts'
 import type { Route } from '../../../../server/http/route.ts'
 import type { HttpServer } from '../../../../server/http/server.ts'
 import { KvNode, TOKENS, withServer } from '../../../support/http/kv-node.ts'
@@ -41,7 +41,7 @@ function comparable(received: string): string {
 }
 
 /** Problems are numbered: from here on with the same number of digits. */
-for (let count = 0; count < 10_000; count++) problemAnswer(problem('internal', ''), false)
+for (let count = 0; count < 10_000; count++) problemResponse(problem('internal', ''), false)
 
 /** Hot as well; its path is whole, and its answer comes in a later turn, as that of metrics. */
 const LATER: Route = {

@@ -1,11 +1,11 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import {
+  conditionalRead,
   conditionsOf,
   configConditionsOf,
   fulfilledBy,
   isNever,
-  judgedRead,
 } from '../../../../server/http/gate/headers.ts'
 import { WebExchange } from '../../../support/http/web-exchange.ts'
 
@@ -66,7 +66,7 @@ test('configurations are named likewise', () => {
 test('a read compares weakly with If-None-Match, and strongly with If-Match', () => {
   const answer = { status: 200, headers: [], body: 'v' }
   const statusFor = (name: string, value: string) =>
-    judgedRead(exchange({ [name]: value }), answer, '"7"')?.status ?? 412
+    conditionalRead(exchange({ [name]: value }), answer, '"7"')?.status ?? 412
   for (const known of ['"7"', 'W/"7"', '*', '"1", W/"7"', '"1","7"', 'x, "7"']) {
     assert.is(statusFor('if-none-match', known), 304, known)
   }

@@ -3,7 +3,7 @@ import * as assert from 'uvu/assert'
 import * as z from 'zod'
 import {
   encodingProblem,
-  termsOf,
+  routingOf,
   traceParentOf,
   traceStateOf,
 } from '../../../../server/http/gate/headers.ts'
@@ -22,12 +22,12 @@ const codeOf = (found: unknown) => (found as { code?: string } | null)?.code ?? 
 
 test('other headers are exact too', () => {
   const none = { isDirect: false, deadlineMs: 10_000 }
-  assert.equal(termsOf(exchange({})), none)
+  assert.equal(routingOf(exchange({})), none)
   const headers = { 'shardglass-direct': '1', 'shardglass-timeout-ms': '250' }
-  assert.equal(termsOf(exchange(headers)), { ...none, isDirect: true, deadlineMs: 250 })
-  assert.is(codeOf(termsOf(exchange({ 'shardglass-direct': 'yes' }))), 'bad-request')
+  assert.equal(routingOf(exchange(headers)), { ...none, isDirect: true, deadlineMs: 250 })
+  assert.is(codeOf(routingOf(exchange({ 'shardglass-direct': 'yes' }))), 'bad-request')
   for (const value of ['0', '60001', '1e3', '-5', 'x']) {
-    const found = termsOf(exchange({ 'shardglass-timeout-ms': value }))
+    const found = routingOf(exchange({ 'shardglass-timeout-ms': value }))
     assert.is(codeOf(found), 'bad-request', value)
   }
   const trace = `00-${'a'.repeat(32)}-${'b'.repeat(16)}-01`

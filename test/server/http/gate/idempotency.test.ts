@@ -4,7 +4,7 @@ import { CLIENT_ID_LENGTH_MAX } from '../../../../server/base/limits.ts'
 import { RULES } from '../../../../server/base/rules.ts'
 import { Numbering } from '../../../../server/client/numbering.ts'
 import { LANE_OUTSTANDING_MAX, NUMBERED_MAX } from '../../../../server/http/gate/bounds.ts'
-import { numberedBy, sessionOf } from '../../../../server/http/gate/headers.ts'
+import { assignId, sessionOf } from '../../../../server/http/gate/headers.ts'
 import { WebExchange } from '../../../support/http/web-exchange.ts'
 
 const test = suite('idempotency')
@@ -71,17 +71,17 @@ test('a drawn key is a request of its own, the same with quotes and without', ()
 test('a write without a number gets one of the node, until too many are under way', () => {
   const numbering = new Numbering(LANE_OUTSTANDING_MAX)
   const given = { client: 'c', number: 5, acked: 0 }
-  assert.is(numberedBy(numbering, given)?.session, given)
-  const batch = numberedBy(numbering, null, 3)!
-  const next = numberedBy(numbering, null)!
+  assert.is(assignId(numbering, given)?.session, given)
+  const batch = assignId(numbering, null, 3)!
+  const next = assignId(numbering, null)!
   assert.equal(next.session, { ...batch.session, number: batch.session.number + 3 })
   batch.release()
-  assert.is(numberedBy(numbering, null)!.session.acked, 3)
-  const all = numberedBy(numbering, null, NUMBERED_MAX - 2)!
-  assert.is(numberedBy(numbering, null), null)
-  assert.is(numberedBy(numbering, given)?.session, given, 'its client has counted it')
+  assert.is(assignId(numbering, null)!.session.acked, 3)
+  const all = assignId(numbering, null, NUMBERED_MAX - 2)!
+  assert.is(assignId(numbering, null), null)
+  assert.is(assignId(numbering, given)?.session, given, 'its client has counted it')
   all.release()
-  assert.ok(numberedBy(numbering, null) !== null)
+  assert.ok(assignId(numbering, null) !== null)
 })
 
 test('a session remembers all that a lane has under way', () => {

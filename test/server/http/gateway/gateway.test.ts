@@ -294,7 +294,7 @@ test('what comes after the deadline is ignored', async () => {
 })
 
 /** Runs it on a clock that goes on by 5 ms whenever the own replica is asked; what is told of it. */
-async function toldOf(fixture: Fixture, isDirect: boolean) {
+async function encodeChange(fixture: Fixture, isDirect: boolean) {
   let nowMs = 1_000
   const { local } = fixture
   const submit = local.submit.bind(local)
@@ -314,17 +314,17 @@ async function toldOf(fixture: Fixture, isDirect: boolean) {
 test('each try is counted once, and a refusal took as long as the replica thought', async () => {
   const own = { gid: 1, replica: 0, afterMs: 0, tookMs: 5, outcome: 'notLeader' }
   const fixture = new Fixture()
-  assert.equal(await toldOf(fixture, false), { attempts: [], tries: 1 })
+  assert.equal(await encodeChange(fixture, false), { attempts: [], tries: 1 })
   fixture.local.script = () => ({ type: 'notLeader', leader: 2 })
   fixture.node('1/2')
   const passedOn = { gid: 1, replica: 2, afterMs: 5, tookMs: 0, outcome: 'ok' }
-  assert.equal(await toldOf(fixture, false), { attempts: [own, passedOn], tries: 2 })
+  assert.equal(await encodeChange(fixture, false), { attempts: [own, passedOn], tries: 2 })
 })
 
 test('a direct request that is refused was one try', async () => {
   const fixture = new Fixture()
   fixture.local.script = () => NO_LEADER
-  const { attempts, tries } = await toldOf(fixture, true)
+  const { attempts, tries } = await encodeChange(fixture, true)
   assert.equal([attempts.map(({ tookMs }) => tookMs), tries], [[5], 1])
 })
 

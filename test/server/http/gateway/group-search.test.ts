@@ -1,20 +1,20 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { Trail } from '../../../../server/http/gateway/group-search.ts'
+import { GroupSearch } from '../../../../server/http/gateway/group-search.ts'
 
 const test = suite('from group to group')
 const GROUPS = { 1: ['http://a'], 2: ['http://b'], 3: ['http://c'] }
 
 /** Group 1 names group 2 by configuration 5, and all others name group 1 by this one. */
 function askedAfter(config: number): readonly (number | undefined)[] {
-  const trail = new Trail(
+  const search = new GroupSearch(
     1,
     () => GROUPS,
     () => 0,
   )
   const back = { gid: 1, servers: GROUPS[1], config }
   return [{ gid: 2, servers: GROUPS[2], config: 5 }, back, back].map(
-    named => trail.next(named)?.gid,
+    named => search.next(named)?.gid,
   )
 }
 

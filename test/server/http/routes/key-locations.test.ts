@@ -1,21 +1,21 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { KeyPlaces } from '../../../../server/http/routes/kv-replies.ts'
+import { KeyLocations } from '../../../../server/http/routes/kv-replies.ts'
 import { type Config, initialConfig, shardOf } from '../../../../server/shardmaster/config.ts'
 
-const test = suite('places of keys')
+const test = suite('locations of keys')
 
 test('a key lives where the newest configuration has it', () => {
   const first = initialConfig(4, 'hash')
   let config: Config | null = null
-  const places = new KeyPlaces(() => config)
-  assert.is(places.of('key').config, 0, 'before any is known')
+  const locations = new KeyLocations(() => config)
+  assert.is(locations.of('key').config, 0, 'before any is known')
   const shard = shardOf('key', 'hash', 4)
   for (const num of [1, 2]) {
     const groups = { [num]: [`http://${num}`] }
     config = { ...first, num, shards: first.shards.map(() => num), groups }
-    const place = places.of('key')
-    const { headers, written, valued, ...where } = place
+    const place = locations.of('key')
+    const { headers, withoutValue, withValue, ...where } = place
     assert.equal(where, { config: num, shard, group: num, servers: [`http://${num}`] })
     assert.equal(headers.slice(0, 4), [
       'Shardglass-Config',
@@ -23,11 +23,11 @@ test('a key lives where the newest configuration has it', () => {
       'Shardglass-Shard',
       `${shard}`,
     ])
-    for (const { list, text } of [written, valued]) {
+    for (const { list, text } of [withoutValue, withValue]) {
       assert.equal(list.slice(0, headers.length), headers)
       assert.ok(text.startsWith(`Shardglass-Config: ${num}\r\n`), text)
     }
-    assert.is(places.of('key'), place, 'made once')
+    assert.is(locations.of('key'), place, 'made once')
   }
 })
 

@@ -28,10 +28,10 @@ async function assertHeard(
   changes: number,
   answer: (request: ShardkvRequest) => ShardkvReply | null,
 ): Promise<void> {
-  const ask = (request: ShardkvRequest) =>
+  const call = (request: ShardkvRequest) =>
     pause(ANSWER_MS, { reply: answer(request), isDefinite: true, attempts: [], tries: 1 })
   const cluster = () => ({ shards: 1, gids: [1] })
-  const feed = new ClusterFeed({ gateway: { ask }, cluster, departedMs: DEPARTED_MS })
+  const feed = new ClusterFeed({ gateway: { call }, cluster, departedMs: DEPARTED_MS })
   let heard = 0
   const listener = { prefix: '', onChanges: () => (heard += 1), onLost: () => undefined }
   void feed.join(listener, new AbortController().signal)

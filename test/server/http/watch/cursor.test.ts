@@ -5,10 +5,10 @@ import * as assert from 'uvu/assert'
 import { KEY_BYTES_MAX, WATCH_SHARDS_MAX } from '../../../../server/base/limits.ts'
 import {
   CURSOR_BYTES_MAX,
-  Place,
   parseCursor,
   START,
   UNKNOWN,
+  VersionVector,
 } from '../../../../server/http/watch/cursor.ts'
 import { Random } from '../../../support/random.ts'
 import { cursorAt, ORIGIN } from './groups.ts'
@@ -21,8 +21,12 @@ const spread = (from, width) =>
 test('every cursor is read back as it was written, needs no escaping, and fits in a request body', () => {
   for (const versions of [[0], [UNKNOWN, 5, 2 ** 50], spread(0, 1), spread(0, 2 ** 52)]) {
     for (const listedTo of [null, 'a.b', '\xff'.repeat(KEY_BYTES_MAX)]) {
-      const text = new Place(versions, 3).cursor(ORIGIN, listedTo)
-      assert.equal(parseCursor(text), { origin: ORIGIN, place: new Place(versions, 3), listedTo })
+      const text = new VersionVector(versions, 3).cursor(ORIGIN, listedTo)
+      assert.equal(parseCursor(text), {
+        origin: ORIGIN,
+        vector: new VersionVector(versions, 3),
+        listedTo,
+      })
       assert.is(encodeURIComponent(text), text)
       assert.ok(text.length <= CURSOR_BYTES_MAX)
     }

@@ -2,13 +2,13 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { toldOf } from '../../../../server/http/watch/event-text.ts'
+import { encodeChange } from '../../../../server/http/watch/event-text.ts'
 
 const test = suite('a change as JSON')
 
 function told(key: string, value: Buffer | null): unknown {
   const bytes = Buffer.from(key).toString('latin1')
-  return JSON.parse(toldOf({ shard: 3, version: 7, key: bytes, value }).text)
+  return JSON.parse(encodeChange({ shard: 3, version: 7, key: bytes, value }).text)
 }
 
 test('any character of a key or a value comes as it was put', () => {

@@ -4,13 +4,13 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { LIST_BYTES_MAX } from '../../../../server/base/limits.ts'
 import { ClusterFeed } from '../../../../server/http/watch/cluster-feed.ts'
-import { clusterTag, Place, parseCursor } from '../../../../server/http/watch/cursor.ts'
+import { clusterTag, parseCursor, VersionVector } from '../../../../server/http/watch/cursor.ts'
 import { keyEvents } from '../../../../server/http/watch/key-events.ts'
 import { Permits } from '../../../../server/http/watch/permits.ts'
 import { until } from '../../../support/cluster/cluster.ts'
 
 export const ORIGIN = { cluster: clusterTag('test'), epoch: 0 }
-export const cursorAt = (...versions) => new Place(versions).cursor(ORIGIN)
+export const cursorAt = (...versions) => new VersionVector(versions).cursor(ORIGIN)
 const shardOf = key => (key.startsWith('a') ? 0 : 1)
 const clients = []
 
@@ -44,7 +44,7 @@ export class Groups {
 
   constructor(options = {}) {
     const cluster = () => ({ shards: 2, gids: this.gids, epoch: this.epoch })
-    const gateway = { ask: async request => ({ reply: await this.reply(request) }) }
+    const gateway = { call: async request => ({ reply: await this.reply(request) }) }
     this.feed = new ClusterFeed({ gateway, cluster, stallMs: 60_000, ...options })
   }
 

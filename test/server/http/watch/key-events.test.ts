@@ -4,7 +4,7 @@ import '../../../support/steady-clock.ts'
 import { setTimeout as pause } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { clusterTag, Place } from '../../../../server/http/watch/cursor.ts'
+import { clusterTag, VersionVector } from '../../../../server/http/watch/cursor.ts'
 import { until } from '../../../support/cluster/cluster.ts'
 import { cursorAt, deferred, endClients, Groups, ORIGIN } from './groups.ts'
 
@@ -45,7 +45,7 @@ test('a watch resumes after its cursor, in either format, and is reset once that
 test('a cursor of another history resets the watch, with the reason', async () => {
   const groups = new Groups()
   groups.write('a', 'new')
-  const level = new Place([1, 0])
+  const level = new VersionVector([1, 0])
   for (const [reason, after] of [
     ['other-cluster', level.cursor({ ...ORIGIN, cluster: clusterTag('other') })],
     ['other-cluster', 'a1.0.0'],

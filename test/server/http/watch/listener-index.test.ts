@@ -2,12 +2,12 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { Audience } from '../../../../server/http/watch/listener-index.ts'
+import { ListenerIndex } from '../../../../server/http/watch/listener-index.ts'
 
 const test = suite('audience')
 
 test('each hears of the keys that begin with its prefix, until it leaves', () => {
-  const audience = new Audience()
+  const audience = new ListenerIndex()
   const heard = new Map<string, string[]>()
   const listen = (name: string, prefix: string) => {
     const keys: string[] = []
@@ -20,7 +20,9 @@ test('each hears of the keys that begin with its prefix, until it leaves', () =>
     return listener
   }
   const tell = (...keys: string[]) => {
-    audience.tell(keys.map((key, index) => ({ shard: 0, version: index + 1, key, value: null })))
+    audience.dispatch(
+      keys.map((key, index) => ({ shard: 0, version: index + 1, key, value: null })),
+    )
     const told = Object.fromEntries([...heard].map(([name, keys]) => [name, keys.splice(0).join()]))
     return told
   }
@@ -38,7 +40,7 @@ test('each hears of the keys that begin with its prefix, until it leaves', () =>
   audience.remove(users)
   audience.remove(ann)
   assert.equal(tell('users/ann'), { all: 'users/ann', users: '', again: 'users/ann', ann: '' })
-  audience.tellLost()
+  audience.dispatchLost()
   assert.equal(tell(), { all: 'lost', users: '', again: 'lost', ann: '' })
   for (const one of [all, again]) audience.remove(one)
   assert.ok(audience.isEmpty)

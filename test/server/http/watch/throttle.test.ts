@@ -5,57 +5,61 @@ import { setImmediate as turn } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { ClusterFeed } from '../../../../server/http/watch/cluster-feed.ts'
-import { toldOf } from '../../../../server/http/watch/event-text.ts'
-import { Follower } from '../../../../server/http/watch/subscription.ts'
-import { EventPace } from '../../../../server/http/watch/throttle.ts'
+import { encodeChange } from '../../../../server/http/watch/event-text.ts'
+import { Subscription } from '../../../../server/http/watch/subscription.ts'
+import { EventThrottle } from '../../../../server/http/watch/throttle.ts'
 
 const test = suite('the pace of events')
 
 /** For how long each of so many streams is to rest, that all do at once. */
-async function rests(pace: EventPace, streams: number): Promise<readonly number[]> {
+async function rests(throttle: EventThrottle, streams: number): Promise<readonly number[]> {
   const asked: number[] = []
   const sleep = async (ms: number) => void asked.push(ms)
-  await Promise.all(Array.from({ length: streams }, () => pace.rest(sleep)))
+  await Promise.all(Array.from({ length: streams }, () => throttle.pause(sleep)))
   return asked
 }
 
 test('streams rest the longer the more of them do, but for a second at most', async () => {
-  const pace = new EventPace()
-  const asked = await rests(pace, 10_000)
+  const throttle = new EventThrottle()
+  const asked = await rests(throttle, 10_000)
   assert.equal([asked[0], asked[50]], [0, 50])
   for (const [others, ms] of asked.entries()) {
     const most = Math.min(others, 1_000)
     assert.ok(ms <= most && ms > most - 32, `${ms} ms beside ${others}`)
   }
-  assert.equal(await rests(pace, 1), [0], 'when the crowd is quiet again')
+  assert.equal(await rests(throttle, 1), [0], 'when the crowd is quiet again')
 })
 
 test('groups are asked less often while a crowd rests, unless they have much to tell', async () => {
-  const pace = new EventPace()
-  const ending = rests(pace, 1_000)
+  const throttle = new EventThrottle()
+  const ending = rests(throttle, 1_000)
   const large = { shard: 0, version: 1, key: 'a', value: Buffer.alloc(1024 * 1024) }
-  const meanwhile = [pace.questionRestMs([]), pace.questionRestMs([large])]
+  const meanwhile = [throttle.pollPauseMs([]), throttle.pollPauseMs([large])]
   await ending
-  assert.equal([...meanwhile, pace.questionRestMs([])], [20, 1, 1])
+  assert.equal([...meanwhile, throttle.pollPauseMs([])], [20, 1, 1])
 })
 
 test('long rests end together', async () => {
   const asked: number[] = []
-  const pace = new EventPace(() => 7.5)
-  await Promise.all(Array.from({ length: 1_000 }, () => pace.rest(async ms => void asked.push(ms))))
+  const throttle = new EventThrottle(() => 7.5)
+  await Promise.all(
+    Array.from({ length: 1_000 }, () => throttle.pause(async ms => void asked.push(ms))),
+  )
   assert.is(new Set(asked.slice(100)).size, 29)
   assert.ok(asked.slice(100).every(ms => (7 + ms) % 32 === 0))
 })
 
 test('a stream that rests lets few changes gather, but not so many that it could lose them', async () => {
-  const pace = { rest: (sleep: (ms: number) => Promise<void>) => sleep(5_000) }
-  const follower = new Follower({ pace } as unknown as ClusterFeed, '')
+  const throttle = { pause: (sleep: (ms: number) => Promise<void>) => sleep(5_000) }
+  const subscription = new Subscription({ throttle } as unknown as ClusterFeed, '')
   let isAwake = false
-  void follower.gather().then(() => {
+  void subscription.accumulate().then(() => {
     isAwake = true
   })
   const awakeAfter = async (version: number, bytes: number): Promise<boolean> => {
-    follower.onChanges([toldOf({ shard: 0, version, key: 'a', value: Buffer.alloc(bytes) })])
+    subscription.onChanges([
+      encodeChange({ shard: 0, version, key: 'a', value: Buffer.alloc(bytes) }),
+    ])
     await turn()
     return isAwake
   }

@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { COPY_PIECE_BYTES, COPY_REST } from '../../../../server/base/limits.ts'
-import type { PeerAnswer } from '../../../../server/http/peer-endpoint.ts'
+import type { PeerResponse } from '../../../../server/http/peer-endpoint.ts'
 import { decodeRecord } from '../../../../server/paxos/record.ts'
 import { type CopierOptions, copyStore } from '../../../../server/runtime/store-copy/copier.ts'
 import { BEGIN, BUSY_HEADER, OFFER, PIECE } from '../../../../server/runtime/store-copy/protocol.ts'
@@ -71,7 +71,7 @@ async function assertWhole({ storeDir }: { storeDir: string }): Promise<void> {
   assert.ok(JSON.stringify(found) === JSON.stringify(LARGE), 'it has all entries')
 }
 
-function ask({ lender }: LendingLeader, type: string, more: object = {}): Promise<PeerAnswer> {
+function ask({ lender }: LendingLeader, type: string, more: object = {}): Promise<PeerResponse> {
   const answer = lender.answer(type, Buffer.from(JSON.stringify({ ...WISH, ...more })))
   assert.ok(answer)
   return answer
@@ -170,8 +170,8 @@ test('where the leader is not among those it knows, a follower that is ready giv
 
 test('a piece that is damaged, lost, or of another place is asked for again', async () => {
   const leader = await leaderWith()
-  let last: PeerAnswer | null = null
-  const faults = new Map<number, (answer: PeerAnswer) => PeerAnswer | null>([
+  let last: PeerResponse | null = null
+  const faults = new Map<number, (answer: PeerResponse) => PeerResponse | null>([
     [1, answer => ({ ...answer, body: Buffer.from(answer.body).fill('x', 5_000, 5_001) })],
     [2, () => null],
     [3, () => last],
