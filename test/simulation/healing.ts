@@ -46,7 +46,7 @@ export class Healing {
     const reachable: AnyNode[] = []
     for (const node of cluster.nodes) {
       const drawn = core.has(node) ? 'none' : random.pick(AILMENTS)
-      const ailment = cluster.options.spares && this.isChosenVoter(node) ? 'none' : drawn
+      const ailment = cluster.options.spares && this.isNeeded(node, core) ? 'none' : drawn
       cluster.world.trace?.(`${cluster.world.now} ${node.name} ails: ${ailment}`)
       this.ail(node, ailment)
       if (ailment === 'slow' && cluster.options.spares) this.slow.add(node)
@@ -60,9 +60,16 @@ export class Healing {
     this.letGroupsUpgrade([])
   }
 
-  /** Its group may need its vote as soon as its promotion is chosen, even before it knows that. */
-  private isChosenVoter(node: AnyNode): boolean {
-    return this.cluster.oracle.voters(node.address.gid).lives.includes(lifeOf(node))
+  /**
+   * Whether `node` is a voter without which the core is no majority. A replica that lost its disk is
+   * a voter again as soon as its promotion is chosen, but joins the core only once that is durable.
+   */
+  private isNeeded(node: AnyNode, core: ReadonlySet<AnyNode>): boolean {
+    const { gid } = node.address
+    const { lives } = this.cluster.oracle.voters(gid)
+    const isVoter = (one: AnyNode) => lives.includes(lifeOf(one))
+    const healthy = this.cluster.group(gid).filter(one => core.has(one) && isVoter(one))
+    return isVoter(node) && healthy.length * 2 <= lives.length
   }
 
   /**
