@@ -42,6 +42,7 @@ import { RESTORE_MUTANTS } from './restore.ts'
 import { RULES_MUTANTS } from './rules.ts'
 import { SHARD_MUTANTS } from './shards.ts'
 import { SHELL_MUTANTS } from './shell-and-storage.ts'
+import { SIMULATION_MUTANTS } from './simulation.ts'
 import { SLOW_DISK_MUTANTS } from './slow-disks.ts'
 import { SOCKET_MUTANTS } from './sockets.ts'
 import { SPREAD_MUTANTS } from './spread.ts'
@@ -105,4 +106,5 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...METRIC_MUTANTS,
   ...OBSERVE_MUTANTS,
   ...OPERATOR_MUTANTS,
+  ...SIMULATION_MUTANTS,
 ]

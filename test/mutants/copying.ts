@@ -242,4 +242,25 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
     replace: '',
     by: deposed('it sends nothing'),
   },
+  {
+    name: 'stale-hints-hide-the-destination-leader',
+    file: 'server/shardkv/handoff/transfer.ts',
+    find: '(this.rotation + 1) % replicas',
+    replace: '(this.replica + 1) % replicas',
+    by: {
+      file: 'test/server/shardkv/handoff/finding-takers.test.ts',
+      test: 'stale hints lead back',
+    },
+  },
+  {
+    name: 'released-shards-wait-in-turn',
+    file: 'server/shardkv/handoff/source.ts',
+    find: "if (state.phase === 'releasing' || state.phase === 'clearing') this.sweep",
+    replace:
+      "const first = [...this.state.moving].find(one => this.state.shard(one).phase === 'releasing')\n      if (shard === first || state.phase === 'clearing') this.sweep",
+    by: {
+      file: 'test/server/shardkv/handoff/compared-shards.test.ts',
+      test: 'wait for a silent destination together',
+    },
+  },
 ]

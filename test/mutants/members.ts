@@ -228,4 +228,11 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     replace: 'wanted.length',
     by: { file: 'test/server/shardmaster/survival.test.ts', test: 'the wrong one is removed' },
   },
+  {
+    name: 'removed-replica-names-a-stale-leader',
+    file: 'server/paxos/peer-status.ts',
+    find: 'isForgotten ? null : ',
+    replace: '',
+    by: directly('stops naming a leader'),
+  },
 ]

@@ -294,4 +294,11 @@ export const READ_MUTANTS: readonly Mutant[] = [
     replace: 'catchUp.source = randomPeerExcept(state, catchUp.fetch.source)',
     by: { file: 'test/server/paxos/catch-up.test.ts', test: 'the one that told of decisions' },
   },
+  {
+    name: 'silent-snapshot-source-asked-too-long',
+    file: 'server/paxos/snapshot.ts',
+    find: 'const TRIES_MAX = 4',
+    replace: 'const TRIES_MAX = 10',
+    by: { file: 'test/server/paxos/snapshot.test.ts', test: 'whose source falls silent' },
+  },
 ]

@@ -16,114 +16,8 @@ const CLUSTERS = SEEDS || 16
 const GROUPS = SEEDS || 32
 const SECONDS = 20
 const CLUSTER: RunShape = { isSingle: false, seconds: SECONDS }
-const GROUP: RunShape = { isSingle: true, seconds: SECONDS }
 
 const test = suite('simulation')
-
-/** Seeds that once failed, each for the reason that is named. Smaller forms stand in test/server/paxos/. */
-const FOUND: readonly { readonly shape: RunShape; readonly seed: number; readonly why: string }[] =
-  [
-    {
-      shape: CLUSTER,
-      seed: 236,
-      why: 'a follower asked a silent source for its snapshot for five seconds',
-    },
-    {
-      shape: CLUSTER,
-      seed: 61_831,
-      why: 'a shard was compared after an atomic change in the slot that had installed it',
-    },
-    {
-      shape: CLUSTER,
-      seed: 63_707,
-      why: 'a removed replica lost its disk before the only voter had a snapshot on its own',
-    },
-    {
-      shape: CLUSTER,
-      seed: 73_903,
-      why: 'a group was left to two replicas, of which one had a disk that was kept too slow',
-    },
-    {
-      shape: CLUSTER,
-      seed: 97_248,
-      why: 'a new leader wrote a time before it had applied older ones, and then measured behind its log',
-    },
-    {
-      shape: CLUSTER,
-      seed: 110_578,
-      why: "the oldest segment's second and last record, written over its first, passed for that",
-    },
-    {
-      shape: CLUSTER,
-      seed: 110_908,
-      why: 'a leader learned of its removal as it was deposed, stood again and counted its own vote',
-    },
-    {
-      shape: CLUSTER,
-      seed: 167_912,
-      why: 'the leader of two lost its disk when it alone knew that they had become three',
-    },
-    {
-      shape: CLUSTER,
-      seed: 294,
-      why: 'two replicas asked each other for a slot that neither had, without a pause',
-    },
-    {
-      shape: CLUSTER,
-      seed: 25_824,
-      why: 'shards that had been given away waited for their silent takers one after the other',
-    },
-    {
-      shape: GROUP,
-      seed: 45,
-      why: 'who had lost its vote alone knew how the last slot before ended, and did not say it',
-    },
-    {
-      shape: CLUSTER,
-      seed: 196,
-      why: 'replicas that had been removed named a leader of long ago, and a shard went nowhere',
-    },
-    {
-      shape: CLUSTER,
-      seed: 249,
-      why: 'the only voter did not know that it was one, and nobody told it',
-    },
-    {
-      shape: CLUSTER,
-      seed: 30_026,
-      why: 'a leader was elected anew so soon that it did not notice, and waited for what was lost',
-    },
-    {
-      shape: CLUSTER,
-      seed: 29_758,
-      why: 'who had lost an election was removed, and refused the leader that was to take it in again',
-    },
-    {
-      shape: CLUSTER,
-      seed: 83_509,
-      why: 'a deposed giver sent an entry whose change its successor had dropped from its list',
-    },
-    {
-      shape: CLUSTER,
-      seed: 84_566,
-      why: 'a replica that was left down started late and led, and nobody looked for a leader there',
-    },
-    {
-      shape: CLUSTER,
-      seed: 85_723,
-      why: 'the checker put a write before one with a lower version, and did not find its way back',
-    },
-    {
-      shape: CLUSTER,
-      seed: 143_622,
-      why: 'a follower that had got level by the log still waited for a snapshot, and accepted nothing',
-    },
-    {
-      shape: CLUSTER,
-      seed: 1_150,
-      why: 'one of two voters, promoted just before the faults ended, was kept unreachable',
-    },
-  ]
 
 /** What so few seeds are sure to meet. */
 const COMMON = new Set([
@@ -178,12 +72,6 @@ test('a cluster is upgraded from version 2 under drawn faults', () => {
   const { violation, counters } = runSeed({ ...drawOptions(1, CLUSTER), upgradesFrom: 2 })
   assert.is(violation, null)
   assert.ok(counters.has('release: back to version 2'))
-})
-
-test('what once failed holds', () => {
-  for (const { shape, seed, why } of FOUND) {
-    assert.is(runSeed(drawOptions(seed, shape)).violation, null, `seed ${seed}: ${why}`)
-  }
 })
 
 test('the same seed gives the same run, here and in another process, another seed another', async () => {

@@ -104,4 +104,19 @@ test('a search that is cut short is undecided, not legal', () => {
   assert.is(checkHistory(history, 10).type, 'undecided')
 })
 
+test('concurrent writes are tried only in the order of their versions', () => {
+  // The first to be called has the highest version, and all overlap.
+  const history = Array.from({ length: 20 }, (_, index): Operation => {
+    return {
+      client: `c${index}`,
+      key: 'k',
+      action: { op: 'put', value: `${index}`, condition: { type: 'none' } },
+      outcome: { type: 'ok', value: '', version: 20 - index },
+      calledAt: index,
+      returnedAt: 100,
+    }
+  })
+  assert.is(checkHistory(history, 1_000).type, 'linearizable')
+})
+
 test.run()

@@ -382,4 +382,13 @@ test('nobody is removed where another one has died a moment before', () => {
   assert.equal(voters(group), [0, 1, 2])
 })
 
+test('a removed replica stops naming a leader that it no longer hears', () => {
+  const group = led()
+  const gone = (leaderOf(group) + 1) % 3
+  want(group, ...[0, 1, 2].filter(replica => replica !== gone))
+  assert.is(group.status(gone).role, 'stranger')
+  group.pass(5_000, [gone])
+  assert.is(group.status(gone).leader, null)
+})
+
 test.run()

@@ -10,7 +10,14 @@ export type Tier = (typeof TIERS)[number]
 /** Parts of paths. The first tier with a match wins. */
 export const LISTED: Readonly<Record<Tier, readonly string[]>> = {
   // One small real cluster, and files whose only child processes are short runs of Node.
-  quick: ['/cluster/smoke.test', '/mutants/', '/runner/', '/tidy.test', '/lmdb-store.test'],
+  quick: [
+    '/cluster/smoke.test',
+    '/mutants/',
+    '/runner/',
+    '/tidy.test',
+    '/lmdb-store.test',
+    '/simulation/harness.test',
+  ],
   // One chaos run, and the longest randomized tests.
   ci: ['-chance.test', '/course/restarts.test', '/lmdb/stretches.test', '/chaos/kill-leader.test'],
   // Long runs, downloads of other runtimes, and tests of the benchmark tools.

@@ -4,6 +4,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Event, Message } from '../../../../server/base/contract.ts'
 import { RULES } from '../../../../server/base/rules.ts'
+import { PROBE } from '../../../../server/shardkv/handoff/departures.ts'
 import { dataKey } from '../../../../server/shardkv/keyspace.ts'
 import {
   DirectedShards,
@@ -189,6 +190,28 @@ test('a shard that was kept comes back to the same leader, too', () => {
   world.configure(1, 1, 2, 2)
   world.pass(5_000)
   assert.is(world.phases(1)[0], 'serving')
+})
+
+test('released shards wait for a silent destination together, not one after the other', () => {
+  const world = new DirectedShards(2, {}, () => NEWEST)
+  world.configure(1, 1, 1, 1)
+  world.settle()
+  for (const key of KEYS) world.put(1, key, key)
+  world.settle()
+  world.configure(2, 2, 2, 2)
+  for (let turn = 0; world.phases(1).some(phase => phase !== 'releasing'); turn++) {
+    assert.ok(turn < 100, 'all are released')
+    world.skip(50)
+    for (const gid of [1, 2]) {
+      world.sync(gid)
+      world.tell(gid)
+    }
+    world.drop(({ message }) => message.type === 'receiveShard' && message.after === PROBE.after)
+    world.deliver()
+  }
+  world.pass(12_000, [1])
+  assert.equal(compared(world), [])
+  assert.equal(world.phases(1), ['absent', 'absent', 'absent', 'absent'])
 })
 
 test.run()

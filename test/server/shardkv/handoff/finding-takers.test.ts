@@ -76,4 +76,15 @@ test('a shard arrives though the replicas that its giver knows of run on, and kn
   assertMovedAndCompared(world)
 })
 
+test('a shard arrives though stale hints lead back to a replica that knows no leader', () => {
+  const world = leaving()
+  const redirect = ({ from, to }: Passing) => {
+    const result = { type: 'notLeader', leader: to.replica === 0 ? null : 0 } as const
+    const message = { type: 'receiveShardReply', config: 2, shard: 0, result } as const
+    world.inject({ from: { ...to, incarnation: 'removed' }, to: from, message })
+  }
+  pass(world, 2, () => 0, redirect)
+  assertMovedAndCompared(world)
+})
+
 test.run()
