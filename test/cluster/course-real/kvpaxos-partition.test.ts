@@ -2,7 +2,7 @@ import * as assert from 'uvu/assert'
 import type { Clerk } from '../../../server/client/clerk.ts'
 import { COURSE_LOSS } from '../../support/network/faulty-proxy.ts'
 import { courseSuite, isFull } from './course-suite.ts'
-import { link, pause, Recorder, together, within } from './recorder.ts'
+import { completes, link, pause, Recorder, together } from './recorder.ts'
 
 const { test, cluster, random } = courseSuite('course: partitions of five replicas', {
   shardmasters: 1,
@@ -11,7 +11,7 @@ const { test, cluster, random } = courseSuite('course: partitions of five replic
 })
 
 /** How long a request that waited in a minority may take once the network is whole. */
-const HEALED_MS_MAX = 3_000
+const HEALED_BENCHMARK_MS = 3_000
 
 function clerkAt(replica: number, timeoutMs = 30_000): Clerk {
   return cluster().clerkWith({ endpoints: [cluster().urls(1)[replica] ?? ''], timeoutMs })
@@ -59,13 +59,13 @@ test('a majority goes on, a minority does not, and what waited there completes',
   assert.not.ok(put.isDone || get.isDone, 'nothing completes in a minority')
 
   network.partition(names(0, 2, 3, 4), names(1))
-  await within(HEALED_MS_MAX, 'the put that waited', put.result)
+  await completes('the put that waited', put.result, { benchmarkMs: HEALED_BENCHMARK_MS })
   assert.not.ok(get.isDone, 'its server is still alone')
   assert.is(await textAt(c4, '1'), '15')
   assert.is(await textAt(c0, '1'), '15')
 
   network.heal()
-  await within(HEALED_MS_MAX, 'the get that waited', get.result)
+  await completes('the get that waited', get.result, { benchmarkMs: HEALED_BENCHMARK_MS })
   assert.is(await get.result, '15')
   assert.is(await textAt(c1, '1'), '15')
 })
@@ -75,7 +75,7 @@ test('a replica that can send but not be reached learns, and the others go on', 
   const { replica } = await cluster().leader(1)
   network.deafen(names(replica), { clients: false })
   const other = clerkAt((replica + 1) % 5)
-  await within(8_000, 'a put at another server', other.put('deaf', 'heard'))
+  await completes('a put at another server', other.put('deaf', 'heard'), { benchmarkMs: 8_000 })
   assert.is(await textAt(other, 'deaf'), 'heard')
   assert.is(await textAt(clerkAt(replica, 8_000), 'deaf'), 'heard')
 })
@@ -110,7 +110,7 @@ test('a leader that is cut off never answers with what was overwritten', async (
   }
 })
 
-test('a majority goes on at once after servers are cut off amid agreements', async () => {
+test('a majority goes on after servers are cut off amid agreements', async () => {
   const { network } = cluster()
   const majority = clerkAt(2)
   for (let round = 0; round < (isFull ? 5 : 2); round++) {
@@ -132,12 +132,14 @@ test('a majority goes on at once after servers are cut off amid agreements', asy
     })
     await pause(isFull ? 3_000 : 800)
     network.partition(names(2, 3, 4), names(0, 1))
-    await within(4_000, 'a read in the majority', textAt(majority, 'q'))
+    await completes('a read in the majority', textAt(majority, 'q'), { benchmarkMs: 4_000 })
     await majority.put('q', `qq${round}`)
     assert.is(await textAt(majority, 'q'), `qq${round}`)
     isOver = true
     network.heal()
-    await within(HEALED_MS_MAX + 2_000, 'all clients in the minority', clients)
+    await completes('all clients in the minority', clients, {
+      benchmarkMs: HEALED_BENCHMARK_MS + 2_000,
+    })
     assert.is(await textAt(majority, 'q'), `qq${round}`)
     recorder.check()
   }
@@ -179,7 +181,9 @@ test('random partitions of an unreliable network leave every chain exact', async
   }
   isOver = true
   network.heal()
-  await within(HEALED_MS_MAX + 2_000, 'all clients after healing', clients)
+  await completes('all clients after healing', clients, {
+    benchmarkMs: HEALED_BENCHMARK_MS + 2_000,
+  })
   const waits = recorder.history.map(({ calledAt, returnedAt }) => returnedAt - calledAt)
   if (process.env.COURSE_TIMES === '1') {
     console.log(`${waits.length} operations, the longest ${Math.max(...waits).toFixed(0)} ms`)

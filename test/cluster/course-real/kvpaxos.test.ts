@@ -2,7 +2,7 @@ import * as assert from 'uvu/assert'
 import type { Clerk } from '../../../server/client/clerk.ts'
 import { COURSE_LOSS } from '../../support/network/faulty-proxy.ts'
 import { courseSuite, isFull } from './course-suite.ts'
-import { failureOf, link, pause, Recorder, together, within } from './recorder.ts'
+import { completes, failureOf, link, pause, Recorder, together } from './recorder.ts'
 
 const { test, cluster, random } = courseSuite('course: replicated key/value', {
   shardmasters: 1,
@@ -136,7 +136,7 @@ test('all replicas are killed amid writes, and all that was acknowledged is ther
   const read = Promise.all(
     [...known].map(async ([key, possible]) => ({ key, possible, value: await textAt(clerk, key) })),
   )
-  await within(2_000, 'all keys read after the restart', read)
+  await completes('all keys read after the restart', read, { benchmarkMs: 2_000 })
   for (const { key, possible, value } of await read) {
     assert.ok(possible.includes(value), `${key}: "${value}" is none of ${possible.join()}`)
   }
@@ -149,7 +149,9 @@ test('nothing is read while no majority is up', async () => {
   assert.match(await failureOf(impatient.get('kept-0')), /timeout/)
   for (const name of others) cluster().restart(name)
   await cluster().ready(others, '/healthz')
-  await within(2_000, 'a read after the restart', cluster().clerk().get('kept-0'))
+  await completes('a read after the restart', cluster().clerk().get('kept-0'), {
+    benchmarkMs: 2_000,
+  })
 })
 
 test.run()

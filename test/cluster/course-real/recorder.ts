@@ -111,8 +111,15 @@ export function together<T>(count: number, work: (index: number) => Promise<T>):
 
 const HANG_MS = 120_000
 
-/** Fails when the work hangs. `ms`, the course's deadline, is a benchmark's bound. */
-export async function within(ms: number, what: string, work: Promise<unknown>): Promise<void> {
+/**
+ * Asserts that `work` completes, however slow the machine: only `HANG_MS` ends the wait.
+ * `benchmarkMs` is the course's deadline, which `npm test -- --bench` alone enforces.
+ */
+export async function completes(
+  what: string,
+  work: Promise<unknown>,
+  { benchmarkMs }: { readonly benchmarkMs: number },
+): Promise<void> {
   const startedAt = performance.now()
   let timer: NodeJS.Timeout | undefined
   const late = new Promise((_, fail) => {
@@ -123,7 +130,7 @@ export async function within(ms: number, what: string, work: Promise<unknown>): 
   } finally {
     clearTimeout(timer)
   }
-  benchmark(`${what}, ms`, performance.now() - startedAt, ms)
+  benchmark(`${what}, ms`, performance.now() - startedAt, benchmarkMs)
 }
 
 /** What the work fails with, in words; throws when it does not fail. */

@@ -3,7 +3,7 @@ import type { ConfigView, ShardmasterClient } from '../../../server/client/clerk
 import { SHARDS } from '../../support/cluster/course-cluster.ts'
 import { COURSE_LOSS } from '../../support/network/faulty-proxy.ts'
 import { courseSuite } from './course-suite.ts'
-import { together, within } from './recorder.ts'
+import { completes, together } from './recorder.ts'
 
 const { test, cluster, random } = courseSuite('course: shardmaster', {
   shardmasters: 3,
@@ -175,7 +175,7 @@ test('a server that its peers cannot reach answers with the newest, or not at al
     const cutOff = cluster().shardmaster([cluster().urls(0)[replica] ?? ''], 5_000)
     const others = cluster().shardmaster(cluster().urls(0).toSpliced(replica, 1))
     cluster().network.deafen([name], { clients: false })
-    await within(8_000, 'a join at the others', join(others, gid))
+    await completes('a join at the others', join(others, gid), { benchmarkMs: 8_000 })
     try {
       const seen = await cutOff.query()
       assert.ok(String(gid) in seen.groups, `${name} answered configuration ${seen.num}: too old`)
