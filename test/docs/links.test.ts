@@ -55,4 +55,12 @@ test('every npm script and lab tool that it names exists', () => {
   assertEach(/npm run lab -- ([a-z][\w-]*)/g, name => name in TOOLS)
 })
 
+test('the program of every lab tool exists', () => {
+  const files = Object.values(TOOLS).map(([file]) => file)
+  assert.equal(
+    files.filter(file => !existsSync(resolve(ROOT, 'test/lab', file))),
+    [],
+  )
+})
+
 test.run()

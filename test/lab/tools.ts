@@ -34,7 +34,7 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
     '[--times 20] [--from SEED]',
   ],
   course: [
-    '../course-real/run.ts',
+    '../cluster/course-real/run.ts',
     'repeat the MIT 6.824 cases with real processes',
     '[--times 50] [--full] [--counts FILE] [--seconds N] [FILE…]',
   ],
@@ -77,11 +77,6 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
   handoff: ['load/run-handoff.ts', 'latency while shards move'],
   members: ['load/run-members.ts', 'latency while replicas are replaced'],
   prefix: ['load/run-prefix.ts', 'import, list, export and delete a large prefix'],
-  atomic: [
-    'run-atomic.ts',
-    'cross-group transactions beside etcd',
-    '[--pairs 3] [--seconds 5] [--clients 64]',
-  ],
   watchers: [
     'run-watchers.ts',
     'cost, memory and failover time of watches',
@@ -98,38 +93,6 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
     'ingest and query speed of the trace archive',
     '[--spans N] [--gzip] [--sync full]',
   ],
-  'trace-cost': [
-    'run-trace-cost.ts',
-    'throughput with and without tracing',
-    '[ROUNDS] [SECONDS] [CLIENTS]',
-  ],
-  'span-cost': ['run-span-cost.ts', 'CPU to trace one Paxos instance', '[BATCH]'],
   'metrics-cost': ['run-metrics-cost.ts', 'CPU to count a request and to serve a scrape', ''],
-  'core-cost': [
-    'run-core-cost.ts',
-    'CPU per put in the protocol core',
-    '[PUTS-PER-BATCH] [batches]',
-  ],
-  'coalescing-cost': [
-    'run-coalescing-cost.ts',
-    'CPU per coalesced Clerk call',
-    '[put|get] [CALLERS] [CALLS]',
-  ],
-  'store-cost': [
-    'run-store-cost.ts',
-    'CPU per put in the on-disk store',
-    '[KEYS] [PUTS-PER-FLUSH]',
-  ],
-  'range-cost': ['run-range-cost.ts', 'time to open a range scan in every shard', ''],
-  'bare-move': [
-    'run-bare-move.ts',
-    'upper bound of handoff throughput on this machine',
-    '[MEGABYTES]',
-  ],
-  'leader-profile': [
-    'run-leader-profile.ts',
-    'CPU profile of a leader under puts',
-    '[OTHER-CHECKOUT]',
-  ],
   'put-path': ['run-put-path.ts', 'list the files that a put runs through', ''],
 }
