@@ -166,14 +166,3 @@ function decoded(text: string): string | null {
     return null // invalid percent-encoding matches no page
   }
 }
-
-/** A whole number from `least` to `most`, or null. */
-export function wholeParam(
-  text: string | null | undefined,
-  least: number,
-  most: number,
-): number | null {
-  if (text === null || text === undefined || !/^\d{1,16}$/.test(text)) return null
-  const number = Number(text)
-  return Number.isSafeInteger(number) && number >= least && number <= most ? number : null
-}

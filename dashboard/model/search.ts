@@ -1,7 +1,7 @@
 // Parses the filters of an archive search from a page's URL.
 
 import { timeOf } from '../../ops/archive/times.ts'
-import { wholeParam } from '../page.ts'
+import { wholeParam } from './params.ts'
 
 export type SearchFields = {
   readonly gid?: number | undefined

@@ -6,17 +6,17 @@ import type { ClusterView } from '../model/cluster-reader.ts'
 import { type GroupView, groupsOf, shardsOf } from '../model/groups.ts'
 import type { Moving } from '../model/handoff-tracker.ts'
 import type { Point } from '../model/metrics-reader.ts'
-import { answers, type NodeView } from '../model/node-status.ts'
 import { configNotes, groupNotes, type Note } from '../model/notes.ts'
 import { causeText, latestChanges, type Observation } from '../model/observations.ts'
 import { upgradeNotes } from '../model/upgrade.ts'
 import { page } from '../page.ts'
 import { BackupPanel } from '../views/backup-panel.tsx'
 import { VerdictView } from '../views/findings.tsx'
-import { ago, bytes, micros, plural, short, time, whole } from '../views/format.ts'
+import { bytes, micros, plural, short, time, whole } from '../views/format.ts'
 import { HandoffList } from '../views/handoff-list.tsx'
 import { visible } from '../views/html.ts'
 import { Empty, GroupTag, Panel, Table, Time } from '../views/layout.tsx'
+import { stateText, toneOf } from '../views/node-state.ts'
 import { cellsOf, shardMap } from '../views/shard-map.ts'
 import { sparkline } from '../views/svg.ts'
 
@@ -214,19 +214,4 @@ export function Replicas({ group, at }: { readonly group: GroupView; readonly at
       {group.answering}/{group.replicas.length}
     </span>
   )
-}
-
-export function toneOf(node: NodeView): string {
-  if (!answers(node)) return 'down'
-  if (node.status?.role === 'leader') return 'lead'
-  return node.status?.isReady === true ? 'up' : 'unready'
-}
-
-export function stateText(node: NodeView, at: number): string {
-  if (!answers(node)) {
-    const since = node.seenAt === null ? 'never seen' : `last seen ${ago(node.seenAt, at)}`
-    return `${node.error ?? 'not polled yet'}, ${since}`
-  }
-  const ready = node.status?.isReady === true ? '' : ', not ready'
-  return `${node.status?.role === 'stranger' ? 'learner' : node.status?.role}${ready}`
 }

@@ -8,15 +8,8 @@ import { chooseRecovery } from '../../ops/recovery/recovery-choice.ts'
 import type { RecoveryRefusal } from '../../ops/recovery/recovery-preview.ts'
 import { ShardglassError } from '../../server/client/clerk.ts'
 import type { Session } from '../auth/session.ts'
-import {
-  type Action,
-  Missing,
-  type Outcome,
-  type PageContext,
-  page,
-  sentenceOf,
-  wholeParam,
-} from '../page.ts'
+import { wholeParam } from '../model/params.ts'
+import { type Action, Missing, type Outcome, type PageContext, page, sentenceOf } from '../page.ts'
 import { ranges } from '../views/format.ts'
 import { visible } from '../views/html.ts'
 import { Csrf, Notice, Panel, Table } from '../views/layout.tsx'

@@ -1,8 +1,9 @@
 // The timeline: what happened, over latency and errors. It needs neither the cluster nor the archive.
 
 import { groupName, groupsOf } from '../model/groups.ts'
+import { wholeParam } from '../model/params.ts'
 import { linkTo, rangeOf, type TimeRange } from '../model/time-range.ts'
-import { page, wholeParam } from '../page.ts'
+import { page } from '../page.ts'
 import { concerns, EVENT_KINDS, type EventKind, type TimelineEvent } from '../recorder/event-log.ts'
 import { type Figure, gidsIn, type Sample, valuesOf } from '../recorder/sample.ts'
 import { EventTable, KIND_NAMES } from '../views/event-table.tsx'

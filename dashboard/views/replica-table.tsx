@@ -3,10 +3,10 @@
 import type { GroupView } from '../model/groups.ts'
 import { answers, type NodeView } from '../model/node-status.ts'
 import type { Disk } from '../model/scrape.ts'
-import { stateText, toneOf } from '../pages/overview.tsx'
 import { bytes, hostOf, micros, seconds, whole } from './format.ts'
 import { visible } from './html.ts'
 import { Panel, Table } from './layout.tsx'
+import { stateText, toneOf } from './node-state.ts'
 
 /** Disk usage by replica URL: null for an in-memory replica, absent until it is scraped. */
 export type Disks = Readonly<Record<string, Disk | null>>

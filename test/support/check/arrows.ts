@@ -55,6 +55,18 @@ const ARROWS: readonly (readonly [string, readonly string[]])[] = [
   ['test/', ['test/', 'docs/examples/', 'dashboard/', 'ops/', 'server/']],
 ]
 
+/**
+ * Folder → files that it may not import although ARROWS allows their folder. First match counts.
+ * Only the list of pages imports a page, so the model cannot reach one through a view either.
+ */
+const EXCLUDED: readonly (readonly [string, readonly string[]])[] = [
+  ['dashboard/pages/', []],
+  ['dashboard/pages.ts', []],
+  ['dashboard/assembly.ts', ['dashboard/pages/']],
+  ['dashboard/model/', ['dashboard/pages/', 'dashboard/pages.ts', 'dashboard/page.ts']],
+  ['dashboard/', ['dashboard/pages/', 'dashboard/pages.ts']],
+]
+
 /** Library → the files by which all others but tests come in. */
 const DOORS: readonly (readonly [string, readonly string[]])[] = [
   ['server/storage/log/', ['log-writer.ts', 'files.ts']],
@@ -70,17 +82,22 @@ export function arrowFindings({ path, text }: Source): readonly string[] {
     return [`${path}: its folder has no place in SERVER_ORDER (test/support/check/arrows.ts)`]
   }
   const allowed = ARROWS.find(([prefix]) => path.startsWith(prefix))?.[1] ?? []
+  const excluded = EXCLUDED.find(([prefix]) => path.startsWith(prefix))?.[1] ?? []
   const targets = importsOf(text)
     .filter(name => name.startsWith('.'))
     .map(name => join(dirname(path), name))
   return [
     ...targets
-      .filter(target => !allowed.some(prefix => target.startsWith(prefix)))
+      .filter(target => !isIn(allowed, target) || isIn(excluded, target))
       .map(target => `${path}: may not import ${target}`),
     ...targets
       .filter(target => !path.startsWith('test/') && isPastDoor(path, target))
       .map(target => `${path}: imports ${target}, which is no door of its library`),
   ]
+}
+
+function isIn(prefixes: readonly string[], path: string): boolean {
+  return prefixes.some(prefix => path.startsWith(prefix))
 }
 
 function isPastDoor(path: string, target: string): boolean {

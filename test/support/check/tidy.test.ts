@@ -92,6 +92,25 @@ test('a file of server/ outside the ordered folders is found, even without impor
   }
 })
 
+test("the dashboard's model imports no page, neither directly nor through a view", () => {
+  const importing = (path, target) =>
+    found(`dashboard/${path}`, `import type { B } from '${target}'\n`)
+  for (const [path, target] of [
+    ['model/a.ts', 'pages/groups.tsx'],
+    ['model/a.ts', 'pages.ts'],
+    ['model/a.ts', 'page.ts'],
+    ['views/a.tsx', 'pages/groups.tsx'],
+    ['recorder/a.ts', 'pages.ts'],
+  ]) {
+    assert.equal(importing(path, `../${target}`), [
+      `dashboard/${path}: may not import dashboard/${target}`,
+    ])
+  }
+  assert.equal(importing('model/a.ts', '../views/format.ts'), [])
+  assert.equal(importing('pages/a.tsx', './groups.tsx'), [])
+  assert.equal(importing('pages.ts', './pages/groups.tsx'), [])
+})
+
 test('ARCHITECTURE.md shows the order that is checked', () => {
   const page = readFileSync(new URL('../../../ARCHITECTURE.md', import.meta.url), 'utf8')
   assert.equal(/^base <[^`]*/m.exec(page)?.[0].match(/\w+/g), SERVER_ORDER)

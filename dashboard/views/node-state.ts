@@ -1,0 +1,19 @@
+// A node's state as a CSS class and as text.
+
+import { answers, type NodeView } from '../model/node-status.ts'
+import { ago } from './format.ts'
+
+export function toneOf(node: NodeView): string {
+  if (!answers(node)) return 'down'
+  if (node.status?.role === 'leader') return 'lead'
+  return node.status?.isReady === true ? 'up' : 'unready'
+}
+
+export function stateText(node: NodeView, at: number): string {
+  if (!answers(node)) {
+    const since = node.seenAt === null ? 'never seen' : `last seen ${ago(node.seenAt, at)}`
+    return `${node.error ?? 'not polled yet'}, ${since}`
+  }
+  const ready = node.status?.isReady === true ? '' : ', not ready'
+  return `${node.status?.role === 'stranger' ? 'learner' : node.status?.role}${ready}`
+}
