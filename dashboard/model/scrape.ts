@@ -1,33 +1,34 @@
-// The few families of a node's `/metrics` that the pages draw. Names are those of
+// Extracts from a node's `/metrics` the few families that the pages draw. They are declared in
 // server/telemetry/metrics/metric-catalog.ts.
 
+import { parseLabels, sampleParser } from '../../ops/health/exposition.ts'
 import { FAILURE_CODES } from '../../server/telemetry/metrics/families-requests.ts'
 
 /** Upper bound in seconds → observations at or below it. */
 export type Buckets = ReadonlyMap<number, number>
 
 export type Scrape = {
-  /** Client operations answered. */
+  /** Client operations completed. */
   readonly requests: number
   readonly latency: Buckets
   readonly sync: Buckets
-  /** Of the requests, those that the cluster failed. */
+  /** The requests that failed through a fault of the cluster. */
   readonly failed: number
-  /** Shard → key operations answered; empty where the nodes do not count them by shard. */
+  /** Shard → key operations; empty if the node does not count them by shard. */
   readonly shards: ReadonlyMap<number, number>
-  /** Null where the node keeps nothing on a disk. */
+  /** Null if the node stores its data in memory. */
   readonly disk: Disk | null
 }
 
 /** In bytes. */
 export type Disk = {
-  /** By the node's own log and store. */
+  /** The size of the node's log and store. */
   readonly used: number
   readonly free: number
   readonly size: number
 }
 
-const FAILED = new RegExp(`(?:^|,)code="(?:${FAILURE_CODES.join('|')})"`)
+const FAILED: ReadonlySet<string | undefined> = new Set(FAILURE_CODES)
 const REQUESTS = 'shardglass_requests_total'
 const LATENCY = 'shardglass_request_duration_seconds_bucket'
 const BY_SHARD = 'shardglass_shard_operations_total'
@@ -38,12 +39,8 @@ const DISK = {
   free: 'shardglass_disk_free_bytes',
   size: 'shardglass_disk_size_bytes',
 } as const
-const ON_DISK: ReadonlySet<string> = new Set(Object.values(DISK))
+const parseSamples = sampleParser([REQUESTS, LATENCY, SYNC, BY_SHARD, ...Object.values(DISK)])
 
-/** Health, status and metrics: asked for by machines, this one too. */
-const OTHER = /(?:^|,)op="other"/
-
-/** Reads Prometheus text, and OpenMetrics as well; lines that it does not know are passed over. */
 export function scrapeOf(text: string): Scrape {
   let requests = 0
   let failed = 0
@@ -51,18 +48,17 @@ export function scrapeOf(text: string): Scrape {
   const sync = new Map<number, number>()
   const shards = new Map<number, number>()
   const onDisk = new Map<string, number>()
-  for (const line of text.split('\n')) {
-    if (!line.startsWith('shardglass_')) continue
-    const match = /^(\w+)(?:\{([^}]*)\})? (\S+)/.exec(line)
-    const value = Number(match?.[3])
-    if (match === null || !Number.isFinite(value)) continue
-    const [, name = '', labels = ''] = match
-    if (name === REQUESTS && !OTHER.test(labels) && FAILED.test(labels)) failed += value
-    if (name === REQUESTS) requests += OTHER.test(labels) ? 0 : value
-    else if (name === LATENCY) addTo(latency, labels, value)
-    else if (name === SYNC) addTo(sync, labels, value)
-    else if (name === BY_SHARD) addToShard(shards, labels, value)
-    else if (ON_DISK.has(name)) onDisk.set(name, value)
+  for (const { name, labelText, value } of parseSamples(text)) {
+    const { op, code, le, shard } = parseLabels(labelText)
+    if (name === REQUESTS) {
+      // Health checks, status requests and scrapes are not client traffic.
+      if (op === 'other') continue
+      requests += value
+      if (FAILED.has(code)) failed += value
+    } else if (name === LATENCY) addTo(latency, le, value)
+    else if (name === SYNC) addTo(sync, le, value)
+    else if (name === BY_SHARD) addTo(shards, shard, value)
+    else onDisk.set(name, value)
   }
   return { requests, latency, sync, failed, shards, disk: diskOf(onDisk) }
 }
@@ -73,21 +69,16 @@ function diskOf(values: ReadonlyMap<string, number>): Disk | null {
   return { used: (values.get(DISK.log) ?? 0) + (values.get(DISK.store) ?? 0), free, size }
 }
 
-function addTo(buckets: Map<number, number>, labels: string, value: number): void {
-  const text = /(?:^|,)le="([^"]+)"/.exec(labels)?.[1]
-  if (text === undefined) return
-  const bound = text === '+Inf' ? Number.POSITIVE_INFINITY : Number(text)
-  buckets.set(bound, (buckets.get(bound) ?? 0) + value)
+/** Sums by a numeric label: a bucket's bound or a shard. */
+function addTo(sums: Map<number, number>, label: string | undefined, value: number): void {
+  const key = label === '+Inf' ? Number.POSITIVE_INFINITY : Number(label)
+  if (!Number.isNaN(key)) sums.set(key, (sums.get(key) ?? 0) + value)
 }
 
-function addToShard(shards: Map<number, number>, labels: string, value: number): void {
-  const text = /(?:^|,)shard="(\d+)"/.exec(labels)?.[1]
-  if (text === undefined) return
-  const shard = Number(text)
-  shards.set(shard, (shards.get(shard) ?? 0) + value)
-}
-
-/** Of what came in between, over all nodes; within a bucket as if spread evenly. */
+/**
+ * The quantile of the observations made between two scrapes, given as one pair per node.
+ * Interpolates linearly within a bucket.
+ */
 export function quantile(
   share: number,
   pairs: readonly (readonly [Buckets, Buckets])[],

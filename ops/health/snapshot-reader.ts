@@ -1,24 +1,23 @@
 // Parses scrapes into series, labelled with their target as in Prometheus. A series keeps its labels
 // object from scrape to scrape, which lets the evaluator cache what it derives from them.
 
+import { parseLabels, type Sample, sampleParser } from './exposition.ts'
 import type { Snapshot } from './promql/engine.ts'
 import type { Labels, Series } from './promql/series.ts'
 import type { Scraped } from './scrape.ts'
-
-const LABEL = /(\w+)="((?:[^"\\]|\\.)*)"/g
 
 /** By the text between the braces. */
 type LabelSets = Map<string, Labels>
 
 export class SnapshotReader {
   private readonly wanted: readonly string[]
-  private readonly sample: RegExp
+  private readonly parse: (text: string) => Iterable<Sample>
   private byTarget = new Map<string, LabelSets>()
 
   /** Other metrics are skipped. */
   constructor(wanted: Iterable<string>) {
     this.wanted = [...wanted]
-    this.sample = new RegExp(`^(${this.wanted.join('|')})(?:\\{(.*)\\})? (\\S+)$`, 'gm')
+    this.parse = sampleParser(this.wanted)
   }
 
   read(at: number, targets: readonly Scraped[]): Snapshot {
@@ -32,11 +31,9 @@ export class SnapshotReader {
       const key = Object.values(own).join()
       const known: LabelSets = before.get(key) ?? new Map()
       this.byTarget.set(key, known)
-      for (const match of target.text.matchAll(this.sample)) {
-        const text = match[2] ?? ''
-        const value = Number(match[3])
-        const labels = known.get(text) ?? addLabelSet(known, text, own)
-        if (!Number.isNaN(value)) metrics.get(match[1] ?? '')?.push({ labels, value })
+      for (const { name, labelText, value } of this.parse(target.text)) {
+        const labels = known.get(labelText) ?? addLabelSet(known, labelText, own)
+        metrics.get(name)?.push({ labels, value })
       }
     }
     return { at, metrics }
@@ -46,8 +43,7 @@ export class SnapshotReader {
 function addLabelSet(known: LabelSets, text: string, own: Labels): Labels {
   // A substring would keep the whole scrape in memory.
   const copy = Buffer.from(text).toString()
-  const pairs = [...copy.matchAll(LABEL)].map(match => match.slice(1))
-  const labels = Object.fromEntries([...pairs, ...Object.entries(own)])
+  const labels = { ...parseLabels(copy), ...own }
   known.set(copy, labels)
   return labels
 }
