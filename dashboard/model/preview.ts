@@ -53,7 +53,7 @@ export async function previewOf(given: Asked, parts: PreviewParts): Promise<Prev
   const wish = asked.op === 'balance' ? wishFor(planned, asked.pin) : asked
   const findings = await checks(wish, parts, moves.length)
   const membership = membershipFindings(wish, parts.view)
-  const told = membership?.warnings ?? plan.warnings.filter(text => !SIZE_OF_MOVE.test(text))
+  const told = membership?.warnings ?? withoutMovesSummary(planned)
   return {
     ...plan,
     wish,
@@ -105,8 +105,15 @@ function wishFor(plan: PlanView, isPinned: boolean): Wish {
   return { op: 'moves', moves: movesOfChange(plan), pin: isPinned || null }
 }
 
-/** The plan says so too; a preview shows it at greater length. */
-const SIZE_OF_MOVE = /^moves \d+ shards? \(/
+/** Older shardmasters send no `movesSummary`, and word that warning like this. */
+const RELEASED_SUMMARY = /^moves \d+ shards? \(/
+
+/** The preview lists the moves in a table, so the plan's summary of them would be redundant. */
+function withoutMovesSummary({ warnings, movesSummary }: PlanView): readonly string[] {
+  return warnings.filter(text =>
+    movesSummary === undefined ? !RELEASED_SUMMARY.test(text) : text !== movesSummary,
+  )
+}
 
 /** How long a page waits for the plan. */
 const PLAN_MS = 2_000

@@ -9,7 +9,6 @@ import { failure } from '../../server/client/connections.ts'
 import { errorOf, readProblem } from '../../server/client/problem.ts'
 import type { ShardmasterClient } from '../../server/client/shardmaster-client.ts'
 import { nodesOf, placesOf } from '../../server/shardmaster/config.ts'
-import { RETRY_HINT } from '../../server/shardmaster/recovery-guard.ts'
 import type { NodeView } from '../views/cluster-view.ts'
 import { nodeViews } from '../views/cluster-view.ts'
 import type { NodeStatus } from '../views/node-status.ts'
@@ -20,6 +19,7 @@ import {
   type RecoveryRefusal,
   type Survivor,
 } from './recovery-preview.ts'
+import { isTransient } from './transient.ts'
 
 export type ClusterAccess = { readonly shardmasters: ShardmasterClient; readonly token: string }
 
@@ -150,22 +150,27 @@ function pendingAt(status: NodeStatus | null): readonly number[] {
  * Sends the recovery request; null if it was granted. A group that has just failed counts as alive
  * for a few seconds, so that rejection is retried.
  */
-function post(
+async function post(
   token: string,
   { url, formation }: Survivor,
   query: string,
 ): Promise<RecoveryRefusal | null> {
   const path = `/v1/recover?formation=${encodeURIComponent(formation)}${query}`
   const isWrite = !query.startsWith('&dryRun')
-  const attempt = async (): Promise<RecoveryRefusal | null> => {
+  const attempt = async () => {
     const answer = await callNode(url, { method: 'POST', path, token, timeoutMs: REQUEST_MS })
     if (answer.type === 'failed') throw failure(answer, isWrite, url)
     if (answer.status === 200) return null
     const error = errorOf(readProblem(answer.status, answer.body), answer.status, isWrite)
     if (answer.status >= 500) throw error
-    return { type: 'refused', detail: error.detail }
+    return error
   }
-  return poll(attempt, refusal => !refusal?.detail.endsWith(RETRY_HINT), GROUP_SILENT_MS + 2_000)
+  const error = await poll(
+    attempt,
+    one => one === null || !isTransient(one),
+    GROUP_SILENT_MS + 2_000,
+  )
+  return error === null ? null : { type: 'refused', detail: error.detail }
 }
 
 /** Reads until `isDone` holds or `ms` have passed, and returns the last value either way. */

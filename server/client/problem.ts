@@ -57,7 +57,12 @@ export type Problem = {
   readonly version: number | null
   /** … and the key, where there were several. */
   readonly key: string | null
+  /** The server expects this rejection to pass within seconds. */
+  readonly isTransient: boolean
 }
+
+/** The error for a problem with `isTransient`. Not part of the package's exports. */
+export class TransientError extends ShardglassError {}
 
 const PREFIX = 'urn:shardglass:'
 
@@ -81,6 +86,7 @@ export function problemOf(status: number, value: unknown): Problem {
     leader: wholeNumber(fields.leader),
     version: wholeNumber(fields.version),
     key: firstText(fields.key),
+    isTransient: fields.isTransient === true,
   }
 }
 
@@ -88,7 +94,8 @@ export function problemOf(status: number, value: unknown): Problem {
 export function errorOf(problem: Problem, status: number, isWrite: boolean): ShardglassError {
   const isSilentFailure = problem.outcome === null && !isRejection(status)
   const outcome = problem.outcome ?? (isWrite && isSilentFailure ? 'unknown' : 'not_applied')
-  return new ShardglassError({ code: problem.code, detail: problem.detail, outcome, status })
+  const Kind = problem.isTransient ? TransientError : ShardglassError
+  return new Kind({ code: problem.code, detail: problem.detail, outcome, status })
 }
 
 /** Whether the status alone shows that a request was not run. Proxies send 408 and 499 when they stop waiting. */
