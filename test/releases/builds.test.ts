@@ -8,7 +8,8 @@ import * as assert from 'uvu/assert'
 import { RELEASES, releaseFile, releaseRoot } from '../support/releases/releases.ts'
 
 const test = suite('builds of earlier releases')
-const BYTES_MAX = 600_000
+const BYTES_MAX = 800_000
+const VERSIONS = { '5bd4582': '0.1.0', fa4d86b: '0.1.0', '78150234': '0.3.0' }
 const SERVERS = [
   'ops/start-shardmaster',
   'ops/start-shardkv',
@@ -21,7 +22,7 @@ for (const release of RELEASES) {
     const dist = join(releaseRoot(release), 'dist')
     const output = (program: string, flag: string): string =>
       execFileSync(process.execPath, [join(dist, `${program}.js`), flag], { encoding: 'utf8' })
-    assert.is(output('ops/shardctl', '--version').trim(), '0.1.0')
+    assert.is(output('ops/shardctl', '--version').split(/\s/)[0], VERSIONS[release])
     for (const program of SERVERS) assert.match(output(program, '--help'), '--listen', program)
   })
 

@@ -1,9 +1,6 @@
 // Directories that earlier releases wrote (see pack-data.ts) open whole, can be rolled back, and can be
 // upgraded.
 
-import { mkdtempSync, readFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { RULES } from '../../server/base/rules.ts'
@@ -11,15 +8,11 @@ import * as library from '../../server/client/clerk.ts'
 import { TOKEN, until } from '../support/cluster/cluster.ts'
 import { reachVersion } from '../support/cluster/cluster-version.ts'
 import { KeptCluster } from '../support/releases/kept-cluster.ts'
+import { recordedEvents, setClockOfChildren, unpackData } from '../support/releases/kept-data.ts'
 import { addToSums, type Facts, factsOf } from '../support/releases/kept-facts.ts'
-import { unpack } from '../support/releases/packed.ts'
-import {
-  CLUSTER_VERSION,
-  RELEASES,
-  releaseFile,
-  releaseRoot,
-} from '../support/releases/releases.ts'
+import { CLUSTER_VERSION, RELEASES, releaseRoot } from '../support/releases/releases.ts'
 import { featuresProgram } from './programs/features-program.ts'
+import { asked } from './programs/http-requests.ts'
 
 const test = suite('directories of earlier releases')
 const MORE = Array.from({ length: 40 }, (_, at) => `more/${at}`)
@@ -28,24 +21,19 @@ let kept: KeptCluster
 
 test.after(() => kept?.stop())
 
-/** Sessions expire by the wall clock, so the nodes run shortly after their data was written. */
-function setClockOfChildren(wallMs: number): void {
-  const shift = `const { now } = Date; Date.now = () => now() + ${wallMs - Date.now()}`
-  process.env.NODE_OPTIONS = `--import=data:text/javascript,${encodeURIComponent(shift)}`
-}
-
 for (const release of RELEASES) {
   const hasTransactions = CLUSTER_VERSION[release] >= 2
   let before: Facts & { readonly locked: readonly string[] }
   let keys: readonly string[]
+  let recordedBefore: readonly { id: string; at: number }[]
 
   test(`${release}: the cluster starts on its directories`, async () => {
     await kept?.stop()
-    const folder = mkdtempSync(join(tmpdir(), 'kept-'))
-    unpack(releaseFile(release, 'data'), folder)
-    before = JSON.parse(readFileSync(join(folder, 'facts.json'), 'utf8'))
+    const { folder, facts } = unpackData(release)
+    before = facts
+    recordedBefore = recordedEvents(folder)
     keys = before.keys.map(([key]) => key)
-    setClockOfChildren(before.configs[0].at + 600_000)
+    setClockOfChildren(before)
     kept = await KeptCluster.start(folder)
   })
 
@@ -78,6 +66,40 @@ for (const release of RELEASES) {
       assert.equal(hours, [24])
       const sums = await Promise.all(before.locked.map(key => clerk.add(key)))
       assert.match(sums.map(({ value }) => value).join(), /^(1,1,1|2,2,2)$/)
+    })
+  }
+
+  if (CLUSTER_VERSION[release] >= 3) {
+    test(`${release}: a created token keeps its role and prefix, and a revoked one stays revoked`, async () => {
+      const { url } = kept.cluster.node('kv1-0')
+      const status = async (token: string, key: string, method = 'GET') => {
+        const headers = { 'shardglass-timeout-ms': '60000' }
+        return (await asked({ url, token }, `/v1/kv/${key}`, { method, headers })).status
+      }
+      const { valid, revoked } = before.tokens
+      assert.is(await status(valid, 'plain/9'), 200)
+      assert.is(await status(valid, 'plain/9', 'DELETE'), 403)
+      assert.is(await status(valid, 'bytes'), 403)
+      assert.is(await status(revoked, 'plain/9'), 401)
+      const listed = await kept.cluster.shardmasters(60_000).tokens.list()
+      assert.ok(listed.find(({ name }) => name === 'revoked').revoked)
+    })
+
+    test(`${release}: the last backup is remembered`, async () => {
+      const site = { url: kept.cluster.shardmasterUrls[0], token: TOKEN }
+      const { body } = await asked(site, '/metrics')
+      assert.match(body.toString(), /^shardglass_backup_age_seconds\S* \d/m)
+    })
+
+    test(`${release}: the dashboard shows every event and the samples of its history`, async () => {
+      const { events, points } = await kept.page('/timeline.json?range=1h')
+      const shown = new Set(events.map(({ id }) => id))
+      assert.ok(recordedBefore.length > 10)
+      assert.equal(
+        recordedBefore.filter(({ id }) => !shown.has(id)),
+        [],
+      )
+      assert.ok(points.some(({ at }) => at < recordedBefore.at(-1).at))
     })
   }
 

@@ -30,12 +30,19 @@ const COPY_KINDS = [
   'write',
   'writes',
 ]
+const TTL_KINDS = [...COPY_KINDS, 'forget', 'lapse', 'task']
 const CASES = [
-  { release: '5bd4582', rules: RULES[0], expected: KINDS },
-  { release: 'fa4d86b', rules: RULES[2], expected: [...COPY_KINDS, 'forget', 'lapse', 'task'] },
+  { release: '5bd4582', rules: RULES[0], expected: KINDS, masters: MASTERS_KINDS },
+  { release: 'fa4d86b', rules: RULES[2], expected: TTL_KINDS, masters: MASTERS_KINDS },
+  {
+    release: '78150234',
+    rules: RULES[3],
+    expected: [...TTL_KINDS, 'cancel', 'configExcept', 'discardRestore', 'recovery', 'restore'],
+    masters: [...MASTERS_KINDS, 'backupMade', 'cancelled', 'tokens'].sort(),
+  },
 ] as const
 
-for (const { release, rules, expected } of CASES) {
+for (const { release, rules, expected, masters } of CASES) {
   test(`each slot leaves the same bytes and answers in ${release} and here`, async () => {
     const builds = [await releaseCore(release), today]
     const [kinds, mastersKinds] = [new Map<string, number>(), new Map<string, number>()]
@@ -56,7 +63,7 @@ for (const { release, rules, expected } of CASES) {
       [],
       'kinds of commands that never occurred',
     )
-    assert.equal([...mastersKinds.keys()].sort(), MASTERS_KINDS)
+    assert.equal([...mastersKinds.keys()].sort(), masters)
     if (process.env.SEEDS !== undefined) console.log(kinds, mastersKinds)
   })
 }
@@ -70,6 +77,7 @@ function run(
   const cluster = new TwinCluster({ ...given, random, shardCount: 8, partitioner })
   const commands = new DrawnCommands(cluster, random)
   const isLarge = seed % 5 === 1
+  if (given.rules.restores) commands.restore()
   for (let step = 0; step < STEPS; step++) {
     commands.next()
     if (isLarge && step === 100) commands.fillShard()

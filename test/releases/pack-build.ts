@@ -3,7 +3,7 @@
 // Run: node --import tsx test/releases/pack-build.ts COMMIT
 
 import { execFileSync } from 'node:child_process'
-import { mkdtempSync, readdirSync, rmSync, statSync, symlinkSync } from 'node:fs'
+import { existsSync, mkdtempSync, readdirSync, rmSync, statSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { build } from 'esbuild'
@@ -13,10 +13,12 @@ import { RELEASES, releaseFile } from '../support/releases/releases.ts'
 const ROOT = resolve(import.meta.dirname, '../..')
 /** Programs, threads, the client library and the bundler, below `dist/`. */
 const ENTRY_POINT =
-  /(\/start[^/]*|-thread|lmdb.writer|^ops\/(shardctl|reset|bundle)|client\/clerk)\.js$/
+  /(\/start[^/]*|-thread|lmdb.writer|^ops\/(shardctl|reset|deploy|(build\/)?bundle)|client\/clerk)\.js$/
 const BENCHMARK = /^ops\/(load|compare)\//
 /** What the programs read beside their code. */
 const BESIDE = ['package.json', 'ops/node.sh', 'ops/RUNBOOK.md', 'dashboard/assets']
+/** What `shardglass init` copies into a deployment's folder, in the releases that have it. */
+const FOR_INIT = ['ops/alerts.yml', 'ops/recording.yml', 'ops/alertmanager.yml', 'grafana']
 
 const release = RELEASES.find(commit => commit === process.argv[2])
 if (release === undefined) throw new Error(`name a release: ${RELEASES.join(' or ')}`)
@@ -29,7 +31,8 @@ try {
   symlinkSync(join(ROOT, 'node_modules'), join(folder, 'node_modules'))
   const compiler = join(ROOT, 'node_modules/.bin/tsc')
   execFileSync(compiler, ['-p', 'tsconfig.build.json'], { cwd: folder, stdio: 'inherit' })
-  pack(file, folder, [...BESIDE, ...(await loadedFiles(folder))])
+  const forInit = existsSync(join(folder, 'ops/deploy.ts')) ? FOR_INIT : []
+  pack(file, folder, [...BESIDE, ...forInit, ...(await loadedFiles(folder))])
   console.log(`${file}: ${statSync(file).size} bytes`)
 } finally {
   rmSync(folder, { recursive: true, force: true })

@@ -3,14 +3,16 @@
 // Run: node --import tsx test/releases/pack-data.ts COMMIT
 
 import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { promisify } from 'node:util'
 import type { Clerk } from '../../server/client/clerk.ts'
 import { shardOf } from '../../server/shardmaster/config.ts'
 import { TOKEN, until } from '../support/cluster/cluster.ts'
 import { reachVersion } from '../support/cluster/cluster-version.ts'
-import { runShardctl } from '../support/cluster/shardctl.ts'
+import { makeBackups } from '../support/releases/kept-backups.ts'
 import { KeptCluster } from '../support/releases/kept-cluster.ts'
 import { addToSums, factsOf, SUMS } from '../support/releases/kept-facts.ts'
 import { pack } from '../support/releases/packed.ts'
@@ -37,11 +39,13 @@ const SPECIAL = [
   'deleted',
   'hashes',
 ]
+const KEPT_TTLS = ['kept-ttl/counter', 'kept-ttl/value']
 
 const release = RELEASES.find(commit => commit === process.argv[2])
 if (release === undefined) throw new Error(`name a release: ${RELEASES.join(' or ')}`)
 const file = releaseFile(release, 'data')
 const hasTransactions = CLUSTER_VERSION[release] >= 2
+const hasVersion3 = CLUSTER_VERSION[release] >= 3
 const folder = mkdtempSync(join(tmpdir(), 'kept-'))
 const kept = await KeptCluster.start(folder, releaseRoot(release))
 try {
@@ -56,6 +60,8 @@ try {
     assert.equal(await addToSums(kept), 200)
     await changeMembership()
   }
+  const tokens = hasVersion3 ? await makeTokens() : undefined
+  if (hasVersion3) await keepTtls(clerk)
   const { shards } = await shardmasters.query()
   for (const [shard, gid] of shards.entries()) {
     if (shard % 3 === 0) await shardmasters.move(shard, 3 - gid, { reason: 'there' })
@@ -71,6 +77,7 @@ try {
   await Promise.all(PLAIN.slice(0, 8).map(key => clerk.put(key, 'small again')))
   cluster.restart('kv1-2')
   await cluster.ready(['kv1-2'])
+  const backups = hasVersion3 ? await makeBackups(cluster, releaseRoot(release)) : undefined
   await until('traces in the archive', () =>
     factsOf(kept, []).then(
       () => true,
@@ -78,16 +85,42 @@ try {
     ),
   )
   await new Promise(done => setTimeout(done, SPANS_MS))
-  const facts = await factsOf(kept, [...PLAIN, ...SPECIAL, ...SUMS, 'ttl/day'])
+  const facts = await factsOf(kept, [...PLAIN, ...SPECIAL, ...SUMS, ...KEPT_TTLS, 'ttl/day'])
   const locked = hasTransactions ? await leaveUnfinished(clerk) : []
   await clerk.close()
   await kept.end()
-  writeFileSync(join(folder, 'facts.json'), JSON.stringify({ ...facts, locked }))
+  writeFileSync(join(folder, 'facts.json'), JSON.stringify({ ...facts, locked, tokens, backups }))
   mkdirSync(join(folder, 'dashboard'), { recursive: true })
+  // Random bytes that do not compress, and that a node writes again.
+  for (const node of cluster.nodes) rmSync(join(node.folder, 'reserve'), { force: true })
   pack(file, folder, readdirSync(folder))
   console.log(`${file}: ${statSync(file).size} bytes, ${facts.keys.length} keys`)
 } finally {
   await kept.stop()
+}
+
+/** Runs the release's own shardctl, and returns its output. */
+async function shardctl(...args: string[]): Promise<string> {
+  const program = join(releaseRoot(release), 'dist/ops/shardctl.js')
+  const env = { ...process.env, ...kept.cluster.shardctlEnv, SHARDGLASS_TIMEOUT: '60' }
+  return (await promisify(execFile)(process.execPath, [program, ...args], { env })).stdout.trim()
+}
+
+/** The secrets of a token that stays valid, and of a revoked one. */
+async function makeTokens() {
+  const token = (line: string) => shardctl('token', ...line.split(' '))
+  const valid = await token('create valid --role reader --prefix plain/')
+  const revoked = await token('create revoked --role reader')
+  // Exit code 3: the archive or the dashboard has not saved the revocation yet.
+  await token('revoke revoked').catch(error => assert.equal(error.code, 3, error.message))
+  return { valid, revoked }
+}
+
+async function keepTtls(clerk: Clerk): Promise<void> {
+  const [counter, value] = KEPT_TTLS
+  await clerk.add(counter, 7, { ttlMs: 86_400_000 })
+  await clerk.put(value, 'first', { ttlMs: 86_400_000 })
+  await clerk.put(value, 'second', { keepTtl: true })
 }
 
 /** A replica is added and removed, and another loses its disk: the addresses end up as they were. */
@@ -98,8 +131,7 @@ async function changeMembership(): Promise<void> {
     ['add', '1', added.url],
     ['remove', '1/3'],
   ]) {
-    const { code, err } = await runShardctl(['members', ...change, '--wait'], cluster.shardctlEnv)
-    assert.equal(code, 0, err)
+    await shardctl('members', ...change, '--wait')
   }
   for (const { name, folder } of [added, cluster.node('kv1-1')]) {
     await cluster.kill(name)

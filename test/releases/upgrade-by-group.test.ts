@@ -33,11 +33,14 @@ for (const release of RELEASES) {
       if (CLUSTER_VERSION[release] >= 2) await featuresProgram(library, place)
       for (const key of KEYS) await viaGroup2.put(key, key)
       const early = await viaGroup2
-        .add('counter', 1, { ttlMs: 3_600_000, timeoutMs: 3_000 })
+        .add('counter', 1, {
+          ttlMs: 3_600_000,
+          timeoutMs: CLUSTER_VERSION[release] < 3 ? 3_000 : 60_000,
+        })
         .catch(error => error)
-      assert.instance(
-        early,
-        library.ShardglassError,
+      assert.is(
+        early instanceof library.ShardglassError,
+        CLUSTER_VERSION[release] < 3,
         'a feature of version 3 is refused until then',
       )
       await changeBuild(cluster, 'kv1-0')

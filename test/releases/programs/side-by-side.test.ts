@@ -1,5 +1,5 @@
-// What fa4d86b offered to programs is still there. That release and this one each run a small cluster
-// and get the same requests and commands: the old one's results are the expected ones.
+// What fa4d86b and later releases offered to programs is still there. Each of them and this one run a small
+// cluster and get the same requests and commands: the old ones' results are the expected ones.
 
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
@@ -10,17 +10,38 @@ import * as library from '../../../server/client/clerk.ts'
 import { TestCluster, TOKEN } from '../../support/cluster/cluster.ts'
 import { reachVersion } from '../../support/cluster/cluster-version.ts'
 import { prepare } from '../../support/prepare.ts'
-import { CLUSTER_VERSION, importRelease, releaseRoot } from '../../support/releases/releases.ts'
+import {
+  CLUSTER_VERSION,
+  importRelease,
+  RELEASES,
+  releaseRoot,
+} from '../../support/releases/releases.ts'
 import { differences, parsedOutput, type Strictness } from './differences.ts'
 import { featuresProgram } from './features-program.ts'
 import { asked } from './http-requests.ts'
 
-type Side = { readonly root: string; readonly version: number; cluster?: TestCluster }
+type Side = {
+  readonly name: string
+  readonly root: string
+  readonly version: number
+  cluster?: TestCluster
+}
 
-const test = suite('compatibility with fa4d86b')
-const old: Side = { root: releaseRoot('fa4d86b'), version: CLUSTER_VERSION.fa4d86b }
-const current: Side = { root: resolve(import.meta.dirname, '../../..'), version: RULES.length - 1 }
-const onBoth = <T>(work: (side: Side) => Promise<T>) => Promise.all([work(old), work(current)])
+const test = suite('compatibility with earlier releases')
+const olds: Side[] = RELEASES.slice(1).map(name => ({
+  name,
+  root: releaseRoot(name),
+  version: CLUSTER_VERSION[name],
+}))
+const current: Side = {
+  name: 'this release',
+  root: resolve(import.meta.dirname, '../../..'),
+  version: RULES.length - 1,
+}
+/** The current release's result comes first. */
+const onAll = <T>(work: (side: Side) => Promise<T>, sides = olds) =>
+  Promise.all([current, ...sides].map(work))
+const since = (version: number) => olds.filter(side => side.version >= version)
 
 const ORIGIN = 'https://app.example.org'
 const RETRIED = { 'idempotency-key': '8e03978e-40d5-43e8-bc93-6894a57f9324' }
@@ -94,8 +115,27 @@ const KEY_COMMANDS = [
   ['lock c/lock --ttl 1h -- sh -c exit$IFS$((6+(SHARDGLASS_LOCK_VERSION>0)))'],
 ]
 
+const REQUESTS_SINCE_3 = [
+  ['POST /v1/add/h3/n?ttl=1h', '4'],
+  ['PUT /v1/kv/h3/n?keepTtl=true', '5'],
+  ['GET /v1/kv/h3/n'],
+  ['POST /v1/atomic', { ops: [{ op: 'add', key: 'h3/n', amount: 2, ttl: 3600 }], results: true }],
+  ['GET /v1/keys?prefix=h3/&values=true'],
+]
+
+/** Each succeeds. FOLDER is the cluster's own. */
+const COMMANDS_SINCE_3 = [
+  'token create program --role reader --prefix p/ --ttl 90d',
+  'token list',
+  'token revoke program',
+  'backup FOLDER/one.backup',
+  'backup check FOLDER/one.backup',
+  'restore FOLDER/one.backup --prefix h3/ --yes',
+  'history',
+]
+
 prepare(test, async () => {
-  await onBoth(async side => {
+  await onAll(async side => {
     side.cluster = await TestCluster.start({
       ...{ root: side.root, shardmasters: 1, groups: [1, 1], joining: [] },
       ...{ shardmasterFlags: ['--shards', '8'], flags: ['--cors-origin', ORIGIN] },
@@ -108,16 +148,19 @@ prepare(test, async () => {
   })
 })
 
-test.after(() => onBoth(async ({ cluster }) => cluster?.stop()))
+test.after(() => onAll(async ({ cluster }) => cluster?.stop()))
 
 async function compare(
   what: string,
   strictness: Strictness,
   work: (side: Side) => Promise<unknown>,
+  sides = olds,
 ) {
-  const [before, after] = await onBoth(work)
-  const found = differences(before, after, strictness)
-  assert.equal(found.length, 0, `${what}\n${found.join('\n')}`)
+  const [after, ...befores] = await onAll(work, sides)
+  for (const [index, before] of befores.entries()) {
+    const found = differences(before, after, strictness)
+    assert.equal(found.length, 0, `${sides[index].name}: ${what}\n${found.join('\n')}`)
+  }
 }
 
 /** Names as members, so that `compare` allows more of them but not fewer. */
@@ -178,6 +221,8 @@ const flagsIn = (help: string) =>
 test('requests for keys get the same statuses, headers and bodies', async () => {
   for (const row of KEY_REQUESTS)
     await compare(row[0], 'values', side => request(side, 'kv1-0', ...row))
+  for (const row of REQUESTS_SINCE_3)
+    await compare(row[0], 'values', side => request(side, 'kv1-0', ...row), since(3))
 })
 
 test('shardctl gives the same exit codes and output for keys', async () => {
@@ -191,7 +236,30 @@ test('administrative commands succeed with the same JSON members, also from the 
       assert.equal(code, 0, line)
       return output
     })
-    assert.equal((await shardctl({ ...current, root: old.root }, line)).code, 0, line)
+    for (const { root } of olds)
+      assert.equal((await shardctl({ ...current, root }, line)).code, 0, line)
+  }
+})
+
+test('commands for tokens, backups and history keep their JSON members', async () => {
+  for (const line of COMMANDS_SINCE_3) {
+    const work = async (side: Side) => {
+      const { code, output } = await shardctl(
+        side,
+        `${line.replace('FOLDER', side.cluster.folder)} --json`,
+      )
+      assert.equal(code, 0, `${side.name}: ${line}: ${JSON.stringify(output)}`)
+      return output
+    }
+    await compare(line, 'types', work, since(3))
+  }
+})
+
+test('the backup job of an earlier release still works, and its file is valid', async () => {
+  for (const { name, root } of since(3)) {
+    const file = join(current.cluster.folder, `${name}.backup`)
+    assert.equal((await shardctl({ ...current, root }, `backup ${file}`)).code, 0, name)
+    assert.equal((await shardctl(current, `backup check ${file}`)).code, 0, name)
   }
 })
 
@@ -211,23 +279,23 @@ test('every route is still described, with its parameters and statuses', async (
   }
 })
 
-test('a program runs with either client library against either release', async () => {
-  const oldLibrary = await importRelease('fa4d86b')
-  assert.deepEqual(
-    Object.keys(oldLibrary).filter(name => !(name in library)),
-    [],
-  )
-  await onBoth(async ({ cluster }) => {
+test('a program runs with every client library against every release', async () => {
+  const oldLibraries = await Promise.all(olds.map(({ name }) => importRelease(name)))
+  for (const [name, exported] of oldLibraries.flatMap(Object.entries)) {
+    assert.equal(typeof Reflect.get(library, name), typeof exported, name)
+  }
+  await onAll(async ({ cluster }) => {
     const place = { shardmasters: cluster.shardmasterUrls, token: TOKEN }
-    for (const used of [oldLibrary, library]) await featuresProgram(used, place)
+    for (const used of [...oldLibraries, library]) await featuresProgram(used, place)
   })
 })
 
 test('every metric keeps its name, type and labels', async () => {
   for (const node of ['sm0', 'kv1-0']) {
-    const [before, after] = await onBoth(
+    const [after, ...befores] = await onAll(
       async side => (await request(side, node, 'GET /metrics')).body,
     )
+    const before = befores.flat()
     const families = before.filter(line => line.startsWith('# TYPE '))
     assert.ok(families.length > 50)
     assert.deepEqual(
@@ -238,7 +306,7 @@ test('every metric keeps its name, type and labels', async () => {
     const labelsOf = lines =>
       new Map(lines.map(line => [/^\w*(?=[{ ])/.exec(line)?.[0], line.match(/\w+(?==")/g) ?? []]))
     const now = labelsOf(after)
-    for (const [name, labels] of labelsOf(before)) {
+    for (const [name, labels] of befores.flatMap(lines => [...labelsOf(lines)])) {
       if (name && now.has(name))
         assert.deepEqual(
           labels.filter(label => !now.get(name).includes(label)),
@@ -263,27 +331,37 @@ test('every server keeps its flags and variables', async () => {
 })
 
 test('shardctl keeps every command and flag', async () => {
+  // The commands of the newest old release include those of its predecessors.
   const commands = ['']
+  const old = olds.at(-1)
   for (const command of commands) {
-    await compare(command, 'values', async side => {
-      const { out } = await run(side, 'ops/shardctl', `${command} --help`)
-      const listed = /^Commands:\n(.*?)(\n\n|$(?!\n))/ms.exec(out)?.[1] ?? ''
-      // Only commands with options or subcommands have more to show in their own help.
-      const deeper =
-        listed.match(/(?<=^ {2})([a-z]+(?= \[options)|(plan|trace|members|upgrade)\b)/gm) ?? []
-      if (side === old) commands.push(...deeper.map(name => `${command} ${name}`))
-      return named([
-        ...flagsIn(out),
-        ...((side === old ? listed : out).match(/(?<=^ {2})[a-z]+/gm) ?? []),
-      ])
-    })
+    await compare(
+      command,
+      'values',
+      async side => {
+        const { out } = await run(side, 'ops/shardctl', `${command} --help`)
+        const listed = /^Commands:\n(.*?)(\n\n|$(?!\n))/ms.exec(out)?.[1] ?? ''
+        // Only commands with options or subcommands have more to show in their own help.
+        const deeper =
+          listed.match(
+            /(?<=^ {2})([a-z]+(?= \[options)|(plan|trace|members|upgrade|token|leader)\b)/gm,
+          ) ?? []
+        if (side === old) commands.push(...deeper.map(name => `${command} ${name}`))
+        return named([
+          ...flagsIn(out),
+          ...((side === old ? listed : out).match(/(?<=^ {2})[a-z]+/gm) ?? []),
+        ])
+      },
+      [old],
+    )
   }
   assert.ok(commands.includes(' members add'), commands.join())
 })
 
-test('--version and the status tell this release from the old one', async () => {
+test('--version and the status tell this release from the old ones', async () => {
   const { version, commit } = (await request(current, 'kv1-0', 'GET /v1/status')).body
-  assert.notEqual(version, (await request(old, 'kv1-0', 'GET /v1/status')).body.version)
+  for (const old of olds)
+    assert.notEqual(version, (await request(old, 'kv1-0', 'GET /v1/status')).body.version)
   assert.match(commit, /^([\da-f]{7,}(-dirty)?|unknown)$/)
   for (const program of ['ops/shardctl', 'ops/start-shardkv']) {
     assert.ok((await run(current, program, '--version')).out.startsWith(`${version} (commit `))

@@ -1,7 +1,7 @@
 // A real cluster of real processes in a folder of its own on free ports: for tests that kill, pause
 // and restart nodes. Everything ends with `stop`, and with the test's own process at the latest.
 
-import { mkdtempSync, rmSync } from 'node:fs'
+import { existsSync, mkdtempSync, rmSync } from 'node:fs'
 import { setPriority, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { localCluster } from '../../../ops/local/defaults.ts'
@@ -206,8 +206,10 @@ export class TestCluster {
       ...['--listen', listen, '--data', join(this.folder, 'dashboard')],
       ...['--tokens-file', join(this.folder, 'tokens.json')],
       ...['--link-token-file', join(this.folder, 'admin.token')],
-      // Earlier releases have no such flag.
-      ...(root === ROOT ? ['--peer-token-file', join(this.folder, 'peer.token')] : []),
+      // The first two releases have neither this flag nor a recorder.
+      ...(existsSync(join(root, 'dist/dashboard/recorder'))
+        ? ['--peer-token-file', join(this.folder, 'peer.token')]
+        : []),
       ...['--shardmasters', this.shardmasterUrls.join(), ...flags],
     ]
     return this.serve(new Child('dashboard').run(built('dashboard/start.js', all, root)), listen)

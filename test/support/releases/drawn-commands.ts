@@ -1,8 +1,11 @@
 // What clients, operators and time do to a cluster, drawn by a seed: every kind of command comes to its
 // logs, with repeats, refusals and conditions, and shards of more keys and sessions than one step handles.
 
+import { ByteWriter } from '../../../server/base/bytes.ts'
 import type { RequestId } from '../../../server/replica/session.ts'
 import type { Condition, NumberedWrite, Write } from '../../../server/shardkv/kv/operation.ts'
+import { probe, writeEntry } from '../../../server/shardkv/restore/batch.ts'
+import { encodeCommand } from '../../../server/shardkv/wire/command.ts'
 import { type Config, shardOf } from '../../../server/shardmaster/config.ts'
 import type { Change } from '../../../server/shardmaster/operation.ts'
 import type { Random } from '../random.ts'
@@ -48,7 +51,8 @@ export class DrawnCommands {
   next(): void {
     const { random, cluster } = this
     const drawn = random.next()
-    if (drawn < 0.15 && cluster.rules.keysExpire) this.transaction()
+    if (cluster.rules.recovers && random.chance(0.08)) this.administer()
+    else if (drawn < 0.15 && cluster.rules.keysExpire) this.transaction()
     else if (drawn < 0.5) this.write()
     else if (drawn < 0.7) this.writes(random.between(1, BATCH_MOST))
     else if (drawn < 0.84) this.change()
@@ -89,20 +93,88 @@ export class DrawnCommands {
     }
   }
 
+  /** Into the empty cluster: a restore that is abandoned, and one that is finished. */
+  restore(): void {
+    const { cluster, random } = this
+    this.change(this.joinOf(1))
+    for (const step of ['abandon', 'finish']) {
+      const backup = { op: 'restore', backup: this.hash(), version: 500 }
+      this.change({ ...backup, step: 'begin' })
+      this.settleGroups()
+      const entries = new ByteWriter()
+      for (let left = BATCH_MOST; left > 0; left--) {
+        const value = random.chance(0.1) ? null : Buffer.from(`${left}`)
+        writeEntry(entries, { key: this.key(), value, ttlMs: random.pick([0, 500, HOUR_MS]) })
+      }
+      const batch = { ...probe(cluster.config.num), upTo: 1, elapsedMs: 1_000 }
+      cluster.groups.get(1).ask({ type: 'restore', gid: 1, ...batch, entries: entries.done() })
+      cluster.settle()
+      this.change({ ...backup, step })
+      this.settleGroups()
+    }
+  }
+
+  private settleGroups(): void {
+    for (let left = 6; left > 0; left--) this.cluster.pass(500)
+  }
+
+  /** The operator's commands of cluster version 3. */
+  private administer(): void {
+    const { random, cluster } = this
+    const { masters, groups, config } = cluster
+    const gid = random.pick([...groups.keys()])
+    const entry = { name: `token-${random.between(0, 5)}`, role: 'writer', hash: this.hash() }
+    const tokens = action => masters.ask({ type: 'tokens', action })
+    const log = command => groups.get(gid).log(encodeCommand(command))
+    const revoke = { op: 'revoke', fileAdmins: [], force: true, actor: 'operator' }
+    random.pick([
+      () => tokens({ op: 'create', entry, actor: 'operator' }),
+      () => tokens({ ...revoke, entries: [entry] }),
+      () => tokens({ op: 'merge', entries: [entry] }),
+      () => masters.ask({ type: 'backupMade', alertAfterMs: random.between(0, 9) * HOUR_MS }),
+      () => log({ type: 'recovery', step: { type: 'raise', epoch: random.between(1, 1e9) } }),
+      () => this.change({ op: 'abandon', gid }),
+      () => this.change({ op: 'reopen', shards: [...config.shards.keys()] }),
+      () => {
+        this.change({ op: 'move', shard: random.between(0, config.shards.length - 1), gid })
+        this.change({ op: 'cancel', gid: 0, shards: [], force: false })
+      },
+    ])()
+    cluster.settle()
+  }
+
+  /** From a small set, so that some recur. */
+  private hash(): string {
+    return String(this.random.between(0, 30)).padStart(64, '0')
+  }
+
   private write(): void {
     const client = this.random.pick(this.clients)
     const number = this.numberOf(client)
-    this.ask(this.key(), this.drawWrite(), { client: client.name, number, acked: client.acked })
+    this.ask(this.key(), this.drawWrite(), {
+      client: client.name,
+      number,
+      acked: client.acked,
+      ...this.label(),
+    })
+  }
+
+  private label(): { label?: string } {
+    const { random, cluster } = this
+    if (!cluster.rules.labelsSessions || random.chance(0.9)) return {}
+    return { label: random.pick(['#one', '#other']) }
   }
 
   private transaction(): void {
     const client = this.random.pick(this.clients)
     const session = { client: client.name, number: this.numberOf(client), acked: client.acked }
     const keys = new Set(Array.from({ length: this.random.between(1, 4) }, () => this.key()))
-    const items = [...keys].map(key => {
+    const items = [...keys].map((key, resultIndex) => {
       const write = this.drawWrite()
       const isCheck = write.op === 'puthash' || write.op === 'touch'
-      return { key, condition: this.condition(), write: isCheck ? null : write }
+      const hasResult = !isCheck && this.cluster.rules.extendsWrites && this.random.chance(0.5)
+      const item = { key, condition: this.condition(), write: isCheck ? null : write }
+      return hasResult ? { ...item, resultIndex } : item
     })
     // All but the coordinator refuse it.
     for (const group of this.cluster.groups.values()) group.ask({ type: 'atomic', session, items })
@@ -150,7 +222,12 @@ export class DrawnCommands {
         Buffer.from(`${random.between(0, 20) - 10}`),
         random.between(1, 9_000),
       ]
+      const extended = [
+        { op: 'add', value, ttlMs },
+        { op: 'put', value, keepTtl: true },
+      ]
       return random.pick<Write>([
+        ...(this.cluster.rules.extendsWrites ? extended : []),
         { op: 'add', value },
         { op: 'put', value, ttlMs },
         { op: 'touch', ttlMs },

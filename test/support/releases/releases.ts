@@ -3,19 +3,28 @@
 
 import { execFileSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync } from 'node:fs'
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  realpathSync,
+  renameSync,
+  rmSync,
+} from 'node:fs'
 import { join, resolve } from 'node:path'
 import { unpack } from './packed.ts'
 
 /** By commit, oldest first. */
-export const RELEASES = ['5bd4582', 'fa4d86b'] as const
+export const RELEASES = ['5bd4582', 'fa4d86b', '78150234'] as const
 export type Release = (typeof RELEASES)[number]
 
 /** The highest cluster version that each release supports. */
-export const CLUSTER_VERSION: Record<Release, number> = { '5bd4582': 0, fa4d86b: 2 }
+export const CLUSTER_VERSION: Record<Release, number> = { '5bd4582': 0, fa4d86b: 2, '78150234': 3 }
 
 const ROOT = resolve(import.meta.dirname, '../../..')
 const CACHE = join(ROOT, 'node_modules/.cache/releases')
+const BUNDLERS = ['ops/build/bundle.js', 'ops/bundle.js']
 
 /** The packed build of a release, or the data directories that it wrote. */
 export function releaseFile(release: Release, content: 'build' | 'data'): string {
@@ -32,7 +41,7 @@ export function releaseRoot(release: Release): string {
   const next = mkdtempSync(join(CACHE, 'next-'))
   try {
     unpack(file, next)
-    bundle(join(next, 'dist'))
+    bundle(realpathSync(join(next, 'dist'))) // the bundler compares it with resolved paths
     renameSync(next, folder)
   } catch (error) {
     rmSync(next, { recursive: true, force: true })
@@ -48,6 +57,6 @@ export function importRelease(release: Release, path = 'server/client/clerk.js')
 
 /** The last step of the release's own build. It copies packages in, so its result is not stored. */
 function bundle(dist: string): void {
-  const bundler = join(dist, 'ops/bundle.js')
-  if (existsSync(bundler)) execFileSync(process.execPath, [bundler, dist])
+  const bundler = BUNDLERS.map(path => join(dist, path)).find(path => existsSync(path))
+  if (bundler !== undefined) execFileSync(process.execPath, [bundler, dist])
 }

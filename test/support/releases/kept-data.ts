@@ -1,0 +1,30 @@
+// What an earlier release wrote (test/releases/pack-data.ts), unpacked for a test.
+
+import { existsSync, mkdtempSync, readdirSync, readFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import type { Facts } from './kept-facts.ts'
+import { unpack } from './packed.ts'
+import { type Release, releaseFile } from './releases.ts'
+
+/** The caller removes the folder. */
+export function unpackData(release: Release) {
+  const folder = mkdtempSync(join(tmpdir(), 'kept-'))
+  unpack(releaseFile(release, 'data'), folder)
+  return { folder, facts: JSON.parse(readFileSync(join(folder, 'facts.json'), 'utf8')) }
+}
+
+/** Sessions, TTLs and history expire by the wall clock, so processes run shortly after the data was written. */
+export function setClockOfChildren({ configs }: Facts): void {
+  const shift = `const { now } = Date; Date.now = () => now() + ${configs[0].at + 600_000 - Date.now()}`
+  process.env.NODE_OPTIONS = `--import=data:text/javascript,${encodeURIComponent(shift)}`
+}
+
+/** The lines of the dashboard's event files. */
+export function recordedEvents(folder: string) {
+  const history = join(folder, 'dashboard/history')
+  return (existsSync(history) ? readdirSync(history) : [])
+    .filter(name => name.startsWith('events-'))
+    .flatMap(name => readFileSync(join(history, name), 'utf8').trim().split('\n'))
+    .map(line => JSON.parse(line))
+}
