@@ -82,7 +82,7 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'request-passed-to-old-addresses',
-    file: 'server/http/gateway/gateway.ts',
+    file: 'server/http/gateway/round.ts',
     find: 'moved ?? next.servers',
     replace: 'next.servers',
     by: { file: 'test/server/http/gateway/gateway.test.ts', test: 'where it has moved to since' },

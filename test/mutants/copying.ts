@@ -126,9 +126,9 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'copy-direct-requests-refused',
-    file: 'server/http/gateway/gateway.ts',
-    find: "!this.isDirect || (decision.type === 'group' && decision.isComing)",
-    replace: '!this.isDirect',
+    file: 'server/http/gateway/forwarder.ts',
+    find: "!pending.isDirect || (decision.type === 'group' && decision.isComing)",
+    replace: '!pending.isDirect',
     by: {
       file: 'test/server/http/gateway/gateway.test.ts',
       test: 'a direct request for a shard on its way here',

@@ -8,8 +8,8 @@ const FRAMES = 'test/server/network/call-frame.test.ts'
 export const FORWARDING_MUTANTS: readonly Mutant[] = [
   {
     name: 'direct-request-redirected',
-    file: 'server/http/gateway/gateway.ts',
-    find: 'const redirect = this.isDirect ? null : ',
+    file: 'server/http/gateway/forwarder.ts',
+    find: 'const redirect = pending.isDirect ? null : ',
     replace: 'const redirect = ',
     by: { file: 'test/server/http/gateway/gateway.test.ts', test: 'a redirect that leads nowhere' },
   },

@@ -22,8 +22,8 @@ export const OUTCOME_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'own-copy-not-counted',
-    file: 'server/http/gateway/gateway.ts',
-    find: 'this.ownCopies > 0',
+    file: 'server/http/gateway/pending-request.ts',
+    find: 'this.localCopies > 0',
     replace: 'false',
     by: { file: 'test/server/http/gateway/gateway.test.ts', test: 'the own replica took' },
   },

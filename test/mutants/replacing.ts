@@ -22,7 +22,7 @@ export const REPLACING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'other-groups-keys-wait-too',
-    file: 'server/http/gateway/gateway.ts',
+    file: 'server/http/gateway/forwarder.ts',
     find: "decision.type === 'group' ? null : ",
     replace: '',
     by: { file: SUCCESSION, test: 'a key of another group' },

@@ -1,34 +1,36 @@
-// What a reply asks of the gateway (gateway.ts), whatever kind of node has given it.
+// What the gateway should do after a reply. Each kind of node maps its replies to these decisions:
+// `routes/kv-replies.ts` for shardkv, and `routes/shardmaster-routes.ts`.
 
 export type RetryDecision =
+  /** The request's result, which also settles all earlier attempts. */
   | { readonly type: 'final' }
-  /** Of many requests some have their answer, and the others must go their own ways. */
+  /** The operations of a sub-batch got different replies. The caller retries them separately. */
   | { readonly type: 'partly' }
-  /** Not worth a retry, but unlike `final` it says nothing about earlier attempts. */
+  /** Not worth retrying. Unlike `final`, it leaves the effect of earlier attempts open. */
   | { readonly type: 'rejected' }
-  /** Definite; another replica of the same group leads. */
+  /** No effect: another replica of the same group leads (null: unknown which). */
   | { readonly type: 'leader'; readonly leader: number | null }
-  /** Definite; another group serves it, in this configuration. */
+  /** No effect: another group serves the shard, according to configuration `config`. */
   | {
       readonly type: 'group'
       readonly config: number
       readonly gid: number
       readonly servers: readonly string[]
-      /**
-       * It serves for the own group, which is to: also who asks this group alone is served there.
-       */
+      /** The shard is being copied to the replying group, and `gid` serves it until then. */
       readonly isComing: boolean
-      /** Worth asking if that group is silent: the shard's move to it may not have finished. */
+      /** The shard's previous owner, which may still serve it if `gid` does not respond. */
       readonly source?: { readonly gid: number; readonly servers: readonly string[] } | undefined
     }
-  /** Definite; no group serves it in this configuration. Final unless the configuration is new. */
+  /** No effect: the shard has no owner in `config`. Final once a retry finds the same `config`. */
   | { readonly type: 'nowhere'; readonly config: number }
+  /** Retry after a backoff. If `isDefinite` is false, the attempt may have taken effect. */
   | { readonly type: 'again'; readonly isDefinite: boolean }
 
 export const FINAL: RetryDecision = { type: 'final' }
 export const AGAIN: RetryDecision = { type: 'again', isDefinite: true }
 export const MAY_HAVE_RUN: RetryDecision = { type: 'again', isDefinite: false }
 
+/** Whether the reply ends the request. */
 export function isTerminal({ type }: RetryDecision): boolean {
   return type === 'final' || type === 'partly' || type === 'rejected'
 }

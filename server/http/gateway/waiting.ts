@@ -1,12 +1,20 @@
-// While the gateway waits for another replica of its own group, it asks its own replica now and
-// then: silence may mean a leader that has lost its followers. All checks of a gateway share one
-// timer.
+// The gateway's two waits: the backoff between rounds, and the polling of the local replica while
+// another replica of the group is being called.
 
 import type { DeadlineList, Timed } from '../../client/deadline-list.ts'
-import { LOCAL_CHECK_MS } from '../gate/bounds.ts'
+import { BACKOFF_MS_MAX, BACKOFF_MS_MIN, LOCAL_CHECK_MS } from '../gate/bounds.ts'
 
-/** Calls `check` every OWN_CHECK_MS until it is stopped. */
-export class OwnCheck implements Timed {
+/** Exponential backoff with jitter: between half of the current ceiling and all of it. */
+export function backoffMs(retries: number, random: () => number): number {
+  const ceiling = Math.min(BACKOFF_MS_MAX, BACKOFF_MS_MIN * 2 ** Math.min(retries, 10))
+  return ceiling / 2 + (random() * ceiling) / 2
+}
+
+/**
+ * Calls `check` every LOCAL_CHECK_MS until it is stopped. A leader that does not respond may have
+ * been replaced, and the local replica would learn that before the call times out.
+ */
+export class LocalCheck implements Timed {
   before: Timed | null = null
   after: Timed | null = null
   isTimed = false

@@ -21,7 +21,8 @@ import {
   type RejectionDetails,
   rejectionProblem,
 } from '../gate/problem.ts'
-import { createForwarder, type Gateway, type GatewayOptions } from '../gateway/gateway.ts'
+import type { GatewayOptions } from '../gateway/context.ts'
+import { createForwarder, type Gateway } from '../gateway/gateway.ts'
 import { AGAIN, FINAL, MAY_HAVE_RUN, type RetryDecision } from '../gateway/retry-decision.ts'
 import type { Traffic } from '../traffic.ts'
 
@@ -66,7 +67,9 @@ export type KeyLocation = {
   readonly servers: readonly string[]
   /** `config`, `shard` and `group` as response headers. */
   readonly headers: readonly string[]
-  /** The fixed headers of a response without a value (`withoutValue`) and with one (`withValue`). */
+  /**
+   * The fixed headers of a response without a value (`withoutValue`) and with one (`withValue`).
+   */
   readonly withoutValue: HeaderBlock
   readonly withValue: HeaderBlock
 }

@@ -42,7 +42,8 @@ import {
   type RejectionDetails,
   rejectionProblem,
 } from '../gate/problem.ts'
-import { createForwarder, type Gateway, type GatewayOptions } from '../gateway/gateway.ts'
+import type { GatewayOptions } from '../gateway/context.ts'
+import { createForwarder, type Gateway } from '../gateway/gateway.ts'
 import { AGAIN, FINAL, MAY_HAVE_RUN, type RetryDecision } from '../gateway/retry-decision.ts'
 import { KEYLESS } from '../request-trace.ts'
 import { jsonResponse, type Route } from '../route.ts'

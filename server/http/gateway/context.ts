@@ -1,0 +1,69 @@
+// The gateway's options and callbacks, and the context that all its requests share.
+
+import type { Backend, PeerCaller } from '../../base/backend.ts'
+import type { DeadlineList } from '../../client/deadline-list.ts'
+import type { Attempt } from '../request-trace.ts'
+import type { GroupHints } from './group-hints.ts'
+import type { Groups } from './group-search.ts'
+import type { RetryDecision } from './retry-decision.ts'
+
+/** The parts that differ between shardkv nodes and shardmasters. */
+export type GatewayRules<Request, Reply> = {
+  decide(reply: Reply): RetryDecision
+  /** Whether the request can change state, so that a lost attempt may have taken effect. */
+  mayChange(request: Request): boolean
+  /** The reply's name in a trace. Default: its type. */
+  outcomeOf?(reply: Reply): string
+}
+
+/** The cluster as this node knows it: the inputs for choosing a target. */
+export type Topology = {
+  readonly self: { readonly gid: number; readonly replica: number }
+  /** The replica ids of the local group, including `self`. */
+  readonly replicas: () => readonly number[]
+  /** All groups that may hold shards. */
+  readonly groups?: () => Groups
+  /** Returns a group's addresses if they changed after the given configuration, otherwise null. */
+  readonly movedSince?: (config: number, gid: number) => readonly string[] | null
+}
+
+export type GatewayOptions<Request, Reply> = Topology & {
+  /** The local replica. */
+  readonly backend: Backend<Request, Reply>
+  readonly peers: PeerCaller<Request, Reply>
+  readonly deadlines: DeadlineList
+  readonly onFault: (error: unknown) => void
+  readonly nowMs?: () => number
+  readonly random?: () => number
+}
+
+export type Context<Request, Reply> = Required<GatewayOptions<Request, Reply>> & {
+  readonly rules: GatewayRules<Request, Reply>
+  readonly hints: GroupHints
+  /** The one timer of all `LocalCheck`s. */
+  readonly localChecks: DeadlineList
+}
+
+export type ExecuteOptions = {
+  /** Relative to now. */
+  readonly deadlineMs: number
+  /** Return the local replica's rejection instead of forwarding the request. */
+  readonly isDirect: boolean
+  /** The caller made an earlier attempt that may have taken effect. */
+  readonly mayHaveRun?: boolean
+}
+
+/**
+ * Called exactly once for each request.
+ * - `reply`: the terminal reply or, at the deadline, the last rejection. Null after a fault, or if
+ *   an attempt was in flight at the deadline.
+ * - `isDefinite`: false if a write may have taken effect, or still may.
+ * - `attempts`: the first attempts and the last, except a terminal reply of the local replica.
+ * - `tries`: the number of all attempts.
+ */
+export type OnOutcome<Reply> = (
+  reply: Reply | null,
+  isDefinite: boolean,
+  attempts: readonly Attempt[],
+  tries: number,
+) => void

@@ -1,0 +1,173 @@
+// Drives the attempts of every request: submits it to the local replica, calls the targets that
+// round.ts chooses, and retries until a terminal reply. gateway.ts has the overview.
+
+import type { Unreachable } from '../../base/backend.ts'
+import { ATTEMPT_TIMEOUT_MS } from '../gate/bounds.ts'
+import type { Context, ExecuteOptions, OnOutcome } from './context.ts'
+import { isUnreachable, PendingRequest } from './pending-request.ts'
+import { isTerminal, type RetryDecision } from './retry-decision.ts'
+import { Round, type Visit } from './round.ts'
+import { backoffMs, LocalCheck } from './waiting.ts'
+
+/** Stands in for the reply to a call that was abandoned, and that may still take effect. */
+const ABANDONED: Unreachable = { type: 'unreachable', isDefinite: false }
+
+export class Forwarder<Request, Reply extends { readonly type: string }> {
+  private readonly context: Context<Request, Reply>
+
+  constructor(context: Context<Request, Reply>) {
+    this.context = context
+  }
+
+  start(request: Request, options: ExecuteOptions, onOutcome: OnOutcome<Reply>): void {
+    const { backend, deadlines } = this.context
+    const pending = new PendingRequest(this.context, request, options, onOutcome)
+    deadlines.add(pending)
+    pending.beginAttempt()
+    // A redirect that the local replica already knows saves waiting for its next step.
+    const redirect = pending.isDirect ? null : (backend.redirect?.(request) ?? null)
+    if (redirect === null) this.submitLocally(pending)
+    else this.onLocalReply(pending, redirect)
+  }
+
+  private submitLocally(pending: PendingRequest<Request, Reply>): void {
+    this.context.backend.submit(pending.request, reply => this.onLocalReply(pending, reply))
+  }
+
+  private onLocalReply(pending: PendingRequest<Request, Reply>, reply: Reply): void {
+    if (pending.isFinished) return
+    const decision = this.context.rules.decide(reply)
+    if (isTerminal(decision)) return pending.finish(reply)
+    try {
+      this.startRound(pending, reply, decision)
+    } catch (error) {
+      pending.fail(error)
+    }
+  }
+
+  /** Follows the local replica's rejection. */
+  private startRound(
+    pending: PendingRequest<Request, Reply>,
+    rejection: Reply,
+    decision: RetryDecision,
+  ): void {
+    const { self, backend } = this.context
+    pending.endAttempt(self.gid, self.replica, rejection)
+    pending.onRejection(rejection, decision)
+    // During a leadership transfer, this group's requests wait until the new leader is known.
+    const nextLeader = decision.type === 'group' ? null : backend.nextLeader
+    if (nextLeader) return void nextLeader.then(() => this.retry(pending))
+    // A direct client that came to the shard's new owner chose correctly, so forward for it.
+    const mayForward = !pending.isDirect || (decision.type === 'group' && decision.isComing)
+    if (!mayForward) return pending.finish(rejection)
+    pending.round = new Round(this.context, pending.round)
+    this.follow(pending, pending.round, rejection, decision)
+  }
+
+  /** Moves on to the group that a rejection leads to. */
+  private follow(
+    pending: PendingRequest<Request, Reply>,
+    round: Round,
+    rejection: Reply,
+    decision: RetryDecision,
+  ): void {
+    const next = round.nextVisit(decision)
+    if (next === 'giveUp') pending.finish(rejection)
+    else if (next === 'backOff') this.backOff(pending)
+    else this.callNext(pending, round, next)
+  }
+
+  private callNext(pending: PendingRequest<Request, Reply>, round: Round, visit: Visit): void {
+    const { peers, nowMs, localChecks } = this.context
+    const { gid, servers } = visit
+    const replica = round.nextReplica(visit)
+    if (replica === undefined) return this.backOff(pending)
+    const url = servers?.[replica]
+    const target = url === undefined ? { gid, replica } : { url }
+    const now = nowMs()
+    pending.beginAttempt(now)
+    const timeoutMs = Math.max(1, Math.min(pending.deadlineAt - now, ATTEMPT_TIMEOUT_MS))
+    const call = peers.call(target, pending.request, timeoutMs)
+    // The peer's reply and `checkLocally` race to end the call.
+    let isEnded = false
+    const end = (reply: Reply | Unreachable): void => {
+      if (isEnded) return
+      isEnded = true
+      check?.stop()
+      try {
+        this.onPeerReply(pending, round, visit, replica, reply)
+      } catch (error) {
+        pending.fail(error)
+      }
+    }
+    const check =
+      servers === null
+        ? new LocalCheck(localChecks, () => this.checkLocally(pending, replica, end))
+        : null
+    call.then(end, error => {
+      check?.stop()
+      if (!isEnded) pending.fail(error)
+    })
+  }
+
+  private onPeerReply(
+    pending: PendingRequest<Request, Reply>,
+    round: Round,
+    visit: Visit,
+    replica: number,
+    reply: Reply | Unreachable,
+  ): void {
+    const { hints, rules } = this.context
+    pending.endAttempt(visit.gid, replica, reply)
+    if (isUnreachable(reply)) {
+      hints.onUnreachable(visit.gid, replica)
+      if (!reply.isDefinite) pending.onAttemptLost()
+      if (!pending.isFinished) this.callNext(pending, round, visit)
+      return
+    }
+    const decision = rules.decide(reply)
+    hints.onReply(visit.gid, decision)
+    if (pending.isFinished) return
+    if (decision.type !== 'leader') hints.setLeader(visit.gid, replica)
+    if (isTerminal(decision)) return pending.finish(reply)
+    pending.onRejection(reply, decision)
+    if (decision.type !== 'leader') this.follow(pending, round, reply, decision)
+    else if (round.preferLeader(visit, decision.leader)) this.callNext(pending, round, visit)
+    else this.backOff(pending)
+  }
+
+  /**
+   * Submits a copy of the request locally while the call to replica `called` is in flight. Ends
+   * that call if the local replica has the result, or knows a different leader.
+   */
+  private checkLocally(
+    pending: PendingRequest<Request, Reply>,
+    called: number,
+    end: (reply: Reply | Unreachable) => void,
+  ): void {
+    if (pending.isFinished) return end(ABANDONED)
+    pending.beginLocalCopy()
+    this.context.backend.submit(pending.request, reply => {
+      const decision = this.context.rules.decide(reply)
+      pending.endLocalCopy(decision)
+      if (decision.type === 'final') end(reply)
+      const namesLeader = decision.type === 'leader' && decision.leader !== null
+      if (namesLeader && decision.leader !== called) end(ABANDONED)
+    })
+  }
+
+  private backOff(pending: PendingRequest<Request, Reply>): void {
+    setTimeout(() => this.retry(pending), backoffMs(pending.retries, this.context.random))
+  }
+
+  private retry(pending: PendingRequest<Request, Reply>): void {
+    if (pending.isFinished) return
+    pending.retries += 1
+    pending.beginAttempt(this.context.nowMs())
+    try {
+      this.submitLocally(pending)
+    } catch (error) {
+      pending.fail(error)
+    }
+  }
+}

@@ -1,0 +1,128 @@
+// The state of one request in the gateway: its deadline, its attempts, and whether it may have
+// taken effect. Once an attempt may have had an effect, no later rejection can rule that out. Only
+// a final reply makes the outcome definite again.
+
+import type { Unreachable } from '../../base/backend.ts'
+import type { Timed } from '../../client/deadline-list.ts'
+import type { Attempt } from '../request-trace.ts'
+import type { Context, ExecuteOptions, OnOutcome } from './context.ts'
+import { mayHaveEffect, type RetryDecision } from './retry-decision.ts'
+import type { Round } from './round.ts'
+
+/** Shared by all requests that the local replica serves, which then allocate no list. */
+const NO_ATTEMPTS: readonly Attempt[] = []
+/** The first attempts show what went wrong, and the last one shows for how long. */
+const ATTEMPTS_RECORDED_MAX = 32
+
+export class PendingRequest<Request, Reply extends { readonly type: string }> implements Timed {
+  // The links of the deadline list.
+  before: Timed | null = null
+  after: Timed | null = null
+  isTimed = false
+  readonly deadlineAt: number
+
+  readonly request: Request
+  readonly isDirect: boolean
+  /** The outcome has been reported. */
+  isFinished = false
+  /** The latest round of forwarding; null until the first. */
+  round: Round | null = null
+  /** How often the request has started again at the local replica. */
+  retries = 0
+
+  private readonly context: Context<Request, Reply>
+  private readonly onOutcome: OnOutcome<Reply>
+  private isInFlight = true
+  /** An attempt has ended without showing whether it had an effect. */
+  private mayHaveRun: boolean
+  /** Copies in flight at the local replica during a call to another. Any of them may yet run. */
+  private localCopies = 0
+  private lastRejection: Reply | null = null
+
+  // For the trace.
+  private readonly startedAt: number
+  private attemptStartedAt: number
+  private attempts: Attempt[] | null = null
+  private tries = 0
+
+  constructor(
+    context: Context<Request, Reply>,
+    request: Request,
+    options: ExecuteOptions,
+    onOutcome: OnOutcome<Reply>,
+  ) {
+    this.context = context
+    this.request = request
+    this.isDirect = options.isDirect
+    this.mayHaveRun = options.mayHaveRun === true
+    this.startedAt = context.nowMs()
+    this.attemptStartedAt = this.startedAt
+    this.deadlineAt = this.startedAt + options.deadlineMs
+    this.onOutcome = onOutcome
+  }
+
+  /** The first attempt omits `nowMs`, which saves reading the clock again. */
+  beginAttempt(nowMs = this.startedAt): void {
+    this.attemptStartedAt = nowMs
+    this.isInFlight = true
+    this.tries += 1
+  }
+
+  /** Ends the attempt in flight, and records it for the trace. */
+  endAttempt(gid: number, replica: number, reply: Reply | Unreachable): void {
+    if (this.isFinished) return
+    this.isInFlight = false
+    const { rules, nowMs } = this.context
+    const outcome = isUnreachable(reply) ? reply.type : (rules.outcomeOf?.(reply) ?? reply.type)
+    const afterMs = this.attemptStartedAt - this.startedAt
+    const tookMs = nowMs() - this.attemptStartedAt
+    this.attempts ??= []
+    const at = Math.min(this.attempts.length, ATTEMPTS_RECORDED_MAX - 1)
+    this.attempts[at] = { gid, replica, afterMs, tookMs, outcome }
+  }
+
+  onRejection(reply: Reply, decision: RetryDecision): void {
+    this.lastRejection = reply
+    if (decision.type === 'again' && !decision.isDefinite) this.mayHaveRun = true
+  }
+
+  /** An attempt's effect is unknown. That matters only if the request can change state. */
+  onAttemptLost(): void {
+    if (this.context.rules.mayChange(this.request)) this.mayHaveRun = true
+  }
+
+  beginLocalCopy(): void {
+    this.localCopies += 1
+  }
+
+  endLocalCopy(decision: RetryDecision): void {
+    this.localCopies -= 1
+    this.mayHaveRun ||= mayHaveEffect(decision)
+  }
+
+  onDeadline(): void {
+    if (this.isInFlight) this.onAttemptLost()
+    this.finish(this.isInFlight ? null : this.lastRejection)
+  }
+
+  /** Ends the request after an unexpected exception. */
+  fail(error: unknown): void {
+    this.context.onFault(error)
+    this.onAttemptLost()
+    this.finish(null)
+  }
+
+  /** Reports the outcome. Later calls do nothing. */
+  finish(reply: Reply | null): void {
+    if (this.isFinished) return
+    this.isFinished = true
+    this.context.deadlines.remove(this)
+    if (this.localCopies > 0) this.onAttemptLost()
+    const isFinal = reply !== null && this.context.rules.decide(reply).type === 'final'
+    this.onOutcome(reply, isFinal || !this.mayHaveRun, this.attempts ?? NO_ATTEMPTS, this.tries)
+  }
+}
+
+export function isUnreachable(reply: { readonly type: string }): reply is Unreachable {
+  return reply.type === 'unreachable'
+}
