@@ -1,147 +1,15 @@
 // One replica of a shardkv group. Everything is configured by flags or environment variables: see
 // --help.
 
-import { createShardkvApp } from '../server/http/app.ts'
-import { createGateway, KeyLocations } from '../server/http/routes/kv-replies.ts'
-import {
-  type Duty,
-  type Life,
-  live,
-  type Running,
-  withDuties,
-} from '../server/process/lifecycle.ts'
-import type { Log } from '../server/process/log.ts'
-import { Addresses } from '../server/runtime/discovery/addresses.ts'
-import { openMasters } from '../server/runtime/discovery/ask-shardmasters.ts'
-import { startAutoJoin } from '../server/runtime/discovery/auto-join.ts'
-import { startHearingAddresses } from '../server/runtime/discovery/hear-addresses.ts'
-import { type Found, findGroup } from '../server/runtime/discovery/join.ts'
-import { targetsRoute } from '../server/runtime/discovery/targets-route.ts'
-import { startTellingAddress } from '../server/runtime/discovery/tell-address.ts'
-import { type StartedNode, startNode } from '../server/runtime/node.ts'
-import {
-  joinOptions,
-  nameOf,
-  type ShardkvOptions,
-  shardkvOptions,
-  tlsRoleOf,
-} from '../server/runtime/options.ts'
-import type { ShardkvRequest } from '../server/shardkv/kv/operation.ts'
-import { createShardkvMachine } from '../server/shardkv/machine.ts'
-import { shardkvCalls } from '../server/shardkv/wire/calls.ts'
-import type { ShardkvReply } from '../server/shardkv/wire/reply.ts'
-import { topRoute } from '../server/telemetry/keys/top-route.ts'
-import { cachedFor } from '../server/telemetry/metrics/metric-sources.ts'
-import { shardkvSources } from '../server/telemetry/metrics/shardkv-metrics.ts'
-import { READING_MS } from '../server/telemetry/node-telemetry.ts'
-import { startTls } from '../server/tls/process-tls.ts'
+import { live } from '../server/process/lifecycle.ts'
+import { nameOf, shardkvOptions } from '../server/runtime/options.ts'
+import { setUpProcess } from '../server/runtime/process-setup.ts'
+import { startShardkv } from '../server/runtime/shardkv-node.ts'
 import { expandLocal } from './local/setup.ts'
 
 const argv = process.argv.slice(2)
 
-async function start(life: Life): Promise<Running> {
-  const flags = expandLocal(argv)
-  const joining = joinOptions('shardkv', flags, text => life.log('warn', text))
-  const given = joining ?? shardkvOptions(flags)
-  await startTls(given, tlsRoleOf(given), life)
-  const found = joining && (await life.unlessStopped(findGroup(joining.gid, joining, life.log)))
-  const options = shardkvOptions([...flags, ...(found?.flags ?? [])])
-  const { cluster, gid, replica, shardmasters, peers } = options
-  const machine = createShardkvMachine({
-    gid,
-    shardmasters: shardmasters.length,
-    mayBeginEmpty: options.storage === 'memory' || (options.beginEmpty && 'once'),
-  })
-  const config = () => machine.config()
-  const shardCount = () => config()?.shards.length ?? 0
-  const places = new KeyLocations(config)
-  const addresses = new Addresses({ cluster, gid, peers, shardmasters, config })
-  const node = await startNode<ShardkvRequest, ShardkvReply>(
-    {
-      kind: 'shardkv',
-      gid,
-      options,
-      machine,
-      calls: shardkvCalls,
-      overloaded: { type: 'overloaded' },
-      ownMetrics: ({ traffic, events, nowMicros }) =>
-        shardkvSources({
-          status: cachedFor(READING_MS, () => machine.status()),
-          shardCount,
-          expiryBacklog: () => machine.dueKeys.backlog(nowMicros()),
-          shards: events.shards,
-          traffic,
-          nowMicros,
-        }),
-      moreRoutes: [
-        targetsRoute({
-          cluster,
-          shardmasters: () => addresses.of(0) ?? [],
-          config,
-          leavers: () => ({}),
-        }),
-      ],
-      addresses,
-      isJoining: found !== null,
-      formerUrl: found?.formerUrl ?? null,
-      createApp: ({ counted: { events, nowMicros }, moreRoutes = [], ...parts }) =>
-        createShardkvApp({
-          ...parts,
-          moreRoutes: [
-            ...moreRoutes,
-            topRoute({
-              shardCount,
-              report: query => events.shards.byKey.activity.report(query, nowMicros()),
-            }),
-          ],
-          gateway: createGateway({
-            ...parts.gatewayOptions,
-            groups: () => machine.config()?.groups ?? {},
-            movedSince: (num, other) => addresses.movedSince(num, other),
-          }),
-          describe: key => places.of(key),
-          cluster: () => ({ ...places.cluster(), sourceOf: shard => machine.sourceOf(shard) }),
-        }),
-    },
-    life,
-  )
-  life.log('info', 'serving', { url: options.advertise, gid, replica })
-  const hasJoined = Object.hasOwn(machine.config()?.groups ?? {}, String(gid))
-  const known = { node, options, addresses, found, hasJoined, log: life.log }
-  return withDuties(node, dutiesOf({ ...known, hasMoves: () => machine.hasMoves() }))
-}
-
-/** What it tells the shardmasters by itself, until they know it. */
-function dutiesOf(of: {
-  readonly node: Omit<StartedNode<never, never>, 'host' | 'peers'>
-  readonly options: ShardkvOptions
-  readonly addresses: Addresses
-  readonly found: Found | null
-  readonly hasJoined: boolean
-  readonly hasMoves: () => boolean
-  readonly log: Log
-}): readonly Duty[] {
-  const { node, options, addresses, found, hasJoined, hasMoves, log } = of
-  const hearing = startHearingAddresses({
-    asker: options,
-    addresses,
-    status: node.status,
-    hasMoves,
-  })
-  if (!options.autoJoin && found === null) return [hearing]
-  const urlOf = (master: number) => addresses.of(0)?.[master] || null
-  const masters = openMasters({ ...node, options, urlOf })
-  const duties: Duty[] = [hearing, { stop: () => masters.close() }]
-  if (options.autoJoin) {
-    // A group that was found is in the configuration, whatever this replica has on its disk.
-    const isIn = hasJoined || found !== null
-    duties.push(startAutoJoin({ masters, addresses, options, log, hasJoined: isIn }))
-  }
-  if (found !== null) {
-    const { gid } = options
-    duties.push(startTellingAddress({ gid, options, node, addresses, masters, found, log }))
-  }
-  return duties
-}
-
-await live(nameOf(argv, 'shardkv'), start)
+await live(nameOf(argv, 'shardkv'), async life => {
+  const setup = await setUpProcess('shardkv', shardkvOptions, expandLocal(argv), life)
+  return await startShardkv(setup, life)
+})

@@ -1,139 +1,14 @@
 // One shardmaster. Everything is configured by flags or environment variables: see --help.
 
-import { createShardmasterApp } from '../server/http/app.ts'
-import { createShardmasterGateway } from '../server/http/routes/shardmaster-routes.ts'
-import { Roster } from '../server/http/tokens/roster.ts'
-import { tokenRoutes } from '../server/http/tokens/token-routes.ts'
-import { type Life, live, type Running, withDuties } from '../server/process/lifecycle.ts'
-import { Addresses } from '../server/runtime/discovery/addresses.ts'
-import { startHearingAddresses } from '../server/runtime/discovery/hear-addresses.ts'
-import { findGroup } from '../server/runtime/discovery/join.ts'
-import { followHosts } from '../server/runtime/discovery/join-hosts.ts'
-import { targetsRoute } from '../server/runtime/discovery/targets-route.ts'
-import { startTellingAddress } from '../server/runtime/discovery/tell-address.ts'
-import { startNode } from '../server/runtime/node.ts'
-import {
-  joinOptions,
-  nameOf,
-  type ShardmasterOptions,
-  shardmasterOptions,
-  tlsRoleOf,
-} from '../server/runtime/options.ts'
-import { shardmasterCalls } from '../server/shardmaster/calls.ts'
-import type { Config } from '../server/shardmaster/config.ts'
-import { createShardmasterMachine } from '../server/shardmaster/machine.ts'
-import type { ShardmasterReply, ShardmasterRequest } from '../server/shardmaster/operation.ts'
-import { shardmasterSources } from '../server/telemetry/metrics/shardmaster-metrics.ts'
-import { startTls } from '../server/tls/process-tls.ts'
+import { live } from '../server/process/lifecycle.ts'
+import { nameOf, shardmasterOptions } from '../server/runtime/options.ts'
+import { setUpProcess } from '../server/runtime/process-setup.ts'
+import { startShardmaster } from '../server/runtime/shardmaster-node.ts'
 import { expandLocal } from './local/setup.ts'
 
 const argv = process.argv.slice(2)
 
-/** Of a new cluster, unless it is told otherwise. */
-const SHARDS = 64
-
-async function start(life: Life): Promise<Running> {
-  const flags = expandLocal(argv)
-  const joining = joinOptions('shardmaster', flags, text => life.log('warn', text))
-  const given = joining ?? shardmasterOptions(flags)
-  await startTls(given, tlsRoleOf(given), life)
-  const found = joining && (await life.unlessStopped(findGroup(0, joining, life.log)))
-  const options = shardmasterOptions([...flags, ...(found?.flags ?? [])])
-  const { cluster, peers, joinHosts, holdUpgrade: isUpgradeHeld } = options
-  const machine = createShardmasterMachine({
-    shardCount: options.shards ?? SHARDS,
-    partitioner: options.partitioner ?? 'hash',
-    isUpgradeHeld,
-    peers,
-  })
-  const config = () => machine.config()
-  const leavers = () => machine.leavers.places()
-  const addresses = new Addresses({
-    cluster,
-    gid: 0,
-    peers,
-    shardmasters: peers,
-    shardmaster: options.replica,
-    config,
-  })
-  const masters = () => addresses.of(0) ?? []
-  const allowedHosts = followHosts({ given: joinHosts, masters, config }, life)
-  const misfit = () => misfitOf(config(), options)
-  const warnOfMisfit = untilKnown(config, () => {
-    const reason = misfit()
-    if (reason !== null) life.log('error', 'the next start with these flags will fail', { reason })
-  })
-  const roster = new Roster(machine.tokens, () => ({ ...leavers(), ...addresses.all().groups }))
-  const node = await startNode<ShardmasterRequest, ShardmasterReply>(
-    {
-      kind: 'shardmaster',
-      gid: 0,
-      options,
-      machine,
-      calls: shardmasterCalls,
-      overloaded: { type: 'overloaded' },
-      ownMetrics: ({ events: { shards: events } }) =>
-        shardmasterSources({
-          config,
-          sessions: () => machine.status().sessions,
-          lastBackup: () => machine.status().lastBackup,
-          events,
-        }),
-      moreRoutes: [targetsRoute({ cluster, shardmasters: masters, config, leavers })],
-      misfit,
-      onEvents: () => {
-        warnOfMisfit()
-        roster.onStep()
-      },
-      addresses,
-      isJoining: found !== null,
-      formerUrl: found?.formerUrl ?? null,
-      createApp: parts => {
-        const gateway = createShardmasterGateway(parts.gatewayOptions)
-        const moreRoutes = [
-          ...(parts.moreRoutes ?? []),
-          ...tokenRoutes({
-            cluster,
-            roster,
-            gateway,
-            config,
-            clusterVersion: () => parts.status().rules.current,
-          }),
-        ]
-        return createShardmasterApp({ ...parts, gateway, allowedHosts, moreRoutes })
-      },
-    },
-    life,
-  )
-  life.log('info', 'serving', { url: options.advertise, replica: options.replica })
-  const duties = [startHearingAddresses({ asker: options, addresses, status: node.status })]
-  if (found === null) return withDuties(node, duties)
-  const telling = { gid: 0, options, node, addresses, masters: node.peers, found, log: life.log }
-  return withDuties(node, [...duties, startTellingAddress(telling)])
-}
-
-/** What was fixed when the cluster was created is not to be passed over in silence. */
-function misfitOf(
-  config: Config | null,
-  { shards, partitioner }: ShardmasterOptions,
-): string | null {
-  if (config === null) return null
-  const { length } = config.shards
-  if (shards !== undefined && shards !== length) {
-    return `--shards ${shards}: this cluster was created with ${length} shards and keeps them; start it with --shards ${length}, or without`
-  }
-  if (partitioner === undefined || partitioner === config.partitioner) return null
-  return `--partitioner ${partitioner}: this cluster was created with ${config.partitioner} and keeps it; start it with that, or without`
-}
-
-/** A replica that is new may learn the configuration only now. */
-function untilKnown(config: () => Config | null, onKnown: () => void): () => void {
-  let isKnown = false
-  return () => {
-    if (isKnown || config() === null) return
-    isKnown = true
-    onKnown()
-  }
-}
-
-await live(nameOf(argv, 'shardmaster'), start)
+await live(nameOf(argv, 'shardmaster'), async life => {
+  const setup = await setUpProcess('shardmaster', shardmasterOptions, expandLocal(argv), life)
+  return await startShardmaster(setup, life)
+})

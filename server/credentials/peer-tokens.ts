@@ -22,6 +22,7 @@ const POLL_MS = 1_000
 export function followPeerTokens(
   path: string,
   { log, onReread }: Pick<Life, 'log' | 'onReread'>,
+  stopSignal?: AbortSignal,
 ): PeerTokens {
   const read = (): ReturnType<PeerTokens> => {
     const found = readPeerTokens(path)
@@ -48,7 +49,8 @@ export function followPeerTokens(
     }
   }
   onReread(() => reload(true))
-  setInterval(() => stampOf(path) !== stamp && reload(false), POLL_MS).unref()
+  const timer = setInterval(() => stampOf(path) !== stamp && reload(false), POLL_MS).unref()
+  stopSignal?.addEventListener('abort', () => clearInterval(timer))
   return () => tokens
 }
 

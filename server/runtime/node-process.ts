@@ -39,6 +39,7 @@ export class NodeProcess {
   tracing: Tracing | null = null
   private readonly parts: ProcessParts
   private readonly tokens: AcceptedTokens
+  private readonly stopped = new AbortController()
   private tokenFollower: TokenFollower | null = null
   private server: HttpServer | null = null
   private scrapes: { close(): Promise<void> } | null = null
@@ -48,7 +49,7 @@ export class NodeProcess {
     const { tokensFile, peerTokenFile } = parts.options
     this.parts = parts
     this.life = life
-    this.peerTokens = followPeerTokens(peerTokenFile, life)
+    this.peerTokens = followPeerTokens(peerTokenFile, life, this.stopped.signal)
     this.tokens = new AcceptedTokens(tokensFile, this.peerTokens, life)
     this.auth = this.tokens.auth
     this.peerLines = peerLines(life.log)
@@ -104,6 +105,7 @@ export class NodeProcess {
   async stop(): Promise<void> {
     this.tokenFollower?.stop()
     this.tokens.stop()
+    this.stopped.abort()
     await this.server?.close({ graceMs: REQUESTS_MS })
     await this.tracing?.stop(SPANS_MS)
     this.telemetry.stop()

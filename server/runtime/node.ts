@@ -30,6 +30,10 @@ export type StartedNode<Request, Reply> = Running & {
   readonly port: number
 }
 
+/**
+ * A rejection does not release what was opened up to that point, such as the directory's lock: the
+ * caller is expected to exit, and an orderly stop would write to the directory.
+ */
 export async function startNode<Request, Reply>(
   parts: NodeParts<Request, Reply>,
   life: Life,

@@ -1,0 +1,128 @@
+// Assembles a node that is one replica of a shardkv group: its state machine, routes, metrics and
+// background tasks. A process may start several nodes.
+
+import { createShardkvApp } from '../http/app.ts'
+import { createGateway, KeyLocations } from '../http/routes/kv-replies.ts'
+import { type Duty, type Life, type Running, withDuties } from '../process/lifecycle.ts'
+import type { Log } from '../process/log.ts'
+import type { ShardkvRequest } from '../shardkv/kv/operation.ts'
+import { createShardkvMachine } from '../shardkv/machine.ts'
+import { shardkvCalls } from '../shardkv/wire/calls.ts'
+import type { ShardkvReply } from '../shardkv/wire/reply.ts'
+import { topRoute } from '../telemetry/keys/top-route.ts'
+import { cachedFor } from '../telemetry/metrics/metric-sources.ts'
+import { shardkvSources } from '../telemetry/metrics/shardkv-metrics.ts'
+import { READING_MS } from '../telemetry/node-telemetry.ts'
+import { Addresses } from './discovery/addresses.ts'
+import { openMasters } from './discovery/ask-shardmasters.ts'
+import { startAutoJoin } from './discovery/auto-join.ts'
+import { startHearingAddresses } from './discovery/hear-addresses.ts'
+import type { Found } from './discovery/join.ts'
+import { targetsRoute } from './discovery/targets-route.ts'
+import { startTellingAddress } from './discovery/tell-address.ts'
+import { type StartedNode, startNode } from './node.ts'
+import type { ShardkvOptions } from './options.ts'
+import type { NodeSetup } from './process-setup.ts'
+
+/** Resolves once the node listens. See `startNode` for what a failed start leaves behind. */
+export async function startShardkv(
+  { options, found }: NodeSetup<ShardkvOptions>,
+  life: Life,
+): Promise<Running> {
+  const { cluster, gid, replica, shardmasters, peers } = options
+  const machine = createShardkvMachine({
+    gid,
+    shardmasters: shardmasters.length,
+    mayBeginEmpty: options.storage === 'memory' || (options.beginEmpty && 'once'),
+  })
+  const config = () => machine.config()
+  const shardCount = () => config()?.shards.length ?? 0
+  const places = new KeyLocations(config)
+  const addresses = new Addresses({ cluster, gid, peers, shardmasters, config })
+  const node = await startNode<ShardkvRequest, ShardkvReply>(
+    {
+      kind: 'shardkv',
+      gid,
+      options,
+      machine,
+      calls: shardkvCalls,
+      overloaded: { type: 'overloaded' },
+      ownMetrics: ({ traffic, events, nowMicros }) =>
+        shardkvSources({
+          status: cachedFor(READING_MS, () => machine.status()),
+          shardCount,
+          expiryBacklog: () => machine.dueKeys.backlog(nowMicros()),
+          shards: events.shards,
+          traffic,
+          nowMicros,
+        }),
+      moreRoutes: [
+        targetsRoute({
+          cluster,
+          shardmasters: () => addresses.of(0) ?? [],
+          config,
+          leavers: () => ({}),
+        }),
+      ],
+      addresses,
+      isJoining: found !== null,
+      formerUrl: found?.formerUrl ?? null,
+      createApp: ({ counted: { events, nowMicros }, moreRoutes = [], ...parts }) =>
+        createShardkvApp({
+          ...parts,
+          moreRoutes: [
+            ...moreRoutes,
+            topRoute({
+              shardCount,
+              report: query => events.shards.byKey.activity.report(query, nowMicros()),
+            }),
+          ],
+          gateway: createGateway({
+            ...parts.gatewayOptions,
+            groups: () => machine.config()?.groups ?? {},
+            movedSince: (num, other) => addresses.movedSince(num, other),
+          }),
+          describe: key => places.of(key),
+          cluster: () => ({ ...places.cluster(), sourceOf: shard => machine.sourceOf(shard) }),
+        }),
+    },
+    life,
+  )
+  life.log('info', 'serving', { url: options.advertise, gid, replica })
+  const hasJoined = Object.hasOwn(machine.config()?.groups ?? {}, String(gid))
+  const known = { node, options, addresses, found, hasJoined, log: life.log }
+  return withDuties(node, dutiesOf({ ...known, hasMoves: () => machine.hasMoves() }))
+}
+
+/** What it tells the shardmasters by itself, until they know it. */
+function dutiesOf(of: {
+  readonly node: Omit<StartedNode<never, never>, 'host' | 'peers'>
+  readonly options: ShardkvOptions
+  readonly addresses: Addresses
+  readonly found: Found | null
+  readonly hasJoined: boolean
+  readonly hasMoves: () => boolean
+  readonly log: Log
+}): readonly Duty[] {
+  const { node, options, addresses, found, hasJoined, hasMoves, log } = of
+  const hearing = startHearingAddresses({
+    asker: options,
+    addresses,
+    status: node.status,
+    hasMoves,
+  })
+  if (!options.autoJoin && found === null) return [hearing]
+  const urlOf = (master: number) => addresses.of(0)?.[master] || null
+  const masters = openMasters({ ...node, options, urlOf })
+  const duties: Duty[] = [hearing, { stop: () => masters.close() }]
+  if (options.autoJoin) {
+    // A group that was found is in the configuration, whatever this replica has on its disk.
+    const isIn = hasJoined || found !== null
+    duties.push(startAutoJoin({ masters, addresses, options, log, hasJoined: isIn }))
+  }
+  if (found !== null) {
+    const { gid } = options
+    duties.push(startTellingAddress({ gid, options, node, addresses, masters, found, log }))
+  }
+  return duties
+}

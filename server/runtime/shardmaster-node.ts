@@ -1,0 +1,126 @@
+// Assembles a node that is one shardmaster: its state machine, routes, metrics and
+// background tasks. A process may start several nodes.
+
+import { createShardmasterApp } from '../http/app.ts'
+import { createShardmasterGateway } from '../http/routes/shardmaster-routes.ts'
+import { Roster } from '../http/tokens/roster.ts'
+import { tokenRoutes } from '../http/tokens/token-routes.ts'
+import { type Life, type Running, withDuties } from '../process/lifecycle.ts'
+import { shardmasterCalls } from '../shardmaster/calls.ts'
+import type { Config } from '../shardmaster/config.ts'
+import { createShardmasterMachine } from '../shardmaster/machine.ts'
+import type { ShardmasterReply, ShardmasterRequest } from '../shardmaster/operation.ts'
+import { shardmasterSources } from '../telemetry/metrics/shardmaster-metrics.ts'
+import { Addresses } from './discovery/addresses.ts'
+import { startHearingAddresses } from './discovery/hear-addresses.ts'
+import { followHosts } from './discovery/join-hosts.ts'
+import { targetsRoute } from './discovery/targets-route.ts'
+import { startTellingAddress } from './discovery/tell-address.ts'
+import { startNode } from './node.ts'
+import type { ShardmasterOptions } from './options.ts'
+import type { NodeSetup } from './process-setup.ts'
+
+/** Of a new cluster, unless it is told otherwise. */
+const SHARDS = 64
+
+/** Resolves once the node listens. See `startNode` for what a failed start leaves behind. */
+export async function startShardmaster(
+  { options, found }: NodeSetup<ShardmasterOptions>,
+  life: Life,
+): Promise<Running> {
+  const { cluster, peers, joinHosts, holdUpgrade: isUpgradeHeld } = options
+  const machine = createShardmasterMachine({
+    shardCount: options.shards ?? SHARDS,
+    partitioner: options.partitioner ?? 'hash',
+    isUpgradeHeld,
+    peers,
+  })
+  const config = () => machine.config()
+  const leavers = () => machine.leavers.places()
+  const addresses = new Addresses({
+    cluster,
+    gid: 0,
+    peers,
+    shardmasters: peers,
+    shardmaster: options.replica,
+    config,
+  })
+  const masters = () => addresses.of(0) ?? []
+  const allowedHosts = followHosts({ given: joinHosts, masters, config }, life)
+  const misfit = () => misfitOf(config(), options)
+  const warnOfMisfit = untilKnown(config, () => {
+    const reason = misfit()
+    if (reason !== null) life.log('error', 'the next start with these flags will fail', { reason })
+  })
+  const roster = new Roster(machine.tokens, () => ({ ...leavers(), ...addresses.all().groups }))
+  const node = await startNode<ShardmasterRequest, ShardmasterReply>(
+    {
+      kind: 'shardmaster',
+      gid: 0,
+      options,
+      machine,
+      calls: shardmasterCalls,
+      overloaded: { type: 'overloaded' },
+      ownMetrics: ({ events: { shards: events } }) =>
+        shardmasterSources({
+          config,
+          sessions: () => machine.status().sessions,
+          lastBackup: () => machine.status().lastBackup,
+          events,
+        }),
+      moreRoutes: [targetsRoute({ cluster, shardmasters: masters, config, leavers })],
+      misfit,
+      onEvents: () => {
+        warnOfMisfit()
+        roster.onStep()
+      },
+      addresses,
+      isJoining: found !== null,
+      formerUrl: found?.formerUrl ?? null,
+      createApp: parts => {
+        const gateway = createShardmasterGateway(parts.gatewayOptions)
+        const moreRoutes = [
+          ...(parts.moreRoutes ?? []),
+          ...tokenRoutes({
+            cluster,
+            roster,
+            gateway,
+            config,
+            clusterVersion: () => parts.status().rules.current,
+          }),
+        ]
+        return createShardmasterApp({ ...parts, gateway, allowedHosts, moreRoutes })
+      },
+    },
+    life,
+  )
+  life.log('info', 'serving', { url: options.advertise, replica: options.replica })
+  const duties = [startHearingAddresses({ asker: options, addresses, status: node.status })]
+  if (found === null) return withDuties(node, duties)
+  const telling = { gid: 0, options, node, addresses, masters: node.peers, found, log: life.log }
+  return withDuties(node, [...duties, startTellingAddress(telling)])
+}
+
+/** What was fixed when the cluster was created is not to be passed over in silence. */
+function misfitOf(
+  config: Config | null,
+  { shards, partitioner }: ShardmasterOptions,
+): string | null {
+  if (config === null) return null
+  const { length } = config.shards
+  if (shards !== undefined && shards !== length) {
+    return `--shards ${shards}: this cluster was created with ${length} shards and keeps them; start it with --shards ${length}, or without`
+  }
+  if (partitioner === undefined || partitioner === config.partitioner) return null
+  return `--partitioner ${partitioner}: this cluster was created with ${config.partitioner} and keeps it; start it with that, or without`
+}
+
+/** A replica that is new may learn the configuration only now. */
+function untilKnown(config: () => Config | null, onKnown: () => void): () => void {
+  let isKnown = false
+  return () => {
+    if (isKnown || config() === null) return
+    isKnown = true
+    onKnown()
+  }
+}
